@@ -102,8 +102,8 @@ impl Client {
                 ..Settings::new(config.name.clone(), String::new())
             };
             let dispatch = Arc::new(Dispatch::default());
-            let gateway = GatewayLink::start(settings, config.net.clone(), dispatch.clone())?;
-            let client = Self::assemble(&config, system, gateway, &dispatch);
+            let assemble = |gateway| Self::assemble(&config, system, gateway, &dispatch);
+            let client = GatewayLink::start(settings, config.net.clone(), dispatch.clone(), assemble)?;
             let mut welcomed = client.inner.welcomed.subscribe();
             if timeout(config.connect_timeout, welcomed.wait_for(|welcomed| *welcomed)).await.is_err() {
                 let last = client

@@ -53,19 +53,26 @@ impl Listening {
         Ok(Self { trust: Trust::new(&settings)?, settings, listener, port, net, discoveries })
     }
 
-    /// Starts to look for the other nodes, with the incarnation that is set now.
-    pub(crate) fn start(self, inbound: Arc<dyn Inbound>) -> Result<Arc<Cluster>, ClusterError> {
+    /// Starts to look for the other nodes, with the incarnation that is set now. Returns the result of `assemble`.
+    ///
+    /// `assemble` runs before the first link opens, and has to prepare `inbound`. Peers send some frames only once for each link.
+    pub(crate) fn start<T>(
+        self,
+        inbound: Arc<dyn Inbound>,
+        assemble: impl FnOnce(Arc<Cluster>) -> T,
+    ) -> Result<T, ClusterError> {
         let Self { settings, listener, port, trust, net, discoveries } = self;
         let me = settings.member(port)?;
         tracing::info!(me = %label(&me), cluster = %label(&settings.cluster_name), "listening");
         let (gossip, inputs) = mpsc::channel(limits::GOSSIP_QUEUE_MAX);
         let mesh = Arc::new(Mesh::new(settings, me, trust, net, inbound, gossip));
+        let assembled = assemble(Arc::new(Cluster { mesh: mesh.clone() }));
         mesh.spawn(Membership::new(mesh.clone()).run(inputs));
         mesh.spawn(transport::listen(mesh.clone(), listener));
         for discovery in discoveries {
             mesh.spawn(transport::discover(mesh.clone(), discovery));
         }
-        Ok(Arc::new(Cluster { mesh }))
+        Ok(assembled)
     }
 
     /// Asks the seeds for the last incarnation of this node's name. Returns `None` if no seed knows one, or none answers in time.

@@ -80,7 +80,7 @@ impl Cluster {
         net: Arc<dyn Net>,
         inbound: Arc<dyn Inbound>,
     ) -> BoxFuture<'static, Result<Arc<Self>, ClusterError>> {
-        async move { Listening::begin(settings, net).await?.start(inbound) }.boxed()
+        async move { Listening::begin(settings, net).await?.start(inbound, |cluster| cluster) }.boxed()
     }
 
     /// Returns this node, as it started. Other nodes may know it with a higher `bump`.

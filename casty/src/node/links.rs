@@ -12,27 +12,21 @@ use crate::net::wire::Kind;
 use crate::net::{Cluster, Lane};
 use crate::raft::Links;
 
-/// Sends frames over the links of the cluster, once they exist.
+/// Sends frames over the links of the cluster.
 ///
 /// It is created before the other parts of the node, which use it to reach the cluster. It holds the cluster weakly, because
 /// the cluster holds the node.
-#[derive(Default)]
 pub(super) struct NodeLinks {
-    cluster: OnceLock<Weak<Cluster>>,
+    cluster: Weak<Cluster>,
     cluster_id: OnceLock<u64>,
     /// The nodes of the cluster that have returned without their state, with the keys that they had before.
     lost: RwLock<BTreeSet<NodeKey>>,
 }
 
 impl NodeLinks {
-    /// Creates links that are not connected yet.
-    pub(super) fn new() -> Arc<Self> {
-        Arc::default()
-    }
-
-    /// Connects the links to the cluster.
-    pub(super) fn connect(&self, cluster: &Arc<Cluster>) {
-        let _ = self.cluster.set(Arc::downgrade(cluster));
+    /// Creates the links of a node that belongs to no cluster yet.
+    pub(super) fn new(cluster: &Arc<Cluster>) -> Arc<Self> {
+        Arc::new(Self { cluster: Arc::downgrade(cluster), cluster_id: OnceLock::new(), lost: RwLock::default() })
     }
 
     /// Sets the id of the cluster, which all consensus messages carry.
@@ -99,7 +93,7 @@ impl NodeLinks {
 
     /// Returns the cluster while it runs.
     pub(super) fn cluster(&self) -> Option<Arc<Cluster>> {
-        self.cluster.get()?.upgrade()
+        self.cluster.upgrade()
     }
 }
 

@@ -88,50 +88,56 @@ impl Node {
                 system.env().set_handler_threads(HandlerThreads::of(&Handle::current()));
             }
             warn_of_conflicts(&config.name);
-            let (dispatch, links) = (Arc::new(Dispatch::default()), NodeLinks::new());
-            let cluster = listening.start(dispatch.clone())?;
-            links.connect(&cluster);
-            let entity_types = EntityTypes::new(config.effective_replication().acknowledge);
-            let entity_types = entity_types.with_stores(config.entity_stores.iter().cloned());
-            let inner = assemble(&config, &cluster, links, system, entity_types, seed, (stores, record));
-            dispatch.connect(&inner);
-            inner.system.env().set_naming(Box::new(NodeNaming(Arc::downgrade(&inner))));
-            if inner.record.has_lost_storage() {
-                tracing::warn!(
-                    node = %label(&inner.id),
-                    "the machine stopped before this node's data was synced, so the data cannot be used; the node waits until a \
-                     cluster admits it, and founds none. If a majority of the nodes has lost its data, `casty recover` builds the \
-                     cluster again from what is left"
-                );
-            }
-            if let Some(membership) = inner.record.membership() {
-                tracing::info!(node = %label(&inner.id), restarts = inner.record.restarts(), "the node continues with its stored state");
-                inner.bootstrap.lock().restore(membership.charter.clone());
-                inner.follow(membership);
-            }
-            inner.spawn(inner.router.clone().run());
-            inner.spawn(inner.clone().run());
-            inner.spawn(inner.clone().reconcile());
-            inner.spawn(inner.clone().measure());
-            inner.spawn(inner.clone().end_on_store_failure());
-            inner.spawn(inner.clone().declare_newer());
-            inner.spawn(inner.clone().warn_if_waiting());
-            inner.spawn(inner.clone().expire_machine_senders());
-            Ok(Node::new(inner, cluster))
+            let dispatch = Arc::new(Dispatch::default());
+            let node = listening.start(dispatch.clone(), |cluster| {
+                let inner = assemble(&config, &cluster, system, seed, stores, record);
+                dispatch.connect(&inner);
+                start_tasks(&inner);
+                Node::new(inner, cluster)
+            });
+            Ok(node?)
         }
         .boxed()
     }
 }
 
+/// Continues with the stored state of the node, if it has any, and starts its tasks.
+fn start_tasks(inner: &Arc<Inner>) {
+    inner.system.env().set_naming(Box::new(NodeNaming(Arc::downgrade(inner))));
+    if inner.record.has_lost_storage() {
+        tracing::warn!(
+            node = %label(&inner.id),
+            "the machine stopped before this node's data was synced, so the data cannot be used; the node waits until a \
+             cluster admits it, and founds none. If a majority of the nodes has lost its data, `casty recover` builds the \
+             cluster again from what is left"
+        );
+    }
+    if let Some(membership) = inner.record.membership() {
+        tracing::info!(node = %label(&inner.id), restarts = inner.record.restarts(), "the node continues with its stored state");
+        inner.bootstrap.lock().restore(membership.charter.clone());
+        inner.follow(membership);
+    }
+    inner.spawn(inner.router.clone().run());
+    inner.spawn(inner.clone().run());
+    inner.spawn(inner.clone().reconcile());
+    inner.spawn(inner.clone().measure());
+    inner.spawn(inner.clone().end_on_store_failure());
+    inner.spawn(inner.clone().declare_newer());
+    inner.spawn(inner.clone().warn_if_waiting());
+    inner.spawn(inner.clone().expire_machine_senders());
+}
+
 fn assemble(
     config: &NodeConfig,
     cluster: &Arc<Cluster>,
-    links: Arc<NodeLinks>,
     system: ActorSystem,
-    entity_types: EntityTypes,
     seed: u64,
-    (stores, record): (Arc<dyn Stores>, NodeRecord),
+    stores: Arc<dyn Stores>,
+    record: NodeRecord,
 ) -> Arc<Inner> {
+    let links = NodeLinks::new(cluster);
+    let entity_types = EntityTypes::new(config.effective_replication().acknowledge);
+    let entity_types = entity_types.with_stores(config.entity_stores.iter().cloned());
     let (me, first_number) = (cluster.me().key, record.first_number());
     let router_settings = RouterSettings {
         window: config.window,

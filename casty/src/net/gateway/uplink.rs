@@ -83,12 +83,15 @@ struct State {
 }
 
 impl GatewayLink {
-    /// Starts to look for a node that serves this client. Does not wait for one.
-    pub(crate) fn start(
+    /// Starts to look for a node that serves this client. Does not wait for one. Returns the result of `assemble`.
+    ///
+    /// `assemble` runs before the first connection opens, and has to prepare `inbound`.
+    pub(crate) fn start<T>(
         settings: Settings,
         net: Arc<dyn Net>,
         inbound: Arc<dyn Inbound>,
-    ) -> Result<Arc<Self>, ClusterError> {
+        assemble: impl FnOnce(Arc<Self>) -> T,
+    ) -> Result<T, ClusterError> {
         let trust = Trust::new(&settings)?;
         let id = settings.node_id.clone().unwrap_or_else(|| format!("client-{:016x}", settings.seed).as_str().into());
         let me = Member::new(id, settings.incarnation, "client:0", Role::Observer);
@@ -114,17 +117,17 @@ impl GatewayLink {
             stop: CancellationToken::new(),
             done: CancellationToken::new(),
         });
-        let keeping = shared.clone();
-        spawn_boxed(async move {
-            let _done = keeping.done.clone().drop_guard();
-            tokio::select! {
-                () = keeping.keep() => {}
-                () = keeping.stop.cancelled() => {}
-            }
-            keeping.disconnected(None);
-        });
         let _stop = shared.stop.clone().drop_guard();
-        Ok(Arc::new(Self { me, shared, through: seen, _stop }))
+        let assembled = assemble(Arc::new(Self { me, shared: shared.clone(), through: seen, _stop }));
+        spawn_boxed(async move {
+            let _done = shared.done.clone().drop_guard();
+            tokio::select! {
+                () = shared.keep() => {}
+                () = shared.stop.cancelled() => {}
+            }
+            shared.disconnected(None);
+        });
+        Ok(assembled)
     }
 
     /// Returns this client as a member. It has no real address, because nobody dials it.

@@ -98,7 +98,7 @@ impl Node {
 impl Client {
     pub(super) fn start(net: Arc<dyn Net>, settings: Settings) -> Self {
         let (recorder, events) = Events::new();
-        Self { gateway_link: GatewayLink::start(settings, net, recorder).unwrap(), events }
+        Self { gateway_link: GatewayLink::start(settings, net, recorder, |link| link).unwrap(), events }
     }
 
     pub(super) fn key(&self) -> NodeKey {

@@ -2,6 +2,7 @@
 
 mod declarations;
 mod lost;
+mod preempted;
 mod regained;
 mod start;
 mod waiting;
