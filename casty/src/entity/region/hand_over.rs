@@ -22,9 +22,6 @@ use crate::raft::{Group, RaftError};
 /// How long the entities of a group may take to end before another node takes over.
 pub(crate) const ENDINGS_MAX: Duration = Duration::from_secs(5);
 
-/// The shortest time between two attempts to find a node that can run an entity.
-const SEARCH_PERIOD: Duration = Duration::from_secs(5);
-
 /// An order to a region from the holder of a [`Pause`].
 pub(super) enum Order {
     /// End the entities that have an `on_stop`, start no others, and drop the sender when they have ended.
@@ -126,15 +123,10 @@ impl OpenRegion {
     /// if no other node can lead, or if the others have just had their turn.
     pub(super) fn leave_to_another(&mut self, why: String) -> Result<Activation, String> {
         if self.ending.is_none() {
-            let (me, now) = (self.parts.me, Instant::now());
-            if self.handed_over.is_some_and(|last| now - last < SEARCH_PERIOD) {
-                return Err(why);
-            }
-            let voters = self.parts.group.roster().voters;
-            // The next node in order, so that each node gets its turn.
-            let next = voters.range(me..).nth(1).or(voters.first()).copied().filter(|node| *node != me);
-            self.hand_over_to = Some(next.ok_or(why)?);
-            self.handed_over = Some(now);
+            let (me, voters) = (self.parts.me, self.parts.group.roster().voters);
+            let is_candidate = |node: &NodeKey| *node != me && self.parts.post.is_linked(*node);
+            let others: Vec<_> = voters.into_iter().filter(is_candidate).collect();
+            self.hand_over_to = Some(self.search.attempt(me, &others, Instant::now()).ok_or(why)?);
             self.ending = Some(Ending::default());
         }
         Ok(Activation::Held)

@@ -20,6 +20,7 @@ mod reads;
 mod regions;
 mod release;
 mod replies;
+mod search;
 mod sends;
 mod sessions;
 mod task;

@@ -15,6 +15,7 @@ use super::passivation::Idle;
 use super::reads::{HandlerResult, Reads};
 use super::release::Releaser;
 use super::replies::CellEvent;
+use super::search::LeaderSearch;
 use super::sends::HeldSends;
 use super::waiting_requests::WaitingRequests;
 use super::{Outbox, ReadIndexResult, Region, RegionParts, Source};
@@ -40,8 +41,8 @@ pub(super) struct OpenRegion {
     pub(super) must_close: bool,
     /// The node that may be able to run an entity that this node cannot run. The region's task hands the leadership over to it.
     pub(super) hand_over_to: Option<NodeKey>,
-    /// When this node last handed the group over for this reason.
-    pub(super) handed_over: Option<Instant>,
+    /// The recent hand-overs for this reason.
+    pub(super) search: LeaderSearch,
     pub(super) parts: RegionParts,
     pub(super) region: Arc<Region>,
     pub(super) router: Arc<Router>,
@@ -77,7 +78,7 @@ impl OpenRegion {
         parts: RegionParts,
         region: Arc<Region>,
         router: Arc<Router>,
-        handed_over: Option<Instant>,
+        search: LeaderSearch,
     ) -> Self {
         Self {
             leader,
@@ -87,7 +88,7 @@ impl OpenRegion {
             batches: VecDeque::from([Batch::new(1)]),
             must_close: false,
             hand_over_to: None,
-            handed_over,
+            search,
             parts,
             region,
             router,

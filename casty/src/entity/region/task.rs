@@ -11,6 +11,7 @@ use super::batch::Batch;
 use super::expiry::Expiry;
 use super::open::OpenRegion;
 use super::release::Releaser;
+use super::search::LeaderSearch;
 use super::unsent::shorten;
 use super::{Events, Outbox, ProposalResult, Region, RegionParts};
 use crate::base::{NodeKey, label, line, spawn_boxed};
@@ -51,8 +52,8 @@ pub(super) struct Task {
     refused: bool,
     /// Messages that did not fit into the queue of a connected peer. They are [limited](shorten) for each peer.
     unsent: Outbox,
-    /// When this node last handed the group over because it could not run an entity.
-    handed_over: Option<Instant>,
+    /// The search for another leader, as the region left it when it closed.
+    search: LeaderSearch,
 }
 
 impl Task {
@@ -69,7 +70,7 @@ impl Task {
             proposed: None,
             refused: false,
             unsent: Outbox::default(),
-            handed_over: None,
+            search: LeaderSearch::default(),
         }
     }
 
@@ -129,7 +130,7 @@ impl Task {
         let epoch = self.epoch;
         tracing::debug!(group = %self.region.group, term = leader.term, epoch, "region opened");
         let (parts, region, router) = (self.parts.clone(), self.region.clone(), self.router.clone());
-        self.open = Some(OpenRegion::new(leader, epoch, parts, region, router, self.handed_over));
+        self.open = Some(OpenRegion::new(leader, epoch, parts, region, router, self.search));
         self.announce(Leading { group: self.region.group, leader, epoch, open: true });
         self.start_singletons();
     }
@@ -146,6 +147,7 @@ impl Task {
 
     fn close(&mut self) {
         let Some(mut open) = self.open.take() else { return };
+        self.search = open.search;
         open.release_all_sends(&self.releaser);
         self.region.callers.clear();
         self.region.given_up.clear();
@@ -209,7 +211,6 @@ impl Task {
             self.close();
         }
         if let Some(to) = self.open.as_mut().and_then(|open| open.hand_over_to.take()) {
-            self.handed_over = Some(Instant::now());
             self.hand_over(to);
         }
     }
