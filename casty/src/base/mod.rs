@@ -5,6 +5,7 @@
 //! casty places an entity.
 
 mod backoff;
+mod collect;
 mod hash;
 mod ids;
 #[cfg(feature = "cluster")]
@@ -18,6 +19,7 @@ mod text;
 mod time;
 
 pub use backoff::Backoff;
+pub(crate) use collect::CollectTree;
 pub use hash::{StableHasher, StableMap, stable_hash, stable_hash_parts};
 pub use ids::{EntityId, GroupId, NodeId, NodeKey};
 #[cfg(feature = "cluster")]

@@ -27,7 +27,7 @@ use std::path::Path;
 pub use self::changes::ContractChange;
 pub use self::error::ContractError;
 use crate::actor::registration::{Registration, Registry};
-use crate::base::stable_hash_parts;
+use crate::base::{CollectTree, stable_hash_parts};
 use crate::state::Reader;
 
 /// The environment variable, and its value, that makes [`check`] write the file.
@@ -74,7 +74,7 @@ impl Contract {
         }
         let of_casty = |actor: &&Registration| (actor.rust_name)().starts_with("casty::");
         let actors = registry.all().filter(|actor| !of_casty(actor));
-        Ok(Self { actors: actors.map(|actor| (actor.name.to_owned(), ActorContract::of(actor))).collect() })
+        Ok(Self { actors: actors.map(|actor| (actor.name.to_owned(), ActorContract::of(actor))).collect_tree() })
     }
 
     /// Reads a contract from a file.
@@ -97,10 +97,14 @@ impl ActorContract {
         });
         let state = actor.entity.and_then(|entity| entity.layout()).map(|layout| StateContract {
             reader: layout.reader(),
-            shapes: layout.fields.iter().map(|field| (field.name.to_owned(), (field.shape)().to_string())).collect(),
+            shapes: layout
+                .fields
+                .iter()
+                .map(|field| (field.name.to_owned(), (field.shape)().to_string()))
+                .collect_tree(),
             events: layout.events.map(|events| (events.shape)().to_string()),
         });
-        Self { messages: messages.collect(), state }
+        Self { messages: messages.collect_tree(), state }
     }
 }
 

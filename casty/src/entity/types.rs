@@ -14,7 +14,7 @@ use super::settings::EntityTypeSettings;
 use crate::actor::entity::EntityType;
 use crate::actor::registration::Registry;
 use crate::actor::remote::NoEntity;
-use crate::base::{label, line};
+use crate::base::{StableMap, label, line};
 use crate::codec::tag;
 use crate::state::{Layout, StateMismatch};
 use crate::state::{Standing, StateShape};
@@ -88,8 +88,8 @@ pub(crate) struct EntityTypes {
     learned: Arc<watch::Sender<()>>,
     /// When requests are answered if the program does not set it for the type.
     acknowledge: Acknowledge,
-    settings: Arc<RwLock<BTreeMap<u32, EntityTypeSettings>>>,
-    meters: Arc<RwLock<BTreeMap<u32, Arc<EntityMeters>>>>,
+    settings: Arc<RwLock<StableMap<u32, EntityTypeSettings>>>,
+    meters: Arc<RwLock<StableMap<u32, Arc<EntityMeters>>>>,
 }
 
 /// Whether a region can run an entity type.

@@ -19,7 +19,7 @@ use super::transport::{Connector, acceptor_handshake, most_common};
 use super::trust::Trust;
 use super::wire::{ASKING, Access, HandshakeError, Member, Purpose};
 use super::{Cluster, ClusterError, Discovery, Inbound, Listener, Net, Settings, limits, transport};
-use crate::base::label;
+use crate::base::{CollectTree, label};
 
 /// How long the seeds have to answer in total.
 const ANSWER_AFTER: Duration = Duration::from_secs(1);
@@ -131,7 +131,7 @@ async fn find_last(
     let mut deadline = begun + ANSWER_AFTER;
     let found = timeout_at(deadline, join_all(discoveries.iter().map(|discovery| discovery.addresses()))).await;
     let mut addresses: BTreeSet<String> =
-        found.into_iter().flatten().flatten().flatten().take(limits::DISCOVERED_MAX).collect();
+        found.into_iter().flatten().flatten().flatten().take(limits::DISCOVERED_MAX).collect_tree();
     let mut answers: FuturesUnordered<_> = addresses.iter().map(|addr| ask(connector, addr.clone())).collect();
     let mut seeds = Vec::new();
     loop {

@@ -1,6 +1,5 @@
 //! Reports that the state of a group is being copied, so that a node that leaves knows whether the others make progress.
 
-use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
@@ -9,7 +8,7 @@ use tokio::time::Instant;
 
 use super::control::ControlMessage;
 use super::inner::Inner;
-use crate::base::{GroupId, NodeKey};
+use crate::base::{GroupId, NodeKey, StableMap};
 use crate::entity::allocation::Placement;
 
 /// How often the leader of a group reports that a copy has grown.
@@ -21,7 +20,7 @@ pub(super) struct Copies {
     /// The number of reports so far.
     reports: AtomicU64,
     /// For each group that this node leads and that moves: how many chunks were copied, and when this was reported.
-    reported: Mutex<BTreeMap<GroupId, (u64, Instant)>>,
+    reported: Mutex<StableMap<GroupId, (u64, Instant)>>,
 }
 
 impl Copies {

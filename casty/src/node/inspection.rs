@@ -8,7 +8,7 @@ use std::sync::Arc;
 use super::life::NodeRecord;
 use super::meta::{Meta, Topology};
 use super::recovery::RecoverError;
-use crate::base::{BoxError, GroupId, NodeId, label};
+use crate::base::{BoxError, CollectTree, GroupId, NodeId, label};
 use crate::entity::table::{RowInfo, describe_row};
 use crate::entity::{Acknowledge, EntityTypes};
 use crate::raft::Machine;
@@ -133,7 +133,7 @@ fn known(salvage: &OfflineFile, stored: &StoredGroup) -> Result<Known, BoxError>
     let types = meta.declared().map(|declared| (declared.tag(), (declared.name.clone(), declared.actor.clone())));
     Ok(Known {
         nodes: meta.topology().nodes().values().map(|entry| entry.id.clone()).collect(),
-        types: types.collect(),
+        types: types.collect_tree(),
     })
 }
 

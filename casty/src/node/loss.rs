@@ -22,7 +22,7 @@ use super::bootstrap::Charter;
 use super::control::ControlMessage;
 use super::inner::Inner;
 use super::meta::Topology;
-use crate::base::{GroupId, NodeId, NodeKey};
+use crate::base::{CollectTree, GroupId, NodeId, NodeKey, StableMap};
 use crate::entity::allocation::Placement;
 
 /// How long the message of a returned node counts. The node repeats it every second.
@@ -41,7 +41,7 @@ const CONFIRMED_AFTER: Duration = Duration::from_secs(3);
 #[derive(Default)]
 pub(super) struct Returned {
     /// The nodes that are not admitted yet, and when they last said that they have no state.
-    nodes: Mutex<BTreeMap<NodeKey, Instant>>,
+    nodes: Mutex<StableMap<NodeKey, Instant>>,
     /// Since when no group has had a majority.
     lost_since: Mutex<Option<Instant>>,
 }
@@ -105,7 +105,7 @@ impl Inner {
     pub(super) fn update_lost(&self, topology: &Topology) -> BTreeSet<NodeKey> {
         let members = self.links.cluster().map(|cluster| cluster.members()).unwrap_or_default();
         let returned = members.into_iter().filter(|member| self.returned.has(member.key));
-        let returned: BTreeMap<NodeId, u64> = returned.map(|member| (member.id, member.incarnation)).collect();
+        let returned: BTreeMap<NodeId, u64> = returned.map(|member| (member.id, member.incarnation)).collect_tree();
         let is_later = |id: &NodeId, before: u64| returned.get(id).is_some_and(|now| *now > before);
         let lost = topology.nodes().iter().filter(|(_, entry)| is_later(&entry.id, entry.incarnation));
         // A group still has the vote of a replaced node until it has changed its voters.

@@ -19,7 +19,7 @@ use super::inner::Inner;
 use super::meta::{Command, Verdict};
 use crate::actor::remote::{Address, Addressed, Naming};
 use crate::actor::{ActorRef, LookupError, SpawnError};
-use crate::base::{NodeId, NodeKey, deadline, label};
+use crate::base::{CollectTree, NodeId, NodeKey, deadline, label};
 use crate::codec::{decode, encode};
 
 /// How long a node tries to release a name. After that, the name is free when the node leaves the cluster or starts again.
@@ -51,7 +51,7 @@ impl Names {
 
     /// Replaces all names.
     pub(super) fn replace(&self, names: impl IntoIterator<Item = (Arc<str>, Address)>) {
-        *self.assigned.write() = names.into_iter().collect();
+        *self.assigned.write() = names.into_iter().collect_tree();
         self.changed.send_replace(());
     }
 

@@ -1,6 +1,5 @@
 //! Sends proposals from any node to the meta group, and returns the verdicts.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -17,7 +16,7 @@ use super::control::ControlMessage;
 use super::inner::Inner;
 use super::leave::has_replacement;
 use super::meta::{Command, Stay, Verdict};
-use crate::base::{Backoff, GroupId, NodeKey};
+use crate::base::{Backoff, GroupId, NodeKey, StableMap};
 use crate::net::Role;
 use crate::raft::Group;
 
@@ -29,7 +28,7 @@ const DECISIONS_MAX: usize = 64;
 
 /// The proposals of a node that wait for a verdict.
 pub(super) struct Proposals {
-    waiting: Mutex<BTreeMap<u64, oneshot::Sender<Verdict>>>,
+    waiting: Mutex<StableMap<u64, oneshot::Sender<Verdict>>>,
     next: AtomicU64,
     /// Limits the proposals of other nodes that this node decides at one time.
     decisions: Arc<Semaphore>,

@@ -11,7 +11,7 @@ use tokio::task::spawn_blocking;
 use super::bootstrap::Charter;
 use super::life::NodeRecord;
 use super::meta::Command;
-use crate::base::{GroupId, NodeId, NodeKey};
+use crate::base::{CollectTree, GroupId, NodeId, NodeKey};
 use crate::codec::encode;
 use crate::raft::{stored_voters, take_over};
 use crate::storage::{DiskStores, Identity, LogPosition, OfflineFile, StoreError, StoredGroup, Stores, durably};
@@ -154,7 +154,7 @@ fn gather(from: &[PathBuf], into: &Path) -> Result<Gathered, RecoverError> {
         let (first, second) = (first.salvage.file().to_owned(), other.salvage.file().to_owned());
         return Err(RecoverError::Different { first, second });
     }
-    let mut groups: BTreeSet<GroupId> = (0..=first.charter.groups).map(GroupId).collect();
+    let mut groups: BTreeSet<GroupId> = (0..=first.charter.groups).map(GroupId).collect_tree();
     for source in &sources {
         groups.extend(source.salvage.groups()?);
     }

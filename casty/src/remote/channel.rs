@@ -13,6 +13,7 @@ use super::watches;
 use crate::actor::registration::Outbound;
 use crate::actor::remote::{Address, WINDOW};
 use crate::actor::{AskFailure, ByteTarget, Ended, Env, Payload, Refusal, Rejected};
+use crate::base::StableMap;
 use crate::net::SendFailure;
 use crate::net::wire::Kind;
 
@@ -36,7 +37,7 @@ struct State {
     /// The waiting messages by ticket, one for each waiting sender.
     queue: BTreeMap<u64, Queued>,
     /// The messages that left the queue without being sent. Their senders take them back.
-    refused: BTreeMap<u64, Rejected<Outbound>>,
+    refused: StableMap<u64, Rejected<Outbound>>,
 }
 
 struct Queued {

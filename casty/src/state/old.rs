@@ -6,6 +6,7 @@ use bytes::Bytes;
 use serde::{Serialize, de::DeserializeOwned};
 
 use super::StateError;
+use crate::base::CollectTree;
 use crate::codec::fields::StateBytes;
 use crate::codec::{decode_stored, encode};
 
@@ -39,7 +40,7 @@ impl OldState {
     pub(super) fn decode(bytes: &Bytes, of: &'static str) -> Result<Self, StateError> {
         let StateBytes { version, fields } =
             StateBytes::decode(bytes).map_err(|source| StateError::Damaged { of, source })?;
-        let fields = fields.into_iter().map(|(name, value)| (name.into(), bytes.slice_ref(value))).collect();
+        let fields = fields.into_iter().map(|(name, value)| (name.into(), bytes.slice_ref(value))).collect_tree();
         Ok(Self { of, version, fields })
     }
 

@@ -3,6 +3,7 @@
 use serde::Serialize;
 
 use super::recorded::{RecordError, RecordLimits};
+use crate::base::CollectTree;
 use crate::codec::fields::{ChangeBytes, Fields, StateBytes};
 use crate::codec::{EncodeError, encode_into};
 
@@ -134,7 +135,7 @@ impl Captured {
     }
 
     fn all(&self) -> Fields<'_> {
-        self.fields.iter().map(|field| (field.name, &*field.value)).collect()
+        self.fields.iter().map(|field| (field.name, &*field.value)).collect_tree()
     }
 }
 

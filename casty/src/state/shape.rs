@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::Layout;
+use crate::base::CollectTree;
 
 /// The shape of the state that one version of a program stores: the fingerprints of its fields and of its events.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -149,12 +150,17 @@ impl Layout {
         let fields = self.fields.iter().map(|field| (field.name.to_owned(), (field.shape)().fingerprint()));
         let events = self.events.map(|events| (events.shape)().fingerprint());
         Reader {
-            shape: StateShape { version: self.version, fields: fields.collect(), events },
-            defaults: self.fields.iter().filter(|field| field.has_default).map(|field| name(&field.name)).collect(),
-            renamed: self.renamed.iter().map(|(now, before)| (name(before), name(now))).collect(),
-            removed: self.removed.iter().map(name).collect(),
-            migrated: self.migrations.iter().map(|(from, _)| *from).collect(),
-            upcast: self.events.iter().flat_map(|events| events.upcast).copied().collect(),
+            shape: StateShape { version: self.version, fields: fields.collect_tree(), events },
+            defaults: self
+                .fields
+                .iter()
+                .filter(|field| field.has_default)
+                .map(|field| name(&field.name))
+                .collect_tree(),
+            renamed: self.renamed.iter().map(|(now, before)| (name(before), name(now))).collect_tree(),
+            removed: self.removed.iter().map(name).collect_tree(),
+            migrated: self.migrations.iter().map(|(from, _)| *from).collect_tree(),
+            upcast: self.events.iter().flat_map(|events| events.upcast).copied().collect_tree(),
         }
     }
 }

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use parking_lot::RwLock;
 
 use super::{Change, Flushed, FrozenRows, RowBatch, RowReader, StagedRows, StateStore};
-use crate::base::{StableMap, stable_hash};
+use crate::base::{CollectTree, StableMap, stable_hash};
 
 /// The number of maps in a table. A map that grows moves all of its rows at once. With a million rows in one map, the lock would
 /// be held for tens of milliseconds. Copying a frozen map would take as long.
@@ -106,7 +106,7 @@ impl RowReader for Reader {
         let mut batch = RowBatch::builder();
         while let Some(part) = self.parts.last() {
             if self.keys.is_empty() {
-                self.keys = part.keys().cloned().collect();
+                self.keys = part.keys().cloned().collect_tree();
             }
             while let Some(key) = self.keys.pop_first() {
                 if let Some(value) = part.get(&key) {

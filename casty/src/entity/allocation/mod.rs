@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 pub(crate) use self::rebalance::{Layout, NodeStatus, rebalance};
 pub(crate) use self::zones::Zones;
-use crate::base::{GroupId, NodeKey};
+use crate::base::{CollectTree, GroupId, NodeKey};
 
 /// The placements of all groups, including the meta group.
 pub(crate) type Placements = BTreeMap<GroupId, Placement>;
@@ -47,7 +47,8 @@ impl Placement {
 
     /// Sets new replicas. If only their order changes, the placement stays settled.
     pub(crate) fn change(&mut self, replicas: Vec<NodeKey>) {
-        let same = |a: &[NodeKey], b: &[NodeKey]| a.iter().collect::<BTreeSet<_>>() == b.iter().collect();
+        let same =
+            |a: &[NodeKey], b: &[NodeKey]| a.iter().collect_tree::<BTreeSet<NodeKey>>() == b.iter().collect_tree();
         if !same(&self.replicas, &replicas) || !self.is_settled() {
             self.before.extend(&self.replicas);
         }
@@ -82,7 +83,7 @@ pub(crate) fn initial_placements(nodes: &[NodeKey], groups: u16, replicas: usize
     let meta = nodes[..meta_votes(nodes.len())].to_vec();
     let data = (1..=groups).map(GroupId).map(|group| (group, replicas_of(group, nodes, replicas)));
     let all = std::iter::once((GroupId::META, meta)).chain(data);
-    all.map(|(group, replicas)| (group, Placement::new(replicas))).collect()
+    all.map(|(group, replicas)| (group, Placement::new(replicas))).collect_tree()
 }
 
 #[cfg(test)]

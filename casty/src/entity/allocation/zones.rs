@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use super::meta_votes;
-use crate::base::NodeKey;
+use crate::base::{NodeKey, StableMap};
 
 /// The zones of the nodes. All nodes without a zone are together in one that has no name.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Zones(BTreeMap<NodeKey, String>);
+pub(crate) struct Zones(StableMap<NodeKey, String>);
 
 impl Zones {
     /// Records the zone of a node. It never changes.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::base::SessionId;
+use crate::base::{CollectTree, SessionId};
 use crate::entity::protocol::RouterMessage;
 
 /// The most bytes of messages that wait for room in the queue of one connected peer. The queue itself takes as many.
@@ -27,7 +27,7 @@ pub(super) fn shorten(messages: &mut Vec<RouterMessage>) -> Vec<RouterMessage> {
     // then.
     let before = messages.extract_if(.., |message| matches!(message, RouterMessage::Reopen { .. }));
     let again: BTreeMap<SessionId, u64> =
-        before.chain(dropped.iter().cloned()).filter_map(|message| session_of(&message)).collect();
+        before.chain(dropped.iter().cloned()).filter_map(|message| session_of(&message)).collect_tree();
     messages.extend(again.into_iter().map(|(session, counter)| RouterMessage::Reopen { session, counter }));
     dropped
 }

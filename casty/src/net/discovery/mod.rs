@@ -23,7 +23,7 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use tokio::net::lookup_host;
 
-use crate::base::BoxError;
+use crate::base::{BoxError, CollectTree};
 
 /// A source of addresses of nodes.
 ///
@@ -87,7 +87,7 @@ impl DnsDiscovery {
 impl Discovery for DnsDiscovery {
     fn addresses(&self) -> BoxFuture<'_, Result<Vec<String>, BoxError>> {
         async {
-            let found: BTreeSet<_> = lookup_host((self.host.as_str(), self.port)).await?.collect();
+            let found: BTreeSet<_> = lookup_host((self.host.as_str(), self.port)).await?.collect_tree();
             Ok(found.into_iter().map(|addr| addr.to_string()).collect())
         }
         .boxed()

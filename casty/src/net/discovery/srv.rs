@@ -14,7 +14,7 @@ use hickory_resolver::proto::rr::{Name, RData};
 use tokio::time::timeout;
 
 use super::{Discovery, SrvError};
-use crate::base::{BoxError, label, line};
+use crate::base::{BoxError, CollectTree, label, line};
 use crate::net::limits::DISCOVERED_MAX;
 
 /// The time limit of one query to a name server. Each query is repeated once, and all of this fits into the time limit
@@ -82,7 +82,7 @@ impl SrvDiscovery {
             RData::SRV(srv) if !srv.target.is_root() => Some((srv.target.clone(), srv.port)),
             _ => None,
         });
-        let targets: BTreeSet<_> = targets.take(DISCOVERED_MAX).collect();
+        let targets: BTreeSet<_> = targets.take(DISCOVERED_MAX).collect_tree();
         let count = targets.len();
         let asked = targets.into_iter().map(|target| addresses(&resolver, target));
         let mut asked = stream::iter(asked).buffer_unordered(TARGETS_AT_ONCE);

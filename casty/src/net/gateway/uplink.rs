@@ -18,7 +18,7 @@ use tokio_util::task::AbortOnDropHandle;
 use super::envelope::Envelope;
 use super::news::News;
 use super::{outbox, timings, write};
-use crate::base::{BoxError, NodeKey, StableMap, label, line, spawn_boxed};
+use crate::base::{BoxError, CollectTree, NodeKey, StableMap, label, line, spawn_boxed};
 use crate::codec::decode;
 use crate::net::limits::{BULK_BYTES_MAX, DISCOVERED_MAX};
 use crate::net::transport::{Connector, DialledConnection, FailureLog, Outbox};
@@ -249,7 +249,7 @@ impl Shared {
 
     /// Returns the addresses where nodes may be: those from the configuration and those of known members.
     async fn addresses(&self) -> Vec<String> {
-        let mut addresses: BTreeSet<_> = self.state().members.values().map(|member| member.addr.clone()).collect();
+        let mut addresses: BTreeSet<_> = self.state().members.values().map(|member| member.addr.clone()).collect_tree();
         for discovery in &self.discoveries {
             match self.discover(&**discovery).await {
                 Ok(found) => addresses.extend(found.into_iter().take(DISCOVERED_MAX)),

@@ -14,7 +14,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use super::handshake::DialledConnection;
 use super::keep::handle_link_error;
 use super::peers::INTRODUCED_FOR;
-use crate::base::{BoxError, label};
+use crate::base::{BoxError, CollectTree, label};
 use crate::net::Discovery;
 use crate::net::limits::DISCOVERED_MAX;
 use crate::net::mesh::Mesh;
@@ -55,7 +55,7 @@ impl Seeds {
         let all = clusters.wait_for(|clusters| clusters.values().all(Option::is_some));
         let _ = timeout(CHOICE_MAX, all).await;
         let ids: Vec<u64> = self.clusters.borrow().values().copied().flatten().flatten().collect();
-        let different = ids.iter().collect::<BTreeSet<_>>().len();
+        let different = ids.iter().collect_tree::<BTreeSet<u64>>().len();
         most_common(ids.into_iter()).map(|id| (id, different))
     }
 }
@@ -94,7 +94,7 @@ async fn find(mesh: &Mesh, discovery: &dyn Discovery) -> Result<BTreeSet<String>
     let max = mesh.timings.handshake_max;
     let found = timeout(max, discovery.addresses()).await;
     let found = found.map_err(|_| format!("{discovery:?} did not answer within {max:?}"))??;
-    Ok(found.into_iter().take(DISCOVERED_MAX).collect())
+    Ok(found.into_iter().take(DISCOVERED_MAX).collect_tree())
 }
 
 /// Starts to follow new addresses, and stops following those that were not returned again.

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 
 use super::labels::{Labels, LabelsError, bounded_list};
-use crate::base::{NodeId, NodeKey};
+use crate::base::{CollectTree, NodeId, NodeKey};
 
 /// The greatest length of the name of a node or a cluster, and of an address, in bytes.
 pub const NAME_BYTES_MAX: usize = 255;
@@ -142,7 +142,7 @@ impl TryFrom<WireMember> for Member {
                 return Err(InvalidMember::Name { what, bytes: name.len() });
             }
         }
-        let labels = Labels { roles: roles.into_iter().collect(), metadata: metadata.into_iter().collect() };
+        let labels = Labels { roles: roles.into_iter().collect_tree(), metadata: metadata.into_iter().collect_tree() };
         labels.check()?;
         Ok(Self { bump, ..Self::new(id, incarnation, addr, role).with_labels(labels) })
     }

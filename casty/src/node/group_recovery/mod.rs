@@ -28,7 +28,7 @@ use super::Node;
 use super::control::ControlMessage;
 use super::inner::Inner;
 use super::meta::{Command, Topology, Verdict};
-use crate::base::{GroupId, NodeKey, line};
+use crate::base::{GroupId, NodeKey, StableMap, line};
 
 /// How long the nodes have to describe their replicas. A node that has crashed is known to be unreachable by then.
 const SURVEY_MAX: Duration = Duration::from_secs(10);
@@ -45,7 +45,7 @@ const PERIOD: Duration = Duration::from_millis(10);
 /// The attempts of this node that wait for answers.
 #[derive(Default)]
 pub(super) struct Recoveries {
-    waiting: Mutex<BTreeMap<u64, mpsc::Sender<(NodeKey, RecoveryAnswer)>>>,
+    waiting: Mutex<StableMap<u64, mpsc::Sender<(NodeKey, RecoveryAnswer)>>>,
     next: AtomicU64,
 }
 

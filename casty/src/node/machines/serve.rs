@@ -13,7 +13,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval};
 use super::access::Access;
 use super::adapter::{Entry, MachineCopy};
 use super::{Applied, MachineMessage, ReadIndex};
-use crate::base::{GroupId, NodeKey};
+use crate::base::{GroupId, NodeKey, StableMap};
 use crate::codec::{decode, encode};
 use crate::entity::Expiry;
 use crate::net::Lane;
@@ -32,7 +32,7 @@ const EXPIRY_PERIOD: Duration = Duration::from_secs(10);
 pub(in crate::node) struct Machines {
     copies: Mutex<BTreeMap<GroupId, AnyMachine>>,
     /// The program's access to each machine, by name.
-    accesses: Mutex<BTreeMap<String, Arc<Access>>>,
+    accesses: Mutex<StableMap<String, Arc<Access>>>,
     starting: Mutex<BTreeSet<String>>,
     waiting: Mutex<BTreeMap<u64, Waiting>>,
     next: AtomicU64,

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use super::command::{Command, Verdict};
 use super::machines::Offered;
-use crate::base::{GroupId, Level, NodeId, NodeKey};
+use crate::base::{CollectTree, GroupId, Level, NodeId, NodeKey};
 use crate::entity::allocation::{Placement, Placements, initial_placements};
 use crate::net::{Member, Role};
 use crate::node::bootstrap::{Charter, Founder};
@@ -63,7 +63,7 @@ impl Topology {
             (founder.key(), Entry { id, incarnation, role: Role::Replica, stay: Stay::Stays })
         };
         Self {
-            nodes: charter.founders.iter().map(entry).collect(),
+            nodes: charter.founders.iter().map(entry).collect_tree(),
             placements: initial_placements(&charter.keys(), charter.groups, usize::from(charter.replicas)),
             gone: BTreeMap::new(),
             machines: BTreeMap::new(),
@@ -221,7 +221,7 @@ impl Topology {
         for offered in self.machines.values_mut().filter(|offered| offered.begun) {
             offered.nodes.entry(me).or_default();
         }
-        let begun: BTreeSet<_> = self.placements.keys().copied().filter(|group| self.has_begun(*group)).collect();
+        let begun: BTreeSet<_> = self.placements.keys().copied().filter(|group| self.has_begun(*group)).collect_tree();
         for (_, placement) in self.placements.iter_mut().filter(|(group, _)| begun.contains(*group)) {
             *placement = Placement { epoch: placement.epoch + 1, ..Placement::new(vec![me]) };
         }

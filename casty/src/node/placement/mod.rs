@@ -26,7 +26,7 @@ use self::rise::Rise;
 use super::NotReady;
 use super::inner::Inner;
 use super::meta::{Command, Topology, Verdict};
-use crate::base::{GroupId, NodeKey, label, line};
+use crate::base::{CollectTree, GroupId, NodeKey, StableMap, label, line};
 use crate::entity::allocation::Zones;
 use crate::entity::region::ENDINGS_MAX;
 use crate::net::Member;
@@ -66,7 +66,7 @@ struct UnderWay {
     /// Groups with a step in progress.
     groups: BTreeSet<GroupId>,
     /// Groups whose leadership this node has tried to transfer, and when it may try again.
-    paused: BTreeMap<GroupId, Instant>,
+    paused: StableMap<GroupId, Instant>,
     /// Whether proposals for the cluster are in progress.
     plan: bool,
     /// Since when this node has been unfit to lead.
@@ -269,7 +269,7 @@ impl Inner {
         self.notify_removed();
         let mut under_way = self.reconciler.under_way.lock();
         let leads_since = *under_way.leads_since.get_or_insert(now);
-        let absent = under_way.absent.iter().map(|(node, since)| (*node, (*since).max(leads_since))).collect();
+        let absent = under_way.absent.iter().map(|(node, since)| (*node, (*since).max(leads_since))).collect_tree();
         let reachable = members.iter().map(|member| member.key).collect();
         let belongs = |member: &Member| self.origins.is_known(member.key);
         let joined = members.into_iter().filter(|member| belongs(member) || member.key == self.me).collect();

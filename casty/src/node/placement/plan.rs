@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::base::{GroupId, NodeKey};
+use crate::base::{CollectTree, GroupId, NodeKey};
 use crate::entity::allocation::{Layout, NodeStatus, Zones, rebalance};
 use crate::net::{Member, Role};
 use crate::node::meta::{Command, Stay, Topology};
@@ -56,10 +56,10 @@ fn placements(topology: &Topology, view: &View) -> Vec<Command> {
         Stay::Stays if view.reachable.contains(&node) => NodeStatus::Available,
         Stay::Stays => NodeStatus::Unreachable,
     };
-    let nodes = holds.map(|(node, entry)| (*node, standing(*node, entry.stay))).collect();
-    let machines = topology.machines().collect();
+    let nodes = holds.map(|(node, entry)| (*node, standing(*node, entry.stay))).collect_tree();
+    let machines = topology.machines().collect_tree();
     let begun = topology.placements().iter().filter(|(group, _)| topology.has_begun(**group));
-    let placements = begun.map(|(group, placement)| (*group, placement.clone())).collect();
+    let placements = begun.map(|(group, placement)| (*group, placement.clone())).collect_tree();
     let replicas = topology.replicas();
     let (placements, nodes, machines, zones) = (&placements, &nodes, &machines, &view.zones);
     let changes = rebalance(&Layout { placements, nodes, replicas, machines, zones });

@@ -4,12 +4,12 @@
 //! 2. Each node closes its files to releases that cannot read it.
 //! 3. The meta group decides that the level has begun.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use tokio::time::Instant;
 
-use crate::base::{Level, NodeKey, label};
+use crate::base::{Level, NodeKey, StableMap, label};
 use crate::net::Member;
 use crate::node::meta::{Command, Topology};
 
@@ -22,9 +22,9 @@ pub(super) struct Rise {
     /// The level that all nodes can read, and since when.
     able: Option<(u16, Instant)>,
     /// The level for which each node has prepared.
-    prepared: BTreeMap<NodeKey, u16>,
+    prepared: StableMap<NodeKey, u16>,
     /// When each node was asked last.
-    asked: BTreeMap<NodeKey, Instant>,
+    asked: StableMap<NodeKey, Instant>,
     /// Nodes that cannot join, and whose refusal is already in the log.
     too_old: BTreeSet<NodeKey>,
 }

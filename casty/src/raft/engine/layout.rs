@@ -17,6 +17,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use super::types::{
     AppendRequest, Command, EngineVote, Entry, LogId, SnapshotMeta, StoredMembership, TypeConfig, log_id, position,
 };
+use crate::base::CollectTree;
 use crate::codec;
 use crate::storage::LogPosition;
 
@@ -90,7 +91,7 @@ impl HasLayout for Membership<u64, ()> {
     type Layout = (Vec<BTreeSet<u64>>, BTreeMap<u64, ()>);
 
     fn to_layout(&self) -> Self::Layout {
-        (self.get_joint_config().clone(), self.nodes().map(|(node, ())| (*node, ())).collect())
+        (self.get_joint_config().clone(), self.nodes().map(|(node, ())| (*node, ())).collect_tree())
     }
 
     fn from_layout((voters, nodes): Self::Layout) -> Result<Self, LayoutError> {

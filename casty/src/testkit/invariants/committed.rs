@@ -1,9 +1,8 @@
 //! Checks that committed entries never change.
 
-use std::collections::BTreeMap;
-
 use super::Invariant;
 use super::entries::{Reader, hash_of};
+use crate::base::StableMap;
 use crate::testkit::sim::{Cluster, ClusterGroup, Replica};
 
 /// Checks that all replicas that have committed an index hold the same entry there (Ongaro and Ousterhout 2014, figure 3, "leader
@@ -11,7 +10,7 @@ use crate::testkit::sim::{Cluster, ClusterGroup, Replica};
 #[derive(Default)]
 pub(super) struct CommittedEntriesNeverChange {
     reader: Reader,
-    entries: BTreeMap<(ClusterGroup, u64), (u64, u64)>,
+    entries: StableMap<(ClusterGroup, u64), (u64, u64)>,
 }
 
 impl Invariant for CommittedEntriesNeverChange {

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::lists::{answered, reads};
+use crate::base::CollectTree;
 use crate::testkit::history::{End, Operation};
 use crate::testkit::linearizability::Model;
 use crate::testkit::linearizability::models::{AppendListInput, AppendListOutput};
@@ -23,7 +24,7 @@ impl LongestReadModel {
     /// had no visible effect.
     pub(super) fn of(operations: &[Op]) -> Option<(Self, Vec<Op>)> {
         let (_, tokens) = reads(operations).max_by_key(|(_, tokens)| tokens.len())?;
-        let known: BTreeSet<_> = tokens.iter().collect();
+        let known: BTreeSet<_> = tokens.iter().copied().collect_tree();
         if answered(operations).any(|(token, ..)| !known.contains(&token)) {
             return None;
         }

@@ -1,15 +1,13 @@
 //! A reader that returns each new log entry of a cluster's replicas once.
 
-use std::collections::BTreeMap;
-
-use crate::base::stable_hash;
+use crate::base::{StableMap, stable_hash};
 use crate::storage::{LogEntry, LogPosition, LogStore, Payload};
 use crate::testkit::sim::{ClusterGroup, Replica};
 
 /// The position up to which each replica was read. The key is the node, its incarnation and the group.
 #[derive(Default)]
 pub(super) struct Reader {
-    read: BTreeMap<(usize, u64, ClusterGroup), LogPosition>,
+    read: StableMap<(usize, u64, ClusterGroup), LogPosition>,
 }
 
 impl Reader {

@@ -1,15 +1,13 @@
 //! Checks that a term has one leader.
 
-use std::collections::BTreeMap;
-
 use super::Invariant;
-use crate::base::NodeKey;
+use crate::base::{NodeKey, StableMap};
 use crate::testkit::sim::{Cluster, ClusterGroup};
 
 /// Checks that all nodes that know the leader of a term agree on it (Ongaro and Ousterhout 2014, figure 3, "election safety").
 #[derive(Default)]
 pub(super) struct OneLeaderPerTerm {
-    leaders: BTreeMap<(ClusterGroup, u64), NodeKey>,
+    leaders: StableMap<(ClusterGroup, u64), NodeKey>,
 }
 
 impl Invariant for OneLeaderPerTerm {

@@ -1,9 +1,8 @@
 //! Checks that logs match.
 
-use std::collections::BTreeMap;
-
 use super::Invariant;
 use super::entries::{Reader, hash_of};
+use crate::base::StableMap;
 use crate::storage::LogPosition;
 use crate::testkit::sim::{Cluster, ClusterGroup};
 
@@ -16,7 +15,7 @@ use crate::testkit::sim::{Cluster, ClusterGroup};
 pub(super) struct LogsMatch {
     reader: Reader,
     /// The hash of each entry, and the term of the entry before it if that entry was read.
-    entries: BTreeMap<(ClusterGroup, LogPosition), (u64, Option<u64>)>,
+    entries: StableMap<(ClusterGroup, LogPosition), (u64, Option<u64>)>,
 }
 
 impl Invariant for LogsMatch {

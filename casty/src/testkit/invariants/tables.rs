@@ -1,16 +1,14 @@
 //! Checks that replicas agree on their state.
 
-use std::collections::BTreeMap;
-
 use super::Invariant;
-use crate::base::stable_hash_parts;
+use crate::base::{StableMap, stable_hash_parts};
 use crate::testkit::sim::{Cluster, ClusterGroup};
 
 /// Checks that replicas that have applied the same number of entries hold the same rows and the same stored replies.
 #[derive(Default)]
 pub(super) struct TablesAgree {
-    hashes: BTreeMap<(ClusterGroup, u64), u64>,
-    seen: BTreeMap<(usize, u64, ClusterGroup), u64>,
+    hashes: StableMap<(ClusterGroup, u64), u64>,
+    seen: StableMap<(usize, u64, ClusterGroup), u64>,
 }
 
 impl Invariant for TablesAgree {

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::host::Host;
-use crate::base::{GroupId, NodeKey};
+use crate::base::{CollectTree, GroupId, NodeKey};
 use crate::entity::table::SharedState;
 use crate::net::Role;
 use crate::node::Node;
@@ -22,7 +22,7 @@ pub struct Cluster<'a> {
 }
 
 /// A group of one cluster. A run can have several clusters, because the nodes found another one if the first did not form.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct ClusterGroup {
     pub(crate) cluster_id: u64,
     pub(crate) id: GroupId,
@@ -92,7 +92,7 @@ impl<'a> Cluster<'a> {
             .iter()
             .flat_map(|(_, key, node)| node.rosters().into_iter().map(|(group, _)| (*key, group)))
             .filter(|(key, _)| !lost.contains(key))
-            .collect();
+            .collect_tree();
         let keeps = |group: GroupId, voters: &mut dyn Iterator<Item = &NodeKey>| {
             let (all, left) = voters
                 .fold((0, 0), |(all, left), voter| (all + 1, left + usize::from(held.contains(&(*voter, group)))));

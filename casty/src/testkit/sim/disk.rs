@@ -3,7 +3,6 @@
 //! Without disks, a node keeps its logs in memory and loses them in a crash, like a node without a `data_dir`. With disks, a
 //! node has the same store as in production, on a [simulated disk](SimulatedDisk).
 
-use std::collections::BTreeMap;
 use std::io;
 use std::ops::Range;
 use std::sync::Arc;
@@ -12,7 +11,7 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until};
 
-use crate::base::GroupId;
+use crate::base::{GroupId, StableMap};
 use crate::storage::{
     DiskStores, Flushed, LogBounds, LogEntry, LogPosition, LogStore, MemoryLog, MemoryState, SimulatedDisk, StateStore,
     Stores, Vote,
@@ -67,7 +66,7 @@ impl Disk {
 /// The logs of one process, in memory.
 #[derive(Default)]
 pub(super) struct SimDisk {
-    logs: Mutex<BTreeMap<GroupId, Arc<SimLog>>>,
+    logs: Mutex<StableMap<GroupId, Arc<SimLog>>>,
     /// How long a flush takes.
     delay: Arc<Mutex<Duration>>,
 }

@@ -4,6 +4,8 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::time::Duration;
 
+use crate::base::CollectTree;
+
 /// A kind of fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[non_exhaustive]
@@ -115,14 +117,14 @@ impl Faults {
     /// Returns all kinds of faults that a cluster without disks survives. On average, two faults begin each second. Each lasts up
     /// to three seconds.
     pub fn all() -> Self {
-        let kinds = FaultKind::each().filter(|kind| !kind.needs_disks()).collect();
+        let kinds = FaultKind::each().filter(|kind| !kind.needs_disks()).collect_tree();
         Self { kinds, every: Duration::from_millis(500), longest: Duration::from_secs(3) }
     }
 
     /// Returns all kinds of faults, with the frequency and duration of [`all`](Self::all). Use it with
     /// [`Sim::durable`](super::Sim::durable).
     pub fn with_disks() -> Self {
-        Self { kinds: FaultKind::each().collect(), ..Self::all() }
+        Self { kinds: FaultKind::each().collect_tree(), ..Self::all() }
     }
 
     /// Returns a configuration without faults. Add kinds with [`with`](Self::with).

@@ -19,7 +19,7 @@ use super::plan::{Plan, SEEDS};
 use super::scenario::{Check, Scenario, Verdict};
 use super::sim::Sim;
 use super::trace::Trace;
-use crate::base::NodeId;
+use crate::base::{CollectTree, NodeId};
 use crate::client::ClientConfig;
 use crate::net::Tls;
 use crate::node::{Durability, NodeConfig};
@@ -267,7 +267,7 @@ impl Simulation {
         let running = || self.hosts.iter().filter_map(|host| host.incarnation()?.process.node());
         let keys: BTreeSet<_> = running().map(|node| node.me().key).collect();
         let known = running().flat_map(|node| node.cluster_nodes());
-        known.filter(|(key, _)| !keys.contains(key)).map(|(_, id)| id).collect()
+        known.filter(|(key, _)| !keys.contains(key)).map(|(_, id)| id).collect_tree()
     }
 
     fn all_ready(&self) -> bool {

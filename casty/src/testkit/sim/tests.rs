@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use super::clock::STEP;
 use super::{Cluster, FaultKind, Faults, Sim};
-use crate::base::NodeKey;
+use crate::base::{NodeKey, StableMap};
 use crate::prelude::*;
 
 /// The longest time from the start of a node until the cluster admits it.
@@ -83,7 +83,7 @@ fn run_distant_nodes(timeouts: Option<(Duration, Duration)>) -> Result<(), Strin
     let mut sim = Sim::new(3).lasting(Duration::from_secs(30));
     (sim.distance, sim.timeouts) = (Duration::from_millis(150), timeouts);
     let ran = sim.run_one(0, |run| {
-        let mut terms = BTreeMap::new();
+        let mut terms = StableMap::default();
         run.always(("a leader that is not disturbed stays", move |cluster: &Cluster<'_>| {
             if cluster.now() < Duration::from_secs(15) {
                 return Ok(());

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use super::entries::Change;
 use super::objects::{AccountInput, AccountOutput};
+use crate::base::CollectTree;
 use crate::testkit::history::{History, Operation};
 use crate::testkit::linearizability::models::{
     AppendListInput, AppendListOutput, CounterInput, RegisterInput, RegisterOutput,
@@ -130,7 +131,7 @@ impl<I, O> Histories<I, O> {
         I: Clone,
         O: Clone,
     {
-        self.by_id.lock().iter().map(|(id, history)| (id.clone(), history.operations())).collect()
+        self.by_id.lock().iter().map(|(id, history)| (id.clone(), history.operations())).collect_tree()
     }
 }
 

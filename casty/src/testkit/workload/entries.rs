@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::books::{Books, Histories, Inner, Recording};
 use super::objects::{AccountInput, AccountOutput};
+use crate::base::CollectTree;
 use crate::testkit::history::Operation;
 use crate::testkit::linearizability::models::{
     AppendListInput, AppendListOutput, CounterInput, RegisterInput, RegisterOutput,
@@ -90,7 +91,7 @@ fn apply_change<I, O>(places: &mut OperationsByPlace<I, O>, change: Change<I, O>
 }
 
 fn operations<I, O>(places: OperationsByPlace<I, O>) -> BTreeMap<String, Vec<Operation<I, O>>> {
-    places.into_iter().map(|(object, places)| (object, places.into_values().collect())).collect()
+    places.into_iter().map(|(object, places)| (object, places.into_values().collect())).collect_tree()
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Placement, Placements, Zones};
-use crate::base::{GroupId, NodeKey};
+use crate::base::{CollectTree, GroupId, NodeKey};
 
 /// The most data groups that change their replicas at the same time. Each of them copies its state to a new replica.
 const CHANGES_MAX: usize = 4;
@@ -101,7 +101,7 @@ struct View<'a> {
 
 impl<'a> View<'a> {
     fn new(layout: &'a Layout<'a>) -> Self {
-        let none = || layout.nodes.keys().map(|node| (*node, 0)).collect::<BTreeMap<_, _>>();
+        let none = || layout.nodes.keys().map(|node| (*node, 0)).collect_tree::<BTreeMap<_, _>>();
         let mut view = Self { layout, held: none(), led: none() };
         for (group, placement) in layout.placements {
             view.count(*group, &placement.replicas, 1);

@@ -1,10 +1,12 @@
 //! The state and the latency of the links between hosts.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rand::RngExt;
 use rand::rngs::StdRng;
+
+use crate::base::StableMap;
 
 /// The number of a host.
 pub(in crate::testkit::sim) type Host = usize;
@@ -18,7 +20,7 @@ const STRAGGLING_MS: std::ops::RangeInclusive<u64> = 5..=60;
 #[derive(Clone, Debug, Default)]
 pub(in crate::testkit::sim) struct Links {
     cut: BTreeSet<(Host, Host)>,
-    slow: BTreeMap<(Host, Host), Duration>,
+    slow: StableMap<(Host, Host), Duration>,
     /// The extra latency of all links.
     distance: Duration,
 }

@@ -13,6 +13,7 @@ use rand::rngs::StdRng;
 use super::dial::Dial;
 use super::links::{Host, Links};
 use super::pipe::{Pipe, Segment};
+use crate::base::StableMap;
 use crate::testkit::sim::clock::SimClock;
 use crate::testkit::sim::trace::Trace;
 
@@ -31,7 +32,7 @@ pub(super) struct State {
     pub(super) links: Links,
     /// Hosts without power. They send nothing, so their peers do not see their connections close.
     pub(super) powered_off: BTreeSet<Host>,
-    pub(super) listeners: BTreeMap<String, Listening>,
+    pub(super) listeners: StableMap<String, Listening>,
     pub(super) dials: BTreeMap<u64, Dial>,
     pub(super) connections: BTreeMap<u64, Connection>,
     next: u64,
@@ -57,7 +58,7 @@ impl Network {
             rng: StdRng::seed_from_u64(seed),
             links: Links::default(),
             powered_off: BTreeSet::new(),
-            listeners: BTreeMap::new(),
+            listeners: StableMap::default(),
             dials: BTreeMap::new(),
             connections: BTreeMap::new(),
             next: 0,
