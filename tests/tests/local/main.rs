@@ -7,6 +7,7 @@ mod cycles;
 mod deadlines;
 mod ending;
 mod exporters;
+mod fairness;
 mod generics;
 mod idle;
 mod instruments;

@@ -19,7 +19,7 @@ pub(super) struct End<A: Actor> {
     /// Whether the actor stops normally: it was stopped or drained, or lost its last reference.
     normal: bool,
     /// The number of messages that were handled since the last update of the metrics. When it reaches
-    /// [`BUDGET`](super::BUDGET), the actor updates the metrics and yields.
+    /// [`BUDGET`](super::time_slice::BUDGET), the actor updates the metrics and may yield.
     pub(super) handled: u32,
 }
 

@@ -5,6 +5,7 @@ mod end;
 mod recover;
 #[cfg(feature = "testkit")]
 mod stand_in;
+mod time_slice;
 
 use std::any::Any;
 use std::future::{Future, poll_fn};
@@ -33,9 +34,6 @@ use super::supervision::{Factory, Halt};
 use super::watch::StopReason;
 use super::{Actor, Ctx, Failure};
 use crate::base::BoxError;
-
-/// An actor yields to other tasks after this many messages. A task that reads a tokio channel yields as often.
-const BUDGET: u32 = 128;
 
 /// Runs an actor from its start to its end.
 ///
@@ -138,9 +136,11 @@ fn handle_messages<A: Actor>(runner: &mut Runner<A>) -> impl Future<Output = Int
                     return interrupt;
                 }
             }
-            if runner.end.handled >= BUDGET {
+            if runner.end.handled >= time_slice::BUDGET {
                 runner.end.count_handled();
-                Box::pin(tokio::task::yield_now()).await;
+                if time_slice::must_yield() {
+                    Box::pin(tokio::task::yield_now()).await;
+                }
             }
             let Some(msg) = runner.ctx.next(&mut runner.end.batch) else {
                 match poll_fn(|cx| poll_wait(runner, cx)).await {
