@@ -16,6 +16,8 @@ mod request;
 mod rng;
 mod task;
 mod text;
+#[cfg(all(test, feature = "cluster"))]
+mod thorough;
 mod time;
 
 pub use backoff::Backoff;
@@ -29,6 +31,8 @@ pub use request::{Caller, Callers, RequestId, SessionId};
 pub(crate) use rng::ThreadRng;
 pub(crate) use task::{spawn_boxed, spawn_boxed_on};
 pub use text::{Plain, label, line};
+#[cfg(all(test, feature = "cluster"))]
+pub(crate) use thorough::repetitions;
 pub(crate) use time::{deadline, saturating_add};
 
 /// An error of any type from the user's code.

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use casty::prelude::*;
 use casty::testkit::sim::{Client, Faults, Scenario, Sim};
+use casty_tests::thorough::repetitions;
 
 /// The message number `n` of a sender.
 #[message]
@@ -97,7 +98,7 @@ async fn count(mut client: Client, shared: Shared) {
 #[test]
 fn messages_stay_in_order_and_replies_reach_their_callers_under_all_faults() {
     let shared = Shared::default();
-    Sim::new(3).faults(Faults::all()).lasting(Duration::from_secs(6)).run(0..30, |run| {
+    Sim::new(3).faults(Faults::all()).lasting(Duration::from_secs(6)).run(0..repetitions(10, 30), |run| {
         *shared.address.lock().unwrap() = None;
         counting(run, &shared);
     });

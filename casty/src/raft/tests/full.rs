@@ -7,6 +7,7 @@ use tokio::time::sleep;
 
 use super::cluster::{Cluster, soon};
 use super::disk::DiskLog;
+use crate::base::repetitions;
 use crate::raft::RaftSettings;
 use crate::storage::LogStore;
 
@@ -62,7 +63,8 @@ async fn a_group_whose_vote_has_waited_for_space_continues() {
     logs[full].fill(false);
     cluster.isolate(leader);
     a_vote_waits(&logs[full]).await;
-    sleep(Duration::from_secs(3_600)).await;
+    // The ticks of the consensus library fill its queue after 82 s.
+    sleep(Duration::from_secs(repetitions(240, 3_600))).await;
     logs[full].free();
     let (next, _) = cluster.leader_among(&[full, other]).await;
     cluster.write(next, 10..30).await;

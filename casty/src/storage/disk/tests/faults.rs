@@ -12,7 +12,7 @@ use rand::{RngExt, SeedableRng};
 
 use super::disk::FaultyDisk;
 use super::{GROUP, at, loaded, snapshot};
-use crate::base::GroupId;
+use crate::base::{GroupId, repetitions};
 use crate::storage::suite::{durable, entries};
 use crate::storage::{Change, LogBounds, LogEntry, LogStore, RowBatch, StoredSnapshot, Stores, Vote};
 
@@ -160,8 +160,8 @@ impl LogContent {
 
 #[test]
 fn a_loss_of_power_loses_no_acknowledged_write() {
-    let mut incomplete = 0;
-    for seed in 0..100 {
+    let (seeds, mut incomplete) = (repetitions(30, 100), 0);
+    for seed in 0..seeds {
         let mut rng = StdRng::seed_from_u64(seed);
         let (folder, disk) = (tempfile::tempdir().unwrap(), FaultyDisk::default());
         let stores = disk.open(folder.path());
@@ -228,7 +228,7 @@ fn a_loss_of_power_loses_no_acknowledged_write() {
         let moment = moments.iter().rposition(|moment| *moment == left);
         let moment = moment.unwrap_or_else(|| panic!("seed {seed}: the store never had this state: {:?}", left.bounds));
         assert!(moment >= acknowledged, "seed {seed}: moment {moment}, acknowledged {acknowledged}");
-        incomplete += usize::from(moment + 1 < moments.len());
+        incomplete += u64::from(moment + 1 < moments.len());
         // The same holds for snapshots, but a snapshot may become durable later than the log.
         let through = snapshot.as_ref().map_or(0, |snapshot| snapshot.through.index + 1);
         assert!(through >= durable, "seed {seed}");
@@ -236,7 +236,7 @@ fn a_loss_of_power_loses_no_acknowledged_write() {
         assert!(left.bounds.purged.is_none_or(|purged| purged.index < through), "seed {seed}: the state is missing");
         assert!(left.bounds.last.map_or(0, |last| last.index + 1) >= through, "seed {seed}: it is ahead of the log");
     }
-    assert!(incomplete > 10, "in {incomplete} runs something was lost");
+    assert!(incomplete > seeds / 10, "in {incomplete} runs something was lost");
 }
 
 #[test]
