@@ -18,6 +18,7 @@ const TIME_SLICE: Duration = Duration::from_micros(100);
 
 thread_local! {
     static LAST_YIELD: Cell<Option<Instant>> = const { Cell::new(None) };
+    static LAST_CHECK: Cell<Option<Instant>> = const { Cell::new(None) };
 }
 
 /// Returns whether an actor that has used its [`BUDGET`] has to yield now.
@@ -28,7 +29,8 @@ pub(super) fn must_yield() -> bool {
 
 fn must_yield_at(now: Instant) -> bool {
     // On a paused clock, the time slice would never end.
-    let continues = LAST_YIELD.get().is_some_and(|last| last < now && now < last + TIME_SLICE);
+    let clock_runs = LAST_CHECK.replace(Some(now)) != Some(now);
+    let continues = clock_runs && LAST_YIELD.get().is_some_and(|last| last < now && now < last + TIME_SLICE);
     if !continues {
         LAST_YIELD.set(Some(now));
     }
@@ -44,6 +46,6 @@ mod tests {
         let start = Instant::now();
         let yields_after = |micros| must_yield_at(start + Duration::from_micros(micros));
         assert_eq!([0, 1, 99, 100, 199, 5_000].map(yields_after), [true, false, false, true, false, true]);
-        assert_eq!([5_000, 5_000].map(yields_after), [true, true]);
+        assert_eq!([5_000, 5_050, 5_050, 5_050].map(yields_after), [true, false, true, true]);
     }
 }
