@@ -170,8 +170,8 @@ pub(crate) enum RouterMessage {
     Closed { epoch: u64 },
     /// The cluster has expired this origin. The router has to continue under a new one.
     Expired { origin: NodeKey },
-    /// This leader hands the group over, because handlers hold all its threads. This request is one of them. Only [later
-    /// releases](super::FrameTransport::is_later) get this.
+    /// This leader hands the group over, because handlers hold all its threads. This request is one of them. It has a frame of
+    /// its own, because release 0.1.0 drops the whole frame, and a region does not know the release of a client.
     HoldsThread { session: SessionId, sequence: u64, leader: LeaderId },
 }
 

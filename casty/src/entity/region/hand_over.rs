@@ -111,8 +111,7 @@ impl OpenRegion {
                 entity = %label(&cell.entity),
                 "a handler has held its thread for too long; this node hands its groups over, because it cannot serve other entities"
             );
-            let peer = self.intakes.get(&session).map(|intake| intake.peer);
-            if let Some(peer) = peer.filter(|peer| *peer == self.parts.me || self.parts.post.is_later(*peer)) {
+            if let Some(peer) = self.intakes.get(&session).map(|intake| intake.peer) {
                 let message = RouterMessage::HoldsThread { session, sequence, leader: self.leader };
                 outbox.entry(peer).or_default().push(message);
             }

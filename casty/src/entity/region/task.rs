@@ -337,7 +337,7 @@ impl Task {
             let mut bytes = 0;
             let mut fits = |message: &RouterMessage| {
                 bytes += message.bytes();
-                bytes <= WORDS_BYTES_MAX
+                bytes <= WORDS_BYTES_MAX && !matches!(message, RouterMessage::HoldsThread { .. })
             };
             let count = messages.iter().take_while(|message| fits(message)).count().max(1);
             let (frame, group) = (&messages[..count], self.region.group);

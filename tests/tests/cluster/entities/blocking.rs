@@ -5,6 +5,7 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use std::sync::{Condvar, Mutex};
 use std::time::{Duration, Instant};
 
+use casty::cluster::{Client, ClientConfig};
 use casty::prelude::*;
 use casty_tests::bank::*;
 use casty_tests::cluster::{Cluster, DEADLINE, config, eventually, node, ready};
@@ -156,9 +157,12 @@ async fn a_node_whose_handlers_hold_all_threads_gives_up_its_groups_and_the_requ
     let holders = &cluster.entities::<Holder>("holder").await[0];
     let group = accounts.group_of("user");
     let names = (0..).map(|number| format!("holder-{number}")).filter(|name| holders.group_of(name) == group);
+    // One request is from a node, and one from an external client.
+    let client = Client::connect(ClientConfig::new(seeds).tls(Tls::insecure())).await.unwrap();
+    let from_outside = client.entities::<Holder>("holder").await.unwrap();
     let holding: Vec<_> = names
-        .take(2)
-        .map(|name| {
+        .zip([holders, &from_outside])
+        .map(|(name, holders)| {
             let holder = holders.entity(name);
             tokio::spawn(async move { holder.hold(Hold).timeout(HELD).await })
         })
