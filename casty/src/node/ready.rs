@@ -1,5 +1,6 @@
 //! Tells when a node takes part in its cluster.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
@@ -24,7 +25,9 @@ impl Node {
     /// next node.
     ///
     /// A node without a `data_dir` also waits until all replicas of the cluster are on reachable nodes. So the state survives if
-    /// you then stop another node. For a readiness probe, use [`is_serving`](Self::is_serving).
+    /// you then stop another node. A state machine counts only after this node has [started](Self::replicate) it.
+    ///
+    /// For a readiness probe, use [`is_serving`](Self::is_serving).
     pub fn ready(&self) -> BoxFuture<'_, Result<(), NotReady>> {
         async move {
             let mut period = tokio::time::interval(READY_PERIOD);
@@ -122,7 +125,13 @@ impl Inner {
         // The other nodes may not know yet that a node has crashed. Then they tell a new node about it, but there is no link.
         let reaches = |node: &NodeKey| *node == self.me || self.links.reaches(*node);
         let is_whole = |at: &Placement| at.is_settled() && at.replicas.iter().all(reaches);
-        let incomplete = topology.placements().iter().find(|(id, at)| counts(id) && !is_whole(at));
+        // A state machine counts once this node and all its planned voters have started it.
+        let is_started = |id: &GroupId, at: &Placement| {
+            let has_all = |nodes: BTreeSet<NodeKey>| at.replicas.iter().all(|voter| nodes.contains(voter));
+            is_open(id) && topology.followers(*id).is_some_and(has_all)
+        };
+        let incomplete =
+            topology.placements().iter().find(|(id, at)| (counts(id) || is_started(id, at)) && !is_whole(at));
         incomplete.map(|(group, _)| format!("all replicas of group {group} to be on reachable nodes and up to date"))
     }
 }

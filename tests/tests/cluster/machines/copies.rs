@@ -1,7 +1,7 @@
 //! Replicas of nodes that join later, and replicas that are replaced.
 
 use casty::raft::GroupStatus;
-use casty_tests::cluster::{Cluster, DEADLINE, eventually};
+use casty_tests::cluster::{Cluster, DEADLINE, eventually, ready};
 
 use super::store::{names, put};
 
@@ -40,4 +40,17 @@ async fn all_replicas_are_replaced_one_after_the_other_and_nothing_is_lost() {
         cluster.settled_on(&nodes).await;
     }
     assert_eq!(replicas[0].read(|names| names.0.len()).await, Ok(3));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_rolling_update_that_waits_for_each_new_node_keeps_the_state() {
+    let mut cluster = Cluster::start(3).await;
+    let mut replicas = names(&cluster, &[0, 1, 2]).await;
+    for (old, replica) in replicas.iter_mut().enumerate() {
+        let new = cluster.join(10 + old, 3).await;
+        *replica = names(&cluster, &[new]).await.remove(0);
+        ready(cluster.node(new)).await;
+        cluster.take(old).shutdown().await;
+        assert_eq!(put(replica, format!("without node {old}")).await, Ok(old + 1));
+    }
 }
