@@ -27,6 +27,7 @@ impl RouterRoutes {
 impl EntityRoutes for RouterRoutes {
     fn route(&self, entity_type: &str, actor: &str, id: &EntityId) -> Result<Arc<dyn ByteTarget>, NoEntity> {
         let declaration = self.types.find(entity_type, actor)?;
+        self.router.register_type(entity_type);
         Ok(Arc::new(EntityPath::new(self.router.clone(), entity_type, declaration.shards, id.clone())))
     }
 }

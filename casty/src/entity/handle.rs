@@ -50,6 +50,7 @@ pub struct EntityRef<A: Registered> {
 
 impl<A: Actor> Entities<A> {
     pub(crate) fn new(router: Arc<Router>, name: &str, shards: u32) -> Self {
+        router.register_type(name);
         Self { router, name: name.into(), shards, actor: PhantomData }
     }
 }

@@ -11,6 +11,7 @@ use crate::actor::blocking::{LONG_BLOCK, QUICK, QUICK_RUNS};
 use crate::actor::entity::{HandlerOutcome, HandlerTime};
 use crate::base::meters::{Counter, Gauge, Histogram, describe_counter, describe_gauge, describe_seconds};
 use crate::base::{StableMap, label};
+use crate::codec::tag;
 
 const LIVE: &str = "casty_entities_live";
 const STARTS: &str = "casty_entity_starts_total";
@@ -171,20 +172,49 @@ impl MessageMeters {
     }
 }
 
-/// The metrics of the requests that leave a node or a client. They have the label `system`.
+/// The metrics of the requests that leave a node or a client. They have the labels `system` and `type`.
 pub(super) struct RequestMeters {
-    /// Requests that were sent once more, because the first leader has not answered.
-    pub(super) repeated: Counter,
-    /// Requests that may have been applied, but were not answered.
-    pub(super) unknown: Counter,
+    system: String,
+    /// The counters of each entity type, by its tag.
+    types: RwLock<StableMap<u32, RequestCounters>>,
+}
+
+struct RequestCounters {
+    repeated: Counter,
+    unknown: Counter,
 }
 
 impl RequestMeters {
     pub(super) fn new(system: &str) -> Self {
         describe_counter(REPEATED, "Requests to entities that were sent once more, because a leader has not answered.");
         describe_counter(UNKNOWN, "Requests to entities that ended without an answer, and may have been applied.");
-        let labels = [("system", system.to_owned().into())];
-        Self { repeated: Counter::new(REPEATED, &labels), unknown: Counter::new(UNKNOWN, &labels) }
+        Self { system: system.to_owned(), types: RwLock::default() }
+    }
+
+    /// Creates the counters of an entity type, unless they exist.
+    pub(super) fn register(&self, entity_type: &str) {
+        let tag = tag(entity_type);
+        if self.types.read().contains_key(&tag) {
+            return;
+        }
+        let labels = [("system", self.system.clone().into()), ("type", entity_type.to_owned().into())];
+        let counters =
+            RequestCounters { repeated: Counter::new(REPEATED, &labels), unknown: Counter::new(UNKNOWN, &labels) };
+        self.types.write().insert(tag, counters);
+    }
+
+    /// Counts a request that was sent once more, because the first leader has not answered.
+    pub(super) fn repeated(&self, entity_type: u32) {
+        if let Some(counters) = self.types.read().get(&entity_type) {
+            counters.repeated.increment(1);
+        }
+    }
+
+    /// Counts a request that may have been applied, but was not answered.
+    pub(super) fn unknown(&self, entity_type: u32) {
+        if let Some(counters) = self.types.read().get(&entity_type) {
+            counters.unknown.increment(1);
+        }
     }
 }
 

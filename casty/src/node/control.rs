@@ -49,6 +49,10 @@ pub(crate) enum ControlMessage {
     Expects(Expected),
     /// The leader of a group tells its nodes that its state is being copied to new replicas.
     Copying { group: GroupId },
+    /// Measures the round trip. `sent` is the time since the start of the sender, in microseconds.
+    Ping { sent: u64 },
+    /// The answer to a [`Ping`](Self::Ping), with its time.
+    Pong { sent: u64 },
 }
 
 /// The largest body of a control frame or an announcement, in bytes. The largest charter takes a third of it. A decoded frame

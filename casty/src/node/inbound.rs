@@ -213,6 +213,10 @@ impl Inner {
             ControlMessage::RecoveryAnswer { id, answer } => self.recoveries.answered(from, id, answer),
             ControlMessage::Expects(expected) => self.learn_expectation(from, expected),
             ControlMessage::Copying { .. } => self.copies.grow(),
+            ControlMessage::Ping { sent } => {
+                self.control(from, &ControlMessage::Pong { sent });
+            }
+            ControlMessage::Pong { sent } => self.record_round_trip(from, sent),
         }
     }
 

@@ -9,7 +9,7 @@ use futures_util::FutureExt;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, OnceCell, watch};
 use tokio::task::JoinSet;
-use tokio::time::MissedTickBehavior;
+use tokio::time::{Instant, MissedTickBehavior};
 
 use super::NotReady;
 use super::bootstrap::{Bootstrap, Charter, Founder, Step};
@@ -47,6 +47,8 @@ const ANNOUNCE_PERIOD: Duration = Duration::from_secs(1);
 pub(super) struct Inner {
     pub(super) me: NodeKey,
     pub(super) id: NodeId,
+    /// When this run of the node began.
+    pub(super) started: Instant,
     pub(super) system: ActorSystem,
     pub(super) links: Arc<NodeLinks>,
     pub(super) host: Arc<Host>,

@@ -6,9 +6,10 @@ use std::time::Duration;
 
 use tokio::time::{MissedTickBehavior, interval};
 
+use super::control::ControlMessage;
 use super::inner::Inner;
 use super::meta::{Stay, Topology};
-use crate::base::meters::{Gauge, describe_gauge};
+use crate::base::meters::{Gauge, Histogram, describe_gauge, describe_seconds};
 use crate::base::{GroupId, NodeKey};
 
 const READY: &str = "casty_ready";
@@ -21,6 +22,7 @@ const UNSETTLED: &str = "casty_groups_unsettled";
 const LAG: &str = "casty_replica_lag_entries";
 const TRANSFERS: &str = "casty_snapshot_transfers";
 const CLIENTS: &str = "casty_clients";
+const ROUND_TRIP: &str = "casty_link_round_trip_seconds";
 
 /// How often the metrics are updated.
 const PERIOD: Duration = Duration::from_secs(1);
@@ -97,6 +99,15 @@ impl Inner {
         meters.transfers.set(self.host.transfers() as f64);
         meters.clients.set(self.links.cluster().map_or(0, |cluster| cluster.clients()) as f64);
         self.stores.measure();
+        self.control_all_newer(&ControlMessage::Ping { sent: self.started.elapsed().as_micros() as u64 });
+    }
+
+    /// Records the answer of a peer to the ping that was `sent` this many microseconds after the start of this node.
+    pub(super) fn record_round_trip(&self, peer: NodeKey, sent: u64) {
+        let Some(peer) = self.links.cluster().and_then(|cluster| cluster.member(peer)) else { return };
+        let Some(took) = self.started.elapsed().checked_sub(Duration::from_micros(sent)) else { return };
+        let labels = [("system", Cow::from(self.system.name().to_owned())), ("peer", peer.id.to_string().into())];
+        Histogram::new(ROUND_TRIP, &labels).record(took.as_secs_f64());
     }
 
     /// Returns how many nodes of the cluster are up, are unreachable, and leave.
@@ -124,6 +135,7 @@ fn losses_tolerated(topology: &Topology, reaches: impl Fn(NodeKey) -> bool) -> u
 }
 
 fn describe() {
+    describe_seconds(ROUND_TRIP, "How long this peer takes to answer on the control lane.");
     describe_gauge(READY, "Whether the node is ready: 1 or 0.");
     describe_gauge(NODES, "Nodes of the cluster, by state.");
     describe_gauge(LOSSES, "How many more nodes may fail until a group has no majority.");

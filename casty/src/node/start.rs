@@ -9,7 +9,7 @@ use rand::SeedableRng;
 use rand::rngs::StdRng;
 use tokio::runtime::Handle;
 use tokio::task::spawn_blocking;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::bootstrap::{Bootstrap, Terms};
 use super::config::DEFAULT_NAME;
@@ -156,6 +156,7 @@ fn assemble(
     Arc::new(Inner {
         me,
         id: cluster.me().id.clone(),
+        started: Instant::now(),
         system,
         links,
         host,

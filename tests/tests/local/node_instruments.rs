@@ -82,6 +82,7 @@ async fn report(snapshotter: Snapshotter) {
     let mut looks = interval(SNAPSHOT_PERIOD);
     while values.get("casty_ready") != Some(1.0)
         || values.get("casty_groups_unsettled") != Some(0.0)
+        || !values.is_positive("casty_link_round_trip_seconds node-2")
         || !values.is_positive("casty_disk_free_bytes")
     {
         assert!(begun.elapsed() < DEADLINE, "{:#?}", values.0);
@@ -101,7 +102,7 @@ async fn report(snapshotter: Snapshotter) {
         (&format!("casty_entity_calls_total account {deposit} answered"), 40.0),
         (&format!("casty_entity_handler_seconds account {deposit}"), 40.0),
         ("casty_proposals_pending", 0.0),
-        ("casty_requests_unknown_total", 0.0),
+        ("casty_requests_unknown_total account", 0.0),
     ] {
         assert_eq!(values.get(name), Some(expected), "{name}");
     }

@@ -152,6 +152,7 @@ impl OpenRegion {
         let key = self.cells.next_key();
         let source = Source { epoch: self.epoch, cell: key };
         let meters = self.parts.entity_types.meters(self.parts.system.name(), &name);
+        self.router.register_type(&name);
         let path = EntityPath::of(self.router.clone(), self.region.group(), entity_type, shard, entity.clone());
         let spec = CellSpec {
             id: entity.clone(),

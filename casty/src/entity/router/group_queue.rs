@@ -81,6 +81,7 @@ pub(in crate::entity) enum Submit {
 
 /// A finished request and its result. The caller gets the result once no lock is held.
 pub(in crate::entity) struct Finished {
+    pub(in crate::entity) entity_type: u32,
     pub(in crate::entity) entity: EntityId,
     pub(in crate::entity) reply: Option<Arc<dyn ReplySlot>>,
     pub(in crate::entity) end: Result<Bytes, AskFailure>,
@@ -296,12 +297,17 @@ impl GroupQueue {
                     Some(_) => AskFailure::Unknown { reason },
                     None => AskFailure::Unavailable { reason },
                 };
-                finished.push(Finished { entity, reply, end: Err(end) });
+                finished.push(Finished { entity_type: id.entity_type, entity, reply, end: Err(end) });
             }
         }
         for (request, waker) in self.window.drain() {
             let end = Err(AskFailure::Unavailable { reason: reason.to_owned() });
-            finished.push(Finished { entity: request.entity, reply: request.reply, end });
+            finished.push(Finished {
+                entity_type: request.entity_type,
+                entity: request.entity,
+                reply: request.reply,
+                end,
+            });
             waker.wake();
         }
     }
@@ -356,7 +362,7 @@ impl GroupQueue {
         let Some(pending) = self.sessions.get_mut(&id).and_then(|session| session.take(sequence)) else { return };
         self.window.leave(id.entity_type, &pending.entity);
         self.window.ended(now.duration_since(pending.admitted_at), end.is_ok());
-        finished.push(Finished { entity: pending.entity, reply: pending.reply, end });
+        finished.push(Finished { entity_type: id.entity_type, entity: pending.entity, reply: pending.reply, end });
     }
 
     /// Admits waiting requests to free places in the window. Those that would be too late fail.
@@ -461,7 +467,7 @@ fn send(
     let request = Request { sequence, floor, entity, tag: pending.tag, access: pending.access, body, callers };
     let sent = sender.send(to.node, RegionMessage { group, session, counter, what: Call::Request(request) });
     if sent && pending.sent_to.replace(to).is_some() {
-        sender.meters.repeated.increment(1);
+        sender.meters.repeated(session.entity_type);
     }
     sent
 }
@@ -472,5 +478,10 @@ fn full((request, waker): (NewRequest, Waker)) -> Finished {
     if request.reply.is_none() {
         waker.wake();
     }
-    Finished { entity: request.entity, reply: request.reply, end: Err(AskFailure::MailboxFull) }
+    Finished {
+        entity_type: request.entity_type,
+        entity: request.entity,
+        reply: request.reply,
+        end: Err(AskFailure::MailboxFull),
+    }
 }

@@ -127,6 +127,11 @@ impl Router {
         Arc::new(Self { settings, me, queues, origin, origin_number, closed, env, leaders, busy, sender })
     }
 
+    /// Prepares the metrics of requests to an entity type. The requests themselves have only the tag of its name.
+    pub(super) fn register_type(&self, name: &str) {
+        self.sender.meters.register(name);
+    }
+
     /// Sets the number of data groups. Until then, all requests are refused.
     pub(crate) fn set_groups(&self, groups: u16) {
         let queue = |group| Mutex::new(GroupQueue::new(GroupId(group), self.origin(), &self.settings, Instant::now()));
@@ -363,9 +368,9 @@ impl Router {
     /// Delivers results to the callers. No lock may be held, because a caller may run immediately.
     fn deliver(&self, finished: Vec<Finished>) {
         let _inside = self.env.enter();
-        for Finished { reply, end, entity } in finished {
+        for Finished { reply, end, entity_type, entity } in finished {
             if matches!(end, Err(AskFailure::Unknown { .. })) {
-                self.sender.meters.unknown.increment(1);
+                self.sender.meters.unknown(entity_type);
             }
             match (reply, end) {
                 (Some(reply), Ok(bytes)) => reply.complete(&bytes),

@@ -130,6 +130,8 @@ pub(super) fn controls() -> Vec<Vec<u8>> {
         ControlMessage::StateLost { cluster_id: 300 },
         ControlMessage::Expects(Expected { nodes: 3, replicas: 2 }),
         ControlMessage::Copying { group: GroupId(3) },
+        ControlMessage::Ping { sent: 300 },
+        ControlMessage::Pong { sent: 300 },
         ControlMessage::DescribeReplica { id: 4, group },
         ControlMessage::TakeOver { id: 4, group, epoch, gone: [node].into() },
         ControlMessage::RecoveryAnswer { id: 4, answer: RecoveryAnswer::Replica(replica) },
