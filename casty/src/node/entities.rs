@@ -91,6 +91,9 @@ impl<A: Actor> StartEntities<A> {
     /// Runs the entities only on nodes that have a value of this type ([`NodeConfig::provide`](super::NodeConfig::provide)). A node
     /// without it leaves the entities to the other nodes, as if its program did not have the actor. Call this method once for each type.
     ///
+    /// The need applies to this node from the call of [`start`](Self::start) on. So every node starts the type in this way, before it waits
+    /// for [`Node::ready`](super::Node::ready).
+    ///
     /// ```
     /// # use casty::prelude::*;
     /// struct Db(String);
