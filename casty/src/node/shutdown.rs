@@ -44,11 +44,13 @@ impl Node {
                 self.shutdown_with(&at_once).await
             });
             tokio::select! {
-                report = stopped => report,
+                // A node that has already ended installs no signal handlers.
+                biased;
                 () = self.inner.lost() => {
                     self.shutdown().await;
                     Err(io::Error::other(NotReady::StateLost))
                 }
+                report = stopped => report,
             }
         }
         .boxed()

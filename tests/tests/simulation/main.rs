@@ -6,3 +6,4 @@ mod determinism;
 mod findings;
 mod mixed;
 mod remote;
+mod restarts;

@@ -1,13 +1,13 @@
-//! Tests of voters whose disks are slow.
+//! Tests of voters with slow disks or different election times.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout};
 
-use super::cluster::Cluster;
+use super::cluster::{Cluster, key};
 use super::disk::DiskLog;
-use crate::raft::RaftSettings;
+use crate::raft::{LeaderId, RaftSettings};
 use crate::storage::LogStore;
 
 #[tokio::test(start_paused = true)]
@@ -20,14 +20,33 @@ async fn voters_with_slow_disks_elect_one_stable_leader() {
         let cluster = Cluster::on(logs, RaftSettings::default(), |_, _| {}).await;
         // No node campaigns, so all of them stand for election at about the same time.
         let elected = timeout(Duration::from_secs(2) + 12 * syncs[1].max(syncs[2]), cluster.leader()).await;
-        let (leader, id) = elected.unwrap_or_else(|_| panic!("{disks:?}: no leader after {:?}", begun.elapsed()));
-        for _ in 0..30 {
-            sleep(Duration::from_secs(1)).await;
-            cluster.write(leader, 0..1).await;
-        }
-        for node in &cluster.nodes {
-            assert_eq!(node.group.status().leader, Some(id), "{disks:?}: the first leader stays");
-        }
-        cluster.shutdown().await;
+        let elected = elected.unwrap_or_else(|_| panic!("{disks:?}: no leader after {:?}", begun.elapsed()));
+        stays(cluster, elected, disks).await;
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn voters_with_different_election_times_elect_one_stable_leader() {
+    // The election timeout of each voter, in milliseconds.
+    for times in [[300, 600, 1_200], [300, 2_000, 2_000], [300, 300, 2_000]] {
+        let (mut cluster, voters) = (Cluster::new(0, RaftSettings::default()).await, [0, 1, 2].map(key));
+        for (node, time) in times.into_iter().enumerate() {
+            let settings = RaftSettings::default().election_timeout(Duration::from_millis(time));
+            cluster.add(node, &settings, &voters, |_| {}).await;
+        }
+        let elected = cluster.leader().await;
+        stays(cluster, elected, times).await;
+    }
+}
+
+/// Checks that the leader stays for half a minute of writes.
+async fn stays(cluster: Cluster, (leader, id): (usize, LeaderId), case: [u64; 3]) {
+    for _ in 0..30 {
+        sleep(Duration::from_secs(1)).await;
+        cluster.write(leader, 0..1).await;
+    }
+    for node in &cluster.nodes {
+        assert_eq!(node.group.status().leader, Some(id), "{case:?}: the first leader stays");
+    }
+    cluster.shutdown().await;
 }

@@ -36,6 +36,8 @@ async fn nodes_that_have_lost_the_state_end_and_found_a_new_cluster() {
     }
     let reasons = join_all(cluster.live().map(|(_, node)| ended(node))).await;
     assert_eq!(reasons, [NotReady::StateLost; 3]);
+    let stopped = timeout(DEADLINE, cluster.node(0).shutdown_on_ctrl_c()).await.expect("no signal is needed");
+    assert_eq!(stopped.unwrap_err().to_string(), NotReady::StateLost.to_string());
     cluster.stop().await;
     for number in 0..3 {
         let node = again(&cluster, number).await;

@@ -1,4 +1,4 @@
-//! The warning about a cluster that does not begin.
+//! The warnings of a node that starts.
 
 use std::time::Duration;
 
@@ -38,4 +38,14 @@ async fn a_node_that_has_been_ready_does_not_warn_when_another_one_fails() {
     drop(second);
     assert!(timeout(WATCHED, first.ended()).await.is_err(), "the node continues to run");
     assert_eq!(log.lines_with(WARNING), [""; 0]);
+}
+
+#[tokio::test]
+async fn a_node_warns_if_nodes_of_any_other_cluster_could_join_it() {
+    for (config, warnings) in [(config(1, 1), 1), (config(1, 1).cluster_name("shop"), 0)] {
+        let log = Log::default();
+        let _recording = log.record();
+        let _node = Node::start(config).await.unwrap();
+        assert_eq!(log.lines_with("has the default name").len(), warnings);
+    }
 }
