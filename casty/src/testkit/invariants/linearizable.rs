@@ -9,6 +9,9 @@ use crate::testkit::linearizability::models::{AppendList, Counter, Register};
 use crate::testkit::linearizability::{Limits, Model, Verdict, check as search};
 use crate::testkit::workload::{AccountModel, Recording};
 
+/// The limits for objects with a small state. Long faults leave so many unknown outcomes that a few histories need more than the default.
+const SMALL_STATE_LIMITS: Limits = Limits { steps: 20_000_000, time: None };
+
 /// Checks each object on its own: it must behave as if it executed one operation at a time.
 pub(super) fn check(recording: &Recording, report: &mut Report) {
     each(&Register::default(), &recording.registers, report);
@@ -40,7 +43,7 @@ type Objects<M> = BTreeMap<String, Vec<Operation<<M as Model>::Input, <M as Mode
 
 fn each<M: Model>(model: &M, objects: &Objects<M>, report: &mut Report) {
     for (id, operations) in objects {
-        add(id, search(model, operations, Limits::default()), report);
+        add(id, search(model, operations, SMALL_STATE_LIMITS), report);
     }
 }
 
