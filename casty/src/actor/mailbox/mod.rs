@@ -484,6 +484,7 @@ fn reverse<T>(messages: &mut [T]) {
 }
 
 /// Lets the receiver sleep. An idle actor does not keep the large buffers of a burst.
+#[inline]
 fn park<T: 'static>(mut queue: MutexGuard<'_, Queue<T>>, cx: &mut Context<'_>, batch: &mut Vec<T>) {
     queue.gate.park(cx);
     if queue.items.capacity() == 0 {
