@@ -13,8 +13,8 @@ pub use crate::actor::registration::{
 pub use crate::actor::remote::{Addressed, MadeOf, NotSpawned, RemoteType, SpawnProbe};
 pub use crate::actor::reply::{Deferred, IntoOutcome, Port};
 pub use crate::actor::{
-    Accepts, Access, Actor, Ctx, Directive, Failure, FromId, Handles, Message, Request, Target, Terminated,
-    WatchesOthers, WireMessage, WireReply,
+    Access, Actor, Ctx, Directive, Failure, FromId, Handles, Message, Request, Target, Terminated, WatchesOthers,
+    WireMessage, WireReply,
 };
 pub use crate::base::{BoxError, EntityId};
 pub use crate::codec::{DecodeError, EncodeError, Shape, decode, encode_into, tag_of_version};

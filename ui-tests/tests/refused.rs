@@ -1,7 +1,7 @@
 //! Checks the errors of programs that the macros refuse.
 //!
 //! Each program in a `fail/` folder has one mistake. Its `.stderr` file has one error, which points to the user's code and says
-//! what to do. Only a second handler that names its message by an alias causes two.
+//! what to do.
 
 #[test]
 fn actors_are_checked_at_compile_time() {

@@ -74,24 +74,15 @@ pub trait Actor: Sized + Send + 'static {
     }
 }
 
-/// Repeats the message type of [`Handles`] as an associated type. [`SentTo`] explains why.
-#[diagnostic::on_unimplemented(
-    message = "the actor `{Self}` has no handler for `{M}`",
-    label = "`{Self}` does not handle this message",
-    note = "add `#[handler] fn name(&mut self, msg: {M})` to the `#[actor] impl {Self}` block"
-)]
-pub trait Accepts<M>: Actor {
-    /// Always `M`.
-    type Message: From<M>;
-}
-
 /// An actor that handles messages of type `M`. Each `#[handler]` method implements this trait once.
 #[diagnostic::on_unimplemented(
     message = "the actor `{Self}` has no handler for `{M}`",
     label = "`{Self}` does not handle this message",
     note = "add `#[handler] fn name(&mut self, msg: {M})` to the `#[actor] impl {Self}` block"
 )]
-pub trait Handles<M>: Accepts<M, Message = M> {
+pub trait Handles<M>: Actor {
+    /// Always `M`. [`SentTo`] explains why it is repeated.
+    type Message: From<M>;
     /// The return type of the handler.
     type Reply: Send + 'static;
     /// The success type of an ask: `Reply`, or the `Ok` type if the handler returns a `Result`.
@@ -132,7 +123,17 @@ pub trait SentTo<A>: Into<Self::Message> {
 }
 
 impl<M, A: Handles<M>> SentTo<A> for M {
-    type Message = A::Message;
+    type Message = <A::Message as OnceKnown<M>>::Type;
+}
+
+/// Names `M` as soon as the compiler knows `Self`. So the bound `A: Handles<M>` needs no `Message = M`.
+pub trait OnceKnown<M> {
+    /// Always `M`.
+    type Type;
+}
+
+impl<T, M> OnceKnown<M> for T {
+    type Type = M;
 }
 
 /// Whether a handler may change the state of the actor.

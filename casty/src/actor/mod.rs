@@ -61,7 +61,7 @@ mod weak;
 #[cfg(test)]
 mod tests;
 
-pub use actor::{Accepts, Actor, FromId, Handles};
+pub use actor::{Actor, FromId, Handles};
 pub use builder::SystemBuilder;
 pub use context::{Ctx, WatchError};
 pub use dead_letters::{DeadLetter, DeadLetters, DeadReason};

@@ -2,6 +2,7 @@
 
 use std::any::{Any, TypeId, type_name};
 use std::fmt;
+use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::sync::Arc;
 
 use crate::base::StableMap;
@@ -9,6 +10,10 @@ use crate::base::StableMap;
 /// The provided values, one for each type.
 #[derive(Clone, Default)]
 pub(crate) struct Provided(StableMap<TypeId, (&'static str, Arc<dyn Any + Send + Sync>)>);
+
+// The builder of a system has these traits since release 0.1.0. It only passes the values on, and never uses them.
+impl UnwindSafe for Provided {}
+impl RefUnwindSafe for Provided {}
 
 impl Provided {
     /// Adds a value, or replaces the one of the same type.

@@ -51,13 +51,8 @@ fn one(handler: &Handler, model: &Model, names: &Names<'_>) -> TokenStream {
     quote! {
         #(#cfgs)*
         #[automatically_derived]
-        impl #impl_generics #casty::Accepts<#message> for #actor #where_clause {
-            type Message = #message;
-        }
-
-        #(#cfgs)*
-        #[automatically_derived]
         impl #impl_generics #casty::Handles<#message> for #actor #where_clause {
+            type Message = #message;
             type Reply = #reply;
             type Ok = #ok;
             type Error = #error;
@@ -104,14 +99,8 @@ fn guard(model: &Model, names: &Names<'_>) -> TokenStream {
         #[doc(hidden)]
         #[automatically_derived]
         #[diagnostic::do_not_recommend]
-        impl #impl_generics #casty::Accepts<#casty::Infallible> for #actor #where_clause {
-            type Message = #casty::Infallible;
-        }
-
-        #[doc(hidden)]
-        #[automatically_derived]
-        #[diagnostic::do_not_recommend]
         impl #impl_generics #casty::Handles<#casty::Infallible> for #actor #where_clause {
+            type Message = #casty::Infallible;
             type Reply = #casty::Infallible;
             type Ok = #casty::Infallible;
             type Error = #casty::Infallible;

@@ -12,9 +12,7 @@ use std::time::Duration;
 use tokio::sync::{Semaphore, mpsc};
 
 use crate::actor::reply::{IntoOutcome, Port};
-use crate::actor::{
-    Accepts, Access, Actor, ActorRef, ActorSystem, Ctx, Directive, Failure, Handles, Message, Request, Target,
-};
+use crate::actor::{Access, Actor, ActorRef, ActorSystem, Ctx, Directive, Failure, Handles, Message, Request, Target};
 use crate::base::BoxError;
 
 /// How long a test waits before it fails.
@@ -199,11 +197,8 @@ macro_rules! handles {
     ($($msg:ident -> $reply:ty, $ok:ty, $error:ty, $outcome:expr;)*) => { $(
         impl Message for $msg {}
 
-        impl Accepts<$msg> for Probe {
-            type Message = $msg;
-        }
-
         impl Handles<$msg> for Probe {
+            type Message = $msg;
             type Reply = $reply;
             type Ok = $ok;
             type Error = $error;

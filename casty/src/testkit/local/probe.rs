@@ -7,7 +7,7 @@ use std::marker::PhantomData;
 use std::time::Duration;
 
 use super::{Received, Stub, Unmet};
-use crate::actor::{Accepts, Access, Actor, ActorRef, Ctx, Handles, Message, Port, Recipient, Target};
+use crate::actor::{Access, Actor, ActorRef, Ctx, Handles, Message, Port, Recipient, Target};
 
 /// Receives messages of type `M` on behalf of the test.
 ///
@@ -81,11 +81,8 @@ impl<M: Message, R: Send + 'static> Actor for Catcher<M, R> {
     }
 }
 
-impl<M: Message, R: Send + 'static> Accepts<M> for Catcher<M, R> {
-    type Message = M;
-}
-
 impl<M: Message, R: Send + 'static> Handles<M> for Catcher<M, R> {
+    type Message = M;
     type Reply = R;
     type Ok = R;
     type Error = Infallible;
