@@ -99,6 +99,7 @@ impl Inner {
                 let knows_leader = leading.iter().any(|leading| leading.group == GroupId::META);
                 self.knows_leader.send_if_modified(|before| std::mem::replace(before, knows_leader) != knows_leader);
                 self.router.learn_all(&leading);
+                self.links.set_attached(true);
             }
             GatewayMessage::LookupResult { id, found } => self.lookups.answered(id, found),
             GatewayMessage::GroupRecovered { id, recovered } => self.recoveries.answered(id, recovered),
@@ -149,6 +150,7 @@ impl Inbound for Dispatch {
             PeerEvent::MemberDown(member) => inner.router.peer_unreachable(member.key),
             PeerEvent::Detached => {
                 inner.cluster.lock().lost(Instant::now());
+                inner.links.set_attached(false);
                 inner.router.learn_all(&[]);
             }
             _ => {}

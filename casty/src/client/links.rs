@@ -1,5 +1,6 @@
 //! Gives the router and references to actors access to the client's connection.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
 use futures_util::future::BoxFuture;
@@ -13,17 +14,30 @@ use crate::remote::{Links, Room};
 /// Sends frames over the client's connection, once it exists. It holds the connection weakly, because the connection holds the
 /// client.
 #[derive(Default)]
-pub(super) struct ClientLinks(OnceLock<Weak<GatewayLink>>);
+pub(super) struct ClientLinks {
+    gateway: OnceLock<Weak<GatewayLink>>,
+    attached: AtomicBool,
+}
 
 impl ClientLinks {
     /// Sets the connection.
     pub(super) fn connect(&self, gateway: &Arc<GatewayLink>) {
-        let _ = self.0.set(Arc::downgrade(gateway));
+        let _ = self.gateway.set(Arc::downgrade(gateway));
     }
 
     /// Returns the connection while the client runs.
     pub(super) fn gateway(&self) -> Option<Arc<GatewayLink>> {
-        self.0.get()?.upgrade()
+        self.gateway.get()?.upgrade()
+    }
+
+    /// Sets whether a node of the client's cluster has reported its leaders over the current connection.
+    pub(super) fn set_attached(&self, attached: bool) {
+        self.attached.store(attached, Ordering::Release);
+    }
+
+    /// Returns the connection while the client looks for its cluster.
+    fn detached(&self) -> Option<Arc<GatewayLink>> {
+        self.gateway().filter(|_| !self.attached.load(Ordering::Acquire))
     }
 }
 
@@ -62,6 +76,16 @@ impl FrameTransport for ClientLinks {
 
     fn is_linked(&self, to: NodeKey) -> bool {
         Links::is_linked(self, to)
+    }
+
+    fn reconnect(&self) {
+        if let Some(gateway) = self.detached() {
+            gateway.redial().request();
+        }
+    }
+
+    fn is_reconnecting(&self) -> bool {
+        self.detached().is_some_and(|gateway| gateway.redial().is_running())
     }
 
     fn room(&self, to: NodeKey) -> BoxFuture<'static, ()> {

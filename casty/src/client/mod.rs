@@ -208,7 +208,7 @@ impl Client {
     /// requests then fail. The future does not complete while the client works or looks for a node.
     ///
     /// If the nodes have lost the state of their cluster and found a new one, the client joins that one by itself. Requests that
-    /// were in progress end with [`AskError::Unknown`](crate::AskError::Unknown).
+    /// were sent to the earlier cluster end with [`AskError::Unknown`](crate::AskError::Unknown).
     pub fn ended(&self) -> BoxFuture<'_, ClientEnded> {
         let mut ended = self.inner.ended.subscribe();
         async move {

@@ -19,6 +19,14 @@ pub(crate) trait FrameTransport: Send + Sync + 'static {
     /// Returns whether the peer is connected, so that frames can leave if its queue has room.
     fn is_linked(&self, to: NodeKey) -> bool;
 
+    /// Asks a client without a node to look for one now. Nodes do nothing, because a peer that returns dials them.
+    fn reconnect(&self) {}
+
+    /// Returns whether the attempt of [`reconnect`](Self::reconnect) is still running.
+    fn is_reconnecting(&self) -> bool {
+        false
+    }
+
     /// Waits until the full queue of a peer has room for the refused frame, or until the peer is not connected.
     fn room(&self, to: NodeKey) -> BoxFuture<'static, ()>;
 

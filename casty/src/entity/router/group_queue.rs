@@ -1,6 +1,5 @@
 //! The requests to one group: its leader, the requests in flight, and what happens to them when the leader changes.
 
-use std::sync::Arc;
 use std::task::Waker;
 use std::time::Duration;
 
@@ -8,12 +7,12 @@ use bytes::Bytes;
 use tokio::time::Instant;
 
 use super::arrivals::{Arrivals, announce_confirmations};
+use super::request::{Finished, NewRequest, Submit};
 use super::session::{Pending, Session};
 use super::window::Window;
 use super::{FrameSender, RouterSettings};
-use crate::actor::reply::ReplySlot;
-use crate::actor::{Access, AskFailure};
-use crate::base::{Callers, EntityId, GroupId, NodeKey, SessionId, StableMap, label};
+use crate::actor::AskFailure;
+use crate::base::{GroupId, NodeKey, SessionId, StableMap, label};
 use crate::entity::protocol::{Call, Leading, Outcome, RegionMessage, Request, TOO_MUCH_WORK};
 use crate::raft::{LOST_TWICE, LeaderId, LostLeaders};
 
@@ -40,52 +39,6 @@ const SPAN_WINDOWS: u64 = 4;
 /// The error text of a request whose handler has held threads of two leaders until they gave up.
 const BLOCKED_TWICE: &str =
     "its handler held a thread on two nodes until they could no longer serve entities; it is not sent to a third node";
-
-/// A request that does not have a sequence yet.
-pub(in crate::entity) struct NewRequest {
-    pub(in crate::entity) entity_type: u32,
-    pub(in crate::entity) shard: u32,
-    pub(in crate::entity) entity: EntityId,
-    pub(in crate::entity) tag: u32,
-    pub(in crate::entity) access: Access,
-    pub(in crate::entity) body: Bytes,
-    pub(in crate::entity) reply: Option<Arc<dyn ReplySlot>>,
-    pub(in crate::entity) deadline: Instant,
-    /// The time that the caller has set for the request.
-    pub(in crate::entity) timeout: Duration,
-    /// Whether a handler of an entity sent it.
-    pub(in crate::entity) nested: bool,
-    pub(in crate::entity) callers: Callers,
-}
-
-impl NewRequest {
-    /// Returns the entity that the request is for.
-    pub(super) fn key(&self) -> (u32, EntityId) {
-        (self.entity_type, self.entity.clone())
-    }
-}
-
-/// The result of submitting a request.
-pub(in crate::entity) enum Submit {
-    /// The request is in flight.
-    Taken,
-    /// The request waits for room in the window, under this ticket.
-    Waiting(u64),
-    /// The window is full and the request may not wait, or too many requests follow the oldest unanswered one of the
-    /// session.
-    Full(NewRequest),
-    /// The request cannot be sent, for this reason: the group has had no leader for too long, this node is in no cluster
-    /// yet, or the router is closed.
-    Unavailable(NewRequest, String),
-}
-
-/// A finished request and its result. The caller gets the result once no lock is held.
-pub(in crate::entity) struct Finished {
-    pub(in crate::entity) entity_type: u32,
-    pub(in crate::entity) entity: EntityId,
-    pub(in crate::entity) reply: Option<Arc<dyn ReplySlot>>,
-    pub(in crate::entity) end: Result<Bytes, AskFailure>,
-}
 
 impl GroupQueue {
     /// Creates the queue of a group whose leader is not known.
@@ -122,7 +75,11 @@ impl GroupQueue {
     /// Accepts a request. If the window is full, the request waits if it has a waker.
     pub(super) fn submit(&mut self, request: NewRequest, waker: Option<&Waker>, sender: &FrameSender) -> Submit {
         if let Some(reason) = self.leader_timeout(Instant::now()) {
-            return Submit::Unavailable(request, reason);
+            sender.post.reconnect();
+            // The sender of a message without a reply would not learn of a later failure.
+            if request.reply.is_none() || !sender.post.is_reconnecting() {
+                return Submit::Unavailable(request, reason);
+            }
         }
         let id = SessionId { origin: self.origin, entity_type: request.entity_type, shard: request.shard };
         if self.sessions.get(&id).is_some_and(|session| session.span() >= self.span_max) {
@@ -260,7 +217,7 @@ impl GroupQueue {
     /// Ends overdue requests, and opens sessions that are closed. Fails all requests if the group has had no leader
     /// for too long.
     pub(super) fn tick(&mut self, now: Instant, sender: &FrameSender, finished: &mut Vec<Finished>) {
-        if let Some(reason) = self.leader_timeout(now) {
+        if let Some(reason) = self.leader_timeout(now).filter(|_| !sender.post.is_reconnecting()) {
             self.fail_all(&reason, finished);
             return;
         }
@@ -283,6 +240,26 @@ impl GroupQueue {
         self.fail_all(reason, finished);
         self.sessions.clear();
         self.origin = origin;
+    }
+
+    /// Forgets the cluster, because its nodes have founded a new one. Requests that were sent fail. The others wait for the new
+    /// leader, under this origin.
+    pub(super) fn begin_again(&mut self, origin: NodeKey, finished: &mut Vec<Finished>) {
+        (self.leader, self.newest, self.leaderless_since) = (None, (0, 0, false), Some(Instant::now()));
+        (self.origin, self.arrivals) = (origin, Arrivals::default());
+        for (id, mut session) in std::mem::take(&mut self.sessions) {
+            for pending in session.find(|_| true).into_iter().filter_map(|sequence| session.take(sequence)) {
+                if pending.sent_to.is_none() {
+                    self.session(SessionId { origin, ..id }).push(pending);
+                    continue;
+                }
+                let Pending { entity, reply, .. } = pending;
+                self.window.leave(id.entity_type, &entity);
+                let end =
+                    Err(AskFailure::Unknown { reason: "the nodes have lost the state of the cluster".to_owned() });
+                finished.push(Finished { entity_type: id.entity_type, entity, reply, end });
+            }
+        }
     }
 
     /// Fails all requests. A request that never left was certainly not applied; a request that left may have been.

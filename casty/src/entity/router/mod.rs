@@ -3,6 +3,7 @@
 
 mod arrivals;
 mod group_queue;
+mod request;
 mod session;
 #[cfg(test)]
 mod tests;
@@ -19,7 +20,7 @@ use tokio::time::Instant;
 
 use self::arrivals::needs_confirmation;
 use self::group_queue::GroupQueue;
-pub(super) use self::group_queue::{Finished, NewRequest, Submit};
+pub(super) use self::request::{Finished, NewRequest, Submit};
 use super::meters::RequestMeters;
 use super::protocol::{Announcement, Call, Leading, RegionMessage, RouterMessage};
 use super::{FrameTransport, Regions};
@@ -339,7 +340,7 @@ impl Router {
         self.deliver(finished);
     }
 
-    /// Forgets the cluster, because its nodes have founded a new one. Requests in flight fail. Returns `false` if the new one has
+    /// Forgets the cluster, because its nodes have founded a new one. Requests that were sent fail. Returns `false` if the new one has
     /// another number of groups. References to entities would then lead to wrong groups.
     pub(crate) fn begin_again(&self, groups: u16) -> bool {
         if self.groups() != Some(groups) {
@@ -349,9 +350,7 @@ impl Router {
         let origin = self.next_origin(&mut origin_number);
         let mut finished = Vec::new();
         for queue in self.queues.get().into_iter().flatten() {
-            let mut queue = queue.lock();
-            queue.renew(origin, "the nodes have lost the state of the cluster", &mut finished);
-            *queue = GroupQueue::new(queue.group(), origin, &self.settings, Instant::now());
+            queue.lock().begin_again(origin, &mut finished);
         }
         drop(origin_number);
         self.deliver(finished);

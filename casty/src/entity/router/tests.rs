@@ -188,3 +188,17 @@ async fn a_new_cluster_gets_no_request_of_the_one_before() {
     test.ask();
     assert_eq!(test.sent_to(), [1]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_new_cluster_gets_only_the_requests_that_were_never_sent() {
+    let test = TestRouter::new();
+    test.leads(2, true);
+    let sent = test.ask();
+    test.router.peer_lost(NodeKey(2));
+    let unsent = test.ask();
+    assert!(test.router.begin_again(1));
+    test.leads(1, true);
+    assert_eq!(test.sent_to(), [2, 1]);
+    assert!(matches!(*sent.0.lock(), Some(AskFailure::Unknown { .. })));
+    assert_eq!(*unsent.0.lock(), None);
+}

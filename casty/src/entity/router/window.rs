@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::group_queue::NewRequest;
+use super::request::NewRequest;
 use crate::base::{EntityId, StableMap};
 
 /// One entity may use `1 / ENTITY_SHARE` of a group's window.

@@ -12,6 +12,7 @@
 mod clients;
 mod envelope;
 mod news;
+mod redial;
 mod serve;
 mod uplink;
 

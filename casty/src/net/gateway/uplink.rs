@@ -17,6 +17,7 @@ use tokio_util::task::AbortOnDropHandle;
 
 use super::envelope::Envelope;
 use super::news::News;
+use super::redial::Redial;
 use super::{outbox, timings, write};
 use crate::base::{BoxError, CollectTree, NodeKey, StableMap, label, line, spawn_boxed};
 use crate::codec::decode;
@@ -56,6 +57,7 @@ struct Shared {
     inbound: Arc<dyn Inbound>,
     timings: Timings,
     failures: FailureLog,
+    redial: Redial,
     discoveries: Vec<Arc<dyn Discovery>>,
     state: Mutex<State>,
     /// Why the last attempt failed.
@@ -104,6 +106,7 @@ impl GatewayLink {
             inbound,
             timings: timings(&settings.timings),
             failures: FailureLog::default(),
+            redial: Redial::default(),
             discoveries: [seeds].into_iter().chain(settings.discovery.clone()).collect(),
             settings,
             state: Mutex::default(),
@@ -198,6 +201,11 @@ impl GatewayLink {
         self.shared.current.lock().cancel();
     }
 
+    /// Returns the early attempts to connect.
+    pub(crate) fn redial(&self) -> &Redial {
+        &self.shared.redial
+    }
+
     /// Writes the queued frames and ends the connection.
     pub(crate) async fn shutdown(&self) {
         self.shared.sealed.cancel();
@@ -221,8 +229,9 @@ impl Shared {
     async fn keep(&self) {
         let mut rng = StdRng::seed_from_u64(self.settings.seed);
         let mut backoff = self.timings.backoff();
-        let mut nonce = 0;
+        let (mut nonce, mut was_unreachable) = (0, false);
         while !self.sealed.is_cancelled() {
+            let begun = Instant::now();
             let mut addresses = self.addresses().await;
             addresses.shuffle(&mut rng);
             let last_addr = self.last_addr.lock().clone();
@@ -232,9 +241,13 @@ impl Shared {
                 let (why, lost) = self.exchange(dialled).await;
                 self.disconnected(lost);
                 tracing::info!(why = %line(&why), "the connection to the cluster ended");
-                if started.elapsed() >= GOOD_AFTER {
+                // If the nodes have returned as a new cluster, the client needs a second connection to join it.
+                if std::mem::take(&mut was_unreachable) || started.elapsed() >= GOOD_AFTER {
                     backoff.reset();
                 }
+            } else {
+                was_unreachable = true;
+                self.redial.failed(begun);
             }
             if self.refused_since.lock().is_some_and(|since| since.elapsed() >= REFUSED_AFTER) {
                 self.refused.send_replace(Some(self.failure.lock().clone().unwrap_or_default()));
@@ -242,6 +255,7 @@ impl Shared {
             }
             tokio::select! {
                 () = sleep(backoff.next_delay(&mut rng)) => {}
+                () = self.redial.requested() => {}
                 () = self.sealed.cancelled() => {}
             }
         }

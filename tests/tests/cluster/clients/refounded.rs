@@ -1,7 +1,7 @@
 //! Clients whose cluster ends and is founded again, by nodes without a `data_dir`.
 
 use casty::AskError;
-use casty::cluster::{Client, ClientConfig, ClientEnded, Node, NodeConfig, Tls};
+use casty::cluster::{Client, ClientConfig, ClientEnded, FindError, Node, NodeConfig, Tls};
 use casty_tests::cluster::{DEADLINE, insecure, node, ready};
 use tokio::time::{Instant, timeout};
 
@@ -40,6 +40,21 @@ async fn a_client_joins_the_new_cluster_of_its_nodes() {
         }
     };
     assert_eq!(counted, Ok(1), "the new cluster has no state of the one before");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_first_call_after_a_long_outage_is_answered_by_the_new_cluster() {
+    let first = found(insecure("127.0.0.1:0").secret(SECRET)).await;
+    let address = first.address();
+    let client = connect(&address).await;
+    let counter = client.entities::<Counter>("counter").await.unwrap().entity("a");
+    assert_eq!(counter.next().await, Ok(1));
+    first.shutdown().await;
+    drop(first);
+    // A look-up waits for a node for longer than the client waits for leaders and for its own cluster.
+    assert!(matches!(client.entities::<Counter>("counter").await, Err(FindError::Unreachable { .. })));
+    let _second = found(insecure(&address).secret(SECRET)).await;
+    assert_eq!(counter.next().await, Ok(1));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
