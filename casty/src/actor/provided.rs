@@ -21,6 +21,12 @@ impl Provided {
         self.0.insert(TypeId::of::<T>(), (type_name::<T>(), Arc::new(value)));
     }
 
+    /// Returns whether there is a value of the type with this name.
+    #[cfg(feature = "cluster")]
+    pub(crate) fn has(&self, type_name: &str) -> bool {
+        self.0.values().any(|(name, _)| *name == type_name)
+    }
+
     /// Returns the value of this type.
     pub(crate) fn get<T: Send + Sync + 'static>(&self) -> Option<Arc<T>> {
         let (_, value) = self.0.get(&TypeId::of::<T>())?;

@@ -15,6 +15,7 @@ mod error;
 mod external;
 mod handle;
 mod meters;
+mod needs;
 mod origins;
 mod protocol;
 pub(crate) mod region;
@@ -31,6 +32,7 @@ pub(crate) use entities::RouterRoutes;
 pub use error::EntityTypeError;
 pub(crate) use external::ExternalStore;
 pub use handle::{Entities, EntityRef};
+pub(crate) use needs::TypeNeeds;
 pub(crate) use origins::Origins;
 pub(crate) use protocol::{Announcement, Leading, decode_to_region, decode_to_router};
 #[cfg(feature = "sim")]

@@ -1,7 +1,7 @@
 //! The options of an entity type on this node.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use super::acknowledge::Acknowledge;
@@ -17,7 +17,6 @@ pub(crate) struct EntityTypeSettings(Arc<Values>);
 struct Values {
     answers_early: AtomicBool,
     passivate_after_ms: AtomicU64,
-    missing: OnceLock<&'static str>,
 }
 
 /// The options that a program sets when it starts an entity type. `None` leaves an option as it is.
@@ -27,19 +26,14 @@ pub(crate) struct EntityOptions {
     pub(crate) acknowledge: Option<Acknowledge>,
     /// How long an entity may be idle before it leaves memory.
     pub(crate) passivate_after: Option<Duration>,
-    /// The type of a value that the entities need and this node does not have.
-    pub(crate) missing: Option<&'static str>,
 }
 
 impl EntityTypeSettings {
     pub(crate) fn new(acknowledge: Acknowledge) -> Self {
-        let settings = Self(Arc::new(Values {
-            answers_early: AtomicBool::new(false),
-            passivate_after_ms: AtomicU64::new(0),
-            missing: OnceLock::new(),
-        }));
+        let settings =
+            Self(Arc::new(Values { answers_early: AtomicBool::new(false), passivate_after_ms: AtomicU64::new(0) }));
         let passivate_after = Some(PASSIVATE_AFTER);
-        settings.apply(EntityOptions { acknowledge: Some(acknowledge), passivate_after, missing: None });
+        settings.apply(EntityOptions { acknowledge: Some(acknowledge), passivate_after });
         settings
     }
 
@@ -48,18 +42,9 @@ impl EntityTypeSettings {
         if let Some(acknowledge) = options.acknowledge {
             self.0.answers_early.store(acknowledge == Acknowledge::Leader, Ordering::Relaxed);
         }
-        if let Some(missing) = options.missing {
-            // Values are never added later, so the first one that is missing is enough.
-            let _ = self.0.missing.set(missing);
-        }
         if let Some(after) = options.passivate_after {
             self.0.passivate_after_ms.store(u64::try_from(after.as_millis()).unwrap_or(u64::MAX), Ordering::Relaxed);
         }
-    }
-
-    /// Returns the type of a value that the entities need and this node does not have.
-    pub(crate) fn missing(&self) -> Option<&'static str> {
-        self.0.missing.get().copied()
     }
 
     /// Returns whether the leader answers before the quorum has the change.

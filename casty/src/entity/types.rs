@@ -10,6 +10,7 @@ use tokio::sync::watch;
 use super::acknowledge::Acknowledge;
 use super::external::ExternalStore;
 use super::meters::EntityMeters;
+use super::needs::Needs;
 use super::settings::EntityTypeSettings;
 use crate::actor::entity::EntityType;
 use crate::actor::registration::Registry;
@@ -89,6 +90,7 @@ pub(crate) struct EntityTypes {
     /// When requests are answered if the program does not set it for the type.
     acknowledge: Acknowledge,
     settings: Arc<RwLock<StableMap<u32, EntityTypeSettings>>>,
+    needs: Arc<Needs>,
     meters: Arc<RwLock<StableMap<u32, Arc<EntityMeters>>>>,
 }
 
@@ -128,6 +130,7 @@ impl EntityTypes {
             learned: Arc::default(),
             acknowledge,
             settings: Arc::default(),
+            needs: Arc::default(),
             meters: Arc::default(),
         }
     }
@@ -149,6 +152,11 @@ impl EntityTypes {
             }
             known.entry(tag).or_insert_with(|| EntityTypeSettings::new(self.acknowledge)).clone()
         })
+    }
+
+    /// Returns the provided values that the types need.
+    pub(crate) fn needs(&self) -> &Needs {
+        &self.needs
     }
 
     /// Returns the metrics of a declared type in this system.
@@ -210,7 +218,7 @@ impl EntityTypes {
         let declared = self.declared.read();
         declared.iter().any(|(tag, known)| {
             !matches!(known.support, Support::Runnable(_, Standing::Current | Standing::Newer))
-                || self.missing(*tag).is_some()
+                || self.needs.missing(*tag).is_some()
         })
     }
 
@@ -256,7 +264,8 @@ impl EntityTypes {
         let declared = self.declared.read();
         let Some(Declared { declaration, support }) = declared.get(&tag) else { return TypeStatus::Undeclared };
         let name = declaration.name.clone();
-        if let Some(value) = self.missing(tag) {
+        if let Some(value) = self.needs.missing(tag) {
+            let value = line(&value);
             let why =
                 format!("it does not have a `{value}`, which the entities need; add it with `NodeConfig::provide`");
             return TypeStatus::Missing { name, why };
@@ -293,11 +302,6 @@ impl EntityTypes {
             Some(store) if self.store(store).is_none() => Support::NoStore(store.clone()),
             _ => support(self.runner(declaration), declaration),
         }
-    }
-
-    /// Returns the type of a value that the entities of the type need and this node does not have.
-    fn missing(&self, tag: u32) -> Option<&'static str> {
-        self.settings.read().get(&tag)?.missing()
     }
 
     fn store(&self, name: &str) -> Option<&ExternalStore> {
@@ -426,11 +430,9 @@ mod tests {
         let types = EntityTypes::new(Acknowledge::Quorum);
         let account = declaration(Vec::new());
         types.learn([account.clone()]);
-        types.settings(account.tag()).apply(EntityOptions {
-            acknowledge: Some(Acknowledge::Leader),
-            passivate_after: None,
-            missing: None,
-        });
+        types
+            .settings(account.tag())
+            .apply(EntityOptions { acknowledge: Some(Acknowledge::Leader), passivate_after: None });
         let others = (0..).filter(|tag| *tag != account.tag());
         others.take(2 * ENTITY_TYPES_MAX).for_each(|tag| drop(types.settings(tag)));
         assert!(types.settings.read().len() <= ENTITY_TYPES_MAX);

@@ -11,6 +11,7 @@ use super::meta::{Command, Verdict};
 use super::waiting::Expected;
 use crate::base::{GroupId, Level, NodeKey};
 use crate::codec::{DecodeError, decode};
+use crate::entity::TypeNeeds;
 
 /// The content of a control frame.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -53,6 +54,8 @@ pub(crate) enum ControlMessage {
     Ping { sent: u64 },
     /// The answer to a [`Ping`](Self::Ping), with its time.
     Pong { sent: u64 },
+    /// The sender has started entity types with these needs. An empty list of values replaces the needs of an earlier program.
+    Needs(Vec<TypeNeeds>),
 }
 
 /// The largest body of a control frame or an announcement, in bytes. The largest charter takes a third of it. A decoded frame

@@ -8,14 +8,17 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use tokio::time::Instant;
 
-use super::control::WORD_BYTES_MAX;
+use super::control::{ControlMessage, WORD_BYTES_MAX};
 use super::inner::Inner;
 use super::meta::{Command, Verdict};
 use crate::actor::Actor;
 use crate::actor::registration::Registry;
-use crate::base::{label, line};
+use crate::base::{NodeKey, label, line};
 use crate::codec::encode;
-use crate::entity::{Acknowledge, Declaration, ENTITY_TYPES_MAX, Entities, EntityOptions, EntityTypeError, SLOTS};
+use crate::entity::{
+    Acknowledge, Declaration, ENTITY_TYPES_MAX, Entities, EntityOptions, EntityTypeError, FrameTransport, SLOTS,
+    TypeNeeds,
+};
 
 /// How long `start` tries to reach the meta group.
 const DECLARE_MAX: Duration = Duration::from_secs(30);
@@ -34,6 +37,7 @@ pub struct StartEntities<A> {
     name: String,
     shards: u32,
     options: EntityOptions,
+    needs: Vec<String>,
     store: Option<String>,
     actor: PhantomData<fn() -> A>,
 }
@@ -42,7 +46,15 @@ pub struct StartEntities<A> {
 // call.
 impl<A: Actor> StartEntities<A> {
     pub(super) fn new(inner: Arc<Inner>, name: String) -> Self {
-        Self { inner, name, shards: SHARDS_DEFAULT, options: EntityOptions::default(), store: None, actor: PhantomData }
+        Self {
+            inner,
+            name,
+            shards: SHARDS_DEFAULT,
+            options: EntityOptions::default(),
+            needs: Vec::new(),
+            store: None,
+            actor: PhantomData,
+        }
     }
 
     /// Sets the number of shards of the type. It cannot change later. Default: 100.
@@ -91,8 +103,9 @@ impl<A: Actor> StartEntities<A> {
     /// Runs the entities only on nodes that have a value of this type ([`NodeConfig::provide`](super::NodeConfig::provide)). A node
     /// without it leaves the entities to the other nodes, as if its program did not have the actor. Call this method once for each type.
     ///
-    /// The need applies to this node from the call of [`start`](Self::start) on. So every node starts the type in this way, before it waits
-    /// for [`Node::ready`](super::Node::ready).
+    /// A node that has started the type uses the needs of its own program, so set the same on all of them. The other nodes use the
+    /// needs that a peer has reported last, and compare the values by the names of their types. Needs are not stored: after a restart
+    /// of all nodes, they apply from the first call of [`start`](Self::start) on.
     ///
     /// ```
     /// # use casty::prelude::*;
@@ -126,9 +139,7 @@ impl<A: Actor> StartEntities<A> {
     /// # }
     /// ```
     pub fn needs<T: Send + Sync + 'static>(mut self) -> Self {
-        if self.inner.system.env().provided().get::<T>().is_none() {
-            self.options.missing = Some(std::any::type_name::<T>());
-        }
+        self.needs.push(std::any::type_name::<T>().to_owned());
         self
     }
 
@@ -143,21 +154,48 @@ impl<A: Actor> StartEntities<A> {
     /// version, unless the program [declares the change](crate::guide::state#versions). Programs of an earlier and a
     /// later version may run side by side.
     pub async fn start(self) -> Result<Entities<A>, EntityTypeError> {
-        let Self { inner, name, shards, options, store, .. } = self;
-        if shards == 0 || shards > SLOTS {
-            return Err(EntityTypeError::Shards { name, shards, max: SLOTS });
-        }
+        let Self { inner, name, shards, options, needs, store, .. } = self;
         let (actor, state) = (A::NAME.to_owned(), Vec::new());
         let declaration = Declaration { name, actor, shards, single: false, store, state };
-        inner.declare(&declaration, options).await?;
-        Ok(Entities::new(inner.router.clone(), &declaration.name, shards))
+        let name = inner.start_type(declaration, options, needs).await?;
+        Ok(Entities::new(inner.router.clone(), &name, shards))
     }
 }
 
 impl Inner {
+    /// Reports the needs of an entity type to all nodes, and then declares the type. Returns its name.
+    pub(super) fn start_type(
+        &self,
+        declaration: Declaration,
+        options: EntityOptions,
+        values: Vec<String>,
+    ) -> BoxFuture<'_, Result<String, EntityTypeError>> {
+        async move {
+            let shards = declaration.shards;
+            if shards == 0 || shards > SLOTS {
+                return Err(EntityTypeError::Shards { name: declaration.name, shards, max: SLOTS });
+            }
+            let needs = TypeNeeds { entity_type: declaration.tag(), values };
+            let needs = self.entity_types.needs().start(needs, self.system.env().provided());
+            for member in self.links.cluster().map(|cluster| cluster.members()).unwrap_or_default() {
+                self.report_needs(member.key, vec![needs.clone()]);
+            }
+            self.declare(&declaration, options).await?;
+            Ok(declaration.name)
+        }
+        .boxed()
+    }
+
+    /// Sends a peer the needs with which this node has started entity types.
+    pub(super) fn report_needs(&self, peer: NodeKey, needs: Vec<TypeNeeds>) {
+        if peer != self.me && !needs.is_empty() && self.links.is_later(peer) {
+            self.control(peer, &ControlMessage::Needs(needs));
+        }
+    }
+
     /// Asks the cluster to agree on an entity type, and on the shape of its state in this program. The options apply to this
     /// node only.
-    pub(super) fn declare<'a>(
+    fn declare<'a>(
         &'a self,
         ours: &'a Declaration,
         options: EntityOptions,

@@ -166,6 +166,7 @@ impl Inner {
     /// Sends a peer everything that it may have missed before the link was up.
     fn greet(self: &Arc<Self>, peer: NodeKey) {
         self.notify_removed();
+        self.report_needs(peer, self.entity_types.needs().own());
         if let Some(charter) = self.offered_charter() {
             self.control(peer, &ControlMessage::Founded(charter));
         }
@@ -217,6 +218,11 @@ impl Inner {
                 self.control(from, &ControlMessage::Pong { sent });
             }
             ControlMessage::Pong { sent } => self.record_round_trip(from, sent),
+            ControlMessage::Needs(types) => {
+                for needs in &types {
+                    self.entity_types.needs().learn(needs, self.system.env().provided());
+                }
+            }
         }
     }
 

@@ -13,6 +13,7 @@ pub struct StartSingleton<A> {
     inner: Arc<Inner>,
     name: String,
     options: EntityOptions,
+    needs: Vec<String>,
     store: Option<String>,
     actor: PhantomData<fn() -> A>,
 }
@@ -20,7 +21,7 @@ pub struct StartSingleton<A> {
 // As with `StartEntities`, only `Node::singleton` has the full bounds on `A`.
 impl<A: Registered + FromId> StartSingleton<A> {
     pub(super) fn new(inner: Arc<Inner>, name: String) -> Self {
-        Self { inner, name, options: EntityOptions::default(), store: None, actor: PhantomData }
+        Self { inner, name, options: EntityOptions::default(), needs: Vec::new(), store: None, actor: PhantomData }
     }
 
     /// Sets when requests that change the singleton are acknowledged, as
@@ -38,9 +39,7 @@ impl<A: Registered + FromId> StartSingleton<A> {
 
     /// Runs the singleton only on nodes that have a value of this type, as [`StartEntities::needs`](super::StartEntities::needs) does.
     pub fn needs<T: Send + Sync + 'static>(mut self) -> Self {
-        if self.inner.system.env().provided().get::<T>().is_none() {
-            self.options.missing = Some(std::any::type_name::<T>());
-        }
+        self.needs.push(std::any::type_name::<T>().to_owned());
         self
     }
 
@@ -49,10 +48,10 @@ impl<A: Registered + FromId> StartSingleton<A> {
     /// Every node may start the singleton, and the cluster still has only one instance. The instance runs on the node that
     /// leads its group, even if nobody calls it. When that node stops or leaves, another node takes over.
     pub async fn start(self) -> Result<EntityRef<A>, EntityTypeError> {
-        let Self { inner, name, options, store, .. } = self;
+        let Self { inner, name, options, needs, store, .. } = self;
         let (actor, state) = (A::NAME.to_owned(), Vec::new());
         let declaration = Declaration { name, actor, shards: 1, single: true, store, state };
-        inner.declare(&declaration, options).await?;
-        Ok(Entities::<A>::new(inner.router.clone(), &declaration.name, 1).entity(declaration.name))
+        let name = inner.start_type(declaration, options, needs).await?;
+        Ok(Entities::<A>::new(inner.router.clone(), &name, 1).entity(name))
     }
 }

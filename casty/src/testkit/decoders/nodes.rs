@@ -7,8 +7,8 @@ use crate::actor::Access;
 use crate::actor::remote::Address;
 use crate::base::{Caller, GroupId, Level, NodeKey, RequestId, SessionId};
 use crate::entity::{
-    Announcement, Call, Declaration, Leading, Outcome, RegionMessage, Request, RouterMessage, decode_to_region,
-    decode_to_router, encode_to_router,
+    Announcement, Call, Declaration, Leading, Outcome, RegionMessage, Request, RouterMessage, TypeNeeds,
+    decode_to_region, decode_to_router, encode_to_router,
 };
 use crate::net::{Member, Role};
 use crate::node::{
@@ -132,6 +132,7 @@ pub(super) fn controls() -> Vec<Vec<u8>> {
         ControlMessage::Copying { group: GroupId(3) },
         ControlMessage::Ping { sent: 300 },
         ControlMessage::Pong { sent: 300 },
+        ControlMessage::Needs(vec![TypeNeeds { entity_type: 7, values: vec!["Db".to_owned()] }]),
         ControlMessage::DescribeReplica { id: 4, group },
         ControlMessage::TakeOver { id: 4, group, epoch, gone: [node].into() },
         ControlMessage::RecoveryAnswer { id: 4, answer: RecoveryAnswer::Replica(replica) },
