@@ -21,9 +21,12 @@ use proc_macro::TokenStream;
 /// - `Serialize` and `Deserialize`, with the serde that casty exports, so your crate needs no dependency on serde. `#[serde(…)]`
 ///   attributes on fields work as usual. The format between nodes does not describe itself, as JSON does. So for `tag`, `untagged`,
 ///   `flatten` and `skip_serializing_if` the compiler prints a warning, and a value that the receiver could not decode is refused when
-///   it is sent to another node. The macro cannot see the attributes inside the types of fields and replies. Define these with
-///   `#[message]` too, to get the warning. Only the receiver notices such a value: an ask fails with the reason, and a send is
-///   dropped with a warning in the log of the receiver.
+///   it is sent to another node.
+///
+///   The macro cannot see the attributes inside the types of fields. Define these types with `#[message]` too, to get the warning.
+///   To find the others, a process decodes up to 64 values of each message type before it sends them: the first one, and those of
+///   a new length. After it has refused one, it checks all. The check ends at the first reference to an actor or entity. If it misses
+///   a value, an ask fails with the reason, and a send is dropped with a warning in the log of the receiver.
 /// - `Message`, and `WireMessage` with the wire name and its tag.
 ///
 /// The wire name is the module path and the name of the type. Nodes identify a message by its wire name, so a type that is moved

@@ -5,7 +5,7 @@ use quote::{ToTokens, quote};
 use syn::{Attribute, Data, DeriveInput, Visibility};
 
 use super::Parts;
-use super::format::Unsupported;
+use super::format::{self, Unsupported};
 use super::model::Model;
 use crate::path::{self, Casty};
 use crate::self_type;
@@ -72,7 +72,7 @@ fn wire_message(model: &Model, at: &TokenStream) -> TokenStream {
         None => quote!(::core::concat!(::core::module_path!(), "::", ::core::stringify!(#ident))),
     };
     let unsupported = Unsupported::of(model);
-    let (warnings, checks) = (unsupported.warnings(), unsupported.checks(at));
+    let (warnings, checks, encode) = (unsupported.warnings(), unsupported.checks(at), format::encode(model));
     let version = model.args.version.as_ref().map_or_else(|| quote!(1), |version| quote!(#version));
     quote! {
         #warnings
@@ -99,7 +99,7 @@ fn wire_message(model: &Model, at: &TokenStream) -> TokenStream {
 
             fn encode(&self, out: &mut ::std::vec::Vec<u8>) -> ::core::result::Result<(), #casty::EncodeError> {
                 #checks
-                #casty::encode_into(self, out)
+                #encode
             }
 
             fn decode(bytes: &[u8]) -> ::core::result::Result<Self, #casty::DecodeError> {

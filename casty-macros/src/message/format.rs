@@ -103,6 +103,28 @@ impl Unsupported {
     }
 }
 
+/// Returns the code that appends `self` to `out`. It checks a sample of the values if the type of a field may have attributes.
+pub(super) fn encode(model: &Model) -> TokenStream {
+    let casty = Casty;
+    if model.field_types().iter().all(|ty| is_standard(ty.to_token_stream())) {
+        return quote!(#casty::encode_into(self, out));
+    }
+    quote! {
+        static CHECK: #casty::FormatCheck = #casty::FormatCheck::new();
+        CHECK.encode(self, out)
+    }
+}
+
+/// Returns whether a type consists only of common types of the standard library.
+fn is_standard(ty: TokenStream) -> bool {
+    const NAMES: &str = "bool char f32 f64 i8 i16 i32 i64 i128 isize u8 u16 u32 u64 u128 usize Box Option String Vec";
+    ty.into_iter().all(|token| match token {
+        TokenTree::Ident(name) => NAMES.split(' ').any(|standard| name == standard),
+        TokenTree::Group(group) => is_standard(group.stream()),
+        TokenTree::Punct(_) | TokenTree::Literal(_) => true,
+    })
+}
+
 /// Returns the arguments of all `#[serde(…)]` attributes, with their values if they are strings.
 fn arguments(attrs: &[Attribute]) -> Vec<(Ident, Option<String>)> {
     let serde = attrs.iter().filter(|attr| attr.path().is_ident("serde"));

@@ -21,6 +21,20 @@ pub(super) fn read<'de, T: Deserialize<'de>>(bytes: &'de [u8], floor: Floor) -> 
     T::deserialize(&mut decoder).map(|value| (value, decoder.rest))
 }
 
+/// Returns why `bytes` do not have the layout that `T` expects. Returns `None` if they have it, or if the result is open because
+/// `T` rejects a part of the value, or the value is deeply nested.
+pub(crate) fn mismatch<T: de::DeserializeOwned>(bytes: &[u8]) -> Option<String> {
+    describe_mismatch(read::<T>(bytes, Floor::near()).map(|(_, rest)| rest.len()))
+}
+
+fn describe_mismatch(rest: Result<usize>) -> Option<String> {
+    match rest.map_err(|error| *error.0) {
+        Ok(0) | Err(Cause::TooDeep | Cause::Rejected(_)) => None,
+        Ok(rest) => Some(format!("it is too long (remaining bytes: {rest})")),
+        Err(Cause::Malformed(why)) => Some(why),
+    }
+}
+
 /// Why bytes cannot be decoded. It is boxed to keep the result of every call small.
 #[derive(Debug)]
 pub(super) struct ReadError(Box<Cause>);
@@ -29,6 +43,8 @@ pub(super) struct ReadError(Box<Cause>);
 enum Cause {
     TooDeep,
     Malformed(String),
+    /// The `Deserialize` implementation has returned this error.
+    Rejected(String),
 }
 
 impl ReadError {
@@ -51,7 +67,7 @@ impl Display for ReadError {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match &*self.0 {
             Cause::TooDeep => out.write_str(super::TOO_DEEP),
-            Cause::Malformed(why) => out.write_str(why),
+            Cause::Malformed(why) | Cause::Rejected(why) => out.write_str(why),
         }
     }
 }
@@ -59,8 +75,9 @@ impl Display for ReadError {
 impl std::error::Error for ReadError {}
 
 impl de::Error for ReadError {
+    #[cold]
     fn custom<T: Display>(why: T) -> Self {
-        Self::malformed(why)
+        Self(Box::new(Cause::Rejected(why.to_string())))
     }
 }
 

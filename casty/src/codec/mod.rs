@@ -21,6 +21,7 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 #[cfg(feature = "cluster")]
 pub(crate) use self::at_once::at_once;
 pub use self::bincode::Bincode;
+pub(crate) use self::decoder::mismatch;
 pub use shape::Shape;
 pub use tag::{tag, tag_of_version};
 
