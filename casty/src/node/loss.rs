@@ -111,7 +111,7 @@ impl Inner {
         // A group still has the vote of a replaced node until it has changed its voters.
         let before = topology.placements().values().flat_map(|placement| &placement.before);
         let replaced = before.filter(|node| !topology.nodes().contains_key(node));
-        let lost: BTreeSet<_> = lost.map(|(node, _)| *node).chain(replaced.copied()).collect();
+        let lost: BTreeSet<_> = lost.map(|(node, _)| *node).chain(replaced.copied()).collect_tree();
         self.links.set_lost(lost.clone());
         lost
     }

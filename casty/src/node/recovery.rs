@@ -191,16 +191,16 @@ fn recovered_group(group: GroupId, sources: &[Source]) -> Result<(Option<&Source
             logs.push((source, stored, last));
         }
     }
-    let found: BTreeSet<_> = logs.iter().map(|(source, ..)| source.node.key).collect();
+    let found: BTreeSet<_> = logs.iter().map(|(source, ..)| source.node.key).collect_tree();
     let synced = logs.iter().filter(|(source, ..)| source.salvage.is_synced()).map(|(source, ..)| source.node.key);
-    let synced: BTreeSet<_> = synced.collect();
+    let synced: BTreeSet<_> = synced.collect_tree();
     // The order is that of an election: first the term, then the length of the log (Raft, 5.4.1).
     let longest = logs.into_iter().max_by_key(|(.., last)| (last.term, last.index));
     let Some((source, stored, last)) = longest else {
         return Ok((None, RecoveredGroup { group, from: None, found: 0, replicas: 0, complete: false }));
     };
     let voters = stored_voters(&stored.log.entries, stored.snapshot.as_ref())?;
-    let all: BTreeSet<_> = voters.iter().flatten().copied().collect();
+    let all: BTreeSet<_> = voters.iter().flatten().copied().collect_tree();
     let majority = |voters: &BTreeSet<NodeKey>| 2 * voters.intersection(&synced).count() > voters.len();
     let report = RecoveredGroup {
         group,

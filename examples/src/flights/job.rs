@@ -30,6 +30,11 @@ use super::totals::{self, AllTotals};
 /// Exit status: 0 if all totals are equal and no row was lost, duplicated or out of order. 1 if a row was, if totals
 /// differ, or if the cluster failed. 2 if an option or the input is invalid.
 pub fn main_with(args: impl IntoIterator<Item = OsString>) -> ExitCode {
+    parse_and_run(args.into_iter().collect())
+}
+
+/// Does the work of [`main_with`]. It is not generic, so it is compiled once, and while casty is still being optimised.
+fn parse_and_run(args: Vec<OsString>) -> ExitCode {
     let options = match Options::try_parse_from(args) {
         Ok(options) => options,
         Err(error) => {

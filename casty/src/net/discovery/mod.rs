@@ -102,7 +102,7 @@ mod tests {
     async fn a_name_returns_each_of_its_addresses_once() {
         let found = DnsDiscovery::new("localhost", 8001).addresses().await.unwrap();
         assert!(found.contains(&"127.0.0.1:8001".to_owned()) || found.contains(&"[::1]:8001".to_owned()), "{found:?}");
-        let once: BTreeSet<_> = found.iter().collect();
+        let once: BTreeSet<_> = found.iter().collect_tree();
         assert_eq!(once.len(), found.len());
     }
 

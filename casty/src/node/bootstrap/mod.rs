@@ -21,7 +21,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use self::latest::Latest;
-use crate::base::{NodeId, NodeKey, StableMap, stable_hash};
+use crate::base::{CollectTree, NodeId, NodeKey, StableMap, stable_hash};
 use crate::codec::encode;
 use crate::net::KNOWN_NODES_MAX;
 
@@ -307,7 +307,7 @@ impl Bootstrap {
         if self.promises.len() < PROMISES_MAX || self.promises.contains_key(&from) {
             return;
         }
-        let reachable: BTreeSet<_> = self.last_view.iter().map(Founder::key).collect();
+        let reachable: BTreeSet<_> = self.last_view.iter().map(Founder::key).collect_tree();
         self.promises.retain(|node, _| reachable.contains(node) || *node == self.me);
     }
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::report::{RecoverGroupError, ReplicaReport};
-use crate::base::{GroupId, NodeKey};
+use crate::base::{CollectTree, GroupId, NodeKey};
 use crate::net::{Member, Role};
 use crate::node::meta::{Command, Topology};
 
@@ -46,17 +46,17 @@ impl Plan {
         if !replica.voters.is_empty() && replica.voters.iter().all(lives) {
             return Err(RecoverGroupError::NotLost { group });
         }
-        let mut voters: BTreeSet<NodeKey> = replica.voters.iter().flatten().copied().collect();
+        let mut voters: BTreeSet<NodeKey> = replica.voters.iter().flatten().copied().collect_tree();
         if voters.is_empty() {
-            voters = placement.replicas.iter().chain(&placement.before).copied().collect();
+            voters = placement.replicas.iter().chain(&placement.before).copied().collect_tree();
         }
-        let reachable: BTreeSet<NodeKey> = replicas.keys().copied().collect();
+        let reachable: BTreeSet<NodeKey> = replicas.keys().copied().collect_tree();
         let is_gone = |node: &&NodeKey| topology.nodes().contains_key(*node) && !reachable.contains(*node);
         let planned = placement.replicas.iter().chain(&placement.before);
         Ok(Self {
             node: *node,
             from: replica.last,
-            gone: voters.iter().chain(planned).filter(is_gone).copied().collect(),
+            gone: voters.iter().chain(planned).filter(is_gone).copied().collect_tree(),
             found: voters.iter().filter(|voter| has_replica(voter)).count(),
             voters: voters.len(),
             reachable,

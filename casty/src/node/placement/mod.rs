@@ -146,7 +146,7 @@ impl Inner {
         let mut under_way = self.reconciler.under_way.lock();
         under_way.unfit_since = is_unfit.then(|| under_way.unfit_since.unwrap_or(now));
         let members = self.links.cluster().map(|cluster| cluster.members()).unwrap_or_default();
-        let reachable: BTreeSet<NodeKey> = members.iter().map(|member| member.key).collect();
+        let reachable: BTreeSet<NodeKey> = members.iter().map(|member| member.key).collect_tree();
         under_way.absent.retain(|node, _| topology.nodes().contains_key(node) && !reachable.contains(node));
         for node in topology.nodes().keys().filter(|node| !reachable.contains(node)) {
             under_way.absent.entry(*node).or_insert(now);
@@ -195,7 +195,7 @@ impl Inner {
         self.report_copies(id, placement);
         let voters = placement.replicas.clone();
         let followers = topology.followers(id).unwrap_or_default();
-        let learners = followers.into_iter().filter(|node| !voters.contains(node)).collect();
+        let learners = followers.into_iter().filter(|node| !voters.contains(node)).collect_tree();
         let wanted = Wanted { learners, settled: placement.is_settled() && topology.has_begun(id), voters };
         let unfit = self.reconciler.unfit();
         let reaches = |node| self.links.reaches(node);
@@ -270,7 +270,7 @@ impl Inner {
         let mut under_way = self.reconciler.under_way.lock();
         let leads_since = *under_way.leads_since.get_or_insert(now);
         let absent = under_way.absent.iter().map(|(node, since)| (*node, (*since).max(leads_since))).collect_tree();
-        let reachable = members.iter().map(|member| member.key).collect();
+        let reachable = members.iter().map(|member| member.key).collect_tree();
         let belongs = |member: &Member| self.origins.is_known(member.key);
         let joined = members.into_iter().filter(|member| belongs(member) || member.key == self.me).collect();
         let zones = under_way.zones.clone();

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::base::NodeKey;
+use crate::base::{CollectTree, NodeKey};
 use crate::raft::{Roster, RosterChange};
 
 /// The planned membership of a group.
@@ -59,7 +59,7 @@ pub(super) fn next(view: &View<'_>, roster: &Roster, wanted: &Wanted) -> Option<
     if !wanted.voters.iter().all(stays) {
         return Some(Step::Plan(without_failed(me, roster, wanted.voters.iter().copied().filter(stays).collect())));
     }
-    let voters: BTreeSet<NodeKey> = wanted.voters.iter().copied().collect();
+    let voters: BTreeSet<NodeKey> = wanted.voters.iter().copied().collect_tree();
     if let Some(new) = voters.union(&wanted.learners).find(|node| !roster.has(**node)) {
         return Some(Step::Change(RosterChange::Learn(*new)));
     }
@@ -113,7 +113,7 @@ fn without_failed(me: NodeKey, roster: &Roster, mut left: Vec<NodeKey>) -> Vec<N
 /// The leader takes the place of another voter if their number is odd, because an even number of voters tolerates no more failures
 /// than one voter less. The first voter keeps its place: it should lead next.
 fn with_leaving_leader(me: NodeKey, roster: &Roster, wanted: &[NodeKey]) -> BTreeSet<NodeKey> {
-    let mut voters: BTreeSet<NodeKey> = wanted.iter().copied().collect();
+    let mut voters: BTreeSet<NodeKey> = wanted.iter().copied().collect_tree();
     if wanted.len() > 2 && wanted.len() % 2 == 1 {
         let others = || wanted.iter().skip(1).rev();
         let waits = others().find(|node| !roster.voters.contains(node)).or(others().next());

@@ -26,7 +26,7 @@ use super::leadership::LeadershipWatch;
 use super::mesh::{Mesh, OpenGroup};
 use super::types::AppendRequest;
 use super::wire::{Request, Response};
-use crate::base::NodeKey;
+use crate::base::{CollectTree, NodeKey};
 use crate::storage::{LogPosition, LogStore};
 
 /// How long a node waits before it asks the other replicas again.
@@ -123,7 +123,7 @@ impl Engine {
 
     /// Asks the other voters and the leader how far their logs go.
     async fn ask_replicas(&self, mesh: &Mesh) -> Vec<(NodeKey, LogEnd)> {
-        let mut others: BTreeSet<NodeKey> = self.voter_sets().into_iter().flatten().collect();
+        let mut others: BTreeSet<NodeKey> = self.voter_sets().into_iter().flatten().collect_tree();
         others.extend(*self.forgotten.refused.lock());
         others.remove(&self.me);
         let ask = async |node| match mesh.ask(node, self.group, Request::LogEnd, mesh.settings.election_max).await {

@@ -21,7 +21,7 @@ use super::transfers::Transfers;
 use super::types::{
     Command, EngineVote, Entry, LogId, SnapshotMeta, TypeConfig, engine_vote, log_id, position, stored_vote,
 };
-use crate::base::NodeKey;
+use crate::base::{CollectTree, NodeKey};
 use crate::storage::{LogEntry, LogPosition, LogStore, Payload, StoredSnapshot, durably};
 
 /// The largest size of the entries in one message, in bytes. A single entry may be larger.
@@ -92,7 +92,7 @@ pub(crate) async fn take_over(store: &dyn LogStore, voter: NodeKey, commands: Ve
 }
 
 fn membership_payload(voters: &[NodeKey]) -> io::Result<Payload> {
-    let voters: BTreeSet<u64> = voters.iter().map(|voter| voter.0).collect();
+    let voters: BTreeSet<u64> = voters.iter().map(|voter| voter.0).collect_tree();
     let membership = Membership::<u64, ()>::new_with_defaults(vec![voters], []);
     Ok(Payload::Membership(layout::encode(&membership)?))
 }

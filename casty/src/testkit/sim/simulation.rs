@@ -265,7 +265,7 @@ impl Simulation {
     /// Returns the nodes that belong to the cluster in the view of some running node, but do not run. They never return.
     fn strangers(&self) -> BTreeSet<NodeId> {
         let running = || self.hosts.iter().filter_map(|host| host.incarnation()?.process.node());
-        let keys: BTreeSet<_> = running().map(|node| node.me().key).collect();
+        let keys: BTreeSet<_> = running().map(|node| node.me().key).collect_tree();
         let known = running().flat_map(|node| node.cluster_nodes());
         known.filter(|(key, _)| !keys.contains(key)).map(|(_, id)| id).collect_tree()
     }
