@@ -16,8 +16,8 @@ use crate::actor::registration::Registry;
 use crate::base::{NodeKey, label, line};
 use crate::codec::encode;
 use crate::entity::{
-    Acknowledge, Declaration, ENTITY_TYPES_MAX, Entities, EntityOptions, EntityTypeError, FrameTransport, SLOTS,
-    TypeNeeds,
+    Acknowledge, Declaration, ENTITY_TYPES_MAX, Entities, EntityOptions, EntityTypeError, FrameTransport, Router,
+    SLOTS, TypeNeeds,
 };
 
 /// How long `start` tries to reach the meta group.
@@ -33,12 +33,7 @@ const SHARDS_DEFAULT: u32 = 100;
 /// Starts an entity type. [`Node::entities`](super::Node::entities) returns it.
 #[must_use = "nothing is started until `.start()` is awaited"]
 pub struct StartEntities<A> {
-    inner: Arc<Inner>,
-    name: String,
-    shards: u32,
-    options: EntityOptions,
-    needs: Vec<String>,
-    store: Option<String>,
+    start: Box<StartType>,
     actor: PhantomData<fn() -> A>,
 }
 
@@ -46,20 +41,12 @@ pub struct StartEntities<A> {
 // call.
 impl<A: Actor> StartEntities<A> {
     pub(super) fn new(inner: Arc<Inner>, name: String) -> Self {
-        Self {
-            inner,
-            name,
-            shards: SHARDS_DEFAULT,
-            options: EntityOptions::default(),
-            needs: Vec::new(),
-            store: None,
-            actor: PhantomData,
-        }
+        Self { start: StartType::new(inner, name, SHARDS_DEFAULT), actor: PhantomData }
     }
 
     /// Sets the number of shards of the type. It cannot change later. Default: 100.
     pub fn shards(mut self, shards: u32) -> Self {
-        self.shards = shards;
+        self.start.shards = shards;
         self
     }
 
@@ -67,7 +54,7 @@ impl<A: Actor> StartEntities<A> {
     /// [`Durability::acknowledge`](super::Durability::acknowledge). Each node uses the last setting of its own program, so set
     /// the same on all nodes.
     pub fn acknowledge(mut self, acknowledge: Acknowledge) -> Self {
-        self.options.acknowledge = Some(acknowledge);
+        self.start.options.acknowledge = Some(acknowledge);
         self
     }
 
@@ -81,7 +68,7 @@ impl<A: Actor> StartEntities<A> {
     /// An entity with a timer or with a future [of its own](crate::Ctx::pipe_to_self) is not idle. A node that has [too many
     /// entities in memory](crate::cluster::NodeConfig::live_entities_max) removes idle entities earlier.
     pub fn passivate_after(mut self, idle: Duration) -> Self {
-        self.options.passivate_after = Some(idle);
+        self.start.options.passivate_after = Some(idle);
         self
     }
 
@@ -96,7 +83,7 @@ impl<A: Actor> StartEntities<A> {
     /// with [`Unknown`](crate::AskError::Unknown) if the store did not report whether it has saved the change. Both errors name
     /// the store.
     pub fn stored_in(mut self, store: impl Into<String>) -> Self {
-        self.store = Some(store.into());
+        self.start.store = Some(store.into());
         self
     }
 
@@ -139,7 +126,7 @@ impl<A: Actor> StartEntities<A> {
     /// # }
     /// ```
     pub fn needs<T: Send + Sync + 'static>(mut self) -> Self {
-        self.needs.push(std::any::type_name::<T>().to_owned());
+        self.start.needs.push(std::any::type_name::<T>().to_owned());
         self
     }
 
@@ -154,38 +141,52 @@ impl<A: Actor> StartEntities<A> {
     /// version, unless the program [declares the change](crate::guide::state#versions). Programs of an earlier and a
     /// later version may run side by side.
     pub async fn start(self) -> Result<Entities<A>, EntityTypeError> {
-        let Self { inner, name, shards, options, needs, store, .. } = self;
-        let (actor, state) = (A::NAME.to_owned(), Vec::new());
-        let declaration = Declaration { name, actor, shards, single: false, store, state };
-        let name = inner.start_type(declaration, options, needs).await?;
-        Ok(Entities::new(inner.router.clone(), &name, shards))
+        let shards = self.start.shards;
+        let (router, name) = self.start.run(A::NAME, false).await?;
+        Ok(Entities::new(router, &name, shards))
+    }
+}
+
+/// The start of an entity type or a singleton. It is not generic, so that it is compiled with casty.
+pub(super) struct StartType {
+    inner: Arc<Inner>,
+    name: String,
+    shards: u32,
+    pub(super) options: EntityOptions,
+    pub(super) needs: Vec<String>,
+    pub(super) store: Option<String>,
+}
+
+impl StartType {
+    pub(super) fn new(inner: Arc<Inner>, name: String, shards: u32) -> Box<Self> {
+        Box::new(Self { inner, name, shards, options: EntityOptions::default(), needs: Vec::new(), store: None })
+    }
+
+    /// Reports the needs of the type to all nodes, and then declares the type. Returns the node's router and the name.
+    pub(super) fn run(
+        self: Box<Self>,
+        actor: &'static str,
+        single: bool,
+    ) -> BoxFuture<'static, Result<(Arc<Router>, String), EntityTypeError>> {
+        async move {
+            let Self { inner, name, shards, options, needs, store } = *self;
+            if shards == 0 || shards > SLOTS {
+                return Err(EntityTypeError::Shards { name, shards, max: SLOTS });
+            }
+            let declaration = Declaration { name, actor: actor.to_owned(), shards, single, store, state: Vec::new() };
+            let needs = TypeNeeds { entity_type: declaration.tag(), values: needs };
+            let needs = inner.entity_types.needs().start(needs, inner.system.env().provided());
+            for member in inner.links.cluster().map(|cluster| cluster.members()).unwrap_or_default() {
+                inner.report_needs(member.key, vec![needs.clone()]);
+            }
+            inner.declare(&declaration, options).await?;
+            Ok((inner.router.clone(), declaration.name))
+        }
+        .boxed()
     }
 }
 
 impl Inner {
-    /// Reports the needs of an entity type to all nodes, and then declares the type. Returns its name.
-    pub(super) fn start_type(
-        &self,
-        declaration: Declaration,
-        options: EntityOptions,
-        values: Vec<String>,
-    ) -> BoxFuture<'_, Result<String, EntityTypeError>> {
-        async move {
-            let shards = declaration.shards;
-            if shards == 0 || shards > SLOTS {
-                return Err(EntityTypeError::Shards { name: declaration.name, shards, max: SLOTS });
-            }
-            let needs = TypeNeeds { entity_type: declaration.tag(), values };
-            let needs = self.entity_types.needs().start(needs, self.system.env().provided());
-            for member in self.links.cluster().map(|cluster| cluster.members()).unwrap_or_default() {
-                self.report_needs(member.key, vec![needs.clone()]);
-            }
-            self.declare(&declaration, options).await?;
-            Ok(declaration.name)
-        }
-        .boxed()
-    }
-
     /// Sends a peer the needs with which this node has started entity types.
     pub(super) fn report_needs(&self, peer: NodeKey, needs: Vec<TypeNeeds>) {
         if peer != self.me && !needs.is_empty() && self.links.is_later(peer) {
