@@ -364,6 +364,12 @@ pub fn config(number: usize, size: usize) -> NodeConfig {
     if size > 1 { config.seeds(["127.0.0.1:1"]) } else { config }
 }
 
+/// Sets long timeouts, for tests that require the same leaders and links throughout. Their nodes share two threads, which large
+/// replies can occupy for longer than the default timeouts.
+pub fn steady(config: NodeConfig) -> NodeConfig {
+    config.election_timeout(Duration::from_secs(3)).link_timeout(DEADLINE)
+}
+
 /// Returns the settings of a node whose connections are not encrypted.
 pub fn insecure(bind: &str) -> NodeConfig {
     NodeConfig::new(bind).tls(Tls::insecure())

@@ -1,7 +1,7 @@
 //! Large replies to clients.
 
 use casty_tests::bulk::*;
-use casty_tests::cluster::{Cluster, DEADLINE};
+use casty_tests::cluster::{Cluster, DEADLINE, steady};
 use futures_util::future::join_all;
 
 use super::support::{client, gateway};
@@ -12,7 +12,7 @@ const REPLIES: usize = 50;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn small_calls_are_answered_while_many_large_replies_arrive() {
-    let cluster = Cluster::start(3).await;
+    let cluster = Cluster::start_with(3, steady).await;
     cluster.entities::<Library>("library").await;
     let client = client(&cluster).await;
     let libraries = client.entities::<Library>("library").await.unwrap();
@@ -27,7 +27,7 @@ async fn small_calls_are_answered_while_many_large_replies_arrive() {
         assert_eq!(libraries.entity(format!("other-{pings}")).ping(Ping).await, Ok(true));
         pings += 1;
     }
-    assert!(fetching.await.unwrap().iter().all(|bytes| *bytes == Ok(REPLY_BYTES)));
+    assert_eq!(fetching.await.unwrap(), vec![Ok(REPLY_BYTES); REPLIES]);
     println!("{pings} small calls were answered during {REPLIES} large ones");
     assert_eq!(gateway(&cluster, &client), served_by, "the client kept its gateway");
 }

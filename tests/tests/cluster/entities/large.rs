@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use casty::cluster::Kind;
 use casty_tests::bulk::*;
-use casty_tests::cluster::{Cluster, DEADLINE, config, eventually, node, ready};
+use casty_tests::cluster::{Cluster, DEADLINE, config, eventually, node, ready, steady};
 use futures_util::future::join_all;
 
 const REPLY_BYTES: usize = 8 << 20;
@@ -20,9 +20,9 @@ const CREATED_MAX: usize = 3 * ((48 << 20) / REPLY_BYTES - 1 + 2 * WORKERS);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn handlers_wait_for_a_node_that_receives_no_replies_while_other_nodes_are_served() {
-    let mut cluster = Cluster::start(3).await;
+    let mut cluster = Cluster::start_with(3, steady).await;
     let seed = cluster.node(0).address();
-    let reader = node(config(9, 3).observer().seeds([seed]).net(cluster.network.of(3))).await;
+    let reader = node(steady(config(9, 3)).observer().seeds([seed]).net(cluster.network.of(3))).await;
     ready(&reader).await;
     let reader = cluster.add(reader);
     let libraries = cluster.entities::<Library>("library").await;
