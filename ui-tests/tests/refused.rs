@@ -21,10 +21,13 @@ fn persistent_state_is_checked_at_compile_time() {
 #[cfg(feature = "cluster")]
 #[test]
 fn entities_and_names_are_checked_at_compile_time() {
-    cases("cluster");
+    // With a program that passes, trybuild builds all programs instead of checking them. Errors in constants need a build.
+    cases("cluster").pass("cluster/pass/*.rs");
 }
 
-fn cases(folder: &str) {
+/// Returns the refused programs of a folder. They are compiled when the value is dropped.
+fn cases(folder: &str) -> trybuild::TestCases {
     let cases = trybuild::TestCases::new();
     cases.compile_fail(format!("{folder}/fail/*.rs"));
+    cases
 }
