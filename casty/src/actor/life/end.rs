@@ -18,8 +18,7 @@ pub(super) struct End<A: Actor> {
     reason: Option<Box<StopReason>>,
     /// Whether the actor stops normally: it was stopped or drained, or lost its last reference.
     normal: bool,
-    /// The number of messages that were handled since the last update of the metrics. When it reaches
-    /// [`BUDGET`](super::time_slice::BUDGET), the actor updates the metrics and may yield.
+    /// The number of messages that were handled since the last update of the metrics. The actor updates them when it yields or sleeps.
     pub(super) handled: u32,
 }
 

@@ -136,11 +136,9 @@ fn handle_messages<A: Actor>(runner: &mut Runner<A>) -> impl Future<Output = Int
                     return interrupt;
                 }
             }
-            if runner.end.handled >= time_slice::BUDGET {
+            if time_slice::must_yield(runner.end.handled) {
                 runner.end.count_handled();
-                if time_slice::must_yield() {
-                    Box::pin(tokio::task::yield_now()).await;
-                }
+                Box::pin(tokio::task::yield_now()).await;
             }
             let Some(msg) = runner.ctx.next(&mut runner.end.batch) else {
                 match poll_fn(|cx| poll_wait(runner, cx)).await {
