@@ -39,6 +39,17 @@ impl Inner {
         }
     }
 
+    /// Waits until the client's node has answered a question, or is lost. The question is a look-up, which nodes of all releases answer.
+    pub(super) async fn round_trip(&self) {
+        let Some(mut connected_node) = self.links.gateway().map(|gateway| gateway.watch()) else { return };
+        let Some(node) = connected_node.borrow_and_update().as_ref().map(|member| member.key) else { return };
+        let question = |id| ClientMessage::Find { id, sought: LookupTarget::Type(String::new()), within_ms: 0 };
+        tokio::select! {
+            _ = self.lookups.ask(|id| self.send_message(node, &question(id))) => {}
+            _ = connected_node.changed() => {}
+        }
+    }
+
     /// Asks one node. The future never completes if that node is lost.
     async fn ask(&self, node: NodeKey, target: &LookupTarget, deadline: Instant) -> LookupResult {
         let left = deadline.saturating_duration_since(Instant::now()).saturating_sub(ANSWER_MARGIN);

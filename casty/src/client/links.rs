@@ -4,7 +4,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
 use futures_util::future::BoxFuture;
+use tokio::time::Instant;
 
+use super::catch_up::CatchUp;
 use crate::base::{NodeKey, label, line};
 use crate::entity::FrameTransport;
 use crate::net::wire::Kind;
@@ -17,6 +19,7 @@ use crate::remote::{Links, Room};
 pub(super) struct ClientLinks {
     gateway: OnceLock<Weak<GatewayLink>>,
     attached: AtomicBool,
+    pub(super) catch_up: CatchUp,
 }
 
 impl ClientLinks {
@@ -35,9 +38,14 @@ impl ClientLinks {
         self.attached.store(attached, Ordering::Release);
     }
 
+    /// Returns the value of [`set_attached`](Self::set_attached).
+    pub(super) fn is_attached(&self) -> bool {
+        self.attached.load(Ordering::Acquire)
+    }
+
     /// Returns the connection while the client looks for its cluster.
     fn detached(&self) -> Option<Arc<GatewayLink>> {
-        self.gateway().filter(|_| !self.attached.load(Ordering::Acquire))
+        self.gateway().filter(|_| !self.is_attached())
     }
 }
 
@@ -84,8 +92,11 @@ impl FrameTransport for ClientLinks {
         }
     }
 
-    fn is_reconnecting(&self) -> bool {
-        self.detached().is_some_and(|gateway| gateway.redial().is_running())
+    fn awaits_leaders(&self, as_of: Instant) -> bool {
+        match self.detached() {
+            Some(gateway) => gateway.redial().is_running(),
+            None => !self.catch_up.has_reached(as_of),
+        }
     }
 
     fn room(&self, to: NodeKey) -> BoxFuture<'static, ()> {

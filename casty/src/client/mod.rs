@@ -1,5 +1,6 @@
 //! Clients, which call a cluster without being one of its nodes.
 
+mod catch_up;
 mod cluster;
 mod config;
 mod error;
@@ -143,6 +144,7 @@ impl Client {
         tasks.spawn(inner.router.clone().run().boxed());
         tasks.spawn(keep_introduced(inner.clone(), gateway.clone()).boxed());
         tasks.spawn(leave_useless_nodes(inner.clone(), gateway.clone()).boxed());
+        tasks.spawn(catch_up_on_request(inner.clone()).boxed());
         tasks.spawn(end_if_refused(inner.clone(), gateway.clone()).boxed());
         Self { inner, gateway, tasks }
     }
@@ -292,6 +294,11 @@ async fn keep_introduced(inner: Arc<Inner>, gateway: Arc<GatewayLink>) {
     }
 }
 
+/// Asks the questions with which the client [catches up](catch_up).
+async fn catch_up_on_request(inner: Arc<Inner>) {
+    inner.links.catch_up.run(|| inner.round_trip()).await;
+}
+
 /// Ends the client when all nodes have refused it for too long.
 async fn end_if_refused(inner: Arc<Inner>, gateway: Arc<GatewayLink>) {
     let why = gateway.refused().await;
@@ -301,20 +308,27 @@ async fn end_if_refused(inner: Arc<Inner>, gateway: Arc<GatewayLink>) {
 /// Leaves a node that knows no leader of the cluster, because it has lost the other nodes or never reached them.
 async fn leave_useless_nodes(inner: Arc<Inner>, gateway: Arc<GatewayLink>) {
     let (mut node, mut knows_leader) = (gateway.watch(), inner.knows_leader.subscribe());
-    let mut patience = USELESS_AFTER;
+    let (links, mut patience) = (&inner.links, USELESS_AFTER);
     loop {
         let has_leader = *knows_leader.borrow_and_update();
         let useless = node.borrow_and_update().is_some() && !has_leader;
         if has_leader {
             patience = USELESS_AFTER;
         }
+        let waited = async move {
+            sleep(patience).await;
+            if links.is_attached() {
+                links.catch_up.wait().await;
+            }
+        };
         tokio::select! {
-            () = sleep(patience), if useless => {
+            biased;
+            changed = node.changed() => if changed.is_err() { return },
+            changed = knows_leader.changed() => if changed.is_err() { return },
+            () = waited, if useless => {
                 gateway.change_node();
                 patience = (2 * patience).min(USELESS_AFTER_LONGEST);
             }
-            changed = node.changed() => if changed.is_err() { return },
-            changed = knows_leader.changed() => if changed.is_err() { return },
         }
     }
 }

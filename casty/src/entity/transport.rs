@@ -1,6 +1,7 @@
 //! How routers and regions reach other nodes.
 
 use futures_util::future::BoxFuture;
+use tokio::time::Instant;
 
 use crate::base::NodeKey;
 use crate::net::wire::Kind;
@@ -22,8 +23,9 @@ pub(crate) trait FrameTransport: Send + Sync + 'static {
     /// Asks a client without a node to look for one now. Nodes do nothing, because a peer that returns dials them.
     fn reconnect(&self) {}
 
-    /// Returns whether the attempt of [`reconnect`](Self::reconnect) is still running.
-    fn is_reconnecting(&self) -> bool {
+    /// Returns whether a client may still learn of leaders that existed at this time. Either the attempt of
+    /// [`reconnect`](Self::reconnect) is still running, or the news may wait behind replies.
+    fn awaits_leaders(&self, _as_of: Instant) -> bool {
         false
     }
 

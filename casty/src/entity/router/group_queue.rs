@@ -77,7 +77,7 @@ impl GroupQueue {
         if let Some(reason) = self.leader_timeout(Instant::now()) {
             sender.post.reconnect();
             // The sender of a message without a reply would not learn of a later failure.
-            if request.reply.is_none() || !sender.post.is_reconnecting() {
+            if request.reply.is_none() || !self.awaits_leader(sender) {
                 return Submit::Unavailable(request, reason);
             }
         }
@@ -217,7 +217,7 @@ impl GroupQueue {
     /// Ends overdue requests, and opens sessions that are closed. Fails all requests if the group has had no leader
     /// for too long.
     pub(super) fn tick(&mut self, now: Instant, sender: &FrameSender, finished: &mut Vec<Finished>) {
-        if let Some(reason) = self.leader_timeout(now).filter(|_| !sender.post.is_reconnecting()) {
+        if let Some(reason) = self.leader_timeout(now).filter(|_| !self.awaits_leader(sender)) {
             self.fail_all(&reason, finished);
             return;
         }
@@ -394,6 +394,11 @@ impl GroupQueue {
             let group = self.group;
             format!("group {group} has had no leader for {:?}; check that a majority of its nodes runs", now - since)
         })
+    }
+
+    /// Returns whether the group may have found a leader in time, although the news has not arrived yet.
+    fn awaits_leader(&self, sender: &FrameSender) -> bool {
+        self.leaderless_since.is_some_and(|since| sender.post.awaits_leaders(since + self.patience))
     }
 
     fn session(&mut self, id: SessionId) -> &mut Session {

@@ -1,10 +1,14 @@
 //! Large replies to clients.
 
+use std::time::Duration;
+
+use casty::cluster::{GroupId, Kind, Net};
+use casty::prelude::*;
 use casty_tests::bulk::*;
-use casty_tests::cluster::{Cluster, DEADLINE, steady};
+use casty_tests::cluster::{Cluster, DEADLINE};
 use futures_util::future::join_all;
 
-use super::support::{client, gateway};
+use super::support::{CLIENT, client, gateway};
 
 const REPLY_BYTES: usize = 12 << 20;
 
@@ -12,7 +16,7 @@ const REPLIES: usize = 50;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn small_calls_are_answered_while_many_large_replies_arrive() {
-    let cluster = Cluster::start_with(3, steady).await;
+    let cluster = Cluster::start(3).await;
     cluster.entities::<Library>("library").await;
     let client = client(&cluster).await;
     let libraries = client.entities::<Library>("library").await.unwrap();
@@ -30,4 +34,33 @@ async fn small_calls_are_answered_while_many_large_replies_arrive() {
     assert_eq!(fetching.await.unwrap(), vec![Ok(REPLY_BYTES); REPLIES]);
     println!("{pings} small calls were answered during {REPLIES} large ones");
     assert_eq!(gateway(&cluster, &client), served_by, "the client kept its gateway");
+}
+
+/// Longer than a group may be without a leader.
+const NEWS_DELAY: Duration = Duration::from_secs(3);
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn calls_wait_for_the_news_of_a_leader_that_is_delayed_with_the_replies() {
+    let mut cluster = Cluster::start(3).await;
+    cluster.entities::<Library>("library").await;
+    // The network of the test holds frames only on their way to an address.
+    let listener = cluster.network.of(CLIENT).bind("127.0.0.1:0").await.unwrap();
+    let client = client(&cluster).await;
+    let libraries = client.entities::<Library>("library").await.unwrap();
+    let served_by = gateway(&cluster, &client).unwrap();
+    let ping_all = |timeout| {
+        let libraries = (0..64).map(|n| libraries.entity(format!("delayed-{n}")));
+        join_all(libraries.map(|library| async move { library.ping(Ping).timeout(timeout).await }))
+    };
+    assert_eq!(ping_all(DEADLINE).await, vec![Ok(true); 64]);
+    let mut leaders = (1..=12).filter_map(|group| cluster.leader_now(GroupId(group), served_by));
+    let leader = leaders.find(|leader| *leader != served_by).expect("another node leads a group");
+
+    cluster.network.hold(served_by, &format!("127.0.0.1:{}", listener.port().unwrap()), Kind::RELAY);
+    cluster.crash(leader);
+    let patient = tokio::spawn(ping_all(DEADLINE));
+    let impatient = ping_all(NEWS_DELAY).await;
+    assert!(impatient.iter().all(|answer| matches!(answer, Err(AskError::Timeout { .. }))), "{impatient:?}");
+    cluster.network.heal();
+    assert_eq!(patient.await.unwrap(), vec![Ok(true); 64]);
 }
