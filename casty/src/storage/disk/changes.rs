@@ -3,7 +3,7 @@
 use std::ops::{RangeBounds, RangeInclusive};
 
 use bytes::Bytes;
-use redb::{ReadableTable, StorageError, Table, WriteTransaction};
+use redb::{ReadableTable, StorageError, Table, Value, WriteTransaction};
 
 use super::checksum::Place;
 use super::point_in_time::Moments;
@@ -119,10 +119,10 @@ impl<'a> Tables<'a> {
             Work::Clear => {
                 self.remove_entries(..)?;
                 self.parts.retain(|_, _| false)?;
-                self.purged.retain(|_, _| false)?;
-                self.votes.retain(|_, _| false)?;
-                self.forgotten.retain(|_, _| false)?;
-                self.snapshots.retain(|_, _| false)?;
+                remove_all_groups(&mut self.purged)?;
+                remove_all_groups(&mut self.votes)?;
+                remove_all_groups(&mut self.forgotten)?;
+                remove_all_groups(&mut self.snapshots)?;
                 self.node.remove(KEY_RECORD)?;
                 self.node.remove(KEY_LEVEL)?;
                 self.node.insert(KEY_FORMAT, FORMAT.to_le_bytes().as_slice())?;
@@ -239,5 +239,13 @@ pub(super) fn kind_of(payload: &Payload) -> (u8, Bytes) {
         Payload::Blank => (BLANK, Bytes::new()),
         Payload::Command(bytes) => (COMMAND, bytes.clone()),
         Payload::Membership(bytes) => (MEMBERSHIP, bytes.clone()),
+    }
+}
+
+/// Empties a table that has one row for each group. `retain` would compile much more code for each type of table.
+fn remove_all_groups<V: Value + 'static>(table: &mut Table<'_, u16, V>) -> Result<(), StorageError> {
+    loop {
+        let Some(group) = table.first()?.map(|(group, _)| group.value()) else { return Ok(()) };
+        table.remove(group)?;
     }
 }
