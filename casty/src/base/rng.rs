@@ -17,7 +17,7 @@ pub(crate) struct ThreadRng;
 
 impl ThreadRng {
     /// Seeds the generator of this thread, so that `seed` determines all its later random numbers.
-    #[cfg(any(test, feature = "sim"))]
+    #[cfg(any(test, feature = "sim-core"))]
     pub(crate) fn seed(seed: u64) {
         GENERATOR.set(StdRng::seed_from_u64(seed));
         SEEDED.set(true);

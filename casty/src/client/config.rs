@@ -102,7 +102,7 @@ impl ClientConfig {
     }
 
     /// Takes everything random from this seed, so that a run can be replayed.
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "sim-core")]
     pub(crate) fn replayable(mut self, seed: u64) -> Self {
         (self.seed, self.replayable) = (Some(seed), true);
         self

@@ -48,7 +48,7 @@ impl NodeConfig {
     }
 
     /// Sets the newest level that the program can read, for tests of what a later release will do.
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "sim-core")]
     #[doc(hidden)]
     pub fn level_newest(mut self, level: u16) -> Self {
         self.levels.newest = level;

@@ -31,7 +31,7 @@ mod references;
 mod remote;
 mod replicas;
 mod shutdown;
-#[cfg(feature = "sim")]
+#[cfg(feature = "sim-core")]
 mod sight;
 mod singleton;
 mod spawn_on;

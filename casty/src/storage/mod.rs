@@ -17,7 +17,7 @@ mod stores;
 #[cfg(test)]
 mod suite;
 
-#[cfg(feature = "sim")]
+#[cfg(feature = "sim-core")]
 pub(crate) use disk::SimulatedDisk;
 pub use disk::{Fsync, StoreError};
 pub(crate) use disk::{OfflineFile, StoredGroup};

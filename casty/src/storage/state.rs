@@ -38,7 +38,7 @@ pub trait StateStore: Send + Sync + 'static {
     fn stage(&self) -> io::Result<Box<dyn StagedRows>>;
 
     /// Returns all current rows, to compare tables. It does not change the table.
-    #[cfg(any(test, feature = "sim"))]
+    #[cfg(any(test, feature = "sim-core"))]
     #[doc(hidden)]
     fn all_rows(&self) -> io::Result<RowBatch> {
         match self.freeze()? {

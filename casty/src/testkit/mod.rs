@@ -6,19 +6,19 @@
 //! paused time, waiting for a timeout takes no real time.
 //!
 //! The feature `sim` is for clusters. It has a simulator that injects faults and replays every run from its seed, and checks
-//! for the guarantees that casty gives.
+//! for the guarantees that casty gives. `sim-core` is the same without the workload with which casty tests itself, and compiles faster.
 
 #[cfg(feature = "sim")]
 #[doc(hidden)]
 pub mod decoders;
-#[cfg(feature = "sim")]
+#[cfg(feature = "sim-core")]
 pub mod history;
-#[cfg(feature = "sim")]
+#[cfg(feature = "sim-core")]
 pub mod invariants;
-#[cfg(feature = "sim")]
+#[cfg(feature = "sim-core")]
 pub mod linearizability;
 mod local;
-#[cfg(feature = "sim")]
+#[cfg(feature = "sim-core")]
 pub mod sim;
 #[cfg(feature = "sim")]
 #[doc(hidden)]

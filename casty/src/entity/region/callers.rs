@@ -29,7 +29,7 @@ impl CallersOf {
         }
     }
 
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "sim-core")]
     pub(super) fn len(&self) -> usize {
         self.0.lock().len()
     }

@@ -29,7 +29,7 @@ impl GivenUp {
         }
     }
 
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "sim-core")]
     pub(super) fn len(&self) -> usize {
         self.number.load(Ordering::Relaxed)
     }

@@ -87,7 +87,7 @@ const FRAMES_MAX: usize = 65_536;
 /// The handle of a region. It passes frames and events to the region's task.
 pub(crate) struct Region {
     group: GroupId,
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "sim-core")]
     table: SharedState,
     events: Mutex<Events>,
     notify: Notify,
@@ -146,7 +146,7 @@ impl Region {
     pub(crate) fn new(parts: RegionParts, router: Arc<Router>) -> (Arc<Self>, impl Future<Output = ()> + Send) {
         let region = Arc::new(Self {
             group: parts.group.id(),
-            #[cfg(feature = "sim")]
+            #[cfg(feature = "sim-core")]
             table: parts.state.clone(),
             events: Mutex::default(),
             notify: Notify::new(),
@@ -165,13 +165,13 @@ impl Region {
     }
 
     /// Returns the table of the group.
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "sim-core")]
     pub(crate) fn table(&self) -> &SharedState {
         &self.table
     }
 
     /// Returns how many notes about requests the region keeps. Without requests there are none.
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "sim-core")]
     pub(crate) fn notes(&self) -> usize {
         self.callers.len() + self.given_up.len()
     }

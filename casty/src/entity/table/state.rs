@@ -11,7 +11,7 @@ use super::row::{Draft, MainRow, MergeError, Row, row_key};
 use super::{Recorded, SessionTable, snapshot};
 use crate::base::{BoxError, LaterEntry, RequestId, StableMap, label, line};
 use crate::raft::{Machine, MachineSnapshot};
-#[cfg(any(test, feature = "sim"))]
+#[cfg(any(test, feature = "sim-core"))]
 use crate::storage::RowBatch;
 use crate::storage::{StagedRows, StateStore};
 
@@ -42,13 +42,13 @@ impl GroupState {
     }
 
     /// Returns the index of the last applied command, or 0 before the first one.
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "sim-core")]
     pub(crate) fn applied(&self) -> u64 {
         self.applied
     }
 
     /// Returns the encoded head and all rows, to compare tables.
-    #[cfg(any(test, feature = "sim"))]
+    #[cfg(any(test, feature = "sim-core"))]
     pub(crate) fn whole(&self) -> Result<(Bytes, RowBatch), BoxError> {
         Ok((snapshot::encode_head(self)?, self.rows.all_rows()?))
     }

@@ -120,7 +120,7 @@ impl NodeConfig {
     }
 
     /// Sets another address to listen on.
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "sim-core")]
     pub(crate) fn listen(mut self, bind: impl Into<String>) -> Self {
         self.bind = bind.into();
         self
@@ -253,7 +253,7 @@ impl NodeConfig {
     }
 
     /// Sets how long a node that leaves waits while the others make no progress.
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "sim-core")]
     pub(crate) fn leave_patience(mut self, time: Duration) -> Self {
         self.leave_patience = time;
         self
@@ -317,7 +317,7 @@ impl NodeConfig {
 
     /// Draws the challenges of the handshake from `rng_seed` too, so that a run can be replayed. Anyone who knows the
     /// seed can predict them.
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "sim-core")]
     pub(crate) fn replayable(mut self) -> Self {
         self.nonces_from_seed = true;
         self
@@ -384,7 +384,7 @@ impl NodeConfig {
 
     /// Sets how consensus groups run, and how many groups there are for each founder. Both must be the same on every
     /// founder.
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "sim-core")]
     pub(crate) fn consensus(mut self, settings: RaftSettings, groups_per_founder: usize) -> Self {
         (self.raft, self.groups) = (settings, groups_per_founder);
         self

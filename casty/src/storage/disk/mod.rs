@@ -19,7 +19,7 @@ mod point_in_time;
 mod read_only;
 mod rows;
 mod settings;
-#[cfg(feature = "sim")]
+#[cfg(feature = "sim-core")]
 mod simulated;
 mod slow_disk;
 mod snapshots;
@@ -57,7 +57,7 @@ pub use error::StoreError;
 pub use identity::Identity;
 pub(crate) use offline::{OfflineFile, StoredGroup};
 pub use settings::{DiskSettings, Fsync};
-#[cfg(feature = "sim")]
+#[cfg(feature = "sim-core")]
 pub(crate) use simulated::SimulatedDisk;
 
 /// Keeps all data of a node in one file. The folder of the file belongs to one process at a time.
@@ -135,7 +135,7 @@ impl DiskStores {
         Self::with(Writer::start(file, found.newest, Meters::new(&identity.cluster)).map_err(io)?, found).map_err(io)
     }
 
-    #[cfg(feature = "sim")]
+    #[cfg(feature = "sim-core")]
     fn simulate(file: StoreFile, disk: SimulatedDisk) -> Result<Self, StoreError> {
         let found = file.read(FileContents::read)?;
         let io = |why: io::Error| StoreError::Io { file: "simulated".into(), why: why.into() };

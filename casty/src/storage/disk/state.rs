@@ -1,6 +1,6 @@
 //! The table of one group on the disk.
 
-#[cfg(any(test, feature = "sim"))]
+#[cfg(any(test, feature = "sim-core"))]
 use std::collections::BTreeMap;
 use std::collections::VecDeque;
 use std::io;
@@ -130,7 +130,7 @@ impl StateStore for DiskState {
         Ok(Box::new(DiskStaged { table: self.table.clone(), writer: self.writer.clone(), generation, adopted: false }))
     }
 
-    #[cfg(any(test, feature = "sim"))]
+    #[cfg(any(test, feature = "sim-core"))]
     fn all_rows(&self) -> io::Result<RowBatch> {
         let table = self.table.read();
         let saved = self.writer.read(|read| {

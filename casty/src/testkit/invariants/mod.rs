@@ -1,33 +1,24 @@
 //! The guarantees that casty gives, as checks. Each guarantee has its own file.
 //!
 //! The checks of consensus and replication inspect a simulated cluster every few milliseconds ([`Invariant`]). The checks of entities
-//! inspect the recorded history of the clients ([`judge`]), in simulations and with real processes.
+//! inspect the recorded history of the clients (`judge`, with the feature `sim`), in simulations and with real processes.
 
-mod activation;
-mod answered;
 mod committed;
-mod deadlines;
-mod ending;
 mod entries;
 mod leaders;
-mod linearizable;
-mod lists;
 mod matching;
-mod money;
 mod neighbours;
-mod once;
-mod order;
-mod replies;
-mod report;
+#[cfg(feature = "sim")]
+mod recording;
 mod tables;
 mod votes;
 
 use std::time::Duration;
 
 use super::sim::Cluster;
-use super::workload::Recording;
 
-pub use report::Report;
+#[cfg(feature = "sim")]
+pub use recording::{Report, judge};
 
 /// A condition that must always hold in a simulation.
 pub trait Invariant: Send {
@@ -81,19 +72,4 @@ pub(super) fn of_every_cluster() -> Vec<Box<dyn Invariant>> {
         Box::new(Periodic(votes::VotesAreOdd)),
         Box::new(Periodic(neighbours::ClustersStayApart)),
     ]
-}
-
-/// Checks the recorded history of a run's clients. The recording must end with a read of every object, see
-/// [`read_all`](super::workload::read_all).
-pub fn judge(recording: &Recording) -> Report {
-    let mut report = Report::of(recording);
-    report.add("an acknowledged write is never lost", answered::check(recording));
-    report.add("no request is applied twice", once::check(recording));
-    report.add("requests of one sender are applied in order", order::check(recording));
-    report.add("only one instance of an entity changes its state at a time", activation::check(recording));
-    report.add("every reply belongs to its ask", replies::check(recording));
-    report.add("every ask ends by its deadline", deadlines::check(recording));
-    report.add("no money is created or lost", money::check(recording));
-    linearizable::check(recording, &mut report);
-    report
 }

@@ -50,7 +50,7 @@
 //!
 //! # Requirements
 //!
-//! - The feature `sim` in the dev-dependencies.
+//! - The feature `sim` or `sim-core` in the dev-dependencies.
 //! - `--cfg tokio_unstable` for the build, because tokio's random choices can be seeded only under this flag. In
 //!   `.cargo/config.toml`: `[build]`, `rustflags = ["--cfg", "tokio_unstable"]`. Without it, every run fails with an error that
 //!   names this setting.
@@ -79,6 +79,7 @@ mod faults_on;
 mod held;
 mod host;
 mod log;
+#[cfg(feature = "sim")]
 mod mixed;
 mod net;
 mod pace;

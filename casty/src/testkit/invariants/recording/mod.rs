@@ -1,0 +1,32 @@
+//! The guarantees of entities, as checks of the recorded history of the mixed workload.
+
+mod activation;
+mod answered;
+mod deadlines;
+mod ending;
+mod linearizable;
+mod lists;
+mod money;
+mod once;
+mod order;
+mod replies;
+mod report;
+
+use crate::testkit::workload::Recording;
+
+pub use report::Report;
+
+/// Checks the recorded history of a run's clients. The recording must end with a read of every object, see
+/// [`read_all`](crate::testkit::workload::read_all).
+pub fn judge(recording: &Recording) -> Report {
+    let mut report = Report::of(recording);
+    report.add("an acknowledged write is never lost", answered::check(recording));
+    report.add("no request is applied twice", once::check(recording));
+    report.add("requests of one sender are applied in order", order::check(recording));
+    report.add("only one instance of an entity changes its state at a time", activation::check(recording));
+    report.add("every reply belongs to its ask", replies::check(recording));
+    report.add("every ask ends by its deadline", deadlines::check(recording));
+    report.add("no money is created or lost", money::check(recording));
+    linearizable::check(recording, &mut report);
+    report
+}
