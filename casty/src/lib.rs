@@ -5,7 +5,7 @@
 )]
 
 // Generated code names the crate from outside; the actors of the test kit stand inside.
-#[cfg(feature = "sim")]
+#[cfg(any(feature = "sim", all(feature = "sim-core", test)))]
 extern crate self as casty;
 
 #[doc(hidden)]
