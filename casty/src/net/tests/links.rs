@@ -81,10 +81,10 @@ async fn frames_of_one_sender_and_lane_keep_their_order() {
     }
 }
 
-/// With one thread, copying the frame would keep both nodes from answering each other on a busy machine.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+/// The time is paused, because a lane sends no pings while a frame is copied into it. On a busy machine, the link could time out.
+#[tokio::test(start_paused = true)]
 async fn a_large_frame_arrives_and_a_larger_one_is_refused() {
-    let mut nodes = mesh(tcp(), &["a", "b"]).await;
+    let mut nodes = mesh(Arc::new(MemoryNet::default()), &["a", "b"]).await;
     let (a, b) = (nodes[0].key(), nodes[1].key());
     let send = |bytes| nodes[0].cluster.send(b, Lane::Bulk, Kind::ENTITY, |out| out.resize(out.len() + bytes, 7));
     assert_eq!(
