@@ -74,8 +74,7 @@ impl<'a> Cluster<'a> {
     /// node must stay, because the cluster ends when all its nodes leave.
     pub(crate) fn can_lose(&self, hosts: &[usize]) -> bool {
         // A node that shuts down is lost in a moment.
-        let stays = |number: usize| self.hosts[number].incarnation().is_some_and(|now| !now.process.is_shutting_down());
-        let running = self.nodes().filter(|(number, _)| stays(*number));
+        let running = self.nodes().filter(|(number, _)| !self.hosts[*number].is_shutting_down());
         let running: Vec<_> = running.map(|(number, node)| (number, node.me().key, node)).collect();
         let lost: BTreeSet<_> =
             running.iter().filter(|(number, ..)| hosts.contains(number)).map(|(_, key, _)| *key).collect();

@@ -303,6 +303,11 @@ impl Host {
         drop(incarnation.runtime);
     }
 
+    /// Returns whether the node was told to shut down, and still runs.
+    pub(super) fn is_shutting_down(&self) -> bool {
+        self.incarnation().is_some_and(|incarnation| incarnation.process.is_shutting_down())
+    }
+
     /// Returns whether the node has returned with a new name and an empty disk.
     pub(super) fn was_renamed(&self) -> bool {
         self.renamed > 0

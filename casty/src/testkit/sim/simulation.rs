@@ -150,11 +150,12 @@ impl Simulation {
     /// node that crashes is not lost.
     fn has_to_survive(&self, fault: &Fault) -> bool {
         let cluster = Cluster::new(self.clock.now(), &self.hosts);
+        let is_between_runs = |host: &Host| host.is_starting() || host.is_shutting_down();
         match fault {
             Fault::Crash { .. } | Fault::Restart { .. } if self.durable => true,
             Fault::Blackout | Fault::FailedDisk { .. } => self.durable,
-            // The cluster may need what is on the disk of a node that is about to start.
-            Fault::NewName { node } if self.durable && self.hosts[*node].is_starting() => false,
+            // The cluster may need what is on the disk of a node that is about to start, or that shuts down to start again.
+            Fault::NewName { node } if self.durable && is_between_runs(&self.hosts[*node]) => false,
             Fault::Crash { node, .. }
             | Fault::NewName { node }
             | Fault::ReusedAddress { node }
