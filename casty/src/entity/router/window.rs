@@ -30,7 +30,10 @@ const REPORTED_FOR: Duration = Duration::from_secs(1);
 
 /// While the window is narrow, a request that has waited is sent only if it has this many times as long as requests usually take.
 /// Otherwise, it would cost the leader time, and its caller would not see the answer.
-const SPARE: u32 = 2;
+const SPARE: u32 = 3;
+
+/// A request that has waited for at most `1 / FRESH_SHARE` of its timeout is always sent, so that a slow leader still gets requests.
+const FRESH_SHARE: u32 = 10;
 
 /// How long a caller may take to withdraw its request after the deadline. Then the window removes it.
 const WITHDRAWN_WITHIN: Duration = Duration::from_millis(10);
@@ -159,7 +162,8 @@ impl Window {
                 continue;
             }
             if self.is_narrow() {
-                let needed = (SPARE * self.latency).min(next.request.timeout / 2);
+                let timeout = next.request.timeout;
+                let needed = (SPARE * self.latency).min(timeout - timeout / FRESH_SHARE);
                 if next.request.deadline < now + needed {
                     refused.extend(self.wakers.remove(&next.ticket).map(|waker| (next.request, waker)));
                     continue;
@@ -412,18 +416,20 @@ mod tests {
 
     #[test]
     fn a_narrow_window_refuses_requests_that_would_be_too_late() {
-        let (mut window, now) = (Window::new(8), Instant::now());
-        window.too_much_work(now);
-        for _ in 0..100 {
-            window.ended(Duration::from_millis(100), false);
+        for (latency, late, in_time) in [(100, 250, 350), (600, 850, 950)] {
+            let (mut window, now) = (Window::new(8), Instant::now());
+            window.too_much_work(now);
+            for _ in 0..100 {
+                window.ended(Duration::from_millis(latency), false);
+            }
+            for (entity, left) in [("late", late), ("in time", in_time)] {
+                let deadline = now + Duration::from_millis(left);
+                let request = NewRequest { deadline, timeout: Duration::from_secs(1), ..request(entity) };
+                window.wait(request, Waker::noop().clone());
+            }
+            let mut refused = Vec::new();
+            assert_eq!(window.admit(now, &mut refused).unwrap().0.entity.as_str(), "in time");
+            assert_eq!(refused.len(), 1);
         }
-        for (entity, left) in [("late", 150), ("in time", 250)] {
-            let deadline = now + Duration::from_millis(left);
-            let request = NewRequest { deadline, timeout: Duration::from_secs(1), ..request(entity) };
-            window.wait(request, Waker::noop().clone());
-        }
-        let mut refused = Vec::new();
-        assert_eq!(window.admit(now, &mut refused).unwrap().0.entity.as_str(), "in time");
-        assert_eq!(refused.len(), 1);
     }
 }
