@@ -9,6 +9,7 @@ use std::task::{Context, Poll};
 use tokio::task::AbortHandle;
 
 use super::actor_type::ActorType;
+use super::cycles::GROUP_RESTART;
 use super::dead_letters::DeadReason;
 use super::end::end_of;
 use super::mailbox::{AnyMailbox, Mailbox, Refused};
@@ -223,19 +224,23 @@ impl CellCore {
         (self.shared().env().sweeper().id() + 1) << WAITING_BITS | (self.number & WAITING_MASK)
     }
 
+    /// Returns the number of the actor of this system that has this key in the wait-for graph.
+    pub(super) fn number_of(&self, waiting_key: u64) -> u64 {
+        // A key has only the lower bits of the actor's number. The numbers of a system count up from `first`, so these bits
+        // are sufficient to restore it.
+        let first = self.shared().directory().first();
+        first.wrapping_add(waiting_key.wrapping_sub(first) & WAITING_MASK)
+    }
+
     /// Describes a cycle of waiting actors. Each actor in `path` waits for the next one, and the last one for the first.
     #[cold]
     pub(super) fn describe(&self, path: &[u64]) -> String {
-        let directory = self.shared().directory();
-        let first = directory.first();
-        // A key has only the lower bits of the actor's number. The numbers of a system count up from `first`, so these bits
-        // are sufficient to restore it.
-        let number = |key: &u64| first.wrapping_add(key.wrapping_sub(first) & WAITING_MASK);
-        let name = |key: &u64| match directory.numbered(number(key)) {
+        let name = |number| match self.shared().directory().numbered(number) {
             Some(cell) => cell.id().to_string(),
-            None => format!("#{}", number(key)),
+            None => format!("#{number}"),
         };
-        let mut names: Vec<String> = path.iter().map(name).collect();
+        let actors = path.iter().filter(|key| *key & GROUP_RESTART == 0);
+        let mut names: Vec<String> = actors.map(|key| name(self.number_of(*key))).collect();
         // Begin and end with the actor that may not wait. It is the last one in `path`.
         names.rotate_right(1);
         names.extend(names.first().cloned());
@@ -365,11 +370,9 @@ impl<A: Actor> Target<A> for Local<A> {
         msg: &mut Option<A::Msg>,
         ticket: &mut Option<u64>,
     ) -> Poll<Result<(), Rejected<A::Msg>>> {
-        let is_new = ticket.is_none();
         match self.0.mailbox.poll_send(cx, msg, ticket) {
             Poll::Ready(sent) => Poll::Ready(sent.or_else(|refused| self.0.refused(refused))),
-            Poll::Pending if is_new => self.wait_for_room(ticket),
-            Poll::Pending => Poll::Pending,
+            Poll::Pending => self.wait_for_room(ticket),
         }
     }
 
@@ -400,6 +403,6 @@ impl<A: Actor> Target<A> for Local<A> {
     }
 
     fn ended(&self) -> Ended<'_> {
-        Box::pin(end_of(&self.0))
+        end_of(&self.0)
     }
 }

@@ -4,11 +4,17 @@
 //! a reply, for room in its mailbox or for its end, it adds an edge to that actor for as long as it waits. Each actor handles
 //! one message at a time, so a cycle of edges is a deadlock. The wait that would close the cycle is refused. (The wait-for graph of Holt,
 //! "Some Deadlock Properties of Computer Systems", 1972, section 2.)
+//!
+//! An actor also waits while its children end, its siblings restart, or an actor that it has spawned starts. Such a *lifecycle wait* cannot
+//! be refused. If it closes a cycle, a handler in the cycle checks again and is refused. Asks ignore lifecycle waits, because an ask ends at
+//! its deadline, and the next instance may still handle its message.
 
 use std::cell::Cell;
 use std::collections::hash_map::Entry;
+use std::sync::Arc;
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
+use tokio::sync::Notify;
 
 use crate::base::StableMap;
 
@@ -21,6 +27,9 @@ thread_local! {
 
 /// A number that no actor has.
 pub(super) const NO_ACTOR: u64 = 0;
+
+/// This bit is set in keys that stand for the restart of a group of siblings, and not for an actor.
+pub(super) const GROUP_RESTART: u64 = 1 << 63;
 
 /// Returns the actor whose handler is being polled on this thread, or [`NO_ACTOR`].
 #[inline]
@@ -45,12 +54,26 @@ impl Drop for Entered {
     }
 }
 
-/// Which actor waits for which in one system. It has one entry for each actor that waits for an ask.
+/// Which actor waits for which in one system. It has one entry for each actor that waits.
 #[derive(Default)]
-pub(crate) struct Waits([Mutex<StableMap<u64, Callees>>; PARTS]);
+pub(crate) struct Waits {
+    handlers: [Mutex<StableMap<u64, Callees>>; PARTS],
+    lifecycles: [Mutex<StableMap<u64, Vec<Awaited>>>; PARTS],
+    /// Notifies the handlers that wait for the end of an actor that they have to check for a cycle again.
+    pub(super) check_again: Notify,
+}
+
+/// The actors of one lifecycle wait, in the order in which they were spawned.
+pub(super) type Awaited = Arc<[u64]>;
+
+/// The edges that a search follows.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Follow {
+    Handlers,
+    All,
+}
 
 /// The actors that one actor waits for.
-#[derive(Clone)]
 struct Callees {
     first: u64,
     /// Usually empty, because most handlers have one ask at a time.
@@ -58,19 +81,32 @@ struct Callees {
 }
 
 impl Waits {
-    /// Adds an edge, because `caller` is about to wait for `callee`. If that would close a cycle, no edge is added, and the
+    /// Adds an edge, because `caller` is about to ask `callee`. If that would close a cycle, no edge is added, and the
     /// error contains the path of waiting actors from `callee` to `caller`.
     pub(super) fn enter(&self, caller: u64, callee: u64) -> Result<(), Vec<u64>> {
-        match self.part(caller).lock().entry(caller) {
+        self.add(caller, callee, Follow::Handlers)
+    }
+
+    /// Like [`enter`](Self::enter), for a wait that has no deadline.
+    pub(super) fn enter_without_deadline(&self, caller: u64, callee: u64) -> Result<(), Vec<u64>> {
+        self.add(caller, callee, Follow::All)
+    }
+
+    #[inline]
+    fn add(&self, caller: u64, callee: u64, follow: Follow) -> Result<(), Vec<u64>> {
+        match part(&self.handlers, caller).entry(caller) {
             Entry::Occupied(entry) => entry.into_mut().others.push(callee),
             Entry::Vacant(entry) => _ = entry.insert(Callees { first: callee, others: Vec::new() }),
         }
         // Each of two threads searches after it has added its own edge. So if both close a cycle at the same time, at least
         // one of them sees the edge of the other. Usually the callee waits for no actor, and the search is not needed.
-        if callee != caller && !self.part(callee).lock().contains_key(&callee) {
+        let callee_waits = callee == caller
+            || part(&self.handlers, callee).contains_key(&callee)
+            || follow == Follow::All && part(&self.lifecycles, callee).contains_key(&callee);
+        if !callee_waits {
             return Ok(());
         }
-        self.path(callee, caller).map_or(Ok(()), |path| {
+        self.path(callee, caller, follow).map_or(Ok(()), |path| {
             self.leave(caller, callee);
             Err(path)
         })
@@ -78,7 +114,7 @@ impl Waits {
 
     /// Removes an edge, because `caller` no longer waits for `callee`.
     pub(super) fn leave(&self, caller: u64, callee: u64) {
-        let mut part = self.part(caller).lock();
+        let mut part = part(&self.handlers, caller);
         let Entry::Occupied(mut entry) = part.entry(caller) else { return };
         let waits = entry.get_mut();
         if waits.first != callee {
@@ -93,32 +129,68 @@ impl Waits {
         }
     }
 
+    /// Adds a lifecycle wait. Returns the actors for which a handler waits that may now be in a cycle.
+    pub(super) fn enter_lifecycle(&self, waiter: u64, awaited: Awaited) -> Vec<u64> {
+        part(&self.lifecycles, waiter).entry(waiter).or_default().push(awaited);
+        let reached = self.search(waiter, NO_ACTOR, Follow::All);
+        let mut callees: Vec<u64> = reached.into_keys().flat_map(|actor| self.callees(actor)).collect();
+        callees.sort_unstable();
+        callees.dedup();
+        callees
+    }
+
+    /// Removes a lifecycle wait, if it still exists.
+    pub(super) fn leave_lifecycle(&self, waiter: u64, awaited: &Awaited) {
+        let mut part = part(&self.lifecycles, waiter);
+        let Entry::Occupied(mut entry) = part.entry(waiter) else { return };
+        entry.get_mut().retain(|other| !Arc::ptr_eq(other, awaited));
+        if entry.get().is_empty() {
+            entry.remove();
+        }
+    }
+
     /// Returns a path along the edges, including both ends.
-    fn path(&self, from: u64, to: u64) -> Option<Vec<u64>> {
-        // Each actor that was reached, with the actor from which it was reached.
+    fn path(&self, from: u64, to: u64, follow: Follow) -> Option<Vec<u64>> {
+        let reached = Some(self.search(from, to, follow)).filter(|reached| reached.contains_key(&to))?;
+        let back = std::iter::successors(Some(to), |actor| reached.get(actor).copied());
+        let mut path: Vec<u64> = back.take_while(|actor| *actor != NO_ACTOR).collect();
+        path.reverse();
+        Some(path)
+    }
+
+    /// Follows the edges until it reaches `to`. Returns each actor that was reached, with the actor from which it was reached.
+    fn search(&self, from: u64, to: u64, follow: Follow) -> StableMap<u64, u64> {
         let mut reached = StableMap::from_iter([(from, NO_ACTOR)]);
         let mut open = vec![from];
-        while let Some(actor) = open.pop() {
-            if actor == to {
-                let back = std::iter::successors(Some(to), |actor| reached.get(actor).copied());
-                let mut path: Vec<u64> = back.take_while(|actor| *actor != NO_ACTOR).collect();
-                path.reverse();
-                return Some(path);
+        while let Some(actor) = open.pop().filter(|_| !reached.contains_key(&to)) {
+            let mut callees = self.callees(actor);
+            if follow == Follow::All {
+                for awaited in part(&self.lifecycles, actor).get(&actor).into_iter().flatten() {
+                    // Each of thousands of children may search for itself.
+                    callees.extend(awaited.binary_search(&to).map_or(&awaited[..], |at| &awaited[at..=at]));
+                }
             }
-            let Some(Callees { first, others }) = self.part(actor).lock().get(&actor).cloned() else { continue };
-            for next in others.into_iter().chain([first]) {
+            for next in callees {
                 if let Entry::Vacant(vacant) = reached.entry(next) {
                     vacant.insert(actor);
                     open.push(next);
                 }
             }
         }
-        None
+        reached
     }
 
-    fn part(&self, actor: u64) -> &Mutex<StableMap<u64, Callees>> {
-        &self.0[(actor % PARTS as u64) as usize]
+    /// Returns the actors for which the handler of `actor` waits.
+    fn callees(&self, actor: u64) -> Vec<u64> {
+        let part = part(&self.handlers, actor);
+        part.get(&actor).map_or_else(Vec::new, |Callees { first, others }| [others, &[*first][..]].concat())
     }
+}
+
+/// Locks the part with the edges of `actor`.
+#[inline]
+fn part<T>(parts: &[Mutex<T>; PARTS], actor: u64) -> MutexGuard<'_, T> {
+    parts[(actor % PARTS as u64) as usize].lock()
 }
 
 #[cfg(test)]
@@ -139,7 +211,21 @@ mod tests {
         for (caller, callee) in [(2, 3), (2, 4), (3, 5), (3, 1)] {
             waits.leave(caller, callee);
         }
-        assert!(waits.0.iter().all(|part| part.lock().is_empty()));
+        assert!(waits.handlers.iter().all(|part| part.lock().is_empty()));
+    }
+
+    #[test]
+    fn a_lifecycle_wait_closes_a_cycle_only_for_waits_without_a_deadline() {
+        let (waits, children) = (Waits::default(), Awaited::from([2, 3]));
+        waits.enter_without_deadline(3, 4).unwrap();
+        waits.enter_without_deadline(5, 6).unwrap();
+        assert_eq!(waits.enter_lifecycle(1, children.clone()), [4]);
+        assert_eq!(waits.enter_without_deadline(2, 1), Err(vec![1, 2]));
+        assert_eq!(waits.enter_without_deadline(4, 1), Err(vec![1, 3, 4]));
+        waits.enter(2, 1).unwrap();
+        waits.leave_lifecycle(1, &children);
+        waits.enter_without_deadline(4, 1).unwrap();
+        assert!(waits.lifecycles.iter().all(|part| part.lock().is_empty()));
     }
 
     #[test]

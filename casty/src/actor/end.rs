@@ -1,19 +1,34 @@
 //! Waiting for the end of an actor.
 
+use std::pin::pin;
+
 use super::cell::CellCore;
+use super::target::Ended;
 use super::waiting::Edge;
 use super::{Actor, RemoteTarget, StopReason};
 use crate::base::line;
 
 /// Waits until an actor on this node has stopped and its name is free.
-pub(super) async fn end_of(cell: &CellCore) -> StopReason {
-    match Edge::to(cell) {
-        Ok(_edge) => cell.stopped().await,
-        Err(path) => {
-            tracing::error!(path = %line(&path), "a handler cannot wait until an actor has stopped, because that actor waits for the handler; wait in another task");
-            StopReason::StillRunning
+pub(super) fn end_of(cell: &CellCore) -> Ended<'_> {
+    Box::pin(async move {
+        let mut stopped = pin!(cell.stopped());
+        let Some(waits) = cell.shared().env().sweeper().waits() else { return stopped.await };
+        loop {
+            let check_again = waits.check_again.notified();
+            let edge = match Edge::to(cell) {
+                Ok(edge) => edge,
+                Err(path) => {
+                    tracing::error!(path = %line(&path), "a handler cannot wait until an actor has stopped, because that actor waits for the handler; wait in another task");
+                    return StopReason::StillRunning;
+                }
+            };
+            tokio::select! {
+                biased;
+                reason = &mut stopped => return reason,
+                () = check_again, if edge.is_some() => {}
+            }
         }
-    }
+    })
 }
 
 /// Waits until an actor on another node has stopped and its name is free.

@@ -16,6 +16,7 @@ use tracing::{Instrument, Span};
 use super::actor_type::ActorType;
 use super::blocking::MayBlock;
 use super::cell::{AnyCell, Attributes, Cell, Local};
+use super::cycles;
 use super::directory::NotAdded;
 use super::error::SpawnError;
 use super::life::{abort, run};
@@ -24,6 +25,7 @@ use super::pool::Place;
 use super::remote::{ExportError, export_cell};
 use super::supervision::{Factory, Family};
 use super::system::Shared;
+use super::waiting::LifecycleWait;
 use super::watch::{Signal, StopReason};
 use super::{Actor, ActorRef, ActorTarget, Failure, Restarts};
 
@@ -231,7 +233,8 @@ impl<A: Actor> Spawn<A> {
 /// Waits until `on_start` has finished.
 async fn wait_for_start(cell: &dyn AnyCell) -> Result<(), SpawnError> {
     let (notify, started) = oneshot::channel();
-    cell.signal(Signal::Started(notify));
+    let wait = LifecycleWait::begin(cell, cycles::current(), [cell.waiting_key()].into());
+    cell.signal(Signal::Started { notify, _wait: wait.clone() });
     if started.await.is_ok() {
         return Ok(());
     }

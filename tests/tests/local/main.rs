@@ -11,6 +11,7 @@ mod fairness;
 mod generics;
 mod idle;
 mod instruments;
+mod lifecycle_rings;
 mod namespaces;
 mod node_instruments;
 mod order;

@@ -108,7 +108,7 @@ pub(super) fn handle_signals(runner: &mut dyn AnyRunner) -> BoxFuture<'_, Option
                 }
                 Signal::Halt(halt) => return Some(Interrupt::Halt(halt)),
                 // This fails if the program no longer waits.
-                Signal::Started(notify) => _ = notify.send(()),
+                Signal::Started { notify, _wait } => _ = notify.send(()),
                 #[cfg(feature = "testkit")]
                 Signal::Look(look) => runner.look(look),
                 #[cfg(feature = "testkit")]
@@ -150,7 +150,10 @@ async fn restart(runner: &mut dyn AnyRunner, mut failure: Failure) -> Option<Sto
             }
             Some(family) => {
                 family.restart_group(runner.cell().number, delay);
-                match next_halt(runner.cell()).await {
+                let waiting = family.child_awaits_restart(runner.cell());
+                let halt = next_halt(runner.cell()).await;
+                drop(waiting);
+                match halt {
                     Some(halt) => restart_with_siblings(runner, halt).await,
                     None => RestartResult::Stop(StopReason::Stopped),
                 }
@@ -166,7 +169,8 @@ async fn restart(runner: &mut dyn AnyRunner, mut failure: Failure) -> Option<Sto
 
 /// Ends this instance, and creates the next one when its siblings have stopped too.
 async fn restart_with_siblings(runner: &mut dyn AnyRunner, mut halt: Halt) -> RestartResult {
-    if let Some(family) = runner.cell().family() {
+    let family = runner.cell().family().cloned();
+    if let Some(family) = &family {
         family.next_epoch(runner.cell().number);
     }
     end_instance(runner).await;
@@ -176,11 +180,14 @@ async fn restart_with_siblings(runner: &mut dyn AnyRunner, mut halt: Halt) -> Re
         tracing::error!(actor = %label(&actor), "the actor stops while its siblings restart: it was spawned by value, so it cannot restart; use `spawn_with`");
         return RestartResult::Stop(StopReason::Stopped);
     }
+    let waiting = family.as_ref().map(|family| family.child_awaits_restart(runner.cell()));
     // An error means that the sender was dropped, so the restart need not wait any longer.
-    match unless_stopped(runner.cell(), &mut halt.go).await {
-        Some(_) => start_instance(runner).await,
-        None => RestartResult::Stop(StopReason::Stopped),
+    if unless_stopped(runner.cell(), &mut halt.go).await.is_none() {
+        return RestartResult::Stop(StopReason::Stopped);
     }
+    drop(waiting);
+    let _awaited = family.as_ref().map(|family| family.restart_awaits(runner.cell()));
+    start_instance(runner).await
 }
 
 /// Waits for the signal to halt. Other signals that arrive in the meantime are kept for the next instance, which ignores
@@ -214,10 +221,10 @@ async fn next_halt(cell: &dyn AnyCell) -> Option<Halt> {
 
 /// Ends an instance: first its children, then the instance itself.
 async fn end_instance(runner: &mut dyn AnyRunner) {
-    stop_children(runner.children()).await;
+    stop_children(runner.cell(), runner.children()).await;
     stop_instance(runner).await;
     // An actor without children can spawn its first child in `on_stop`.
-    stop_children(runner.children()).await;
+    stop_children(runner.cell(), runner.children()).await;
     if let Err(failure) = runner.renew() {
         log_panic(runner.cell(), "a destructor", &failure);
     }
@@ -265,20 +272,18 @@ fn drop_instance(runner: &mut dyn AnyRunner) {
 
 /// Stops the children and waits for them. If the actor itself was drained, its children drain too.
 async fn end_children(cell: &dyn AnyCell, family: Option<Arc<Family>>) {
-    if let Some(family) = &family
-        && !cell.mailbox().is_stopping()
-        && unless_stopped(cell, family.drain()).await.is_some()
-    {
-        return;
+    let Some(family) = family else { return };
+    let _waiting = family.awaited_by(cell);
+    if cell.mailbox().is_stopping() || unless_stopped(cell, family.drain()).await.is_none() {
+        family.stop().await;
     }
-    stop_children(family).await;
 }
 
 /// Stops the children and waits for them.
-async fn stop_children(family: Option<Arc<Family>>) {
-    if let Some(family) = family {
-        family.stop().await;
-    }
+async fn stop_children(cell: &dyn AnyCell, family: Option<Arc<Family>>) {
+    let Some(family) = family else { return };
+    let _waiting = family.awaited_by(cell);
+    family.stop().await;
 }
 
 /// Runs `on_error`.

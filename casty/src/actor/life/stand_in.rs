@@ -33,7 +33,7 @@ async fn receive<A: Actor>(inbox: UnboundedSender<A::Msg>, mut end: End<A>) {
             Received::Signal => {
                 end.cell.mailbox.take_signal();
                 while let Some(signal) = end.cell.sideband.pop() {
-                    if let Signal::Started(notify) = signal {
+                    if let Signal::Started { notify, .. } = signal {
                         // This fails if the program no longer waits.
                         let _ = notify.send(());
                     }

@@ -18,7 +18,7 @@ use std::task::{Context, Poll};
 use parking_lot::{Mutex, MutexGuard};
 
 use self::gate::{Gate, wake};
-use self::waiting::Waiting;
+use self::waiting::{Line, Waiting};
 
 /// The default capacity of a mailbox, in messages.
 pub const MAILBOX_CAPACITY: usize = 1024;
@@ -68,6 +68,8 @@ pub(crate) trait AnyMailbox: Send + Sync {
     fn poll_stopping(&self, cx: &mut Context<'_>) -> Poll<()>;
     /// [`Mailbox::keep_while_waiting`].
     fn keep_while_waiting(&self, ticket: u64, value: Box<dyn Any + Send + Sync>);
+    /// Wakes the senders that wait for room. They keep their places.
+    fn wake_senders(&self);
 }
 
 impl<T: Send + 'static> AnyMailbox for Mailbox<T> {
@@ -101,6 +103,11 @@ impl<T: Send + 'static> AnyMailbox for Mailbox<T> {
 
     fn keep_while_waiting(&self, ticket: u64, value: Box<dyn Any + Send + Sync>) {
         self.keep_while_waiting(ticket, value);
+    }
+
+    fn wake_senders(&self) {
+        let senders = Line::wakers(self.queue.lock().waiting.as_ref().map(|waiting| &waiting.line));
+        wake(senders);
     }
 }
 

@@ -86,11 +86,13 @@ impl Line {
 
     /// Notes that no sender waits for room any more, because the mailbox closes. Returns the tasks that have to be woken.
     pub(super) fn release(&mut self) -> Vec<Waker> {
-        let released = self.senders.iter_mut().map(|sender| {
-            sender.kept = None;
-            sender.waker.clone()
-        });
-        released.collect()
+        self.senders.iter_mut().for_each(|sender| sender.kept = None);
+        Self::wakers(Some(self))
+    }
+
+    /// Returns the tasks of all senders, if there is a line.
+    pub(super) fn wakers(line: Option<&Self>) -> Vec<Waker> {
+        line.into_iter().flat_map(|line| &line.senders).map(|sender| sender.waker.clone()).collect()
     }
 
     /// Keeps `value` as long as the sender waits. Returns it if the ticket is not in the line.

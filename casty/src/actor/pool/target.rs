@@ -173,7 +173,10 @@ impl<A: Actor> Target<A> for PoolTarget<A> {
         Box::pin(async {
             let mut reason = StopReason::Stopped;
             for worker in self.workers() {
-                reason = worker.cell().stopped().await;
+                reason = worker.ended().await;
+                if reason == StopReason::StillRunning {
+                    break;
+                }
             }
             reason
         })

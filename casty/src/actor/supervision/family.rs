@@ -9,7 +9,8 @@ use tokio::runtime::Handle;
 use tokio::sync::Notify;
 
 use super::{Failure, Strategy};
-use crate::actor::cell::AnyCell;
+use crate::actor::cell::{AnyCell, CellCore};
+use crate::actor::waiting::LifecycleWait;
 use crate::actor::watch::Signal;
 use crate::base::spawn_boxed_on;
 
@@ -109,6 +110,12 @@ impl Family {
     /// Makes the parent fail with the failure of its child. Returns `false` if the parent no longer exists.
     pub(in crate::actor) fn escalate(&self, failure: Failure) -> bool {
         self.parent.upgrade().is_some_and(|parent| parent.signal(Signal::Failed(failure, self.instance)))
+    }
+
+    /// Records in the wait-for graph that the parent waits for all its children. It handles no message meanwhile.
+    pub(in crate::actor) fn awaited_by(&self, parent: &CellCore) -> Option<LifecycleWait> {
+        let children = self.state.lock().children.values().map(|child| child.cell.waiting_key()).collect();
+        LifecycleWait::begin(parent, parent.waiting_key(), children)
     }
 
     /// Stops the children after their queued messages, and waits for them. See [`end`](Self::end).

@@ -7,6 +7,9 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 
 use super::Family;
+use crate::actor::cell::CellCore;
+use crate::actor::cycles::GROUP_RESTART;
+use crate::actor::waiting::LifecycleWait;
 use crate::actor::watch::Signal;
 use crate::base::spawn_boxed;
 
@@ -30,6 +33,21 @@ impl Family {
         let Some(epoch) = self.epoch(number) else { return };
         spawn_boxed(restart_group(Arc::clone(self), number, epoch, delay));
     }
+
+    /// Records in the wait-for graph that a child handles no message until the group restart continues.
+    pub(in crate::actor) fn child_awaits_restart(&self, child: &CellCore) -> Option<LifecycleWait> {
+        LifecycleWait::begin(child, child.waiting_key(), [self.restart_key()].into())
+    }
+
+    /// Records in the wait-for graph that the group restart waits until a child has halted or started.
+    pub(in crate::actor) fn restart_awaits(&self, child: &CellCore) -> Option<LifecycleWait> {
+        LifecycleWait::begin(child, self.restart_key(), [child.waiting_key()].into())
+    }
+
+    /// Returns the key of this family's group restarts in the wait-for graph.
+    fn restart_key(&self) -> u64 {
+        GROUP_RESTART | std::ptr::from_ref(self).addr() as u64
+    }
 }
 
 async fn restart_group(family: Arc<Family>, number: u64, epoch: u64, delay: Duration) {
@@ -43,6 +61,7 @@ async fn restart_group(family: Arc<Family>, number: u64, epoch: u64, delay: Dura
         let (halted, on_halted) = oneshot::channel();
         let (go, on_go) = oneshot::channel();
         let (started, on_started) = oneshot::channel();
+        let _awaited = family.restart_awaits(&cell);
         cell.signal(Signal::Halt(Halt { halted: Some(halted), go: on_go, _started: started }));
         // The actor drops its end of the channel when the instance has ended. So the result is always an error.
         let _ = on_halted.await;

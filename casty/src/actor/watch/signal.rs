@@ -3,6 +3,7 @@
 use super::{Interest, Terminated};
 use crate::actor::Failure;
 use crate::actor::supervision::Halt;
+use crate::actor::waiting::LifecycleWait;
 
 /// A signal from the framework to an actor.
 pub(in crate::actor) enum Signal {
@@ -16,7 +17,11 @@ pub(in crate::actor) enum Signal {
     /// The actor restarts together with its siblings.
     Halt(Halt),
     /// The program waits until the actor has started. This signal is handled after `on_start`.
-    Started(tokio::sync::oneshot::Sender<()>),
+    Started {
+        notify: tokio::sync::oneshot::Sender<()>,
+        /// Dropped before the actor continues, because its next handler may already send to the actor that has waited.
+        _wait: Option<LifecycleWait>,
+    },
     /// A test inspects the actor.
     #[cfg(feature = "testkit")]
     Look(crate::actor::inspect::Look),
