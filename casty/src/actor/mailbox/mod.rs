@@ -499,6 +499,9 @@ fn park<T: 'static>(mut queue: MutexGuard<'_, Queue<T>>, cx: &mut Context<'_>, b
         // second buffer.
         std::mem::swap(&mut queue.items, batch);
     }
+    if let Some(waiting) = &mut queue.waiting {
+        waiting.free_buffers();
+    }
     let large = buffers::is_large(&queue.items).then(|| std::mem::take(&mut queue.items));
     drop(queue);
     large.into_iter().for_each(buffers::keep);

@@ -69,6 +69,21 @@ impl<T> Waiting<T> {
         self.line.update_waker(ticket, cx).then_some(TicketState::InLine)
     }
 
+    /// Frees the memory of the line if no sender waits. Admitted tickets stay valid.
+    #[inline(never)]
+    pub(super) fn free_buffers(&mut self) {
+        if self.line.is_empty() {
+            self.messages = VecDeque::new();
+            self.line.senders = VecDeque::new();
+        }
+    }
+
+    /// Returns the size of the line's buffers.
+    #[cfg(test)]
+    pub(super) fn bytes(&self) -> usize {
+        self.messages.capacity() * size_of::<T>() + self.line.senders.capacity() * size_of::<Sender>()
+    }
+
     /// Moves up to `max` messages to `items`, and the wakers of their senders to `wakers`.
     pub(super) fn admit(&mut self, max: usize, items: &mut Vec<T>, wakers: &mut Vec<Waker>) {
         for _ in 0..self.line.admit(max, wakers) {
