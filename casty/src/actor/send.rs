@@ -5,6 +5,8 @@ use std::marker::PhantomData;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
+use futures_util::future::BoxFuture;
+
 use super::dead_letters::DeadReason;
 use super::error::SendError;
 use super::scope::{self, Held};
@@ -75,23 +77,25 @@ fn hold<A: Handles<M>, T: Target<A>, M: Message>(to: &T, msg: A::Msg) -> Result<
     })
 }
 
-/// Returns a closure that delivers the message later. The send has already succeeded for the sender, so a message that
-/// cannot be delivered goes to dead letters.
+/// Returns a closure that [delivers](deliver) the message later.
 fn release<A: Actor, T: Target<A>>(to: T, msg: A::Msg) -> Held {
-    Box::new(move || {
-        let name = A::message_name(&msg);
-        let mut pending = PendingSend { to, ticket: None, actor: PhantomData::<fn() -> A> };
-        let mut msg = Some(msg);
-        Box::pin(async move {
-            let PendingSend { to, ticket, .. } = &mut pending;
-            let Err(rejected) = poll_fn(|cx| to.poll_send(cx, &mut msg, ticket)).await else { return };
-            let reason = match rejected {
-                Rejected::Full(_) => DeadReason::NoRoom,
-                Rejected::Closed(_) => DeadReason::Stopped,
-                Rejected::Unavailable { .. } => DeadReason::Unavailable,
-            };
-            to.env().dead_letters().record(reason, name, || address::<A, T>(to));
-        })
+    Box::new(move || deliver::<A, T>(to, msg))
+}
+
+/// Sends a message whose sender cannot get an error. A message that cannot be delivered goes to dead letters.
+pub(super) fn deliver<A: Actor, T: Target<A>>(to: T, msg: A::Msg) -> BoxFuture<'static, ()> {
+    let name = A::message_name(&msg);
+    let mut pending = PendingSend { to, ticket: None, actor: PhantomData::<fn() -> A> };
+    let mut msg = Some(msg);
+    Box::pin(async move {
+        let PendingSend { to, ticket, .. } = &mut pending;
+        let Err(rejected) = poll_fn(|cx| to.poll_send(cx, &mut msg, ticket)).await else { return };
+        let reason = match rejected {
+            Rejected::Full(_) => DeadReason::NoRoom,
+            Rejected::Closed(_) => DeadReason::Stopped,
+            Rejected::Unavailable { .. } => DeadReason::Unavailable,
+        };
+        to.env().dead_letters().record(reason, name, || address::<A, T>(to));
     })
 }
 

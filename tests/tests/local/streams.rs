@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use casty::actor::StreamSendError;
+use casty::actor::{DeadReason, StreamSendError};
 use casty::prelude::*;
-use casty::{Deferred, Replier, ReplyStream, StreamError, StreamSender};
+use casty::{Deferred, Overflow, Replier, ReplyStream, StreamError, StreamSender};
 use futures_util::{FutureExt, StreamExt, stream};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -312,4 +312,21 @@ async fn an_actor_gets_the_items_of_a_stream_and_fails_with_it() {
     open.send(10).unwrap();
     let reason = soon(ActorRef::end(&meter)).await;
     assert!(matches!(&reason, StopReason::Failed(failure) if failure.reason == "out of range"), "{reason:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_stream_that_is_always_ready_lets_its_actor_run_and_items_without_room_are_counted() {
+    const ITEMS: usize = 10_000;
+    let system = ActorSystem::new("test");
+    let (notes, mut read) = diary();
+    let (end, ended) = oneshot::channel();
+    let last = async { end.send(()).map(|()| 0).unwrap() };
+    let values = stream::repeat(0).take(ITEMS - 1).chain(stream::once(last)).boxed();
+    let meter = system.spawn(Meter { values: Some(values), notes }).mailbox(1).overflow(Overflow::Fail).await.unwrap();
+    soon(ended).await.unwrap();
+    meter.drain();
+    soon(meter.stopped()).await;
+    let handled = read.rest().len();
+    assert!(handled > 10, "the actor has handled {handled} items");
+    assert_eq!(system.dead_letters().count(DeadReason::NoRoom), (ITEMS - handled) as u64);
 }

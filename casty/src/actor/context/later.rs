@@ -5,16 +5,19 @@ use std::panic::AssertUnwindSafe;
 use std::pin::pin;
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use futures_util::{FutureExt, Stream, StreamExt};
+use tokio::task::coop::consume_budget;
 use tokio::time::{MissedTickBehavior, interval_at, sleep};
 
 use super::extras::next_id;
 use super::{Ctx, Home};
 use crate::actor::cell::AnyCell;
 use crate::actor::dead_letters::DeadReason;
+use crate::actor::send::deliver;
 use crate::actor::timers::Timer;
 use crate::actor::watch::Signal;
-use crate::actor::{Actor, ActorRef, ActorTarget, Deferred, Failure, Handles, Message, Port, SendRequest, SentTo};
+use crate::actor::{Actor, ActorRef, ActorTarget, Deferred, Failure, Handles, Message, Port, SentTo};
 use crate::base::{deadline, label, line};
 
 impl<A: Actor> Ctx<A> {
@@ -34,7 +37,7 @@ impl<A: Actor> Ctx<A> {
         let myself = entity.myself.clone();
         self.spawn_timer(async move {
             sleep(delay).await;
-            drop(send_message(&myself, msg).await);
+            send_to_self(&myself, msg).await;
         })
     }
 
@@ -73,7 +76,7 @@ impl<A: Actor> Ctx<A> {
             ticks.set_missed_tick_behavior(missed);
             loop {
                 ticks.tick().await;
-                drop(send_message(&myself, make()).await);
+                send_to_self(&myself, make()).await;
             }
         })
     }
@@ -142,7 +145,7 @@ impl<A: Actor> Ctx<A> {
                 let (myself, id) = (entity.myself.clone(), entity.id.clone());
                 let piped = async move {
                     match made.await {
-                        Ok(msg) => drop(send_message(&myself, msg).await),
+                        Ok(msg) => send_to_self(&myself, msg).await,
                         Err(panic) => {
                             let panic = Failure::from_panic(panic).reason;
                             tracing::error!(actor = A::NAME, entity = %label(&id), panic = %line(&panic), "a future of the entity panicked in `pipe_to_self`");
@@ -169,7 +172,8 @@ impl<A: Actor> Ctx<A> {
     }
 
     /// Sends this actor a message for each item of `stream`, which `then` creates. The next item is taken when there is room for the
-    /// message in the mailbox.
+    /// message in the mailbox. With another [`Overflow`](crate::Overflow) than the default, the stream is not slowed down, and messages
+    /// without room go to dead letters.
     ///
     /// If the stream or `then` panics, the actor fails with that panic. The stream is dropped when it ends, and when the actor stops or
     /// restarts. To learn of the end, chain a last item: `stream.map(Some).chain(once(ready(None)))`.
@@ -221,7 +225,9 @@ impl<A: Actor> Ctx<A> {
             while let Some(item) = stream.next().await {
                 let message = then(item);
                 let Some(myself) = myself.upgrade() else { return };
-                drop(send_message(&myself, message).await);
+                send_to_self(&myself, message).await;
+                // The stream and the mailbox can both be always ready.
+                consume_budget().await;
             }
         };
         let attached = AssertUnwindSafe(messages).catch_unwind().map(move |ended| {
@@ -249,8 +255,7 @@ impl<A: Actor> Ctx<A> {
     }
 }
 
-/// Does the same as [`ActorRef::send`], which generic code cannot call: the compiler does not see that the
-/// [`SentTo::Message`] of an `M` is `M`.
-fn send_message<A: Handles<M>, M: Message>(to: &ActorRef<A>, msg: M) -> SendRequest<'_, A, ActorTarget<A>, M> {
-    SendRequest::new(to.target(), Some(A::wrap(msg, Port::none())))
+/// Sends a message from a task of the actor. A message that cannot be delivered goes to dead letters.
+fn send_to_self<A: Handles<M>, M: Message>(myself: &ActorRef<A>, msg: M) -> BoxFuture<'static, ()> {
+    deliver(myself.target().clone(), A::wrap(msg, Port::none()))
 }
