@@ -240,6 +240,14 @@ impl Kitchen {
         })
     }
 
+    /// Returns after its reply has failed.
+    #[message]
+    async fn burn(&mut self, ctx: &mut Ctx<Self>) -> Deferred<u64> {
+        let reply = ctx.reply_later(async { std::panic::resume_unwind(Box::new("burnt")) });
+        tokio::task::yield_now().await;
+        reply
+    }
+
     #[message]
     fn close(&mut self) {
         self.waiting.clear();
@@ -256,6 +264,7 @@ async fn an_actor_handles_messages_while_its_callers_wait_for_a_reply() {
     let (refused, failed) = soon(async { tokio::join!(kitchen.cook(false), kitchen.cook(true)) }).await;
     assert_eq!((refused, failed), (Err(AskError::Handler("no fish".to_owned())), Err(AskError::Failed)));
     assert_eq!(started.elapsed().as_secs(), 1, "both replies were prepared at the same time");
+    assert_eq!(soon(kitchen.burn()).await, Err(AskError::Failed));
     let (dropped, closed) = soon(async { tokio::join!(kitchen.order(), kitchen.close()) }).await;
     assert_eq!((dropped, closed), (Err(AskError::Stopped), Ok(())));
 }

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 
 use super::Port;
+use super::unanswered::{Unanswered, drop_because, unanswered};
 
 /// The reply of a handler that is not known yet. The actor handles other messages in the meantime, and the caller waits as for any
 /// other reply.
@@ -58,7 +59,9 @@ enum State<R: Send + 'static> {
     Replied(R),
     /// The handler has returned, and the caller waits.
     Waiting(Port<R>),
-    /// The replier was dropped, or the caller has its reply.
+    /// The replier was dropped. If the handler has not returned yet, the caller gets this reason later.
+    Dropped(Unanswered),
+    /// The caller has its reply or an error.
     Done,
 }
 
@@ -81,6 +84,10 @@ impl<R: Send + 'static> Deferred<R> {
                 drop(state);
                 port.reply(reply);
             }
+            State::Dropped(reason) => {
+                drop(state);
+                drop_because(reason, port);
+            }
             State::Waiting(_) | State::Done => {}
         }
     }
@@ -96,7 +103,7 @@ impl<R: Send + 'static> Replier<R> {
                 drop(state);
                 port.reply(reply);
             }
-            State::Replied(_) | State::Done => {}
+            State::Replied(_) | State::Dropped(_) | State::Done => {}
         }
     }
 }
@@ -108,7 +115,7 @@ impl<R: Send + 'static> Drop for Replier<R> {
             return;
         }
         // Dropping the port tells the caller.
-        let before = std::mem::replace(&mut *state, State::Done);
+        let before = std::mem::replace(&mut *state, State::Dropped(unanswered()));
         drop(state);
         drop(before);
     }

@@ -3,6 +3,7 @@
 use std::cell::Cell;
 
 /// The reason that a caller gets when its port is dropped without an answer.
+#[derive(Clone, Copy)]
 pub(super) enum Unanswered {
     /// The handler panicked.
     Failed,
@@ -13,7 +14,8 @@ pub(super) enum Unanswered {
 }
 
 thread_local! {
-    static DISPLACING: Cell<bool> = const { Cell::new(false) };
+    /// The reason for ports that are dropped on this thread without a panic.
+    static REASON: Cell<Unanswered> = const { Cell::new(Unanswered::Stopped) };
 }
 
 /// Returns why a port has no answer. Call this on the thread that drops the port, while it does so.
@@ -21,22 +23,24 @@ pub(super) fn unanswered() -> Unanswered {
     if std::thread::panicking() {
         return Unanswered::Failed;
     }
-    match DISPLACING.try_with(Cell::get) {
-        Ok(true) => Unanswered::Displaced,
-        Ok(false) | Err(_) => Unanswered::Stopped,
-    }
+    REASON.try_with(Cell::get).unwrap_or(Unanswered::Stopped)
 }
 
 /// Drops a message that was discarded because the mailbox was full. Its caller gets that reason.
 pub(crate) fn drop_displaced<T>(msg: T) {
-    /// Resets the flag even if the destructor of the message panics.
+    drop_because(Unanswered::Displaced, msg);
+}
+
+/// Drops a value with a port. The caller gets `reason`.
+pub(super) fn drop_because<T>(reason: Unanswered, value: T) {
+    /// Resets the reason even if the destructor of the value panics.
     struct Done;
     impl Drop for Done {
         fn drop(&mut self) {
-            let _ = DISPLACING.try_with(|displacing| displacing.set(false));
+            let _ = REASON.try_with(|current| current.set(Unanswered::Stopped));
         }
     }
     let _done = Done;
-    let _ = DISPLACING.try_with(|displacing| displacing.set(true));
-    drop(msg);
+    let _ = REASON.try_with(|current| current.set(reason));
+    drop(value);
 }
