@@ -33,7 +33,7 @@ impl<M: Message> Recipient<M> {
         }
     }
 
-    /// Returns the id of the actor. For a pool or an entity, the id consists of its type and name.
+    /// Returns the id of the actor, the pool or the entity.
     pub fn id(&self) -> ActorId {
         self.0.id()
     }

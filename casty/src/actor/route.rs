@@ -43,6 +43,11 @@ pub trait ByteTarget: Send + Sync + 'static {
         None
     }
 
+    /// Returns the tag of the entity type, if the actor is an entity.
+    fn entity_type(&self) -> Option<u32> {
+        None
+    }
+
     /// Stops the actor after the current message.
     fn stop(&self) {}
 
@@ -129,6 +134,10 @@ impl<A: Registered> Target<A> for Routed<A> {
     fn address(&self) -> Result<Address, ExportError> {
         self.route.address().ok_or(ExportError::NoPlace { actor: A::NAME })
     }
+
+    fn id(&self) -> ActorId {
+        id_of(A::NAME, &*self.route)
+    }
 }
 
 impl<A: Registered> RemoteTarget<A> for Routed<A> {
@@ -178,14 +187,19 @@ impl<A: Registered> RemoteTarget<A> for Routed<A> {
     }
 
     fn id(&self) -> ActorId {
-        match self.route.address() {
-            Some(address) => ActorId::remote(A::NAME, address),
-            None => ActorId::named(A::NAME, self.route.name()),
-        }
+        Target::id(self)
     }
 
     fn address(&self) -> Result<Address, ExportError> {
         Target::address(self)
+    }
+}
+
+/// Returns the id of the actor that `route` leads to. `actor` is the wire name of its type.
+fn id_of(actor: &'static str, route: &dyn ByteTarget) -> ActorId {
+    match route.address() {
+        Some(address) => ActorId::remote(actor, address),
+        None => ActorId::scoped(actor, route.name(), route.entity_type().map_or(0, u64::from)),
     }
 }
 

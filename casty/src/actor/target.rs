@@ -56,7 +56,7 @@ pub trait Target<A: Actor>: Clone + Send + Sync + 'static {
         Err(ExportError::NoPlace { actor: A::NAME })
     }
 
-    /// Returns the id of the actor. Several actors behind one target are identified by their type and name.
+    /// Returns the id of the actor. By default, it consists of the type and the name.
     fn id(&self) -> ActorId {
         ActorId::named(A::NAME, self.name())
     }

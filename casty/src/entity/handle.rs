@@ -298,6 +298,10 @@ impl ByteTarget for EntityPath {
     fn ask_timeout(&self) -> Duration {
         self.router.settings.ask_timeout
     }
+
+    fn entity_type(&self) -> Option<u32> {
+        Some(self.entity_type)
+    }
 }
 
 fn rejected(submit: Submit) -> Rejected<Outbound> {

@@ -107,3 +107,11 @@ async fn actors_of_different_types_answer_one_caller() {
     large.stop();
     assert!(soon(recipients[1].end()).await.is_normal());
 }
+
+#[tokio::test(start_paused = true)]
+async fn recipients_of_two_pools_differ() {
+    let system = ActorSystem::new("test");
+    let (one, two) = (system.pool(2, || Small).await.unwrap(), system.pool(2, || Small).await.unwrap());
+    assert_eq!(one.recipient::<Size>(), one.clone().recipient::<Size>());
+    assert_ne!(one.recipient::<Size>(), two.recipient::<Size>());
+}

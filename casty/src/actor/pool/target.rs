@@ -8,7 +8,7 @@ use super::routing::{Policy, Routing};
 use super::spawn::WorkerOptions;
 use super::worker::{Replace, Worker};
 use crate::actor::target::Ended;
-use crate::actor::{Actor, Env, Local, Rejected, SpawnError, StopReason, Target};
+use crate::actor::{Actor, ActorId, Env, Local, Rejected, SpawnError, StopReason, Target};
 use crate::base::{label, line};
 
 /// The target of a [`Pool`](super::Pool).
@@ -17,6 +17,8 @@ pub struct PoolTarget<A: Actor>(Arc<Inner<A>>);
 struct Inner<A: Actor> {
     /// There is at least one worker.
     workers: Vec<Worker<A>>,
+    /// Tells this pool from all others: the key that its first worker had.
+    key: u64,
     options: WorkerOptions<A>,
     routing: Routing<A>,
     next: AtomicUsize,
@@ -31,8 +33,9 @@ impl<A: Actor> PoolTarget<A> {
         let inner = Arc::new_cyclic(|pool: &Weak<Inner<A>>| {
             // If one worker cannot be spawned, the references to the earlier ones are dropped, which stops them.
             let spawn = |number| options.spawn(pool.clone(), number, 0).map_err(|error| failed = Some(error)).ok();
-            let workers = (0..size).map_while(spawn).map(Worker::new).collect();
-            Inner { workers, options, routing, next: AtomicUsize::new(0), stopped: AtomicBool::new(false) }
+            let workers: Vec<_> = (0..size).map_while(spawn).map(Worker::new).collect();
+            let key = workers.first().map_or(0, |first| first.with(|worker, _| worker.cell().waiting_key()));
+            Inner { workers, key, options, routing, next: AtomicUsize::new(0), stopped: AtomicBool::new(false) }
         });
         failed.map_or(Ok(Self(inner)), Err)
     }
@@ -167,6 +170,10 @@ impl<A: Actor> Target<A> for PoolTarget<A> {
 
     fn name(&self) -> Option<&str> {
         self.0.options.name.as_deref()
+    }
+
+    fn id(&self) -> ActorId {
+        ActorId::scoped(A::NAME, self.name(), self.0.key)
     }
 
     fn ended(&self) -> Ended<'_> {

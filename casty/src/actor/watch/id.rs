@@ -29,8 +29,8 @@ enum Identity {
     Local { system: u64, number: u64 },
     /// An actor on another node, in one incarnation of that node.
     Remote { node: NodeKey, number: u64 },
-    /// An actor that is identified by its type and name.
-    Named,
+    /// An actor that is identified by its type and name. `scope` tells pools and entity types apart.
+    Named { scope: u64 },
 }
 
 impl ActorId {
@@ -49,14 +49,19 @@ impl ActorId {
     }
 
     pub(in crate::actor) fn named(actor: &'static str, name: Option<&str>) -> Self {
-        Self { actor, name: name.map(Arc::from), identity: Identity::Named }
+        Self { actor, name: name.map(Arc::from), identity: Identity::Named { scope: 0 } }
+    }
+
+    /// Creates the id of a pool or an entity. Others with the same type and name have another `scope`.
+    pub(in crate::actor) fn scoped(actor: &'static str, name: Option<&str>, scope: u64) -> Self {
+        Self { identity: Identity::Named { scope }, ..Self::named(actor, name) }
     }
 
     /// Returns the key of the actor's cell, if the actor is in this process.
     pub(in crate::actor) fn key(&self) -> Option<CellKey> {
         match self.identity {
             Identity::Local { system, number } => Some((system, number)),
-            Identity::Remote { .. } | Identity::Named => None,
+            Identity::Remote { .. } | Identity::Named { .. } => None,
         }
     }
 
@@ -64,7 +69,7 @@ impl ActorId {
     pub(in crate::actor) fn remote_key(&self) -> Option<RemoteKey> {
         match self.identity {
             Identity::Remote { node, number } => Some((node, number)),
-            Identity::Local { .. } | Identity::Named => None,
+            Identity::Local { .. } | Identity::Named { .. } => None,
         }
     }
 
@@ -76,10 +81,8 @@ impl ActorId {
 
 impl PartialEq for ActorId {
     fn eq(&self, other: &Self) -> bool {
-        match (self.identity, other.identity) {
-            (Identity::Named, Identity::Named) => self.actor == other.actor && self.name == other.name,
-            (one, another) => one == another,
-        }
+        let is_named = matches!(self.identity, Identity::Named { .. });
+        self.identity == other.identity && (!is_named || self.actor == other.actor && self.name == other.name)
     }
 }
 
@@ -88,7 +91,7 @@ impl Eq for ActorId {}
 impl Hash for ActorId {
     fn hash<H: Hasher>(&self, state: &mut H) {
         self.identity.hash(state);
-        if self.identity == Identity::Named {
+        if let Identity::Named { .. } = self.identity {
             (self.actor, &self.name).hash(state);
         }
     }
@@ -101,7 +104,7 @@ impl fmt::Display for ActorId {
             (None, Identity::Remote { node, number }) => write!(f, "{} #{number} of node {node}", self.actor),
             (Some(name), _) => write!(f, "{} `{name}`", self.actor),
             (None, Identity::Local { number, .. }) => write!(f, "{} #{number}", self.actor),
-            (None, Identity::Named) => f.write_str(self.actor),
+            (None, Identity::Named { .. }) => f.write_str(self.actor),
         }
     }
 }

@@ -64,3 +64,13 @@ async fn only_actor_types_without_a_unique_wire_name_are_refused() {
     let accounts = node.entities::<Account>("account").start().await.unwrap();
     assert_eq!(accounts.ask("alice", Deposit { amount: 1 }).await, Ok(1));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn entities_of_two_types_with_one_actor_and_one_id_differ() {
+    let cluster = Cluster::start(1).await;
+    let accounts = cluster.entities::<Account>("account").await;
+    let savings = cluster.entities::<Account>("savings").await;
+    let alice = |entities: &[Entities<Account>]| entities[0].entity("alice").recipient::<Deposit>();
+    assert_eq!(alice(&accounts), alice(&accounts));
+    assert_ne!(alice(&accounts), alice(&savings));
+}
