@@ -271,14 +271,13 @@ fn add_to_family(cell: Arc<dyn AnyCell>) -> bool {
 fn claim(name: Arc<str>, cell: Arc<dyn AnyCell>) -> Option<Claim> {
     let shared = Arc::clone(cell.shared());
     let naming = shared.env().naming()?;
-    match export_cell(cell) {
-        Ok(address) => Some(naming.claim(name, address)),
-        Err(ExportError::TooMany(error)) => {
-            let reason = error.to_string();
-            Some(Box::pin(std::future::ready(Err(SpawnError::NotExported { name: name.to_string(), reason }))))
-        }
-        Err(_local) => None,
-    }
+    let reason = match export_cell(cell) {
+        Ok(address) => return Some(naming.claim(name, address)),
+        Err(ExportError::TooMany(error)) => error.to_string(),
+        Err(ExportError::Ambiguous(error)) => error.to_string(),
+        Err(_local) => return None,
+    };
+    Some(Box::pin(std::future::ready(Err(SpawnError::NotExported { name: name.to_string(), reason }))))
 }
 
 /// The cluster's answer to a request for a name.

@@ -59,6 +59,8 @@ async fn only_actor_types_without_a_unique_wire_name_are_refused() {
     let refused = node.entities::<Twin>("twin").start().await.err().unwrap();
     assert!(matches!(refused, EntityTypeError::Ambiguous { .. }), "{refused}");
     assert_eq!(refused.to_string().matches("declarations.rs:").count(), 2, "{refused}");
+    let unnamed = node.spawn(Twin { calls: 0 }).named("twin").await.err().unwrap();
+    assert_eq!(unnamed.to_string().matches("declarations.rs:").count(), 2, "{unnamed}");
     // The type still works on this node, and the other types in the whole cluster.
     assert_eq!(node.spawn(Twin { calls: 0 }).await.unwrap().call().await, Ok(1));
     let accounts = node.entities::<Account>("account").start().await.unwrap();
