@@ -21,7 +21,7 @@ use proc_macro::TokenStream;
 /// - `Serialize` and `Deserialize`, with the serde that casty exports, so your crate needs no dependency on serde. `#[serde(…)]`
 ///   attributes on fields work as usual. The format between nodes does not describe itself, as JSON does. So for `tag`, `untagged`,
 ///   `flatten` and `skip_serializing_if` the compiler prints a warning, and a value that the receiver could not decode is refused when
-///   it is sent to another node.
+///   it is sent to another node or to an entity. The error is `UnsupportedFormat`.
 ///
 ///   The macro cannot see the attributes inside the types of fields. Define these types with `#[message]` too, to get the warning.
 ///   To find the others, a process decodes up to 64 values of each message type before it sends them: the first one, and those of

@@ -4,15 +4,15 @@ use std::convert::Infallible;
 use std::fmt;
 use std::time::Duration;
 
-use super::refusal::path_of_cycle;
+use super::refusal::{cause_of_unsupported, path_of_cycle};
 use super::{Payload, Refusal, RegistryError};
 use crate::base::{BoxError, label, line};
 
 /// Why an ask returned no reply. `E` is the error type of the handler.
 ///
 /// [`Unavailable`](Self::Unavailable), [`Cycle`](Self::Cycle), [`MailboxFull`](Self::MailboxFull),
-/// [`StartFailed`](Self::StartFailed), [`TooLarge`](Self::TooLarge) and [`TooDeep`](Self::TooDeep) mean that the request was
-/// certainly not applied.
+/// [`StartFailed`](Self::StartFailed), [`TooLarge`](Self::TooLarge), [`TooDeep`](Self::TooDeep) and
+/// [`UnsupportedFormat`](Self::UnsupportedFormat) mean that the request was certainly not applied.
 /// [`Timeout`](Self::Timeout), [`Unknown`](Self::Unknown) and [`Stopped`](Self::Stopped) mean that it may have been applied.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
@@ -81,6 +81,13 @@ pub enum AskError<E = Infallible> {
         /// The part that is nested too deeply.
         what: Payload,
     },
+    /// The request can never succeed, because its message has an attribute of serde that the format between nodes does not support, such
+    /// as `tag`. Nothing was applied.
+    #[error("cannot send the message, and nothing was applied: {reason}", reason = line(.reason))]
+    UnsupportedFormat {
+        /// The type of the message, and what to change.
+        reason: String,
+    },
 }
 
 impl<E> AskError<E> {
@@ -98,6 +105,7 @@ impl<E> AskError<E> {
             Self::Unknown { reason } => AskError::Unknown { reason },
             Self::TooLarge { what, bytes, max } => AskError::TooLarge { what, bytes, max },
             Self::TooDeep { what } => AskError::TooDeep { what },
+            Self::UnsupportedFormat { reason } => AskError::UnsupportedFormat { reason },
         })
     }
 
@@ -108,7 +116,7 @@ impl<E> AskError<E> {
     pub const fn http_status(&self) -> u16 {
         match self {
             Self::Handler(_) => 422,
-            Self::Failed | Self::Cycle { .. } => 500,
+            Self::Failed | Self::Cycle { .. } | Self::UnsupportedFormat { .. } => 500,
             Self::MailboxFull | Self::Stopped | Self::StartFailed { .. } | Self::Unavailable { .. } => 503,
             Self::Timeout { .. } | Self::Unknown { .. } => 504,
             Self::TooLarge { .. } | Self::TooDeep { .. } => 413,
@@ -197,6 +205,11 @@ pub enum AskFailure {
         /// The part that is nested too deeply.
         what: Payload,
     },
+    /// [`AskError::UnsupportedFormat`].
+    UnsupportedFormat {
+        /// The type of the message, and what to change.
+        reason: String,
+    },
 }
 
 impl AskFailure {
@@ -212,6 +225,7 @@ impl AskFailure {
             Self::Unavailable { .. } => "unavailable",
             Self::TooLarge { .. } => "too_large",
             Self::TooDeep { .. } => "too_deep",
+            Self::UnsupportedFormat { .. } => "unsupported_format",
             Self::Unknown { .. } => "unknown",
         }
     }
@@ -221,6 +235,9 @@ impl AskFailure {
         let reason = reason.into();
         if let Some(path) = path_of_cycle(&reason) {
             return Self::Cycle { path: path.to_owned() };
+        }
+        if let Some(cause) = cause_of_unsupported(&reason) {
+            return Self::UnsupportedFormat { reason: cause.to_owned() };
         }
         match reason.parse() {
             Ok(Refusal::TooLarge { what, bytes, max }) => Self::TooLarge { what, bytes, max },
@@ -242,6 +259,7 @@ impl<E> From<AskFailure> for AskError<E> {
             AskFailure::Unavailable { reason } => Self::Unavailable { reason },
             AskFailure::TooLarge { what, bytes, max } => Self::TooLarge { what, bytes, max },
             AskFailure::TooDeep { what } => Self::TooDeep { what },
+            AskFailure::UnsupportedFormat { reason } => Self::UnsupportedFormat { reason },
             AskFailure::Unknown { reason } => Self::Unknown { reason },
         }
     }
@@ -301,6 +319,12 @@ pub enum SendError<M> {
     /// The message is nested so deeply that handling it would overflow the stack. It is not returned.
     #[error("cannot send a `{}`: it is nested too deeply; make it flatter, or send it as text", name::<M>())]
     TooDeep,
+    /// The message has an attribute of serde that the format between nodes does not support, such as `tag`. It is not returned.
+    #[error("cannot send the message: {reason}", reason = line(.reason))]
+    UnsupportedFormat {
+        /// The type of the message, and what to change.
+        reason: String,
+    },
     /// The message was consumed before the send failed, so it cannot be returned.
     #[error("lost a `{}`: {reason}", name::<M>(), reason = line(.reason))]
     Lost {
@@ -312,6 +336,9 @@ pub enum SendError<M> {
 impl<M> SendError<M> {
     /// Creates the error for a message that was not sent. `reason` may be the text of a [`Refusal`].
     pub(super) fn unavailable(message: Option<M>, reason: String) -> Self {
+        if let Some(cause) = cause_of_unsupported(&reason) {
+            return Self::UnsupportedFormat { reason: cause.to_owned() };
+        }
         match (reason.parse(), message) {
             (Ok(Refusal::TooDeep { .. }), _) => Self::TooDeep,
             (Ok(Refusal::TooLarge { what, bytes, max }), Some(message)) => Self::TooLarge { message, what, bytes, max },
@@ -331,7 +358,7 @@ impl<M> SendError<M> {
             | Self::Unavailable { message, .. }
             | Self::Cycle { message, .. }
             | Self::TooLarge { message, .. } => Some(message),
-            Self::TooDeep | Self::Lost { .. } => None,
+            Self::TooDeep | Self::UnsupportedFormat { .. } | Self::Lost { .. } => None,
         }
     }
 }
@@ -347,6 +374,7 @@ impl<M> fmt::Debug for SendError<M> {
                 f.debug_struct("TooLarge").field("what", what).field("bytes", bytes).field("max", max).finish()
             }
             Self::TooDeep => f.write_str("TooDeep"),
+            Self::UnsupportedFormat { reason } => f.debug_struct("UnsupportedFormat").field("reason", reason).finish(),
             Self::Lost { reason } => f.debug_struct("Lost").field("reason", reason).finish(),
         }
     }

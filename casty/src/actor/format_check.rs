@@ -51,6 +51,6 @@ impl FormatCheck {
         self.has_failed.store(true, Ordering::Relaxed);
         let advice =
             "remove serde's `tag`, `untagged`, `flatten` and `skip_serializing_if` from the types of its fields";
-        Err(EncodeError { of, why: format!("the receiver could not decode it: {why}; {advice}") })
+        Err(EncodeError { of, why: format!("the receiver could not decode it: {why}; {advice}"), is_unsupported: true })
     }
 }

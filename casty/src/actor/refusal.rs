@@ -1,4 +1,4 @@
-//! Values that can never be sent or stored, because they are too large or nested too deeply.
+//! Values that can never be sent or stored, because they are too large, nested too deeply, or not supported by the format.
 //!
 //! A refusal travels between nodes as the reason of an [`Unavailable`](super::AskFailure::Unavailable), in the form that
 //! `Display` writes. The receiving node reads it back.
@@ -51,6 +51,9 @@ pub(crate) enum Refusal {
 /// The start of the reason for a request that would make entities wait for each other. The rest says which.
 const CYCLE: &str = "it would deadlock: ";
 
+/// The start of the reason for a message that the format between nodes does not support. The rest says why.
+const UNSUPPORTED: &str = "the format does not support it: ";
+
 const TOO_DEEP: &str = " is nested too deeply";
 
 impl Refusal {
@@ -60,7 +63,11 @@ impl Refusal {
 
     /// Returns the reason to report for a value that cannot be encoded.
     pub(crate) fn reason_to_encode(what: Payload, error: &EncodeError) -> String {
-        if error.is_too_deep() { Self::TooDeep { what }.to_string() } else { error.to_string() }
+        match error {
+            error if error.is_too_deep() => Self::TooDeep { what }.to_string(),
+            error if error.is_unsupported => format!("{UNSUPPORTED}{error}"),
+            error => error.to_string(),
+        }
     }
 
     /// Returns the reason to report for a value that cannot be decoded.
@@ -80,6 +87,11 @@ pub(crate) fn reason_of_cycle(path: &str) -> String {
 /// Returns the path from a reason of [`reason_of_cycle`].
 pub(super) fn path_of_cycle(reason: &str) -> Option<&str> {
     reason.strip_prefix(CYCLE)
+}
+
+/// Returns the cause from a reason of [`Refusal::reason_to_encode`], if the format does not support the value.
+pub(super) fn cause_of_unsupported(reason: &str) -> Option<&str> {
+    reason.strip_prefix(UNSUPPORTED)
 }
 
 impl fmt::Display for Refusal {

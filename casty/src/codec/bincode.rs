@@ -6,6 +6,7 @@ use std::mem::forget;
 use bincode::config::standard;
 use bincode::enc::write::Writer;
 use bincode::error::EncodeError as BincodeError;
+use bincode::serde::EncodeError as SerdeError;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 use super::decoder::{self, ReadError};
@@ -107,6 +108,12 @@ fn trailing(of: &'static str, bytes: usize, rest: usize) -> DecodeError {
 
 #[cold]
 fn encode_error(of: &'static str, why: &BincodeError) -> EncodeError {
-    let why = if let BincodeError::Other(TOO_DEEP) = why { TOO_DEEP.to_owned() } else { why.to_string() };
-    EncodeError { of, why }
+    let (why, is_unsupported) = match why {
+        BincodeError::Other(TOO_DEEP) => (TOO_DEEP.to_owned(), false),
+        BincodeError::Serde(SerdeError::SequenceMustHaveLength) => {
+            ("the format needs the length of each map and sequence; remove serde's `flatten`".to_owned(), true)
+        }
+        why => (why.to_string(), false),
+    };
+    EncodeError { of, why, is_unsupported }
 }

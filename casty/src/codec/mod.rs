@@ -96,16 +96,22 @@ pub struct EncodeError {
     pub of: &'static str,
     /// The cause.
     pub why: String,
+    /// Whether the value needs a format that describes itself.
+    pub(crate) is_unsupported: bool,
 }
 
 impl EncodeError {
+    pub(crate) fn new(of: &'static str, why: String) -> Self {
+        Self { of, why, is_unsupported: false }
+    }
+
     /// Creates the error for a `T` with an attribute of serde that casty's format cannot support. Generated code calls it.
     #[doc(hidden)]
     pub fn unsupported<T>(attribute: &str) -> Self {
         let why = format!(
             "the format does not describe itself, which `#[serde({attribute})]` requires; leave the attribute out"
         );
-        Self { of: std::any::type_name::<T>(), why }
+        Self { of: std::any::type_name::<T>(), why, is_unsupported: true }
     }
 
     /// Returns whether the value is nested too deeply.

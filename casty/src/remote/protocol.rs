@@ -101,7 +101,9 @@ pub(crate) fn encode_answer(ask: u64, end: &End, out: &mut Vec<u8>) {
                 EndHead::Unavailable(&refusal)
             }
             // Only the caller's own node reports these failures.
-            AskFailure::Timeout { .. } | AskFailure::Cycle { .. } => EndHead::Unknown("the request was not answered"),
+            AskFailure::Timeout { .. } | AskFailure::Cycle { .. } | AskFailure::UnsupportedFormat { .. } => {
+                EndHead::Unknown("the request was not answered")
+            }
         },
     };
     append(&AnswerHead { ask, end: head }, out);

@@ -98,7 +98,7 @@ impl Batch {
         if written.is_ok() && bytes > max {
             let why =
                 format!("its state and reply take {bytes} bytes, and {max} are allowed; keep less state in one entity");
-            written = Err(EncodeError { of: "record of an entity", why });
+            written = Err(EncodeError::new("record of an entity", why));
         }
         written.inspect_err(|_| self.bytes.truncate(before))?;
         self.effects.push(effect);

@@ -3,6 +3,7 @@
 mod basics;
 mod bytes;
 mod ends;
+mod formats;
 mod linking;
 mod loss;
 mod order;
