@@ -12,7 +12,7 @@ pub use crate::actor::registration::{
     message_of,
 };
 pub use crate::actor::remote::{Addressed, MadeOf, NotSpawned, RemoteType, SpawnProbe};
-pub use crate::actor::reply::{Deferred, IntoOutcome, Port};
+pub use crate::actor::reply::{Deferred, DeferredProbe, IntoOutcome, NotDeferred, Port, Returned};
 pub use crate::actor::{
     Access, Actor, Ctx, Directive, Failure, FromId, Handles, Message, Request, Target, Terminated, WatchesOthers,
     WireMessage, WireReply,

@@ -1,12 +1,12 @@
 //! Parses a `#[handler]` or `#[message]` method.
 
 use proc_macro2::{Span, TokenStream, TokenTree};
-use quote::{ToTokens, quote_spanned};
+use quote::{ToTokens, quote, quote_spanned};
 use syn::{
-    Attribute, FnArg, GenericArgument, Generics, Ident, ImplItemFn, PathArguments, Receiver, ReceiverKind, ReturnType,
-    Safety, Type, Visibility,
+    Attribute, FnArg, Generics, Ident, ImplItemFn, Receiver, ReceiverKind, ReturnType, Safety, Type, Visibility,
 };
 
+use super::deferred::Deferred;
 use super::model::last_ident;
 use super::namespace;
 use super::own_message::OwnMessage;
@@ -26,8 +26,8 @@ pub(crate) struct Handler {
     pub(crate) reply: TokenStream,
     /// Whether the reply is a `ReplyStream`, or a `Result` with one.
     pub(crate) streams: bool,
-    /// Whether the handler returns a `Deferred`. `reply` is then what it stands for.
-    pub(crate) is_deferred: bool,
+    /// The return type, if its name is `Deferred`. `reply` is then what it stands for.
+    pub(crate) deferred: Option<Deferred>,
     /// Whether the reply is written as a `Result`.
     pub(crate) is_result: bool,
     /// Whether the method takes `&self`.
@@ -99,14 +99,17 @@ impl Handler {
                 (args, self_type::resolve(message, actor), None)
             }
         };
-        let (reply, is_result, is_deferred) = match &sig.output {
-            ReturnType::Default => (quote_spanned!(sig.ident.span()=> ()), false, false),
+        let (reply, is_result, deferred) = match &sig.output {
+            ReturnType::Default => (quote_spanned!(sig.ident.span()=> ()), false, None),
             ReturnType::Type(_, ty) => {
                 check_owned(ty, "a reply")?;
-                let deferred = deferred(ty);
-                let ty = deferred.unwrap_or(ty);
-                let is_result = last_ident(ty).is_some_and(|name| name == "Result");
-                (self_type::resolve(ty, actor), is_result, deferred.is_some())
+                match Deferred::of(ty, actor) {
+                    Some(deferred) => {
+                        let returned = &deferred.returned;
+                        (quote!(#returned::Reply), false, Some(deferred))
+                    }
+                    None => (self_type::resolve(ty, actor), last_ident(ty).is_some_and(|name| name == "Result"), None),
+                }
             }
         };
         Ok(Self {
@@ -115,7 +118,7 @@ impl Handler {
             message,
             own,
             streams: mentions(&reply, "ReplyStream"),
-            is_deferred,
+            deferred,
             reply,
             is_result,
             is_read,
@@ -133,19 +136,6 @@ impl Handler {
     pub(crate) fn is_parameter(&self, generics: &Generics) -> bool {
         let message = self.message.to_string();
         generics.type_params().any(|parameter| parameter.ident == message)
-    }
-}
-
-/// Returns the `T` of a `Deferred<T>`.
-fn deferred(ty: &Type) -> Option<&Type> {
-    let Type::Path(path) = ty else { return None };
-    let last = path.path.segments.last().filter(|last| last.ident == "Deferred")?;
-    match &last.arguments {
-        PathArguments::AngleBracketed(arguments) => match arguments.args.first() {
-            Some(GenericArgument::Type(ty)) => Some(ty),
-            _ => None,
-        },
-        _ => None,
     }
 }
 

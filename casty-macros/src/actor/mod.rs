@@ -3,6 +3,7 @@
 mod bounds;
 mod check;
 mod construct;
+mod deferred;
 mod expand;
 mod handler;
 mod hooks;

@@ -4,6 +4,7 @@ use proc_macro2::{Span, TokenStream};
 use quote::{ToTokens, quote, quote_spanned};
 
 use super::{Names, handles};
+use crate::actor::deferred::Deferred;
 use crate::actor::handler::Handler;
 use crate::actor::hooks::{Hook, HookKind};
 use crate::actor::model::Model;
@@ -71,9 +72,9 @@ fn dispatch(model: &Model, names: &Names<'_>) -> TokenStream {
     let (casty, msg, at) = (Casty, &names.msg, names.at);
     let arm = |handler: &Handler| {
         let (Handler { variant, cfgs, .. }, reply) = (handler, call(handler));
-        let answer = match handler.is_deferred {
-            true => quote!(#casty::Deferred::answer(#reply, port);),
-            false => quote!(port.reply(#reply);),
+        let answer = match &handler.deferred {
+            Some(Deferred { returned, .. }) => quote!(#returned::answer(#reply, port);),
+            None => quote!(port.reply(#reply);),
         };
         quote! {
             #(#cfgs)*

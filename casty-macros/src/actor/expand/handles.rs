@@ -4,6 +4,7 @@ use proc_macro2::TokenStream;
 use quote::quote;
 
 use super::Names;
+use crate::actor::deferred::Deferred;
 use crate::actor::handler::Handler;
 use crate::actor::model::Model;
 use crate::actor::own_message::OwnMessage;
@@ -24,7 +25,9 @@ fn one(handler: &Handler, model: &Model, names: &Names<'_>) -> TokenStream {
     let (impl_generics, _, where_clause) = names.sendable.split_for_impl();
     let Handler { variant, message, reply, cfgs, .. } = handler;
     let access = access(handler);
-    let (ok, error, outcome) = if handler.is_result {
+    let (ok, error, outcome) = if let Some(Deferred { returned, .. }) = &handler.deferred {
+        (quote!(#returned::Ok), quote!(#returned::Error), quote!(#returned::outcome(reply)))
+    } else if handler.is_result {
         (
             quote!(<#reply as #casty::IntoOutcome>::Ok),
             quote!(<#reply as #casty::IntoOutcome>::Error),
@@ -41,11 +44,11 @@ fn one(handler: &Handler, model: &Model, names: &Names<'_>) -> TokenStream {
             }
         )
     });
-    let streams = (handler.streams || handler.is_deferred).then(|| {
-        quote!(
-            const REPLIES_LATER: bool = true;
-        )
-    });
+    let replies_later = match &handler.deferred {
+        _ if handler.streams => Some(quote!(true)),
+        deferred => deferred.as_ref().map(|deferred| deferred.is_castys.clone()),
+    };
+    let replies_later = replies_later.map(|value| quote!(const REPLIES_LATER: bool = #value;));
     let is_only = model.handlers.len() == 1 && !model.is_generic();
     let others = (!is_only).then(|| quote!(msg => ::core::result::Result::Err(msg),));
     quote! {
@@ -58,7 +61,7 @@ fn one(handler: &Handler, model: &Model, names: &Names<'_>) -> TokenStream {
             type Error = #error;
             const ACCESS: #casty::Access = #access;
 
-            #streams
+            #replies_later
 
             #message_type
 

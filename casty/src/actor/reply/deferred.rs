@@ -72,7 +72,7 @@ impl<R: Send + 'static> Deferred<R> {
         (Replier(Arc::clone(&state)), Self(state))
     }
 
-    /// Connects the reply with its caller. Generated code calls it when the handler has returned.
+    /// Connects the reply with its caller. It is called when the handler has returned.
     #[doc(hidden)]
     pub fn answer(self, port: Port<R>) {
         // The caller no longer waits for this actor's handler, which may even ask the caller.

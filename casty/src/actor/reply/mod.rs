@@ -4,6 +4,7 @@
 mod deferred;
 mod outcome;
 mod port;
+mod returned;
 mod sink;
 mod slot;
 mod stream;
@@ -17,6 +18,7 @@ mod tests;
 pub use deferred::{Deferred, Replier};
 pub use outcome::IntoOutcome;
 pub use port::Port;
+pub use returned::{DeferredProbe, NotDeferred, Returned};
 pub use sink::{ReplySink, SinkReply};
 pub use stream::{ReplyStream, StreamError, StreamSendError, StreamSender};
 pub use wire_slot::ReplySlot;
