@@ -24,14 +24,17 @@ pub(crate) fn create_folder(folder: &Path) -> io::Result<()> {
 
 /// Opens a file for reading and writing, and creates it if it does not exist. An existing file keeps its permissions.
 pub(crate) fn open_file(path: &Path) -> io::Result<File> {
+    create_file(path)?.map_or_else(|| OpenOptions::new().read(true).write(true).open(path), Ok)
+}
+
+/// Creates a file for reading and writing. Returns `None` if it exists, and does not open it then.
+pub(crate) fn create_file(path: &Path) -> io::Result<Option<File>> {
     let mut options = OpenOptions::new();
-    options.read(true).write(true);
-    let mut new = options.clone();
     #[cfg(unix)]
-    std::os::unix::fs::OpenOptionsExt::mode(&mut new, 0o600);
-    match new.create_new(true).open(path) {
-        Ok(file) => restrict(path, 0o600).map(|()| file),
-        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => options.open(path),
+    std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
+    match options.read(true).write(true).create_new(true).open(path) {
+        Ok(file) => restrict(path, 0o600).map(|()| Some(file)),
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(None),
         Err(error) => Err(error),
     }
 }

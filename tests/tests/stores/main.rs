@@ -31,6 +31,7 @@ mod owners;
 mod pooler;
 mod postgres;
 mod simulated;
+mod sqlite;
 mod support;
 mod tls;
 mod wire;

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use parking_lot::Mutex;
 use rusqlite::{Connection, ErrorCode, OptionalExtension, TransactionBehavior, params};
 use tokio::sync::{mpsc, oneshot};
 
@@ -114,7 +115,11 @@ fn connect(path: &Path) -> Result<Connection, BoxError> {
     // SQLite reserves some names for databases that are not files. Its other files get the permissions of the first one.
     let name = path.as_os_str().as_encoded_bytes();
     if !name.is_empty() && !name.starts_with(b":") && !name.starts_with(b"file:") {
-        private::open_file(path)?;
+        // Closing a file releases all POSIX locks that the process has on it, also those of other connections. So an existing file is
+        // never opened here, and no other store opens a new one before it is closed.
+        static CREATING: Mutex<()> = Mutex::new(());
+        let _creating = CREATING.lock();
+        drop(private::create_file(path)?);
     }
     let file = Connection::open(path)?;
     file.busy_timeout(BUSY_TIMEOUT)?;
