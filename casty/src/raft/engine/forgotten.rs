@@ -153,7 +153,8 @@ impl Engine {
         let doubts =
             |voter: &&NodeKey| **voter == self.me || ends.iter().any(|(node, end)| node == *voter && end.doubts);
         let is_lost = sets.iter().any(|set| set.iter().filter(doubts).count() * 2 > set.len());
-        if is_lost && own == longest {
+        // The replica with the longest log may have lost nothing, or may conclude after the others have no doubts any more.
+        if is_lost {
             tracing::error!(
                 group = %self.group,
                 "the machines of most replicas stopped before their latest writes were synced; the group continues from the most \

@@ -1,9 +1,11 @@
 //! Tests of voters whose machines stop before their latest writes are synced.
 
+use std::io::{Read, Seek};
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::timeout;
+use tracing::{Dispatch, Level};
 
 use super::cluster::{Cluster, GROUP, Node, command, host, key, soon};
 use super::recorder::Recorder;
@@ -100,6 +102,27 @@ async fn if_all_machines_stop_the_group_continues_from_the_most_recent_log() {
     assert_without_leader(&cluster, &[leader, late]).await;
     cluster.rejoin(first);
     assert_has_all_writes(&cluster, &[leader, first, late]).await;
+    cluster.shutdown().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_error_reports_the_loss_although_the_most_recent_replica_has_lost_nothing() {
+    let mut log = tempfile::tempfile().unwrap();
+    // With a single subscriber, `tracing` would let the thread of another test disable the event.
+    let _second = Dispatch::new(tracing_subscriber::registry());
+    let subscriber = tracing_subscriber::fmt().with_max_level(Level::ERROR).with_writer(log.try_clone().unwrap());
+    let _recording = tracing::subscriber::set_default(subscriber.finish());
+    let (mut cluster, leader, [first, late]) = written().await;
+    for node in [leader, first] {
+        lose_power(&mut cluster, node, 7).await;
+    }
+    for node in [leader, first, late] {
+        cluster.rejoin(node);
+    }
+    assert_eq!(cluster.leader_among(&[leader, first, late]).await.0, late);
+    let mut text = String::new();
+    log.rewind().and_then(|()| log.read_to_string(&mut text)).unwrap();
+    assert!(text.contains("the last acknowledged changes may be missing"), "{text}");
     cluster.shutdown().await;
 }
 
