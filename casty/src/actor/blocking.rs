@@ -75,7 +75,7 @@ impl Blocking {
         self.named.lock().push(message);
         tracing::warn!(
             actor = %label(&self.actor),
-            message = %label(&message),
+            message_type = %label(&message),
             after = ?blocked,
             "a handler has blocked its thread: run long computations in `tokio::task::spawn_blocking`, and pass the result to \
              `Ctx::pipe_to_self`; this is logged once for each message"

@@ -73,6 +73,11 @@ impl Env {
         self.handler_threads.get().is_some_and(|threads| threads.are_blocked())
     }
 
+    /// Reports the handlers of entities that hold a thread now, so that the log also names those that never return.
+    pub(crate) fn report_held_threads(&self) {
+        self.handler_threads.get().into_iter().for_each(|threads| threads.report_holders());
+    }
+
     /// Makes names unique in the cluster from now on.
     pub(crate) fn set_naming(&self, naming: Box<dyn Naming>) {
         let _ = self.naming.set(naming);

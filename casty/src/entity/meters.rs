@@ -101,15 +101,24 @@ impl EntityMeters {
     /// Records a handler that has ended.
     pub(super) fn handled(&self, message: &'static str, outcome: HandlerOutcome, took: HandlerTime) {
         let known = self.messages.read();
-        let is_first = match known.get(&message.as_ptr().addr()) {
-            Some(meters) => meters.record(outcome, took),
+        match known.get(&message.as_ptr().addr()) {
+            Some(meters) => {
+                meters.record(outcome, took);
+                drop(known);
+            }
             None => {
                 drop(known);
-                self.add(message).record(outcome, took)
+                self.add(message).record(outcome, took);
             }
-        };
-        if is_first {
-            self.warn_of_blocking(message, took.blocked);
+        }
+        self.blocked(message, took.blocked);
+    }
+
+    /// Names the message in the log, if this is its first handler that has blocked its thread for long.
+    #[inline]
+    pub(super) fn blocked(&self, message: &'static str, blocked: Duration) {
+        if blocked >= LONG_BLOCK && !self.add(message).is_named.swap(true, Ordering::Relaxed) {
+            self.warn_of_blocking(message, blocked);
         }
     }
 
@@ -123,12 +132,13 @@ impl EntityMeters {
     fn warn_of_blocking(&self, message: &'static str, blocked: Duration) {
         tracing::warn!(
             entity_type = %label(&self.entity_type),
-            message = %label(&message),
+            message_type = %label(&message),
             after = ?blocked,
             "a handler has blocked its thread: run long computations in `tokio::task::spawn_blocking`; this is logged once for each message"
         );
     }
 
+    /// Returns the metrics of a message, and creates them if they do not exist.
     #[cold]
     fn add(&self, message: &'static str) -> Arc<MessageMeters> {
         let add = || {
@@ -157,8 +167,7 @@ impl EntityMeters {
 }
 
 impl MessageMeters {
-    /// Returns whether this is the first handler of the message that has blocked its thread for long.
-    fn record(&self, outcome: HandlerOutcome, took: HandlerTime) -> bool {
+    fn record(&self, outcome: HandlerOutcome, took: HandlerTime) {
         match outcome {
             HandlerOutcome::Answered => &self.answered,
             HandlerOutcome::Failed => &self.failed,
@@ -168,7 +177,6 @@ impl MessageMeters {
         self.seconds.record(took.total.as_secs_f64());
         let quick = if took.blocked < QUICK { self.quick.load(Ordering::Relaxed).saturating_add(1) } else { 0 };
         self.quick.store(quick, Ordering::Relaxed);
-        took.blocked >= LONG_BLOCK && !self.is_named.swap(true, Ordering::Relaxed)
     }
 }
 

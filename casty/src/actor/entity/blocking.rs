@@ -8,139 +8,77 @@
 use std::future::{Future, poll_fn};
 use std::panic::resume_unwind;
 use std::pin::Pin;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Weak};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, Wake, Waker, ready};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
-use tokio::runtime::{Handle, Id};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::task::{JoinHandle, spawn_blocking};
 
 use super::Journal;
+use super::threads::{HandlerThreads, Permit, Waiting};
 use crate::base::RequestId;
 
-/// How many handlers that may block can run at the same time, for each worker thread of the runtime. More would leave consensus too
-/// little of the processor.
-const BLOCKING_PER_WORKER_MAX: usize = 2;
-
-/// If handlers that may block have waited for a thread for this long, the node can no longer serve entities. It hands its groups over
-/// three seconds later.
-const BLOCKED_AFTER: Duration = Duration::from_secs(7);
-
-/// Waits for a permit.
-type Waiting = BoxFuture<'static, Option<OwnedSemaphorePermit>>;
-
-/// The threads on which the entities of a runtime run. All nodes on the runtime share them.
-pub(crate) struct HandlerThreads {
-    /// Permits for handlers that may block.
-    permits: Arc<Semaphore>,
-    /// How many of these handlers run on worker threads.
-    on_workers: AtomicUsize,
-    /// All worker threads but one.
-    on_workers_max: usize,
-    /// Since when handlers have waited for a permit, while none was free.
-    starved_since: Mutex<Option<Instant>>,
-}
-
-impl HandlerThreads {
-    /// Returns the threads of `runtime`.
-    pub(crate) fn of(runtime: &Handle) -> Arc<Self> {
-        static KNOWN: Mutex<Vec<(Id, Weak<HandlerThreads>)>> = Mutex::new(Vec::new());
-        let mut known = KNOWN.lock();
-        known.retain(|(_, threads)| threads.strong_count() > 0);
-        let of_runtime = known.iter().find(|(id, _)| *id == runtime.id());
-        if let Some(threads) = of_runtime.and_then(|(_, threads)| threads.upgrade()) {
-            return threads;
-        }
-        let workers = runtime.metrics().num_workers();
-        let permits = Arc::new(Semaphore::new(BLOCKING_PER_WORKER_MAX * workers));
-        let (on_workers, starved_since) = (AtomicUsize::new(0), Mutex::default());
-        let threads = Arc::new(Self { permits, on_workers, on_workers_max: workers - 1, starved_since });
-        known.push((runtime.id(), Arc::downgrade(&threads)));
-        threads
-    }
-
-    /// Returns a permit for a handler that may block. `waiting` keeps the caller's place in the queue.
-    fn poll_permit(&self, waiting: &mut Option<Waiting>, cx: &mut Context<'_>) -> Poll<Option<OwnedSemaphorePermit>> {
-        if waiting.is_none()
-            && let Ok(permit) = self.permits.clone().try_acquire_owned()
-        {
-            *self.starved_since.lock() = None;
-            return Poll::Ready(Some(permit));
-        }
-        self.starved_since.lock().get_or_insert_with(Instant::now);
-        let permit = waiting.get_or_insert_with(|| self.permits.clone().acquire_owned().map(Result::ok).boxed());
-        let permit = ready!(permit.poll_unpin(cx));
-        *self.starved_since.lock() = None;
-        *waiting = None;
-        Poll::Ready(permit)
-    }
-
-    /// Returns whether other handlers have held all threads for too long.
-    pub(crate) fn are_blocked(&self) -> bool {
-        self.permits.available_permits() == 0
-            && self.starved_since.lock().is_some_and(|since| since.elapsed() >= BLOCKED_AFTER)
-    }
-
-    /// Runs `handler` on this worker thread. Returns `None` if no other worker thread would stay free.
-    fn run_on_worker<T>(&self, handler: impl FnOnce() -> T) -> Option<T> {
-        let is_free = self.on_workers.fetch_add(1, Ordering::Relaxed) < self.on_workers_max;
-        let _guard = OnWorker(&self.on_workers);
-        if !is_free {
-            return None;
-        }
-        // No other worker thread takes the task that this one would run next. An empty task takes its place.
-        tokio::spawn(async {});
-        Some(handler())
-    }
-}
-
-/// Counts a handler on a worker thread until this is dropped.
-struct OnWorker<'a>(&'a AtomicUsize);
-
-impl Drop for OnWorker<'_> {
-    fn drop(&mut self) {
-        self.0.fetch_sub(1, Ordering::Relaxed);
-    }
-}
-
 /// The state that the task of an entity shares with the [`CellFuture`] that polls the task.
+#[derive(Default)]
 pub(super) struct MayBlock {
     /// Whether the code that runs next may block its thread.
     wanted: AtomicBool,
     /// Whether the task runs on a thread that it may block.
     permitted: AtomicBool,
-    /// The request whose handler runs, if it may block.
-    request: Mutex<Option<RequestId>>,
+    /// The handler that runs, if it may block.
+    handler: Mutex<Option<Handler>>,
+}
+
+/// A handler that may block its thread.
+#[derive(Clone, Copy)]
+pub(super) struct Handler {
+    pub(super) request: RequestId,
+    pub(super) message: &'static str,
+    /// When it has begun, or has continued after an `await`.
+    pub(super) since: Instant,
 }
 
 impl MayBlock {
-    /// Returns the state of a new entity, which starts with code that has not run before.
+    /// Returns the state of a new entity.
     pub(super) fn new() -> Arc<Self> {
-        let (wanted, permitted) = (AtomicBool::new(true), AtomicBool::new(false));
-        Arc::new(Self { wanted, permitted, request: Mutex::default() })
+        Arc::default()
     }
 
-    /// Waits until the task runs on a thread that it may block. `request` is the one whose handler runs then.
-    pub(super) async fn begin(&self, request: Option<RequestId>) {
+    /// Waits until the task runs on a thread that it may block. `handler` is the request and the name of the message, or `None` for a hook.
+    pub(super) async fn begin(&self, handler: Option<(RequestId, &'static str)>) {
         self.wanted.store(true, Ordering::Relaxed);
-        *self.request.lock() = request;
+        *self.handler.lock() = handler.map(|(request, message)| Handler { request, message, since: Instant::now() });
         // The `CellFuture` polls again at once, so no waker is needed.
         poll_fn(|_| if self.permitted.load(Ordering::Relaxed) { Poll::Ready(()) } else { Poll::Pending }).await;
     }
 
-    /// Returns the request whose handler holds a thread now.
-    pub(super) fn holds_thread(&self) -> Option<RequestId> {
-        if self.permitted.load(Ordering::Relaxed) { *self.request.lock() } else { None }
+    /// Notes that the code that may block has ended. The entity needs no permit to take its next message.
+    #[inline]
+    pub(super) fn end(&self) {
+        if self.wanted.load(Ordering::Relaxed) {
+            self.wanted.store(false, Ordering::Relaxed);
+            *self.handler.lock() = None;
+        }
     }
 
-    /// Notes that the code that runs next is quick.
-    pub(super) fn end(&self) {
-        self.wanted.store(false, Ordering::Relaxed);
+    /// Notes that the task runs on a thread that it may block from now on.
+    pub(super) fn permit(&self) {
+        self.handler.lock().iter_mut().for_each(|handler| handler.since = Instant::now());
+        self.permitted.store(true, Ordering::Relaxed);
+    }
+
+    /// Notes that the task has left the thread that it could block.
+    pub(super) fn forbid(&self) {
+        self.permitted.store(false, Ordering::Relaxed);
+    }
+
+    /// Returns the handler that holds a thread now.
+    pub(super) fn holds_thread(&self) -> Option<Handler> {
+        if self.permitted.load(Ordering::Relaxed) { *self.handler.lock() } else { None }
     }
 }
 
@@ -185,12 +123,15 @@ impl CellFuture {
     fn poll_blocking(&mut self, cx: &mut Context<'_>) -> Option<Poll<()>> {
         let Self { task, may_block, journal, threads, permit } = self;
         let Some(threads) = threads else { return Some(task.poll_here(&**journal, cx)) };
-        let Poll::Ready(permit) = threads.poll_permit(permit, cx) else { return Some(Poll::Pending) };
-        may_block.permitted.store(true, Ordering::Relaxed);
-        let polled = threads.run_on_worker(|| task.poll_here(&**journal, cx));
-        match polled {
-            Some(_) => may_block.permitted.store(false, Ordering::Relaxed),
-            None => task.poll_elsewhere(may_block.clone(), journal.clone(), permit, cx.waker()),
+        let Poll::Ready(permit) = threads.poll_permit(may_block, journal, permit, cx) else {
+            return Some(Poll::Pending);
+        };
+        let polled = threads.run_on_worker(|| {
+            permit.enter();
+            task.poll_here(&**journal, cx)
+        });
+        if polled.is_none() {
+            task.poll_elsewhere(journal.clone(), permit, cx.waker());
         }
         polled
     }
@@ -205,21 +146,15 @@ impl Task {
     }
 
     /// Begins to poll the task on a thread of the blocking pool.
-    fn poll_elsewhere(
-        &mut self,
-        may_block: Arc<MayBlock>,
-        journal: Arc<dyn Journal>,
-        permit: Option<OwnedSemaphorePermit>,
-        waker: &Waker,
-    ) {
+    fn poll_elsewhere(&mut self, journal: Arc<dyn Journal>, permit: Permit, waker: &Waker) {
         let Self::Here(mut task) = std::mem::replace(self, Self::Ended) else { return };
         let woken = Arc::new(Woken { is_woken: AtomicBool::new(false), task: waker.clone() });
         let waker = Waker::from(woken.clone());
         let polling = spawn_blocking(move || {
+            permit.enter();
             let polled = task.poll_unpin(&mut Context::from_waker(&waker));
-            may_block.permitted.store(false, Ordering::Relaxed);
-            journal.deliver();
             drop(permit);
+            journal.deliver();
             polled.is_pending().then_some(task)
         });
         *self = Self::Elsewhere(polling, woken);
@@ -286,28 +221,37 @@ impl Wake for Woken {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
+    use std::sync::atomic::AtomicUsize;
     use std::sync::mpsc;
+    use std::time::Duration;
 
     use parking_lot::Condvar;
+    use tokio::runtime::Handle;
     use tokio::sync::oneshot;
     use tokio::time::timeout;
 
     use super::*;
     use crate::actor::entity::Effect;
+    use crate::actor::entity::threads::BLOCKING_PER_WORKER_MAX;
 
     const LIMIT: Duration = Duration::from_secs(20);
 
-    struct NoEffects;
+    pub(in crate::actor::entity) struct NoEffects;
 
     impl Journal for NoEffects {
         fn record(&self, _: Effect) {}
     }
 
-    /// Runs a task as that of an entity on this runtime.
+    /// Returns an entity of this runtime whose task may block.
+    fn cell(task: impl Future<Output = ()> + Send + 'static) -> CellFuture {
+        let (threads, may_block) = (HandlerThreads::of(&Handle::current()), MayBlock::new());
+        may_block.wanted.store(true, Ordering::Relaxed);
+        CellFuture::new(task.boxed(), may_block, Arc::new(NoEffects), Some(threads))
+    }
+
     fn run(task: impl Future<Output = ()> + Send + 'static) -> JoinHandle<()> {
-        let threads = HandlerThreads::of(&Handle::current());
-        tokio::spawn(CellFuture::new(task.boxed(), MayBlock::new(), Arc::new(NoEffects), Some(threads)))
+        tokio::spawn(cell(task))
     }
 
     #[tokio::test]
@@ -350,8 +294,7 @@ mod tests {
             let (sender, receiver) = mpsc::channel();
             let woken = tokio::spawn(async move { sender.send(()) });
             let entity = async move { receiver.recv_timeout(LIMIT).expect("the other worker runs the task") };
-            let threads = HandlerThreads::of(&Handle::current());
-            CellFuture::new(entity.boxed(), MayBlock::new(), Arc::new(NoEffects), Some(threads)).await;
+            cell(entity).await;
             woken.await.unwrap().unwrap();
         };
         tokio::spawn(outer).await.unwrap();

@@ -169,9 +169,11 @@ impl CellTask {
     async fn handle_messages(&mut self) -> Result<End, BoxError> {
         self.has_begun = true;
         self.run_on_start().await?;
+        self.core.may_block.end();
         let mut budget = BUDGET;
         loop {
             while self.handle_next().await? {
+                self.core.may_block.end();
                 budget -= 1;
                 if budget == 0 {
                     budget = BUDGET;
@@ -197,6 +199,10 @@ impl CellTask {
     /// Runs `on_start`. Its changes get a record of their own, which precedes every reply.
     async fn run_on_start(&mut self) -> Result<(), BoxError> {
         let Some(started) = self.instance.on_start() else { return Ok(()) };
+        // If the cell stops while it waits for a thread, `on_stop` must not run.
+        self.has_begun = false;
+        self.core.may_block.begin(None).await;
+        self.has_begun = true;
         self.scope.begin(self.version, self.sends, None);
         match AssertUnwindSafe(scope::enter(self.scope.clone(), started)).catch_unwind().await {
             Ok(Ok(())) => {}
@@ -217,9 +223,8 @@ impl CellTask {
     /// Runs the next handler and passes its effects to the journal. Returns false if no message is left.
     async fn handle_next(&mut self) -> Result<bool, BoxError> {
         let Some(Next { request, access, message, handler }) = self.instance.next() else { return Ok(false) };
-        match self.journal.is_quick(message) {
-            true => self.core.may_block.end(),
-            false => self.core.may_block.begin(Some(request)).await,
+        if !self.journal.is_quick(message) {
+            self.core.may_block.begin(Some((request, message))).await;
         }
         let is_wanted = self.journal.is_wanted(request);
         if !is_wanted || access == Access::Read && !self.journal.has_room(request) {

@@ -11,14 +11,18 @@ mod keep;
 mod life;
 mod measured;
 mod progress;
+mod threads;
+
+#[cfg(all(test, feature = "cluster"))]
+mod tests;
 
 use std::marker::PhantomData;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 
-pub(crate) use self::blocking::HandlerThreads;
 use self::blocking::MayBlock;
 use self::deep::Deep;
 use self::instance::{Instance, Item};
@@ -27,6 +31,7 @@ use self::life::CellTask;
 pub use self::measured::HandlerTime;
 pub(super) use self::measured::Measured;
 use self::progress::Progress;
+pub(crate) use self::threads::HandlerThreads;
 use super::mailbox::{Mailbox, Overflow, Refused};
 use super::scope::Held;
 use super::{Access, ActorSystem, ByteTarget, Env, Failure, FromId, Registered};
@@ -172,6 +177,9 @@ pub trait Journal: Send + Sync + 'static {
 
     /// Measures a handler that has ended.
     fn measure(&self, _message: &'static str, _outcome: HandlerOutcome, _took: HandlerTime) {}
+
+    /// Notes that a handler still holds its thread after this time.
+    fn holds_thread(&self, _message: &'static str, _blocked: Duration) {}
 
     /// Returns whether the handlers of a message have been quick so far.
     fn is_quick(&self, _message: &'static str) -> bool {
@@ -321,7 +329,7 @@ impl<A: Registered> EntityCell for Cell<A> {
     }
 
     fn holds_thread(&self) -> Option<RequestId> {
-        self.core.may_block.holds_thread()
+        self.core.may_block.holds_thread().map(|handler| handler.request)
     }
 
     fn stop(&self) {

@@ -3,6 +3,7 @@
 use std::io::ErrorKind;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
 
 use tokio::time::Instant;
 
@@ -62,6 +63,10 @@ impl Journal for CellJournal {
 
     fn measure(&self, message: &'static str, outcome: HandlerOutcome, took: HandlerTime) {
         self.meters.handled(message, outcome, took);
+    }
+
+    fn holds_thread(&self, message: &'static str, blocked: Duration) {
+        self.meters.blocked(message, blocked);
     }
 
     fn is_quick(&self, message: &'static str) -> bool {

@@ -30,7 +30,7 @@ const LINGER_YIELDS: usize = 3;
 /// How often a leader looks for sessions whose origins are gone.
 const EXPIRY_PERIOD: Duration = Duration::from_secs(10);
 
-/// How often a leader looks for idle entities.
+/// How often a leader looks for idle entities, and for handlers that hold their thread.
 const PASSIVATION_PERIOD: Duration = Duration::from_secs(1);
 
 /// The task of a region.
@@ -88,7 +88,10 @@ impl Task {
                 _ = learned.changed() => self.start_singletons(),
                 () = self.region.notify.notified() => {}
                 changed = leadership.changed() => if changed.is_err() { break },
-                now = passivation_ticks.tick(), if self.has_entities() => self.open.iter_mut().for_each(|open| open.passivate(now)),
+                now = passivation_ticks.tick(), if self.has_entities() => {
+                    self.open.iter_mut().for_each(|open| open.passivate(now));
+                    self.parts.system.env().report_held_threads();
+                }
                 _ = expiry_ticks.tick() => {
                     self.expire(&mut expiry);
                     // Singletons that have ended are restarted.

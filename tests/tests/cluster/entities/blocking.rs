@@ -10,7 +10,8 @@ use casty::prelude::*;
 use casty_tests::bank::*;
 use casty_tests::cluster::{Cluster, DEADLINE, config, eventually, node, ready};
 use casty_tests::log::Log;
-use tokio::runtime::Builder;
+use tokio::runtime::{Builder, Runtime};
+use tokio::sync::RwLock;
 
 /// Longer than replicas wait for their leader.
 const BLOCKED: Duration = Duration::from_secs(1);
@@ -82,12 +83,17 @@ impl Waiter {
     }
 }
 
-#[test]
-fn an_actor_that_blocks_the_only_thread_of_its_node_delays_no_entity_and_is_named_in_the_log() {
+/// Returns a runtime with one worker thread, and the log of all its threads.
+fn one_worker() -> (Runtime, Log) {
     let (log, mut threads) = (Log::default(), Builder::new_multi_thread());
     let record = log.clone();
     threads.worker_threads(1).enable_all().on_thread_start(move || std::mem::forget(record.record()));
-    let runtime = threads.build().unwrap();
+    (threads.build().unwrap(), log)
+}
+
+#[test]
+fn an_actor_that_blocks_the_only_thread_of_its_node_delays_no_entity_and_is_named_in_the_log() {
+    let (runtime, log) = one_worker();
     runtime.block_on(async {
         let cluster = Cluster::start(3).await;
         let accounts = cluster.entities::<Account>("account").await;
@@ -108,6 +114,43 @@ fn an_actor_that_blocks_the_only_thread_of_its_node_delays_no_entity_and_is_name
     });
     let warnings = log.lines_with("has blocked its thread");
     assert!(matches!(&*warnings, [one] if one.contains("Waiter") && one.contains("Wait")), "{warnings:?}");
+}
+
+/// The handlers of [`Sleeper`] block while the test has this lock.
+static ASLEEP: RwLock<()> = RwLock::const_new(());
+
+#[persistent]
+struct Sleeper;
+
+#[actor(name = "blocking.Sleeper")]
+impl Sleeper {
+    fn new(_: EntityId) -> Self {
+        Self
+    }
+
+    #[message]
+    fn doze(&self) {
+        drop(ASLEEP.blocking_read());
+    }
+}
+
+#[test]
+fn a_handler_that_holds_its_thread_is_named_once_and_before_it_returns() {
+    let (runtime, log) = one_worker();
+    runtime.block_on(async {
+        let cluster = Cluster::start(1).await;
+        let sleepers = cluster.entities::<Sleeper>("sleeper").await.remove(0);
+        let asleep = ASLEEP.write().await;
+        let dozing = tokio::spawn(async move { sleepers.entity("one").doze().timeout(DEADLINE).await });
+        eventually(DEADLINE, "the log names the message", || !log.lines_with("Doze").is_empty()).await;
+        drop(asleep);
+        assert_eq!(dozing.await.unwrap(), Ok(()));
+    });
+    let warnings = log.lines_with("Doze");
+    assert!(
+        matches!(&*warnings, [one] if one.contains("has blocked its thread") && one.contains("sleeper")),
+        "{warnings:?}"
+    );
 }
 
 /// How long the handlers of [`Holder`] hold their threads, at most.
