@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use casty::prelude::*;
 use casty::storage::{DiskStores, Identity};
 use casty_tests::bank::{Account, Deposit};
 use casty_tests::cluster::{DEADLINE, config, eventually, node, ready};
@@ -46,6 +47,22 @@ impl Values {
 
     fn is_positive(&self, name: &str) -> bool {
         self.get(name).is_some_and(|value| value > 0.0)
+    }
+}
+
+/// An entity that never answers.
+#[persistent]
+struct Silent;
+
+#[actor(name = "instruments.Silent")]
+impl Silent {
+    fn new(_: EntityId) -> Self {
+        Self
+    }
+
+    #[message]
+    async fn wait(&mut self) {
+        std::future::pending().await
     }
 }
 
@@ -115,6 +132,12 @@ async fn report(snapshotter: Snapshotter) {
         "casty_link_sent_bytes_total node-1 control",
     ] {
         assert!(values.is_positive(name), "{name}: {:?}", values.get(name));
+    }
+    let silent = first.entities::<Silent>("silent").start().await.unwrap().entity("one");
+    while !values.is_positive("casty_requests_unknown_total silent") {
+        assert!(begun.elapsed() < DEADLINE, "{:#?}", values.0);
+        assert!(silent.wait().timeout(SNAPSHOT_PERIOD).await.is_err());
+        values.add(&snapshotter);
     }
     drop(second);
     while !values.is_positive("casty_link_breaks_total node-2") || values.get("casty_nodes unreachable") != Some(1.0) {

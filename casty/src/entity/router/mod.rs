@@ -368,7 +368,7 @@ impl Router {
     fn deliver(&self, finished: Vec<Finished>) {
         let _inside = self.env.enter();
         for Finished { reply, end, entity_type, entity } in finished {
-            if matches!(end, Err(AskFailure::Unknown { .. })) {
+            if matches!(end, Err(AskFailure::Unknown { .. } | AskFailure::Timeout { .. })) {
                 self.sender.meters.unknown(entity_type);
             }
             match (reply, end) {
