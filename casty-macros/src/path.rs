@@ -79,3 +79,45 @@ pub(crate) fn serde() -> String {
 pub(crate) fn serde_field() -> String {
     format!("{0}::Serialize + {0}::de::DeserializeOwned", serde())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Programs that test the macros have casty under its own name too, so they would not notice the default path.
+    #[test]
+    fn with_a_given_path_no_generated_code_names_casty() {
+        let args = || quote!(crate = framework::actors);
+        let block = quote! {
+            impl Sum {
+                fn new(_: EntityId) -> Self {}
+                #[handler]
+                async fn add(&mut self, add: Add) -> Result<u64, Full> {}
+                #[message]
+                fn get(&self, unit: Unit) -> Deferred<u64> {}
+            }
+        };
+        for expanded in [
+            crate::message::expand(
+                args(),
+                quote!(
+                    struct Add {
+                        amount: Amount,
+                    }
+                ),
+            ),
+            crate::persistent::expand(
+                args(),
+                quote!(
+                    struct Sum {
+                        sum: u64,
+                    }
+                ),
+            ),
+            crate::actor::expand(args(), block),
+        ] {
+            let text = expanded.to_string().replace(' ', "");
+            assert!(text.contains("framework::actors::__private") && !text.contains("casty::"), "{text}");
+        }
+    }
+}

@@ -135,3 +135,14 @@ async fn topics_whose_subscribers_have_stopped_do_not_count() {
     second.stopped().await;
     assert!(node.topic::<Price>("one more").unwrap().subscribe(&first));
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stream_gets_the_messages_of_other_nodes() {
+    let cluster = Cluster::start(2).await;
+    let [there, here] = [0, 1].map(|node| cluster.node(node).topic::<Price>("prices").unwrap());
+    let mut stream = there.stream(1);
+    eventually(DEADLINE, "the stream is announced", || here.nodes() == 1).await;
+    here.publish(Price(7));
+    let received = tokio::time::timeout(DEADLINE, stream.next()).await.unwrap();
+    assert_eq!(received.map(|Price(price)| price), Some(7));
+}
