@@ -28,7 +28,7 @@ const REPLICAS_MAX: usize = 5;
 /// ```
 ///
 /// The founders of a cluster agree on `replicas`, which is then the same on every node. If founders set different
-/// numbers, they never found a cluster, and the log does not report why. An entity type can have its own
+/// numbers, they never found a cluster, and the log says so after ten seconds. An entity type can have its own
 /// [`acknowledge`](super::StartEntities::acknowledge). `fsync` applies to the whole node, because all its entities
 /// share one file.
 #[derive(Clone, Debug, PartialEq, Eq)]
