@@ -6,8 +6,8 @@
 //! "Some Deadlock Properties of Computer Systems", 1972, section 2.)
 //!
 //! An actor also waits while its children end, its siblings restart, or an actor that it has spawned starts. Such a *lifecycle wait* cannot
-//! be refused. If it closes a cycle, a handler in the cycle checks again and is refused. Asks ignore lifecycle waits, because an ask ends at
-//! its deadline, and the next instance may still handle its message.
+//! be refused. If it closes a cycle, a handler in the cycle checks again and is refused. Lifecycle waits are in a second graph, which has no
+//! edges of asks: the restart continues when the ask has reached its deadline, and the next instance may still handle the message.
 
 use std::cell::Cell;
 use std::collections::hash_map::Entry;
@@ -57,21 +57,16 @@ impl Drop for Entered {
 /// Which actor waits for which in one system. It has one entry for each actor that waits.
 #[derive(Default)]
 pub(crate) struct Waits {
+    /// All waits of handlers.
     handlers: [Mutex<StableMap<u64, Callees>>; PARTS],
-    lifecycles: [Mutex<StableMap<u64, Vec<Awaited>>>; PARTS],
+    /// The waits without a deadline: lifecycle waits, and those of handlers for room or for the end of an actor.
+    unlimited: [Mutex<StableMap<u64, Vec<Awaited>>>; PARTS],
     /// Notifies the handlers that wait for the end of an actor that they have to check for a cycle again.
     pub(super) check_again: Notify,
 }
 
-/// The actors of one lifecycle wait, in the order in which they were spawned.
+/// The actors of one wait without a deadline, in the order in which they were spawned.
 pub(super) type Awaited = Arc<[u64]>;
-
-/// The edges that a search follows.
-#[derive(Clone, Copy, PartialEq, Eq)]
-enum Follow {
-    Handlers,
-    All,
-}
 
 /// The actors that one actor waits for.
 struct Callees {
@@ -81,32 +76,19 @@ struct Callees {
 }
 
 impl Waits {
-    /// Adds an edge, because `caller` is about to ask `callee`. If that would close a cycle, no edge is added, and the
+    /// Adds an edge, because `caller` is about to wait for `callee`. If that would close a cycle, no edge is added, and the
     /// error contains the path of waiting actors from `callee` to `caller`.
     pub(super) fn enter(&self, caller: u64, callee: u64) -> Result<(), Vec<u64>> {
-        self.add(caller, callee, Follow::Handlers)
-    }
-
-    /// Like [`enter`](Self::enter), for a wait that has no deadline.
-    pub(super) fn enter_without_deadline(&self, caller: u64, callee: u64) -> Result<(), Vec<u64>> {
-        self.add(caller, callee, Follow::All)
-    }
-
-    #[inline]
-    fn add(&self, caller: u64, callee: u64, follow: Follow) -> Result<(), Vec<u64>> {
         match part(&self.handlers, caller).entry(caller) {
             Entry::Occupied(entry) => entry.into_mut().others.push(callee),
             Entry::Vacant(entry) => _ = entry.insert(Callees { first: callee, others: Vec::new() }),
         }
         // Each of two threads searches after it has added its own edge. So if both close a cycle at the same time, at least
         // one of them sees the edge of the other. Usually the callee waits for no actor, and the search is not needed.
-        let callee_waits = callee == caller
-            || part(&self.handlers, callee).contains_key(&callee)
-            || follow == Follow::All && part(&self.lifecycles, callee).contains_key(&callee);
-        if !callee_waits {
+        if callee != caller && !part(&self.handlers, callee).contains_key(&callee) {
             return Ok(());
         }
-        self.path(callee, caller, follow).map_or(Ok(()), |path| {
+        path(callee, caller, &|actor| self.callees(actor)).map_or(Ok(()), |path| {
             self.leave(caller, callee);
             Err(path)
         })
@@ -129,19 +111,14 @@ impl Waits {
         }
     }
 
-    /// Adds a lifecycle wait. Returns the actors for which a handler waits that may now be in a cycle.
-    pub(super) fn enter_lifecycle(&self, waiter: u64, awaited: Awaited) -> Vec<u64> {
-        part(&self.lifecycles, waiter).entry(waiter).or_default().push(awaited);
-        let reached = self.search(waiter, NO_ACTOR, Follow::All);
-        let mut callees: Vec<u64> = reached.into_keys().flat_map(|actor| self.callees(actor)).collect();
-        callees.sort_unstable();
-        callees.dedup();
-        callees
+    /// Adds a wait without a deadline.
+    pub(super) fn enter_unlimited(&self, waiter: u64, awaited: Awaited) {
+        part(&self.unlimited, waiter).entry(waiter).or_default().push(awaited);
     }
 
-    /// Removes a lifecycle wait, if it still exists.
-    pub(super) fn leave_lifecycle(&self, waiter: u64, awaited: &Awaited) {
-        let mut part = part(&self.lifecycles, waiter);
+    /// Removes a wait without a deadline, if it still exists.
+    pub(super) fn leave_unlimited(&self, waiter: u64, awaited: &Awaited) {
+        let mut part = part(&self.unlimited, waiter);
         let Entry::Occupied(mut entry) = part.entry(waiter) else { return };
         entry.get_mut().retain(|other| !Arc::ptr_eq(other, awaited));
         if entry.get().is_empty() {
@@ -149,35 +126,19 @@ impl Waits {
         }
     }
 
-    /// Returns a path along the edges, including both ends.
-    fn path(&self, from: u64, to: u64, follow: Follow) -> Option<Vec<u64>> {
-        let reached = Some(self.search(from, to, follow)).filter(|reached| reached.contains_key(&to))?;
-        let back = std::iter::successors(Some(to), |actor| reached.get(actor).copied());
-        let mut path: Vec<u64> = back.take_while(|actor| *actor != NO_ACTOR).collect();
-        path.reverse();
-        Some(path)
+    /// Returns a path of waits without a deadline, including both ends.
+    pub(super) fn unlimited_path(&self, from: u64, to: u64) -> Option<Vec<u64>> {
+        let waits = part(&self.unlimited, from).contains_key(&from);
+        waits.then(|| path(from, to, &|actor| self.awaited(actor, to)))?
     }
 
-    /// Follows the edges until it reaches `to`. Returns each actor that was reached, with the actor from which it was reached.
-    fn search(&self, from: u64, to: u64, follow: Follow) -> StableMap<u64, u64> {
-        let mut reached = StableMap::from_iter([(from, NO_ACTOR)]);
-        let mut open = vec![from];
-        while let Some(actor) = open.pop().filter(|_| !reached.contains_key(&to)) {
-            let mut callees = self.callees(actor);
-            if follow == Follow::All {
-                for awaited in part(&self.lifecycles, actor).get(&actor).into_iter().flatten() {
-                    // Each of thousands of children may search for itself.
-                    callees.extend(awaited.binary_search(&to).map_or(&awaited[..], |at| &awaited[at..=at]));
-                }
-            }
-            for next in callees {
-                if let Entry::Vacant(vacant) = reached.entry(next) {
-                    vacant.insert(actor);
-                    open.push(next);
-                }
-            }
-        }
-        reached
+    /// Returns the actors for which those handlers wait that `waiter` waits for without a deadline, directly or not.
+    pub(super) fn callees_behind(&self, waiter: u64) -> Vec<u64> {
+        let reached = search(waiter, NO_ACTOR, &|actor| self.awaited(actor, NO_ACTOR));
+        let mut callees: Vec<u64> = reached.into_keys().flat_map(|actor| self.callees(actor)).collect();
+        callees.sort_unstable();
+        callees.dedup();
+        callees
     }
 
     /// Returns the actors for which the handler of `actor` waits.
@@ -185,12 +146,44 @@ impl Waits {
         let part = part(&self.handlers, actor);
         part.get(&actor).map_or_else(Vec::new, |Callees { first, others }| [others, &[*first][..]].concat())
     }
+
+    /// Returns the actors for which `actor` waits without a deadline. If `sought` is among them, the others are left out, because each of
+    /// thousands of children may search for itself.
+    fn awaited(&self, actor: u64, sought: u64) -> Vec<u64> {
+        let part = part(&self.unlimited, actor);
+        let waits = part.get(&actor).map_or(&[][..], Vec::as_slice);
+        if waits.iter().any(|awaited| awaited.binary_search(&sought).is_ok()) { vec![sought] } else { waits.concat() }
+    }
 }
 
 /// Locks the part with the edges of `actor`.
 #[inline]
 fn part<T>(parts: &[Mutex<T>; PARTS], actor: u64) -> MutexGuard<'_, T> {
     parts[(actor % PARTS as u64) as usize].lock()
+}
+
+/// Returns a path along the edges, including both ends.
+fn path(from: u64, to: u64, edges: &dyn Fn(u64) -> Vec<u64>) -> Option<Vec<u64>> {
+    let reached = Some(search(from, to, edges)).filter(|reached| reached.contains_key(&to))?;
+    let back = std::iter::successors(Some(to), |actor| reached.get(actor).copied());
+    let mut path: Vec<u64> = back.take_while(|actor| *actor != NO_ACTOR).collect();
+    path.reverse();
+    Some(path)
+}
+
+/// Follows the edges until it reaches `to`. Returns each actor that was reached, with the actor from which it was reached.
+fn search(from: u64, to: u64, edges: &dyn Fn(u64) -> Vec<u64>) -> StableMap<u64, u64> {
+    let mut reached = StableMap::from_iter([(from, NO_ACTOR)]);
+    let mut open = vec![from];
+    while let Some(actor) = open.pop().filter(|_| !reached.contains_key(&to)) {
+        for next in edges(actor) {
+            if let Entry::Vacant(vacant) = reached.entry(next) {
+                vacant.insert(actor);
+                open.push(next);
+            }
+        }
+    }
+    reached
 }
 
 #[cfg(test)]
@@ -215,17 +208,18 @@ mod tests {
     }
 
     #[test]
-    fn a_lifecycle_wait_closes_a_cycle_only_for_waits_without_a_deadline() {
-        let (waits, children) = (Waits::default(), Awaited::from([2, 3]));
-        waits.enter_without_deadline(3, 4).unwrap();
-        waits.enter_without_deadline(5, 6).unwrap();
-        assert_eq!(waits.enter_lifecycle(1, children.clone()), [4]);
-        assert_eq!(waits.enter_without_deadline(2, 1), Err(vec![1, 2]));
-        assert_eq!(waits.enter_without_deadline(4, 1), Err(vec![1, 3, 4]));
-        waits.enter(2, 1).unwrap();
-        waits.leave_lifecycle(1, &children);
-        waits.enter_without_deadline(4, 1).unwrap();
-        assert!(waits.lifecycles.iter().all(|part| part.lock().is_empty()));
+    fn a_path_without_a_deadline_has_no_asks() {
+        let (waits, children, room) = (Waits::default(), Awaited::from([2, 3]), Awaited::from([4]));
+        waits.enter_unlimited(1, children.clone());
+        waits.enter_unlimited(3, room.clone());
+        for (caller, callee) in [(3, 4), (2, 5), (6, 7)] {
+            waits.enter(caller, callee).unwrap();
+        }
+        assert_eq!(waits.callees_behind(1), [4, 5]);
+        assert_eq!([2, 4, 5].map(|to| waits.unlimited_path(1, to)), [Some(vec![1, 2]), Some(vec![1, 3, 4]), None]);
+        waits.leave_unlimited(1, &children);
+        waits.leave_unlimited(3, &room);
+        assert!(waits.unlimited.iter().all(|part| part.lock().is_empty()));
     }
 
     #[test]

@@ -213,11 +213,13 @@ fn poll_ask<A: Actor, T: Target<A>, R: Send + 'static>(
     timeout: Duration,
     cx: &mut Context<'_>,
 ) -> Poll<Result<R, AskFailure>> {
-    if (first.is_some() || ticket.is_some())
-        && let Poll::Ready(Err(rejected)) = to.poll_send(cx, first, ticket)
-    {
-        *wait = None;
-        return Poll::Ready(Err(explain::<A, T>(to, failure(rejected))));
+    if first.is_some() || ticket.is_some() {
+        // An ask has its own edge in the wait-for graph. Its wait for room ends at the deadline, so it must not count as that of a send.
+        let _outside = cycles::Entered::new(cycles::NO_ACTOR);
+        if let Poll::Ready(Err(rejected)) = to.poll_send(cx, first, ticket) {
+            *wait = None;
+            return Poll::Ready(Err(explain::<A, T>(to, failure(rejected))));
+        }
     }
     // The reply slot is polled even while the message waits for room, because the timeout starts with the first poll.
     let Some(waiting) = wait else { return Poll::Pending };

@@ -25,7 +25,7 @@ use super::pool::Place;
 use super::remote::{ExportError, export_cell};
 use super::supervision::{Factory, Family};
 use super::system::Shared;
-use super::waiting::LifecycleWait;
+use super::waiting::UnlimitedWait;
 use super::watch::{Signal, StopReason};
 use super::{Actor, ActorRef, ActorTarget, Failure, Restarts};
 
@@ -233,7 +233,7 @@ impl<A: Actor> Spawn<A> {
 /// Waits until `on_start` has finished.
 async fn wait_for_start(cell: &dyn AnyCell) -> Result<(), SpawnError> {
     let (notify, started) = oneshot::channel();
-    let wait = LifecycleWait::begin(cell, cycles::current(), [cell.waiting_key()].into());
+    let wait = UnlimitedWait::of_lifecycle(cell, cycles::current(), [cell.waiting_key()].into());
     cell.signal(Signal::Started { notify, _wait: wait.clone() });
     if started.await.is_ok() {
         return Ok(());

@@ -1,5 +1,7 @@
 //! Tests handlers that wait for an actor which waits for their own actor to end or to start.
 
+use std::time::Duration;
+
 use casty::prelude::*;
 use casty::{Pool, WeakActorRef};
 use tokio::sync::oneshot;
@@ -48,6 +50,12 @@ impl Clerk {
             }
         }
         self.notes.note("sent");
+    }
+
+    /// Asks `other` for a job, and notes the result.
+    #[message]
+    async fn order(&mut self, other: ActorRef<Clerk>) {
+        self.notes.note(format!("{:?}", other.job(Job).await));
     }
 
     #[message]
@@ -122,6 +130,25 @@ async fn an_actor_outside_the_family_waits_for_room_until_the_restart_is_over() 
     parent.fail(oneshot::channel().1).send().await.unwrap();
     assert_eq!(soon(stranger.flood(parent.clone())).await, Ok(()));
     read.expect(&["busy", "sent"]).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_cycle_with_a_restart_and_an_ask_ends_at_the_deadline_of_the_ask() {
+    for asks_parent in [false, true] {
+        let (system, (notes, mut read)) = (ActorSystem::new("test"), diary());
+        let parent = system.spawn_with(clerk(&notes)).mailbox(1).await.unwrap();
+        let child = parent.hire(Strategy::OneForOne).await.unwrap();
+        let stranger = system.spawn(clerk(&notes)()).mailbox(1).await.unwrap();
+        let (open, gate) = oneshot::channel();
+        parent.fail(gate).send().await.unwrap();
+        read.expect(&["busy"]).await;
+        assert!(stranger.flood(parent.clone()).await.is_err(), "the stranger waits for room");
+        stranger.send(Job).await.unwrap();
+        let orders = child.order(if asks_parent { &parent } else { &stranger }.clone());
+        assert!(orders.timeout(Duration::from_secs(1)).await.is_err(), "the child waits for room");
+        drop(open);
+        read.expect(&["Err(MailboxFull)", "sent"]).await;
+    }
 }
 
 #[tokio::test(start_paused = true)]

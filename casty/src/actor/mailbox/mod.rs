@@ -11,7 +11,6 @@ mod waiting;
 #[cfg(test)]
 mod tests;
 
-use std::any::Any;
 use std::sync::atomic::{AtomicU8, Ordering};
 use std::task::{Context, Poll};
 
@@ -66,10 +65,8 @@ pub(crate) trait AnyMailbox: Send + Sync {
     fn poll_interrupted(&self, cx: &mut Context<'_>) -> Poll<()>;
     /// [`Mailbox::poll_stopping`].
     fn poll_stopping(&self, cx: &mut Context<'_>) -> Poll<()>;
-    /// [`Mailbox::keep_while_waiting`].
-    fn keep_while_waiting(&self, ticket: u64, value: Box<dyn Any + Send + Sync>);
-    /// Wakes the senders that wait for room. They keep their places.
-    fn wake_senders(&self);
+    /// Calls `access` with the line of waiting senders, under the lock. Does nothing if there is no line, or if the mailbox is closed.
+    fn with_line(&self, access: &mut dyn FnMut(&mut Line));
 }
 
 impl<T: Send + 'static> AnyMailbox for Mailbox<T> {
@@ -101,13 +98,11 @@ impl<T: Send + 'static> AnyMailbox for Mailbox<T> {
         self.poll_stopping(cx)
     }
 
-    fn keep_while_waiting(&self, ticket: u64, value: Box<dyn Any + Send + Sync>) {
-        self.keep_while_waiting(ticket, value);
-    }
-
-    fn wake_senders(&self) {
-        let senders = Line::wakers(self.queue.lock().waiting.as_ref().map(|waiting| &waiting.line));
-        wake(senders);
+    fn with_line(&self, access: &mut dyn FnMut(&mut Line)) {
+        let Queue { waiting, gate, .. } = &mut *self.queue.lock();
+        if let Some(waiting) = waiting.as_mut().filter(|_| !gate.closed) {
+            access(&mut waiting.line);
+        }
     }
 }
 
@@ -239,19 +234,6 @@ impl<T: Send + 'static> Mailbox<T> {
             self.push(queue, msg);
         }
         Poll::Ready(Ok(()))
-    }
-
-    /// Keeps `value` until the sender with this ticket no longer waits for room.
-    #[cold]
-    pub(crate) fn keep_while_waiting(&self, ticket: u64, value: Box<dyn Any + Send + Sync>) {
-        let mut queue = self.queue.lock();
-        let Queue { waiting, gate, .. } = &mut *queue;
-        let refused = match waiting.as_mut().filter(|_| !gate.closed) {
-            Some(waiting) => waiting.line.keep(ticket, value),
-            None => Some(value),
-        };
-        drop(queue);
-        drop(refused);
     }
 
     /// Cancels a waiting send. Returns the message, unless it is already in the queue.

@@ -15,7 +15,7 @@ pub(super) struct Waiting<T> {
 
 /// Waiting senders without their messages.
 #[derive(Default)]
-pub(super) struct Line {
+pub(crate) struct Line {
     senders: VecDeque<Sender>,
     /// The next ticket.
     next: u64,
@@ -28,6 +28,8 @@ struct Sender {
     waker: Waker,
     /// Dropped when the sender is admitted or cancelled, or when the mailbox is closed.
     kept: Option<Box<dyn Any + Send + Sync>>,
+    /// Whether the sender has checked that its wait closes no cycle.
+    is_checked: bool,
 }
 
 /// The state of a ticket.
@@ -102,30 +104,39 @@ impl Line {
     /// Notes that no sender waits for room any more, because the mailbox closes. Returns the tasks that have to be woken.
     pub(super) fn release(&mut self) -> Vec<Waker> {
         self.senders.iter_mut().for_each(|sender| sender.kept = None);
-        Self::wakers(Some(self))
+        self.wakers()
     }
 
-    /// Returns the tasks of all senders, if there is a line.
-    pub(super) fn wakers(line: Option<&Self>) -> Vec<Waker> {
-        line.into_iter().flat_map(|line| &line.senders).map(|sender| sender.waker.clone()).collect()
+    /// Lets all senders check again whether their wait can end. Returns the tasks that have to be woken.
+    pub(crate) fn check_again(&mut self) -> Vec<Waker> {
+        self.senders.iter_mut().for_each(|sender| sender.is_checked = false);
+        self.wakers()
     }
 
-    /// Keeps `value` as long as the sender waits. Returns it if the ticket is not in the line.
-    pub(super) fn keep(
-        &mut self,
-        ticket: u64,
-        value: Box<dyn Any + Send + Sync>,
-    ) -> Option<Box<dyn Any + Send + Sync>> {
-        match self.position(ticket).and_then(|at| self.senders.get_mut(at)) {
-            Some(sender) => sender.kept.replace(value),
-            None => Some(value),
+    /// Returns whether the sender has to check that its wait can end. It counts as checked from now on.
+    pub(crate) fn begin_check(&mut self, ticket: u64) -> bool {
+        self.sender(ticket).is_some_and(|sender| !std::mem::replace(&mut sender.is_checked, true))
+    }
+
+    /// Keeps `value` as long as the sender waits, in exchange for the earlier one. Does nothing if the ticket is not in the line.
+    pub(crate) fn keep(&mut self, ticket: u64, value: &mut Option<Box<dyn Any + Send + Sync>>) {
+        if let Some(sender) = self.sender(ticket) {
+            std::mem::swap(&mut sender.kept, value);
         }
+    }
+
+    fn wakers(&self) -> Vec<Waker> {
+        self.senders.iter().map(|sender| sender.waker.clone()).collect()
+    }
+
+    fn sender(&mut self, ticket: u64) -> Option<&mut Sender> {
+        self.position(ticket).and_then(|at| self.senders.get_mut(at))
     }
 
     fn add(&mut self, waker: Waker) -> u64 {
         let ticket = self.next;
         self.next += 1;
-        self.senders.push_back(Sender { ticket, waker, kept: None });
+        self.senders.push_back(Sender { ticket, waker, kept: None, is_checked: false });
         ticket
     }
 
@@ -138,8 +149,7 @@ impl Line {
 
     /// Updates the waker, because a different task may be polling now. Returns `false` if the ticket is not in the line.
     fn update_waker(&mut self, ticket: u64, cx: &Context<'_>) -> bool {
-        let sender = self.position(ticket).and_then(|at| self.senders.get_mut(at));
-        sender.map(|sender| sender.waker.clone_from(cx.waker())).is_some()
+        self.sender(ticket).map(|sender| sender.waker.clone_from(cx.waker())).is_some()
     }
 
     /// Admits up to `max` senders, and returns how many it admitted.

@@ -10,7 +10,7 @@ use tokio::sync::Notify;
 
 use super::{Failure, Strategy};
 use crate::actor::cell::{AnyCell, CellCore};
-use crate::actor::waiting::LifecycleWait;
+use crate::actor::waiting::UnlimitedWait;
 use crate::actor::watch::Signal;
 use crate::base::spawn_boxed_on;
 
@@ -113,9 +113,9 @@ impl Family {
     }
 
     /// Records in the wait-for graph that the parent waits for all its children. It handles no message meanwhile.
-    pub(in crate::actor) fn awaited_by(&self, parent: &CellCore) -> Option<LifecycleWait> {
+    pub(in crate::actor) fn awaited_by(&self, parent: &CellCore) -> Option<UnlimitedWait> {
         let children = self.state.lock().children.values().map(|child| child.cell.waiting_key()).collect();
-        LifecycleWait::begin(parent, parent.waiting_key(), children)
+        UnlimitedWait::of_lifecycle(parent, parent.waiting_key(), children)
     }
 
     /// Stops the children after their queued messages, and waits for them. See [`end`](Self::end).

@@ -9,7 +9,7 @@ use tokio::sync::oneshot;
 use super::Family;
 use crate::actor::cell::CellCore;
 use crate::actor::cycles::GROUP_RESTART;
-use crate::actor::waiting::LifecycleWait;
+use crate::actor::waiting::UnlimitedWait;
 use crate::actor::watch::Signal;
 use crate::base::spawn_boxed;
 
@@ -35,13 +35,13 @@ impl Family {
     }
 
     /// Records in the wait-for graph that a child handles no message until the group restart continues.
-    pub(in crate::actor) fn child_awaits_restart(&self, child: &CellCore) -> Option<LifecycleWait> {
-        LifecycleWait::begin(child, child.waiting_key(), [self.restart_key()].into())
+    pub(in crate::actor) fn child_awaits_restart(&self, child: &CellCore) -> Option<UnlimitedWait> {
+        UnlimitedWait::of_lifecycle(child, child.waiting_key(), [self.restart_key()].into())
     }
 
     /// Records in the wait-for graph that the group restart waits until a child has halted or started.
-    pub(in crate::actor) fn restart_awaits(&self, child: &CellCore) -> Option<LifecycleWait> {
-        LifecycleWait::begin(child, self.restart_key(), [child.waiting_key()].into())
+    pub(in crate::actor) fn restart_awaits(&self, child: &CellCore) -> Option<UnlimitedWait> {
+        UnlimitedWait::of_lifecycle(child, self.restart_key(), [child.waiting_key()].into())
     }
 
     /// Returns the key of this family's group restarts in the wait-for graph.

@@ -3,7 +3,7 @@
 use super::{Interest, Terminated};
 use crate::actor::Failure;
 use crate::actor::supervision::Halt;
-use crate::actor::waiting::LifecycleWait;
+use crate::actor::waiting::UnlimitedWait;
 
 /// A signal from the framework to an actor.
 pub(in crate::actor) enum Signal {
@@ -20,7 +20,7 @@ pub(in crate::actor) enum Signal {
     Started {
         notify: tokio::sync::oneshot::Sender<()>,
         /// Dropped before the actor continues, because its next handler may already send to the actor that has waited.
-        _wait: Option<LifecycleWait>,
+        _wait: Option<UnlimitedWait>,
     },
     /// A test inspects the actor.
     #[cfg(feature = "testkit")]
