@@ -4,6 +4,9 @@ use std::any::Any;
 use std::collections::VecDeque;
 use std::task::{Context, Waker};
 
+/// An idle mailbox keeps a line of this size, so that a few senders can wait repeatedly without an allocation.
+const KEPT_BYTES: usize = 512;
+
 /// Waiting senders with their messages. Each waiting task has exactly one message here.
 pub(super) struct Waiting<T> {
     pub(super) line: Line,
@@ -71,17 +74,16 @@ impl<T> Waiting<T> {
         self.line.update_waker(ticket, cx).then_some(TicketState::InLine)
     }
 
-    /// Frees the memory of the line if no sender waits. Admitted tickets stay valid.
+    /// Frees the memory of a long line if no sender waits any more. Admitted tickets stay valid.
     #[inline(never)]
     pub(super) fn free_buffers(&mut self) {
-        if self.line.is_empty() {
+        if self.line.is_empty() && self.bytes() > KEPT_BYTES {
             self.messages = VecDeque::new();
             self.line.senders = VecDeque::new();
         }
     }
 
     /// Returns the size of the line's buffers.
-    #[cfg(test)]
     pub(super) fn bytes(&self) -> usize {
         self.messages.capacity() * size_of::<T>() + self.line.senders.capacity() * size_of::<Sender>()
     }
