@@ -22,6 +22,8 @@ impl Node {
     /// node stops its actors, its consensus groups and its links. The actors stop as [`Shutdown::default`] says.
     ///
     /// Before another node starts an entity or a singleton that has an `on_stop`, that `on_stop` ends here, within five seconds.
+    ///
+    /// The `data_dir` is free when this returns, so it also waits for a backup that is running.
     pub fn shutdown(&self) -> BoxFuture<'_, ShutdownReport> {
         self.stop(self.inner.system.shutdown().boxed(), false).boxed()
     }

@@ -42,7 +42,7 @@ pub(super) struct StoreFile {
     /// The journal of a file that is not synced at every commit.
     pub(super) journal: Option<Journal>,
     pub(super) marker: Option<Marker>,
-    _lock: Option<FolderLock>,
+    pub(super) lock: Option<FolderLock>,
 }
 
 impl StoreFile {
@@ -123,7 +123,7 @@ impl StoreFile {
         })?;
         let free_space = lock.is_some().then(|| FreeSpace::in_folder(folder.to_owned()));
         let moments = Moments::default();
-        let store = Self { path, database, full_disk, free_space, moments, journal: None, marker: None, _lock: lock };
+        let store = Self { path, database, full_disk, free_space, moments, journal: None, marker: None, lock };
         match owner {
             Owner::None => store.guarded(|database| {
                 let write = database.begin_write()?;
@@ -158,7 +158,7 @@ impl StoreFile {
             moments: Moments::default(),
             journal: None,
             marker: None,
-            _lock: lock,
+            lock,
         };
         match owner {
             Owner::Node(identity) => Ok((store, identity)),

@@ -3,6 +3,9 @@
 use std::fs::{File, TryLockError};
 use std::io::{self, Read, Seek, Write};
 use std::path::Path;
+use std::sync::Arc;
+
+use tokio::sync::SetOnce;
 
 use super::StoreError;
 use crate::storage::private;
@@ -12,7 +15,8 @@ const FILE: &str = "lock";
 /// The lock of a folder. The operating system releases it when the process ends for any reason.
 #[derive(Debug)]
 pub(super) struct FolderLock {
-    _held: File,
+    file: File,
+    released: Arc<SetOnce<()>>,
 }
 
 impl FolderLock {
@@ -27,7 +31,7 @@ impl FolderLock {
             writeln!(file, "{}", std::process::id())
         };
         write().map_err(io)?;
-        Ok(Self { _held: file })
+        Ok(Self { file, released: Arc::default() })
     }
 
     /// Locks a folder for reading, so that no node can open it. This changes nothing in the folder. Returns `None` if no node has
@@ -40,7 +44,21 @@ impl FolderLock {
             Err(why) => return Err(StoreError::Io { file: path, why: why.into() }),
         };
         check_locked(file.try_lock_shared(), &mut file, folder)?;
-        Ok(Some(Self { _held: file }))
+        Ok(Some(Self { file, released: Arc::default() }))
+    }
+
+    /// Returns a value that is set when this lock is released.
+    pub(super) fn released(&self) -> Arc<SetOnce<()>> {
+        self.released.clone()
+    }
+}
+
+impl Drop for FolderLock {
+    fn drop(&mut self) {
+        // Closing the file is not enough: a child process that is being started has a copy of it. If this fails, the lock ends with
+        // the last copy.
+        let _ = self.file.unlock();
+        let _ = self.released.set(());
     }
 }
 
@@ -54,5 +72,19 @@ fn check_locked(locked: Result<(), TryLockError>, file: &mut File, folder: &Path
             Err(StoreError::Locked { folder: folder.to_owned(), holder: holder.trim().parse().ok() })
         }
         Err(TryLockError::Error(why)) => Err(StoreError::Io { file: folder.join(FILE), why: why.into() }),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_copy_of_the_open_file_does_not_keep_the_folder_locked() {
+        let folder = tempfile::tempdir().unwrap();
+        let lock = FolderLock::take(folder.path()).unwrap();
+        let _copy = lock.file.try_clone().unwrap();
+        drop(lock);
+        FolderLock::take(folder.path()).unwrap();
     }
 }

@@ -31,7 +31,6 @@ mod unsynced;
 mod work;
 mod writer;
 
-use std::future::ready;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -263,12 +262,13 @@ impl Stores for DiskStores {
     }
 
     fn close(&self) -> BoxFuture<'static, ()> {
+        let released = self.writer.released();
         if !self.writer.has_thread() {
             self.writer.close();
-            return ready(()).boxed();
+            return released.boxed();
         }
         let writer = self.writer.clone();
         // This fails only if the runtime shuts down. The store is then closed when its last handle is dropped.
-        spawn_blocking(move || writer.close()).map(drop).boxed()
+        spawn_blocking(move || writer.close()).then(|_| released).boxed()
     }
 }

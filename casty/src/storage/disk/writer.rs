@@ -15,6 +15,7 @@ use super::StoreError;
 use super::file::StoreFile;
 use super::free_space::Space;
 use super::lanes::{Batch, Lanes};
+use super::lock::FolderLock;
 use super::meters::Meters;
 use super::rows::Generation;
 #[cfg(feature = "sim-core")]
@@ -39,6 +40,8 @@ pub(super) struct Writer {
     /// The highest generation number so far.
     newest: AtomicU32,
     meters: Arc<Meters>,
+    /// Set when the folder is free. `None` for a file without a folder.
+    released: Option<Arc<SetOnce<()>>>,
 }
 
 /// The state of the file.
@@ -104,10 +107,14 @@ impl Writer {
 
     fn new(file: StoreFile, newest: u32, meters: Meters) -> (Self, WriterLoop) {
         file.begin_waiting();
+        let released = file.lock.as_ref().map(FolderLock::released);
         let (file, health, (sender, queue)) = (Arc::new(file), Arc::<Health>::default(), unbounded_channel());
         let work = WriterLoop { file: file.clone(), health: health.clone(), queue, lanes: Lanes::default() };
         let open = RwLock::new(Some(Open { file, queue: sender, thread: None }));
-        (Self { health, open, thread: Mutex::default(), newest: newest.into(), meters: Arc::new(meters) }, work)
+        (
+            Self { health, open, thread: Mutex::default(), newest: newest.into(), meters: Arc::new(meters), released },
+            work,
+        )
     }
 
     /// Returns the file, to read durable data.
@@ -201,6 +208,16 @@ impl Writer {
     /// Returns whether another thread writes the file, so that [`close`](Self::close) blocks until that thread has ended.
     pub(super) fn has_thread(&self) -> bool {
         self.thread.lock().is_some()
+    }
+
+    /// Waits until the folder is free. After [`close`](Self::close), reads and backups that have begun still use the file.
+    pub(super) fn released(&self) -> impl Future<Output = ()> + Send + 'static {
+        let released = self.released.clone();
+        async move {
+            if let Some(released) = released {
+                released.wait().await;
+            }
+        }
     }
 
     /// Writes all queued work and closes the file. If the disk is full, the rest of the work fails.

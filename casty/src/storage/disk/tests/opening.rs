@@ -2,6 +2,8 @@
 
 use std::fs::{self, OpenOptions};
 
+use futures_util::FutureExt;
+
 use super::super::file::FILE;
 use super::{GROUP, identity, open};
 use crate::storage::suite::{durable, entries};
@@ -22,6 +24,19 @@ fn opening_a_folder_that_is_in_use_fails_and_the_error_names_the_process() {
     drop(first);
     assert!(DiskStores::open(folder.path(), &identity()).is_err());
     drop(log);
+    open(folder.path());
+}
+
+#[tokio::test]
+async fn closing_waits_for_a_read_that_has_begun_so_that_the_folder_is_free_afterwards() {
+    let folder = tempfile::tempdir().unwrap();
+    let stores = open(folder.path());
+    let read = stores.writer.file().unwrap();
+    stores.writer.close();
+    let mut closed = stores.close();
+    assert!((&mut closed).now_or_never().is_none());
+    drop(read);
+    closed.await;
     open(folder.path());
 }
 
