@@ -60,7 +60,12 @@ async fn calls_wait_for_the_news_of_a_leader_that_is_delayed_with_the_replies() 
     cluster.crash(leader);
     let patient = tokio::spawn(ping_all(DEADLINE));
     let impatient = ping_all(NEWS_DELAY).await;
-    assert!(impatient.iter().all(|answer| matches!(answer, Err(AskError::Timeout { .. }))), "{impatient:?}");
+    // Each call waits until its deadline. It is never sent if the client already knows that the leader is gone.
+    let has_waited = |answer: &Result<_, _>| match answer {
+        Err(AskError::Unavailable { reason }) => reason.starts_with("it was not sent in time"),
+        answer => matches!(answer, Err(AskError::Timeout { .. })),
+    };
+    assert!(impatient.iter().all(has_waited), "{impatient:?}");
     cluster.network.heal();
     assert_eq!(patient.await.unwrap(), vec![Ok(true); 64]);
 }
