@@ -6,7 +6,7 @@ use std::task::{Context, Poll};
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
 use tokio::sync::mpsc;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::threads::BLOCKING_PER_WORKER_MAX;
 use super::*;
@@ -109,6 +109,14 @@ impl ByteTarget for Nowhere {
     }
 }
 
+async fn eventually(what: &str, holds: impl Fn() -> bool) {
+    let deadline = Instant::now() + LIMIT;
+    while !holds() {
+        assert!(Instant::now() < deadline, "not within {LIMIT:?}: {what}");
+        tokio::task::yield_now().await;
+    }
+}
+
 #[tokio::test]
 async fn while_other_handlers_hold_all_threads_quick_messages_are_handled_and_hooks_wait() {
     let (system, (answers, mut answered)) = (ActorSystem::new("test"), mpsc::unbounded_channel());
@@ -132,17 +140,13 @@ async fn while_other_handlers_hold_all_threads_quick_messages_are_handled_and_ho
     ask(&*used, Yawn::TAG).await;
     let dozing: Vec<_> = (0..BLOCKING_PER_WORKER_MAX).map(|_| start()).collect();
     dozing.iter().for_each(|cell| cell.deliver(request, Doze::TAG, &[], true).unwrap());
-    while dozing.iter().any(|cell| cell.holds_thread().is_none()) {
-        tokio::task::yield_now().await;
-    }
+    eventually("all threads are held", || dozing.iter().all(|cell| cell.holds_thread().is_some())).await;
     let hooked = start_as(&Of::<Hooked, Nothing>::NEW);
     for cell in [used, start()] {
         ask(&*cell, Blink::TAG).await;
     }
     hooked.stop();
     drop(alarm);
-    while !HOOKS.lock().contains(&"drop") {
-        tokio::task::yield_now().await;
-    }
+    eventually("the entity is dropped", || HOOKS.lock().contains(&"drop")).await;
     assert_eq!(*HOOKS.lock(), ["drop"], "an entity that has not started has nothing to stop");
 }
