@@ -30,11 +30,10 @@ impl Inner {
         }
     }
 
-    /// Transfers every leadership of this node to another voter of its group, and takes no new ones. Groups without a reachable
-    /// successor stay here.
+    /// Transfers every leadership of this stopping node to another voter of its group. Groups without a reachable successor stay
+    /// here.
     pub(super) async fn hand_over_leaderships(self: &Arc<Self>) {
-        // Other nodes do not transfer leaderships back to a node that announces that it is unfit.
-        self.stopping.store(true, Ordering::Release);
+        // Other nodes do not transfer leaderships back to a node that announces that it stops.
         self.announce(None);
         if self.ended.borrow().is_some() {
             return;

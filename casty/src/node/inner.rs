@@ -217,6 +217,11 @@ impl Inner {
         });
     }
 
+    /// Returns whether the node has begun to shut down, or has [ended](Self::end).
+    pub(super) fn stops(&self) -> bool {
+        self.stopping.load(Ordering::Acquire) || self.ended.borrow().is_some()
+    }
+
     /// Stops the node when its store fails. A group notices the failure only at its next write, and a leader may have no more
     /// writes, because its requests need rows that cannot be read.
     pub(super) async fn end_on_store_failure(self: Arc<Self>) {

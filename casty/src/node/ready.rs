@@ -59,8 +59,7 @@ impl Node {
     /// down or [ends](Self::ended) by itself. It does not depend on other nodes in between, so the failure of one node does not
     /// take the others out of service.
     pub fn is_serving(&self) -> bool {
-        let Inner { stopping, ended, .. } = &*self.inner;
-        !stopping.load(Ordering::Acquire) && ended.borrow().is_none() && self.inner.has_been_ready()
+        !self.inner.stops() && self.inner.has_been_ready()
     }
 
     /// Returns what [`ready`](Self::ready) still waits for.

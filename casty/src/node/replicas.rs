@@ -1,7 +1,6 @@
 //! Opens and closes groups on this node as the meta group places their replicas.
 
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::future::try_join_all;
@@ -35,11 +34,15 @@ impl Inner {
         self.spawn(self.clone().publish_leaders());
         let inner = self.clone();
         self.spawn(async move {
-            if let Err(error) = inner.open_groups(membership).await {
-                tracing::error!(error = %line(&error), "this node cannot take part in the cluster");
-                return inner.end(NotReady::GroupFailed);
+            match inner.open_groups(membership).await {
+                Ok(()) => _ = tokio::join!(inner.follow_topology(), inner.release_earlier_runs()),
+                // The node causes this error itself when it stops, so it is not a failure.
+                Err(_) if inner.stops() => {}
+                Err(error) => {
+                    tracing::error!(error = %line(&error), "this node cannot take part in the cluster");
+                    inner.end(NotReady::GroupFailed);
+                }
             }
-            tokio::join!(inner.follow_topology(), inner.release_earlier_runs());
         });
     }
 
@@ -184,7 +187,7 @@ impl Inner {
     async fn open(self: &Arc<Self>, id: GroupId, voters: &[NodeKey]) {
         // A node that stops opens no groups any more.
         if let Err(error) = self.try_open(id, voters).await
-            && !self.stopping.load(Ordering::Acquire)
+            && !self.stops()
         {
             tracing::error!(group = %id, error = %line(&error), "cannot start a group; the node tries again when the cluster changes");
         }

@@ -1,6 +1,7 @@
 //! Stops a node: in order, on a signal, or as a crash does.
 
 use std::io;
+use std::sync::atomic::Ordering;
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
@@ -60,6 +61,7 @@ impl Node {
 
     /// Stops the node. `actors` stops its actors. If it should stop at once, other nodes elect their leaders afterwards.
     async fn stop(&self, actors: BoxFuture<'_, ShutdownReport>, at_once: bool) -> ShutdownReport {
+        self.inner.stopping.store(true, Ordering::Release);
         if !at_once {
             self.inner.hand_over_leaderships().await;
         }
@@ -81,6 +83,7 @@ impl Node {
 /// moment later.
 impl Drop for Node {
     fn drop(&mut self) {
+        self.inner.stopping.store(true, Ordering::Release);
         // The links close first. Otherwise the actors, which stop with their system, would notify other nodes.
         self.cluster.cut();
         self.inner.tasks.lock().abort_all();

@@ -5,4 +5,5 @@ mod lost;
 mod preempted;
 mod regained;
 mod start;
+mod stopped;
 mod waiting;
