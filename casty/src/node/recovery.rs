@@ -6,6 +6,8 @@ use std::io;
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
 use tokio::task::spawn_blocking;
 
 use super::bootstrap::Charter;
@@ -88,28 +90,35 @@ pub async fn recover(
     from: impl IntoIterator<Item = PathBuf>,
     into: impl AsRef<Path>,
 ) -> Result<Recovery, RecoverError> {
-    let (from, into): (Vec<_>, _) = (from.into_iter().collect(), into.as_ref().to_owned());
-    let to = into.clone();
-    let gathered = spawn_blocking(move || gather(&from, &to)).await.map_err(io::Error::other)??;
-    let Gathered { identity, node, record, charter, level, recovery } = gathered;
-    let opened = {
-        let identity = identity.clone();
-        spawn_blocking(move || DiskStores::open(into, &identity)).await
-    };
-    let stores = opened.map_err(io::Error::other)??;
-    let (incarnation, charter) = (node.incarnation, with_new_id(charter));
-    let recovered = Command::Recovered { id: identity.node.clone(), incarnation };
-    let recovered = encode(&recovered).map_err(io::Error::other)?;
-    for RecoveredGroup { group, .. } in &recovery.groups {
-        let commands = if *group == GroupId::META { vec![recovered.clone().into()] } else { Vec::new() };
-        take_over(&*stores.log(*group)?, node.key, commands).await?;
+    recover_into(from.into_iter().collect(), into.as_ref().to_owned()).await
+}
+
+/// Does the work of [`recover`]. This is not generic, so that it is compiled with casty.
+fn recover_into(from: Vec<PathBuf>, into: PathBuf) -> BoxFuture<'static, Result<Recovery, RecoverError>> {
+    async move {
+        let to = into.clone();
+        let gathered = spawn_blocking(move || gather(&from, &to)).await.map_err(io::Error::other)??;
+        let Gathered { identity, node, record, charter, level, recovery } = gathered;
+        let opened = {
+            let identity = identity.clone();
+            spawn_blocking(move || DiskStores::open(into, &identity)).await
+        };
+        let stores = opened.map_err(io::Error::other)??;
+        let (incarnation, charter) = (node.incarnation, with_new_id(charter));
+        let recovered = Command::Recovered { id: identity.node.clone(), incarnation };
+        let recovered = encode(&recovered).map_err(io::Error::other)?;
+        for RecoveredGroup { group, .. } in &recovery.groups {
+            let commands = if *group == GroupId::META { vec![recovered.clone().into()] } else { Vec::new() };
+            take_over(&*stores.log(*group)?, node.key, commands).await?;
+        }
+        NodeRecord::write_recovered(&stores, &record, charter).await?;
+        if let Some((level, release)) = level {
+            durably(|done| stores.rise(level, &release, done)).await?;
+        }
+        stores.close().await;
+        Ok(recovery)
     }
-    NodeRecord::write_recovered(&stores, &record, charter).await?;
-    if let Some((level, release)) = level {
-        durably(|done| stores.rise(level, &release, done)).await?;
-    }
-    stores.close().await;
-    Ok(recovery)
+    .boxed()
 }
 
 /// Returns the same charter with another attempt number. The cluster id is a hash of the charter, so the new cluster has

@@ -1,5 +1,8 @@
 //! Spawns actors on other nodes.
 
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+
 use super::Node;
 use crate::actor::remote::{Addressed, SpawnArgs};
 use crate::actor::{ActorRef, AskFailure};
@@ -38,23 +41,35 @@ impl Node {
         node: impl Into<NodeId>,
         args: impl SpawnArgs<A>,
     ) -> Result<ActorRef<A>, SpawnOnError> {
-        let (node, actor) = (node.into(), A::NAME);
-        let args = encode(&args)?;
-        let member = self.members().into_iter().find(|member| member.id == node);
-        let Some(member) = member else { return Err(SpawnOnError::UnknownNode { node }) };
-        let within = self.env().ask_timeout();
-        let spawned = match member.key == self.inner.me {
-            true => self.inner.hub.spawn_here(actor, &args),
-            false => spawn_on(&self.inner.hub, member.key, actor, args, within).await?,
-        };
-        let address = spawned.map_err(|refusal| match refusal {
-            Refusal::Unknown => SpawnOnError::UnknownType { actor, node },
-            Refusal::NotMade => SpawnOnError::NotMade { actor, node },
-            Refusal::Panicked(reason) => SpawnOnError::Panicked { actor, node, reason },
-            Refusal::Other(reason) => SpawnOnError::Refused { actor, node, reason },
-        })?;
+        let address = self.spawn_encoded(node.into(), A::NAME, encode(&args)?).await?;
         let _inside = self.env().enter();
-        Ok(decode(&encode(&address)?)?)
+        Ok(decode(&address)?)
+    }
+
+    /// Spawns an actor, and returns its encoded address. This is not generic, so that it is compiled with casty.
+    fn spawn_encoded(
+        &self,
+        node: NodeId,
+        actor: &'static str,
+        args: Vec<u8>,
+    ) -> BoxFuture<'_, Result<Vec<u8>, SpawnOnError>> {
+        async move {
+            let member = self.members().into_iter().find(|member| member.id == node);
+            let Some(member) = member else { return Err(SpawnOnError::UnknownNode { node }) };
+            let within = self.env().ask_timeout();
+            let spawned = match member.key == self.inner.me {
+                true => self.inner.hub.spawn_here(actor, &args),
+                false => spawn_on(&self.inner.hub, member.key, actor, args, within).await?,
+            };
+            let address = spawned.map_err(|refusal| match refusal {
+                Refusal::Unknown => SpawnOnError::UnknownType { actor, node },
+                Refusal::NotMade => SpawnOnError::NotMade { actor, node },
+                Refusal::Panicked(reason) => SpawnOnError::Panicked { actor, node, reason },
+                Refusal::Other(reason) => SpawnOnError::Refused { actor, node, reason },
+            })?;
+            Ok(encode(&address)?)
+        }
+        .boxed()
     }
 }
 

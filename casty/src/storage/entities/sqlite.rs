@@ -6,6 +6,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use rusqlite::{Connection, ErrorCode, OptionalExtension, TransactionBehavior, params};
@@ -60,7 +61,12 @@ pub struct SqliteStore(Jobs);
 impl SqliteStore {
     /// Opens the file, or creates it if it does not exist.
     pub async fn open(path: impl Into<PathBuf>) -> Result<Self, EntityStoreError> {
-        let (path, (jobs, queue), (sender, receiver)) = (path.into(), Jobs::new(), oneshot::channel());
+        Self::start(path.into()).await
+    }
+
+    /// Starts the thread that opens and uses the file. This is not generic, so that it is compiled with casty.
+    fn start(path: PathBuf) -> BoxFuture<'static, Result<Self, EntityStoreError>> {
+        let ((jobs, queue), (sender, receiver)) = (Jobs::new(), oneshot::channel());
         let spawned = thread::Builder::new().name("casty-sqlite".to_owned()).spawn(move || {
             let file = connect_patiently(&path);
             let opened = file.as_ref().map(drop).map_err(|error| unusable(&path, error));
@@ -68,9 +74,12 @@ impl SqliteStore {
                 run(&path, file.ok(), queue);
             }
         });
-        spawned.map_err(EntityStoreError::unavailable)?;
-        receiver.await.map_err(EntityStoreError::unavailable)??;
-        Ok(Self(jobs))
+        async move {
+            spawned.map_err(EntityStoreError::unavailable)?;
+            receiver.await.map_err(EntityStoreError::unavailable)??;
+            Ok(Self(jobs))
+        }
+        .boxed()
     }
 }
 

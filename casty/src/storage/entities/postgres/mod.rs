@@ -7,6 +7,7 @@ mod worker;
 use std::fmt;
 
 use bytes::Bytes;
+use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
 use tokio_postgres::{Config, NoTls, Socket};
@@ -61,8 +62,7 @@ impl PostgresStore {
     /// Connects without TLS. Use this only for a database on the same machine or on a trusted network. `settings` has the format
     /// of [`tokio_postgres::Config`], as `key=value` pairs or as a URL.
     pub async fn connect(settings: &str) -> Result<Self, EntityStoreError> {
-        let settings = settings.parse().map_err(EntityStoreError::unavailable)?;
-        Self::connect_with(settings, NoTls).await
+        Self::connect_without_tls(settings.parse().map_err(EntityStoreError::unavailable)?).await
     }
 
     /// Connects with these settings and a TLS implementation, for example from the crate `tokio-postgres-rustls`.
@@ -81,12 +81,24 @@ impl PostgresStore {
         T: MakeTlsConnect<Socket, Stream: Send, TlsConnect: Send> + Clone + Send + Sync + 'static,
         <T::TlsConnect as TlsConnect<Socket>>::Future: Send,
     {
-        let connector = Connector::new(settings, tls, Table::new(table)?);
-        let database = connector.to_string();
-        let connection = connector.connect().await.map_err(EntityStoreError::Unavailable)?;
-        let (jobs, queue) = Jobs::new();
-        tokio::spawn(Worker::new(connector, connection, queue).run());
-        Ok(Self { jobs, database })
+        Self::start(Connector::new(settings, tls, Table::new(table)?)).await
+    }
+
+    /// Boxes the future, so that the client of the database is compiled with casty.
+    fn connect_without_tls(settings: Config) -> BoxFuture<'static, Result<Self, EntityStoreError>> {
+        Self::connect_with(settings, NoTls).boxed()
+    }
+
+    /// Connects, and starts the worker. This is not generic, so that it is compiled with casty.
+    fn start(connector: Connector) -> BoxFuture<'static, Result<Self, EntityStoreError>> {
+        async move {
+            let database = connector.to_string();
+            let connection = connector.connect().await.map_err(EntityStoreError::Unavailable)?;
+            let (jobs, queue) = Jobs::new();
+            tokio::spawn(Worker::new(connector, connection, queue).run());
+            Ok(Self { jobs, database })
+        }
+        .boxed()
     }
 }
 
