@@ -86,7 +86,8 @@ impl Inner {
     async fn give_up_replicas(&self) {
         let reaches = |node| self.links.reaches(node);
         let has_heir = self.topology().is_some_and(|topology| has_replacement(&topology, self.me, reaches));
-        if has_heir && !self.leaving.load(Ordering::Acquire) {
+        // With this mark, the removal does not end the node while its actors still drain.
+        if has_heir && !self.leaving.swap(true, Ordering::AcqRel) {
             // Without a verdict, the cluster removes the node after a while.
             self.agree(&Command::Leave { node: self.me }, Instant::now() + FAREWELL_MAX).await;
         }

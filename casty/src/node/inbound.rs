@@ -261,7 +261,7 @@ impl Inner {
     fn over(self: &Arc<Self>, incarnation: u64) {
         if self.links.cluster().is_some_and(|cluster| cluster.me().incarnation == incarnation) {
             if self.leaving.load(Ordering::Acquire) {
-                // The node has asked to leave, and `leave` stops it in order.
+                // The node has asked to leave, and `leave` or `shutdown` stops it in order.
                 self.leave_done.notify_one();
             } else {
                 self.end(NotReady::Removed);

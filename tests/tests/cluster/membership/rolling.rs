@@ -1,9 +1,16 @@
 //! Rolling updates of nodes without a `data_dir`: a new node starts, and when it is ready, an old one shuts down.
 
+use std::time::Duration;
+
+use casty::Shutdown;
+use casty::cluster::GroupPlacement;
+use casty::prelude::*;
 use casty_tests::bank::*;
 use casty_tests::cluster::{Cluster, DEADLINE, REMOVE_AFTER, config, eventually, node, ready};
 use casty_tests::load::Load;
 use futures_util::FutureExt;
+use tokio::sync::oneshot;
+use tokio::time::timeout;
 
 use super::joining::{check_balances, fill};
 
@@ -62,4 +69,38 @@ async fn a_node_serves_from_the_first_time_it_is_ready_until_it_shuts_down() {
     let node = cluster.take(0);
     node.shutdown().await;
     assert!(!node.is_serving());
+}
+
+/// Pays into an account when it is allowed to.
+struct Payer(EntityRef<Account>);
+
+#[actor(local)]
+impl Payer {
+    #[message]
+    async fn pay(&mut self, allowed: oneshot::Receiver<()>, paid: oneshot::Sender<Result<u64, AskError>>) {
+        allowed.await.unwrap();
+        paid.send(self.0.deposit(Deposit { amount: 5 }).await).unwrap();
+    }
+}
+
+/// How long a test checks that a removed node continues. The node learns of its removal within a second.
+const WATCHED: Duration = Duration::from_secs(3);
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn actors_that_drain_reach_entities_after_other_nodes_have_taken_over() {
+    let mut cluster = Cluster::start(4).await;
+    let account = cluster.entities::<Account>("account").await[3].entity("alice");
+    let node = cluster.take(3);
+    let ((allow, allowed), (paid, payment)) = (oneshot::channel(), oneshot::channel());
+    node.spawn(Payer(account)).await.unwrap().pay(allowed, paid).send().await.unwrap();
+    let meanwhile = async {
+        let is_elsewhere = |at: &GroupPlacement| at.settled && !at.replicas.contains(&node.id());
+        let has_moved = || cluster.node(0).placements().iter().all(is_elsewhere);
+        eventually(DEADLINE, "other nodes have all replicas", has_moved).await;
+        assert_eq!(timeout(WATCHED, node.ended()).await.ok(), None);
+        allow.send(()).unwrap();
+    };
+    let patiently = Shutdown::new().drain_within(2 * DEADLINE);
+    tokio::join!(node.shutdown_with(&patiently), meanwhile);
+    assert_eq!(payment.await.unwrap(), Ok(5));
 }
