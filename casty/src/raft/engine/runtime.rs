@@ -38,8 +38,9 @@ const VOTE_CALL: &str = "::vote::";
 type Instant = <TokioRuntime as AsyncRuntime>::Instant;
 
 /// The tasks of openraft that report each failed message to an unreachable node as a warning: 180 lines a second for one dead
-/// node of three. They run no code of users.
-const NOISY_TASKS: [&str; 3] = ["::core::heartbeat::", "::core::raft_core::", "::replication::ReplicationCore"];
+/// node of three. The last one logs an error if entries arrive while a group closes. They run no code of users.
+const NOISY_TASKS: [&str; 4] =
+    ["::core::heartbeat::", "::core::raft_core::", "::replication::ReplicationCore", "::raft::stream_append::"];
 
 /// Returns whether the log of a task is dropped. Users who log openraft at the level `debug` get everything.
 fn is_silenced(task: &str) -> bool {

@@ -5,6 +5,7 @@ mod agreement;
 mod cluster;
 mod disk;
 mod durable;
+mod errors;
 mod full;
 mod halves;
 mod leaders;

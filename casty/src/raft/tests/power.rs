@@ -1,13 +1,12 @@
 //! Tests of voters whose machines stop before their latest writes are synced.
 
-use std::io::{Read, Seek};
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::timeout;
-use tracing::{Dispatch, Level};
 
 use super::cluster::{Cluster, GROUP, Node, command, host, key, soon};
+use super::errors::Errors;
 use super::recorder::Recorder;
 use crate::raft::RaftSettings;
 use crate::storage::{LogPosition, LogStore, MemoryLog};
@@ -107,11 +106,7 @@ async fn if_all_machines_stop_the_group_continues_from_the_most_recent_log() {
 
 #[tokio::test(start_paused = true)]
 async fn an_error_reports_the_loss_although_the_most_recent_replica_has_lost_nothing() {
-    let mut log = tempfile::tempfile().unwrap();
-    // With a single subscriber, `tracing` would let the thread of another test disable the event.
-    let _second = Dispatch::new(tracing_subscriber::registry());
-    let subscriber = tracing_subscriber::fmt().with_max_level(Level::ERROR).with_writer(log.try_clone().unwrap());
-    let _recording = tracing::subscriber::set_default(subscriber.finish());
+    let errors = Errors::record();
     let (mut cluster, leader, [first, late]) = written().await;
     for node in [leader, first] {
         lose_power(&mut cluster, node, 7).await;
@@ -120,8 +115,7 @@ async fn an_error_reports_the_loss_although_the_most_recent_replica_has_lost_not
         cluster.rejoin(node);
     }
     assert_eq!(cluster.leader_among(&[leader, first, late]).await.0, late);
-    let mut text = String::new();
-    log.rewind().and_then(|()| log.read_to_string(&mut text)).unwrap();
+    let text = errors.into_text();
     assert!(text.contains("the last acknowledged changes may be missing"), "{text}");
     cluster.shutdown().await;
 }
