@@ -157,20 +157,23 @@ impl Group {
     }
 
     /// Transfers the leadership to another voter, and waits until this node sees the new leader. Proposals are refused
-    /// meanwhile. Returns `Ok` if `to` leads already.
+    /// meanwhile. Returns `Ok` if `to` leads already. If the transfer fails, the group holds an election.
     pub async fn transfer(&self, to: NodeKey) -> Result<(), RaftError> {
         let failed = |why: String| RaftError::NotTransferred { group: self.id, to, why };
         let mut leadership = self.leadership.clone();
         if leadership.borrow().leader.is_some_and(|leader| leader.node == to) {
             return Ok(());
         }
+        let before = self.status().leader;
         self.engine.transfer(to).await?;
         let transferred = leadership.wait_for(|now| now.leader.is_some_and(|leader| leader.node == to));
-        match tokio::time::timeout(self.settings.quorum_patience(), transferred).await {
-            Ok(Ok(_)) => Ok(()),
-            Ok(Err(_)) => Err(self.engine.stopped()),
-            Err(_) => Err(failed("the target did not win an election in time; is it connected and caught up?".into())),
+        if let Ok(seen) = tokio::time::timeout(self.settings.quorum_patience(), transferred).await {
+            return seen.map(drop).map_err(|_| self.engine.stopped());
         }
+        if let Some(leader) = before {
+            self.engine.step_down(leader).await;
+        }
+        Err(failed("the target did not win an election in time; is it connected and caught up?".into()))
     }
 
     /// Returns the members of the group, as far as this node knows.

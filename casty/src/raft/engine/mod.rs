@@ -33,6 +33,7 @@ use std::time::Duration;
 use openraft::ReadPolicy;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::Fatal;
+use openraft::raft::VoteRequest;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
@@ -41,7 +42,7 @@ use crate::base::{GroupId, NodeKey, line, spawn_boxed};
 use crate::storage::{LogPosition, LogStore};
 use core::Core;
 use forgotten::Forgotten;
-use types::{Raft, TypeConfig};
+use types::{EngineVote, Raft, TypeConfig};
 
 pub(super) use leadership::LeadershipWatch;
 pub(crate) use log::{begin, stored_voters, take_over};
@@ -164,6 +165,20 @@ impl Engine {
     /// Begins to transfer the leadership.
     pub(super) async fn transfer(&self, to: NodeKey) -> Result<(), RaftError> {
         self.unless_stopped(self.core.raft.trigger().transfer_leader(to.0)).await
+    }
+
+    /// Ends this leadership if this node still has it, by voting for nobody in the next term.
+    ///
+    /// The library cannot cancel a transfer, and sends no heartbeats after it has begun. Without them, a follower that has lost
+    /// entries never gets them again, and cannot win an election. After this call, this node stands for election itself.
+    pub(super) async fn step_down(&self, leader: LeaderId) {
+        if leader.node != self.me || self.status().leader != Some(leader) {
+            return;
+        }
+        let last = self.core.raft.data_metrics().borrow_watched().last_log;
+        let request = VoteRequest::new(EngineVote::new(leader.term + 1, take_over::NOBODY), last);
+        // This fails only if the group has stopped.
+        drop(self.core.unless_closed(self.core.raft.vote(request)).await);
     }
 
     /// Takes a snapshot and compacts the log up to it.

@@ -17,7 +17,7 @@ use crate::raft::RaftError;
 use crate::storage::LogPosition;
 
 /// The leader that appends the entries, according to the log. No node has this key.
-const NOBODY: u64 = 0;
+pub(super) const NOBODY: u64 = 0;
 
 /// How many terms are left out. The lost voters may have had later leaders than this node knows. Nodes and clients that know one of
 /// them ignore leaders of earlier terms.

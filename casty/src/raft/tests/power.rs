@@ -147,3 +147,18 @@ async fn a_leader_that_has_restarted_does_not_count_as_the_leader() {
     assert_has_all_writes(&cluster, &[leader, first, late]).await;
     cluster.shutdown().await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn two_voters_continue_after_a_transfer_to_one_that_has_lost_entries() {
+    let mut cluster = Cluster::new(2, RaftSettings::default()).await;
+    let (leader, _) = cluster.leader().await;
+    let other = 1 - leader;
+    cluster.write(leader, 0..10).await;
+    lose_power(&mut cluster, other, 3).await;
+    soon("the transfer ends", cluster.nodes[leader].group.transfer(key(other))).await.unwrap_err();
+    cluster.rejoin(other);
+    soon("the lost entries return", cluster.nodes[other].record.reached(10)).await;
+    let (leader, _) = cluster.leader().await;
+    cluster.write(leader, 10..11).await;
+    cluster.shutdown().await;
+}
