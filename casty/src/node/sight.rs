@@ -44,6 +44,14 @@ impl Node {
         placements.map(|(group, placement)| (*group, placement.replicas.clone())).collect()
     }
 
+    /// Returns whether a group may have committed entries that only this node has.
+    pub(crate) fn is_sole_voter(&self) -> bool {
+        let mut rosters = self.inner.host.groups().into_iter().map(|group| group.roster());
+        rosters.any(|roster| {
+            roster.voters.contains(&self.inner.me) && roster.voters.len() <= 1 + usize::from(roster.joint)
+        })
+    }
+
     /// Returns the table of a data group, if this node has a replica of it.
     pub(crate) fn table(&self, group: GroupId) -> Option<SharedState> {
         self.inner.regions.get(group).map(|region| region.table().clone())

@@ -123,7 +123,10 @@ impl ActiveFaults {
 fn crash(hosts: &mut [Host], node: usize, power: bool) {
     // A node that has returned with a new name may leave a voter behind that never returns.
     let loses = others_have_all_writes(hosts, node) && !hosts.iter().any(Host::was_renamed);
-    hosts[node].crash(power, loses);
+    let running = hosts[node].incarnation().and_then(|incarnation| incarnation.process.node());
+    // A sole voter is a majority, which may lose its latest writes.
+    let is_sole_voter = running.is_some_and(|node| node.is_sole_voter());
+    hosts[node].crash(power, loses && !is_sole_voter);
 }
 
 /// Returns whether all other machines have what their nodes have acknowledged. Otherwise, a loss here could be one too many.
