@@ -6,8 +6,6 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use casty::prelude::*;
-use casty::sharding::slot_of;
-use casty::{GroupId, NodeId};
 use futures_util::future::try_join_all;
 
 /// The settings of the program. `version` grows with each change.
@@ -48,14 +46,6 @@ impl Configuration {
     }
 }
 
-/// Returns the node that runs the singleton: the leader of its group. Only this example needs to know, because it kills the node.
-fn home(seen_by: &Node, name: &str) -> Option<NodeId> {
-    let leaders = seen_by.leaders();
-    let groups = u32::try_from(leaders.len()).ok()?;
-    let group = GroupId(1 + u16::try_from(slot_of(name, 0) % groups).ok()?);
-    leaders.into_iter().find(|(id, _)| *id == group)?.1
-}
-
 #[tokio::main]
 async fn main() -> Result<(), BoxError> {
     let mut nodes: Vec<Node> = Vec::new();
@@ -76,7 +66,7 @@ async fn main() -> Result<(), BoxError> {
     versions.sort_unstable();
     assert_eq!(versions, [1, 2, 3], "one actor has counted them");
 
-    let old = home(&nodes[0], "config").ok_or("the singleton runs nowhere")?;
+    let old = nodes[0].singleton_node("config").ok_or("the singleton runs nowhere")?;
     println!("three nodes have changed a setting; {old}, which runs the configuration, is killed");
     let dead = nodes.iter().position(|node| node.id() == old).ok_or("its node is none of ours")?;
     drop((nodes.remove(dead), configs.remove(dead)));
@@ -89,7 +79,7 @@ async fn main() -> Result<(), BoxError> {
     }
     assert_eq!(configs[1].set("colour".to_owned(), "blue".to_owned()).timeout(patience).await?, 4);
     assert_eq!(configs[0].get("colour".to_owned()).await?.as_deref(), Some("blue"));
-    let new = home(&nodes[0], "config").ok_or("the singleton runs nowhere")?;
+    let new = nodes[0].singleton_node("config").ok_or("the singleton runs nowhere")?;
     assert_ne!(new, old);
     println!("{new} continues with all settings at version 4");
     for node in &nodes {

@@ -3,10 +3,26 @@
 use std::marker::PhantomData;
 use std::sync::Arc;
 
+use super::Node;
 use super::entities::StartType;
 use super::inner::Inner;
 use crate::actor::{FromId, Registered};
-use crate::entity::{Acknowledge, Entities, EntityRef, EntityTypeError};
+use crate::base::NodeId;
+use crate::entity::{Acknowledge, Entities, EntityRef, EntityTypeError, slot_of};
+
+impl Node {
+    /// Returns the node that runs the [singleton](Self::singleton) with this name, as far as this node knows.
+    ///
+    /// Returns `None` if this node knows no such singleton, or no leader of its group. The singleton can move at any time, so the
+    /// result may be outdated. Calls find the singleton without it.
+    pub fn singleton_node(&self, name: &str) -> Option<NodeId> {
+        self.inner.entity_types.named(name).filter(|declaration| declaration.single)?;
+        // A singleton has one shard, and the slots are assigned to the groups in turn.
+        let leaders = self.leaders();
+        let index = (slot_of(name, 0) as usize).checked_rem(leaders.len())?;
+        leaders.into_iter().nth(index)?.1
+    }
+}
 
 /// Starts a singleton. [`Node::singleton`](super::Node::singleton) returns it.
 #[must_use = "nothing is started until `.start()` is awaited"]

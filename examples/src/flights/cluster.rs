@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use casty::base::{BoxError, GroupId, NodeId};
 use casty::cluster::GroupPlacement;
 use casty::prelude::*;
+use casty::{GroupId, NodeId};
 use futures_util::future::{FutureExt, LocalBoxFuture};
 use tokio::time::{interval, timeout};
 

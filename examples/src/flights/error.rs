@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::process::ExitStatus;
 use std::time::Duration;
 
-use casty::base::{BoxError, NodeId};
+use casty::{BoxError, NodeId};
 
 use super::options::OptionsError;
 use super::plant::PlantError;

@@ -1,6 +1,6 @@
 //! The cluster interface that the stream uses.
 
-use casty::base::{BoxError, GroupId, NodeId};
+use casty::{BoxError, GroupId, NodeId};
 use futures_util::future::LocalBoxFuture;
 
 use super::error::FlightsError;

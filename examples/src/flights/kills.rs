@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use casty::base::{GroupId, NodeId};
+use casty::{GroupId, NodeId};
 use tokio::time::Instant;
 
 /// A kill waits until at least this many messages are unanswered.

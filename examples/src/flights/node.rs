@@ -3,7 +3,7 @@
 use std::io::{Read, Write};
 use std::time::Duration;
 
-use casty::base::{BoxError, NodeId};
+use casty::NodeId;
 use casty::prelude::*;
 use tokio::sync::oneshot;
 use tokio::time::timeout;

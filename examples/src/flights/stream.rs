@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use casty::base::{BoxError, GroupId, NodeId};
+use casty::{BoxError, GroupId, NodeId};
 use futures_util::future::{FutureExt, LocalBoxFuture};
 use indicatif::ProgressBar;
 use tokio::time::Instant;

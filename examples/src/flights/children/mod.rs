@@ -10,7 +10,7 @@ mod process;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use casty::base::NodeId;
+use casty::NodeId;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 

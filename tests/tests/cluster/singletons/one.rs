@@ -48,12 +48,20 @@ async fn a_singleton_moves_with_its_state_when_its_node_crashes() {
     for number in 1..=5 {
         assert_eq!(clerks[number as usize % 3].next(Next).await, Ok(number));
     }
-    let (_, home) = home(&cluster, "clerk-b", 0).await;
+    let (group, home) = home(&cluster, "clerk-b", 0).await;
+    let crashed = cluster.node(home).id();
     let before = starts("clerk-b");
     cluster.crash(home);
     eventually(DEADLINE, "another node starts it without a call", || starts("clerk-b") > before).await;
     let survivor = cluster.other_than(&[home]);
     assert_eq!(clerks[survivor].next(Next).timeout(DEADLINE).await, Ok(6));
+    let node = cluster.node(survivor);
+    eventually(DEADLINE, "a survivor names the new node of the singleton", || {
+        let named = node.singleton_node("clerk-b");
+        named.as_ref().is_some_and(|id| *id != crashed) && node.leaders().contains(&(group, named))
+    })
+    .await;
+    assert_eq!(node.singleton_node("never-started"), None);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -100,6 +108,7 @@ async fn the_name_of_an_entity_type_cannot_be_used_for_a_singleton() {
     let cluster = Cluster::start(3).await;
     cluster.node(0).entities::<Clerk>("clerk-d").shards(1).start().await.unwrap();
     let error = cluster.node(1).singleton::<Clerk>("clerk-d").start().await.unwrap_err();
+    assert_eq!(cluster.node(0).singleton_node("clerk-d"), None, "an entity type is not a singleton");
     let text = error.to_string();
     assert!(text.contains("1 shards") && text.contains("as a singleton"), "{text}");
 }
