@@ -5,6 +5,9 @@ use quote::ToTokens;
 use syn::parse::Parser;
 use syn::{Attribute, LitInt, LitStr, Path};
 
+/// The name of the attribute on a field, and of the argument of `#[message]`.
+pub(crate) const SELF_DESCRIBING: &str = "self_describing";
+
 /// The arguments of `#[actor]` and `#[message]`.
 #[derive(Default)]
 pub(crate) struct Args {
@@ -14,6 +17,10 @@ pub(crate) struct Args {
     pub(crate) version: Option<LitInt>,
     /// `local`: the message or actor is used only on its own node.
     pub(crate) local: Option<Path>,
+    /// `self_describing`: the message and the reply to it are encoded in a format that describes itself.
+    pub(crate) self_describing: Option<Path>,
+    /// What stands for the module path in the wire names of an actor's method messages: `messages = "…"`.
+    pub(crate) messages: Option<LitStr>,
     /// Where generated code finds casty: `crate = path`.
     pub(crate) krate: Option<Path>,
 }
@@ -27,6 +34,10 @@ impl Args {
                 parsed.local = Some(meta.path);
                 return Ok(());
             }
+            if meta.path.is_ident(SELF_DESCRIBING) {
+                parsed.self_describing = Some(meta.path);
+                return Ok(());
+            }
             if meta.path.is_ident("crate") {
                 parsed.krate = Some(meta.value()?.parse()?);
                 return Ok(());
@@ -38,22 +49,23 @@ impl Args {
                     None => Ok(()),
                 };
             }
-            if !meta.path.is_ident("name") {
+            let is_name = meta.path.is_ident("name");
+            if !is_name && !meta.path.is_ident("messages") {
                 let given = meta.path.to_token_stream();
-                let allowed = "`name = \"…\"`, `version = …` of a message, `local` and `crate = path` are allowed";
+                let allowed = "`name = \"…\"`, `version = …` and `self_describing` of a message, `messages = \"…\"` of an actor, `local` and `crate = path` are allowed";
                 return Err(meta.error(format!("unknown argument `{given}`; {allowed}")));
             }
             let value: LitStr = meta.value()?.parse()?;
             if value.value().is_empty() || value.value().contains(char::is_whitespace) {
                 return Err(syn::Error::new(value.span(), "a wire name must not be empty or contain whitespace"));
             }
-            if parsed.name.replace(value).is_some() {
+            if (if is_name { &mut parsed.name } else { &mut parsed.messages }).replace(value).is_some() {
                 return Err(meta.error("the wire name is given twice"));
             }
             Ok(())
         });
         parser.parse2(args)?;
-        match (&parsed.name, &parsed.version, &parsed.local) {
+        match (parsed.name.as_ref().or(parsed.messages.as_ref()), &parsed.version, &parsed.local) {
             (Some(name), _, Some(_)) => {
                 Err(syn::Error::new(name.span(), "a `local` type has no wire name: remove `name` or `local`"))
             }

@@ -19,14 +19,8 @@ use proc_macro::TokenStream;
 /// # What it generates
 ///
 /// - `Serialize` and `Deserialize`, with the serde that casty exports, so your crate needs no dependency on serde. `#[serde(…)]`
-///   attributes on fields work as usual. The format between nodes does not describe itself, as JSON does. So for `tag`, `untagged`,
-///   `flatten` and `skip_serializing_if` the compiler prints a warning, and a value that the receiver could not decode is refused when
-///   it is sent to another node or to an entity. The error is `UnsupportedFormat`.
-///
-///   The macro cannot see the attributes inside the types of fields. Define these types with `#[message]` too, to get the warning.
-///   To find the others, a process decodes up to 64 values of each message type before it sends them: the first one, and those of
-///   a new length. After it has refused one, it checks all. The check ends at the first reference to an actor or entity. If it misses
-///   a value, an ask fails with the reason, and a send is dropped with a warning in the log of the receiver.
+///   attributes work as usual. casty refuses a value that the receiver could not decode, with the error `UnsupportedFormat`. For `tag`,
+///   `untagged`, `flatten` and `skip_serializing_if`, the compiler also prints a warning.
 /// - `Message`, and `WireMessage` with the wire name and its tag.
 ///
 /// The wire name is the module path and the name of the type. Nodes identify a message by its wire name, so a type that is moved
@@ -35,6 +29,9 @@ use proc_macro::TokenStream;
 /// When you change the shape of a message, raise its version: `#[message(name = "bank.Deposit", version = 2)]`. A node that knows
 /// only another version refuses the message with a typed error. While programs with both versions run, an actor can handle both:
 /// define a type for each version, both with the same wire name.
+///
+/// `#[message(self_describing)]` encodes the message, and the reply to it, in a format that describes itself. `#[self_describing]` does
+/// this for one field. These attributes of serde need it, and so do types such as `serde_json::Value`: see `casty::guide::state`.
 ///
 /// `#[message(local)]` defines a message that never leaves its node. It implements only `Message`, without serde and without a
 /// wire name. It may have type parameters and contain anything that is `Send + 'static`. Actors that handle it need
@@ -75,7 +72,7 @@ pub fn message(args: TokenStream, item: TokenStream) -> TokenStream {
 ///   value and optionally the context, as `ctx: &mut Ctx<Self>` or `ctx: &Ctx<Self>`, in any order. The return value is the
 ///   reply. If the last path segment of the return type is `Result`, the caller gets its error as a typed error.
 /// - Handlers whose arguments form the message: methods with `#[message]`. They take any number of owned arguments, each with a
-///   name.
+///   name. The attribute takes the arguments of [`macro@message`], and an argument may have `#[self_describing]`.
 /// - `fn new(id: EntityId) -> Self`, which creates the actor from an ID. Entities need it.
 /// - `on_start(&mut self) -> Result<(), BoxError>` and `on_stop(&mut self)`, `fn` or `async fn`, optionally with `ctx`. They run
 ///   before the first message and after the last one. For an entity, they run for each of its instances: an entity gets a new
@@ -111,6 +108,7 @@ pub fn message(args: TokenStream, item: TokenStream) -> TokenStream {
 /// `#[actor(crate = framework::casty)]`. `#[message]` and `#[persistent]` take the same argument.
 ///
 /// The wire name is the module path and the name of the type. `#[actor(name = "bank.Account")]` sets a fixed name.
+/// `#[actor(messages = "bank")]` replaces the module path in the wire names of the `#[message]` methods: `bank::Rename`.
 ///
 /// # Example
 ///
@@ -186,6 +184,9 @@ pub fn handler(_args: TokenStream, item: TokenStream) -> TokenStream {
 /// `#[persistent]` selects all fields, `#[persistent(balance, limit)]` selects the named fields, and
 /// `#[persistent(except(recent))]` selects all others. Fields that are not persistent exist only on the node on which the actor
 /// runs. They get their value from `new` each time the actor is loaded, for example after it has moved.
+///
+/// `#[self_describing]` on a field stores it in a format that describes itself. Types such as `serde_json::Value` need that: see
+/// `casty::guide::state`.
 ///
 /// # Further arguments
 ///

@@ -4,7 +4,7 @@ use std::cell::RefCell;
 
 use proc_macro2::{Ident, Span, TokenStream};
 use quote::{ToTokens, quote, quote_spanned};
-use syn::Path;
+use syn::{Attribute, Path};
 
 thread_local! {
     /// The path of the crate from the argument `crate = path` of the macro that is being expanded.
@@ -73,6 +73,12 @@ pub(crate) fn place(tokens: TokenStream, span: Span) -> TokenStream {
 /// Returns the path of serde, for serde's `crate` argument.
 pub(crate) fn serde() -> String {
     private("serde")
+}
+
+/// Returns the attribute of serde that `#[self_describing]` stands for.
+pub(crate) fn self_describing() -> Attribute {
+    let with = private("self_describing");
+    syn::parse_quote!(#[serde(with = #with)])
 }
 
 /// Returns the bounds of a field, for serde's `bound` argument.

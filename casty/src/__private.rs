@@ -18,6 +18,8 @@ pub use crate::actor::{
     WireMessage, WireReply,
 };
 pub use crate::base::{BoxError, EntityId};
+pub use crate::codec::described::SelfDescribing;
 pub use crate::codec::{DecodeError, EncodeError, Shape, decode, encode_into, tag_of_version};
+pub use crate::self_describing;
 pub use crate::state::read_event;
 pub use crate::state::{Emits, EventSourced, EventsOf, FieldOf, Layout, OldState, Persistent, Saver, StateError};

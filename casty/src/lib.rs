@@ -52,6 +52,7 @@ pub use actor::{
     SpawnError, StopReason, Strategy, StreamError, StreamSender, Terminated, Timer, Topic, TopicStream, WeakActorRef,
 };
 pub use base::{BoxError, EntityId, GroupId, NodeId};
+pub use codec::described::SelfDescribing;
 // The compiler shows the first name that an item has here. Without this line, its errors would show the names of the first release.
 #[cfg(feature = "cluster")]
 #[doc(hidden)]
@@ -62,7 +63,15 @@ pub use compat::{front::*, sharding};
 
 pub use casty_macros::{actor, handler, message, persistent};
 
-/// Compiles and runs the program in the README.
+/// Makes a field of your own serde type describe itself: `#[serde(with = "casty::self_describing")]`.
+///
+/// In a `#[message]` or `#[persistent]` type, write `#[self_describing]` instead. [The guide](guide::state#types) says when a field
+/// needs this.
+pub mod self_describing {
+    pub use crate::codec::described::{deserialize, serialize};
+}
+
+/// Compiles the program in the README.
 #[cfg(all(doctest, feature = "cluster"))]
 #[doc = include_str!("../README.md")]
 struct Readme;

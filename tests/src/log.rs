@@ -14,11 +14,16 @@ pub struct Log(Arc<Mutex<Vec<u8>>>);
 impl Log {
     /// Records the warnings of this thread until the guard is dropped. A test with one thread records only its own nodes.
     pub fn record(&self) -> DefaultGuard {
+        self.record_with("warn")
+    }
+
+    /// Records what a filter such as `casty::node=info` selects, like [`record`](Self::record).
+    pub fn record_with(&self, filter: &str) -> DefaultGuard {
         // With a single subscriber, `tracing` would let the thread of another test disable an event for all threads.
         static SECOND: OnceLock<Dispatch> = OnceLock::new();
         SECOND.get_or_init(|| Dispatch::new(tracing_subscriber::registry()));
         let log = self.clone();
-        let subscriber = tracing_subscriber::fmt().with_env_filter(EnvFilter::new("warn")).with_ansi(false);
+        let subscriber = tracing_subscriber::fmt().with_env_filter(EnvFilter::new(filter)).with_ansi(false);
         tracing::subscriber::set_default(subscriber.with_writer(move || log.clone()).finish())
     }
 

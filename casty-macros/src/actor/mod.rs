@@ -36,6 +36,9 @@ fn expand_with(args: Args, item: TokenStream, mut errors: Errors) -> TokenStream
     if let Some(version) = &args.version {
         errors.add(version, "an actor has no version: set a version on its messages or on its state");
     }
+    if let Some(argument) = &args.self_describing {
+        errors.add(argument, "`self_describing` belongs to `#[message(…)]`, or to a field: `#[self_describing]`");
+    }
     let mut model = match Model::parse(item.clone(), args, &mut errors) {
         Ok(model) => model,
         Err(error) => {

@@ -55,6 +55,11 @@ impl Model {
             match role {
                 Role::Handler { message } => {
                     handlers.extend(errors.take(Handler::parse(method, message.as_deref(), &actor)));
+                    for input in method.sig.inputs.iter_mut().filter(|_| message.is_some()) {
+                        if let FnArg::Typed(input) = input {
+                            attr::take(&mut input.attrs, attr::SELF_DESCRIBING);
+                        }
+                    }
                 }
                 Role::Hook(kind) => hooks.extend(errors.take(Hook::parse(kind, method))),
                 Role::Plain => {

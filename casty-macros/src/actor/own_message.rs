@@ -4,7 +4,7 @@ use proc_macro2::TokenStream;
 use syn::{Attribute, FnArg, Ident, ImplItemFn, Meta, Pat, PatType, Type, Visibility};
 
 use super::handler::{Arg, check_owned};
-use crate::self_type;
+use crate::{attr, self_type};
 
 /// The generated message: a struct with a field for each argument.
 pub(crate) struct OwnMessage {
@@ -22,6 +22,8 @@ pub(crate) struct OwnMessage {
 pub(crate) struct Field {
     pub(crate) ident: Ident,
     pub(crate) ty: TokenStream,
+    /// The attribute `#[self_describing]`, if the argument has it.
+    pub(crate) self_describing: Option<Attribute>,
 }
 
 impl OwnMessage {
@@ -70,7 +72,8 @@ impl Field {
         check_owned(&input.ty, "a message")?;
         match &*input.pat {
             Pat::Ident(pat) if pat.by_ref.is_none() && pat.subpat.is_none() => {
-                Ok(Self { ident: pat.ident.clone(), ty: self_type::resolve(&input.ty, actor) })
+                let self_describing = attr::find(&input.attrs, &[attr::SELF_DESCRIBING]).cloned();
+                Ok(Self { ident: pat.ident.clone(), ty: self_type::resolve(&input.ty, actor), self_describing })
             }
             pat => {
                 let message =

@@ -8,6 +8,9 @@ use crate::errors::Errors;
 /// Reports the mistakes in `model`.
 pub(crate) fn check(model: &Model, errors: &mut Errors) {
     let local = model.args.local.is_some();
+    if let Some(messages) = &model.args.messages {
+        errors.add(messages, "`messages` belongs to `#[actor(…)]`: a message has a `name`");
+    }
     if let (Data::Union(data), false) = (&model.item.data, local) {
         errors.add(data.union_token, "a message must be a struct or an enum: serde cannot serialize a union");
     }

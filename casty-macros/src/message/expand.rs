@@ -5,7 +5,7 @@ use quote::{ToTokens, quote};
 use syn::{Attribute, Data, DeriveInput, Visibility};
 
 use super::Parts;
-use super::format::{self, Unsupported};
+use super::format;
 use super::model::Model;
 use crate::path::{self, Casty};
 use crate::self_type;
@@ -19,6 +19,7 @@ pub(super) fn parts(model: &Model, at: &TokenStream) -> Parts {
     // The type of a field may contain `$crate` if it comes from `macro_rules!`. Such a type cannot be written into the text of
     // serde's `bound`.
     let checked = !types.is_empty()
+        && model.args.self_describing.is_none()
         && !model.has_attributes_of_serde()
         && !types.iter().any(|ty| ty.to_token_stream().to_string().contains("$crate"));
     let wire = wire_message(model, at);
@@ -31,7 +32,49 @@ pub(super) fn parts(model: &Model, at: &TokenStream) -> Parts {
         #[derive(#casty::serde::Serialize, #casty::serde::Deserialize)]
         #[serde(crate = #serde)]
     };
-    Parts { derives, impls: wire }
+    if model.args.self_describing.is_none() {
+        return Parts { derives, impls: wire };
+    }
+    let serde = self_describing_serde(at);
+    Parts { derives: quote!(#derives #[serde(remote = "Self")]), impls: quote!(#serde #wire) }
+}
+
+/// Implements serde's traits for a message that describes itself. With `remote = "Self"`, the derives generate inherent functions.
+fn self_describing_serde(at: &TokenStream) -> TokenStream {
+    let (casty, result) = (Casty, quote!(::core::result::Result));
+    quote! {
+        const _: () = {
+            struct __Plain<T>(T);
+
+            #[automatically_derived]
+            impl #casty::serde::Serialize for __Plain<&#at> {
+                fn serialize<S: #casty::serde::Serializer>(&self, serializer: S) -> #result<S::Ok, S::Error> {
+                    <#at>::serialize(self.0, serializer)
+                }
+            }
+
+            #[automatically_derived]
+            impl<'de> #casty::serde::Deserialize<'de> for __Plain<#at> {
+                fn deserialize<D: #casty::serde::Deserializer<'de>>(deserializer: D) -> #result<Self, D::Error> {
+                    <#at>::deserialize(deserializer).map(__Plain)
+                }
+            }
+
+            #[automatically_derived]
+            impl #casty::serde::Serialize for #at {
+                fn serialize<S: #casty::serde::Serializer>(&self, serializer: S) -> #result<S::Ok, S::Error> {
+                    #casty::self_describing::serialize(&__Plain(self), serializer)
+                }
+            }
+
+            #[automatically_derived]
+            impl<'de> #casty::serde::Deserialize<'de> for #at {
+                fn deserialize<D: #casty::serde::Deserializer<'de>>(deserializer: D) -> #result<Self, D::Error> {
+                    #casty::self_describing::deserialize(deserializer).map(|__Plain(message)| message)
+                }
+            }
+        };
+    }
 }
 
 /// Returns only `Message`.
@@ -71,8 +114,7 @@ fn wire_message(model: &Model, at: &TokenStream) -> TokenStream {
         Some(name) => quote!(#name),
         None => quote!(::core::concat!(::core::module_path!(), "::", ::core::stringify!(#ident))),
     };
-    let unsupported = Unsupported::of(model);
-    let (warnings, checks, encode) = (unsupported.warnings(), unsupported.checks(at), format::encode(model));
+    let (warnings, is_described) = (format::warnings(model), model.args.self_describing.is_some());
     let version = model.args.version.as_ref().map_or_else(|| quote!(1), |version| quote!(#version));
     quote! {
         #warnings
@@ -92,14 +134,15 @@ fn wire_message(model: &Model, at: &TokenStream) -> TokenStream {
                 <Self as #casty::WireMessage>::NAME,
                 <Self as #casty::WireMessage>::VERSION,
             );
+            const HAS_SELF_DESCRIBING_REPLY: bool = #is_described;
 
             fn shape() -> #casty::Shape {
-                #casty::Shape::of::<Self>()
+                #casty::Shape::of_written::<Self>()
             }
 
             fn encode(&self, out: &mut ::std::vec::Vec<u8>) -> ::core::result::Result<(), #casty::EncodeError> {
-                #checks
-                #encode
+                static CHECK: #casty::FormatCheck = #casty::FormatCheck::new();
+                CHECK.encode(self, out)
             }
 
             fn decode(bytes: &[u8]) -> ::core::result::Result<Self, #casty::DecodeError> {

@@ -7,7 +7,7 @@ mod model;
 
 use proc_macro2::TokenStream;
 use quote::{ToTokens, quote};
-use syn::DeriveInput;
+use syn::{DeriveInput, LitStr};
 
 use crate::attr::Args;
 use crate::errors::Errors;
@@ -45,10 +45,18 @@ pub(crate) struct Parts {
 }
 
 /// Returns the code for a message that is defined at `path`. `item` describes it with types that have a name here.
-pub(crate) fn expand_outside(args: TokenStream, item: DeriveInput, path: &TokenStream) -> Parts {
+/// `module` replaces the module path in its default wire name.
+pub(crate) fn expand_outside(
+    args: TokenStream,
+    item: DeriveInput,
+    module: Option<&LitStr>,
+    path: &TokenStream,
+) -> Parts {
     let mut errors = Errors::default();
-    let args = errors.take(Args::parse(args)).unwrap_or_default();
-    parts(&Model { item, args }, path, errors)
+    let mut args = errors.take(Args::parse(args)).unwrap_or_default();
+    let name = module.map(|module| LitStr::new(&format!("{}::{}", module.value(), item.ident), module.span()));
+    args.name = args.name.or(name);
+    parts(&Model::new(item, args), path, errors)
 }
 
 fn parts(model: &Model, path: &TokenStream, mut errors: Errors) -> Parts {

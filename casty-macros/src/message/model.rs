@@ -4,6 +4,7 @@ use proc_macro2::TokenStream;
 use syn::{Attribute, Data, DeriveInput, Field, Type};
 
 use crate::attr::{self, Args};
+use crate::path;
 
 /// A message type.
 pub(crate) struct Model {
@@ -19,7 +20,22 @@ impl Model {
         let refused = |error: syn::Error| {
             syn::Error::new(error.span(), format!("put `#[message]` on a struct or an enum: {error}"))
         };
-        Ok(Self { item: syn::parse2(item).map_err(refused)?, args })
+        Ok(Self::new(syn::parse2(item).map_err(refused)?, args))
+    }
+
+    /// Replaces each `#[self_describing]` of the item by an attribute of serde.
+    pub(crate) fn new(mut item: DeriveInput, args: Args) -> Self {
+        let fields: Vec<_> = match &mut item.data {
+            Data::Struct(data) => data.fields.iter_mut().collect(),
+            Data::Enum(data) => data.variants.iter_mut().flat_map(|variant| &mut variant.fields).collect(),
+            Data::Union(_) => Vec::new(),
+        };
+        for field in fields {
+            if attr::take(&mut field.attrs, attr::SELF_DESCRIBING).is_some() && args.local.is_none() {
+                field.attrs.push(path::self_describing());
+            }
+        }
+        Self { item, args }
     }
 
     /// Returns the types of all fields, in order.
@@ -37,7 +53,8 @@ impl Model {
         variants || has_any(&self.item.attrs) || self.fields().iter().any(|field| has_any(&field.attrs))
     }
 
-    fn fields(&self) -> Vec<&Field> {
+    /// Returns the fields of the struct, or of all variants.
+    pub(super) fn fields(&self) -> Vec<&Field> {
         match &self.item.data {
             Data::Struct(data) => data.fields.iter().collect(),
             Data::Enum(data) => data.variants.iter().flat_map(|variant| &variant.fields).collect(),

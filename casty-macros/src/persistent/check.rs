@@ -70,6 +70,9 @@ pub(crate) fn fields<'a>(model: &'a Model, errors: &mut Errors) -> Vec<Field<'a>
             all(&data.fields, &args.except)
         }
     };
+    for member in model.self_describing.iter().filter(|member| fields.iter().all(|field| field.member != **member)) {
+        errors.add(member, "this field is not persistent: remove `#[self_describing]`");
+    }
     history::check(model, &mut fields, errors);
     fields
 }

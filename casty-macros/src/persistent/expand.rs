@@ -22,8 +22,10 @@ pub(crate) fn persistent(model: &Model, fields: &[Field<'_>]) -> TokenStream {
     let (event_checks, replay, emits) = (events.checks, events.replay, events.emits);
     let saves = fields.iter().map(|field| {
         let (name, member) = (field.name(), &field.member);
-        quote!(saver.field(#name, &self.#member)?;)
+        let value = as_stored(model, field, quote!(self.#member));
+        quote!(saver.field(#name, #value)?;)
     });
+    let save_default = save_default(model, fields);
     quote! {
         #item
 
@@ -49,11 +51,54 @@ pub(crate) fn persistent(model: &Model, fields: &[Field<'_>]) -> TokenStream {
                 ::core::result::Result::Ok(())
             }
 
+            #save_default
             #replay
         }
 
         #emits
     }
+}
+
+/// Returns a reference to the value of a field as it is stored.
+fn as_stored(model: &Model, field: &Field<'_>, value: TokenStream) -> TokenStream {
+    let casty = Casty;
+    if model.self_describing.contains(&field.member) {
+        quote!(&#casty::SelfDescribing(&#value))
+    } else {
+        quote!(&#value)
+    }
+}
+
+/// Returns the expression for the function that returns the default of a field.
+fn default_of(field: &Field<'_>) -> Option<TokenStream> {
+    let ty = field.ty;
+    field.default.as_ref().map(|default| match default {
+        FieldDefault::Path(path) => quote!(#path),
+        FieldDefault::Default(at) => quote_spanned!(at.span()=> <#ty as ::core::default::Default>::default),
+    })
+}
+
+/// Returns `Persistent::save_default`, which only migrations use.
+fn save_default(model: &Model, fields: &[Field<'_>]) -> Option<TokenStream> {
+    let casty = Casty;
+    let defaults = fields.iter().filter_map(|field| {
+        let (name, ty, default) = (field.name(), field.ty, default_of(field)?);
+        let value = as_stored(model, field, quote!(default()));
+        Some(quote! {
+            if field == #name {
+                let default: fn() -> #ty = #default;
+                saver.field(#name, #value)?;
+            }
+        })
+    });
+    (!model.args.migrations.is_empty() && !model.args.defaults.is_empty()).then(|| {
+        quote! {
+            fn save_default(field: &str, saver: &mut #casty::Saver<'_>) -> ::core::result::Result<(), #casty::EncodeError> {
+                #(#defaults)*
+                ::core::result::Result::Ok(())
+            }
+        }
+    })
 }
 
 /// The additional code for a state that is changed by events.
@@ -112,7 +157,12 @@ fn layout(model: &Model, fields: &[Field<'_>]) -> TokenStream {
     let version = args.version().unwrap_or(1);
     let fields = fields.iter().map(|field| {
         let (name, has_default, ty) = (field.name(), field.default.is_some(), field.ty);
-        quote!(#casty::FieldOf { name: #name, has_default: #has_default, shape: #casty::Shape::of::<#ty> })
+        let ty = if model.self_describing.contains(&field.member) {
+            quote!(#casty::SelfDescribing<#ty>)
+        } else {
+            quote!(#ty)
+        };
+        quote!(#casty::FieldOf { name: #name, has_default: #has_default, shape: #casty::Shape::of_written::<#ty> })
     });
     let renamed = args.renamed.iter().map(|renamed| {
         let (new, old) = (unraw(&renamed.new), unraw(&renamed.old));
@@ -129,7 +179,7 @@ fn layout(model: &Model, fields: &[Field<'_>]) -> TokenStream {
             let (snapshot_every, upcast) = (args.snapshot_every().unwrap_or(1), args.upcasts.iter().map(|it| &it.from));
             quote! {
                 ::core::option::Option::Some(#casty::EventsOf {
-                    shape: #casty::Shape::of::<#event>,
+                    shape: #casty::Shape::of_written::<#event>,
                     snapshot_every: #snapshot_every,
                     upcast: &[#(#upcast),*],
                 })
@@ -152,17 +202,21 @@ fn layout(model: &Model, fields: &[Field<'_>]) -> TokenStream {
 fn load(model: &Model, fields: &[Field<'_>]) -> TokenStream {
     let values: Vec<_> = (0..fields.len()).map(|at| format_ident!("_field{at}")).collect();
     let reads = fields.iter().zip(&values).map(|(field, value)| {
-        let (name, ty) = (field.name(), field.ty);
+        let (casty, name, ty) = (Casty, field.name(), field.ty);
+        let (pattern, stored, or) = match model.self_describing.contains(&field.member) {
+            true => (
+                quote!(#casty::SelfDescribing(#value)),
+                quote!(#casty::SelfDescribing<#ty>),
+                quote!(|| #casty::SelfDescribing(default())),
+            ),
+            false => (quote!(#value), quote!(#ty), quote!(default)),
+        };
+        let Some(default) = default_of(field) else { return quote!(let #pattern: #stored = state.take(#name)?;) };
         // The function is assigned to a variable with an explicit type, so that the compiler reports a wrong signature at the
         // function and nowhere else.
-        let default = match &field.default {
-            None => return quote!(let #value: #ty = state.take(#name)?;),
-            Some(FieldDefault::Path(path)) => quote!(#path),
-            Some(FieldDefault::Default(at)) => quote_spanned!(at.span()=> <#ty as ::core::default::Default>::default),
-        };
         quote! {
             let default: fn() -> #ty = #default;
-            let #value: #ty = state.take_or(#name, default)?;
+            let #pattern: #stored = state.take_or(#name, #or)?;
         }
     });
     let members = fields.iter().map(|field| &field.member);

@@ -18,7 +18,11 @@ pub(super) fn check<'a>(model: &'a Model, fields: &mut [Field<'a>], errors: &mut
     }
     let mut before = HashSet::new();
     for renamed in &model.args.renamed {
-        existing(&renamed.new, fields, errors);
+        // A later version may have renamed, removed or migrated the field.
+        let mut later = model.args.renamed.iter().map(|later| &later.old).chain(&model.args.removed);
+        if model.args.migrations.is_empty() && !later.any(|name| *name == renamed.new) {
+            existing(&renamed.new, fields, errors);
+        }
         check_removed(&renamed.old, fields, &mut before, errors);
     }
     for name in &model.args.removed {

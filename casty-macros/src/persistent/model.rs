@@ -2,7 +2,7 @@
 
 use proc_macro2::{Span, TokenStream};
 use syn::parse::{Parse, ParseStream, Parser};
-use syn::{DeriveInput, Ident, LitInt, Path, Token, Type, parenthesized, punctuated::Punctuated};
+use syn::{Data, DeriveInput, Ident, LitInt, Member, Path, Token, Type, parenthesized, punctuated::Punctuated};
 
 use crate::attr;
 
@@ -12,6 +12,8 @@ pub(crate) struct Model {
     pub(crate) item: DeriveInput,
     /// The arguments of the attribute.
     pub(crate) args: Args,
+    /// The fields with `#[self_describing]`. The item no longer has these attributes.
+    pub(crate) self_describing: Vec<Member>,
 }
 
 /// The arguments of `#[persistent]`.
@@ -70,7 +72,13 @@ impl Model {
         let refused = |error: syn::Error| {
             syn::Error::new(error.span(), format!("put `#[persistent]` on the struct of an actor: {error}"))
         };
-        Ok(Self { item: syn::parse2(item).map_err(refused)?, args: Args::parse.parse2(args)? })
+        let (mut item, mut self_describing): (DeriveInput, _) = (syn::parse2(item).map_err(refused)?, Vec::new());
+        if let Data::Struct(data) = &mut item.data {
+            for (member, field) in data.fields.clone().members().zip(&mut data.fields) {
+                self_describing.extend(attr::take(&mut field.attrs, attr::SELF_DESCRIBING).map(|_| member));
+            }
+        }
+        Ok(Self { item, args: Args::parse.parse2(args)?, self_describing })
     }
 }
 

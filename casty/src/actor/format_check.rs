@@ -1,56 +1,29 @@
-//! Finds messages that the receiver could not decode, because of attributes of serde inside the types of their fields.
-//!
-//! A macro cannot see these attributes, and the encoder does not notice them. So the sender decodes a sample of its values.
+//! Encodes the values of one message type.
 
-use std::any::type_name;
-use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::OnceLock;
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::remote::Entered;
-use crate::codec::{EncodeError, encode_into, mismatch};
+use crate::codec::{EncodeError, Format, Shape, Use};
 
-/// The checks of one message type in this process. Generated code uses it.
+/// The checks of one message type in this process. Generated code has one for each type, which saves the search for them.
 #[derive(Debug, Default)]
-pub struct FormatCheck {
-    /// One bit for each length of an encoding that was checked, modulo 64. Other variants and skipped fields usually change
-    /// the length.
-    lengths: AtomicU64,
-    /// Whether a value was refused. From then on, every value is checked.
-    has_failed: AtomicBool,
-}
+pub struct FormatCheck(OnceLock<&'static Format>);
 
 impl FormatCheck {
-    /// Creates the state before the first check.
+    /// Creates the state before the first message.
     pub const fn new() -> Self {
-        Self { lengths: AtomicU64::new(0), has_failed: AtomicBool::new(false) }
+        Self(OnceLock::new())
     }
 
-    /// Appends `message` to `out`, and checks it if it belongs to the sample.
+    /// Appends `message` to `out`, unless the receiver could not decode it.
     #[inline]
     pub fn encode<M: Serialize + DeserializeOwned>(&self, message: &M, out: &mut Vec<u8>) -> Result<(), EncodeError> {
-        let begin = out.len();
-        encode_into(message, out)?;
-        self.check(type_name::<M>(), &out[begin..], mismatch::<M>)
+        self.format(Shape::of_written::<M>).encode(message, Use::Message, out)
     }
 
-    fn check(&self, of: &'static str, bytes: &[u8], mismatch: fn(&[u8]) -> Option<String>) -> Result<(), EncodeError> {
-        let length = 1 << (bytes.len() % 64);
-        if self.lengths.load(Ordering::Relaxed) & length != 0 && !self.has_failed.load(Ordering::Relaxed) {
-            return Ok(());
-        }
-        // Outside a node, decoding a reference fails before it has any effect.
-        let _outside = Entered::new(None);
-        // The receiver reports a panic of the user's code.
-        let Ok(Some(why)) = catch_unwind(AssertUnwindSafe(|| mismatch(bytes))) else {
-            self.lengths.fetch_or(length, Ordering::Relaxed);
-            return Ok(());
-        };
-        self.has_failed.store(true, Ordering::Relaxed);
-        let advice =
-            "remove serde's `tag`, `untagged`, `flatten` and `skip_serializing_if` from the types of its fields";
-        Err(EncodeError { of, why: format!("the receiver could not decode it: {why}; {advice}"), is_unsupported: true })
+    fn format(&self, shape: fn() -> Shape) -> &'static Format {
+        self.0.get_or_init(|| Format::of(shape))
     }
 }

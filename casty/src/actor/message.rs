@@ -1,6 +1,7 @@
 //! The traits of messages and replies.
 
-use crate::codec::{DecodeError, EncodeError, Shape};
+use crate::codec::described::SelfDescribing;
+use crate::codec::{DecodeError, EncodeError, Format, Shape, Use, decode, encode_checked};
 
 /// A type that can be sent to an actor on the same node.
 #[diagnostic::on_unimplemented(
@@ -24,6 +25,9 @@ pub trait WireMessage: Message {
     const VERSION: u32;
     /// The [tag](crate::codec::tag_of_version) of the name and the version.
     const TAG: u32;
+    /// Whether the reply to the message is encoded like a [`SelfDescribing`] value.
+    #[doc(hidden)]
+    const HAS_SELF_DESCRIBING_REPLY: bool = false;
 
     /// Returns the shape of the encoded message.
     fn shape() -> Shape;
@@ -50,19 +54,56 @@ pub trait WireReply: Send + Sized + 'static {
 
     /// Decodes a reply from `bytes`, all of which must be used.
     fn decode(bytes: &[u8]) -> Result<Self, DecodeError>;
+
+    /// The encoding of the reply to a message with `self_describing`.
+    #[doc(hidden)]
+    const SELF_DESCRIBING: ReplyCodec<Self> = ReplyCodec::PLAIN;
+}
+
+/// One of the encodings of a reply.
+pub struct ReplyCodec<R> {
+    pub(super) shape: fn() -> Shape,
+    pub(super) encode: Encode<R>,
+    pub(super) decode: Decode<R>,
+}
+
+pub(super) type Encode<R> = fn(&R, &mut Vec<u8>) -> Result<(), EncodeError>;
+pub(super) type Decode<R> = fn(&[u8]) -> Result<R, DecodeError>;
+
+impl<R: WireReply> ReplyCodec<R> {
+    pub(super) const PLAIN: Self = Self { shape: R::shape, encode: R::encode, decode: R::decode };
+
+    /// Returns the encoding of the reply to an `M`. Call it in a constant, so that the other one is not compiled.
+    pub(super) const fn to<M: WireMessage>() -> Self {
+        if M::HAS_SELF_DESCRIBING_REPLY { R::SELF_DESCRIBING } else { Self::PLAIN }
+    }
+}
+
+impl<R> std::fmt::Debug for ReplyCodec<R> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("ReplyCodec").finish_non_exhaustive()
+    }
 }
 
 #[diagnostic::do_not_recommend]
 impl<T: serde::Serialize + serde::de::DeserializeOwned + Send + 'static> WireReply for T {
+    const SELF_DESCRIBING: ReplyCodec<Self> = ReplyCodec {
+        shape: Shape::of_written::<SelfDescribing<T>>,
+        encode: |reply, out| {
+            Format::of(Shape::of_written::<SelfDescribing<T>>).encode(&SelfDescribing(reply), Use::Reply, out)
+        },
+        decode: |bytes| decode(bytes).map(|SelfDescribing(reply)| reply),
+    };
+
     fn shape() -> Shape {
-        Shape::of::<T>()
+        Shape::of_written::<T>()
     }
 
     fn encode(&self, out: &mut Vec<u8>) -> Result<(), EncodeError> {
-        crate::codec::encode_into(self, out)
+        encode_checked(self, Use::Reply, out)
     }
 
     fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
-        crate::codec::decode(bytes)
+        decode(bytes)
     }
 }

@@ -51,7 +51,7 @@ pub(crate) enum Refusal {
 /// The start of the reason for a request that would make entities wait for each other. The rest says which.
 const CYCLE: &str = "it would deadlock: ";
 
-/// The start of the reason for a message that the format between nodes does not support. The rest says why.
+/// The start of the reason for a value that would not read back. The rest says why.
 const UNSUPPORTED: &str = "the format does not support it: ";
 
 const TOO_DEEP: &str = " is nested too deeply";

@@ -6,6 +6,7 @@ use std::marker::PhantomData;
 use std::sync::{Arc, LazyLock};
 
 use super::entity::{self, EntityType};
+use super::message::ReplyCodec;
 use super::remote::{self, Address, RemoteType, Sender, SpawnType};
 use super::reply::{Port, ReplySink, ReplySlot};
 use super::{Access, Actor, FromId, Handles, WireMessage, WireReply};
@@ -78,7 +79,8 @@ where
     encoded?;
     let (port, sender) = port.split_sender();
     let sender = sender.and_then(|sender| sender.address());
-    Ok(Outbound { tag: M::TAG, access: A::ACCESS, body, reply: port.into_slot(), sender })
+    let reply = port.into_slot_with(const { ReplyCodec::to::<M>().decode });
+    Ok(Outbound { tag: M::TAG, access: A::ACCESS, body, reply, sender })
 }
 
 /// Implements [`Registered::decode`] for one message. Generated code calls it.
@@ -89,7 +91,8 @@ where
     A::Reply: WireReply,
 {
     let msg = M::decode(bytes)?;
-    let port = origin.sink.map_or(Port::none(), Port::into_sink);
+    let port =
+        origin.sink.map_or(Port::none(), |sink| Port::into_sink_with(sink, const { ReplyCodec::to::<M>().encode }));
     Ok(A::wrap(msg, port.with_sender(origin.sender)))
 }
 
@@ -120,7 +123,7 @@ where
         name: M::NAME,
         version: M::VERSION,
         shape: M::shape,
-        reply: <A::Reply as WireReply>::shape,
+        reply: ReplyCodec::<A::Reply>::to::<M>().shape,
     }
 }
 

@@ -14,7 +14,7 @@ pub(crate) struct Level {
 
 /// The first release that reads each level. A new kind of log entry, row or file needs a new level, and may be written
 /// only after the cluster has reached that level.
-const RELEASES: [&str; 1] = ["0.1.0"];
+const RELEASES: [&str; 2] = ["0.1.0", "0.1.1"];
 
 /// This release.
 const THIS: &str = env!("CARGO_PKG_VERSION");
@@ -22,6 +22,9 @@ const THIS: &str = env!("CARGO_PKG_VERSION");
 impl Level {
     /// The newest level that this release reads.
     pub(crate) const NEWEST: u16 = RELEASES.len() as u16 - 1;
+
+    /// The level from which the meta group stores the schemas of state.
+    pub(crate) const SCHEMAS: u16 = 1;
 
     /// Returns the level with this number.
     pub(crate) fn of(number: u16) -> Self {

@@ -1,4 +1,5 @@
-//! The only file that uses bincode. bincode encodes the values, and [`decoder`] decodes them.
+//! The only file that uses bincode. bincode encodes casty's own values, and [`decoder`] decodes all values. The values of users have
+//! the same format, and are encoded by [`checked`](super::checked).
 
 use std::any::type_name;
 use std::mem::forget;
@@ -71,7 +72,7 @@ fn write<T: Serialize + ?Sized>(value: &T, out: &mut Vec<u8>, floor: Floor) -> R
 
 #[cold]
 fn is_too_deep(why: &BincodeError) -> bool {
-    matches!(why, BincodeError::Other(TOO_DEEP))
+    matches!(why, BincodeError::Other(TOO_DEEP)) || matches!(why, BincodeError::OtherString(why) if why == TOO_DEEP)
 }
 
 /// Appends to a vector until the stack reaches the floor. With `std::io::Write` instead, encoding a small value takes a
@@ -109,7 +110,7 @@ fn trailing(of: &'static str, bytes: usize, rest: usize) -> DecodeError {
 #[cold]
 fn encode_error(of: &'static str, why: &BincodeError) -> EncodeError {
     let (why, is_unsupported) = match why {
-        BincodeError::Other(TOO_DEEP) => (TOO_DEEP.to_owned(), false),
+        why if is_too_deep(why) => (TOO_DEEP.to_owned(), false),
         BincodeError::Serde(SerdeError::SequenceMustHaveLength) => {
             ("the format needs the length of each map and sequence; remove serde's `flatten`".to_owned(), true)
         }

@@ -21,20 +21,6 @@ pub(super) fn read<'de, T: Deserialize<'de>>(bytes: &'de [u8], floor: Floor) -> 
     T::deserialize(&mut decoder).map(|value| (value, decoder.rest))
 }
 
-/// Returns why `bytes` do not have the layout that `T` expects. Returns `None` if they have it, or if the result is open because
-/// `T` rejects a part of the value, or the value is deeply nested.
-pub(crate) fn mismatch<T: de::DeserializeOwned>(bytes: &[u8]) -> Option<String> {
-    describe_mismatch(read::<T>(bytes, Floor::near()).map(|(_, rest)| rest.len()))
-}
-
-fn describe_mismatch(rest: Result<usize>) -> Option<String> {
-    match rest.map_err(|error| *error.0) {
-        Ok(0) | Err(Cause::TooDeep | Cause::Rejected(_)) => None,
-        Ok(rest) => Some(format!("it is too long (remaining bytes: {rest})")),
-        Err(Cause::Malformed(why)) => Some(why),
-    }
-}
-
 /// Why bytes cannot be decoded. It is boxed to keep the result of every call small.
 #[derive(Debug)]
 pub(super) struct ReadError(Box<Cause>);
@@ -52,13 +38,18 @@ impl ReadError {
         matches!(*self.0, Cause::TooDeep)
     }
 
+    /// Returns whether the bytes have the expected layout, and the type has rejected a value in them.
+    pub(super) fn is_rejection(&self) -> bool {
+        matches!(*self.0, Cause::Rejected(_))
+    }
+
     #[cold]
-    fn too_deep() -> Self {
+    pub(super) fn too_deep() -> Self {
         Self(Box::new(Cause::TooDeep))
     }
 
     #[cold]
-    fn malformed(why: impl Display) -> Self {
+    pub(super) fn malformed(why: impl Display) -> Self {
         Self(Box::new(Cause::Malformed(why.to_string())))
     }
 }
@@ -77,7 +68,9 @@ impl std::error::Error for ReadError {}
 impl de::Error for ReadError {
     #[cold]
     fn custom<T: Display>(why: T) -> Self {
-        Self(Box::new(Cause::Rejected(why.to_string())))
+        // A self-describing value has a reader of its own, whose error arrives as text.
+        let why = why.to_string();
+        if why == super::TOO_DEEP { Self::too_deep() } else { Self(Box::new(Cause::Rejected(why))) }
     }
 }
 

@@ -1,13 +1,17 @@
 //! Encodes events. They follow each other, and each is preceded by its length.
 
-use serde::Serialize;
-
 use super::fields::Raw;
-use super::{DecodeError, EncodeError, decode_prefix, encode, encode_into};
+use super::{DecodeError, EncodeError, decode_prefix, encode_into};
 
-/// Appends an event to `events`.
-pub(crate) fn add_event<T: Serialize + ?Sized>(event: &T, events: &mut Vec<u8>) -> Result<(), EncodeError> {
-    encode_into(&Raw(&encode(event)?), events)
+/// Appends an encoded event to `events`.
+pub(crate) fn add_encoded(event: &[u8], events: &mut Vec<u8>) -> Result<(), EncodeError> {
+    encode_into(&Raw(event), events)
+}
+
+/// Appends an event to `events`, without a check.
+#[cfg(test)]
+pub(crate) fn add_event<T: serde::Serialize + ?Sized>(event: &T, events: &mut Vec<u8>) -> Result<(), EncodeError> {
+    add_encoded(&super::encode(event)?, events)
 }
 
 /// Returns the events in `events`, oldest first. Stops after the first error.

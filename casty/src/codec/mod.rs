@@ -6,14 +6,19 @@
 #[cfg(feature = "cluster")]
 mod at_once;
 mod bincode;
+mod checked;
 mod decoder;
+pub(crate) mod described;
 pub(crate) mod events;
 pub(crate) mod fields;
+pub(crate) mod sandbox;
+mod schema;
 mod shape;
 pub(crate) mod stack;
 mod tag;
 #[cfg(test)]
 mod tests;
+mod write_error;
 
 use crate::base::line;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
@@ -21,7 +26,8 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 #[cfg(feature = "cluster")]
 pub(crate) use self::at_once::at_once;
 pub use self::bincode::Bincode;
-pub(crate) use self::decoder::mismatch;
+pub(crate) use self::checked::{Doubt, Format, Use, encode_checked, encode_value};
+pub(crate) use self::schema::{Fit, Schema};
 pub use shape::Shape;
 pub use tag::{tag, tag_of_version};
 
@@ -96,7 +102,7 @@ pub struct EncodeError {
     pub of: &'static str,
     /// The cause.
     pub why: String,
-    /// Whether the value needs a format that describes itself.
+    /// Whether the value would not read back.
     pub(crate) is_unsupported: bool,
 }
 
@@ -105,7 +111,7 @@ impl EncodeError {
         Self { of, why, is_unsupported: false }
     }
 
-    /// Creates the error for a `T` with an attribute of serde that casty's format cannot support. Generated code calls it.
+    /// Creates the error for a `T` with an attribute of serde that casty's format cannot support.
     #[doc(hidden)]
     pub fn unsupported<T>(attribute: &str) -> Self {
         let why = format!(

@@ -37,6 +37,11 @@ impl Floor {
         Self::below(NEAR_BYTES)
     }
 
+    /// Returns the floor for a codec that runs inside another one.
+    pub(super) fn current() -> Self {
+        FLOOR.get().unwrap_or_else(Self::near)
+    }
+
     #[inline(always)]
     fn below(bytes: usize) -> Self {
         Self(here().saturating_sub(bytes))
@@ -58,6 +63,8 @@ fn here() -> usize {
 
 thread_local! {
     static DEEP: Cell<bool> = const { Cell::new(false) };
+    /// The floor of the codec that runs on a separate stack.
+    static FLOOR: Cell<Option<Floor>> = const { Cell::new(None) };
 }
 
 /// Returns whether this thread has encoded or decoded a deeply nested value since the last call.
@@ -90,8 +97,21 @@ pub(crate) fn discard<T>(value: T) {
 /// of stack.
 #[cold]
 pub(super) fn run_codec(bytes_max: usize, codec: &mut dyn FnMut(Floor)) {
+    /// Restores the floor of an outer codec, also after a panic.
+    struct Outer(Option<Floor>);
+
+    impl Drop for Outer {
+        fn drop(&mut self) {
+            FLOOR.set(self.0);
+        }
+    }
+
     DEEP.set(true);
-    with_room(&mut |room| codec(Floor::below(bytes_max.min(room))));
+    with_room(&mut |room| {
+        let floor = Floor::below(bytes_max.min(room));
+        let _outer = Outer(FLOOR.replace(Some(floor)));
+        codec(floor);
+    });
 }
 
 /// Runs `work` on a separate, large stack.

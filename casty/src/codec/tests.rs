@@ -7,7 +7,8 @@ use bincode::config::standard;
 use proptest::prelude::*;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
-use super::{DecodeError, decode, decode_prefix, encode};
+use super::described::SelfDescribing;
+use super::{DecodeError, decode, decode_prefix, encode, encode_value};
 
 /// Contains every kind of value in serde's data model.
 #[derive(Debug, Serialize, Deserialize)]
@@ -29,13 +30,21 @@ struct Marker;
 #[derive(Debug, Serialize, Deserialize)]
 struct Wrapped(i64);
 
-/// Checks that this decoder and bincode decode the same value, and use the same number of bytes.
+/// Checks that this decoder and bincode decode the same value, and use the same number of bytes, and that all encoders agree.
 fn compare<T: Serialize + DeserializeOwned>(bytes: &[u8]) {
     // Without a limit, bincode would allocate as much memory as a wrong length claims.
     let expected = bincode::serde::decode_from_slice::<T, _>(bytes, standard().with_limit::<{ 1 << 20 }>());
     let expected = expected.ok().map(|(value, used)| (encode(&value).unwrap(), used));
     let read = decode_prefix::<T>(bytes).ok().map(|(value, used)| (encode(&value).unwrap(), used));
     assert_eq!(read, expected, "{} from {bytes:?}", type_name::<T>());
+    if let Ok((value, _)) = decode_prefix::<T>(bytes) {
+        let expected = encode(&value).unwrap();
+        assert_eq!(encode_value(&value).as_ref(), Ok(&expected));
+        let SelfDescribing::<T>(again) = decode(&encode_value(&SelfDescribing(value)).unwrap()).unwrap();
+        assert_eq!(encode(&again), Ok(expected));
+    }
+    // Any bytes are refused without a panic.
+    drop(decode::<SelfDescribing<T>>(&encode(bytes).unwrap()));
 }
 
 /// Generates bytes that often start a variant, a length or a wide integer.

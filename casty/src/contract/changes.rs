@@ -2,7 +2,9 @@
 
 use std::fmt;
 
-use super::{ActorContract, Contract, StateContract};
+use super::{ActorContract, Contract, MessageContract};
+use crate::codec::Fit;
+use crate::state::{Reader, Schemas};
 
 /// A difference between two contracts.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,7 +33,7 @@ impl Contract {
             let mut add = |what: String, breaks| changes.push(ContractChange { actor: name.clone(), what, breaks });
             match later.actors.get(name) {
                 None => add("was removed".to_owned(), true),
-                Some(now) => before.changes_to(now, &mut add),
+                Some(now) => before.changes_to(now, [self.has_schemas, later.has_schemas], &mut add),
             }
         }
         let new = later.actors.keys().filter(|name| !self.actors.contains_key(*name));
@@ -44,19 +46,34 @@ impl Contract {
     }
 }
 
+impl MessageContract {
+    fn fits(&self, later: &Self, fit: Fit, have_schemas: [bool; 2]) -> bool {
+        match have_schemas {
+            [true, true] => {
+                fit.holds(&self.message_shape, &later.message_shape) && fit.holds(&self.reply_shape, &later.reply_shape)
+            }
+            [false, false] => self == later,
+            _ => self.fingerprint == later.fingerprint,
+        }
+    }
+}
+
 impl ActorContract {
-    fn changes_to(&self, later: &Self, add: &mut impl FnMut(String, bool)) {
+    fn changes_to(&self, later: &Self, have_schemas: [bool; 2], add: &mut impl FnMut(String, bool)) {
         for (key @ (name, version), before) in &self.messages {
             match later.messages.get(key) {
                 None => add(format!("no longer handles `{name}` of version {version}"), true),
-                Some(now) if now != before => {
+                Some(now) if before.fits(now, Fit::Same, have_schemas) => {}
+                Some(now) if before.fits(now, Fit::Exchanges, have_schemas) => {
+                    add(format!("`{name}` of version {version} or its reply has other optional fields"), false);
+                }
+                Some(now) => {
                     let what = format!(
                         "`{name}` of version {version} was `{} -> {}` and is `{} -> {}`: raise its version",
                         before.message_shape, before.reply_shape, now.message_shape, now.reply_shape
                     );
                     add(what, true);
                 }
-                Some(_) => {}
             }
         }
         for (name, version) in later.messages.keys().filter(|key| !self.messages.contains_key(*key)) {
@@ -66,23 +83,23 @@ impl ActorContract {
             (None, None) => {}
             (None, Some(_)) => add("now has state".to_owned(), false),
             (Some(_), None) => add("no longer has state".to_owned(), true),
-            (Some(before), Some(now)) => before.changes_to(now, add),
+            (Some(before), Some(now)) => changes_of_state(before, now, have_schemas == [true, true], add),
         }
     }
 }
 
-impl StateContract {
-    fn changes_to(&self, later: &Self, add: &mut impl FnMut(String, bool)) {
-        let (before, now) = (&self.reader.shape, &later.reader.shape);
-        match later.reader.stands(std::slice::from_ref(before)) {
-            Err(why) => add(format!("its state: {why}"), true),
-            Ok(_) if before.version != now.version => {
-                add(format!("its state changes from version {} to {}", before.version, now.version), false);
-            }
-            Ok(_) if self != later => {
-                add("its declarations about earlier versions of its state changed".to_owned(), false)
-            }
-            Ok(_) => {}
+fn changes_of_state(earlier: &Reader, later: &Reader, have_schemas: bool, add: &mut impl FnMut(String, bool)) {
+    let (before, now) = (earlier.shape.version, later.shape.version);
+    let schemas: Schemas = have_schemas.then(|| (before, earlier.schema.clone())).into_iter().collect();
+    match later.stands(std::slice::from_ref(&earlier.shape), &schemas) {
+        Err(why) => add(format!("its state: {why}"), true),
+        Ok(_) if before != now => add(format!("its state changes from version {before} to {now}"), false),
+        Ok(_)
+            if *earlier
+                != (Reader { shape: earlier.shape.clone(), schema: earlier.schema.clone(), ..later.clone() }) =>
+        {
+            add("its declarations about earlier versions of its state changed".to_owned(), false);
         }
+        Ok(_) => {}
     }
 }

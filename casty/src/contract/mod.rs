@@ -13,6 +13,8 @@
 //! compatibility. With `CASTY_CONTRACT=write`, the test writes the file instead. `casty contract OLD NEW` compares two
 //! files.
 //!
+//! A file of an earlier release is compared by its fingerprints, which miss some edits. Write it again.
+//!
 //! The contract contains the actors that the linker put into the program. The actors of an unused crate are missing.
 
 mod changes;
@@ -22,31 +24,35 @@ mod text;
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::io::{self, Write as _};
 use std::path::Path;
 
 pub use self::changes::ContractChange;
 pub use self::error::ContractError;
 use crate::actor::registration::{Registration, Registry};
 use crate::base::{CollectTree, stable_hash_parts};
-use crate::state::Reader;
+use crate::codec::Schema;
+use crate::state::{Layout, Reader};
 
 /// The environment variable, and its value, that makes [`check`] write the file.
 const WRITE: (&str, &str) = ("CASTY_CONTRACT", "write");
 
 /// The messages, replies and state of a program.
 ///
-/// Its text has one line for each message and each field. Each of these lines has a fingerprint of the encoding. If two
-/// programs have the same fingerprint, they use the same encoding.
-#[derive(Clone, Debug, PartialEq, Eq)]
+/// Its text has one line for each message and each field. Each of these lines has the schema of the type, and the
+/// fingerprint that earlier releases compare. Two contracts are equal if there is no [change](Self::changes_to) between them.
+#[derive(Clone, Debug)]
 pub struct Contract {
+    /// Whether the lines have schemas. In a file of an earlier release, they have the summaries behind the fingerprints.
+    has_schemas: bool,
     actors: BTreeMap<String, ActorContract>,
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default)]
 struct ActorContract {
     /// The messages by wire name and version.
     messages: BTreeMap<(String, u32), MessageContract>,
-    state: Option<StateContract>,
+    state: Option<Reader>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -56,14 +62,13 @@ struct MessageContract {
     reply_shape: String,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
-struct StateContract {
-    reader: Reader,
-    /// The shapes of the fields, as text.
-    shapes: BTreeMap<String, String>,
-    /// The shape of the events, if the state has events.
-    events: Option<String>,
+impl PartialEq for Contract {
+    fn eq(&self, other: &Self) -> bool {
+        self.changes_to(other).is_empty()
+    }
 }
+
+impl Eq for Contract {}
 
 impl Contract {
     /// Returns the contract of the running program, without the actors of casty's test kit.
@@ -74,7 +79,21 @@ impl Contract {
         }
         let of_casty = |actor: &&Registration| (actor.rust_name)().starts_with("casty::");
         let actors = registry.all().filter(|actor| !of_casty(actor));
-        Ok(Self { actors: actors.map(|actor| (actor.name.to_owned(), ActorContract::of(actor))).collect_tree() })
+        Ok(Self {
+            has_schemas: true,
+            actors: actors.map(|actor| (actor.name.to_owned(), ActorContract::of(actor))).collect_tree(),
+        })
+    }
+
+    /// Returns whether an earlier release has written the contract. A comparison with it uses fingerprints, which miss some edits.
+    pub fn is_outdated(&self) -> bool {
+        !self.has_schemas
+    }
+
+    /// Returns one line for each message, reply, field or event whose type has unknown parts. An edit of these is not noticed.
+    pub fn unknown_parts(&self) -> Vec<String> {
+        let actors = self.actors.iter().filter(|_| self.has_schemas);
+        actors.flat_map(|(name, actor)| actor.unknown_parts().map(move |line| format!("{name}: {line}"))).collect()
     }
 
     /// Reads a contract from a file.
@@ -91,20 +110,31 @@ impl Contract {
 impl ActorContract {
     fn of(actor: &Registration) -> Self {
         let messages = actor.messages.iter().map(|message| {
-            let (message_shape, reply_shape) = ((message.shape)().to_string(), (message.reply)().to_string());
-            let fingerprint = stable_hash_parts(&[message_shape.as_bytes(), reply_shape.as_bytes()]);
+            let shapes = [(message.shape)(), (message.reply)()];
+            let [message_summary, reply_summary] = shapes.each_ref().map(ToString::to_string);
+            let fingerprint = stable_hash_parts(&[message_summary.as_bytes(), reply_summary.as_bytes()]);
+            let [message_shape, reply_shape] = shapes.map(|shape| shape.schema().to_string());
             ((message.name.to_owned(), message.version), MessageContract { fingerprint, message_shape, reply_shape })
         });
-        let state = actor.entity.and_then(|entity| entity.layout()).map(|layout| StateContract {
-            reader: layout.reader(),
-            shapes: layout
-                .fields
-                .iter()
-                .map(|field| (field.name.to_owned(), (field.shape)().to_string()))
-                .collect_tree(),
-            events: layout.events.map(|events| (events.shape)().to_string()),
+        Self {
+            messages: messages.collect_tree(),
+            state: actor.entity.and_then(|entity| entity.layout()).map(Layout::reader),
+        }
+    }
+
+    /// Returns one line for each schema with unknown parts.
+    fn unknown_parts(&self) -> impl Iterator<Item = String> {
+        let messages = self.messages.iter().flat_map(|((name, _), it)| {
+            [(format!("the message `{name}`"), &it.message_shape), (format!("the reply to `{name}`"), &it.reply_shape)]
         });
-        Self { messages: messages.collect_tree(), state }
+        let state = self.state.iter().flat_map(|Reader { schema, .. }| {
+            let fields = schema.fields.iter().map(|(name, text)| (format!("the field `{name}`"), text));
+            fields.chain(schema.events.iter().map(|text| ("the events".to_owned(), text)))
+        });
+        messages.chain(state).filter_map(|(what, text)| {
+            let parts = Schema::parse(text)?.unknown_parts();
+            (!parts.is_empty()).then(|| format!("in {what}, an edit inside {} is not noticed", parts.join(", ")))
+        })
     }
 }
 
@@ -119,10 +149,15 @@ pub fn check(path: impl AsRef<Path>) -> Result<(), ContractError> {
         return written.map_err(|source| ContractError::File { path: path.to_owned(), source });
     }
     let stored = Contract::read(path)?;
-    match stored == ours {
-        true => Ok(()),
-        false => Err(ContractError::Differs { path: path.to_owned(), changes: stored.changes_to(&ours) }),
+    if stored.is_outdated() {
+        // Unlike `eprintln!`, this is also shown for a test that passes.
+        let _ = writeln!(
+            io::stderr(),
+            "the contract {path:?} is of an earlier release and misses some edits; run with CASTY_CONTRACT=write to write it again"
+        );
     }
+    let changes = stored.changes_to(&ours);
+    if changes.is_empty() { Ok(()) } else { Err(ContractError::Differs { path: path.to_owned(), changes }) }
 }
 
 #[cfg(test)]

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::str::FromStr;
 
-use super::{ActorContract, Contract, ContractError, MessageContract, StateContract};
+use super::text::FORMAT;
+use super::{ActorContract, Contract, ContractError, MessageContract};
 use crate::state::{Reader, StateShape};
 
 impl FromStr for Contract {
@@ -11,13 +12,17 @@ impl FromStr for Contract {
 
     fn from_str(text: &str) -> Result<Self, ContractError> {
         let mut actors: BTreeMap<String, ActorContract> = BTreeMap::new();
-        let mut current = None;
+        let (mut current, mut has_schemas) = (None, false);
         for (at, line) in (1..).zip(text.lines()) {
             let words = line.trim();
             if words.is_empty() || words.starts_with('#') {
                 continue;
             }
             let read = match (words.split_once(' '), &current) {
+                (_, None) if words == FORMAT => {
+                    has_schemas = true;
+                    Some(())
+                }
                 (Some(("actor", name)), _) => {
                     actors.entry(name.to_owned()).or_default();
                     current = Some(name.to_owned());
@@ -28,7 +33,7 @@ impl FromStr for Contract {
             };
             read.ok_or_else(|| ContractError::Line { line: at, text: line.to_owned() })?;
         }
-        Ok(Self { actors })
+        Ok(Self { has_schemas, actors })
     }
 }
 
@@ -51,44 +56,40 @@ impl ActorContract {
             }
             "state" => {
                 let shape = StateShape { version: rest.parse().ok()?, fields: BTreeMap::new(), events: None };
-                let reader = Reader::of(shape);
-                self.state = Some(StateContract { reader, shapes: BTreeMap::new(), events: None });
+                self.state = Some(Reader::of(shape));
             }
-            _ => self.state.as_mut()?.line(kind, rest)?,
+            _ => line_of_state(self.state.as_mut()?, kind, rest)?,
         }
         Some(())
     }
 }
 
-impl StateContract {
-    fn line(&mut self, kind: &str, rest: &str) -> Option<()> {
-        let Self { reader, shapes, events } = self;
-        match kind {
-            "field" => {
-                let (name, rest) = rest.split_once(' ')?;
-                let (fingerprint, shape) = rest.split_once(' ')?;
-                reader.shape.fields.insert(name.to_owned(), u64::from_str_radix(fingerprint, 16).ok()?);
-                shapes.insert(name.to_owned(), shape.to_owned());
-            }
-            "events" => {
-                let (fingerprint, shape) = rest.split_once(' ')?;
-                reader.shape.events = Some(u64::from_str_radix(fingerprint, 16).ok()?);
-                *events = Some(shape.to_owned());
-            }
-            "default" => drop(reader.defaults.replace(rest.to_owned())),
-            "renamed" => {
-                let (before, now) = rest.split_once(' ')?;
-                reader.renamed.insert(before.to_owned(), now.to_owned());
-            }
-            "removed" => drop(reader.removed.replace(rest.to_owned())),
-            "migrate" => {
-                reader.migrated.insert(rest.parse().ok()?);
-            }
-            "upcast" => {
-                reader.upcast.insert(rest.parse().ok()?);
-            }
-            _ => return None,
+fn line_of_state(reader: &mut Reader, kind: &str, rest: &str) -> Option<()> {
+    match kind {
+        "field" => {
+            let (name, rest) = rest.split_once(' ')?;
+            let (fingerprint, shape) = rest.split_once(' ')?;
+            reader.shape.fields.insert(name.to_owned(), u64::from_str_radix(fingerprint, 16).ok()?);
+            reader.schema.fields.insert(name.to_owned(), shape.to_owned());
         }
-        Some(())
+        "events" => {
+            let (fingerprint, shape) = rest.split_once(' ')?;
+            reader.shape.events = Some(u64::from_str_radix(fingerprint, 16).ok()?);
+            reader.schema.events = Some(shape.to_owned());
+        }
+        "default" => drop(reader.defaults.replace(rest.to_owned())),
+        "renamed" => {
+            let (before, now) = rest.split_once(' ')?;
+            reader.renamed.insert(before.to_owned(), now.to_owned());
+        }
+        "removed" => drop(reader.removed.replace(rest.to_owned())),
+        "migrate" => {
+            reader.migrated.insert(rest.parse().ok()?);
+        }
+        "upcast" => {
+            reader.upcast.insert(rest.parse().ok()?);
+        }
+        _ => return None,
     }
+    Some(())
 }

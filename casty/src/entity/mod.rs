@@ -10,6 +10,7 @@
 mod acknowledge;
 pub(crate) mod allocation;
 mod call;
+mod doubts;
 mod entities;
 mod error;
 mod external;
@@ -28,6 +29,7 @@ mod types;
 
 pub use acknowledge::Acknowledge;
 pub use call::{AskEntity, SendEntity};
+pub(crate) use doubts::warn_of_types;
 pub(crate) use entities::RouterRoutes;
 pub use error::EntityTypeError;
 pub(crate) use external::ExternalStore;
@@ -40,6 +42,7 @@ pub(crate) use protocol::{Call, Outcome, RegionMessage, Request, RouterMessage, 
 pub(crate) use region::{Expiry, LiveEntities, Region, Regions, Replies};
 pub(crate) use router::{Router, RouterSettings};
 pub(crate) use settings::EntityOptions;
+pub(crate) use shard::group_of;
 pub use shard::{GROUPS_PER_NODE, SLOTS, shard_of, slot_of};
 pub(crate) use transport::FrameTransport;
 pub(crate) use types::{Declaration, ENTITY_TYPES_MAX, EntityTypes};

@@ -18,7 +18,7 @@ use crate::actor::remote::NoEntity;
 use crate::base::{StableMap, label, line};
 use crate::codec::tag;
 use crate::state::{Layout, StateMismatch};
-use crate::state::{Standing, StateShape};
+use crate::state::{Reader, Schemas, Standing, StateShape};
 
 /// The most entity types of a cluster, including singletons. Entity types are never removed: they stay in the memory
 /// of every node and in every snapshot of the meta group, and each region iterates over all singletons.
@@ -39,6 +39,9 @@ pub(crate) struct Declaration {
     pub(crate) store: Option<String>,
     /// Every shape that the state ever had, the oldest first. Empty if the type has no state.
     pub(crate) state: Vec<StateShape>,
+    /// The schemas of these shapes. The releases before level 1 do not know them, so they are encoded separately.
+    #[serde(skip)]
+    pub(crate) schemas: Schemas,
 }
 
 impl Declaration {
@@ -53,11 +56,12 @@ impl Declaration {
         parts(self) == parts(other)
     }
 
-    /// Returns whether this declaration includes the other one: it may have later shapes of the state. A declaration
+    /// Returns whether this declaration includes the other one: it may have later shapes of the state, and more schemas. A declaration
     /// with state never includes one without state, nor the other way round.
     pub(crate) fn covers(&self, other: &Self) -> bool {
         self.is_of_type(other)
             && self.state.starts_with(&other.state)
+            && other.schemas.iter().all(|(version, schema)| self.schemas.get(version) == Some(schema))
             && (self.state.is_empty() || !other.state.is_empty())
     }
 }
@@ -173,7 +177,10 @@ impl EntityTypes {
         let mut declared = self.declared.write();
         for declaration in declarations {
             let tag = declaration.tag();
-            if declared.get(&tag).is_none_or(|known| known.declaration.state.len() < declaration.state.len()) {
+            if declared
+                .get(&tag)
+                .is_none_or(|known| declaration != known.declaration && declaration.covers(&known.declaration))
+            {
                 let support = self.support(&declaration);
                 warn(&declaration, &support);
                 declared.insert(tag, Declared { declaration, support });
@@ -182,22 +189,33 @@ impl EntityTypes {
         }
     }
 
-    /// Returns `ours` with the shapes that the cluster has `stored` for the type, followed by the shape of this program
-    /// if it is new.
-    pub(crate) fn extended(&self, ours: &Declaration, stored: &[StateShape]) -> Result<Declaration, StateMismatch> {
-        let mut state = stored.to_vec();
-        let layout = self.runner(ours).and_then(EntityType::layout);
-        if compare(layout, stored)? == Standing::Newer {
-            state.extend(layout.map(|layout| layout.reader().shape));
+    /// Returns the declaration that the cluster has `stored`, followed by the shape of this program if it is new. If `with_schemas`,
+    /// adds the schemas of this program too, unless its version has some.
+    pub(crate) fn extended(&self, stored: &Declaration, with_schemas: bool) -> Result<Declaration, StateMismatch> {
+        let mut extended = stored.clone();
+        let reader = self.runner(stored).and_then(EntityType::layout).map(Layout::reader);
+        let standing = compare(reader.as_ref(), stored)?;
+        if let Some(Reader { shape, schema, .. }) = reader {
+            if with_schemas {
+                extended.schemas.entry(shape.version).or_insert(schema);
+            }
+            extended.state.extend((standing == Standing::Newer).then_some(shape));
         }
-        Ok(Declaration { state, ..ours.clone() })
+        Ok(extended)
     }
 
-    /// Returns the declarations whose state has a newer version in this program.
-    pub(crate) fn newer(&self) -> Vec<Declaration> {
+    /// Returns the declarations that lack the version of this program's state or, if `with_schemas`, its schemas.
+    pub(crate) fn incomplete(&self, with_schemas: bool) -> Vec<Declaration> {
         let declared = self.declared.read();
-        let newer = |known: &&Declared| matches!(known.support, Support::Runnable(_, Standing::Newer));
-        declared.values().filter(newer).map(|known| known.declaration.clone()).collect()
+        let is_incomplete = |known: &&Declared| match known.support {
+            Support::Runnable(_, Standing::Newer) => true,
+            Support::Runnable(run, _) => {
+                with_schemas
+                    && run.layout().is_some_and(|layout| !known.declaration.schemas.contains_key(&layout.version))
+            }
+            _ => false,
+        };
+        declared.values().filter(is_incomplete).map(|known| known.declaration.clone()).collect()
     }
 
     /// Returns a receiver that changes with each new entity type and each new shape of a state.
@@ -317,16 +335,16 @@ impl EntityTypes {
 /// Returns whether a program can run a declared type, where `run` is the type's actor in that program.
 fn support(run: Option<&'static dyn EntityType>, declaration: &Declaration) -> Support {
     let Some(run) = run else { return Support::NoActor };
-    match compare(run.layout(), &declaration.state) {
+    match compare(run.layout().map(Layout::reader).as_ref(), declaration) {
         Ok(standing) => Support::Runnable(run, standing),
         Err(why) => Support::WrongState(why),
     }
 }
 
 /// Compares the state of a program with the shapes that were ever stored.
-fn compare(layout: Option<&'static Layout>, stored: &[StateShape]) -> Result<Standing, StateMismatch> {
-    match (layout, stored.last()) {
-        (Some(layout), _) => layout.reader().stands(stored),
+fn compare(reader: Option<&Reader>, stored: &Declaration) -> Result<Standing, StateMismatch> {
+    match (reader, stored.state.last()) {
+        (Some(reader), _) => reader.stands(&stored.state, &stored.schemas),
         (None, None) => Ok(Standing::Current),
         (None, Some(newest)) => Err(StateMismatch::None { stored: newest.version }),
     }
@@ -362,7 +380,7 @@ mod tests {
 
     fn declaration(state: Vec<StateShape>) -> Declaration {
         let (name, actor) = ("account".to_owned(), "bank.Account".to_owned());
-        Declaration { name, actor, shards: 7, single: false, store: None, state }
+        Declaration { name, actor, shards: 7, single: false, store: None, state, schemas: Schemas::new() }
     }
 
     /// A program whose actor has this layout.
@@ -395,7 +413,7 @@ mod tests {
         assert!(matches!(support_of(SECOND, &[&FIRST]), Support::Runnable(_, Standing::Newer)));
         assert!(matches!(support_of(OTHER, &[&FIRST]), Support::WrongState(StateMismatch::SameVersion { .. })));
         assert!(matches!(support(None, &declaration(Vec::new())), Support::NoActor));
-        assert_eq!(compare(None, &[FIRST.reader().shape]), Err(StateMismatch::None { stored: 1 }));
+        assert_eq!(compare(None, &declaration(vec![FIRST.reader().shape])), Err(StateMismatch::None { stored: 1 }));
     }
 
     #[test]

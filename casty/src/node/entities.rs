@@ -6,19 +6,20 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 
 use super::control::{ControlMessage, WORD_BYTES_MAX};
 use super::inner::Inner;
 use super::meta::{Command, Verdict};
 use crate::actor::Actor;
 use crate::actor::registration::Registry;
-use crate::base::{NodeKey, label, line};
+use crate::base::{Level, NodeKey, label, line};
 use crate::codec::encode;
 use crate::entity::{
     Acknowledge, Declaration, ENTITY_TYPES_MAX, Entities, EntityOptions, EntityTypeError, FrameTransport, Router,
-    SLOTS, TypeNeeds,
+    SLOTS, TypeNeeds, warn_of_types,
 };
+use crate::state::Schemas;
 
 /// How long `start` tries to reach the meta group.
 const DECLARE_MAX: Duration = Duration::from_secs(30);
@@ -26,6 +27,9 @@ const DECLARE_MAX: Duration = Duration::from_secs(30);
 /// The largest declaration, encoded: half of the control frame that carries it. A declaration has the shape of every version of
 /// the state. This is enough for a thousand versions of a state with 20 fields.
 const DECLARATION_BYTES_MAX: usize = WORD_BYTES_MAX / 2;
+
+/// The most that the schemas of a declaration take, encoded. Later versions are compared by their fingerprints.
+const SCHEMAS_BYTES_MAX: usize = WORD_BYTES_MAX / 4;
 
 /// How many shards an entity type has by default.
 const SHARDS_DEFAULT: u32 = 100;
@@ -140,6 +144,8 @@ impl<A: Actor> StartEntities<A> {
     /// If the state of the program does not match what the cluster has stored, `start` fails and names the field and the
     /// version, unless the program [declares the change](crate::guide::state#versions). Programs of an earlier and a
     /// later version may run side by side.
+    ///
+    /// If a type of the actor has values that [would not read back](crate::guide::state#types), `start` only logs a warning.
     pub async fn start(self) -> Result<Entities<A>, EntityTypeError> {
         let shards = self.start.shards;
         let (router, name) = self.start.run(A::NAME, false).await?;
@@ -173,13 +179,22 @@ impl StartType {
             if shards == 0 || shards > SLOTS {
                 return Err(EntityTypeError::Shards { name, shards, max: SLOTS });
             }
-            let declaration = Declaration { name, actor: actor.to_owned(), shards, single, store, state: Vec::new() };
+            let declaration = Declaration {
+                name,
+                actor: actor.to_owned(),
+                shards,
+                single,
+                store,
+                state: Vec::new(),
+                schemas: Schemas::new(),
+            };
             let needs = TypeNeeds { entity_type: declaration.tag(), values: needs };
             let needs = inner.entity_types.needs().start(needs, inner.system.env().provided());
             for member in inner.links.cluster().map(|cluster| cluster.members()).unwrap_or_default() {
                 inner.report_needs(member.key, vec![needs.clone()]);
             }
             inner.declare(&declaration, options).await?;
+            Registry::get_or_load().get(actor).into_iter().for_each(|actor| warn_of_types(&declaration.name, actor));
             Ok((inner.router.clone(), declaration.name))
         }
         .boxed()
@@ -207,40 +222,70 @@ impl Inner {
             }
             self.entity_types.settings(ours.tag()).apply(options);
             let until = Instant::now() + DECLARE_MAX;
-            let mut stored = Vec::new();
+            let mut with_schemas = timeout_at(until, self.first_rise()).await.unwrap_or(0) >= Level::SCHEMAS;
+            let mut stored = Declaration { state: Vec::new(), schemas: Schemas::new(), ..ours.clone() };
             loop {
                 let refused = |why| EntityTypeError::State { name: ours.name.clone(), actor: ours.actor.clone(), why };
-                let proposed = self.entity_types.extended(ours, &stored).map_err(refused)?;
+                let mut proposed = self.entity_types.extended(&stored, with_schemas).map_err(refused)?;
                 fits(&proposed)?;
-                match self.agree(&Command::Declare(proposed.clone()), until).await {
+                if encode(&proposed.schemas).map_or(usize::MAX, |encoded| encoded.len()) > SCHEMAS_BYTES_MAX {
+                    tracing::warn!(entity_type = %label(&ours.name), "the schemas of a state are too large to store, so edits of nested types may not be noticed");
+                    proposed.schemas.clone_from(&stored.schemas);
+                }
+                let command = match with_schemas {
+                    true => Command::DeclareSchemas(proposed.clone(), proposed.schemas.clone()),
+                    false => Command::Declare(proposed.clone()),
+                };
+                stored = match self.agree(&command, until).await {
                     Some(Verdict::Agreed) => {
                         self.entity_types.learn([proposed]);
                         return Ok(());
                     }
-                    Some(Verdict::Conflict(theirs)) if theirs.is_of_type(ours) => stored = theirs.state,
-                    Some(Verdict::Conflict(theirs)) => return Err(conflict(ours, &theirs)),
+                    Some(Verdict::Conflict(theirs)) => theirs,
+                    Some(Verdict::Declared(theirs, schemas)) => {
+                        with_schemas = true;
+                        Declaration { schemas, ..theirs }
+                    }
                     // A declaration is refused this way only if the cluster has the largest number of entity types.
                     Some(Verdict::Overtaken) => {
                         return Err(EntityTypeError::TooMany { name: ours.name.clone(), max: ENTITY_TYPES_MAX });
                     }
                     _ => return Err(EntityTypeError::Unavailable { name: ours.name.clone(), after: DECLARE_MAX }),
+                };
+                if !stored.is_of_type(ours) {
+                    return Err(conflict(ours, &stored));
                 }
             }
         }
         .boxed()
     }
 
-    /// Declares the state shapes of this program that are newer than those of the cluster, until the node stops. This node can
-    /// run the entities of such a type only after the cluster has agreed.
-    pub(super) async fn declare_newer(self: Arc<Self>) {
-        let mut learned = self.entity_types.learned();
+    /// Declares what the cluster lacks of this program's state, until the node stops: a newer version, or the schemas after the level
+    /// has risen. This node can run the entities of a newer version only after the cluster has agreed.
+    pub(super) async fn complete_declarations(self: Arc<Self>) {
+        let (mut learned, mut agreed) = (self.entity_types.learned(), self.watch_topology());
         loop {
-            for declaration in self.entity_types.newer() {
-                if let Err(error) = self.declare(&declaration, EntityOptions::default()).await {
-                    tracing::warn!(entity_type = %label(&declaration.name), error = %line(&error), "cannot declare the state of this program");
+            let (with_schemas, mut is_complete) = (self.level() >= Level::SCHEMAS, true);
+            for declaration in self.entity_types.incomplete(with_schemas) {
+                match self.declare(&declaration, EntityOptions::default()).await {
+                    Ok(()) => {
+                        tracing::info!(entity_type = %label(&declaration.name), "the cluster has stored the shape of this program's state")
+                    }
+                    Err(error) => {
+                        is_complete &= !matches!(error, EntityTypeError::Unavailable { .. });
+                        tracing::warn!(entity_type = %label(&declaration.name), error = %line(&error), "cannot declare the state of this program");
+                    }
                 }
             }
-            if learned.changed().await.is_err() {
+            let risen =
+                agreed.wait_for(|topology| topology.as_ref().is_some_and(|it| it.level().number >= Level::SCHEMAS));
+            let is_open = tokio::select! {
+                biased;
+                changed = learned.changed() => changed.is_ok(),
+                risen = risen, if !with_schemas => risen.is_ok(),
+                () = std::future::ready(()), if !is_complete => true,
+            };
+            if !is_open {
                 return;
             }
         }
@@ -268,7 +313,21 @@ fn conflict(ours: &Declaration, theirs: &Declaration) -> EntityTypeError {
             false => format!("the actor `{actor}` and {shards} shards{place}"),
         }
     };
-    EntityTypeError::Conflict { name: ours.name.clone(), theirs: describe(theirs), ours: describe(ours) }
+    let has_moved = ours.is_of_type(&Declaration { actor: ours.actor.clone(), ..theirs.clone() });
+    let remedy = if has_moved {
+        format!(" (if the actor was moved or renamed, write `{}`)", names_of(&theirs.actor))
+    } else {
+        String::new()
+    };
+    EntityTypeError::Conflict { name: ours.name.clone(), theirs: describe(theirs), ours: describe(ours) + &remedy }
+}
+
+/// Returns the attribute that gives an actor this wire name, and its messages the names that they had with it.
+fn names_of(actor: &str) -> String {
+    match actor.rsplit_once("::") {
+        Some((module, _)) => format!("#[actor(name = {actor:?}, messages = {module:?})]"),
+        None => format!("#[actor(name = {actor:?})]"),
+    }
 }
 
 #[cfg(test)]
@@ -285,7 +344,7 @@ mod tests {
         let of = |versions: u32| {
             let (name, actor) = ("account".to_owned(), "bank.Account".to_owned());
             let state = (1..=versions).map(shape).collect();
-            Declaration { name, actor, shards: 9, single: false, store: None, state }
+            Declaration { name, actor, shards: 9, single: false, store: None, state, schemas: Schemas::new() }
         };
         assert_eq!(fits(&of(500)), Ok(()));
         let error = fits(&of(5_000)).unwrap_err();

@@ -3,14 +3,20 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use tokio::time::{Instant, timeout_at};
+
 use super::control::ControlMessage;
 use super::inner::Inner;
+use super::meta::Topology;
 use super::{Node, NodeConfig};
 use crate::base::{Level, NodeKey, label, line};
 use crate::storage::durably;
 
 /// The default of [`NodeConfig::level_after`].
 const RISE_DELAY: Duration = Duration::from_secs(3_600);
+
+/// How long the start of an entity type waits for the first rise of a new cluster.
+const FIRST_RISE_MAX: Duration = Duration::from_secs(5);
 
 /// The levels that a node can read and allows.
 #[derive(Clone, Copy, Debug)]
@@ -57,14 +63,39 @@ impl NodeConfig {
 }
 
 impl Node {
-    /// Returns the level of the cluster, as far as this node knows. Level 0 is what release 0.1.0 can read.
+    /// Returns the level of the cluster, as far as this node knows. Every release can read level 0.
     /// [`NodeConfig::level_max`] says what levels are for.
     pub fn level(&self) -> u16 {
-        self.inner.topology().map_or(0, |topology| topology.level().number)
+        self.inner.level()
     }
 }
 
 impl Inner {
+    pub(super) fn level(&self) -> u16 {
+        self.topology().map_or(0, |topology| topology.level().number)
+    }
+
+    /// Returns the highest level that the log of the meta group may contain. Without a leader, this node may not have applied it.
+    pub(super) fn prepared_level(&self) -> u16 {
+        self.stores.level().map_or(0, |(level, _)| level).max(self.level())
+    }
+
+    /// Returns the level, after the cluster has begun. If the cluster is about to rise for the first time, waits for that.
+    pub(super) async fn first_rise(&self) -> u16 {
+        let mut agreed = self.watch_topology();
+        let _ = agreed.wait_for(Option::is_some).await;
+        // This node does not learn that another one has set `level_max`.
+        let until = *self.reconciler.first_rise_by.get_or_init(|| Instant::now() + FIRST_RISE_MAX);
+        let is_older =
+            |node: &NodeKey| self.links.reaches(*node) && self.common_level(*node).is_none_or(|level| level == 0);
+        let may_rise = self.levels.newest.min(self.levels.max) > 0 && self.rise_after().is_zero();
+        let is_over = |it: &Arc<Topology>| it.level().number > 0 || it.nodes().keys().any(is_older);
+        if may_rise {
+            let _ = timeout_at(until, agreed.wait_for(|topology| topology.as_ref().is_none_or(is_over))).await;
+        }
+        self.level()
+    }
+
     /// Returns the newest level that both this node and `node` can read. `None` if there is no link to `node`, or its release has
     /// no levels.
     pub(super) fn common_level(&self, node: NodeKey) -> Option<u16> {

@@ -7,7 +7,7 @@ use super::Node;
 use crate::actor::remote::{Addressed, SpawnArgs};
 use crate::actor::{ActorRef, AskFailure};
 use crate::base::{NodeId, label, line};
-use crate::codec::{DecodeError, EncodeError, decode, encode};
+use crate::codec::{DecodeError, EncodeError, decode, encode, encode_value};
 use crate::remote::{Refusal, spawn_on};
 
 impl Node {
@@ -41,7 +41,7 @@ impl Node {
         node: impl Into<NodeId>,
         args: impl SpawnArgs<A>,
     ) -> Result<ActorRef<A>, SpawnOnError> {
-        let address = self.spawn_encoded(node.into(), A::NAME, encode(&args)?).await?;
+        let address = self.spawn_encoded(node.into(), A::NAME, encode_value(&args)?).await?;
         let _inside = self.env().enter();
         Ok(decode(&address)?)
     }

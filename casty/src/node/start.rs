@@ -122,7 +122,7 @@ fn start_tasks(inner: &Arc<Inner>) {
     inner.spawn(inner.clone().reconcile());
     inner.spawn(inner.clone().measure());
     inner.spawn(inner.clone().end_on_store_failure());
-    inner.spawn(inner.clone().declare_newer());
+    inner.spawn(inner.clone().complete_declarations());
     inner.spawn(inner.clone().warn_if_waiting());
     inner.spawn(inner.clone().expire_machine_senders());
 }

@@ -43,6 +43,8 @@ impl ReplySink for AnswerSink {
                 let reason = "the reply is nested too deeply; reply in parts, or as text".to_owned();
                 End::Failure(AskFailure::Unknown { reason })
             }
+            // An actor cannot undo its handler.
+            SinkReply::Unsupported(error) => End::Failure(AskFailure::Unknown { reason: error.to_string() }),
             SinkReply::Stopped => End::Failure(AskFailure::Stopped),
             SinkReply::Displaced => End::Failure(AskFailure::MailboxFull),
         };

@@ -64,4 +64,8 @@ impl<A: State> Persistent for A {
         self.set_state(kept);
         Ok(())
     }
+
+    fn save_default(field: &str, saver: &mut Saver<'_>) -> Result<(), EncodeError> {
+        A::Kept::save_default(field, saver)
+    }
 }

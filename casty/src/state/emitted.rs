@@ -6,8 +6,8 @@ use super::recorded::RecordError;
 use super::saver::{Captured, Saver};
 use super::{EventSourced, Layout};
 use crate::base::stable_hash;
-use crate::codec::EncodeError;
-use crate::codec::events::add_event;
+use crate::codec::events::add_encoded;
+use crate::codec::{EncodeError, Format, Use};
 use crate::state::Persistent;
 
 /// The largest state, in bytes, that debug builds check for changes made without an event.
@@ -40,15 +40,26 @@ impl Emitted {
         A::Event: Serialize,
     {
         self.check(|saver| actor.save(saver));
-        if let Err(error) = add_event(&event, &mut self.events) {
-            let error = if error.is_too_deep() { error.into() } else { RecordError::RuleBroken(error.to_string()) };
-            self.error.get_or_insert(error);
-        }
-        self.count += 1;
+        let mut bytes = Vec::new();
+        let encoded = format_of_events(A::LAYOUT).encode(&event, Use::Event, &mut bytes);
+        self.add(encoded.map(|()| bytes));
         actor.apply(event);
         if self.fingerprint.is_some() {
             self.watch(|saver| actor.save(saver));
         }
+    }
+
+    /// Records an encoded event, or why it cannot be encoded.
+    fn add(&mut self, event: Result<Vec<u8>, EncodeError>) {
+        if let Err(error) = event.and_then(|event| add_encoded(&event, &mut self.events)) {
+            let is_refusal = error.is_too_deep() || error.is_unsupported;
+            self.error.get_or_insert(if is_refusal {
+                error.into()
+            } else {
+                RecordError::RuleBroken(error.to_string())
+            });
+        }
+        self.count += 1;
     }
 
     /// Starts to check that only events change the state that `save` saves. Does nothing in release builds.
@@ -84,9 +95,13 @@ impl Emitted {
     }
 }
 
+fn format_of_events(layout: &Layout) -> &'static Format {
+    layout.events.map_or_else(Format::unchecked, |events| Format::of(events.shape))
+}
+
 /// Returns a fingerprint of the state, or `None` if the state is too large to check.
 fn fingerprint(save: impl FnOnce(&mut Saver<'_>) -> Result<(), EncodeError>) -> Option<u64> {
-    let mut captured = Captured::new(Layout::NONE.version);
+    let mut captured = Captured::new(&Layout::NONE);
     captured.capture(save).ok()?;
     let bytes = captured.encode().ok()?;
     (bytes.len() <= WATCHED_BYTES_MAX).then(|| stable_hash(&bytes))

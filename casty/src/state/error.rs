@@ -33,7 +33,7 @@ pub enum StateError {
     /// The stored state lacks a field of this program.
     #[error(
         "cannot read version {stored} of the state of `{of}`: it has no field `{field}`; add `default({field})`, \
-         `renamed({field} = …)` or `migrate({stored} = …)`"
+         `renamed({field} = …)` or `migrate({stored} = …)`, or use `take_or` in a migration"
     )]
     Missing {
         /// The Rust type.

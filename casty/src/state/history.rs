@@ -2,9 +2,11 @@
 
 use bytes::Bytes;
 
+use super::Layout;
 use super::emitted::EmittedEvents;
 use super::recorded::{RecordError, RecordLimits};
 use super::saver::{Captured, Saver};
+use crate::base::line;
 use crate::codec::events::count_events;
 use crate::codec::fields::{ChangeBytes, StateBytes};
 use crate::codec::{DecodeError, EncodeError};
@@ -12,7 +14,7 @@ use crate::codec::{DecodeError, EncodeError};
 /// A snapshot of the state, and the events after it.
 #[derive(Debug)]
 pub(crate) struct History {
-    version: u32,
+    layout: &'static Layout,
     snapshot_every: u32,
     /// The number of events after which the next snapshot is due.
     next_snapshot_at: usize,
@@ -29,25 +31,20 @@ pub(crate) struct History {
 impl History {
     /// Creates the history of a state that is stored in this version.
     pub(super) fn stored(
-        version: u32,
+        layout: &'static Layout,
         snapshot_every: u32,
         snapshot: Bytes,
         records: Vec<Bytes>,
     ) -> Result<Self, DecodeError> {
         let count = records.iter().map(|events| count_events(events)).sum::<Result<_, _>>()?;
         let next_snapshot_at = snapshot_every as usize;
-        Ok(Self { version, snapshot_every, next_snapshot_at, snapshot, stored: true, records, count })
+        Ok(Self { layout, snapshot_every, next_snapshot_at, snapshot, stored: true, records, count })
     }
 
     /// Creates the history of a state that is not stored yet, or is stored in an older version.
-    pub(super) fn unstored(
-        version: u32,
-        snapshot_every: u32,
-        save: impl FnOnce(&mut Saver<'_>) -> Result<(), EncodeError>,
-    ) -> Result<Self, EncodeError> {
-        let snapshot = encode_state(version, save)?.into();
+    pub(super) fn unstored(layout: &'static Layout, snapshot_every: u32, snapshot: Bytes) -> Self {
         let next_snapshot_at = snapshot_every as usize;
-        Ok(Self { version, snapshot_every, next_snapshot_at, snapshot, stored: false, records: Vec::new(), count: 0 })
+        Self { layout, snapshot_every, next_snapshot_at, snapshot, stored: false, records: Vec::new(), count: 0 }
     }
 
     /// Returns the last snapshot, and the events after it.
@@ -55,8 +52,8 @@ impl History {
         (self.snapshot.clone(), &self.records)
     }
 
-    /// Returns the next record, encoded. If a snapshot is due but the state is too large for it, the record holds the
-    /// events instead, and the next snapshot is due after another `snapshot_every` events.
+    /// Returns the next record, encoded. If a snapshot is due but the state is too large for it or would not read back, the
+    /// record holds the events instead, and the next snapshot is due after another `snapshot_every` events.
     pub(super) fn next_record(
         &mut self,
         emitted: EmittedEvents,
@@ -68,12 +65,19 @@ impl History {
             return Ok(None);
         }
         if !self.stored || self.count + count >= self.next_snapshot_at {
-            let state = encode_state(self.version, save)?;
-            match if self.stored { limits.check(state.len()) } else { limits.check_first_snapshot(state.len()) } {
+            let mut captured = Captured::new(self.layout);
+            captured.capture(save)?;
+            let state = captured.encode()?;
+            let fits = if self.stored { limits.check(state.len()) } else { limits.check_first_snapshot(state.len()) };
+            match captured.check().map_err(RecordError::from).and(fits) {
                 Ok(()) => return self.replace_snapshot(state).map(Some),
-                Err(too_large) if !self.stored => return Err(too_large),
-                Err(_) => self.next_snapshot_at = self.count + count + self.snapshot_every as usize,
+                Err(error) if !self.stored => return Err(error),
+                Err(RecordError::TooLarge { .. }) => {}
+                Err(error) => {
+                    tracing::warn!(error = %line(&error), "cannot store a snapshot; the entity keeps its events")
+                }
             }
+            self.next_snapshot_at = self.count + count + self.snapshot_every as usize;
         }
         limits.check(events.len())?;
         let change = ChangeBytes::Events(&events).encode()?;
@@ -91,15 +95,6 @@ impl History {
     }
 }
 
-fn encode_state(
-    version: u32,
-    save: impl FnOnce(&mut Saver<'_>) -> Result<(), EncodeError>,
-) -> Result<Vec<u8>, EncodeError> {
-    let mut captured = Captured::new(version);
-    captured.capture(save)?;
-    captured.encode()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -113,6 +108,12 @@ mod tests {
 
     fn save(total: &u64) -> impl FnOnce(&mut Saver<'_>) -> Result<(), EncodeError> {
         move |saver| saver.field("total", total)
+    }
+
+    fn state(total: u64) -> Bytes {
+        let mut captured = Captured::new(&Layout::NONE);
+        captured.capture(save(&total)).unwrap();
+        captured.encode().unwrap().into()
     }
 
     fn limits(record: usize) -> RecordLimits {
@@ -130,31 +131,31 @@ mod tests {
 
     #[test]
     fn the_first_record_and_every_nth_event_make_a_snapshot() {
-        let mut history = History::unstored(1, 4, save(&0)).unwrap();
+        let mut history = History::unstored(&Layout::NONE, 4, state(0));
         assert!(history.next_record(emitted(&[]), save(&0), limits(0)).unwrap().is_none());
         let records = [(&[1][..], 1), (&[1, 1], 3), (&[2], 5), (&[1], 6), (&[4], 10)];
         let kinds = records.map(|(numbers, total)| is_snapshot(&record(&mut history, numbers, total)));
         assert_eq!(kinds, [true, false, false, true, false]);
         let (snapshot, events) = history.snapshot_and_events();
-        assert_eq!(snapshot, encode_state(1, save(&6)).unwrap());
+        assert_eq!(snapshot, state(6));
         assert_eq!(events, [emitted(&[4]).events]);
     }
 
     #[test]
     fn stored_events_count_towards_the_next_snapshot() {
-        let stored = || (Bytes::from(encode_state(1, save(&0)).unwrap()), vec![Bytes::from(emitted(&[1, 2]).events)]);
+        let stored = || (state(0), vec![Bytes::from(emitted(&[1, 2]).events)]);
         let (snapshot, records) = stored();
-        let mut history = History::stored(1, 4, snapshot, records).unwrap();
+        let mut history = History::stored(&Layout::NONE, 4, snapshot, records).unwrap();
         assert!(!is_snapshot(&record(&mut history, &[3], 6)));
         assert!(is_snapshot(&record(&mut history, &[4], 10)));
         let (snapshot, mut records) = stored();
         records.push(Bytes::from_static(&[9]));
-        assert!(History::stored(1, 4, snapshot, records).is_err(), "a damaged record");
+        assert!(History::stored(&Layout::NONE, 4, snapshot, records).is_err(), "a damaged record");
     }
 
     #[test]
     fn snapshot_every_1_makes_every_record_a_snapshot() {
-        let mut history = History::unstored(1, 1, save(&0)).unwrap();
+        let mut history = History::unstored(&Layout::NONE, 1, state(0));
         assert!((1..4).all(|total| is_snapshot(&record(&mut history, &[1], total))));
         assert!(history.snapshot_and_events().1.is_empty());
     }
@@ -162,7 +163,7 @@ mod tests {
     #[test]
     fn a_state_too_large_for_a_snapshot_is_recorded_as_events() {
         let large = |saver: &mut Saver<'_>| saver.field("total", &[7_u8; 100][..]);
-        let mut history = History::unstored(1, 2, save(&0)).unwrap();
+        let mut history = History::unstored(&Layout::NONE, 2, state(0));
         record(&mut history, &[1], 1);
         let kinds = [1, 2, 3, 4, 5]
             .map(|_| is_snapshot(&history.next_record(emitted(&[1]), large, limits(50)).unwrap().unwrap()));
@@ -176,7 +177,7 @@ mod tests {
 
     #[test]
     fn the_first_snapshot_of_a_version_may_be_larger() {
-        let mut history = History::unstored(2, 2, save(&0)).unwrap();
+        let mut history = History::unstored(&Layout::NONE, 2, state(0));
         let large = |saver: &mut Saver<'_>| saver.field("total", &[7_u8; 100][..]);
         let next = |history: &mut History, overhead| {
             history.next_record(emitted(&[1]), large, RecordLimits { overhead, record: 50, snapshot: 200 })
@@ -188,7 +189,7 @@ mod tests {
 
     #[test]
     fn a_record_over_the_limit_is_refused() {
-        let mut history = History::unstored(1, 3, save(&0)).unwrap();
+        let mut history = History::unstored(&Layout::NONE, 3, state(0));
         let refused = |history: &mut History| {
             let next = history.next_record(emitted(&[5]), save(&6), limits(1));
             assert!(matches!(next, Err(RecordError::TooLarge { bytes: 2.., max: 1 })), "{next:?}");
@@ -197,10 +198,7 @@ mod tests {
         record(&mut history, &[1], 1);
         refused(&mut history);
         record(&mut history, &[2, 3], 6);
-        assert_eq!(
-            history.snapshot_and_events(),
-            (encode_state(1, save(&1)).unwrap().into(), &[emitted(&[2, 3]).events.into()][..])
-        );
+        assert_eq!(history.snapshot_and_events(), (state(1), &[emitted(&[2, 3]).events.into()][..]));
         refused(&mut history);
     }
 }

@@ -1,6 +1,6 @@
 //! The layout of an actor type's state.
 
-use super::{OldState, StateError};
+use super::OldState;
 use crate::base::BoxError;
 use crate::codec::Shape;
 
@@ -50,30 +50,13 @@ impl Layout {
     /// The layout of an actor without persistent fields.
     pub const NONE: Self = Self { version: 1, fields: &[], renamed: &[], removed: &[], migrations: &[], events: None };
 
-    /// Upgrades state of this version or an older one to this version. Defaults are filled in later, by
-    /// [`Persistent::load`](super::Persistent::load).
-    pub(super) fn upgrade(&self, state: &mut OldState) -> Result<(), StateError> {
-        let stored = state.version();
-        if stored > self.version {
-            return Err(StateError::Newer { of: state.of(), stored, version: self.version });
-        }
-        for from in stored..self.version {
-            if let Some(migrate) = self.migration(from) {
-                migrate(state).map_err(|why| StateError::Migration { of: state.of(), from, why: why.to_string() })?;
-            }
-        }
-        if stored < self.version {
-            self.renamed.iter().for_each(|(now, before)| state.rename(before, now));
-            self.removed.iter().for_each(|field| state.remove(field));
-        }
-        match state.names().find(|name| !self.fields.iter().any(|field| field.name == *name)) {
-            Some(unknown) => Err(StateError::Unknown { of: state.of(), field: unknown.to_owned(), stored }),
-            None => Ok(()),
-        }
+    /// Returns the name that a field of an earlier version has after all renames.
+    pub(super) fn name_today<'a>(&self, name: &'a str) -> &'a str {
+        let renamed = |name: &&'a str| self.renamed.iter().find(|(_, before)| before == name).map(|(now, _)| *now);
+        std::iter::successors(Some(name), renamed).take(self.renamed.len() + 1).last().unwrap_or(name)
     }
 
-    /// Returns the migration from version `from` to the next one.
-    fn migration(&self, from: u32) -> Option<Migration> {
-        self.migrations.iter().find(|(version, _)| *version == from).map(|(_, migrate)| *migrate)
+    pub(super) fn field(&self, name: &str) -> Option<&'static FieldOf> {
+        self.fields.iter().find(|field| field.name == name)
     }
 }

@@ -30,7 +30,7 @@ pub use persistent::Persistent;
 pub(crate) use recorded::{RecordError, RecordLimits, RecordedState};
 use saver::Captured;
 pub use shape::StateMismatch;
-pub(crate) use shape::{Reader, Standing};
+pub(crate) use shape::{Reader, Schemas, Standing, StateSchema};
 
 // Generated code and the modules above use these.
 #[doc(hidden)]
@@ -43,10 +43,11 @@ pub use self::{
 
 use crate::codec::EncodeError;
 
-/// Encodes the persistent fields of `actor`.
+/// Encodes the persistent fields of `actor`. Fails if a field would not read back.
 pub fn save<A: Persistent>(actor: &A) -> Result<Vec<u8>, EncodeError> {
-    let mut captured = Captured::new(A::LAYOUT.version);
+    let mut captured = Captured::new(A::LAYOUT);
     captured.capture(|saver| actor.save(saver))?;
+    captured.check()?;
     captured.encode()
 }
 
@@ -59,16 +60,21 @@ pub fn restore<A: Persistent>(actor: &mut A, bytes: impl Into<Bytes>) -> Result<
 /// Replaces the persistent fields of `actor` like [`restore`], and then applies the events of `records`, which follow the
 /// state. If an event cannot be applied, the actor has an incomplete state, and the caller must drop it.
 pub(super) fn rebuild<A: Persistent>(actor: &mut A, bytes: &Bytes, records: &[Bytes]) -> Result<bool, StateError> {
-    let (mut state, stored) = open(bytes, std::any::type_name::<A>(), A::LAYOUT)?;
+    let (mut state, stored) = open(bytes, std::any::type_name::<A>(), A::LAYOUT, A::save_default)?;
     actor.load(&mut state)?;
     events::replay(actor, stored, records)?;
     Ok(stored == A::LAYOUT.version)
 }
 
 /// Decodes state and upgrades it to this layout. Also returns the version that was stored.
-fn open(bytes: &Bytes, of: &'static str, layout: &Layout) -> Result<(OldState, u32), StateError> {
-    let mut state = OldState::decode(bytes, of)?;
+fn open(
+    bytes: &Bytes,
+    of: &'static str,
+    layout: &'static Layout,
+    save_default: old::SaveDefault,
+) -> Result<(OldState, u32), StateError> {
+    let mut state = OldState::decode(bytes, of, layout, save_default)?;
     let stored = state.version();
-    layout.upgrade(&mut state)?;
+    state.upgrade()?;
     Ok((state, stored))
 }

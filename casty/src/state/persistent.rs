@@ -23,6 +23,12 @@ pub trait Persistent: Sized {
     /// keeps its fields.
     fn load(&mut self, state: &mut OldState) -> Result<(), StateError>;
 
+    /// Passes the default of a field to `saver`, if the field has one.
+    #[doc(hidden)]
+    fn save_default(_field: &str, _saver: &mut Saver<'_>) -> Result<(), EncodeError> {
+        Ok(())
+    }
+
     /// Applies an encoded event. `stored` is the version of the layout that recorded it.
     fn replay(&mut self, _stored: u32, _event: &[u8]) -> Result<(), StateError> {
         Err(StateError::NoEvents { of: std::any::type_name::<Self>() })

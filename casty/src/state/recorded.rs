@@ -11,7 +11,17 @@ use crate::codec::{DecodeError, EncodeError};
 
 /// The state as of the last record.
 #[derive(Debug)]
-pub(crate) enum RecordedState {
+pub(crate) struct RecordedState {
+    kind: Kind,
+    /// What the entity was loaded from, as long as nothing is recorded and its state in memory would not read back.
+    loaded: Option<Box<Loaded>>,
+}
+
+/// The stored state of an entity, if it has one, and the events after it.
+pub(crate) type Loaded = (Option<Bytes>, Vec<Bytes>);
+
+#[derive(Debug)]
+enum Kind {
     /// The fields of a state without events.
     Fields(Captured),
     /// The last snapshot, and the events after it.
@@ -68,38 +78,41 @@ fn within(bytes: usize, max: usize) -> Result<(), RecordError> {
 }
 
 impl RecordedState {
-    /// Creates the recorded state of an entity that was just loaded. `stored` is its stored snapshot with the events after
-    /// it, or `None` if nothing is stored in the version of `layout`. `save` saves the loaded state.
+    /// Creates the recorded state of an entity that was just loaded. `is_current` says whether it is stored in the version of
+    /// `layout`. `save` saves the loaded state.
     pub(crate) fn new(
-        layout: &Layout,
-        stored: Option<(Bytes, Vec<Bytes>)>,
+        layout: &'static Layout,
+        loaded: Loaded,
+        is_current: bool,
         save: impl FnOnce(&mut Saver<'_>) -> Result<(), EncodeError>,
     ) -> Result<Self, BoxError> {
-        let version = layout.version;
-        Ok(match (layout.events, stored) {
-            (Some(EventsOf { snapshot_every, .. }), Some((snapshot, records))) => {
-                Self::Events(History::stored(version, snapshot_every, snapshot, records)?)
-            }
-            (Some(EventsOf { snapshot_every, .. }), None) => {
-                Self::Events(History::unstored(version, snapshot_every, save)?)
-            }
-            (None, stored) => {
-                let mut captured = Captured::new(version);
-                captured.capture(save)?;
-                if stored.is_some() {
-                    captured.mark_stored();
-                }
-                Self::Fields(captured)
-            }
-        })
+        if let (Some(EventsOf { snapshot_every, .. }), Some(snapshot), true) = (layout.events, &loaded.0, is_current) {
+            let history = History::stored(layout, snapshot_every, snapshot.clone(), loaded.1)?;
+            return Ok(Self { kind: Kind::Events(history), loaded: None });
+        }
+        let mut captured = Captured::new(layout);
+        captured.capture(save)?;
+        if is_current {
+            captured.mark_stored();
+        }
+        let loaded = captured.check().is_err().then(|| Box::new(loaded));
+        let kind = match layout.events {
+            Some(events) => Kind::Events(History::unstored(layout, events.snapshot_every, captured.encode()?.into())),
+            None => Kind::Fields(captured),
+        };
+        Ok(Self { kind, loaded })
     }
 
-    /// Returns the last recorded state, and the events after it.
-    pub(crate) fn snapshot_and_events(&self) -> Result<(Bytes, &[Bytes]), EncodeError> {
-        match self {
-            Self::Fields(captured) => Ok((captured.encode()?.into(), &[])),
-            Self::Events(history) => Ok(history.snapshot_and_events()),
-        }
+    /// Returns the last recorded state, and the events after it. Without a state, the entity has the values from `new`.
+    pub(crate) fn snapshot_and_events(&self) -> Result<(Option<Bytes>, &[Bytes]), EncodeError> {
+        Ok(match (&self.loaded, &self.kind) {
+            (Some(loaded), _) => (loaded.0.clone(), &loaded.1),
+            (None, Kind::Fields(captured)) => (Some(captured.encode()?.into()), &[]),
+            (None, Kind::Events(history)) => {
+                let (snapshot, events) = history.snapshot_and_events();
+                (Some(snapshot), events)
+            }
+        })
     }
 
     /// Returns the next record, encoded, for a handler that has ended; `None` if it changed nothing. `save` saves the
@@ -110,9 +123,11 @@ impl RecordedState {
         save: impl FnOnce(&mut Saver<'_>) -> Result<(), EncodeError>,
         limits: RecordLimits,
     ) -> Result<Option<Vec<u8>>, RecordError> {
-        match self {
-            Self::Fields(captured) => captured.next_record(save, limits),
-            Self::Events(history) => history.next_record(emitted, save, limits),
-        }
+        let record = match &mut self.kind {
+            Kind::Fields(captured) => captured.next_record(save, limits)?,
+            Kind::Events(history) => history.next_record(emitted, save, limits)?,
+        };
+        self.loaded.take_if(|_| record.is_some());
+        Ok(record)
     }
 }

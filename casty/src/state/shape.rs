@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Layout;
 use crate::base::CollectTree;
+use crate::codec::Fit;
 
 /// The shape of the state that one version of a program stores: the fingerprints of its fields and of its events.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -18,6 +19,17 @@ pub struct StateShape {
     /// The fingerprint of the shape of the events, if the state has events.
     pub events: Option<u64>,
 }
+
+/// The [schemas](crate::codec::Schema) of the state that one version of a program stores, as text. Unlike the fingerprints of a
+/// [`StateShape`], they cover the whole types. A cluster has them from [level 1](crate::base::Level::SCHEMAS) on.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct StateSchema {
+    pub(crate) fields: BTreeMap<String, String>,
+    pub(crate) events: Option<String>,
+}
+
+/// The schemas of a state by version. A version lacks them if no program of it has run since the cluster reached level 1.
+pub(crate) type Schemas = BTreeMap<u32, StateSchema>;
 
 /// Why a program cannot use the stored state of an actor type.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -131,6 +143,8 @@ pub(crate) enum Standing {
 pub(crate) struct Reader {
     /// The shape that the program stores.
     pub(crate) shape: StateShape,
+    /// The schemas of that shape.
+    pub(crate) schema: StateSchema,
     /// The fields that earlier versions may lack.
     pub(crate) defaults: BTreeSet<String>,
     /// The renamed fields: the earlier name, and the name today.
@@ -147,17 +161,30 @@ impl Layout {
     /// Returns what a program with this layout stores and reads. Runs the `Deserialize` implementations of the fields.
     pub(crate) fn reader(&self) -> Reader {
         let name = |name: &&str| (*name).to_owned();
-        let fields = self.fields.iter().map(|field| (field.name.to_owned(), (field.shape)().fingerprint()));
-        let events = self.events.map(|events| (events.shape)().fingerprint());
+        let mut shape = StateShape { version: self.version, fields: BTreeMap::new(), events: None };
+        let mut schema = StateSchema::default();
+        for field in self.fields {
+            let whole = (field.shape)();
+            shape.fields.insert(name(&field.name), whole.fingerprint());
+            schema.fields.insert(name(&field.name), whole.schema().to_string());
+        }
+        if let Some(whole) = self.events.map(|events| (events.shape)()) {
+            (shape.events, schema.events) = (Some(whole.fingerprint()), Some(whole.schema().to_string()));
+        }
         Reader {
-            shape: StateShape { version: self.version, fields: fields.collect_tree(), events },
+            shape,
+            schema,
             defaults: self
                 .fields
                 .iter()
                 .filter(|field| field.has_default)
                 .map(|field| name(&field.name))
                 .collect_tree(),
-            renamed: self.renamed.iter().map(|(now, before)| (name(before), name(now))).collect_tree(),
+            renamed: self
+                .renamed
+                .iter()
+                .map(|(_, before)| (name(before), name(&self.name_today(before))))
+                .collect_tree(),
             removed: self.removed.iter().map(name).collect_tree(),
             migrated: self.migrations.iter().map(|(from, _)| *from).collect_tree(),
             upcast: self.events.iter().flat_map(|events| events.upcast).copied().collect_tree(),
@@ -168,25 +195,32 @@ impl Layout {
 impl Reader {
     /// Creates the reader of a program that stores `shape` and declares nothing about earlier versions.
     pub(crate) fn of(shape: StateShape) -> Self {
-        let (defaults, renamed, removed, migrated, upcast) = Default::default();
-        Self { shape, defaults, renamed, removed, migrated, upcast }
+        let (schema, defaults, renamed, removed, migrated, upcast) = Default::default();
+        Self { shape, schema, defaults, renamed, removed, migrated, upcast }
     }
 
-    /// Compares the program with every shape that was ever stored, oldest first.
-    pub(crate) fn stands(&self, stored: &[StateShape]) -> Result<Standing, StateMismatch> {
+    /// Compares the program with every shape that was ever stored, oldest first. Where the stored schemas are known, they decide
+    /// instead of the fingerprints.
+    pub(crate) fn stands(&self, stored: &[StateShape], schemas: &Schemas) -> Result<Standing, StateMismatch> {
         let version = self.shape.version;
         let newest = stored.last().map_or(0, |shape| shape.version);
         if let Some(same) = stored.iter().find(|shape| shape.version == version) {
-            if let Some(field) = differing_field(&self.shape, same) {
-                return Err(StateMismatch::SameVersion { field, version });
+            let mut fields = self.shape.fields.keys().chain(same.fields.keys());
+            let schema = schemas.get(&version);
+            let fits = |field: &str| self.field(field).fits(Fit::Same, Type::field(same, schema, field));
+            if let Some(field) = fields.find(|field| !fits(field)) {
+                return Err(StateMismatch::SameVersion { field: field.clone(), version });
             }
-            if self.shape.events != same.events {
+            if !self.events().fits(Fit::Same, Type::events(same, schema)) {
                 return Err(StateMismatch::SameVersionEvents { version });
             }
         } else if newest > version {
             return Err(StateMismatch::Older { stored: newest, version });
         }
-        stored.iter().filter(|shape| shape.version < version).try_for_each(|older| self.check_readable(older))?;
+        stored
+            .iter()
+            .filter(|shape| shape.version < version)
+            .try_for_each(|older| self.check_readable(older, stored, schemas))?;
         Ok(match newest.cmp(&version) {
             Ordering::Equal => Standing::Current,
             Ordering::Greater => Standing::Older,
@@ -196,11 +230,16 @@ impl Reader {
 
     /// Checks that the program can read what an older version stored. If the program migrates that version, the fields are
     /// not checked, because the result of a migration is only known when it runs.
-    fn check_readable(&self, older: &StateShape) -> Result<(), StateMismatch> {
+    fn check_readable(&self, older: &StateShape, all: &[StateShape], schemas: &Schemas) -> Result<(), StateMismatch> {
         let (stored, version) = (older.version, self.shape.version);
+        // A version without schemas borrows those of the next version that has the same fingerprint.
+        let since =
+            all.iter().filter(|shape| shape.version >= stored).map(|shape| (shape, schemas.get(&shape.version)));
+        let events =
+            Type::events(older, None).or_same_in(since.clone().map(|(shape, schema)| Type::events(shape, schema)));
         match (older.events, self.shape.events) {
             (Some(_), None) => return Err(StateMismatch::NoEvents { stored, version }),
-            (Some(theirs), Some(ours)) if theirs != ours && !self.upcast.contains(&stored) => {
+            (Some(_), Some(_)) if !self.events().fits(Fit::Reads, events) && !self.upcast.contains(&stored) => {
                 return Err(StateMismatch::Events { stored, version });
             }
             _ => {}
@@ -209,12 +248,15 @@ impl Reader {
             return Ok(());
         }
         let mut filled = BTreeSet::new();
-        for (field, fingerprint) in &older.fields {
+        for field in older.fields.keys() {
             let now = self.renamed.get(field).unwrap_or(field);
+            let later =
+                since.clone().flat_map(|(shape, schema)| [field, now].map(|name| Type::field(shape, schema, name)));
+            let theirs = Type::field(older, None, field).or_same_in(later);
             match self.shape.fields.get(now) {
-                None if self.removed.contains(field) => {}
+                None if self.removed.contains(now) => {}
                 None => return Err(StateMismatch::Unknown { field: field.clone(), stored, version }),
-                Some(ours) if ours != fingerprint => {
+                Some(_) if !self.field(now).fits(Fit::Reads, theirs) => {
                     return Err(StateMismatch::Type { field: field.clone(), stored, version });
                 }
                 Some(_) => {
@@ -228,15 +270,43 @@ impl Reader {
             None => Ok(()),
         }
     }
+
+    fn field(&self, name: &str) -> Type<'_> {
+        Type::field(&self.shape, Some(&self.schema), name)
+    }
+
+    fn events(&self) -> Type<'_> {
+        Type::events(&self.shape, Some(&self.schema))
+    }
 }
 
-/// Returns the name of a field that differs between two shapes.
-fn differing_field(one: &StateShape, other: &StateShape) -> Option<String> {
-    let differing = |a: &StateShape, b: &StateShape| {
-        let field = a.fields.iter().find(|(name, fingerprint)| b.fields.get(*name) != Some(fingerprint));
-        field.map(|(name, _)| name.clone())
-    };
-    differing(one, other).or_else(|| differing(other, one))
+/// What is known of the type of a field or of the events. Without a fingerprint, the state has no such field, or no events.
+#[derive(Clone, Copy)]
+struct Type<'a> {
+    fingerprint: Option<u64>,
+    schema: Option<&'a String>,
+}
+
+impl<'a> Type<'a> {
+    fn field(shape: &StateShape, schema: Option<&'a StateSchema>, name: &str) -> Self {
+        Self { fingerprint: shape.fields.get(name).copied(), schema: schema.and_then(|schema| schema.fields.get(name)) }
+    }
+
+    fn events(shape: &StateShape, schema: Option<&'a StateSchema>) -> Self {
+        Self { fingerprint: shape.events, schema: schema.and_then(|schema| schema.events.as_ref()) }
+    }
+
+    /// Returns the first of `others` that has this fingerprint and a schema, or else this type.
+    fn or_same_in(self, mut others: impl Iterator<Item = Self>) -> Self {
+        others.find(|other| other.fingerprint == self.fingerprint && other.schema.is_some()).unwrap_or(self)
+    }
+
+    fn fits(self, fit: Fit, earlier: Self) -> bool {
+        match (earlier.schema, self.schema) {
+            (Some(earlier), Some(later)) => fit.holds(earlier, later),
+            _ => earlier.fingerprint == self.fingerprint,
+        }
+    }
 }
 
 #[cfg(test)]
@@ -251,7 +321,11 @@ mod tests {
     const FIRST: Layout = Layout { version: 1, fields: &[NUMBER, TEXT], ..Layout::NONE };
 
     fn stands(layout: &Layout, stored: &[&Layout]) -> Result<Standing, StateMismatch> {
-        layout.reader().stands(&stored.iter().map(|layout| layout.reader().shape).collect::<Vec<_>>())
+        let shapes: Vec<_> = stored.iter().map(|layout| layout.reader().shape).collect();
+        let schemas = stored.iter().map(|layout| (layout.version, layout.reader().schema)).collect();
+        let standing = layout.reader().stands(&shapes, &schemas);
+        assert_eq!(standing, layout.reader().stands(&shapes, &Schemas::new()), "the fingerprints cover these types");
+        standing
     }
 
     #[test]

@@ -54,8 +54,8 @@ fn counters_are_summed_over_all_entities() {
 #[test]
 fn the_table_names_the_killed_node_and_the_unanswered_messages() {
     let now = Instant::now();
-    let mut kill = Kill::new("node-2".into(), [1, 2].map(casty::base::GroupId).into(), 64, now);
-    kill.answered(casty::base::GroupId(1), now, now + Duration::from_millis(321));
+    let mut kill = Kill::new("node-2".into(), [1, 2].map(casty::GroupId).into(), 64, now);
+    kill.answered(casty::GroupId(1), now, now + Duration::from_millis(321));
     let streamed = streamed(vec![kill]);
     let figures = Figures::new(&streamed, None, &summaries(&["a"]));
     assert_eq!((figures.failover_ms, figures.killed), (Some(321.0), 1));

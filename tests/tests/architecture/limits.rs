@@ -29,9 +29,13 @@ const LEFT_OUT: &[(&str, &str)] = &[
     ),
     (
         "checks of input that only a damaged or foreign program sends",
-        "EMPTY_ITEMS_MAX, NUMBERS_MAX, RATIO_MAX, UNREAD_BYTES_MAX",
+        "EMPTY_ITEMS_MAX, NESTING_MAX, NUMBERS_MAX, RATIO_MAX, UNREAD_BYTES_MAX",
     ),
-    ("sample values that show the fields of a type", "DEPTH_MAX, RUNS_MAX"),
+    (
+        "sample values that show the fields of a type",
+        "DEPTH_MAX in shape/tracer.rs, RUNS_MAX in shape/tracer.rs, DEPTH_MAX in schema/tracer.rs, RUNS_MAX in schema/tracer.rs, \
+         ELEMENTS_MAX, NODES_MAX in checked/samples.rs, SAMPLES_MAX",
+    ),
     ("failed attempts to found a cluster", "LATEST_MAX, PROMISES_MAX"),
 ];
 

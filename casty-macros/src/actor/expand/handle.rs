@@ -78,7 +78,7 @@ fn method(handler: &Handler, names: &Names<'_>) -> TokenStream {
     });
     let (params, msg) = match &handler.own {
         Some(own) => {
-            let params = own.fields.iter().map(|Field { ident, ty }| quote!(#ident: #ty));
+            let params = own.fields.iter().map(|Field { ident, ty, .. }| quote!(#ident: #ty));
             let fields = own.fields.iter().map(|Field { ident, .. }| ident);
             (quote!(#(#params),*), quote!(#message { #(#fields),* }))
         }

@@ -13,7 +13,7 @@ use crate::actor::model::Model;
 use crate::actor::namespace::{self, Import};
 use crate::actor::own_message::{Field, OwnMessage};
 use crate::message::{self, Parts};
-use crate::path::Casty;
+use crate::path::{self, Casty};
 
 /// Returns `mod account_msg { struct Rename { … } }` for the method `rename`, and the traits of the message.
 pub(super) fn messages(model: &Model) -> TokenStream {
@@ -27,8 +27,12 @@ pub(super) fn messages(model: &Model) -> TokenStream {
     let (mut definitions, mut impls, mut globs, mut by_name) = (Vec::new(), Vec::new(), Vec::new(), Vec::new());
     for (handler, own) in own {
         let (ident, cfgs) = (&own.ident, &handler.cfgs);
-        let Parts { derives, impls: traits } =
-            message::expand_outside(args(model, own), item(own), &quote!(#module::#ident));
+        let Parts { derives, impls: traits } = message::expand_outside(
+            args(model, own),
+            item(own),
+            model.args.messages.as_ref(),
+            &quote!(#module::#ident),
+        );
         definitions.push(definition(model, handler, own, &derives, &mut fields));
         impls.push(if cfgs.is_empty() { traits } else { quote!(#(#cfgs)* const _: () = { #traits };) });
         match Import::of(ident) {
@@ -90,9 +94,10 @@ fn definition(
     let ident = &own.ident;
     let vis = namespace::deepen(&own.vis, 1);
     let doc = format!(" The message of [`{0}::{1}`](super::{0}::{1}).", model.ident, handler.ident);
-    let fields = own.fields.iter().map(|Field { ident, ty }| {
+    let fields = own.fields.iter().map(|Field { ident, ty, self_describing }| {
         let ty = types.name(ty, &handler.cfgs);
-        quote!(#vis #ident: #ty)
+        let with = (self_describing.is_some() && !derives.is_empty()).then(path::self_describing);
+        quote!(#with #vis #ident: #ty)
     });
     let body = if fields.len() == 0 { quote!(;) } else { quote!({ #(#fields,)* }) };
     // If another method has the same name, the compiler reports it where the item begins. With this span, that is the method.
@@ -110,7 +115,7 @@ fn definition(
 /// Returns the struct with the types as the user wrote them.
 fn item(own: &OwnMessage) -> DeriveInput {
     let OwnMessage { ident, vis, fields, .. } = own;
-    let fields = fields.iter().map(|Field { ident, ty }| quote!(#vis #ident: #ty));
+    let fields = fields.iter().map(|Field { ident, ty, self_describing }| quote!(#self_describing #vis #ident: #ty));
     let body = if fields.len() == 0 { quote!(;) } else { quote!({ #(#fields,)* }) };
     parse_quote!(#vis struct #ident #body)
 }

@@ -50,7 +50,7 @@ pub(super) trait AnyInstance: Send {
     /// Runs the `on_error` of the actor after a handler failed.
     fn on_error(&mut self, failure: &Failure);
     /// Replaces the actor by a new one with this state, and applies the events of `records`.
-    fn restart(&mut self, id: &EntityId, state: &Bytes, records: &[Bytes]) -> Result<(), BoxError>;
+    fn restart(&mut self, id: &EntityId, state: Option<&Bytes>, records: &[Bytes]) -> Result<(), BoxError>;
 
     /// Passes the persistent fields of the actor to `saver`.
     fn save(&self, saver: &mut Saver<'_>) -> Result<(), EncodeError>;
@@ -122,10 +122,12 @@ impl<A: Registered + FromId, K: Keep<A>> AnyInstance for Instance<A, K> {
         self.actor.failed(failure);
     }
 
-    fn restart(&mut self, id: &EntityId, state: &Bytes, records: &[Bytes]) -> Result<(), BoxError> {
+    fn restart(&mut self, id: &EntityId, state: Option<&Bytes>, records: &[Bytes]) -> Result<(), BoxError> {
         let mut actor = create(id)?;
         let inside = self.cell.core.env.enter();
-        K::restore(&mut actor, state, records)?;
+        if let Some(state) = state {
+            K::restore(&mut actor, state, records)?;
+        }
         drop(inside);
         self.actor = actor;
         self.ctx.renew();

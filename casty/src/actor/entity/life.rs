@@ -100,9 +100,8 @@ impl CellTask {
             Some(state) => core.deep.watch(|| instance.restore(state, &events))?,
             None => false,
         };
-        let stored = state.filter(|_| is_current_version).map(|state| (state, events));
         let layout = layout.unwrap_or(&Layout::NONE);
-        let recorded = RecordedState::new(layout, stored, |saver| instance.save(saver))?;
+        let recorded = RecordedState::new(layout, (state, events), is_current_version, |saver| instance.save(saver))?;
         let scope = Arc::new(CellScope::new(id.clone(), core.progress.clone(), journal.clone()));
         let (has_events, sends, current, has_begun) = (layout.events.is_some(), 0, None, false);
         let mut task = Self {
@@ -269,7 +268,10 @@ impl CellTask {
             (Err(panic), _) => return Err(HandlerError::Failed(Failure::from_panic(panic))),
             (Ok(()), Some(SinkReply::Value(reply))) => reply,
             (Ok(()), Some(SinkReply::TooDeep)) => {
-                return Err(HandlerError::Refused(Refusal::TooDeep { what: Payload::Reply }));
+                return Err(HandlerError::Refused(Refusal::TooDeep { what: Payload::Reply }.to_string()));
+            }
+            (Ok(()), Some(SinkReply::Unsupported(error))) => {
+                return Err(HandlerError::Refused(Refusal::reason_to_encode(Payload::Reply, &error)));
             }
             (Ok(()), _) => {
                 return Err(HandlerError::Failed(Failure::from_text("cannot encode the reply".to_owned())));
@@ -314,18 +316,18 @@ impl CellTask {
     }
 
     /// Handles changes that can never be stored: discards them, and restarts the actor from its last record.
-    async fn handle_refusal(&mut self, refusal: Refusal) -> Result<(), BoxError> {
+    async fn handle_refusal(&mut self, refusal: String) -> Result<(), BoxError> {
         tracing::warn!(actor = %label(&self.actor), entity = %label(&self.id), refusal = %line(&refusal), "discarded the changes of a handler");
         drop(self.scope.take());
         let request = self.current.take();
-        self.record(request, What::Refused { reason: refusal.to_string() }, Vec::new());
+        self.record(request, What::Refused { reason: refusal }, Vec::new());
         self.restart().await
     }
 
     /// Restarts the actor from its last record.
     async fn restart(&mut self) -> Result<(), BoxError> {
         let (state, records) = self.recorded.snapshot_and_events()?;
-        self.instance.restart(&self.id, &state, records)?;
+        self.instance.restart(&self.id, state.as_ref(), records)?;
         self.watch_state();
         self.run_on_start().await
     }
@@ -387,8 +389,8 @@ impl CellTask {
 enum HandlerError {
     /// The handler failed.
     Failed(Failure),
-    /// The changes can never be stored.
-    Refused(Refusal),
+    /// The changes can never be stored. The text is that of a [`Refusal`].
+    Refused(String),
     /// The actor cannot continue.
     Broken(BoxError),
 }
@@ -396,9 +398,11 @@ enum HandlerError {
 impl From<RecordError> for HandlerError {
     fn from(why: RecordError) -> Self {
         match why {
-            RecordError::TooLarge { bytes, max } => Self::Refused(Refusal::too_large(Payload::State, bytes, max)),
-            RecordError::Encode(error) if error.is_too_deep() => {
-                Self::Refused(Refusal::TooDeep { what: Payload::State })
+            RecordError::TooLarge { bytes, max } => {
+                Self::Refused(Refusal::too_large(Payload::State, bytes, max).to_string())
+            }
+            RecordError::Encode(error) if error.is_too_deep() || error.is_unsupported => {
+                Self::Refused(Refusal::reason_to_encode(Payload::State, &error))
             }
             RecordError::RuleBroken(why) => Self::Failed(Failure::from_text(why)),
             other => Self::Broken(other.into()),

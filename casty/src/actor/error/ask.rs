@@ -81,11 +81,11 @@ pub enum AskError<E = Infallible> {
         /// The part that is nested too deeply.
         what: Payload,
     },
-    /// The request can never succeed, because its message has an attribute of serde that the format between nodes does not support, such
-    /// as `tag`. Nothing was applied.
-    #[error("cannot send the message, and nothing was applied: {reason}", reason = line(.reason))]
+    /// The request can never succeed, because its message would not read back, or the state, an event or the reply of its entity
+    /// would not. [The guide](crate::guide::state#types) lists the causes. Nothing was applied.
+    #[error("nothing was applied: {reason}", reason = line(.reason))]
     UnsupportedFormat {
-        /// The type of the message, and what to change.
+        /// The field, the cause, and what to change.
         reason: String,
     },
 }
@@ -207,7 +207,7 @@ pub enum AskFailure {
     },
     /// [`AskError::UnsupportedFormat`].
     UnsupportedFormat {
-        /// The type of the message, and what to change.
+        /// The field, the cause, and what to change.
         reason: String,
     },
 }

@@ -52,10 +52,10 @@ pub enum SendError<M> {
     /// The message is nested so deeply that handling it would overflow the stack. It is not returned.
     #[error("cannot send a `{}`: it is nested too deeply; make it flatter, or send it as text", name::<M>())]
     TooDeep,
-    /// The message has an attribute of serde that the format between nodes does not support, such as `tag`. It is not returned.
+    /// The message [would not read back](crate::guide::state#types). It is not returned.
     #[error("cannot send the message: {reason}", reason = line(.reason))]
     UnsupportedFormat {
-        /// The type of the message, and what to change.
+        /// The field, the cause, and what to change.
         reason: String,
     },
     /// The message was consumed before the send failed, so it cannot be returned.

@@ -3,8 +3,10 @@
 use std::sync::Arc;
 
 use super::exchange;
+use super::stand_in::StandIn;
 use crate::actor::ByteTarget;
 use crate::base::{EntityId, label};
+use crate::codec::sandbox;
 
 /// The routes to the entities of a cluster, as one of its nodes knows them.
 pub trait EntityRoutes: Send + Sync + 'static {
@@ -46,6 +48,9 @@ pub enum NoEntity {
 
 /// Returns the route to an entity, for the node that is decoding on this thread.
 pub(crate) fn entity(entity_type: &str, actor: &str, id: &EntityId) -> Result<Arc<dyn ByteTarget>, NoEntity> {
+    if sandbox::purpose().is_some() {
+        return Ok(Arc::new(StandIn(None)));
+    }
     let entities = exchange::current().and_then(|exchange| exchange.entities()).ok_or(NoEntity::NoNode)?;
     entities.route(entity_type, actor, id)
 }

@@ -1,11 +1,13 @@
 //! Reply streams between nodes.
 
+use std::any::TypeId;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt};
+use parking_lot::Mutex;
 use serde::de::{DeserializeOwned, Error as _};
 use serde::ser::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -14,7 +16,9 @@ use tokio::sync::mpsc;
 use super::exchange::{self, Entered, Exchange};
 use crate::actor::{ReplyStream, StreamError};
 use crate::base::{NodeKey, label, line};
-use crate::codec;
+use crate::codec::described::SelfDescribing;
+use crate::codec::sandbox::{self, Purpose};
+use crate::codec::{self, Format, Shape, Use};
 
 /// The most items of one stream that a node produces ahead of the caller on another node.
 pub const STREAM_WINDOW: u32 = 32;
@@ -105,15 +109,47 @@ impl Drop for Inflow {
     }
 }
 
+/// The shape of each type of items, by the type and by whether its reply describes itself.
+///
+/// `Serialize` of a stream does not know the `Deserialize` of its items. But each reply is traced or checked before its first item is sent.
+static ITEM_SHAPES: Mutex<Vec<(ItemKey, ShapeOf)>> = Mutex::new(Vec::new());
+
+type ItemKey = (TypeId, bool);
+type ShapeOf = fn() -> Shape;
+
+fn note_items(key: ItemKey, shape: ShapeOf) {
+    let mut shapes = ITEM_SHAPES.lock();
+    if shapes.iter().all(|(known, _)| *known != key) {
+        shapes.push((key, shape));
+    }
+}
+
+fn format_of_items(key: ItemKey) -> &'static Format {
+    let shape = ITEM_SHAPES.lock().iter().find(|(known, _)| *known == key).map(|(_, shape)| *shape);
+    shape.map_or_else(Format::unchecked, Format::of)
+}
+
+/// The form of a stream in a schema.
+#[derive(Deserialize)]
+#[serde(rename = "ReplyStream")]
+struct Items<T>(T);
+
 /// Serializes the number of the stream; the items follow one by one, as the caller takes them. Works only in a reply to
-/// an ask of another node.
+/// an ask of another node. If the reply describes itself, so do the items.
 impl<T: Serialize + Send + 'static> Serialize for ReplyStream<T> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-        let destination = exchange::reply_destination();
+        let destination = exchange::reply_destination().filter(|_| sandbox::purpose().is_none());
         let misplaced = "cannot encode a reply stream here: it must be an actor's reply to an ask, not part of a message or an entity's reply";
         let (exchange, to, ask) = destination.ok_or_else(|| S::Error::custom(misplaced))?;
-        let encoded = |item: Result<T, StreamError>| {
-            codec::encode(&item?).map_err(|error| {
+        let (is_described, mut format) = (serializer.is_human_readable(), None);
+        let encoded = move |item: Result<T, StreamError>| {
+            let (item, mut out) = (item?, Vec::new());
+            let format = format.get_or_insert_with(|| format_of_items((TypeId::of::<T>(), is_described)));
+            let encoded = match is_described {
+                true => format.encode(&SelfDescribing(&item), Use::Reply, &mut out),
+                false => format.encode(&item, Use::Reply, &mut out),
+            };
+            encoded.map(|()| out).map_err(|error| {
                 tracing::error!(error = %line(&error), "cannot encode an item of a reply stream; the stream ends with an error");
                 StreamError::Unreadable
             })
@@ -125,11 +161,25 @@ impl<T: Serialize + Send + 'static> Serialize for ReplyStream<T> {
 
 impl<'de, T: DeserializeOwned + Send + 'static> Deserialize<'de> for ReplyStream<T> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        let is_described = deserializer.is_human_readable();
+        if let Some(purpose) = sandbox::purpose() {
+            let shape = if is_described { Shape::of::<SelfDescribing<T>> } else { Shape::of::<T> };
+            note_items((TypeId::of::<T>(), is_described), shape);
+            match purpose {
+                Purpose::Trace => drop(Items::<T>::deserialize(deserializer)?),
+                Purpose::Check => drop(StreamId::deserialize(deserializer)?),
+            }
+            return Ok(Self::ended());
+        }
         let id = StreamId::deserialize(deserializer)?;
         let exchange = exchange::current();
         let exchange = exchange.ok_or_else(|| {
             D::Error::custom("cannot decode a reply stream here: only a node or client can receive its items")
         })?;
-        Ok(Self::from_remote(Inflow::new(exchange, id), Inflow::poll::<T>))
+        let poll = match is_described {
+            true => |inflow: &mut Inflow, cx: &mut Context<'_>| inflow.poll(cx).map_ok(|SelfDescribing(item)| item),
+            false => Inflow::poll::<T>,
+        };
+        Ok(Self::from_remote(Inflow::new(exchange, id), poll))
     }
 }

@@ -13,6 +13,7 @@ mod naming;
 mod relay;
 mod sender;
 mod spawned;
+mod stand_in;
 mod topic_error;
 mod wire;
 

@@ -8,8 +8,10 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::exported::Destination;
 use super::home::LocalRoute;
+use super::stand_in::StandIn;
 use super::{Address, RemoteType, exchange, export};
 use crate::actor::{Actor, ActorRef, ActorTarget, Recipient, Target, WireMessage};
+use crate::codec::sandbox::{self, Purpose};
 
 /// An actor whose references can be put into messages. `#[actor]` implements it.
 ///
@@ -42,7 +44,7 @@ impl<A: Addressed> Serialize for ActorRef<A> {
 impl<'de, A: Addressed> Deserialize<'de> for ActorRef<A> {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
         let address = Address::deserialize(deserializer)?;
-        if *address.actor != *A::NAME {
+        if *address.actor != *A::NAME && sandbox::purpose() != Some(Purpose::Trace) {
             return Err(D::Error::custom(format_args!(
                 "cannot decode a reference to `{}`: expected one to `{}`",
                 address.actor,
@@ -75,6 +77,9 @@ impl<'de, M: WireMessage> Deserialize<'de> for Recipient<M> {
 
 /// Resolves an address for the node or client that is decoding on this thread.
 fn destination(address: Address) -> Result<Destination, &'static str> {
+    if sandbox::purpose().is_some() {
+        return Ok(Destination::Away(Arc::new(StandIn(Some(address)))));
+    }
     let exchange = exchange::current()
         .ok_or("cannot decode an actor reference here: only a node or client can resolve its address")?;
     Ok(Destination::of(exchange, address))

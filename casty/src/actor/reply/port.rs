@@ -6,6 +6,7 @@ use super::sink::{ReplySink, SinkPort};
 use super::slot::SlotPort;
 use super::wire_slot::{ReplySlot, WireSlot};
 use crate::actor::WireReply;
+use crate::actor::message::{Decode, Encode};
 use crate::actor::remote::Sender;
 use crate::codec::stack;
 
@@ -84,15 +85,23 @@ impl<R: Send + 'static> Port<R> {
 impl<R: WireReply> Port<R> {
     /// Creates a port that passes the encoded reply to `sink`.
     pub fn into_sink(sink: Arc<dyn ReplySink>) -> Self {
-        Self(Kind::Sink(Box::new(SinkPort::new(sink))))
+        Self::into_sink_with(sink, R::encode)
+    }
+
+    pub(in crate::actor) fn into_sink_with(sink: Arc<dyn ReplySink>, encode: Encode<R>) -> Self {
+        Self(Kind::Sink(Box::new(SinkPort::new(sink, encode))))
     }
 
     /// Returns the slot of the caller with its type erased, so that an encoded reply can answer it. Returns `None` if no
     /// caller in this process waits for a reply.
     pub fn into_slot(self) -> Option<Arc<dyn ReplySlot>> {
+        self.into_slot_with(R::decode)
+    }
+
+    pub(in crate::actor) fn into_slot_with(self, decode: Decode<R>) -> Option<Arc<dyn ReplySlot>> {
         match self.0 {
-            Kind::Slot(slot) => Some(Arc::new(WireSlot::new(slot))),
-            Kind::From(inner) => Self(inner.0).into_slot(),
+            Kind::Slot(slot) => Some(Arc::new(WireSlot::new(slot, decode))),
+            Kind::From(inner) => Self(inner.0).into_slot_with(decode),
             Kind::None | Kind::Sink(_) => None,
         }
     }

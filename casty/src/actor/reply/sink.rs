@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::unanswered::{Unanswered, unanswered};
-use crate::actor::WireReply;
+use crate::actor::message::Encode;
 use crate::actor::remote::{EncodingReply, Exchange};
 use crate::base::{NodeKey, line};
 use crate::codec::{EncodeError, buffer};
@@ -33,22 +33,22 @@ pub enum SinkReply {
     Displaced,
     /// The reply is nested too deeply.
     TooDeep,
+    /// The caller could not decode the reply.
+    Unsupported(Box<EncodeError>),
 }
 
 /// A port that encodes its reply. It stores the encoder, so that [`Port`](super::Port) itself needs no bounds on the
 /// reply type.
 pub(super) struct SinkPort<R> {
     sink: Option<Arc<dyn ReplySink>>,
-    encode: fn(&R, &mut Vec<u8>) -> Result<(), EncodeError>,
-}
-
-impl<R: WireReply> SinkPort<R> {
-    pub(super) fn new(sink: Arc<dyn ReplySink>) -> Self {
-        Self { sink: Some(sink), encode: R::encode }
-    }
+    encode: Encode<R>,
 }
 
 impl<R> SinkPort<R> {
+    pub(super) fn new(sink: Arc<dyn ReplySink>, encode: Encode<R>) -> Self {
+        Self { sink: Some(sink), encode }
+    }
+
     pub(super) fn reply(mut self, reply: &R) {
         if let Some(sink) = self.sink.take() {
             complete(&*sink, &|bytes| (self.encode)(reply, bytes));
@@ -65,7 +65,11 @@ fn complete(sink: &dyn ReplySink, encode: &dyn Fn(&mut Vec<u8>) -> Result<(), En
         Ok(()) => sink.complete(SinkReply::Value(bytes)),
         Err(error) => {
             tracing::error!(error = %line(&error), "cannot encode the reply of a handler; the caller gets an error");
-            sink.complete(if error.is_too_deep() { SinkReply::TooDeep } else { SinkReply::Failed });
+            sink.complete(match error {
+                error if error.is_too_deep() => SinkReply::TooDeep,
+                error if error.is_unsupported => SinkReply::Unsupported(Box::new(error)),
+                _ => SinkReply::Failed,
+            });
         }
     }
 }

@@ -169,6 +169,11 @@ impl<T: Send + 'static> ReplyStream<T> {
         poll_fn(|cx| self.poll_item(cx)).await
     }
 
+    /// Returns a stream that has ended.
+    pub(in crate::actor) fn ended() -> Self {
+        Self::of(Source::Ended)
+    }
+
     fn of(source: Source<T>) -> Self {
         Self(Mutex::new(Inner { source, limit: None }))
     }

@@ -7,6 +7,7 @@ use tokio::time::Instant;
 
 use super::slot::SlotPort;
 use crate::actor::error::AskFailure;
+use crate::actor::message::Decode;
 use crate::actor::{Failure, WireReply};
 
 /// The slot in which a caller waits for one reply. Only the first answer counts; later ones are ignored.
@@ -28,11 +29,11 @@ pub trait ReplySlot: Send + Sync {
 }
 
 /// The actor's side of a slot, until it has answered.
-pub(super) struct WireSlot<R: WireReply>(Mutex<Option<SlotPort<R>>>);
+pub(super) struct WireSlot<R: WireReply>(Mutex<Option<SlotPort<R>>>, Decode<R>);
 
 impl<R: WireReply> WireSlot<R> {
-    pub(super) fn new(port: SlotPort<R>) -> Self {
-        Self(Mutex::new(Some(port)))
+    pub(super) fn new(port: SlotPort<R>, decode: Decode<R>) -> Self {
+        Self(Mutex::new(Some(port)), decode)
     }
 
     fn take(&self) -> Option<SlotPort<R>> {
@@ -44,7 +45,7 @@ impl<R: WireReply> ReplySlot for WireSlot<R> {
     fn complete(&self, bytes: &[u8]) {
         let Some(port) = self.take() else { return };
         // `Deserialize` is the user's code and may panic. The task that receives replies must go on with the next one.
-        let reason = match catch_unwind(AssertUnwindSafe(|| R::decode(bytes))) {
+        let reason = match catch_unwind(AssertUnwindSafe(|| (self.1)(bytes))) {
             Ok(Ok(reply)) => return port.reply(reply),
             Ok(Err(error)) => format!("cannot decode the reply: {error}"),
             Err(panic) => {

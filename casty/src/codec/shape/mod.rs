@@ -1,9 +1,8 @@
-//! Finds out the encoded shape of a type by decoding sample values of it.
+//! The shape of a type: its [`Schema`], and the text and the fingerprint that the releases up to cf606ee have instead.
 //!
-//! The `Deserialize` implementation of a type asks a deserializer for its parts. The deserializer here answers with
-//! sample values and records what was asked, which gives the shape. (The idea is from the crate `serde-reflection`.)
-//! Several runs reach all variants of all enums. If a type rejects every sample value, the parts that it would decode
-//! after that stay unknown, and the shape contains the others.
+//! The modules here find that text by decoding sample values. (The idea is from the crate `serde-reflection`.) It misses what follows
+//! a type that rejects the samples, confuses the `#[message]` types of a module, and takes aliases for fields. Clusters and contracts
+//! have stored its fingerprints, so it must stay as it is.
 
 mod deserializer;
 mod nodes;
@@ -13,35 +12,72 @@ mod tracer;
 
 use std::fmt;
 
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use self::tracer::Tracer;
+use super::checked::{self, ReadBack};
+use super::{Fit, Schema};
 use crate::base::stable_hash;
 
-/// The shape of a type as text: `Account{owner:text,limits:seq<u64>}`. Types with the same shape are decoded from the
-/// same bytes, as far as their `Deserialize` implementations are derived.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Shape(String);
+/// The shape of a type. Types with equal shapes are decoded from the same bytes, as far as their `Deserialize` implementations are
+/// derived.
+///
+/// `Display` shows a summary, which may lack parts of the type: `Account{owner:text,limits:seq<u64>}`.
+#[derive(Clone)]
+pub struct Shape {
+    schema: Schema,
+    summary: fn() -> Tracer,
+    read_back: ReadBack,
+}
 
 impl Shape {
     /// Returns the shape of `T`. Runs its `Deserialize`.
     pub fn of<T: DeserializeOwned>() -> Self {
-        Self::traced(&Tracer::trace::<T>())
+        Self { schema: Schema::of::<T>(), summary: Tracer::trace::<T>, read_back: checked::read::<T> }
     }
 
-    fn traced(tracer: &Tracer) -> Self {
-        Self(text::of(&tracer.nodes))
+    /// Returns the shape of `T`, with which casty can also check that a decoded value is the one that was written.
+    pub fn of_written<T: Serialize + DeserializeOwned>() -> Self {
+        Self { schema: Schema::of::<T>(), summary: Tracer::trace::<T>, read_back: checked::read_and_write::<T> }
     }
 
-    /// Returns a short identifier of the shape. It is the same in every process and build.
+    /// Returns the shape of a type whose reader is not known.
+    pub(super) fn unknown() -> Self {
+        Self { schema: Schema::unknown(), summary: Tracer::trace::<()>, read_back: |_, _| Ok((0, false)) }
+    }
+
+    /// Returns a short identifier of the summary. It is the same in every process and build.
     pub fn fingerprint(&self) -> u64 {
-        stable_hash(self.0.as_bytes())
+        stable_hash(self.to_string().as_bytes())
+    }
+
+    pub(crate) fn schema(&self) -> &Schema {
+        &self.schema
+    }
+
+    pub(super) fn read_back(&self) -> ReadBack {
+        self.read_back
     }
 }
 
+impl PartialEq for Shape {
+    fn eq(&self, other: &Self) -> bool {
+        Fit::Same.holds(&self.schema.to_string(), &other.schema.to_string())
+    }
+}
+
+impl Eq for Shape {}
+
 impl fmt::Display for Shape {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0)
+        f.write_str(&text::of(&(self.summary)().nodes))
+    }
+}
+
+impl fmt::Debug for Shape {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "Shape({})", self.schema)
     }
 }
 

@@ -388,6 +388,7 @@ fn outcome_of(reply: SinkReply) -> Option<Outcome> {
         }
         SinkReply::Value(bytes) => Some(Outcome::Value(bytes.into())),
         SinkReply::TooDeep => Some(Outcome::Unavailable(Refusal::TooDeep { what: Payload::Reply }.to_string())),
+        SinkReply::Unsupported(error) => Some(Outcome::Unavailable(Refusal::reason_to_encode(Payload::Reply, &error))),
         SinkReply::Failed => Some(Outcome::Failed),
         SinkReply::Displaced => Some(Outcome::Full),
         SinkReply::Stopped => None,

@@ -190,7 +190,7 @@ impl Inner {
     /// the plan.
     async fn give_up(&self, group: GroupId, plan: &Plan, deadline: Instant) -> Result<u64, RecoverGroupError> {
         let undecided = || interrupted(group, "the meta group has not decided in time");
-        let evicted = self.topology().map(|now| evict(&now, &plan.gone)).unwrap_or_default();
+        let evicted = self.topology().map(|now| evict(&now, self.prepared_level(), &plan.gone)).unwrap_or_default();
         for command in evicted {
             self.agree(&command, deadline).await.ok_or_else(undecided)?;
         }
@@ -260,7 +260,7 @@ impl Inner {
         let group = GroupId::META;
         let epoch = topology.placements().get(&group).map_or(0, |placement| placement.epoch);
         let place = Command::Place { group, epoch, replicas: vec![self.me] };
-        evict(topology, gone).into_iter().chain([place]).collect()
+        evict(topology, self.prepared_level(), gone).into_iter().chain([place]).collect()
     }
 }
 

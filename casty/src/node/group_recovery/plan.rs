@@ -75,12 +75,13 @@ impl Plan {
 /// Returns the commands that remove nodes although groups still count on them.
 ///
 /// No command of level 0 does that. But a later incarnation of a node replaces the earlier one, which then never returns. So each node
-/// is replaced by an incarnation that holds no replicas and leaves.
-pub(super) fn evict(topology: &Topology, nodes: &BTreeSet<NodeKey>) -> Vec<Command> {
+/// is replaced by an incarnation that holds no replicas and leaves. `level` must be at least that of the cluster when it
+/// applies the commands.
+pub(super) fn evict(topology: &Topology, level: u16, nodes: &BTreeSet<NodeKey>) -> Vec<Command> {
     let entries = nodes.iter().filter_map(|node| topology.nodes().get(node));
     let replaced = entries.flat_map(|entry| {
         let member = Member::new(entry.id.clone(), entry.incarnation + 1, "removed", Role::Observer);
-        let (node, level) = (member.key, topology.level().number);
+        let node = member.key;
         let admit = if level == 0 { Command::Admit(member) } else { Command::AdmitAt { member, level } };
         [admit, Command::Leave { node }]
     });

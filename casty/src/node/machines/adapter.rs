@@ -14,7 +14,7 @@ use tokio::sync::watch;
 use super::{Applied, StateMachine};
 use crate::actor::Failure;
 use crate::base::{BoxError, NodeKey, RequestId, line};
-use crate::codec::{DecodeError, EncodeError, decode, decode_stored, encode, stack};
+use crate::codec::{DecodeError, EncodeError, decode, decode_stored, encode, encode_value, stack};
 use crate::entity::table::{Kept, SessionTable};
 use crate::raft::{COMMAND_BYTES_MAX, Machine, MachineSnapshot};
 use crate::storage::StagedRows;
@@ -49,7 +49,7 @@ pub(super) trait EncodedMachine: Send + Sync {
 impl<M: StateMachine> EncodedMachine for M {
     fn apply(&mut self, command: &[u8]) -> Result<thread::Result<Result<Vec<u8>, EncodeError>>, DecodeError> {
         let command = decode_stored::<M::Command>(command)?;
-        let apply = || catch_unwind(AssertUnwindSafe(|| encode(&StateMachine::apply(self, command))));
+        let apply = || catch_unwind(AssertUnwindSafe(|| encode_value(&StateMachine::apply(self, command))));
         Ok(stack::handle(apply))
     }
 

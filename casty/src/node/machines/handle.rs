@@ -9,7 +9,7 @@ use super::access::Access;
 use super::adapter::MachineCopy;
 use super::{ApplyError, StateMachine};
 use crate::base::NodeId;
-use crate::codec::{decode, encode};
+use crate::codec::{decode, encode_value};
 use crate::raft::{GroupStatus, Leadership, RaftError};
 
 /// A handle of a replicated state machine: it reads this node's copy, and sends commands to the leader. It is cheap to clone.
@@ -32,7 +32,7 @@ impl<M: StateMachine> Replicated<M> {
     /// If one task applies several commands one after the other, they are applied in this order.
     pub async fn apply(&self, command: impl Into<M::Command>) -> Result<M::Output, ApplyError> {
         let codec = |why: String| self.access.codec_error(why);
-        let command = encode(&command.into()).map_err(|error| codec(error.to_string()))?;
+        let command = encode_value(&command.into()).map_err(|error| codec(error.to_string()))?;
         let output = self.access.apply(command.into()).await?;
         decode(&output).map_err(|error| codec(error.to_string()))
     }

@@ -8,6 +8,7 @@ use crate::actor::remote::Address;
 use crate::base::{GroupId, Level, NodeId, NodeKey};
 use crate::entity::Declaration;
 use crate::net::Member;
+use crate::state::Schemas;
 
 /// A proposal to the meta group. Any node may send one, and may repeat it without harm.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -49,11 +50,13 @@ pub(crate) enum Command {
     Rise { level: Level, nodes: Vec<NodeKey> },
     /// Admits a node that has prepared for this level.
     AdmitAt { member: Member, level: u16 },
+    /// Declares an entity type with the schemas of its state. Level 1.
+    DeclareSchemas(Declaration, Schemas),
 }
 
 impl Command {
     /// The number of kinds.
-    const KINDS: u8 = 17;
+    const KINDS: u8 = 18;
 
     /// Returns whether this release knows the kind of an entry. An entry that does not begin with a kind is damaged, not unknown.
     pub(super) fn is_known(entry: &[u8]) -> bool {
@@ -75,6 +78,8 @@ pub(crate) enum Verdict {
     /// Nothing is decided: the asked node does not lead the meta group, or the cluster has not admitted the node of the proposal
     /// yet. Ask again.
     Again,
+    /// The cluster has this declaration with these schemas, and the proposal was made without knowing them. Level 1.
+    Declared(Declaration, Schemas),
 }
 
 #[cfg(test)]

@@ -67,7 +67,18 @@ impl Meta {
 
     fn decide(&mut self, command: Command) -> Verdict {
         match command {
-            Command::Declare(declaration) => self.declare(declaration),
+            Command::Declare(declaration) if self.topology.level().number < Level::SCHEMAS => self.declare(declaration),
+            // The proposer did not know that the level has risen, and has compared only fingerprints.
+            Command::Declare(declaration) => {
+                let tag = declaration.tag();
+                let verdict = self.declare(declaration);
+                self.declared.get(&tag).map_or(verdict, |there| Verdict::Declared(there.clone(), there.schemas.clone()))
+            }
+            Command::DeclareSchemas(declaration, schemas) => match self.declare(Declaration { schemas, ..declaration })
+            {
+                Verdict::Conflict(there) => Verdict::Declared(there.clone(), there.schemas),
+                verdict => verdict,
+            },
             // The node will be admitted soon, or was removed. A new node repeats its offer, and a removed node is notified.
             Command::Offer { node, .. } if !self.topology.nodes().contains_key(&node) => Verdict::Again,
             Command::Register { name, address } => self.register(name, address),
@@ -166,14 +177,24 @@ impl Machine for Meta {
         let level = self.topology.level();
         if *level != Level::default() {
             encode_into(level, &mut head)?;
+            for (tag, declaration) in self.declared.iter().filter(|(_, declaration)| !declaration.schemas.is_empty()) {
+                encode_into(&(tag, &declaration.schemas), &mut head)?;
+            }
         }
         Ok(head.into())
     }
 
     fn restore(&mut self, head: &[u8], _: Option<Box<dyn StagedRows>>) -> Result<(), BoxError> {
-        let (agreed, used) = decode_prefix(head)?;
-        let level = if used == head.len() { Level::default() } else { decode(&head[used..])? };
-        (self.declared, self.topology, self.names) = agreed;
+        let ((mut declared, topology, names), used): ((BTreeMap<u32, Declaration>, _, _), _) = decode_prefix(head)?;
+        let (level, more) = if used == head.len() { (Level::default(), 0) } else { decode_prefix(&head[used..])? };
+        let mut rest = &head[used + more..];
+        while !rest.is_empty() {
+            let ((tag, schemas), used) = decode_prefix(rest)?;
+            declared.get_mut::<u32>(&tag).ok_or("the snapshot has schemas of an undeclared entity type")?.schemas =
+                schemas;
+            rest = &rest[used..];
+        }
+        (self.declared, self.topology, self.names) = (declared, topology, names);
         self.topology.set_level(level);
         self.published_names.replace(self.names.iter().map(|(name, address)| (name.clone(), address.clone())));
         self.entity_types.learn(self.declared.values().cloned());
@@ -188,7 +209,7 @@ mod tests {
     use crate::entity::Acknowledge;
     use crate::net::{Member, Role};
     use crate::node::bootstrap::{Charter, Founder, Terms};
-    use crate::state::StateShape;
+    use crate::state::{Schemas, StateSchema, StateShape};
 
     fn meta() -> Meta {
         let founders = vec![Founder { id: "a".into(), incarnation: 1 }];
@@ -198,7 +219,7 @@ mod tests {
 
     fn declaration(shards: u32) -> Declaration {
         let (name, actor) = ("account".to_owned(), "bank.Account".to_owned());
-        Declaration { name, actor, shards, single: false, store: None, state: state(&[1]) }
+        Declaration { name, actor, shards, single: false, store: None, state: state(&[1]), schemas: Schemas::new() }
     }
 
     /// Returns these versions of a state.
@@ -294,6 +315,33 @@ mod tests {
         assert_eq!(copy.topology.level(), &Level::of(3));
         copy.restore(&before, None).unwrap();
         assert_eq!(copy.topology.level().number, 0);
+    }
+
+    #[test]
+    fn from_level_1_on_no_declaration_is_agreed_without_the_stored_schemas() {
+        let (mut meta, mut copy) = (meta(), meta());
+        let schemas =
+            |text: &str| Schemas::from([(1, StateSchema { fields: BTreeMap::new(), events: Some(text.to_owned()) })]);
+        assert_eq!(declare(&mut meta, 9), Verdict::Agreed);
+        let nodes = meta.topology.nodes().keys().copied().collect();
+        apply(&mut meta, &Command::Rise { level: Level::of(1), nodes });
+        assert_eq!(declare(&mut meta, 9), Verdict::Declared(declaration(9), Schemas::new()));
+        assert_eq!(apply(&mut meta, &Command::DeclareSchemas(declaration(9), schemas("u8"))), Verdict::Agreed);
+        let head = meta.snapshot().unwrap().head;
+        let tag = encode(&declaration(9).tag()).unwrap();
+        assert!(
+            head.ends_with(&[b"\x01\x050.1.1", &tag[..], b"\x01\x01\x00\x01\x02u8"].concat()),
+            "the format is fixed"
+        );
+        copy.restore(&head, None).unwrap();
+        let newer = Declaration { state: state(&[1, 2]), ..declaration(9) };
+        for late in [
+            Command::Declare(declaration(9)),
+            Command::Declare(newer),
+            Command::DeclareSchemas(declaration(9), schemas("i8")),
+        ] {
+            assert_eq!(apply(&mut copy, &late), Verdict::Declared(declaration(9), schemas("u8")));
+        }
     }
 
     fn register(meta: &mut Meta, name: &str, node: &str, number: u64) -> Verdict {

@@ -123,9 +123,11 @@ impl Topology {
     /// Applies a command. It ignores declarations, names and restarts, which [`Meta`](super::Meta) handles.
     pub(in crate::node) fn apply(&mut self, command: Command) -> Verdict {
         let done = match command {
-            Command::Declare(_) | Command::Register { .. } | Command::Unregister { .. } | Command::Restarted { .. } => {
-                None
-            }
+            Command::Declare(_)
+            | Command::DeclareSchemas(..)
+            | Command::Register { .. }
+            | Command::Unregister { .. }
+            | Command::Restarted { .. } => None,
             Command::Admit(member) if self.level.number == 0 => self.admit(&member),
             Command::AdmitAt { member, level } if level >= self.level.number => self.admit(&member),
             Command::Admit(_) | Command::AdmitAt { .. } => None,

@@ -12,8 +12,8 @@ mod plan;
 mod rise;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use parking_lot::Mutex;
@@ -59,6 +59,8 @@ pub(super) struct Reconciler {
     under_way: Mutex<UnderWay>,
     /// The nodes that should not lead, because their program lacks an entity type of the cluster or their disk is full.
     unfit: Mutex<BTreeSet<NodeKey>>,
+    /// Until when this node expects a new cluster to rise above level 0.
+    pub(super) first_rise_by: OnceLock<Instant>,
 }
 
 #[derive(Default)]

@@ -60,6 +60,7 @@ pub(super) fn messages() -> Vec<Vec<u8>> {
         single: false,
         store: Some("ledger".to_owned()),
         state: Vec::new(),
+        schemas: Default::default(),
     };
     let address = Address { node: key, number: 7, actor: "chat.Room".into(), name: Some("room".into()) };
     let leader = LeaderId { term: 4, node: key };

@@ -16,7 +16,7 @@ use crate::node::{
     Verdict, decode_control,
 };
 use crate::raft::LeaderId;
-use crate::state::StateShape;
+use crate::state::{Schemas, StateSchema, StateShape};
 
 /// Decodes a message from a router to a region. Any bytes may follow the header of a request, because they are the message, which
 /// the actor decodes.
@@ -157,6 +157,7 @@ pub(super) fn controls() -> Vec<Vec<u8>> {
         Command::Recovered { id: "d".into(), incarnation: 7 },
         Command::Rise { level: Level::of(0), nodes: vec![node] },
         Command::AdmitAt { member: Member::new("d".into(), 7, "127.0.0.1:1", Role::Replica), level: 2 },
+        Command::DeclareSchemas(declaration(), schemas()),
     ];
     let verdicts = [
         Verdict::Agreed,
@@ -164,6 +165,7 @@ pub(super) fn controls() -> Vec<Vec<u8>> {
         Verdict::Taken { node: "d".into() },
         Verdict::Overtaken,
         Verdict::Again,
+        Verdict::Declared(declaration(), schemas()),
     ];
     let proposals = commands.map(|command| ControlMessage::Propose { id: 1, command });
     let answers = verdicts.map(|verdict| ControlMessage::Decided { id: 1, verdict });
@@ -209,5 +211,11 @@ fn declaration() -> Declaration {
         single: true,
         store: None,
         state,
+        schemas: Schemas::new(),
     }
+}
+
+fn schemas() -> Schemas {
+    let fields = [("balance".to_owned(), "u64".to_owned())].into();
+    [(300, StateSchema { fields, events: Some("i8".to_owned()) })].into()
 }

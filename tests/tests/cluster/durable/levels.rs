@@ -10,9 +10,13 @@ use casty_tests::cluster::{Cluster, DEADLINE, Folders, config, eventually, node}
 use casty_tests::fixtures::unpack;
 use futures_util::FutureExt;
 
-/// Configures a node to act as a later release.
+/// Configures a node to act as a release without level 1.
+fn earlier(config: NodeConfig) -> NodeConfig {
+    config.level_newest(0)
+}
+
 fn later(config: NodeConfig) -> NodeConfig {
-    config.level_newest(1).level_after(Duration::ZERO)
+    config.level_after(Duration::ZERO)
 }
 
 async fn reached_level_1(cluster: &Cluster) {
@@ -22,7 +26,7 @@ async fn reached_level_1(cluster: &Cluster) {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_level_rises_when_all_nodes_run_the_later_release_and_is_kept() {
     let folders = Folders::new(3);
-    let mut cluster = Cluster::start_in(&folders).await;
+    let mut cluster = Cluster::start_in_with(&folders, earlier).await;
     let accounts = cluster.entities::<Account>("account").await;
     assert_eq!(accounts[0].ask("alice", Deposit { amount: 5 }).await, Ok(5));
     drop(accounts);
@@ -35,7 +39,7 @@ async fn the_level_rises_when_all_nodes_run_the_later_release_and_is_kept() {
     reached_level_1(&cluster).await;
     cluster.stop().await;
 
-    let older = config(1, 3).data_dir(folders.path(0)).level_newest(0);
+    let older = earlier(config(1, 3).data_dir(folders.path(0)));
     let refused = Node::start(older).await.expect_err("an earlier release must refuse data of a later one");
     assert!(matches!(refused, StartError::Store(StoreError::Later { level: 1, .. })), "{refused}");
 
@@ -49,7 +53,7 @@ async fn the_level_rises_when_all_nodes_run_the_later_release_and_is_kept() {
 async fn a_folder_of_format_4_opens_only_in_a_release_that_supports_its_level() {
     let folders = Folders::new(1);
     unpack("10cd7c8/node-1.redb", &folders.path(0).join("casty.redb"));
-    let refused = Node::start(config(1, 1).data_dir(folders.path(0))).await;
+    let refused = Node::start(earlier(config(1, 1).data_dir(folders.path(0)))).await;
     assert!(matches!(refused, Err(StartError::Store(StoreError::Later { level: 1, .. }))));
     let node = node(later(config(1, 1).data_dir(folders.path(0)))).await;
     node.ready().await.unwrap();

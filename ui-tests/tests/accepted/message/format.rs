@@ -56,7 +56,7 @@ fn attributes_inside_the_types_of_fields_are_found() {
         let order = Order(Some(Payment::Card { number: 1 }));
         for result in [encoded(&order), encoded(&Set(vec![Value::Number(1)])), encoded(&Post(note(None)))] {
             let error = result.unwrap_err();
-            assert!(error.ends_with("`skip_serializing_if` from the types of its fields"), "{error}");
+            assert!(error.ends_with("or write `#[message(self_describing)]`"), "{error}");
         }
     }
 }

@@ -1,0 +1,73 @@
+//! Compares two schemas. An alias is no change, and a part that one of them lacks fits everything.
+
+use super::{Kind, Node, Part, Schema, Slot};
+use crate::base::StableMap;
+
+/// How well two types must fit. They differ only inside self-describing values.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Fit {
+    /// Nothing has changed.
+    Same,
+    /// The later type reads every value of the earlier one, and drops nothing. It may have more optional fields, and more variants.
+    Reads,
+    /// Each type reads every value of the other one, and ignores the fields that it lacks.
+    Exchanges,
+}
+
+impl Fit {
+    /// Returns whether the types with these texts fit.
+    pub(crate) fn holds(self, earlier: &str, later: &str) -> bool {
+        if earlier == later {
+            return true;
+        }
+        let (Some(earlier), Some(later)) = (Schema::parse(earlier), Schema::parse(later)) else { return false };
+        self.reads(&later, &earlier) && (self == Self::Reads || self.reads(&earlier, &later))
+    }
+
+    fn reads(self, reader: &Schema, writer: &Schema) -> bool {
+        let (mut open, mut seen) = (vec![(0, 0, false)], StableMap::default());
+        while let Some(pair @ (ours, theirs, is_described)) = open.pop() {
+            let (ours, theirs) = (&reader.nodes[ours], &writer.nodes[theirs]);
+            if seen.insert(pair, ()).is_some() || ours.kind == Kind::Unknown || theirs.kind == Kind::Unknown {
+                continue;
+            }
+            let Some(parts) = self.parts(ours, theirs, is_described) else { return false };
+            let is_described = is_described || ours.kind == Kind::Described;
+            open.extend(parts.into_iter().map(|(ours, theirs)| (ours, theirs, is_described)));
+        }
+        true
+    }
+
+    /// Returns the parts that must fit for `reader` to read what `writer` writes, or `None` if it cannot.
+    fn parts(self, reader: &Node, writer: &Node, is_described: bool) -> Option<Vec<(Slot, Slot)>> {
+        // A unit struct describes itself like a struct that ignores all fields. A unit variant has no name here.
+        let is_empty = |node: &Node| is_described && node.kind == Kind::UnitStruct && !node.name.is_empty();
+        let kind = |node: &Node| if is_empty(node) { Kind::Struct } else { node.kind };
+        if kind(reader) != kind(writer) || reader.accepts != writer.accepts {
+            return None;
+        }
+        if !is_described || !matches!(kind(reader), Kind::Struct | Kind::Enum) {
+            let pairs = reader.parts.iter().zip(&writer.parts);
+            let fits = reader.name == writer.name
+                && reader.parts.len() == writer.parts.len()
+                && pairs.clone().all(|(ours, theirs)| ours.names.is_empty() || share_a_name(ours, theirs));
+            return fits.then(|| pairs.map(|(ours, theirs)| (ours.slot, theirs.slot)).collect());
+        }
+        let mut pairs = Vec::new();
+        for theirs in &writer.parts {
+            match reader.parts.iter().find(|ours| share_a_name(ours, theirs)) {
+                // A field is written with its first name.
+                Some(ours) if reader.kind == Kind::Struct && !ours.is_named(&theirs.names[0]) => return None,
+                Some(ours) if ours.is_optional || !theirs.is_optional => pairs.push((ours.slot, theirs.slot)),
+                None if self == Self::Exchanges && (reader.is_open || is_empty(reader)) => {}
+                _ => return None,
+            }
+        }
+        let is_given = |ours: &Part| ours.is_optional || writer.parts.iter().any(|theirs| share_a_name(ours, theirs));
+        (reader.kind == Kind::Enum || reader.parts.iter().all(is_given)).then_some(pairs)
+    }
+}
+
+fn share_a_name(one: &Part, other: &Part) -> bool {
+    one.names.iter().any(|name| other.is_named(name))
+}

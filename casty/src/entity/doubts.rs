@@ -1,0 +1,25 @@
+//! Warns of the types of an actor that casty cannot fully check, or whose values it may have to refuse.
+
+use crate::actor::entity::EntityType;
+use crate::actor::registration::Registration;
+use crate::base::{label, line};
+use crate::codec::{Format, Use};
+
+/// Logs the warnings for an entity type. They do not prevent its start, because a program may never store or send such a value.
+pub(crate) fn warn_of_types(entity_type: &str, actor: &Registration) {
+    let layout = actor.entity.and_then(EntityType::layout);
+    let fields =
+        layout.iter().flat_map(|layout| layout.fields).map(|field| (field.name, Use::Field(field.name), field.shape));
+    let events = layout.and_then(|layout| layout.events).map(|events| ("events", Use::Event, events.shape));
+    let messages =
+        actor.messages.iter().flat_map(|it| [(it.name, Use::Message, it.shape), (it.name, Use::Reply, it.reply)]);
+    for (name, used, shape) in fields.chain(events).chain(messages) {
+        let format = Format::of(shape);
+        let unknown = format.shape().schema().unknown_parts().join(", ");
+        if let Some(why) = format.flaw(used) {
+            tracing::warn!(entity_type = %label(&entity_type), name = %label(&name), why = %line(&why), "a type has values that would not read back; they will be refused");
+        } else if used.is_stored() && !unknown.is_empty() {
+            tracing::warn!(entity_type = %label(&entity_type), name = %label(&name), parts = %line(&unknown), "parts of a stored type are unknown, so an edit of them is not noticed; raise the version of the state with each edit");
+        }
+    }
+}
