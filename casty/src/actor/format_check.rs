@@ -9,12 +9,14 @@ use crate::codec::{EncodeError, Format, Shape, Use};
 
 /// The checks of one message type in this process. Generated code has one for each type, which saves the search for them.
 #[derive(Debug, Default)]
-pub struct FormatCheck(OnceLock<&'static Format>);
+pub struct FormatCheck {
+    format: OnceLock<&'static Format>,
+}
 
 impl FormatCheck {
     /// Creates the state before the first message.
     pub const fn new() -> Self {
-        Self(OnceLock::new())
+        Self { format: OnceLock::new() }
     }
 
     /// Appends `message` to `out`, unless the receiver could not decode it.
@@ -24,6 +26,6 @@ impl FormatCheck {
     }
 
     fn format(&self, shape: fn() -> Shape) -> &'static Format {
-        self.0.get_or_init(|| Format::of(shape))
+        self.format.get_or_init(|| Format::of(shape))
     }
 }

@@ -167,7 +167,7 @@ impl<'de, T: DeserializeOwned + Send + 'static> Deserialize<'de> for ReplyStream
             note_items((TypeId::of::<T>(), is_described), shape);
             match purpose {
                 Purpose::Trace => drop(Items::<T>::deserialize(deserializer)?),
-                Purpose::Check => drop(StreamId::deserialize(deserializer)?),
+                Purpose::Check => _ = StreamId::deserialize(deserializer)?,
             }
             return Ok(Self::ended());
         }

@@ -25,7 +25,10 @@ use crate::base::stable_hash;
 ///
 /// `Display` shows a summary, which may lack parts of the type: `Account{owner:text,limits:seq<u64>}`.
 #[derive(Clone)]
-pub struct Shape {
+pub struct Shape(Parts);
+
+#[derive(Clone)]
+struct Parts {
     schema: Schema,
     summary: fn() -> Tracer,
     read_back: ReadBack,
@@ -34,17 +37,17 @@ pub struct Shape {
 impl Shape {
     /// Returns the shape of `T`. Runs its `Deserialize`.
     pub fn of<T: DeserializeOwned>() -> Self {
-        Self { schema: Schema::of::<T>(), summary: Tracer::trace::<T>, read_back: checked::read::<T> }
+        Self(Parts { schema: Schema::of::<T>(), summary: Tracer::trace::<T>, read_back: checked::read::<T> })
     }
 
     /// Returns the shape of `T`, with which casty can also check that a decoded value is the one that was written.
     pub fn of_written<T: Serialize + DeserializeOwned>() -> Self {
-        Self { schema: Schema::of::<T>(), summary: Tracer::trace::<T>, read_back: checked::read_and_write::<T> }
+        Self(Parts { schema: Schema::of::<T>(), summary: Tracer::trace::<T>, read_back: checked::read_and_write::<T> })
     }
 
     /// Returns the shape of a type whose reader is not known.
     pub(super) fn unknown() -> Self {
-        Self { schema: Schema::unknown(), summary: Tracer::trace::<()>, read_back: |_, _| Ok((0, false)) }
+        Self(Parts { schema: Schema::unknown(), summary: Tracer::trace::<()>, read_back: |_, _| Ok((0, false)) })
     }
 
     /// Returns a short identifier of the summary. It is the same in every process and build.
@@ -53,17 +56,17 @@ impl Shape {
     }
 
     pub(crate) fn schema(&self) -> &Schema {
-        &self.schema
+        &self.0.schema
     }
 
     pub(super) fn read_back(&self) -> ReadBack {
-        self.read_back
+        self.0.read_back
     }
 }
 
 impl PartialEq for Shape {
     fn eq(&self, other: &Self) -> bool {
-        Fit::Same.holds(&self.schema.to_string(), &other.schema.to_string())
+        Fit::Same.holds(&self.0.schema.to_string(), &other.0.schema.to_string())
     }
 }
 
@@ -71,13 +74,13 @@ impl Eq for Shape {}
 
 impl fmt::Display for Shape {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&text::of(&(self.summary)().nodes))
+        f.write_str(&text::of(&(self.0.summary)().nodes))
     }
 }
 
 impl fmt::Debug for Shape {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "Shape({})", self.schema)
+        write!(f, "Shape({})", self.0.schema)
     }
 }
 
