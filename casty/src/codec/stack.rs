@@ -19,7 +19,7 @@ pub(super) const DECODE_BYTES_MAX: usize = 2 << 20;
 
 /// The sizes to try for a separate stack, in bytes. The operating system only provides memory for the part that is
 /// used.
-#[cfg(all(feature = "cluster", any(target_arch = "x86_64", target_arch = "aarch64")))]
+#[cfg(all(feature = "cluster", any(target_arch = "x86_64", all(target_arch = "aarch64", not(windows)))))]
 const LARGE_BYTES: [usize; 2] = [1 << 30, 64 << 20];
 
 /// The stack to use on the caller's thread if no separate stack can be allocated, in bytes. It is half of a worker
@@ -129,7 +129,7 @@ pub(crate) fn on_large<T>(work: impl FnOnce() -> T) -> T {
 /// compiled only once, and not for each type.
 #[cold]
 fn with_room(work: &mut dyn FnMut(usize)) {
-    #[cfg(all(feature = "cluster", any(target_arch = "x86_64", target_arch = "aarch64")))]
+    #[cfg(all(feature = "cluster", any(target_arch = "x86_64", all(target_arch = "aarch64", not(windows)))))]
     for bytes in LARGE_BYTES {
         if let Ok(stack) = corosensei::stack::DefaultStack::new(bytes) {
             // The last `NEAR_BYTES` are for functions that run between two checks of the floor.

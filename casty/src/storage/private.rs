@@ -4,22 +4,31 @@ use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::path::Path;
 
-/// Creates a folder and its parents. Existing folders keep their permissions.
+/// Creates a folder and its parents, so that they survive a loss of power. Existing folders keep their permissions.
 pub(crate) fn create_folder(folder: &Path) -> io::Result<()> {
     if folder.is_dir() {
         return Ok(());
     }
-    if let Some(parent) = folder.parent().filter(|parent| !parent.as_os_str().is_empty()) {
-        create_folder(parent)?;
-    }
+    let parent = folder.parent().filter(|parent| !parent.as_os_str().is_empty());
+    parent.map(create_folder).transpose()?;
     let mut builder = fs::DirBuilder::new();
     #[cfg(unix)]
     std::os::unix::fs::DirBuilderExt::mode(&mut builder, 0o700);
     match builder.create(folder) {
-        Ok(()) => restrict(folder, 0o700),
-        Err(_) if folder.is_dir() => Ok(()),
-        Err(error) => Err(error),
+        Ok(()) => restrict(folder, 0o700)?,
+        Err(_) if folder.is_dir() => {}
+        Err(error) => return Err(error),
     }
+    match sync_folder(parent.unwrap_or(Path::new("."))) {
+        // A folder that may be written but not read cannot be synced.
+        Err(error) if error.kind() == io::ErrorKind::PermissionDenied => Ok(()),
+        synced => synced,
+    }
+}
+
+/// Makes the names in a folder durable, if the operating system supports this.
+pub(crate) fn sync_folder(folder: &Path) -> io::Result<()> {
+    if cfg!(unix) { File::open(folder)?.sync_all() } else { Ok(()) }
 }
 
 /// Opens a file for reading and writing, and creates it if it does not exist. An existing file keeps its permissions.

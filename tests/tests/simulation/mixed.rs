@@ -30,7 +30,7 @@ fn every_promise_holds_under_all_faults() {
 
 #[test]
 fn every_promise_holds_with_disks_when_any_number_of_nodes_crash() {
-    run_mixed(&Sim::mixed_durable(), repetitions(3, 100));
+    run_mixed(&Sim::mixed_durable(), repetitions(15, 100));
 }
 
 #[test]

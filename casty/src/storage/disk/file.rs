@@ -23,7 +23,7 @@ use super::unsynced::{self, LastRun, Marker};
 use super::work::Work;
 use super::{DiskSettings, Fsync, Identity, StoreError};
 use crate::base::line;
-use crate::storage::private;
+use crate::storage::private::{self, sync_folder};
 
 pub(super) const FILE: &str = "casty.redb";
 
@@ -305,9 +305,4 @@ fn explain(file: PathBuf, why: redb::Error) -> StoreError {
         }
         why => StoreError::Io { file, why: io::Error::other(why).into() },
     }
-}
-
-/// Makes the name of a new file durable, if the operating system supports this.
-pub(super) fn sync_folder(folder: &Path) -> io::Result<()> {
-    if cfg!(unix) { std::fs::File::open(folder)?.sync_all() } else { Ok(()) }
 }

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use redb::backends::FileBackend;
 
 use super::copies;
-use super::file::{FILE, StoreFile, builder, sync_folder};
+use super::file::{FILE, StoreFile, builder};
 use super::lock::FolderLock;
 use super::tables::{self, StoredLog};
 use super::unsynced::{self, GIVEN_UP, LastRun};
@@ -137,7 +137,7 @@ impl StoreFile {
             let copy = builder().create_with_backend(FileBackend::new(private::open_file(&part)?)?)?;
             copies::whole(read, &copy)
         })?;
-        fs::rename(part, file).and_then(|()| sync_folder(folder)).map_err(io)
+        fs::rename(part, file).and_then(|()| private::sync_folder(folder)).map_err(io)
     }
 }
 

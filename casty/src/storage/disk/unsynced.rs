@@ -5,10 +5,10 @@ use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use super::file::{FILE, sync_folder};
+use super::file::FILE;
 use super::journal::JOURNAL;
 use crate::base::line;
-use crate::storage::private;
+use crate::storage::private::{self, sync_folder};
 
 /// The name of a marker that exists while a node has unsynced writes. It holds the boot ID of the machine that makes them.
 pub(super) const MARK: &str = "unsynced";
