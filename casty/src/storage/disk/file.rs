@@ -239,15 +239,15 @@ impl StoreFile {
     /// follow-up work.
     pub(super) fn write<'a>(&self, work: impl Iterator<Item = &'a Work> + Clone) -> Result<Vec<Work>, StoreError> {
         let _writes = self.moments.lock_writes();
-        let journaled = self.journal.as_ref().is_some_and(|journal| journal.add(work.clone()));
         self.guarded(|database| {
             let write = database.begin_write()?;
             let mut tables = Tables::open(&write, &self.moments)?;
             let mut follow_up = Vec::new();
-            for work in work {
+            for work in work.clone() {
                 follow_up.extend(tables.apply(work)?);
             }
-            let may_wait = journaled && !tables.must_sync();
+            // Work that needs a sync stays out of the journal. After a kill, the journal would add a part of it to the file.
+            let may_wait = !tables.must_sync() && self.journal.as_ref().is_some_and(|journal| journal.add(work));
             drop(tables);
             self.commit(write, may_wait)?;
             Ok(follow_up)

@@ -28,7 +28,7 @@ use crate::storage::{LogEntry, LogPosition, Vote};
 /// The name of the journal in the folder of the node.
 pub(super) const JOURNAL: &str = "casty.journal";
 
-/// The size in bytes after which the journal begins again.
+/// The size of the work, in bytes, after which the file is synced and the journal begins again.
 pub(super) const JOURNAL_BYTES: u64 = 8 << 20;
 
 /// The length of a frame's header: the checksum, the epoch and the length of the content.
@@ -47,6 +47,8 @@ pub(super) struct Journal {
 struct Place {
     epoch: u64,
     offset: u64,
+    /// The size of all work in this epoch, also of the work that needs no frame. It stays in memory until the file is synced.
+    unsynced: u64,
 }
 
 /// A change in the journal.
@@ -66,7 +68,7 @@ enum Change {
 impl Journal {
     /// Begins a journal. `delayed` syncs it after each write.
     pub(super) fn new(file: Box<dyn StorageBackend>, epoch: u64, delayed: Option<Arc<DelayedSync>>) -> Self {
-        Self { file, place: Mutex::new(Place { epoch, offset: 0 }), delayed }
+        Self { file, place: Mutex::new(Place::first(epoch)), delayed }
     }
 
     /// Adds work to the journal. Returns `false` if the file has to be synced instead, because the work does not belong into the
@@ -74,9 +76,10 @@ impl Journal {
     pub(super) fn add<'a>(&self, work: impl Iterator<Item = &'a Work> + Clone) -> bool {
         let mut place = self.place.lock();
         let bytes: u64 = work.clone().map(Work::bytes).sum();
-        if place.offset + bytes > JOURNAL_BYTES || work.clone().any(Work::needs_sync) {
+        if place.offset.max(place.unsynced) + bytes > JOURNAL_BYTES || work.clone().any(Work::needs_sync) {
             return false;
         }
+        place.unsynced += bytes;
         let changes: Vec<_> = work.clone().filter_map(Change::of).collect();
         if changes.is_empty() {
             return true;
@@ -101,7 +104,7 @@ impl Journal {
     /// Begins again from the start, because the file is synced.
     fn restart(&self) {
         let mut place = self.place.lock();
-        *place = Place { epoch: place.epoch + 1, offset: 0 };
+        *place = Place::first(place.epoch + 1);
     }
 }
 
@@ -112,6 +115,10 @@ impl Drop for Journal {
 }
 
 impl Place {
+    fn first(epoch: u64) -> Self {
+        Self { epoch, offset: 0, unsynced: 0 }
+    }
+
     fn frame(self, changes: &[Change]) -> io::Result<Vec<u8>> {
         let mut frame = vec![0; HEADER];
         encode_into(changes, &mut frame).map_err(io::Error::other)?;
@@ -133,7 +140,7 @@ impl Place {
 
 /// Returns the work in the frames of this epoch, up to the first frame that is incomplete.
 fn read(journal: &[u8], epoch: u64) -> Result<Vec<Work>, StorageError> {
-    let (mut work, mut place) = (Vec::new(), Place { epoch, offset: 0 });
+    let (mut work, mut place) = (Vec::new(), Place::first(epoch));
     while let Some((header, rest)) = journal.get(place.offset as usize..).and_then(|rest| rest.split_first_chunk()) {
         let header: &[u8; HEADER] = header;
         let length = u32::from_le_bytes([header[16], header[17], header[18], header[19]]);

@@ -8,13 +8,15 @@ use bytes::Bytes;
 use tempfile::TempDir;
 
 use super::super::delayed_sync::DelayedSync;
-use super::super::file::FILE;
+use super::super::file::{FILE, StoreFile};
 use super::super::journal::{JOURNAL, JOURNAL_BYTES};
+use super::super::tables::read_epoch;
 use super::super::unsynced::{GIVEN_UP, MARK};
+use super::super::work::{Checkpoint, Work};
 use super::{GROUP, at, identity, loaded, open, snapshot};
 use crate::storage::suite::{durable, entries};
 use crate::storage::{
-    DiskSettings, DiskStores, Fsync, LogBounds, LogEntry, LogPosition, Payload, StoreError, Stores, Vote,
+    DiskSettings, DiskStores, Fsync, LogBounds, LogEntry, LogPosition, Payload, RowBatch, StoreError, Stores, Vote,
 };
 
 const MODES: [Fsync; 2] = [Fsync::Never, Fsync::Interval(Duration::from_millis(1))];
@@ -164,6 +166,36 @@ fn a_snapshot_that_replaced_a_log_survives_a_kill() {
     durable(|done| log.append(entries(2, 0..2), done)).unwrap();
     let again = open(killed(folder.path()).path()).log(GROUP).unwrap();
     assert_eq!(again.read(0..99, u64::MAX).unwrap(), entries(2, 0..2));
+}
+
+#[test]
+fn a_kill_between_the_journal_and_the_file_leaves_no_gap_in_a_log() {
+    let folder = tempfile::tempdir().unwrap();
+    let settings = DiskSettings { fsync: Fsync::Never, ..DiskSettings::default() };
+    let file = StoreFile::open(folder.path(), &identity(), &settings, 0).unwrap();
+    let received = Work::Checkpoint(Checkpoint { group: GROUP, snapshot: snapshot(50, 10), rows: None });
+    file.write([Work::Append(GROUP, entries(1, 0..5)), received].iter()).unwrap();
+    let before = killed(folder.path());
+    file.write([Work::Purge(GROUP, at(50)), Work::Append(GROUP, entries(1, 51..53))].iter()).unwrap();
+    fs::copy(folder.path().join(JOURNAL), before.path().join(JOURNAL)).unwrap();
+    let bounds = open(before.path()).log(GROUP).unwrap().bounds().unwrap();
+    assert_eq!(bounds, LogBounds { purged: None, last: Some(at(4)) });
+}
+
+#[test]
+fn rows_from_another_node_do_not_wait_in_memory_for_a_sync() {
+    let folder = tempfile::tempdir().unwrap();
+    let stores = open_with(folder.path(), Fsync::Never);
+    let mut staged = stores.state(GROUP).unwrap().stage().unwrap();
+    let rows = 2 * (JOURNAL_BYTES >> 20);
+    for row in 0..rows {
+        let mut batch = RowBatch::builder();
+        batch.push(&row.to_be_bytes(), &vec![7; 1 << 20]).unwrap();
+        durable(|done| staged.put(batch.build(), done)).unwrap();
+    }
+    // Each sync begins an epoch.
+    let (synced, _) = StoreFile::salvage(killed(folder.path()).path().join(FILE), None).unwrap();
+    assert_eq!(synced.read(read_epoch).unwrap(), 2);
 }
 
 #[test]
