@@ -23,7 +23,7 @@ pub struct RaftSettings {
     /// The log is compacted after commands of this many bytes, or after [`snapshot_entries`](Self::snapshot_entries).
     pub snapshot_log_bytes: u64,
     /// How many entries before the last snapshot stay in the log, so that a follower that was disconnected for a moment
-    /// does not need a snapshot.
+    /// does not need a snapshot. Fewer stay if they have more than 16 MiB.
     pub log_entries_kept: u64,
     /// The state is saved after this many bytes of changed rows, even if the log is still short. This keeps each save
     /// small, and also the amount of state that is only in memory. At four times this size, the group applies nothing

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use futures_util::{Stream, TryStreamExt};
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine, Snapshot};
 use openraft::{EntryPayload, OptionalSend};
-use tokio::sync::{Notify, OwnedMutexGuard};
+use tokio::sync::{Notify, OwnedMutexGuard, watch};
 
 use super::replica::{Received, Replica, Saving, State};
 use super::saved;
@@ -31,6 +31,8 @@ pub(super) struct MachineAdapter {
     checkpoint_bytes: u64,
     /// Notified when the log is large enough to be compacted.
     snapshot_due: Arc<Notify>,
+    /// Receives the last index of each snapshot.
+    compacted: watch::Sender<Option<u64>>,
     /// The save that is running because many rows have changed.
     saving: Option<Saving>,
 }
@@ -43,9 +45,14 @@ pub(super) enum SnapshotData {
 }
 
 impl MachineAdapter {
-    pub(super) fn new(replica: Replica, settings: &RaftSettings, snapshot_due: Arc<Notify>) -> Self {
+    pub(super) fn new(
+        replica: Replica,
+        settings: &RaftSettings,
+        snapshot_due: Arc<Notify>,
+        compacted: watch::Sender<Option<u64>>,
+    ) -> Self {
         let RaftSettings { snapshot_log_bytes: log_bytes_max, checkpoint_bytes, .. } = *settings;
-        Self { replica, log_bytes_max, checkpoint_bytes, snapshot_due, saving: None }
+        Self { replica, log_bytes_max, checkpoint_bytes, snapshot_due, compacted, saving: None }
     }
 
     /// Starts to save the changed rows in the background. Does nothing if a save is already running, unless too many
@@ -115,6 +122,7 @@ impl RaftStateMachine<TypeConfig> for MachineAdapter {
             replica: self.replica.clone(),
             save,
             log_bytes_max: self.log_bytes_max * OVERDUE_LOG_FACTOR,
+            compacted: self.compacted.clone(),
         }
     }
 
@@ -147,6 +155,7 @@ pub(super) struct LogCompaction {
     save: Option<(Arc<dyn SnapshotStore>, OwnedMutexGuard<State>)>,
     /// The size of the log at which it is compacted even if followers still need it.
     log_bytes_max: u64,
+    compacted: watch::Sender<Option<u64>>,
 }
 
 impl RaftSnapshotBuilder<TypeConfig> for LogCompaction {
@@ -162,6 +171,7 @@ impl RaftSnapshotBuilder<TypeConfig> for LogCompaction {
             () = self.replica.transfers.ended() => {}
             _ = log_bytes.wait_for(|bytes| *bytes >= self.log_bytes_max) => {}
         }
+        self.compacted.send_replace(self.meta.last_log_id.map(|last| last.index));
         Ok(Snapshot { meta: self.meta.clone(), snapshot: SnapshotData::Local(self.replica.clone()) })
     }
 }

@@ -24,6 +24,7 @@ mod session;
 mod stand_in;
 mod take_over;
 mod transfers;
+mod trim;
 mod types;
 mod wire;
 
@@ -34,7 +35,7 @@ use openraft::ReadPolicy;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::Fatal;
 use openraft::raft::VoteRequest;
-use tokio::sync::Notify;
+use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
 use super::{GroupStatus, LeaderId, Machine, RaftError};
@@ -82,8 +83,9 @@ impl Engine {
         let replica = replica::Replica::open(machine, settings, log.snapshots())
             .await
             .map_err(|source| RaftError::Unreadable { group, source })?;
+        let saved = replica.lock().await.applied.map(|applied| applied.index);
         if let Some(purged) = log.bounds().map_err(failed)?.purged
-            && replica.lock().await.applied.is_none_or(|applied| applied.index < purged.index)
+            && saved < Some(purged.index)
         {
             return Err(RaftError::StateMissing { group, purged: purged.index });
         }
@@ -93,7 +95,8 @@ impl Engine {
         }
         let may_elect = log.bounds().map_err(failed)?.last >= forgotten;
         let config = config::config(group, settings, may_elect)?;
-        let machine = machine::MachineAdapter::new(replica.clone(), settings, snapshot_due.clone());
+        let (compacted, snapshots) = watch::channel(saved);
+        let machine = machine::MachineAdapter::new(replica.clone(), settings, snapshot_due.clone(), compacted);
         let log_adapter = log::LogAdapter::new(log.clone(), replica.transfers.clone());
         let core_of_log = log_adapter.core();
         let network = network::Network { mesh: mesh.clone(), group };
@@ -109,6 +112,7 @@ impl Engine {
         mesh.add(group, open_group);
         let engine = Self { group, me, heartbeat: settings.heartbeat, core, forgotten };
         spawn_boxed(engine.clone().compact_when(snapshot_due));
+        spawn_boxed(engine.clone().trim_after(snapshots, log.clone(), settings.log_entries_kept));
         if !may_elect {
             spawn_boxed(engine.clone().recall(mesh.clone(), log));
             spawn_boxed(engine.clone().elect_once_caught_up());

@@ -12,7 +12,7 @@ use tokio::sync::mpsc;
 
 use super::cluster::{Cluster, GROUP, command, host, soon};
 use super::recorder::Recorder;
-use super::snapshots::compacting;
+use super::snapshots::{bytes_after_purge, compacting};
 use crate::raft::RaftSettings;
 use crate::storage::{
     DiskStores, Flushed, FrozenRows, Identity, LogBounds, LogEntry, LogPosition, LogStore, MemoryLog, RowReader,
@@ -69,6 +69,29 @@ async fn written_commands_survive_a_restart_of_all_nodes() {
         }
         cluster.shutdown().await;
     }
+}
+
+#[tokio::test]
+async fn a_start_drops_the_entries_that_are_far_before_the_saved_state() {
+    let folder = tempfile::tempdir().unwrap();
+    let alone = async |settings| Cluster::on(vec![log(folder.path(), 0).await], settings, |_, _| {}).await;
+    let cluster = alone(RaftSettings::default()).await;
+    cluster.leader().await;
+    cluster.write(0, 0..40).await;
+    let (group, mut looks) = (cluster.nodes[0].group.clone(), tokio::time::interval(Duration::from_millis(1)));
+    group.engine().compact().await.unwrap();
+    while group.status().snapshot_index.is_none() {
+        looks.tick().await;
+    }
+    assert_eq!(group.status().purged, None);
+    drop(group);
+    cluster.shutdown().await;
+    let cluster = alone(compacting()).await;
+    bytes_after_purge(&*cluster.nodes[0].log).await;
+    cluster.leader().await;
+    cluster.write(0, 40..41).await;
+    assert_eq!(cluster.nodes[0].record.commands(), (0..41).map(command).collect::<Vec<_>>());
+    cluster.shutdown().await;
 }
 
 #[tokio::test]

@@ -8,6 +8,7 @@ use tokio::time::Instant;
 use super::cluster::{Cluster, GROUP, command, key, soon};
 use super::recorder::Recorder;
 use crate::raft::{RaftError, RaftSettings, RosterChange};
+use crate::storage::{LogEntry, LogStore};
 
 pub(super) fn compacting() -> RaftSettings {
     RaftSettings { snapshot_entries: 50, log_entries_kept: 10, ..RaftSettings::default() }
@@ -51,6 +52,31 @@ async fn a_log_is_compacted_when_it_reaches_its_size_limit() {
         node.record.reached(110).await;
         assert!(node.group.status().purged.is_some_and(|purged| purged > 50), "{:?}", node.group.status());
     }
+    cluster.shutdown().await;
+}
+
+/// Waits until a log is purged, and returns the size of the entries that remain.
+pub(super) async fn bytes_after_purge(log: &dyn LogStore) -> u64 {
+    let mut looks = tokio::time::interval(Duration::from_millis(1));
+    let purged = async {
+        while log.bounds().unwrap().purged.is_none() {
+            looks.tick().await;
+        }
+    };
+    soon("the log is purged", purged).await;
+    log.read(0..u64::MAX, u64::MAX).unwrap().iter().map(LogEntry::bytes).sum()
+}
+
+#[tokio::test(start_paused = true)]
+async fn large_entries_before_a_snapshot_are_limited_by_their_size() {
+    let cluster = Cluster::new(1, RaftSettings::default()).await;
+    cluster.leader().await;
+    let (node, large) = (&cluster.nodes[0], Bytes::from(vec![1; 1_000_000]));
+    for _ in 0..30 {
+        node.group.write(large.clone()).await.unwrap();
+    }
+    node.group.engine().compact().await.unwrap();
+    assert_eq!(bytes_after_purge(&*node.log).await / 1_000_000, 16);
     cluster.shutdown().await;
 }
 
