@@ -23,6 +23,8 @@ const ENTRY_BYTES: u64 = 64;
 /// Compaction waits until followers have received the state that they are being sent. It stops waiting when the log has
 /// this many times the size at which compaction is due.
 const OVERDUE_LOG_FACTOR: u64 = 4;
+/// Other tasks run after commands of this size have been applied, in bytes. They answer heartbeats and pings.
+const TURN_BYTES: u64 = 128 << 10;
 
 /// The machine of a group, as the library drives it.
 pub(super) struct MachineAdapter {
@@ -35,6 +37,8 @@ pub(super) struct MachineAdapter {
     compacted: watch::Sender<Option<u64>>,
     /// The save that is running because many rows have changed.
     saving: Option<Saving>,
+    /// The size of the commands that were applied since other tasks have last had a turn.
+    turn_bytes: u64,
 }
 
 /// A snapshot to send or to install. The leader creates the data only when it is about to send them. So no snapshot is
@@ -52,7 +56,7 @@ impl MachineAdapter {
         compacted: watch::Sender<Option<u64>>,
     ) -> Self {
         let RaftSettings { snapshot_log_bytes: log_bytes_max, checkpoint_bytes, .. } = *settings;
-        Self { replica, log_bytes_max, checkpoint_bytes, snapshot_due, compacted, saving: None }
+        Self { replica, log_bytes_max, checkpoint_bytes, snapshot_due, compacted, saving: None, turn_bytes: 0 }
     }
 
     /// Starts to save the changed rows in the background. Does nothing if a save is already running, unless too many
@@ -93,7 +97,9 @@ impl RaftStateMachine<TypeConfig> for MachineAdapter {
         let (mut state, mut log_bytes) = (self.replica.lock().await, 0);
         while let Some((entry, responder)) = entries.try_next().await? {
             if let EntryPayload::Normal(command) = &entry.payload {
-                log_bytes += command.0.len() as u64 + ENTRY_BYTES;
+                let bytes = command.0.len() as u64 + ENTRY_BYTES;
+                log_bytes += bytes;
+                self.turn_bytes += bytes;
             }
             let output = state.apply(entry)?;
             if let Some(responder) = responder {
@@ -103,6 +109,10 @@ impl RaftStateMachine<TypeConfig> for MachineAdapter {
                 && let Some(store) = self.replica.snapshots.clone()
             {
                 self.checkpoint(&*store, &state).await?;
+            }
+            if self.turn_bytes >= TURN_BYTES {
+                self.turn_bytes = 0;
+                tokio::task::yield_now().await;
             }
         }
         self.replica.log_bytes.send_modify(|bytes| *bytes += log_bytes);

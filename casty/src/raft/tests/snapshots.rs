@@ -152,3 +152,24 @@ async fn a_lost_voter_is_replaced_by_a_new_node_that_gets_the_whole_state() {
     assert_eq!(cluster.nodes[3].record.commands(), (0..220).map(command).collect::<Vec<_>>());
     cluster.shutdown().await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn other_tasks_run_while_a_backlog_is_applied() {
+    const ENTRIES: usize = 100;
+    let cluster = Cluster::new(1, RaftSettings::default()).await;
+    cluster.leader().await;
+    for _ in 0..ENTRIES {
+        cluster.nodes[0].group.write(Bytes::from(vec![1; 64 << 10])).await.unwrap();
+    }
+    let log = cluster.nodes[0].log.clone();
+    cluster.shutdown().await;
+    let cluster = Cluster::on(vec![log], RaftSettings::default(), |_, _| {}).await;
+    let (record, mut seen, mut longest) = (&cluster.nodes[0].record, 0, 0);
+    while seen < ENTRIES {
+        record.reached(seen + 1).await;
+        let now = record.all().len();
+        (seen, longest) = (now, longest.max(now - seen));
+    }
+    assert_eq!(longest, 2);
+    cluster.shutdown().await;
+}
