@@ -29,6 +29,7 @@ pub(crate) mod mailbox;
 mod message;
 mod meters;
 mod pool;
+mod postponed;
 mod provided;
 mod recipient;
 mod recycle;

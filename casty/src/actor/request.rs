@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use super::cycles::{self, NO_ACTOR};
 use super::error::{AskError, AskFailure};
+use super::postponed::Postponed;
 use super::remote::Sender;
 use super::reply::{Answer, Due, Port, Wait, pair};
 use super::scope::{self, Scope};
@@ -31,6 +32,7 @@ pub struct Request<'a, A: Handles<M>, T: Target<A>, M> {
     started_at: Option<Instant>,
     /// Set in an entity's handler until the entity's earlier writes are committed. The message is sent after that.
     commit: Option<Box<Commit<A::Reply>>>,
+    failure: Postponed<AskFailure>,
     actor: PhantomData<fn() -> A>,
 }
 
@@ -61,6 +63,7 @@ impl<'a, A: Handles<M>, T: Target<A>, M> Request<'a, A, T, M> {
             ticket: None,
             started_at: None,
             commit: None,
+            failure: Postponed::NONE,
             actor,
         }
     }
@@ -87,6 +90,18 @@ impl<'a, A: Handles<M>, T: Target<A>, M: Message> Request<'a, A, T, M> {
     pub fn send(mut self) -> SendRequest<'a, A, T, M> {
         let msg = self.msg.take().map(|msg| A::wrap(msg, Port::none().with_sender(self.from.take())));
         SendRequest::new(self.to, msg)
+    }
+
+    #[inline]
+    fn poll_reply(&mut self, cx: &mut Context<'_>) -> Poll<Result<A::Reply, AskFailure>> {
+        let mut first = None;
+        if self.wait.is_none() && self.msg.is_some() {
+            first = self.start()?;
+        }
+        if self.commit.is_some() {
+            first = ready!(self.poll_commit(cx))?;
+        }
+        poll_ask::<A, T, A::Reply>(self.to, &mut first, &mut self.ticket, &mut self.wait, self.timeout, cx)
     }
 
     /// Creates the slot for the reply. Returns the message, or `None` if it must wait for a commit.
@@ -144,39 +159,21 @@ impl<A: Handles<M>, T: Target<A>, M: Message> Future for Request<'_, A, T, M> {
     #[inline]
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let me = self.get_mut();
-        let mut first = None;
-        if me.wait.is_none() && me.msg.is_some() {
-            first = match me.start() {
-                Ok(first) => first,
-                Err(failure) => {
-                    (me.msg, me.wait) = (None, None);
-                    me.meter(failure.name());
-                    return Poll::Ready(Err(failure.into()));
-                }
-            };
+        if me.failure.is_some() {
+            return me.failure.poll(cx).map(|failure| Err(failure.into()));
         }
-        if me.commit.is_some() {
-            match ready!(me.poll_commit(cx)) {
-                Ok(msg) => first = msg,
-                Err(failure) => {
-                    (me.msg, me.commit, me.wait) = (None, None, None);
-                    me.meter(failure.name());
-                    return Poll::Ready(Err(failure.into()));
-                }
-            }
-        }
-        let reply = ready!(poll_ask::<A, T, A::Reply>(me.to, &mut first, &mut me.ticket, &mut me.wait, me.timeout, cx));
-        Poll::Ready(match reply {
+        match ready!(me.poll_reply(cx)) {
             Ok(reply) => {
                 let outcome = A::outcome(reply).map_err(AskError::Handler);
                 me.meter(if outcome.is_ok() { "replied" } else { "handler_error" });
-                outcome
+                Poll::Ready(outcome)
             }
             Err(failure) => {
+                (me.msg, me.commit, me.wait) = (None, None, None);
                 me.meter(failure.name());
-                Err(failure.into())
+                me.failure.begin(failure, cx).map(|failure| Err(failure.into()))
             }
-        })
+        }
     }
 }
 

@@ -9,6 +9,7 @@ use futures_util::future::BoxFuture;
 
 use super::dead_letters::DeadReason;
 use super::error::SendError;
+use super::postponed::Postponed;
 use super::scope::{self, Held};
 use super::{Actor, Handles, Message, Rejected, Target};
 
@@ -19,13 +20,14 @@ pub struct SendRequest<'a, A: Handles<M>, T: Target<A>, M> {
     to: &'a T,
     msg: Option<A::Msg>,
     ticket: Option<u64>,
+    rejected: Postponed<Rejected<A::Msg>>,
     message: PhantomData<fn() -> M>,
 }
 
 impl<'a, A: Handles<M>, T: Target<A>, M: Message> SendRequest<'a, A, T, M> {
     #[inline]
     pub(super) fn new(to: &'a T, msg: Option<A::Msg>) -> Self {
-        Self { to, msg, ticket: None, message: PhantomData }
+        Self { to, msg, ticket: None, rejected: Postponed::NONE, message: PhantomData }
     }
 }
 
@@ -35,16 +37,17 @@ impl<A: Handles<M>, T: Target<A>, M: Message> Future for SendRequest<'_, A, T, M
     #[inline]
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let me = self.get_mut();
-        if me.ticket.is_none()
-            && scope::is_nested()
-            && let Some(msg) = me.msg.take()
-        {
-            return Poll::Ready(hold::<A, T, M>(me.to, msg));
-        }
-        match ready!(me.to.poll_send(cx, &mut me.msg, &mut me.ticket)) {
-            Ok(()) => Poll::Ready(Ok(())),
-            Err(rejected) => Poll::Ready(Err(send_error::<A, T, M>(me.to, rejected))),
-        }
+        let rejected = if me.rejected.is_some() {
+            me.rejected.poll(cx)
+        } else {
+            let sent = match me.msg.take_if(|_| me.ticket.is_none() && scope::is_nested()) {
+                Some(msg) => hold::<A, T>(me.to, msg),
+                None => ready!(me.to.poll_send(cx, &mut me.msg, &mut me.ticket)),
+            };
+            let Err(rejected) = sent else { return Poll::Ready(Ok(())) };
+            me.rejected.begin(rejected, cx)
+        };
+        rejected.map(|rejected| Err(send_error::<A, T, M>(me.to, rejected)))
     }
 }
 
@@ -62,19 +65,13 @@ impl<A: Handles<M>, T: Target<A>, M> Unpin for SendRequest<'_, A, T, M> {}
 /// Sends the message without waiting. In an entity's handler, the message is held back until the commit.
 #[inline]
 pub(super) fn try_send<A: Handles<M>, T: Target<A>, M: Message>(to: &T, msg: A::Msg) -> Result<(), SendError<M>> {
-    if scope::is_nested() {
-        return hold::<A, T, M>(to, msg);
-    }
-    to.try_send(msg).map_err(|rejected| send_error::<A, T, M>(to, rejected))
+    let sent = if scope::is_nested() { hold::<A, T>(to, msg) } else { to.try_send(msg) };
+    sent.map_err(|rejected| send_error::<A, T, M>(to, rejected))
 }
 
 #[cold]
-fn hold<A: Handles<M>, T: Target<A>, M: Message>(to: &T, msg: A::Msg) -> Result<(), SendError<M>> {
-    let to = to.clone();
-    scope::hold((to, msg), |(to, msg)| release::<A, T>(to, msg)).map_err(|(to, msg)| {
-        let rejected = Rejected::Full(msg);
-        send_error::<A, T, M>(&to, rejected)
-    })
+fn hold<A: Actor, T: Target<A>>(to: &T, msg: A::Msg) -> Result<(), Rejected<A::Msg>> {
+    scope::hold((to.clone(), msg), |(to, msg)| release::<A, T>(to, msg)).map_err(|(_, msg)| Rejected::Full(msg))
 }
 
 /// Returns a closure that [delivers](deliver) the message later.
