@@ -87,11 +87,10 @@ impl NodeRecord {
         })
     }
 
-    /// Stores the record of a node in an empty store, as a member of another cluster.
-    pub(super) async fn write_recovered(stores: &dyn Stores, record: &[u8], charter: Charter) -> io::Result<()> {
-        let record: Record = decode(record).map_err(io::Error::other)?;
-        let record =
-            Record { part: Part::Member(Membership { charter, founding: false }), lost_storage: false, ..record };
+    /// Stores the record of a new incarnation in an empty store, as a member of a cluster that exists.
+    pub(super) async fn write_recovered(stores: &dyn Stores, incarnation: u64, charter: Charter) -> io::Result<()> {
+        let part = Part::Member(Membership { charter, founding: false });
+        let record = Record { incarnation, restarts: 0, part, lost_storage: false };
         let bytes = encode(&record).map_err(io::Error::other)?;
         durably(|done| stores.save_record(bytes.into(), done)).await
     }

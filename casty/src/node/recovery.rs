@@ -8,12 +8,14 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
+use rand::RngExt;
 use tokio::task::spawn_blocking;
 
 use super::bootstrap::Charter;
 use super::life::NodeRecord;
 use super::meta::Command;
-use crate::base::{CollectTree, GroupId, NodeId, NodeKey};
+use super::start::incarnation;
+use crate::base::{CollectTree, GroupId, NodeId, NodeKey, ThreadRng};
 use crate::codec::encode;
 use crate::raft::{stored_voters, take_over};
 use crate::storage::{DiskStores, Identity, LogPosition, OfflineFile, StoreError, StoredGroup, Stores, durably};
@@ -98,20 +100,20 @@ fn recover_into(from: Vec<PathBuf>, into: PathBuf) -> BoxFuture<'static, Result<
     async move {
         let to = into.clone();
         let gathered = spawn_blocking(move || gather(&from, &to)).await.map_err(io::Error::other)??;
-        let Gathered { identity, node, record, charter, level, recovery } = gathered;
+        let Gathered { identity, last_incarnation, charter, level, recovery } = gathered;
         let opened = {
             let identity = identity.clone();
             spawn_blocking(move || DiskStores::open(into, &identity)).await
         };
         let stores = opened.map_err(io::Error::other)??;
-        let (incarnation, charter) = (node.incarnation, with_new_id(charter));
+        let (incarnation, charter) = (incarnation_after(last_incarnation), with_new_id(charter));
         let recovered = Command::Recovered { id: identity.node.clone(), incarnation };
         let recovered = encode(&recovered).map_err(io::Error::other)?;
         for RecoveredGroup { group, .. } in &recovery.groups {
             let commands = if *group == GroupId::META { vec![recovered.clone().into()] } else { Vec::new() };
-            take_over(&*stores.log(*group)?, node.key, commands).await?;
+            take_over(&*stores.log(*group)?, NodeKey::new(&identity.node, incarnation), commands).await?;
         }
-        NodeRecord::write_recovered(&stores, &record, charter).await?;
+        NodeRecord::write_recovered(&stores, incarnation, charter).await?;
         if let Some((level, release)) = level {
             durably(|done| stores.rise(level, &release, done)).await?;
         }
@@ -119,6 +121,13 @@ fn recover_into(from: Vec<PathBuf>, into: PathBuf) -> BoxFuture<'static, Result<
         Ok(recovery)
     }
     .boxed()
+}
+
+/// Returns the incarnation of the recovered node. The old one may have run on after its backup, and an earlier recovery may have
+/// used the same backup. Databases and clients remember the requests of both, so the node must not number its own like them.
+fn incarnation_after(last: u64) -> u64 {
+    // The clock may be behind.
+    incarnation().max(last.saturating_add(1 + u64::from(ThreadRng.random::<u32>() >> 12)))
 }
 
 /// Returns the same charter with another attempt number. The cluster id is a hash of the charter, so the new cluster has
@@ -130,8 +139,7 @@ fn with_new_id(charter: Charter) -> Charter {
 
 struct Gathered {
     identity: Identity,
-    node: NodeIncarnation,
-    record: bytes::Bytes,
+    last_incarnation: u64,
     charter: Charter,
     /// The highest level in any of the files.
     level: Option<(u16, String)>,
@@ -149,7 +157,6 @@ struct NodeIncarnation {
 struct Source {
     salvage: OfflineFile,
     node: NodeIncarnation,
-    record: bytes::Bytes,
     charter: Charter,
     level: Option<(u16, String)>,
 }
@@ -185,9 +192,9 @@ fn gather(from: &[PathBuf], into: &Path) -> Result<Gathered, RecoverError> {
     let identity = primary.salvage.identity().clone();
     OfflineFile::gather(into, &identity, best)?;
     let recovery = Recovery { node: identity.node.clone(), cluster: identity.cluster.clone(), groups: recovered };
-    let (record, charter) = (primary.record.clone(), primary.charter.clone());
+    let (last_incarnation, charter) = (primary.node.incarnation, primary.charter.clone());
     let level = sources.iter().filter_map(|source| source.level.clone()).max();
-    Ok(Gathered { identity, node: primary.node, record, charter, level, recovery })
+    Ok(Gathered { identity, last_incarnation, charter, level, recovery })
 }
 
 /// Finds the file with the longest log of a group.
@@ -229,7 +236,7 @@ impl Source {
         let record = salvage.record()?.ok_or_else(none)?;
         let (incarnation, charter) = NodeRecord::parse(&record)?.ok_or_else(none)?;
         let key = NodeKey::new(&salvage.identity().node, incarnation);
-        Ok(Self { node: NodeIncarnation { key, incarnation }, record, charter, level: salvage.level()?, salvage })
+        Ok(Self { node: NodeIncarnation { key, incarnation }, charter, level: salvage.level()?, salvage })
     }
 }
 

@@ -30,6 +30,7 @@ mod kept;
 mod owners;
 mod pooler;
 mod postgres;
+mod restored;
 mod simulated;
 mod sqlite;
 mod support;

@@ -17,12 +17,13 @@ use tokio::time::{Instant, timeout};
 
 use super::core::Core;
 use super::layout;
+use super::take_over::{NOBODY, term_after};
 use super::transfers::Transfers;
 use super::types::{
     Command, EngineVote, Entry, LogId, SnapshotMeta, TypeConfig, engine_vote, log_id, position, stored_vote,
 };
 use crate::base::{CollectTree, NodeKey};
-use crate::storage::{LogEntry, LogPosition, LogStore, Payload, StoredSnapshot, durably};
+use crate::storage::{LogEntry, LogPosition, LogStore, Payload, StoredSnapshot, Vote, durably};
 
 /// The largest size of the entries in one message, in bytes. A single entry may be larger.
 const APPEND_BYTES_MAX: u64 = 1 << 20;
@@ -85,7 +86,10 @@ pub(crate) async fn begin(store: &dyn LogStore, voters: &[NodeKey]) -> io::Resul
 pub(crate) async fn take_over(store: &dyn LogStore, voter: NodeKey, commands: Vec<Bytes>) -> io::Result<()> {
     let bounds = store.bounds()?;
     let last = bounds.last.or(bounds.purged);
-    let (term, first) = last.map_or((0, 0), |last| (last.term, last.index + 1));
+    let first = last.map_or(0, |last| last.index + 1);
+    let terms = [last, store.forgotten()?].into_iter().flatten().map(|at| at.term);
+    let term = term_after(terms.fold(store.vote()?.map_or(0, |vote| vote.term), u64::max));
+    durably(|done| store.save_vote(Vote { term, node: NOBODY, committed: false }, done)).await?;
     let payloads = [membership_payload(&[voter])?].into_iter().chain(commands.into_iter().map(Payload::Command));
     let entries = (first..).zip(payloads).map(|(index, payload)| LogEntry { at: LogPosition { term, index }, payload });
     durably(|done| store.append(entries.collect(), done)).await

@@ -4,6 +4,7 @@
 //! vote, and commits everything in its log.
 
 use std::collections::BTreeSet;
+use std::time::UNIX_EPOCH;
 
 use bytes::Bytes;
 use openraft::async_runtime::WatchReceiver;
@@ -12,7 +13,7 @@ use openraft::{EntryPayload, Membership};
 
 use super::Engine;
 use super::types::{AppendRequest, Command, EngineVote, Entry, log_id, position};
-use crate::base::NodeKey;
+use crate::base::{NodeKey, ThreadRng};
 use crate::raft::RaftError;
 use crate::storage::LogPosition;
 
@@ -23,6 +24,13 @@ pub(super) const NOBODY: u64 = 0;
 /// them ignore leaders of earlier terms.
 const TERMS_LEFT_OUT: u64 = 10_000;
 
+/// Returns the term in which a group continues after a recovery. The replica may be empty, or from a backup that was restored
+/// before, and then only the clock knows of later terms. Simulations must be repeatable, so they do without it.
+pub(super) fn term_after(known: u64) -> u64 {
+    let now = UNIX_EPOCH.elapsed().ok().filter(|_| !ThreadRng::is_seeded());
+    (known + TERMS_LEFT_OUT).max(now.map_or(0, |now| now.as_millis() as u64))
+}
+
 impl Engine {
     /// Makes this node the only voter, and appends commands. The node still has to be elected.
     pub(in crate::raft) async fn take_over(&self, commands: Vec<Bytes>) -> Result<(), RaftError> {
@@ -31,7 +39,7 @@ impl Engine {
         let known = self.core.raft.metrics().borrow_watched().current_term;
         // The new entries come after all that this node has ever acknowledged, also in a log that it has dropped.
         let terms = [last.as_ref().map(position), self.forgotten.end()].into_iter().flatten().map(|at| at.term);
-        let term = terms.chain([known]).max().unwrap_or_default() + TERMS_LEFT_OUT;
+        let term = term_after(terms.fold(known, u64::max));
         let membership = Membership::new_with_defaults(vec![[self.me.0].into()], []);
         let commands = commands.into_iter().map(|command| EntryPayload::Normal(Command(command)));
         let payloads = [EntryPayload::Membership(membership)].into_iter().chain(commands);

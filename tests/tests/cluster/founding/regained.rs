@@ -4,7 +4,7 @@ use std::future::IntoFuture;
 
 use casty::GroupId;
 use casty::admin::{GroupRecovery, RecoverGroupError};
-use casty::cluster::{Entities, NotReady};
+use casty::cluster::{Durability, Entities, NotReady};
 use casty_tests::bank::*;
 use casty_tests::cluster::{Cluster, DEADLINE, Folders, eventually};
 use futures_util::future::try_join_all;
@@ -104,4 +104,21 @@ async fn the_meta_group_and_then_the_others_continue_on_the_last_nodes() {
     let sum = cluster.node(joined).replicate("sum", Tally::default()).await.unwrap();
     assert_eq!(sum.apply(1_u64).await, Ok(22));
     cluster.replicated(3).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_term_of_a_group_grows_when_it_is_recovered_empty_twice() {
+    let mut cluster = Cluster::start_with(5, |config| config.durability(Durability::balanced().replicas(1))).await;
+    let (group, mut before) = (GroupId(1), 0);
+    for live in [4, 3] {
+        let holder = cluster.leader_of(group, cluster.other_than(&[])).await;
+        cluster.crash(holder);
+        let by = cluster.other_than(&[]);
+        let recovered = recover_all(&cluster, by, live).await;
+        assert!(recovered.iter().any(|recovery| recovery.group == group && recovery.from.is_none()), "{recovered:?}");
+        cluster.settled_on(&cluster.live().map(|(number, _)| number).collect::<Vec<_>>()).await;
+        let term = cluster.status(cluster.leader_of(group, by).await, group).term;
+        assert!(term > before + 100, "term {term} after {before}");
+        before = term;
+    }
 }
