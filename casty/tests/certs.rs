@@ -101,6 +101,22 @@ async fn a_client_can_call_with_its_certificate_and_cannot_manage_the_cluster() 
     assert_eq!(recover_group(&client, GroupId(1)).await, Err(RecoverGroupError::OnlyClient));
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn groups_can_be_recovered_with_a_cluster_name_and_a_server_name() {
+    let (folder, name) = (Folder::new(), "node.example.org");
+    folder.create(&["--host", name]);
+    let config = NodeConfig::new("127.0.0.1:0").cluster_name("bank").tls(folder.tls(name).server_name(name));
+    let node = Node::start(config).await.unwrap();
+    timeout(DEADLINE, node.ready()).await.unwrap().unwrap();
+    let mut recover = Command::new(env!("CARGO_BIN_EXE_casty"));
+    recover.args(["recover", "--running", &node.address(), "--cluster", "bank", "--server-name", name, "meta"]);
+    for (option, file) in [("--ca", "ca.pem"), ("--cert", "node.example.org.pem"), ("--key", "node.example.org.key")] {
+        recover.arg(option).arg(folder.file(file));
+    }
+    let output = tokio::task::spawn_blocking(move || recover.output()).await.unwrap().unwrap();
+    assert!(String::from_utf8_lossy(&output.stdout).contains("needs no recovery"), "{output:?}");
+}
+
 #[test]
 fn existing_files_are_overwritten_only_with_force() {
     let folder = Folder::new();

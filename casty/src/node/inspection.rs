@@ -5,14 +5,16 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use bytes::Bytes;
+
 use super::life::NodeRecord;
 use super::meta::{Meta, Topology};
 use super::recovery::RecoverError;
 use crate::base::{BoxError, CollectTree, GroupId, NodeId, label};
-use crate::entity::table::{RowInfo, describe_row};
+use crate::entity::table::{Replay, RowInfo};
 use crate::entity::{Acknowledge, EntityTypes};
 use crate::raft::Machine;
-use crate::storage::{OfflineFile, Payload, StoredGroup};
+use crate::storage::{LogEntry, OfflineFile, Payload, StoredGroup};
 
 /// The stored data of a node. Its `Display` is a report for people.
 #[derive(Clone, Debug)]
@@ -44,7 +46,7 @@ pub struct InspectedGroup {
     pub term: Option<u64>,
     /// The index of the last entry that the snapshot includes.
     pub snapshot: Option<u64>,
-    /// The entities in the snapshot, without the changes of later log entries.
+    /// The entities after all log entries, also the uncommitted ones.
     pub entities: Vec<InspectedEntity>,
 }
 
@@ -71,14 +73,22 @@ pub fn inspect(path: impl AsRef<Path>) -> Result<Inspection, RecoverError> {
     let name = |tag: u32| known.types.get(&tag).map_or_else(|| format!("{tag:08x}"), |(name, _)| name.clone());
     let mut groups = Vec::new();
     for group in salvage.groups()? {
-        let StoredGroup { log, snapshot } = salvage.group(group)?;
+        let stored = salvage.group(group)?;
+        let StoredGroup { log, snapshot } = &stored;
         let mut found = BTreeMap::<_, (u64, usize)>::new();
-        salvage.each_row(group, |key, row| {
-            let Some(RowInfo { entity_type, id, version, bytes }) = describe_row(key, row) else { return };
+        let mut show = |RowInfo { entity_type, id, version, bytes }: RowInfo<'_>| {
             let entity = found.entry((entity_type, id.to_owned())).or_default();
             entity.0 = version.unwrap_or(entity.0);
             entity.1 += bytes;
-        })?;
+        };
+        if (1..=known.data_groups).contains(&group.0) {
+            let commands = commands_after_snapshot(&stored);
+            let mut replay = Replay::new(&commands);
+            salvage.each_row(group, |key, row| replay.add(key, row, &mut show))?;
+            replay
+                .finish(snapshot.as_ref().map(|snapshot| &*snapshot.head), &mut show)
+                .map_err(std::io::Error::other)?;
+        }
         let entity = |((entity_type, id), (version, bytes))| InspectedEntity {
             entity_type: name(entity_type),
             id,
@@ -90,7 +100,7 @@ pub fn inspect(path: impl AsRef<Path>) -> Result<Inspection, RecoverError> {
             group,
             log: log.entries.first().zip(log.entries.last()).map(|(first, last)| (first.at.index, last.at.index)),
             term: log.vote.map(|vote| vote.term),
-            snapshot: snapshot.map(|snapshot| snapshot.through.index),
+            snapshot: snapshot.as_ref().map(|snapshot| snapshot.through.index),
             entities,
         });
     }
@@ -109,8 +119,20 @@ pub fn inspect(path: impl AsRef<Path>) -> Result<Inspection, RecoverError> {
 #[derive(Default)]
 struct Known {
     nodes: Vec<NodeId>,
+    data_groups: u16,
     /// The name and the actor of each entity type, by the type's number on the wire.
     types: BTreeMap<u32, (String, String)>,
+}
+
+/// Returns the commands that the snapshot of a group lacks, with their indexes.
+fn commands_after_snapshot(stored: &StoredGroup) -> Vec<(u64, Bytes)> {
+    let saved = stored.snapshot.as_ref().map(|snapshot| snapshot.through.index);
+    let later = stored.log.entries.iter().filter(|entry| Some(entry.at.index) > saved);
+    let command = |entry: &LogEntry| match &entry.payload {
+        Payload::Command(command) => Some((entry.at.index, command.clone())),
+        Payload::Blank | Payload::Membership(_) => None,
+    };
+    later.filter_map(command).collect()
 }
 
 /// Replays the stored snapshot and log of the meta group.
@@ -120,19 +142,16 @@ fn known(salvage: &OfflineFile, stored: &StoredGroup) -> Result<Known, BoxError>
     };
     let entity_types = EntityTypes::new(Acknowledge::Quorum);
     let mut meta = Meta::new(Topology::founded(&charter), entity_types, Arc::default(), Arc::default());
-    let mut applied = None;
     if let Some(snapshot) = &stored.snapshot {
         meta.restore(&snapshot.head, None)?;
-        applied = Some(snapshot.through.index);
     }
-    for entry in stored.log.entries.iter().filter(|entry| Some(entry.at.index) > applied) {
-        if let Payload::Command(command) = &entry.payload {
-            meta.apply(entry.at.index, command)?;
-        }
+    for (index, command) in commands_after_snapshot(stored) {
+        meta.apply(index, &command)?;
     }
     let types = meta.declared().map(|declared| (declared.tag(), (declared.name.clone(), declared.actor.clone())));
     Ok(Known {
         nodes: meta.topology().nodes().values().map(|entry| entry.id.clone()).collect(),
+        data_groups: charter.groups,
         types: types.collect_tree(),
     })
 }
@@ -162,8 +181,11 @@ impl fmt::Display for InspectedGroup {
             write!(f, ", voted in term {term}")?;
         }
         if let Some(snapshot) = snapshot {
+            write!(f, ", snapshot up to {snapshot}")?;
+        }
+        if !entities.is_empty() {
             let bytes: usize = entities.iter().map(|entity| entity.bytes).sum();
-            write!(f, ", snapshot up to {snapshot} with {} entities of {bytes} bytes", entities.len())?;
+            write!(f, ", {} entities of {bytes} bytes", entities.len())?;
         }
         Ok(())
     }

@@ -136,13 +136,6 @@ impl Inner {
         });
     }
 
-    /// Waits until this node has ended because the state of the cluster is lost.
-    pub(super) async fn lost(&self) {
-        let mut ended = self.ended.subscribe();
-        // `self` keeps the sender, so the wait cannot fail.
-        drop(ended.wait_for(|why| *why == Some(NotReady::StateLost)).await);
-    }
-
     /// Handles the message of a node that has had the state of this cluster and knows that it is lost. A node that has state itself
     /// finds out on its own.
     pub(super) fn hear_of_loss(self: &Arc<Self>, cluster_id: u64) {

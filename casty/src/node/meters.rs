@@ -11,6 +11,8 @@ use super::inner::Inner;
 use super::meta::{Stay, Topology};
 use crate::base::meters::{Gauge, Histogram, describe_gauge, describe_seconds};
 use crate::base::{GroupId, NodeKey};
+use crate::entity::allocation::Placement;
+use crate::raft::Roster;
 
 const READY: &str = "casty_ready";
 const NODES: &str = "casty_nodes";
@@ -79,7 +81,10 @@ impl Inner {
         let states = topology.as_deref().map(|topology| self.count_nodes(topology)).unwrap_or_default();
         meters.nodes.iter().zip(states).for_each(|(gauge, nodes)| gauge.set(nodes as f64));
         let reaches = |node: NodeKey| node == self.me || self.links.reaches(node);
-        let losses = topology.as_deref().map_or(0, |topology| losses_tolerated(topology, reaches));
+        let roster = |group| {
+            self.host.group(group).filter(|open| open.leadership().borrow().ours.is_some()).map(|led| led.roster())
+        };
+        let losses = topology.as_deref().map_or(0, |topology| losses_tolerated(topology, roster, reaches));
         meters.losses.set(losses as f64);
         let groups = self.host.groups();
         let led = groups.iter().filter(|group| group.leadership().borrow().ours.is_some()).count();
@@ -125,13 +130,23 @@ impl Inner {
     }
 }
 
-/// Returns how many more nodes may fail until the first group has no majority, whichever nodes they are.
-fn losses_tolerated(topology: &Topology, reaches: impl Fn(NodeKey) -> bool) -> usize {
-    let spare = |replicas: &[NodeKey]| {
-        let reachable = replicas.iter().filter(|node| reaches(**node)).count();
-        reachable.saturating_sub(replicas.len() / 2 + 1)
+/// Returns how many more nodes may fail until the first group has no majority, whichever nodes they are. Only replicas that have
+/// caught up count. `roster` returns the members of the groups that this node leads.
+fn losses_tolerated(
+    topology: &Topology,
+    roster: impl Fn(GroupId) -> Option<Roster>,
+    reaches: impl Fn(NodeKey) -> bool,
+) -> usize {
+    let spare = |(group, at): (&GroupId, &Placement)| {
+        let (voters, usable) = match roster(*group) {
+            Some(Roster { voters, caught_up, .. }) => {
+                (voters.len(), voters.intersection(&caught_up).copied().collect())
+            }
+            None => (at.holders().len(), at.holders()),
+        };
+        usable.into_iter().filter(|node| reaches(*node)).count().saturating_sub(voters / 2 + 1)
     };
-    topology.placements().values().map(|placement| spare(&placement.replicas)).min().unwrap_or(0)
+    topology.placements().iter().map(spare).min().unwrap_or(0)
 }
 
 fn describe() {
@@ -152,6 +167,7 @@ fn describe() {
 mod tests {
     use super::*;
     use crate::node::bootstrap::{Charter, Founder, Terms};
+    use crate::node::meta::Command;
 
     #[test]
     fn the_losses_are_those_of_the_weakest_group() {
@@ -160,10 +176,30 @@ mod tests {
         let topology = |replicas| Topology::founded(&Charter::new(founders.to_vec(), terms(replicas)));
         let tolerated = |replicas, down: &[&str]| {
             let down: Vec<_> = down.iter().map(|id| NodeKey::new(&(*id).into(), 1)).collect();
-            losses_tolerated(&topology(replicas), |node| !down.contains(&node))
+            losses_tolerated(&topology(replicas), |_| None, |node| !down.contains(&node))
         };
         assert_eq!([tolerated(3, &[]), tolerated(3, &["a"]), tolerated(3, &["a", "b"])], [1, 0, 0]);
         assert_eq!([tolerated(5, &[]), tolerated(5, &["a"]), tolerated(5, &["a", "b", "c"])], [2, 1, 0]);
         assert_eq!(tolerated(1, &[]), 0);
+    }
+
+    #[test]
+    fn replicas_count_when_they_have_caught_up() {
+        let founders = ["a", "b", "c"].map(|id| Founder { id: id.into(), incarnation: 1 });
+        let keys = founders.each_ref().map(Founder::key);
+        let mut topology =
+            Topology::founded(&Charter::new(founders.to_vec(), Terms { size: 3, groups: 1, replicas: 1 }));
+        let groups = [1, 2, 3].map(GroupId);
+        for group in groups {
+            topology.apply(Command::Place { group, epoch: 0, replicas: keys.to_vec() });
+        }
+        assert_eq!(losses_tolerated(&topology, |_| None, |_| true), 0, "the replicas are only planned");
+        for group in groups {
+            topology.apply(Command::Settle { group, epoch: 1 });
+        }
+        assert_eq!(losses_tolerated(&topology, |_| None, |_| true), 1);
+        let caught_up = keys[..2].iter().copied().collect();
+        let behind = Roster { voters: keys.into(), caught_up, ..Roster::default() };
+        assert_eq!(losses_tolerated(&topology, |_| Some(behind.clone()), |_| true), 0);
     }
 }

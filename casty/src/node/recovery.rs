@@ -83,7 +83,8 @@ pub enum RecoverError {
 /// [backups](super::Node::backup) of them. Then start more nodes with empty folders, and they join the new cluster.
 ///
 /// For each group, `recover` uses the longest log that it finds. If a majority of the group's replicas is there, this log has
-/// every acknowledged change. Otherwise the last changes may be missing. The files in `from` are not changed.
+/// every acknowledged change. Otherwise the last changes may be missing. Copies of different nodes are of different moments, so an
+/// effect in one group can be restored without its cause in another. The files in `from` are not changed.
 ///
 /// **The nodes of the other cluster must not run again.** Otherwise there are two clusters with different states.
 ///
@@ -243,7 +244,11 @@ impl Source {
 impl fmt::Display for Recovery {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "recovered the cluster {:?} with the node {}:", self.cluster, self.node)?;
-        self.groups.iter().try_for_each(|group| writeln!(f, "  {group}"))
+        self.groups.iter().try_for_each(|group| writeln!(f, "  {group}"))?;
+        writeln!(
+            f,
+            "copies of different nodes are of different moments, so an effect may be restored without its cause"
+        )
     }
 }
 

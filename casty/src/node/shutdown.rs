@@ -39,8 +39,8 @@ impl Node {
     ///
     /// # Errors
     ///
-    /// Also stops the node if the state of the cluster is lost, and returns [`NotReady::StateLost`] as the error. A process that
-    /// ends with this error is started again by its supervisor, and the nodes found a new cluster.
+    /// Also stops the node when it has [ended](Self::ended) by itself, and returns the [`NotReady`] as the error. End the process
+    /// with it, so that its supervisor starts it again.
     pub fn shutdown_on_ctrl_c(&self) -> BoxFuture<'_, io::Result<ShutdownReport>> {
         async move {
             let stopped = on_shutdown_signal(self.name(), self.shutdown(), |at_once| async move {
@@ -49,9 +49,9 @@ impl Node {
             tokio::select! {
                 // A node that has already ended installs no signal handlers.
                 biased;
-                () = self.inner.lost() => {
+                why = self.inner.ended() => {
                     self.shutdown().await;
-                    Err(io::Error::other(NotReady::StateLost))
+                    Err(io::Error::other(why))
                 }
                 report = stopped => report,
             }

@@ -10,7 +10,7 @@ use clap::Args;
 pub(crate) struct Options {
     /// The folder of a node, a file that the node has set aside (`casty.redb.given-up-N`), or a backup
     path: PathBuf,
-    /// List the entities in the last snapshot of this group
+    /// List the entities of this group
     #[arg(long)]
     entities: Option<u16>,
 }

@@ -51,6 +51,9 @@ struct Access {
     /// The key of this certificate
     #[arg(long, value_name = "FILE", requires = "cert")]
     key: Option<PathBuf>,
+    /// The name in the certificates of the nodes, if it is not the host in `--running`
+    #[arg(long, value_name = "NAME", requires = "cert")]
+    server_name: Option<String>,
     /// The nodes use neither a secret nor certificates
     #[arg(long, requires = "running", conflicts_with_all = ["secret", "cert"])]
     insecure: bool,
@@ -117,7 +120,7 @@ impl Access {
             config = config.secret(secret.strip_suffix(b"\r").unwrap_or(secret));
         }
         if let (Some(ca), Some(cert), Some(key)) = (&self.ca, &self.cert, &self.key) {
-            config = config.tls(Tls::from_pem(ca, cert, key));
+            config = config.tls(self.server_name.iter().fold(Tls::from_pem(ca, cert, key), Tls::server_name));
         }
         Ok(if self.insecure { config.tls(Tls::insecure()) } else { config })
     }

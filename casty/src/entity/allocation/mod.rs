@@ -39,6 +39,11 @@ impl Placement {
         self.before.is_empty()
     }
 
+    /// Returns the nodes that have the state of the group. During a change, the new replicas may not have it yet.
+    pub(crate) fn holders(&self) -> Vec<NodeKey> {
+        if self.is_settled() { self.replicas.clone() } else { self.before.iter().copied().collect() }
+    }
+
     /// Returns whether a node has to keep a replica, because it belongs to the group, or did before a change that is
     /// still in progress.
     pub(crate) fn has(&self, node: NodeKey) -> bool {

@@ -6,6 +6,7 @@
 mod dedup;
 mod external;
 mod record;
+mod replay;
 mod row;
 mod snapshot;
 mod state;
@@ -15,5 +16,7 @@ pub(crate) use external::ExternalRow;
 #[cfg(feature = "sim")]
 pub(crate) use record::{Command, decode_command, is_known};
 pub(crate) use record::{Record, Reply, encode_batch_header, encode_expire};
-pub(crate) use row::{Row, RowInfo, describe_row};
+pub(crate) use replay::Replay;
+use row::describe_row;
+pub(crate) use row::{Row, RowInfo};
 pub(crate) use state::{GroupState, SharedState};

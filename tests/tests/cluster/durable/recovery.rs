@@ -65,6 +65,7 @@ async fn a_cluster_is_recovered_from_backups_that_were_made_under_load() {
     drop(cluster);
     let recovery = recover(paths(&backups).iter().map(|path| path.join("of-today")), into.path()).await.unwrap();
     assert!(recovery.groups.iter().all(|group| group.complete && group.replicas == 3), "{recovery}");
+    assert!(recovery.to_string().contains("an effect may be restored without its cause"), "{recovery}");
     let mut cluster = alone(recovery.node.as_str(), into.path()).await;
     let restored = accounts(cluster.node(0)).await;
     assert_balances(&restored, 50).await;
@@ -184,6 +185,7 @@ async fn a_group_whose_log_was_dropped_on_a_majority_is_reported_as_incomplete()
 async fn folders_and_backups_can_be_inspected() {
     let folders = Folders::new(3);
     let mut cluster = with_accounts(&folders, 50).await;
+    cluster.quiet().await;
     let running = inspect(folders.path(0)).unwrap_err();
     assert!(matches!(running, RecoverError::Store(StoreError::Locked { .. })), "{running}");
     cluster.node(0).backup(folders.path(0).join("backup")).await.unwrap();
@@ -194,6 +196,9 @@ async fn folders_and_backups_can_be_inspected() {
         assert_eq!(inspection.nodes.len(), 3);
         assert_eq!(inspection.entity_types.get("account").map(String::as_str), Some("bank.Account"));
         assert!(inspection.groups.iter().all(|group| group.log.is_some()), "{inspection}");
+        let entities: Vec<_> = inspection.groups.iter().flat_map(|group| &group.entities).collect();
+        assert_eq!(entities.len(), 50, "they are only in the log: {inspection}");
+        assert!(entities.iter().all(|entity| entity.version == 1 && entity.bytes > 0), "{entities:?}");
     }
 }
 

@@ -67,7 +67,9 @@ async fn two_neighbours_of_six_are_given_up_and_end_when_they_return() {
     for returned in [4, 5] {
         let end = timeout(DEADLINE, cluster.node(returned).ended()).await;
         assert_eq!(end, Ok(NotReady::Removed));
-        cluster.take(returned).shutdown().await;
+        let stopped =
+            timeout(DEADLINE, cluster.take(returned).shutdown_on_ctrl_c()).await.expect("no signal is needed");
+        assert_eq!(stopped.unwrap_err().to_string(), NotReady::Removed.to_string());
     }
     cluster.start_again(&folders, [4, 5]).await;
     assert_eq!(intact(&accounts[2]).await, USERS - 1);
