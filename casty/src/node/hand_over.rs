@@ -6,12 +6,13 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use tokio::time::{Instant, timeout_at};
+use tokio::time::{Instant, interval, timeout, timeout_at};
 
 use super::inner::Inner;
 use super::leave::has_replacement;
-use super::meta::Command;
-use crate::base::{NodeKey, line};
+use super::meta::{Command, Topology};
+use crate::base::{GroupId, NodeKey, line};
+use crate::entity::allocation::Placement;
 use crate::entity::region::{ENDINGS_MAX, Pause};
 use crate::raft::{Group, RaftError};
 
@@ -20,6 +21,12 @@ const SUCCESSION_MAX: Duration = Duration::from_secs(2);
 
 /// How long the cluster may take to record that the state of this node ends with its process.
 const FAREWELL_MAX: Duration = Duration::from_secs(1);
+
+/// How long other nodes may take to copy the groups that would end with this node.
+const RESCUE_MAX: Duration = Duration::from_secs(20);
+
+/// How often the node checks whether they have.
+const RESCUE_PERIOD: Duration = Duration::from_millis(20);
 
 impl Inner {
     /// Transfers the leadership of a group to another voter, after the entities with an `on_stop` have ended.
@@ -87,9 +94,60 @@ impl Inner {
         let reaches = |node| self.links.reaches(node);
         let has_heir = self.topology().is_some_and(|topology| has_replacement(&topology, self.me, reaches));
         // With this mark, the removal does not end the node while its actors still drain.
-        if has_heir && !self.leaving.swap(true, Ordering::AcqRel) {
-            // Without a verdict, the cluster removes the node after a while.
-            self.agree(&Command::Leave { node: self.me }, Instant::now() + FAREWELL_MAX).await;
+        if has_heir
+            && !self.leaving.swap(true, Ordering::AcqRel)
+            && timeout(RESCUE_MAX, self.rescue_groups()).await.is_err()
+        {
+            tracing::error!(
+                "other nodes have not taken over in time, so groups end with this node; `Node::leave` waits longer"
+            );
         }
     }
+
+    /// Asks to leave, and waits until no group needs this node for its majority, or no other node can take over any more.
+    async fn rescue_groups(&self) {
+        let reaches = |node| node == self.me || self.links.reaches(node);
+        let waits = |topology: Arc<Topology>| {
+            let can_decide = topology.placements().get(&GroupId::META).is_some_and(|at| has_majority(at, reaches));
+            can_decide
+                && topology
+                    .placements()
+                    .iter()
+                    .any(|(group, at)| can_be_rescued(&topology, *group, at, self.me, reaches))
+        };
+        let leave = Command::Leave { node: self.me };
+        // Without a verdict, the cluster removes the node after a while.
+        let mut verdict = self.agree(&leave, Instant::now() + FAREWELL_MAX).await;
+        let mut period = interval(RESCUE_PERIOD);
+        while self.ended.borrow().is_none() && self.topology().is_some_and(waits) {
+            self.reconciler.rescues.store(true, Ordering::Release);
+            self.reconciler.wake();
+            if verdict.is_none() {
+                verdict = self.agree(&leave, Instant::now() + FAREWELL_MAX).await;
+            }
+            tokio::select! {
+                () = self.leave_done.notified() => return,
+                _ = period.tick() => {}
+            }
+        }
+    }
+}
+
+/// Returns whether a group has a majority only with this node, and another node could hold it.
+fn can_be_rescued(
+    topology: &Topology,
+    group: GroupId,
+    at: &Placement,
+    me: NodeKey,
+    reaches: impl Fn(NodeKey) -> bool,
+) -> bool {
+    let needs_me = has_majority(at, &reaches) && !has_majority(at, |node| node != me && reaches(node));
+    let followers = topology.followers(group);
+    let may_hold = |node| reaches(node) && followers.as_ref().is_none_or(|nodes| nodes.contains(&node));
+    needs_me && topology.has_begun(group) && has_replacement(topology, me, may_hold)
+}
+
+fn has_majority(at: &Placement, counts: impl Fn(NodeKey) -> bool) -> bool {
+    let holders = at.holders();
+    2 * holders.iter().filter(|node| counts(**node)).count() > holders.len()
 }

@@ -8,8 +8,9 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 
 use super::inner::Inner;
+use super::placement::groups_that_grow;
 use super::{Node, NotReady};
-use crate::base::{GroupId, NodeKey};
+use crate::base::{CollectTree, GroupId, NodeKey};
 use crate::entity::allocation::Placement;
 use crate::raft::GroupStatus;
 
@@ -20,9 +21,9 @@ const READY_PERIOD: Duration = Duration::from_millis(10);
 const READY_LOG_PERIOD: u32 = 500;
 
 impl Node {
-    /// Waits until the node can take its full part in the cluster: the cluster has admitted it, its replicas are in use
-    /// and have caught up, and every group has a leader. In a rolling restart, wait for this before you restart the
-    /// next node.
+    /// Waits until the node can take its full part in the cluster: the cluster has admitted it, no group lacks a replica
+    /// that a reachable node could hold, the replicas of this node are in use and have caught up, and every group has a leader. In
+    /// a rolling restart, wait for this before you restart the next node.
     ///
     /// A node without a `data_dir` also waits until all replicas of the cluster are on reachable nodes. So the state survives if
     /// you then stop another node. A state machine counts only after this node has [started](Self::replicate) it.
@@ -100,6 +101,13 @@ impl Inner {
         }
         // The groups of state machines do not count, because a program may start its machines after the node is ready.
         let counts = |group: &GroupId| *group == GroupId::META || topology.followers(*group).is_none();
+        // The other nodes may not know yet that a node has crashed. Then they tell a new node about it, but there is no link.
+        let reaches = |node: &NodeKey| *node == self.me || self.links.reaches(*node);
+        // The cluster first admits a node, and then places replicas on it.
+        let reachable = topology.nodes().keys().copied().filter(reaches).collect_tree();
+        if let Some(group) = groups_that_grow(&topology, &reachable).into_iter().find(counts) {
+            return Some(format!("group {group} to get more replicas"));
+        }
         let changing = |at: &Placement| !at.is_settled() && at.replicas.contains(&self.me);
         if let Some((group, _)) = topology.placements().iter().find(|(id, at)| counts(id) && changing(at)) {
             return Some(format!("the replica of group {group} to be in use"));
@@ -121,8 +129,6 @@ impl Inner {
         if self.record.outlives_process() {
             return None;
         }
-        // The other nodes may not know yet that a node has crashed. Then they tell a new node about it, but there is no link.
-        let reaches = |node: &NodeKey| *node == self.me || self.links.reaches(*node);
         let is_whole = |at: &Placement| at.is_settled() && at.replicas.iter().all(reaches);
         // A state machine counts once this node and all its planned voters have started it.
         let is_started = |id: &GroupId, at: &Placement| {

@@ -24,6 +24,9 @@ impl Node {
     ///
     /// Before another node starts an entity or a singleton that has an `on_stop`, that `on_stop` ends here, within five seconds.
     ///
+    /// Without a `data_dir`, groups that have a majority only with this node first move to other nodes, within 20 seconds. A node
+    /// that is alone stops at once.
+    ///
     /// The `data_dir` is free when this returns, so it also waits for a backup that is running.
     pub fn shutdown(&self) -> BoxFuture<'_, ShutdownReport> {
         self.stop(self.inner.system.shutdown().boxed(), false).boxed()
@@ -65,6 +68,7 @@ impl Node {
         if !at_once {
             self.inner.hand_over_leaderships().await;
         }
+        self.inner.reconciler.rescues.store(false, Ordering::Release);
         let report = actors.await;
         let _ended = if at_once { Vec::new() } else { self.inner.end_entities().await };
         self.inner.hub.close(&NotReady::ShutDown.to_string());

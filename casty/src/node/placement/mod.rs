@@ -12,7 +12,7 @@ mod plan;
 mod rise;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -21,6 +21,7 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
 use self::next::{Step, Wanted, next};
+pub(super) use self::plan::groups_that_grow;
 use self::plan::{View, plan};
 use self::rise::Rise;
 use super::NotReady;
@@ -61,6 +62,8 @@ pub(super) struct Reconciler {
     unfit: Mutex<BTreeSet<NodeKey>>,
     /// Until when this node expects a new cluster to rise above level 0.
     pub(super) first_rise_by: OnceLock<Instant>,
+    /// Whether the reconciler works although the node stops, because groups would end with it.
+    pub(super) rescues: AtomicBool,
 }
 
 #[derive(Default)]
@@ -139,7 +142,7 @@ impl Inner {
 
     /// Takes the next step of every group that this node leads. Returns whether there is more to do.
     fn reconcile_all(self: &Arc<Self>, topology: &Arc<Topology>) -> bool {
-        if self.stopping.load(Ordering::Acquire) {
+        if self.stopping.load(Ordering::Acquire) && !self.reconciler.rescues.load(Ordering::Acquire) {
             return false;
         }
         let mut busy = false;

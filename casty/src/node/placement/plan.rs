@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::base::{CollectTree, GroupId, NodeKey};
-use crate::entity::allocation::{Layout, NodeStatus, Zones, rebalance};
+use crate::entity::allocation::{Layout, NodeStatus, Zones, rebalance, short_of_replicas};
 use crate::net::{Member, Role};
 use crate::node::meta::{Command, Stay, Topology};
 
@@ -50,22 +50,32 @@ fn membership(topology: &Topology, view: &View, remove_after: Duration) -> Vec<C
 }
 
 fn placements(topology: &Topology, view: &View) -> Vec<Command> {
+    let changes = with_layout(topology, &view.reachable, &view.zones, rebalance);
+    let epoch = |group: &GroupId| topology.placements().get(group).map_or(0, |placement| placement.epoch);
+    let place = |(group, replicas)| Command::Place { epoch: epoch(&group), group, replicas };
+    changes.into_iter().map(place).collect()
+}
+
+/// Returns the groups for which a later plan has more replicas, because nodes were admitted.
+pub(in crate::node) fn groups_that_grow(topology: &Topology, reachable: &BTreeSet<NodeKey>) -> Vec<GroupId> {
+    let mut short = with_layout(topology, reachable, &Zones::default(), short_of_replicas);
+    // Whether more than three nodes vote in the meta group depends on zones, which this node may not know.
+    short.retain(|group| *group != GroupId::META || topology.placements()[group].replicas.len() < 3);
+    short
+}
+
+fn with_layout<T>(topology: &Topology, reachable: &BTreeSet<NodeKey>, zones: &Zones, plan: fn(&Layout<'_>) -> T) -> T {
     let holds = topology.nodes().iter().filter(|(_, entry)| entry.role == Role::Replica);
     let standing = |node: NodeKey, stay: Stay| match stay {
         Stay::Away | Stay::Leaves => NodeStatus::Leaving,
-        Stay::Stays if view.reachable.contains(&node) => NodeStatus::Available,
+        Stay::Stays if reachable.contains(&node) => NodeStatus::Available,
         Stay::Stays => NodeStatus::Unreachable,
     };
     let nodes = holds.map(|(node, entry)| (*node, standing(*node, entry.stay))).collect_tree();
     let machines = topology.machines().collect_tree();
     let begun = topology.placements().iter().filter(|(group, _)| topology.has_begun(**group));
     let placements = begun.map(|(group, placement)| (*group, placement.clone())).collect_tree();
-    let replicas = topology.replicas();
-    let (placements, nodes, machines, zones) = (&placements, &nodes, &machines, &view.zones);
-    let changes = rebalance(&Layout { placements, nodes, replicas, machines, zones });
-    let epoch = |group: &GroupId| topology.placements().get(group).map_or(0, |placement| placement.epoch);
-    let place = |(group, replicas)| Command::Place { epoch: epoch(&group), group, replicas };
-    changes.into_iter().map(place).collect()
+    plan(&Layout { placements: &placements, nodes: &nodes, replicas: topology.replicas(), machines: &machines, zones })
 }
 
 #[cfg(test)]

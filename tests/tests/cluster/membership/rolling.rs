@@ -45,6 +45,32 @@ async fn two_rolling_updates_keep_all_state_and_no_request_fails() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_service_of_one_node_is_updated_twice_and_keeps_its_state() {
+    let mut cluster = Cluster::start(1).await;
+    fill(&cluster.entities::<Account>("account").await[0], 24).await;
+    for old in 0..2 {
+        let new = begin_join(&mut cluster, 10 + old).await;
+        ready(cluster.node(new)).await;
+        assert_eq!(cluster.held(new), 4, "the new node has all groups when it is ready");
+        cluster.take(old).shutdown().await;
+        check_balances(&cluster.entities::<Account>("account").await[0], 24).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_only_holder_hands_its_groups_to_a_node_that_is_not_ready_yet() {
+    let mut cluster = Cluster::start(1).await;
+    fill(&cluster.entities::<Account>("account").await[0], 24).await;
+    let new = begin_join(&mut cluster, 10).await;
+    let id = cluster.node(new).id();
+    let is_placed = || cluster.node(0).placements().iter().any(|at| at.replicas.contains(&id));
+    eventually(DEADLINE, "the new node is admitted", is_placed).await;
+    cluster.take(0).shutdown().await;
+    ready(cluster.node(new)).await;
+    check_balances(&cluster.entities::<Account>("account").await[0], 24).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_node_in_memory_is_ready_only_when_all_replicas_are_on_reachable_nodes() {
     let mut cluster = Cluster::start_with(4, |config| config.remove_after(REMOVE_AFTER)).await;
     cluster.crash(3);

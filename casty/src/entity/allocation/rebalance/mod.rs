@@ -90,6 +90,15 @@ pub(crate) fn rebalance(layout: &Layout<'_>) -> Vec<(GroupId, Vec<NodeKey>)> {
     changes
 }
 
+/// Returns the groups that the available nodes would give more replicas.
+pub(crate) fn short_of_replicas(layout: &Layout<'_>) -> Vec<GroupId> {
+    let view = View::new(layout);
+    let is_short = |(group, at): &(&GroupId, &Placement)| {
+        view.repaired(**group, at).is_some_and(|to| to.len() > at.replicas.len())
+    };
+    layout.placements.iter().filter(is_short).map(|(group, _)| *group).collect()
+}
+
 /// The load of each node, including the planned changes.
 struct View<'a> {
     layout: &'a Layout<'a>,
