@@ -328,7 +328,9 @@ impl Inner {
     /// Returns the reachable nodes that could found a cluster.
     fn candidates(&self) -> Vec<Founder> {
         let members = self.links.cluster().map(|cluster| cluster.members()).unwrap_or_default();
-        let may_found = members.into_iter().filter(|member| member.role == Role::Replica);
+        let may_found = members
+            .into_iter()
+            .filter(|member| member.role == Role::Replica && !self.expectations.only_joins(member.key));
         may_found.map(|member| Founder { id: member.id, incarnation: member.incarnation }).collect()
     }
 

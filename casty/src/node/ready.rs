@@ -88,6 +88,12 @@ impl Inner {
                      a majority of the nodes lost their state, see `casty recover`"
                 ));
             }
+            if self.bootstrap.lock().terms().size == 0 {
+                return Some(format!(
+                    "a node that belongs to a cluster ({nodes} nodes reachable); to found one, start a node without seeds, or set \
+                     `expected_size`"
+                ));
+            }
             return Some(format!(
                 "enough nodes to found the cluster, or a node that belongs to one ({nodes} nodes reachable)"
             ));

@@ -123,6 +123,7 @@ fn start_tasks(inner: &Arc<Inner>) {
     inner.spawn(inner.clone().measure());
     inner.spawn(inner.clone().end_on_store_failure());
     inner.spawn(inner.clone().complete_declarations());
+    inner.spawn(inner.clone().tell_expectations());
     inner.spawn(inner.clone().warn_if_waiting());
     inner.spawn(inner.clone().expire_machine_senders());
 }
@@ -151,7 +152,7 @@ fn assemble(
     hub.set_entity_routes(Arc::new(RouterRoutes::new(router.clone(), entity_types.clone())));
     let host = Host::of_system(me, links.clone(), RaftSettings { seed, ..config.effective_raft() }, system.name());
     let replication = config.effective_replication();
-    let terms = Terms { size: config.expected_size, groups: config.groups, replicas: replication.replicas as u8 };
+    let terms = Terms { size: config.founders(), groups: config.groups, replicas: replication.replicas as u8 };
     let bootstrap = Bootstrap::new(me, terms, !config.observer && !record.has_lost_storage());
     Arc::new(Inner {
         me,

@@ -21,7 +21,7 @@ const TELL_PERIOD: Duration = Duration::from_secs(2);
 /// The settings that must be the same on all nodes that found a cluster together.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Expected {
-    /// The number of nodes that found the cluster.
+    /// The number of nodes that found the cluster, or 0 for a node that only joins one.
     pub(crate) nodes: u16,
     /// How many nodes store each entity.
     pub(crate) replicas: u8,
@@ -31,7 +31,25 @@ pub(crate) struct Expected {
 #[derive(Default)]
 pub(super) struct Expectations(Mutex<StableMap<NodeKey, Expected>>);
 
+impl Expectations {
+    /// Returns whether a node has said that it founds no cluster. The others found one without it.
+    pub(super) fn only_joins(&self, node: NodeKey) -> bool {
+        self.0.lock().get(&node).is_some_and(|expected| expected.nodes == 0)
+    }
+}
+
 impl Inner {
+    /// Tells the other nodes what this one expects, until it has a cluster.
+    pub(super) async fn tell_expectations(self: Arc<Self>) {
+        loop {
+            sleep(TELL_PERIOD).await;
+            if self.charter().is_some() {
+                return;
+            }
+            self.control_all_newer(&ControlMessage::Expects(self.expected()));
+        }
+    }
+
     /// Logs one warning if the node is not ready in time.
     pub(super) async fn warn_if_waiting(self: Arc<Self>) {
         let begun = Instant::now();
@@ -40,9 +58,6 @@ impl Inner {
             // Later, the node may miss others that have failed. That is not a wait for its cluster.
             if self.has_been_ready() {
                 return;
-            }
-            if self.charter().is_none() {
-                self.control_all_newer(&ControlMessage::Expects(self.expected()));
             }
         }
         let Some(missing) = self.missing().filter(|_| !self.stopping.load(Ordering::Acquire)) else { return };
@@ -77,8 +92,9 @@ impl Inner {
         expectations.insert(self.me, self.expected());
         let members = self.links.cluster().map(|cluster| cluster.members()).unwrap_or_default();
         let known = members.iter().filter_map(|member| Some((&member.id, expectations.get(&member.key)?)));
-        let described = known.map(|(id, Expected { nodes, replicas })| {
-            format!("{} expects {nodes} nodes and {replicas} replicas", label(id))
+        let described = known.map(|(id, Expected { nodes, replicas })| match nodes {
+            0 => format!("{} only joins a cluster", label(id)),
+            _ => format!("{} expects {nodes} nodes and {replicas} replicas", label(id)),
         });
         described.collect::<Vec<_>>().join(", ")
     }

@@ -82,7 +82,7 @@ impl Charter {
 /// The terms of a founding. They must be the same on each founder.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Terms {
-    /// The number of founders.
+    /// The number of founders, or 0 for a node that only joins a cluster.
     pub(crate) size: usize,
     /// The number of data groups for each founder.
     pub(crate) groups: usize,

@@ -13,6 +13,16 @@ const TIMEOUTS: RangeInclusive<Duration> = Duration::from_millis(100)..=Duration
 const EXPECTED_SIZE_MAX: usize = 64;
 
 impl NodeConfig {
+    fn finds_others(&self) -> bool {
+        !self.seeds.is_empty() || self.discovery.is_some()
+    }
+
+    /// Returns with how many founders this node would found a cluster, or 0 if it only joins one. A node with seeds never founds one
+    /// alone, because the seeds may have a cluster and be unreachable.
+    pub(in crate::node) fn founders(&self) -> usize {
+        if self.expected_size == 1 && self.finds_others() { 0 } else { self.expected_size }
+    }
+
     /// Checks the settings for contradictions.
     pub(in crate::node) fn check(&self) -> Result<(), ConfigError> {
         let bad = |setting, why: String| Err(ConfigError { setting, why });
@@ -20,15 +30,7 @@ impl NodeConfig {
             let size = self.expected_size;
             return bad("expected_size", format!("{size} nodes cannot found a cluster: set 1 to {EXPECTED_SIZE_MAX}"));
         }
-        let finds_others = !self.seeds.is_empty() || self.discovery.is_some();
-        if self.expected_size == 1 && finds_others && !self.observer {
-            return bad(
-                "expected_size",
-                "a node with seeds cannot found a cluster alone: set expected_size to the number of founding nodes"
-                    .to_owned(),
-            );
-        }
-        if self.observer && !finds_others && self.bind.is_empty() {
+        if self.observer && !self.finds_others() && self.bind.is_empty() {
             return bad(
                 "seeds",
                 "an observer cannot find the cluster: set a seed, or an address at which other nodes find it"
@@ -108,7 +110,7 @@ mod tests {
         let config = || NodeConfig::new("127.0.0.1:0").tls(Tls::insecure());
         assert_eq!(config().check(), Ok(()));
         assert_eq!(fault(config().expected_size(0)), "expected_size");
-        assert_eq!(fault(config().seeds(["127.0.0.1:1"])), "expected_size");
+        assert_eq!(config().seeds(["127.0.0.1:1"]).check(), Ok(()));
         assert_eq!(fault(config().durability(Durability::balanced().replicas(2))), "durability");
         assert_eq!(fault(config().durability(Durability::balanced().replicas(7))), "durability");
         assert_eq!(fault(config().durability(Durability::high_durability())), "durability");

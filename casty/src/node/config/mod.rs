@@ -188,7 +188,7 @@ impl NodeConfig {
 
     /// Sets how many nodes found the cluster together. Set the same number on each of them. Observers do not count.
     /// More nodes can join later, but the number of entity groups is fixed at the founding: four for each founder.
-    /// Default: 1.
+    /// Default: 1. With this size, a node without seeds founds a cluster alone, and a node with seeds only joins one.
     pub fn expected_size(mut self, nodes: usize) -> Self {
         self.expected_size = nodes;
         self

@@ -75,3 +75,26 @@ async fn an_observer_can_call_entities_and_holds_no_replicas() {
     assert_eq!(cluster.held(observer), 0);
     assert_eq!(cluster.node(observer).placements().len(), 13);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_with_the_default_size_and_a_seed_joins_a_cluster_of_one() {
+    let mut cluster = Cluster::start(1).await;
+    fill(&cluster.entities::<Account>("account").await[0], 24).await;
+    let joined = cluster.join(1, 1).await;
+    check_balances(&cluster.entities::<Account>("account").await[joined], 24).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn founders_do_not_wait_for_a_node_that_only_joins() {
+    let mut cluster = Cluster::empty().await;
+    cluster.add(node(config(1, 2)).await);
+    let seed = cluster.node(0).address();
+    // The first nodes by name found a cluster.
+    let joins = cluster.add(node(config(0, 1).seeds([&seed])).await);
+    eventually(DEADLINE, "the nodes meet", || cluster.node(0).members().len() == 2).await;
+    cluster.add(node(config(2, 2).seeds([&seed])).await);
+    for (_, node) in cluster.live() {
+        ready(node).await;
+    }
+    assert_eq!(cluster.node(joins).placements().len(), 9, "it is in the cluster of two founders");
+}
