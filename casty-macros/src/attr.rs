@@ -19,7 +19,7 @@ pub(crate) struct Args {
     pub(crate) local: Option<Path>,
     /// `self_describing`: the message and the reply to it are encoded in a format that describes itself.
     pub(crate) self_describing: Option<Path>,
-    /// What stands for the module path in the wire names of an actor's method messages: `messages = "…"`.
+    /// The replacement for the module path in the wire names of an actor's method messages: `messages = "…"`.
     pub(crate) messages: Option<LitStr>,
     /// Where generated code finds casty: `crate = path`.
     pub(crate) krate: Option<Path>,

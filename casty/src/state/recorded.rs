@@ -13,7 +13,7 @@ use crate::codec::{DecodeError, EncodeError};
 #[derive(Debug)]
 pub(crate) struct RecordedState {
     kind: Kind,
-    /// What the entity was loaded from, as long as nothing is recorded and its state in memory would not read back.
+    /// The bytes from which the entity was loaded, as long as nothing is recorded and its state in memory would not read back.
     loaded: Option<Box<Loaded>>,
 }
 

@@ -280,7 +280,7 @@ impl Reader {
     }
 }
 
-/// What is known of the type of a field or of the events. Without a fingerprint, the state has no such field, or no events.
+/// The description of the type of a field or of the events. Without a fingerprint, the state has no such field, or no events.
 #[derive(Clone, Copy)]
 struct Type<'a> {
     fingerprint: Option<u64>,

@@ -95,7 +95,7 @@ impl Doubt {
     }
 }
 
-/// What a value is used for.
+/// The use of a value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Use {
     /// A persistent field.

@@ -75,7 +75,7 @@ pub(crate) struct Format {
     is_suspect: AtomicBool,
     /// Whether the type writes other names than it reads, and its samples show that this does no harm.
     is_renamed: bool,
-    /// What is wrong with some values of the type, as far as its schema and samples show.
+    /// The fault of some values of the type, as far as its schema and samples show.
     flaw: Option<String>,
 }
 

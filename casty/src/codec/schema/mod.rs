@@ -53,7 +53,7 @@ pub(super) struct Part {
     pub(super) is_optional: bool,
 }
 
-/// What a type asks a deserializer for.
+/// The request of a type to a deserializer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Kind {
     /// No sample value has reached the type, or the type asks for different things each time.

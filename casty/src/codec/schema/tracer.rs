@@ -19,7 +19,7 @@ const DEPTH_MAX: usize = 128;
 /// The most elements of a tuple that get a node. A longer tuple stays unknown.
 const ELEMENTS_MAX: usize = 1_024;
 
-/// What a type asks the deserializer for.
+/// The request of a type to the deserializer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Ask {
     pub(super) kind: Kind,
@@ -53,15 +53,15 @@ pub(super) enum Key {
     Index(u32),
 }
 
-/// What a run wants to know of its target.
+/// The question of a run about its target.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 enum Goal {
-    /// What it asks for, and which sample it accepts.
+    /// Its request, and the sample that it accepts.
     #[default]
     Value,
     /// The next field that a struct needs. serde reports it as missing.
     Needed,
-    /// Which of the names of this field is no alias. serde reports that one if it receives the field twice.
+    /// The name of this field that is no alias. serde reports that one if it receives the field twice.
     Name(usize),
 }
 
