@@ -80,9 +80,12 @@ async fn a_start_drops_the_entries_that_are_far_before_the_saved_state() {
     cluster.write(0, 0..40).await;
     let (group, mut looks) = (cluster.nodes[0].group.clone(), tokio::time::interval(Duration::from_millis(1)));
     group.engine().compact().await.unwrap();
-    while group.status().snapshot_index.is_none() {
-        looks.tick().await;
-    }
+    let is_saved = async {
+        while group.status().snapshot_index.is_none() {
+            looks.tick().await;
+        }
+    };
+    soon("the state is saved", is_saved).await;
     assert_eq!(group.status().purged, None);
     drop(group);
     cluster.shutdown().await;

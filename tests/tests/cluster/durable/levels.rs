@@ -6,7 +6,7 @@ use casty::cluster::Node;
 use casty::cluster::{NodeConfig, StartError};
 use casty::storage::StoreError;
 use casty_tests::bank::*;
-use casty_tests::cluster::{Cluster, DEADLINE, Folders, config, eventually, node};
+use casty_tests::cluster::{Cluster, DEADLINE, Folders, config, eventually, node, ready};
 use casty_tests::fixtures::unpack;
 use futures_util::FutureExt;
 
@@ -34,7 +34,7 @@ async fn the_level_rises_when_all_nodes_run_the_later_release_and_is_kept() {
         assert_eq!(cluster.node(number).level(), 0);
         cluster.take(number).shutdown().await;
         cluster.begin_restart_with(&folders, [number], later).await;
-        cluster.node(number).ready().await.unwrap();
+        ready(cluster.node(number)).await;
     }
     reached_level_1(&cluster).await;
     cluster.stop().await;
@@ -56,7 +56,7 @@ async fn a_folder_of_format_4_opens_only_in_a_release_that_supports_its_level() 
     let refused = Node::start(earlier(config(1, 1).data_dir(folders.path(0)))).await;
     assert!(matches!(refused, Err(StartError::Store(StoreError::Later { level: 1, .. }))));
     let node = node(later(config(1, 1).data_dir(folders.path(0)))).await;
-    node.ready().await.unwrap();
+    ready(&node).await;
     assert_eq!(node.level(), 1);
     let accounts = node.entities::<Account>("account").start().await.unwrap();
     assert_eq!(accounts.entity("alice").balance(GetBalance).await, Ok(5));
@@ -73,7 +73,7 @@ async fn a_new_cluster_has_the_highest_level_at_once_and_admits_no_earlier_relea
     };
     let (older, newer) = (joins(4, 0).await, joins(5, 1).await);
     eventually(DEADLINE, "both nodes are visible", || cluster.node(0).members().len() == 5).await;
-    newer.ready().await.unwrap();
+    ready(&newer).await;
     assert!(older.ready().now_or_never().is_none(), "the earlier release must not join");
     cluster.add(older);
     cluster.add(newer);

@@ -25,7 +25,9 @@ impl Stores for Slow {
 
     fn state(&self, group: GroupId) -> io::Result<Box<dyn StateStore>> {
         let (gate, opened) = &*self.0;
-        drop(opened.wait_while(gate.lock().unwrap(), |is_open| !*is_open).unwrap());
+        // A worker that simply blocks would keep the tasks that have yielded on it. A test that fails never opens the gate.
+        let wait = || drop(opened.wait_timeout_while(gate.lock().unwrap(), DEADLINE, |is_open| !*is_open).unwrap());
+        tokio::task::block_in_place(wait);
         MemoryStores.state(group)
     }
 }

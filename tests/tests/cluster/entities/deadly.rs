@@ -3,7 +3,7 @@
 use casty::GroupId;
 use casty::cluster::{Durability, Entities};
 use casty::prelude::*;
-use casty_tests::cluster::{Cluster, DEADLINE, config, eventually, node, ready};
+use casty_tests::cluster::{Cluster, DEADLINE, config, eventually, node, ready, steady};
 use casty_tests::gates::Gate;
 use casty_tests::journal::*;
 use tokio::time::timeout;
@@ -13,8 +13,9 @@ const OBSERVER: usize = 5;
 
 /// Starts five nodes that all hold every group, and an observer. Returns the entity type as the observer sees it.
 async fn cluster() -> (Cluster, Entities<Journal>) {
-    let mut cluster = Cluster::start_with(5, |config| config.durability(Durability::balanced().replicas(5))).await;
-    let observer = node(config(9, 5).observer().seeds([cluster.node(0).address()])).await;
+    let mut cluster =
+        Cluster::start_with(5, |config| steady(config).durability(Durability::balanced().replicas(5))).await;
+    let observer = node(steady(config(9, 5)).observer().seeds([cluster.node(0).address()])).await;
     ready(&observer).await;
     assert_eq!(cluster.add(observer), OBSERVER);
     let journals = cluster.entities::<Journal>("journal").await;
@@ -49,9 +50,17 @@ async fn leaders_that_leave_the_cluster_do_not_count_as_lost() {
     let (mut cluster, journals) = cluster().await;
     let (id, journal) = ("harmless", journals.entity("harmless"));
     let (gate, group) = (Gate::of(id), journals.group_of(id));
-    let asking = tokio::spawn(async move { journal.append_later(AppendLater { n: 1 }).await });
+    let asking = tokio::spawn(async move { journal.append_later(AppendLater { n: 1 }).timeout(4 * DEADLINE).await });
     let mut seen = 0;
     for _ in 0..2 {
+        // Otherwise the leadership could move by itself before its node leaves.
+        eventually(DEADLINE, "the planned voter leads", || {
+            let observer = cluster.node(OBSERVER);
+            let at = observer.placements().into_iter().find(|at| at.group == group && at.settled);
+            at.zip(cluster.leader_now(group, OBSERVER))
+                .is_some_and(|(at, leader)| at.replicas[0] == cluster.node(leader).id())
+        })
+        .await;
         let leader = handled_by(&cluster, &gate, seen, group).await;
         seen = gate.entered();
         let leaving = cluster.take(leader);
