@@ -51,6 +51,8 @@ struct Queue {
     /// last part.
     parts: VecDeque<Vec<u8>>,
     open: Vec<u8>,
+    /// An empty buffer in which the next frame is encoded.
+    spare: Vec<u8>,
     bytes: usize,
     /// Senders that were refused have room again once at most this many bytes wait.
     room_at: usize,
@@ -86,52 +88,76 @@ impl Outbox {
     }
 
     /// Appends a frame. `encode` appends its body. If this fails, nothing was queued.
+    ///
+    /// The frame is encoded and compressed without the lock. For a large frame that takes long, and pings would wait.
     pub(crate) fn push(&self, kind: Kind, encode: impl FnOnce(&mut Vec<u8>)) -> Result<(), SendFailure> {
-        let mut queue = self.lock();
-        if queue.sealed {
-            return Err(SendFailure::NotConnected);
-        }
-        let (queued, max) = (queue.bytes, self.bounds.all);
-        let full = SendFailure::Full { lane: self.lane, queued, max };
-        if queued >= max {
-            return Err(full);
-        }
-        let begin = queue.open.len();
-        let added = append(&mut queue.open, kind, self.bounds.frame, encode)
+        let mut frame = self.begin()?;
+        append(&mut frame, kind, self.bounds.frame, encode)
             .map_err(|too_large| SendFailure::TooLarge { bytes: too_large.bytes, max: too_large.max })?;
-        let added = self.compress(&mut queue.open, begin, kind).unwrap_or(added);
+        self.compress(&mut frame, kind);
+        self.queue_frame(frame)
+    }
+
+    /// Returns an empty buffer, unless no frame can be queued.
+    fn begin(&self) -> Result<Vec<u8>, SendFailure> {
+        let mut queue = self.lock();
+        self.check(&queue, 1, self.bounds.all)?;
+        Ok(mem::take(&mut queue.spare))
+    }
+
+    /// Checks that the queue takes more bytes. An empty one takes a frame of any size.
+    fn check(&self, queue: &Queue, bytes: usize, max: usize) -> Result<(), SendFailure> {
+        match queue.bytes {
+            _ if queue.sealed => Err(SendFailure::NotConnected),
+            queued if queued > 0 && queued + bytes > max => {
+                Err(SendFailure::Full { lane: self.lane, queued, max: self.bounds.all })
+            }
+            _ => Ok(()),
+        }
+    }
+
+    /// Compresses a frame, if it is large and becomes smaller.
+    fn compress(&self, frame: &mut Vec<u8>, kind: Kind) {
+        let body = &frame[HEAD_BYTES..];
+        if self.compress_above.is_some_and(|above| body.len() > above)
+            && let Some(compressed) = compress(kind, body)
+        {
+            frame.clear();
+            // The compressed frame is smaller than the original one, which was within the limit.
+            let _ = append(frame, Kind::COMPRESSED, self.bounds.frame, |out| out.extend_from_slice(&compressed));
+        }
+    }
+
+    fn queue_frame(&self, mut frame: Vec<u8>) -> Result<(), SendFailure> {
+        let (added, all) = (frame.len(), self.bounds.all);
         let leaves_room = self.lane == Lane::Bulk && added > LARGE_FRAME_BYTES;
-        let max = if leaves_room { max - max / 8 } else { max };
-        if queued > 0 && queued + added > max {
-            queue.open.truncate(begin);
+        let max = if leaves_room { all - all / 8 } else { all };
+        let mut guard = self.lock();
+        let queue = &mut *guard;
+        if let Err(refused) = self.check(queue, added, max) {
             queue.room_at = queue.room_at.min(max.saturating_sub(added));
-            return Err(full);
+            return Err(refused);
         }
         queue.bytes += added;
+        if added >= BATCH_BYTES && !queue.open.is_empty() {
+            queue.parts.push_back(mem::take(&mut queue.open));
+        }
+        match queue.open.is_empty() {
+            true => mem::swap(&mut queue.open, &mut frame),
+            false => queue.open.append(&mut frame),
+        }
         if queue.open.len() >= BATCH_BYTES {
-            let part = mem::take(&mut queue.open);
-            queue.parts.push_back(part);
+            queue.parts.push_back(mem::take(&mut queue.open));
+        }
+        if frame.capacity() <= SPARE_BYTES_MAX {
+            queue.spare = frame;
         }
         let writer = queue.writer.take();
-        drop(queue);
+        drop(guard);
         if let Some(writer) = writer {
             writer.wake();
         }
         Ok(())
-    }
-
-    /// Compresses the frame that begins at `begin` and ends at the end of `out`, if it is large and becomes smaller.
-    /// Returns the new length of the frame.
-    fn compress(&self, out: &mut Vec<u8>, begin: usize, kind: Kind) -> Option<usize> {
-        let body = out.get(begin + HEAD_BYTES..)?;
-        let above = self.compress_above?;
-        if body.len() <= above {
-            return None;
-        }
-        let compressed = compress(kind, body)?;
-        out.truncate(begin);
-        // The compressed frame is smaller than the original one, which was within the limit.
-        append(out, Kind::COMPRESSED, self.bounds.frame, |out| out.extend_from_slice(&compressed)).ok()
     }
 
     /// Waits until there are frames or the outbox is sealed.
@@ -218,13 +244,16 @@ impl Outbox {
     }
 
     fn lock(&self) -> MutexGuard<'_, Queue> {
-        // If an encoder panics while it holds the lock, the queue keeps its former content.
         self.queue.lock()
     }
 }
 
 #[cfg(test)]
 mod tests {
+    use std::sync::mpsc;
+    use std::thread;
+    use std::time::Duration;
+
     use futures_util::FutureExt;
 
     use super::*;
@@ -253,6 +282,23 @@ mod tests {
             [(); 5].map(|()| next(&outbox)),
             [Some(3 * frame), Some(3 * frame), Some(3 * frame), Some(frame), None]
         );
+    }
+
+    #[test]
+    fn a_ping_leaves_while_the_encoding_of_a_large_frame_is_held() {
+        let (outbox, (left, has_left)) = (Outbox::new(Lane::Control, Lane::Control.bounds()), mpsc::channel());
+        thread::scope(|threads| {
+            let held = |out: &mut Vec<u8>| {
+                threads.spawn(|| {
+                    outbox.push(Kind::PING, |_| {}).unwrap();
+                    left.send(next(&outbox)).unwrap();
+                });
+                assert_eq!(has_left.recv_timeout(Duration::from_secs(20)), Ok(Some(HEAD_BYTES)));
+                out.resize(out.len() + (8 << 20), 7);
+            };
+            outbox.push(Kind::RAFT, held).unwrap();
+        });
+        assert_eq!(next(&outbox), Some((8 << 20) + HEAD_BYTES));
     }
 
     #[test]
