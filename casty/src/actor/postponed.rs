@@ -1,9 +1,12 @@
-//! Lets other tasks run while a task repeats asks or sends that are refused at once.
+//! Lets other tasks run while a task repeats asks or sends that end at once.
 //!
 //! Such a loop never waits, so not even a timeout around it would fire. Each refusal therefore spends a unit of tokio's budget for
 //! the task, and one that finds none is returned at the next poll. The task yields after the attempt and not before it, because
 //! messages leave in the order of their first polls.
+//!
+//! A send that succeeds yields much more rarely, because its message stays queued if the send is then dropped.
 
+use std::cell::Cell;
 use std::panic::AssertUnwindSafe;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
@@ -17,7 +20,36 @@ use crate::base::ThreadRng;
 /// The simulated time in which a task spends its budget. The clock of a simulation moves only while all tasks wait.
 const SIMULATED_TURN: Duration = Duration::from_millis(1);
 
-/// The place for an error that waits for the next turn of its task.
+/// This many sends that succeed spend one unit of the budget.
+const SENDS_PER_UNIT: u32 = 32;
+
+thread_local! {
+    /// The number of sends that have succeeded on this thread, and whether the last unit that they wanted was missing.
+    static SENT: Cell<(u32, bool)> = const { Cell::new((0, false)) };
+}
+
+/// Counts a send that has succeeded. Returns whether its task has to yield.
+#[inline]
+pub(super) fn has_sent_for_long(cx: &mut Context<'_>) -> bool {
+    let (sent, was_missing) = SENT.get();
+    SENT.set((sent.wrapping_add(1), was_missing));
+    sent.is_multiple_of(SENDS_PER_UNIT) && lacks_second_unit(cx)
+}
+
+/// Spends a unit. If the previous one was missing too, no other operation of the task's loop yields.
+#[cold]
+fn lacks_second_unit(cx: &mut Context<'_>) -> bool {
+    let ((sent, was_missing), is_missing) = (SENT.get(), !spend_unit(cx));
+    SENT.set((sent, is_missing && !was_missing));
+    is_missing && was_missing
+}
+
+/// Returns `false` if the task has no budget left. tokio then wakes it.
+fn spend_unit(cx: &mut Context<'_>) -> bool {
+    poll_proceed(cx).map(|unit| unit.made_progress()).is_ready()
+}
+
+/// The place for a result that waits for the next turn of its task.
 pub(super) struct Postponed<E>(Option<Box<(E, Pause)>>);
 
 /// The wait for the next turn.
@@ -31,15 +63,15 @@ impl<E> Postponed<E> {
         self.0.is_some()
     }
 
-    /// Returns the error, or keeps it if the task has to yield first.
+    /// Returns the result, or keeps it if the task has to yield first.
     #[cold]
-    pub(super) fn begin(&mut self, error: E, cx: &mut Context<'_>) -> Poll<E> {
-        let Some(pause) = Pause::if_due(cx) else { return Poll::Ready(error) };
-        self.0 = Some(Box::new((error, pause)));
+    pub(super) fn begin(&mut self, result: E, cx: &mut Context<'_>) -> Poll<E> {
+        let Some(pause) = Pause::if_due(cx) else { return Poll::Ready(result) };
+        self.0 = Some(Box::new((result, pause)));
         Poll::Pending
     }
 
-    /// Returns the kept error when the task has yielded.
+    /// Returns the kept result when the task has yielded.
     #[cold]
     pub(super) fn poll(&mut self, cx: &mut Context<'_>) -> Poll<E> {
         if let Some(kept) = &mut self.0 {
@@ -50,10 +82,9 @@ impl<E> Postponed<E> {
 }
 
 impl Pause {
-    /// Spends a unit of the budget. Returns a pause if there is none, and tokio then wakes the task.
+    /// Spends a unit of the budget. Returns a pause if there is none.
     fn if_due(cx: &mut Context<'_>) -> Option<Self> {
-        if let Poll::Ready(unit) = poll_proceed(cx) {
-            unit.made_progress();
+        if spend_unit(cx) {
             return None;
         }
         Some(Self(ThreadRng::is_seeded().then(|| AssertUnwindSafe(Box::pin(sleep(SIMULATED_TURN))))))

@@ -9,25 +9,27 @@ use futures_util::future::BoxFuture;
 
 use super::dead_letters::DeadReason;
 use super::error::SendError;
-use super::postponed::Postponed;
+use super::postponed::{Postponed, has_sent_for_long};
 use super::scope::{self, Held};
 use super::{Actor, Handles, Message, Rejected, Target};
 
 /// A send. It completes when the message is queued. Nothing is sent before the first poll. If it is dropped while it waits
 /// for room, the message is withdrawn.
+///
+/// In a loop that waits for nothing else, one of about 4,000 sends lets other tasks run after it has queued its message.
 #[must_use = "nothing is sent until it is awaited"]
 pub struct SendRequest<'a, A: Handles<M>, T: Target<A>, M> {
     to: &'a T,
     msg: Option<A::Msg>,
     ticket: Option<u64>,
-    rejected: Postponed<Rejected<A::Msg>>,
+    result: Postponed<Result<(), Rejected<A::Msg>>>,
     message: PhantomData<fn() -> M>,
 }
 
 impl<'a, A: Handles<M>, T: Target<A>, M: Message> SendRequest<'a, A, T, M> {
     #[inline]
     pub(super) fn new(to: &'a T, msg: Option<A::Msg>) -> Self {
-        Self { to, msg, ticket: None, rejected: Postponed::NONE, message: PhantomData }
+        Self { to, msg, ticket: None, result: Postponed::NONE, message: PhantomData }
     }
 }
 
@@ -37,17 +39,19 @@ impl<A: Handles<M>, T: Target<A>, M: Message> Future for SendRequest<'_, A, T, M
     #[inline]
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let me = self.get_mut();
-        let rejected = if me.rejected.is_some() {
-            me.rejected.poll(cx)
+        let result = if me.result.is_some() {
+            me.result.poll(cx)
         } else {
             let sent = match me.msg.take_if(|_| me.ticket.is_none() && scope::is_nested()) {
                 Some(msg) => hold::<A, T>(me.to, msg),
                 None => ready!(me.to.poll_send(cx, &mut me.msg, &mut me.ticket)),
             };
-            let Err(rejected) = sent else { return Poll::Ready(Ok(())) };
-            me.rejected.begin(rejected, cx)
+            if sent.is_ok() && !has_sent_for_long(cx) {
+                return Poll::Ready(Ok(()));
+            }
+            me.result.begin(sent, cx)
         };
-        rejected.map(|rejected| Err(send_error::<A, T, M>(me.to, rejected)))
+        result.map_err(|rejected| send_error::<A, T, M>(me.to, rejected))
     }
 }
 

@@ -77,6 +77,20 @@ async fn a_loop_of_refused_asks_or_sends_yields() {
 }
 
 #[tokio::test]
+async fn a_loop_of_sends_that_never_wait_yields() {
+    let (system, handled) = (ActorSystem::new("fairness"), Arc::<AtomicUsize>::default());
+    let busy = system.spawn(Busy { handled: handled.clone() }).unbounded().await.unwrap();
+    let mut sent = 0;
+    while handled.load(Ordering::Relaxed) == 0 {
+        assert!(sent < 5 * MESSAGES, "the actor has had no turn");
+        busy.send(Compute).await.unwrap();
+        sent += 1;
+    }
+    system.shutdown().await;
+    assert_eq!(handled.load(Ordering::Relaxed), sent);
+}
+
+#[tokio::test]
 async fn a_refused_send_returns_its_message_also_after_it_has_yielded() {
     let stopped = stopped().await;
     for _ in 0..MESSAGES {
