@@ -91,6 +91,7 @@ pub(super) fn handle_link_error(mesh: &Arc<Mesh>, addr: &str, error: &HandshakeE
         HandshakeError::StaleLink | HandshakeError::Busy | HandshakeError::Leaving => {
             tracing::debug!(addr = %label(&addr), error = %line(&error), "the peer refused the connection for now");
         }
+        error if error.is_broken() => mesh.failures.log_broken(addr, "cannot link to a peer", error),
         error => mesh.failures.log(addr, "cannot link to a peer", error),
     }
 }

@@ -55,7 +55,11 @@ async fn serve(mesh: Arc<Mesh>, stream: Box<dyn Stream>, from: String, slot: Slo
         Ok(accepted) => accepted,
         Err(error) => {
             meters::handshake_failed(&mesh.cluster_name, "acceptor", error.label());
-            return mesh.refusals.log(host(&from), "a handshake failed", &error);
+            // A node that starts gives up some connections, and so does a probe of the port.
+            return match error.is_broken() {
+                true => tracing::debug!(peer = %label(&from), error = %line(&error), "a handshake failed"),
+                false => mesh.refusals.log(host(&from), "a handshake failed", &error),
+            };
         }
     };
     match authorize(&mesh, &accepted) {
@@ -141,6 +145,7 @@ async fn link(mesh: &Arc<Mesh>, mut accepted: AcceptedConnection, from: &str, no
         Err(HandshakeError::StaleLink) => {
             tracing::debug!(peer = %label(&peer), "an incoming link was replaced or broke before it was open")
         }
+        Err(error) if error.is_broken() => mesh.failures.log_broken(&addr, "a handshake failed", &error),
         Err(error) => mesh.failures.log(&addr, "a handshake failed", &error),
     }
     mesh.with_peers(|peers| peers.release(key, nonce));

@@ -136,6 +136,7 @@ async fn follow_seed(mesh: &Arc<Mesh>, addr: &str) {
                 mesh.with_peers(|peers| peers.introduce(member, Instant::now()));
                 if timeout(INTRODUCED_FOR, mesh.links.wait_for(key, true)).await.is_ok() {
                     backoff.reset();
+                    mesh.failures.forget(addr);
                     tokio::select! {
                         () = mesh.links.wait_for(key, false) => {}
                         () = mesh.seeds.ask_again.notified() => {}

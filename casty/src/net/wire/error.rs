@@ -127,6 +127,9 @@ pub(crate) enum HandshakeError {
         /// The TLS alert of the other side.
         why: String,
     },
+    /// The other side closed the connection before TLS was established.
+    #[error("TLS failed: the other side closed the connection; check that it speaks TLS")]
+    TlsClosed,
     /// TLS failed for another reason.
     #[error("TLS failed: {why}")]
     Tls {
@@ -221,6 +224,11 @@ pub(crate) enum HandshakeError {
 }
 
 impl HandshakeError {
+    /// Returns whether the connection was refused or ended without a reason, as it does while the other side starts or stops.
+    pub(crate) fn is_broken(&self) -> bool {
+        matches!(self, Self::Closed | Self::TlsClosed | Self::Frame(FrameError::Io(_)))
+    }
+
     /// Returns whether every further attempt fails in the same way, until somebody changes the settings of one side.
     pub(crate) fn is_lasting(&self) -> bool {
         matches!(
@@ -249,7 +257,7 @@ impl HandshakeError {
             Self::Codec { .. } => "codec",
             Self::TheyLack { .. } | Self::WeLack { .. } => "features",
             Self::Unproven | Self::OnlyClient => "secret",
-            Self::SpeaksTls | Self::NotTls | Self::Tls { .. } => "tls",
+            Self::SpeaksTls | Self::NotTls | Self::TlsClosed | Self::Tls { .. } => "tls",
             Self::Distrusted { .. } | Self::NotTrusted { .. } => "certificate",
             Self::NoRandomness { .. } => "randomness",
             Self::ClusterName { .. } => "cluster_name",

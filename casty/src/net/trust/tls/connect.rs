@@ -101,9 +101,7 @@ fn into_handshake_error(error: io::Error) -> HandshakeError {
             HandshakeError::NotTrusted { why: format!("{alert:?}") }
         }
         Some(other) => HandshakeError::Tls { why: other.to_string() },
-        None if error.kind() == io::ErrorKind::UnexpectedEof => {
-            HandshakeError::Tls { why: "the other side closed the connection; check that it speaks TLS".to_owned() }
-        }
+        None if error.kind() == io::ErrorKind::UnexpectedEof => HandshakeError::TlsClosed,
         None => error.into(),
     }
 }
