@@ -114,10 +114,10 @@ impl Inner {
         tasks.spawn(task.boxed());
     }
 
-    /// Looks for the other founders until the node has a cluster. At the same time, repeats the announcements and checks
+    /// Looks for the other founders after a delay, until the node has a cluster. At the same time, repeats the announcements and checks
     /// whether the cluster that this node founded can still commit anything.
-    pub(super) async fn run(self: Arc<Self>) {
-        let mut founding = tokio::time::interval(FOUNDING_PERIOD);
+    pub(super) async fn run(self: Arc<Self>, founding_delay: Duration) {
+        let mut founding = tokio::time::interval_at(Instant::now() + founding_delay, FOUNDING_PERIOD);
         let mut announce = tokio::time::interval(ANNOUNCE_PERIOD);
         founding.set_missed_tick_behavior(MissedTickBehavior::Delay);
         announce.set_missed_tick_behavior(MissedTickBehavior::Delay);

@@ -27,13 +27,24 @@ struct Record {
     lost_storage: bool,
 }
 
+impl Record {
+    /// Returns whether the cluster of this record had other nodes.
+    fn had_peers(&self) -> bool {
+        match &self.part {
+            Part::None => false,
+            Part::Member(it) => !matches!(&it.charter.founders[..], [only] if only.incarnation == self.incarnation),
+            Part::Ended => true,
+        }
+    }
+}
+
 /// The node's part in a cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 enum Part {
     /// The node does not belong to a cluster yet. The incarnation ends with the process.
     None,
     Member(Membership),
-    /// The cluster no longer counts on this incarnation.
+    /// The cluster no longer counts on this incarnation. The mark stays until a later one belongs to a cluster.
     Ended,
 }
 
@@ -68,9 +79,10 @@ impl NodeRecord {
                     Some(stored) => stored.lost_storage && stored.part != Part::Ended,
                     None => stores.has_lost(),
                 };
+                let part = if stored.as_ref().is_some_and(Record::had_peers) { Part::Ended } else { Part::None };
                 // The clock may have been set back.
                 let later = stored.map_or(0, |stored| stored.incarnation + 1);
-                Record { incarnation: incarnation.max(later), restarts: 0, part: Part::None, lost_storage }
+                Record { incarnation: incarnation.max(later), restarts: 0, part, lost_storage }
             }
         };
         let node = Self { stores, record: Mutex::new(record.clone()) };
@@ -113,6 +125,11 @@ impl NodeRecord {
     /// Returns whether the node has lost the state that it had of a cluster, and so may not found one.
     pub(super) fn has_lost_storage(&self) -> bool {
         self.record.lock().lost_storage
+    }
+
+    /// Returns whether the node has belonged to a cluster with other nodes, which may still have its state.
+    pub(super) fn had_peers(&self) -> bool {
+        self.record.lock().had_peers()
     }
 
     /// Returns the first number of this run. It is above all numbers of earlier runs, and zero for the first run.

@@ -88,6 +88,11 @@ impl Inner {
                      a majority of the nodes lost their state, see `casty recover`"
                 ));
             }
+            if self.bootstrap.lock().terms().size == 1 && self.record.had_peers() {
+                return Some(
+                    "a member of its cluster to connect; give this node seeds, or empty its folder to found another cluster".to_owned(),
+                );
+            }
             if self.bootstrap.lock().terms().size == 0 {
                 return Some(format!(
                     "a node that belongs to a cluster ({nodes} nodes reachable); to found one, start a node without seeds, or set \

@@ -92,7 +92,7 @@ impl Node {
             let node = listening.start(dispatch.clone(), |cluster| {
                 let inner = assemble(&config, &cluster, system, seed, stores, record);
                 dispatch.connect(&inner);
-                start_tasks(&inner);
+                start_tasks(&inner, config.founding_delay());
                 Node::new(inner, cluster)
             });
             Ok(node?)
@@ -102,7 +102,7 @@ impl Node {
 }
 
 /// Continues with the stored state of the node, if it has any, and starts its tasks.
-fn start_tasks(inner: &Arc<Inner>) {
+fn start_tasks(inner: &Arc<Inner>, founding_delay: Duration) {
     inner.system.env().set_naming(Box::new(NodeNaming(Arc::downgrade(inner))));
     if inner.record.has_lost_storage() {
         tracing::warn!(
@@ -118,7 +118,7 @@ fn start_tasks(inner: &Arc<Inner>) {
         inner.follow(membership);
     }
     inner.spawn(inner.router.clone().run());
-    inner.spawn(inner.clone().run());
+    inner.spawn(inner.clone().run(founding_delay));
     inner.spawn(inner.clone().reconcile());
     inner.spawn(inner.clone().measure());
     inner.spawn(inner.clone().end_on_store_failure());
@@ -153,7 +153,8 @@ fn assemble(
     let host = Host::of_system(me, links.clone(), RaftSettings { seed, ..config.effective_raft() }, system.name());
     let replication = config.effective_replication();
     let terms = Terms { size: config.founders(), groups: config.groups, replicas: replication.replicas as u8 };
-    let bootstrap = Bootstrap::new(me, terms, !config.observer && !record.has_lost_storage());
+    let may_found = !(config.observer || record.has_lost_storage() || terms.size == 1 && record.had_peers());
+    let bootstrap = Bootstrap::new(me, terms, may_found);
     Arc::new(Inner {
         me,
         id: cluster.me().id.clone(),

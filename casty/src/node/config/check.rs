@@ -12,6 +12,9 @@ const TIMEOUTS: RangeInclusive<Duration> = Duration::from_millis(100)..=Duration
 /// The largest number of nodes that can found a cluster.
 const EXPECTED_SIZE_MAX: usize = 64;
 
+/// How long a sole founder waits for the members of an earlier cluster. They dial at least once a second.
+const FOUND_AFTER: Duration = Duration::from_millis(1_500);
+
 impl NodeConfig {
     fn finds_others(&self) -> bool {
         !self.seeds.is_empty() || self.discovery.is_some()
@@ -21,6 +24,14 @@ impl NodeConfig {
     /// alone, because the seeds may have a cluster and be unreachable.
     pub(in crate::node) fn founders(&self) -> usize {
         if self.expected_size == 1 && self.finds_others() { 0 } else { self.expected_size }
+    }
+
+    /// Returns how long this node waits before it founds a cluster. A sole founder may have had one, and its members then dial the address
+    /// that they know.
+    pub(in crate::node) fn founding_delay(&self) -> Duration {
+        let has_port = |address: &String| !address.ends_with(":0");
+        let may_be_known = has_port(&self.bind) || self.advertise.as_ref().is_some_and(has_port);
+        if self.founders() == 1 && may_be_known && !self.founds_at_once { FOUND_AFTER } else { Duration::ZERO }
     }
 
     /// Checks the settings for contradictions.

@@ -43,6 +43,8 @@ pub struct NodeConfig {
     pub(super) seeds: Vec<String>,
     pub(super) discovery: Option<Arc<dyn Discovery>>,
     pub(super) expected_size: usize,
+    /// Set for a simulated node that is known to have no earlier cluster.
+    pub(crate) founds_at_once: bool,
     durability: Option<Durability>,
     pub(super) observer: bool,
     pub(super) labels: Labels,
@@ -91,6 +93,7 @@ impl NodeConfig {
             seeds: Vec::new(),
             discovery: None,
             expected_size: 1,
+            founds_at_once: false,
             durability: None,
             observer: false,
             labels: Labels::default(),

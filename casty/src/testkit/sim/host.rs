@@ -257,7 +257,8 @@ impl Host {
         self.crash(false, false);
         self.incarnations += 1;
         let config = self.setup.config.clone().expected_size(1).seeds::<String>([]);
-        let config = config.node_id(format!("neighbour-{}", self.number)).incarnation(self.incarnations);
+        let mut config = config.node_id(format!("neighbour-{}", self.number)).incarnation(self.incarnations);
+        config.founds_at_once = true;
         let runtime = runtime(self.process_seed()).ok();
         self.neighbour = runtime.map(|runtime| self.start(runtime, config, Disk::Memory(Arc::default())));
     }

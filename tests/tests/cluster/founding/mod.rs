@@ -1,8 +1,10 @@
 //! Tests of the bootstrap of a cluster.
 
 mod declarations;
+mod first;
 mod lost;
 mod preempted;
+mod quiet;
 mod regained;
 mod start;
 mod stopped;
