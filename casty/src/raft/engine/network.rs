@@ -157,6 +157,9 @@ impl RaftNetworkV2<TypeConfig> for Client {
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
         let Route { mesh, to, group, .. } = &self.route;
         let failed = |why: &str| StreamingError::Unreachable(Unreachable::from_string(format!("{to}: {why}")));
+        if mesh.stands_in_for(*to, *group) {
+            return Ok(SnapshotResponse::new(vote));
+        }
         // Check this before reading the state, which may take a while.
         if !mesh.is_up(*to) {
             return Err(failed("the peer is not connected"));

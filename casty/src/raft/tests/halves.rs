@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tokio::time::timeout;
+use tokio::time::{interval, timeout};
 
 use super::cluster::{Cluster, key, soon};
 use crate::raft::{RaftSettings, RosterChange};
@@ -65,6 +65,32 @@ async fn two_of_four_voters_continue_only_together() {
     cluster.net.join(key(0), key(2));
     let (leader, _) = cluster.leader_among(&[0, 2]).await;
     cluster.write(leader, 20..30).await;
+    cluster.shutdown().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn two_of_four_voters_continue_if_a_lost_one_would_need_a_snapshot() {
+    let settings = RaftSettings { snapshot_entries: 20, log_entries_kept: 5, ..RaftSettings::default() };
+    let cluster = Cluster::new(4, settings).await;
+    cluster.nodes[0].group.campaign().await;
+    cluster.leader_among(&[0]).await;
+    let lose = async |lost| {
+        cluster.isolate(lost);
+        cluster.nodes[lost].host.shutdown().await;
+        cluster.net.lose_for_good(key(lost));
+    };
+    lose(1).await;
+    cluster.write(0, 0..100).await;
+    let purges = async {
+        let mut looks = interval(Duration::from_millis(10));
+        while [0, 2].iter().any(|node| cluster.nodes[*node].group.status().purged < Some(50)) {
+            looks.tick().await;
+        }
+    };
+    soon("the logs are purged", purges).await;
+    lose(3).await;
+    let (leader, _) = cluster.leader_among(&[0, 2]).await;
+    cluster.write(leader, 100..110).await;
     cluster.shutdown().await;
 }
 

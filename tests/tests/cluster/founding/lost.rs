@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use casty::admin::RecoverGroupError;
 use casty::cluster::{Node, NotReady};
 use casty_tests::bank::*;
 use casty_tests::cluster::{Cluster, DEADLINE, config, eventually, node, ready};
@@ -65,6 +66,40 @@ async fn one_of_two_nodes_keeps_the_state_when_the_other_one_restarts() {
         }
         let accounts = cluster.entities::<Account>("account").await;
         assert_eq!(accounts[1].ask("alice", Deposit { amount: 1 }).await, Ok(balance));
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn nodes_that_restart_too_quickly_one_after_the_other_serve_or_end() {
+    for waits_for_meta in [false, true] {
+        let mut cluster = Cluster::start(3).await;
+        let accounts = cluster.entities::<Account>("account").await.remove(0);
+        assert_eq!(accounts.ask("alice", Deposit { amount: 5 }).await, Ok(5));
+        cluster.quiet().await;
+        for crashed in [1, 2] {
+            cluster.crash(crashed);
+            let returned = again(&cluster, crashed).await;
+            let returned = cluster.add(returned);
+            // Which groups have replaced the first node when the second one stops depends on the machine.
+            let has_data = || cluster.held(returned) > 0;
+            let votes = || has_data() && cluster.node(returned).placements()[0].settled;
+            eventually(DEADLINE, "the node votes in the meta group", || crashed == 2 || !waits_for_meta || votes())
+                .await;
+        }
+        let outcomes = join_all(cluster.live().map(|(_, node)| timeout(WATCHED, node.ready()))).await;
+        if outcomes.contains(&Ok(Err(NotReady::StateLost))) {
+            assert_eq!(join_all(cluster.live().map(|(_, node)| ended(node))).await, [NotReady::StateLost; 3]);
+            continue;
+        }
+        // While any group lives, no node ends. An operator continues the others with the replicas of the node that has stayed.
+        for group in cluster.node(0).placements().iter().map(|placement| placement.group) {
+            if let Err(error) = cluster.node(0).recover_group(group).await {
+                assert_eq!(error, RecoverGroupError::NotLost { group });
+            }
+        }
+        join_all(cluster.live().map(|(_, node)| ready(node))).await;
+        cluster.entities::<Account>("account").await;
+        assert_eq!(accounts.ask("alice", GetBalance).await, Ok(5));
     }
 }
 
