@@ -29,8 +29,12 @@ const RESCUE_MAX: Duration = Duration::from_secs(20);
 const RESCUE_PERIOD: Duration = Duration::from_millis(20);
 
 impl Inner {
-    /// Transfers the leadership of a group to another voter, after the entities with an `on_stop` have ended.
+    /// Transfers the leadership of a group to another voter, after it has applied the log and the entities with an `on_stop` have ended.
     pub(super) async fn transfer(&self, group: &Group, to: NodeKey) -> Result<(), RaftError> {
+        if !self.host.is_applied_on(group, to).await {
+            let why = "it has not applied the log yet".to_owned();
+            return Err(RaftError::NotTransferred { group: group.id(), to, why });
+        }
         match self.regions.get(group.id()) {
             Some(region) => region.hand_over(group, to).await,
             None => group.transfer(to).await,

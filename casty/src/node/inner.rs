@@ -33,7 +33,7 @@ use crate::base::{GroupId, NodeId, NodeKey, line};
 use crate::entity::{Announcement, EntityTypes, Leading, LiveEntities, Origins, Regions, Replies, Router};
 use crate::net::wire::Kind;
 use crate::net::{Lane, Role};
-use crate::raft::{Group, Host, Leadership};
+use crate::raft::{Host, Leadership};
 use crate::remote::Hub;
 use crate::storage::Stores;
 
@@ -263,8 +263,7 @@ impl Inner {
     }
 
     /// Announces when this node starts or stops leading the meta group.
-    pub(super) async fn watch_meta(self: Arc<Self>, group: Arc<Group>) {
-        let mut leadership = group.leadership();
+    pub(super) async fn watch_meta(self: Arc<Self>, mut leadership: watch::Receiver<Leadership>) {
         let mut epoch = 0;
         loop {
             let Leadership { leader, ours } = *leadership.borrow_and_update();

@@ -117,6 +117,10 @@ impl Links for NodeLinks {
     fn knows_log_ends(&self, peer: NodeKey) -> bool {
         self.is_later(peer)
     }
+
+    fn knows_catching_up(&self, peer: NodeKey) -> bool {
+        self.cluster().is_some_and(|cluster| cluster.common_level(peer) >= Some(1))
+    }
 }
 
 impl FrameTransport for NodeLinks {

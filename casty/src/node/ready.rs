@@ -134,7 +134,7 @@ impl Inner {
         let first = Some(1);
         let behind = |status: &GroupStatus| status.leader.is_none() || status.applied < status.committed.max(first);
         let groups = self.host.groups();
-        if let Some(behind) = groups.iter().find(|group| behind(&group.status())) {
+        if let Some(behind) = groups.iter().find(|group| behind(&group.status()) || group.has_diverged()) {
             return Some(format!("the replica of group {} to catch up", behind.id()));
         }
         if self.record.outlives_process() {

@@ -83,12 +83,37 @@ impl Inner {
     async fn open_meta(self: &Arc<Self>, topology: &Topology, founder: bool) -> Result<(), RaftError> {
         let votes = topology.placements().get(&GroupId::META).map_or(&[][..], |placement| &placement.replicas);
         let voters = if founder && votes.contains(&self.me) { votes } else { &[] };
-        let meta =
-            Box::new(Meta::new(topology.clone(), self.entity_types.clone(), self.agreed.clone(), self.names.clone()));
-        let group = self.host.open(GroupId::META, self.log(GroupId::META)?, meta, voters).await?;
-        self.spawn(self.clone().watch_meta(group.clone()));
-        self.spawn(self.clone().publish_events(group.clone()));
+        let group =
+            self.host.open(GroupId::META, self.log(GroupId::META)?, self.meta_machine(topology), voters).await?;
+        self.spawn(self.clone().watch_meta(group.leadership()));
+        self.spawn(self.clone().publish_events(group.leadership()));
         self.campaign_if_first(group, voters);
+        Ok(())
+    }
+
+    fn meta_machine(&self, topology: &Topology) -> Box<Meta> {
+        Box::new(Meta::new(topology.clone(), self.entity_types.clone(), self.agreed.clone(), self.names.clone()))
+    }
+
+    /// Drops a replica that has committed entries that its leader lacks, and opens the group again. The leader then sends a snapshot.
+    pub(super) async fn start_over(self: &Arc<Self>, group: &Arc<Group>) -> Result<(), BoxError> {
+        let (_held, id) = (self.placing.lock().await, group.id());
+        let Some(topology) = self.topology() else { return Ok(()) };
+        if !self.host.group(id).is_some_and(|open| Arc::ptr_eq(&open, group)) {
+            return Ok(());
+        }
+        tracing::warn!(group = %id, "the group has lost changes that this node has applied; the node drops its copy and gets another one");
+        let has_entities = topology.followers(id).is_none();
+        self.regions.remove(id);
+        self.host.give_up(group, !has_entities).await?;
+        durably(|done| self.stores.forget(id, done)).await?;
+        if has_entities {
+            self.try_open(id, &[]).await?;
+        } else if id == GroupId::META {
+            self.host.open(id, self.log(id)?, self.meta_machine(&topology), &[]).await?;
+        } else if let Some(machine) = self.machines.adapter(id) {
+            self.machines.replace_group(self.host.open(id, self.log(id)?, machine, &[]).await?);
+        }
         Ok(())
     }
 

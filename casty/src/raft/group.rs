@@ -8,6 +8,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
+use parking_lot::Mutex;
 use tokio::sync::{oneshot, watch};
 use tokio::task::AbortHandle;
 use tokio::time::Instant;
@@ -70,6 +71,8 @@ pub struct Group {
     engine: Engine,
     log: Arc<dyn LogStore>,
     leadership: watch::Receiver<Leadership>,
+    /// The sender of `leadership` until the group stops, for a successor that [starts over](super::Host::give_up).
+    sender: Arc<Mutex<Option<watch::Sender<Leadership>>>>,
     publisher: AbortHandle,
     /// Whether an early election is running. Only one runs at a time, however often a connection breaks.
     electing: AtomicBool,
@@ -83,12 +86,14 @@ impl Group {
         log: Arc<dyn LogStore>,
         settings: RaftSettings,
         meters: Arc<Meters>,
+        sender: watch::Sender<Leadership>,
     ) -> Self {
-        let (sender, leadership) = watch::channel(Leadership::default());
-        let publisher =
-            spawn_boxed(super::leadership::publish(engine.clone(), settings.clone(), sender, meters.clone()))
-                .abort_handle();
-        Self { id, settings, meters, engine, log, leadership, publisher, electing: AtomicBool::new(false) }
+        let leadership = sender.subscribe();
+        let publish = super::leadership::publish(engine.clone(), settings.clone(), sender.clone(), meters.clone());
+        let sender = Arc::new(Mutex::new(Some(sender)));
+        let ending = sender.clone();
+        let publisher = spawn_boxed(publish.map(move |()| drop(ending.lock().take()))).abort_handle();
+        Self { id, settings, meters, engine, log, leadership, sender, publisher, electing: AtomicBool::new(false) }
     }
 
     /// Returns the id of the group in the cluster.
@@ -232,9 +237,28 @@ impl Group {
         self.engine.voter_sets()
     }
 
-    /// Returns whether the log of this node may lack entries that it has acknowledged, so that it takes no part in elections.
-    pub(crate) fn has_doubts(&self) -> bool {
-        self.engine.has_doubts()
+    /// Returns whether this node may refuse its vote to all candidates, because its log lacks entries that it has acknowledged. If it
+    /// knows which entries these are, a leader that it `reaches` sends them in a moment.
+    pub(crate) fn abstains(&self, reaches: impl Fn(NodeKey) -> bool) -> bool {
+        let is_led = self.status().leader.is_some_and(|leader| reaches(leader.node));
+        self.engine.has_doubts() || self.engine.lacks_forgotten_entries() && !is_led
+    }
+
+    /// Returns whether the leader lacks entries that this node has committed. The group then has to [start over](super::Host::give_up).
+    pub(crate) fn has_diverged(&self) -> bool {
+        self.engine.contradicted_in().is_some()
+    }
+
+    /// Waits until the machine has applied an entry of this term or a later one. Its state is then from the history of the term's leader.
+    /// Returns `false` if the group stops first.
+    pub(crate) async fn applies_term(&self, term: u64) -> bool {
+        self.engine.applies_term(term).await
+    }
+
+    /// Stops publishing the leadership, and returns its sender unless the group has stopped.
+    pub(super) fn take_sender(&self) -> Option<watch::Sender<Leadership>> {
+        self.publisher.abort();
+        self.sender.lock().take().inspect(|sender| _ = sender.send_replace(Leadership::default()))
     }
 
     /// Returns the position of the last entry in the log of this node.

@@ -7,10 +7,11 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
+use tokio::sync::watch;
 
 use super::engine::{Engine, Mesh};
 use super::meters::Meters;
-use super::{Group, Links, Machine, RaftError, RaftSettings, elections};
+use super::{Group, Leadership, Links, Machine, RaftError, RaftSettings, elections};
 use crate::base::{GroupId, NodeKey, StableMap};
 use crate::storage::{LogPosition, LogStore, Vote, durably};
 
@@ -27,6 +28,8 @@ pub struct Host {
     /// What this node has promised as a voter of groups that are now closed. The promises still hold if the node opens
     /// the group again without its old log.
     promises: Mutex<StableMap<GroupId, VoterPromise>>,
+    /// The groups that were [given up](Self::give_up) and are not open again yet, with the senders of their leadership.
+    given_up: Mutex<StableMap<GroupId, watch::Sender<Leadership>>>,
     /// Held while a group is being opened, so that no group is opened twice. `true` after the shutdown has begun: then
     /// no more groups are opened.
     opening: tokio::sync::Mutex<bool>,
@@ -49,6 +52,7 @@ impl Host {
             mesh,
             groups: Mutex::default(),
             promises: Mutex::default(),
+            given_up: Mutex::default(),
             opening: Default::default(),
         })
     }
@@ -75,8 +79,11 @@ impl Host {
             }
             let forgotten =
                 self.restore_vote(id, &*log).await.map_err(|source| RaftError::Store { group: id, source })?;
-            let engine = Engine::start(&self.mesh, id, log.clone(), machine, voters, forgotten).await?;
-            let group = Arc::new(Group::new(id, engine, log, self.settings.clone(), self.meters.clone()));
+            let sender = self.given_up.lock().remove(&id);
+            let engine =
+                Engine::start(&self.mesh, id, log.clone(), machine, voters, forgotten, sender.is_some()).await?;
+            let (settings, meters) = (self.settings.clone(), self.meters.clone());
+            let group = Arc::new(Group::new(id, engine, log, settings, meters, sender.unwrap_or_default()));
             self.groups.lock().insert(id, group.clone());
             Ok(group)
         }
@@ -153,6 +160,27 @@ impl Host {
         .boxed()
     }
 
+    /// Closes a group that [has diverged](Group::has_diverged), so that it can start over: open it again with an empty log.
+    ///
+    /// If it `keeps_machine`, only a snapshot of the leader may replace the state, and the receivers of the leadership continue.
+    pub(crate) async fn give_up(&self, group: &Group, keeps_machine: bool) -> io::Result<()> {
+        let Some(term) = group.engine().contradicted_in() else { return Ok(()) };
+        // With an unknown end, the next log tells the leader that it is shorter, also after a restart.
+        let end = LogPosition::unknown(term);
+        durably(|done| group.log().set_forgotten(end, done)).await?;
+        if keeps_machine {
+            self.given_up.lock().insert(group.id(), group.take_sender().unwrap_or_default());
+        }
+        self.close(group.id()).await;
+        self.promises.lock().entry(group.id()).and_modify(|promise| promise.last = Some(end));
+        Ok(())
+    }
+
+    /// Returns whether a follower applies what this leader has committed within a moment. It can then lead without a delay.
+    pub(crate) async fn is_applied_on(&self, group: &Group, node: NodeKey) -> bool {
+        group.engine().is_applied_on(&self.mesh, node).await
+    }
+
     /// Stops all groups. No group can be opened afterwards.
     pub fn shutdown(&self) -> BoxFuture<'_, ()> {
         async move {
@@ -160,6 +188,7 @@ impl Host {
             for group in self.groups() {
                 self.close(group.id()).await;
             }
+            self.given_up.lock().clear();
             self.mesh.clear();
         }
         .boxed()

@@ -20,8 +20,13 @@ pub trait Links: Send + Sync + 'static {
         false
     }
 
-    /// Returns whether a connected peer can say how far its logs go. Release 0.1.0 cannot.
+    /// Returns whether a connected peer can say how far its logs go. Commit 2d26a58 cannot.
     fn knows_log_ends(&self, _peer: NodeKey) -> bool {
+        true
+    }
+
+    /// Returns whether a connected peer can send a snapshot on request, and say when it has applied an entry. Release 0.1.0 cannot.
+    fn knows_catching_up(&self, _peer: NodeKey) -> bool {
         true
     }
 }

@@ -4,13 +4,15 @@ mod changes;
 
 use std::sync::Arc;
 
+use tokio::sync::watch;
+
 use self::changes::{Current, Published};
 use super::Node;
 use super::inner::Inner;
 use crate::actor::{Message, Topic};
 use crate::base::NodeId;
 use crate::net::Member;
-use crate::raft::Group;
+use crate::raft::Leadership;
 
 /// The name of the topic in printed output. Programs do not look it up.
 const NAME: &str = "cluster events";
@@ -84,9 +86,9 @@ pub(super) fn topic() -> Topic<ClusterEvent> {
 
 impl Inner {
     /// Publishes changes of the cluster, from when this node follows the meta group until it leaves the cluster.
-    pub(super) async fn publish_events(self: Arc<Self>, meta: Arc<Group>) {
+    pub(super) async fn publish_events(self: Arc<Self>, mut leadership: watch::Receiver<Leadership>) {
         let Some(cluster) = self.links.cluster() else { return };
-        let (mut agreed, mut nodes, mut leadership) = (self.watch_topology(), cluster.watch(), meta.leadership());
+        let (mut agreed, mut nodes) = (self.watch_topology(), cluster.watch());
         drop(cluster);
         let mut published = Published::default();
         loop {

@@ -182,7 +182,7 @@ impl Inner {
         let Some(open) = self.host.group(group) else { return ReplicaReport::default() };
         let last = open.last().map(|last| (last.term, last.index));
         let mut voters = open.voter_sets();
-        voters.extend(open.has_doubts().then(BTreeSet::new));
+        voters.extend(open.abstains(|leader| self.links.reaches(leader)).then(BTreeSet::new));
         ReplicaReport { open: true, last, voters }
     }
 

@@ -12,8 +12,8 @@ use tokio::sync::{Semaphore, oneshot};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::adapter::{AnyCopy, Entry};
-use super::serve::{Answer, Waiting};
-use super::{Applied, ApplyError, MachineMessage, ReadIndex};
+use super::serve::{Answer, Needed, Waiting};
+use super::{Applied, ApplyError, MachineMessage};
 use crate::base::{NodeKey, RequestId, SessionId, deadline};
 use crate::codec::{encode, tag};
 use crate::node::inner::Inner;
@@ -35,7 +35,8 @@ const NO_LEADER_PAUSE: Duration = Duration::from_millis(10);
 pub(in crate::node) struct Access {
     pub(super) name: Arc<str>,
     pub(super) inner: Arc<Inner>,
-    pub(super) group: Arc<Group>,
+    /// Replaced when the group starts over.
+    pub(super) group: Mutex<Arc<Group>>,
     pub(super) copy: AnyCopy,
     window: Semaphore,
     requests: Mutex<Requests>,
@@ -51,7 +52,11 @@ struct Requests {
 impl Access {
     pub(super) fn new(name: Arc<str>, inner: Arc<Inner>, group: Arc<Group>, copy: AnyCopy) -> Arc<Self> {
         let (window, requests) = (Semaphore::new(WINDOW), Mutex::default());
-        Arc::new(Self { name, inner, group, copy, window, requests })
+        Arc::new(Self { name, inner, group: group.into(), copy, window, requests })
+    }
+
+    pub(super) fn group(&self) -> Arc<Group> {
+        self.group.lock().clone()
     }
 
     /// Asks the leader to apply an encoded command, and returns the encoded output.
@@ -117,15 +122,23 @@ impl Access {
             while Instant::now() < deadline {
                 let Some(leader) = self.leader(deadline).await? else { break };
                 match timeout_at(deadline, self.ask_read_index(leader.node)).await.ok().flatten() {
-                    Some(index) if timeout_at(deadline, self.copy.encoded.reaches(index)).await.is_ok() => {
-                        return Ok(());
-                    }
+                    Some(needed) if timeout_at(deadline, self.reaches(needed)).await == Ok(true) => return Ok(()),
                     _ => sleep(NO_LEADER_PAUSE).await,
                 }
             }
             Err(ApplyError::Unavailable { name: self.name.to_string(), after })
         }
         .boxed()
+    }
+
+    /// Waits until this node's copy has what a read needs. Returns `false` if the group stops or starts over first.
+    async fn reaches(&self, Needed { term, index }: Needed) -> bool {
+        // After a loss, the copy may have this index in a history that the leader does not have.
+        if !self.group().applies_term(term).await {
+            return false;
+        }
+        self.copy.encoded.reaches(index).await;
+        true
     }
 
     /// Returns the error for a command or an output that cannot be encoded or decoded.
@@ -135,7 +148,7 @@ impl Access {
 
     /// Waits for a leader and returns it. `None` after the deadline.
     async fn leader(&self, deadline: Instant) -> Result<Option<LeaderId>, ApplyError> {
-        let mut leadership = self.group.leadership();
+        let mut leadership = self.group().leadership();
         let led = timeout_at(deadline, leadership.wait_for(|now| now.leader.is_some())).await;
         match led {
             Ok(Ok(now)) => Ok(now.leader),
@@ -145,7 +158,7 @@ impl Access {
     }
 
     async fn ask_to_apply(&self, leader: NodeKey, entry: &Bytes) -> Asked<Applied> {
-        let group = self.group.id();
+        let group = self.group().id();
         if leader == self.inner.me {
             return Asked::Answered(self.inner.apply_here(group, entry.clone()).await);
         }
@@ -154,8 +167,8 @@ impl Access {
         self.ask(leader, Answer::Applied(sender), receiver, message).await
     }
 
-    async fn ask_read_index(&self, leader: NodeKey) -> ReadIndex {
-        let group = self.group.id();
+    async fn ask_read_index(&self, leader: NodeKey) -> Option<Needed> {
+        let group = self.group().id();
         if leader == self.inner.me {
             return self.inner.read_index_here(group).await;
         }

@@ -59,29 +59,29 @@ impl<M> Replicated<M> {
 
     /// Returns whether this node leads the machine's group and a majority still follows it.
     pub fn is_leader(&self) -> bool {
-        self.access.group.leadership().borrow().ours.is_some()
+        self.access.group().leadership().borrow().ours.is_some()
     }
 
     /// Returns the node that leads the machine's group, as far as this node knows.
     pub fn leader_id(&self) -> Option<NodeId> {
-        let leader = self.access.group.leadership().borrow().leader?;
+        let leader = self.access.group().leadership().borrow().leader?;
         self.access.inner.topology()?.nodes().get(&leader.node).map(|entry| entry.id.clone())
     }
 
     /// Returns a receiver with the current leader of the machine's group, which is notified of changes.
     pub fn leadership(&self) -> watch::Receiver<Leadership> {
-        self.access.group.leadership()
+        self.access.group().leadership()
     }
 
     /// Returns the progress of this node's copy.
     pub fn status(&self) -> GroupStatus {
-        self.access.group.status()
+        self.access.group().status()
     }
 
     /// Takes a snapshot of this node's copy now, and removes the log entries that it includes. This also happens automatically
     /// after 5,000 commands or 64 MiB of commands.
     pub async fn compact(&self) -> Result<(), RaftError> {
-        self.access.group.compact().await
+        self.access.group().compact().await
     }
 }
 

@@ -14,8 +14,10 @@ pub(crate) enum MachineMessage {
     Applied { id: u64, applied: Applied },
     /// Asks the leader which log entry a copy needs for a linearizable read.
     Read { group: GroupId, id: u64 },
-    /// The answer to a [`Read`](Self::Read).
-    ReadFrom { id: u64, index: ReadIndex },
+    /// The answer to a [`Read`](Self::Read) without a term: from a node that does not lead, or between releases of which one is 0.1.0.
+    ReadFrom { id: u64, index: Option<u64> },
+    /// The answer to a [`Read`](Self::Read) from the leader of this term.
+    ReadInTerm { id: u64, term: u64, index: u64 },
 }
 
 /// The result of a command.
@@ -38,6 +40,3 @@ pub(crate) enum Applied {
     /// The command may have been proposed, and may still be applied.
     Lost,
 }
-
-/// The index of the log entry that a copy needs. `None` from a node that does not lead.
-pub(crate) type ReadIndex = Option<u64>;

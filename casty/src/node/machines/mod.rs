@@ -10,7 +10,7 @@ mod start;
 
 pub use self::error::{ApplyError, ReplicateError};
 pub use self::handle::Replicated;
-pub(crate) use self::messages::{Applied, MachineMessage, ReadIndex};
+pub(crate) use self::messages::{Applied, MachineMessage};
 pub(super) use self::serve::{AnyMachine, Machines};
 pub use self::start::Replicate;
 

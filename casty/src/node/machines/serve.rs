@@ -11,8 +11,8 @@ use tokio::sync::{Semaphore, oneshot};
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use super::access::Access;
-use super::adapter::{Entry, MachineCopy};
-use super::{Applied, MachineMessage, ReadIndex};
+use super::adapter::{Adapter, Entry, MachineCopy};
+use super::{Applied, MachineMessage};
 use crate::base::{GroupId, NodeKey, StableMap};
 use crate::codec::{decode, encode};
 use crate::entity::Expiry;
@@ -20,7 +20,7 @@ use crate::net::Lane;
 use crate::net::wire::Kind;
 use crate::node::inner::Inner;
 use crate::node::meta::Topology;
-use crate::raft::{Group, ProposeError};
+use crate::raft::{Group, Links, Machine, ProposeError};
 
 /// How many requests of other nodes are served at one time. The callers repeat further ones.
 const SERVED_MAX: usize = 4_096;
@@ -55,7 +55,14 @@ pub(super) struct Waiting {
 /// The kind of the answer, and where it goes.
 pub(super) enum Answer {
     Applied(oneshot::Sender<Applied>),
-    Index(oneshot::Sender<ReadIndex>),
+    Index(oneshot::Sender<Option<Needed>>),
+}
+
+/// The state that a copy needs for a read: an entry of the leader's term, and the command at this index.
+#[derive(Clone, Copy)]
+pub(super) struct Needed {
+    pub(super) term: u64,
+    pub(super) index: u64,
 }
 
 impl Machines {
@@ -104,6 +111,19 @@ impl Machines {
         self.copies.lock().insert(machine.group.id(), machine);
     }
 
+    /// Returns the machine for a group that starts over.
+    pub(in crate::node) fn adapter(&self, group: GroupId) -> Option<Box<dyn Machine>> {
+        Some(Box::new(Adapter(self.get(group)?.copy)))
+    }
+
+    /// Gives a machine its group after that has started over.
+    pub(in crate::node) fn replace_group(&self, group: Arc<Group>) {
+        for access in self.accesses.lock().values().filter(|access| access.group().id() == group.id()) {
+            *access.group.lock() = group.clone();
+        }
+        self.copies.lock().entry(group.id()).and_modify(|machine| machine.group = group);
+    }
+
     /// Adds a waiting request, and returns its number.
     pub(super) fn wait(&self, waiting: Waiting) -> u64 {
         let id = self.next.fetch_add(1, Ordering::Relaxed);
@@ -147,10 +167,14 @@ impl Inner {
             }
             MachineMessage::Read { group, id } => {
                 let inner = self.clone();
-                self.serve(
-                    from,
-                    async move { MachineMessage::ReadFrom { id, index: inner.read_index_here(group).await } },
-                );
+                self.serve(from, async move {
+                    match inner.read_index_here(group).await {
+                        Some(Needed { term, index }) if inner.links.knows_catching_up(from) => {
+                            MachineMessage::ReadInTerm { id, term, index }
+                        }
+                        needed => MachineMessage::ReadFrom { id, index: needed.map(|needed| needed.index) },
+                    }
+                });
             }
             MachineMessage::Applied { id, applied } => {
                 if let Some(Answer::Applied(waiting)) = self.take_machine_request(from, id) {
@@ -159,10 +183,16 @@ impl Inner {
                 }
             }
             MachineMessage::ReadFrom { id, index } => {
-                if let Some(Answer::Index(waiting)) = self.take_machine_request(from, id) {
-                    let _ = waiting.send(index);
-                }
+                self.read_from(from, id, index.map(|index| Needed { term: 0, index }))
             }
+            MachineMessage::ReadInTerm { id, term, index } => self.read_from(from, id, Some(Needed { term, index })),
+        }
+    }
+
+    fn read_from(&self, from: NodeKey, id: u64, needed: Option<Needed>) {
+        if let Some(Answer::Index(waiting)) = self.take_machine_request(from, id) {
+            // The caller may have stopped waiting.
+            let _ = waiting.send(needed);
         }
     }
 
@@ -209,12 +239,12 @@ impl Inner {
         }
     }
 
-    /// Returns the log index that a copy needs for a read that begins now, if this node leads the group.
-    pub(super) async fn read_index_here(&self, group: GroupId) -> ReadIndex {
+    /// Returns the state that a copy needs for a read that begins now, if this node leads the group.
+    pub(super) async fn read_index_here(&self, group: GroupId) -> Option<Needed> {
         let machine = self.machines.get(group)?;
         let leader = machine.group.leadership().borrow().ours?;
         machine.group.confirm(leader).await.ok()?;
-        Some(machine.copy.applied())
+        Some(Needed { term: leader.term, index: machine.copy.applied() })
     }
 
     /// Expires the kept answers of removed senders in the machines that this node leads, until the node stops.

@@ -65,7 +65,7 @@ impl Inner {
                 if !access.copy.is_like(&copy) {
                     return Err(ReplicateError::Taken { name });
                 }
-                let group = access.group.id();
+                let group = access.group().id();
                 if self.topology().is_some_and(|now| now.machine(&name) == Some(group) && now.has_begun(group)) {
                     return Ok(access);
                 }
@@ -115,8 +115,8 @@ impl Starting {
                 break opened;
             }
         };
-        let group = access.group.id();
-        let mut leadership = access.group.leadership();
+        let group = access.group().id();
+        let mut leadership = access.group().leadership();
         let led = timeout_at(deadline, leadership.wait_for(|now| now.leader.is_some())).await;
         led.map_err(|_| unavailable())?.map_err(|_| unavailable())?;
         // A machine that began with a bare majority cannot lose any of its nodes. The other nodes will most likely call soon.

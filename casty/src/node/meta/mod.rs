@@ -52,7 +52,10 @@ impl Meta {
     ) -> Self {
         let meta =
             Self { declared: BTreeMap::new(), topology, names: BTreeMap::new(), entity_types, agreed, published_names };
-        meta.publish();
+        // A group that starts over keeps its decisions until a snapshot replaces them.
+        if meta.agreed.borrow().is_none() {
+            meta.publish();
+        }
         meta
     }
 

@@ -178,6 +178,10 @@ impl Inner {
                 self.end(NotReady::GroupFailed);
                 return false;
             }
+            if group.has_diverged() {
+                self.begin_to_start_over(group);
+                continue;
+            }
             let ours = group.leadership().borrow().ours.is_some();
             if !ours {
                 continue;
@@ -192,6 +196,22 @@ impl Inner {
             under_way.rise = Rise::default();
         }
         busy
+    }
+
+    fn begin_to_start_over(self: &Arc<Self>, group: Arc<Group>) {
+        if !self.reconciler.under_way.lock().groups.insert(group.id()) {
+            return;
+        }
+        let inner = self.clone();
+        self.spawn(async move {
+            if let Err(error) = inner.start_over(&group).await
+                && !inner.stops()
+            {
+                tracing::error!(group = %group.id(), error = %line(&error), "cannot start a group again; this node stops its part in the cluster");
+                inner.end(NotReady::GroupFailed);
+            }
+            inner.reconciler.under_way.lock().groups.remove(&group.id());
+        });
     }
 
     fn reconcile_group(self: &Arc<Self>, topology: &Topology, group: &Arc<Group>) -> bool {

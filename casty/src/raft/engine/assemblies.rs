@@ -11,6 +11,7 @@ use tokio::time::{Instant, sleep};
 
 use super::machine::SnapshotData;
 use super::mesh::{Mesh, OpenGroup};
+use super::quiet::quiet;
 use super::replica::{Received, Saving};
 use super::saved;
 use super::transfers::RESUME_MAX;
@@ -164,7 +165,7 @@ impl Assembly {
                 }
                 let received = Received { head: std::mem::take(&mut self.head).into(), rows: self.staged.take() };
                 let snapshot = Snapshot { meta: chunk.meta, snapshot: SnapshotData::Received(received) };
-                let installed = open_group.core.raft.install_full_snapshot(chunk.vote, snapshot).await;
+                let installed = quiet(open_group.core.raft.install_full_snapshot(chunk.vote, snapshot)).await;
                 let installed = installed.map_err(io::Error::other)?;
                 self.installed = Some(installed.clone());
                 Response::Installed(installed)

@@ -3,11 +3,13 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use openraft::async_runtime::WatchReceiver;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::types::Raft;
+use super::quiet::quiet;
+use super::types::{LogId, Raft};
 
 /// How long an election may take after this node has voted, as a multiple of the time in which the vote was saved.
 const SETTLE_FACTOR: u32 = 3;
@@ -63,8 +65,19 @@ impl Core {
         tokio::select! {
             biased;
             () = self.closed.cancelled() => None,
-            result = call => Some(result),
+            result = quiet(call) => Some(result),
         }
+    }
+
+    /// Waits until the machine has applied an entry that is far enough. Returns `false` if the group stops first.
+    pub(super) async fn applies(&self, is_far_enough: impl Fn(&LogId) -> bool) -> bool {
+        let mut metrics = self.raft.data_metrics();
+        while !metrics.borrow_watched().last_applied.as_ref().is_some_and(&is_far_enough) {
+            if metrics.changed().await.is_err() {
+                return false;
+            }
+        }
+        true
     }
 }
 

@@ -8,6 +8,7 @@ use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine, S
 use openraft::{EntryPayload, OptionalSend};
 use tokio::sync::{Notify, OwnedMutexGuard, watch};
 
+use super::quiet::aloud;
 use super::replica::{Received, Replica, Saving, State};
 use super::saved;
 use super::types::{LogId, SnapshotMeta, StoredMembership, TypeConfig};
@@ -59,6 +60,38 @@ impl MachineAdapter {
         Self { replica, log_bytes_max, checkpoint_bytes, snapshot_due, compacted, saving: None, turn_bytes: 0 }
     }
 
+    async fn apply_all<S>(&mut self, mut entries: S) -> io::Result<()>
+    where
+        S: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin,
+    {
+        let (mut state, mut log_bytes) = (self.replica.lock().await, 0);
+        while let Some((entry, responder)) = entries.try_next().await? {
+            if let EntryPayload::Normal(command) = &entry.payload {
+                let bytes = command.0.len() as u64 + ENTRY_BYTES;
+                log_bytes += bytes;
+                self.turn_bytes += bytes;
+            }
+            let output = state.apply(entry)?;
+            if let Some(responder) = responder {
+                responder.send(output);
+            }
+            if state.machine.unsaved_bytes() >= self.checkpoint_bytes
+                && let Some(store) = self.replica.snapshots.clone()
+            {
+                self.checkpoint(&*store, &state).await?;
+            }
+            if self.turn_bytes >= TURN_BYTES {
+                self.turn_bytes = 0;
+                tokio::task::yield_now().await;
+            }
+        }
+        self.replica.log_bytes.send_modify(|bytes| *bytes += log_bytes);
+        if *self.replica.log_bytes.borrow() >= self.log_bytes_max {
+            self.snapshot_due.notify_one();
+        }
+        Ok(())
+    }
+
     /// Starts to save the changed rows in the background. Does nothing if a save is already running, unless too many
     /// changes are waiting for it: then it first waits until that save is done.
     async fn checkpoint(&mut self, store: &dyn SnapshotStore, state: &State) -> io::Result<()> {
@@ -90,36 +123,11 @@ impl RaftStateMachine<TypeConfig> for MachineAdapter {
         Ok((state.applied, state.membership.clone()))
     }
 
-    async fn apply<S>(&mut self, mut entries: S) -> io::Result<()>
+    async fn apply<S>(&mut self, entries: S) -> io::Result<()>
     where
         S: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin + OptionalSend,
     {
-        let (mut state, mut log_bytes) = (self.replica.lock().await, 0);
-        while let Some((entry, responder)) = entries.try_next().await? {
-            if let EntryPayload::Normal(command) = &entry.payload {
-                let bytes = command.0.len() as u64 + ENTRY_BYTES;
-                log_bytes += bytes;
-                self.turn_bytes += bytes;
-            }
-            let output = state.apply(entry)?;
-            if let Some(responder) = responder {
-                responder.send(output);
-            }
-            if state.machine.unsaved_bytes() >= self.checkpoint_bytes
-                && let Some(store) = self.replica.snapshots.clone()
-            {
-                self.checkpoint(&*store, &state).await?;
-            }
-            if self.turn_bytes >= TURN_BYTES {
-                self.turn_bytes = 0;
-                tokio::task::yield_now().await;
-            }
-        }
-        self.replica.log_bytes.send_modify(|bytes| *bytes += log_bytes);
-        if *self.replica.log_bytes.borrow() >= self.log_bytes_max {
-            self.snapshot_due.notify_one();
-        }
-        Ok(())
+        aloud(self.apply_all(entries)).await
     }
 
     async fn get_snapshot_builder(&mut self) -> LogCompaction {
@@ -141,7 +149,7 @@ impl RaftStateMachine<TypeConfig> for MachineAdapter {
             return Err(io::Error::other("cannot install a snapshot of this replica in the same replica"));
         };
         let failed = |why: BoxError| io::Error::other(format!("cannot install a snapshot of the leader: {why}"));
-        self.replica.install(meta, received).await.map_err(failed)
+        aloud(self.replica.install(meta, received)).await.map_err(failed)
     }
 
     async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot<CommittedLeaderId, u64, (), SnapshotData>>> {
@@ -173,7 +181,7 @@ impl RaftSnapshotBuilder<TypeConfig> for LogCompaction {
 
     async fn build_snapshot(&mut self) -> io::Result<Snapshot<CommittedLeaderId, u64, (), SnapshotData>> {
         if let Some((store, state)) = self.save.take() {
-            self.replica.save(state, store).await.map_err(io::Error::other)?;
+            aloud(self.replica.save(state, store)).await.map_err(io::Error::other)?;
         }
         // A follower that has received the state needs the entries after it next.
         let mut log_bytes = self.replica.log_bytes.subscribe();

@@ -13,6 +13,7 @@ use tokio::time::{Instant, sleep};
 use super::assemblies::Assemblies;
 use super::core::Core;
 use super::forgotten::Forgotten;
+use super::history::History;
 use super::peer::Peer;
 use super::replica::Replica;
 use super::types::{AppendRequest, LogId, position, stored_vote};
@@ -54,6 +55,9 @@ pub(super) struct OpenGroup {
     /// The last entry of a log that this node has acknowledged and then dropped. A candidate without this entry may not
     /// know that the voters of the group have changed since.
     pub(super) forgotten: Arc<Forgotten>,
+    pub(super) history: Arc<History>,
+    /// Whether the machine had another history when the group was opened. Only a snapshot replaces that.
+    pub(super) starts_over: bool,
 }
 
 impl OpenGroup {
@@ -67,6 +71,11 @@ impl OpenGroup {
     /// Returns whether this node supports a new election: it has space for its vote, and the last election is over.
     pub(super) fn may_elect(&self) -> bool {
         !self.log.has_no_space() && !self.core.settles()
+    }
+
+    /// Returns whether this node takes a message of a leader.
+    pub(super) fn takes(&self, from: NodeKey, request: &AppendRequest) -> bool {
+        !self.forgotten.refuses(from, request) && self.admits(request)
     }
 
     /// Returns whether the log has no space for what this heartbeat changes: the vote, if it comes from a new leader.

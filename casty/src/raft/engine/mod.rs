@@ -5,6 +5,7 @@ mod assemblies;
 mod config;
 mod core;
 mod forgotten;
+mod history;
 mod layout;
 mod leadership;
 mod log;
@@ -13,6 +14,7 @@ mod mesh;
 mod network;
 mod peer;
 mod propose;
+mod quiet;
 mod replica;
 mod roster;
 mod runtime;
@@ -43,6 +45,8 @@ use crate::base::{GroupId, NodeKey, line, spawn_boxed};
 use crate::storage::{LogPosition, LogStore};
 use core::Core;
 use forgotten::Forgotten;
+use history::History;
+use quiet::quiet;
 use types::{EngineVote, Raft, TypeConfig};
 
 pub(super) use leadership::LeadershipWatch;
@@ -61,11 +65,12 @@ pub(super) struct Engine {
     heartbeat: Duration,
     core: Core,
     forgotten: Arc<Forgotten>,
+    history: Arc<History>,
 }
 
 impl Engine {
     /// Starts a group from its log, or as a new group with these voters. `forgotten` is the end of the log that this
-    /// node had for the group earlier and has dropped.
+    /// node had for the group earlier and has dropped. If the group `starts_over`, the machine is not in its initial state.
     pub(super) async fn start(
         mesh: &Arc<Mesh>,
         group: GroupId,
@@ -73,6 +78,7 @@ impl Engine {
         machine: Box<dyn Machine>,
         voters: &[NodeKey],
         forgotten: Option<LogPosition>,
+        starts_over: bool,
     ) -> Result<Self, RaftError> {
         let (settings, me) = (&mesh.settings, mesh.me());
         if !voters.is_empty() && !voters.contains(&me) {
@@ -83,13 +89,14 @@ impl Engine {
         let replica = replica::Replica::open(machine, settings, log.snapshots())
             .await
             .map_err(|source| RaftError::Unreadable { group, source })?;
-        let saved = replica.lock().await.applied.map(|applied| applied.index);
+        let applied = replica.lock().await.applied.as_ref().map(types::position);
+        let saved = applied.map(|applied| applied.index);
         if let Some(purged) = log.bounds().map_err(failed)?.purged
             && saved < Some(purged.index)
         {
             return Err(RaftError::StateMissing { group, purged: purged.index });
         }
-        let restarted = log.vote().map_err(failed)?.is_some();
+        let vote = log.vote().map_err(failed)?;
         if !voters.is_empty() {
             log::begin(&*log, voters).await.map_err(failed)?;
         }
@@ -100,17 +107,25 @@ impl Engine {
         let log_adapter = log::LogAdapter::new(log.clone(), replica.transfers.clone());
         let core_of_log = log_adapter.core();
         let network = network::Network { mesh: mesh.clone(), group };
-        let raft = Raft::new(me.0, config, network, log_adapter, machine)
+        let raft = quiet(Raft::new(me.0, config, network, log_adapter, machine))
             .await
             .map_err(|why| RaftError::Stopped { group, why: why.to_string() })?;
-        let votes_from = restarted.then(|| Instant::now() + settings.election_max);
+        let votes_from = vote.map(|_| Instant::now() + settings.election_max);
         let core = Core::new(raft);
         core_of_log.get_or_init(|| core.clone());
         let forgotten = Forgotten::new(forgotten);
-        let open_group =
-            mesh::OpenGroup { core: core.clone(), replica, log: log.clone(), votes_from, forgotten: forgotten.clone() };
+        let history = Arc::new(History::new(vote.map_or(0, |vote| vote.term), applied));
+        let open_group = mesh::OpenGroup {
+            core: core.clone(),
+            replica,
+            log: log.clone(),
+            votes_from,
+            forgotten: forgotten.clone(),
+            history: history.clone(),
+            starts_over,
+        };
         mesh.add(group, open_group);
-        let engine = Self { group, me, heartbeat: settings.heartbeat, core, forgotten };
+        let engine = Self { group, me, heartbeat: settings.heartbeat, core, forgotten, history };
         spawn_boxed(engine.clone().compact_when(snapshot_due));
         spawn_boxed(engine.clone().trim_after(snapshots, log.clone(), settings.log_entries_kept));
         if !may_elect {
@@ -146,7 +161,7 @@ impl Engine {
 
     /// Returns whether the log lacks entries that this node had in an earlier log and has dropped. Such a log may name
     /// members that left the group long ago, so the node must not stand for election.
-    fn lacks_forgotten_entries(&self) -> bool {
+    pub(super) fn lacks_forgotten_entries(&self) -> bool {
         self.core.raft.data_metrics().borrow_watched().last_log.as_ref().map(types::position) < self.forgotten.end()
     }
 
@@ -164,6 +179,18 @@ impl Engine {
             }
         }
         self.core.raft.runtime_config().elect(true);
+    }
+
+    /// Waits until the machine has applied an entry of this term or a later one. Returns `false` if the group stops first.
+    pub(super) async fn applies_term(&self, term: u64) -> bool {
+        self.core.applies(|applied| types::position(applied).term >= term).await
+    }
+
+    /// Returns whether a follower applies what is committed now within an election timeout. An older node cannot tell.
+    pub(super) async fn is_applied_on(&self, mesh: &Mesh, node: NodeKey) -> bool {
+        let Some(index) = self.status().committed.filter(|_| mesh.links().knows_catching_up(node)) else { return true };
+        // The round trip may take a third of an election timeout.
+        mesh.ask(node, self.group, wire::Request::Apply { index }, 2 * mesh.settings.election_max).await.is_ok()
     }
 
     /// Begins to transfer the leadership.
@@ -251,7 +278,7 @@ impl Engine {
 
     pub(super) async fn shutdown(&self) {
         self.close();
-        if let Err(why) = self.core.raft.shutdown().await {
+        if let Err(why) = quiet(self.core.raft.shutdown()).await {
             tracing::error!(group = %self.group, why = %line(&why), "cannot stop a group cleanly");
         }
     }

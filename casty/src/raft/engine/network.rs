@@ -15,6 +15,7 @@ use openraft::{OptionalSend, alias};
 
 use super::machine::SnapshotData;
 use super::mesh::Mesh;
+use super::quiet::aloud;
 use super::runtime::VOTE_WAIT;
 use super::session::{Route, Session};
 use super::stand_in;
@@ -169,7 +170,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
         };
         let least = snapshot.meta.last_log_id;
         let transfer = async { mesh.send_snapshot(*to, *group, vote, least, &replica).await.map_err(failed) };
-        match future::select(Box::pin(transfer), Box::pin(cancel)).await {
+        match future::select(Box::pin(aloud(transfer)), Box::pin(cancel)).await {
             future::Either::Left((result, _)) => result,
             future::Either::Right((closed, _)) => Err(StreamingError::Closed(closed)),
         }

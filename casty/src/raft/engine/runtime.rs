@@ -8,9 +8,8 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use openraft::impls::TokioRuntime;
 use openraft::{AsyncRuntime, Instant as _, OptionalSend};
-use tracing::Dispatch;
-use tracing::instrument::WithSubscriber;
 
+use super::quiet::quiet;
 use crate::base::ThreadRng;
 
 /// The interval of the common ticks, counted from the first tick of the process. The library checks elections and
@@ -37,17 +36,6 @@ const VOTE_CALL: &str = "::vote::";
 
 type Instant = <TokioRuntime as AsyncRuntime>::Instant;
 
-/// The tasks of openraft that report each failed message to an unreachable node as a warning: 180 lines a second for one dead
-/// node of three. The last one logs an error if entries arrive while a group closes. They run no code of users.
-const NOISY_TASKS: [&str; 4] =
-    ["::core::heartbeat::", "::core::raft_core::", "::replication::ReplicationCore", "::raft::stream_append::"];
-
-/// Returns whether the log of a task is dropped. Users who log openraft at the level `debug` get everything.
-fn is_silenced(task: &str) -> bool {
-    NOISY_TASKS.iter().any(|noisy| task.contains(noisy))
-        && !tracing::enabled!(target: "openraft", tracing::Level::DEBUG)
-}
-
 /// [`TokioRuntime`] with random numbers that can be seeded, with common ticks, and with less in the log.
 #[derive(Debug)]
 pub(super) struct Runtime(TokioRuntime);
@@ -70,12 +58,8 @@ impl AsyncRuntime for Runtime {
         T: Future + OptionalSend + 'static,
         T::Output: OptionalSend + 'static,
     {
-        // Without the box, the compiler would copy the code of each task four times: with and without a log, for both schedulers of tokio.
-        let task = future.boxed();
-        match is_silenced(std::any::type_name::<T>()) {
-            true => TokioRuntime::spawn(task.with_subscriber(Dispatch::none())),
-            false => TokioRuntime::spawn(task),
-        }
+        // Without the box, the compiler would copy the code of each task for both schedulers of tokio.
+        TokioRuntime::spawn(quiet(future.boxed()))
     }
 
     fn sleep(duration: Duration) -> Self::Sleep {

@@ -35,6 +35,8 @@ fn frames() -> Vec<Frame> {
         Request::Chunk(chunk(vote, Part::Rows(Bytes::from_static(b"\x01k\x01v")))),
         Request::Chunk(chunk(vote, Part::End { head_bytes: 4, rows: 1 })),
         Request::LogEnd,
+        Request::Snapshot,
+        Request::Apply { index: 11 },
     ];
     let changed = TransferLeaderError::VoteChanged { expected: vote, actual: EngineVote::new(5, 8) };
     let responses = [
@@ -49,6 +51,7 @@ fn frames() -> Vec<Frame> {
         Response::MustRestart,
         Response::LogEnd(LogEnd { last: Some((4, 11)), leads: Some(4), doubts: false }),
         Response::LogEnd(LogEnd { last: None, leads: None, doubts: true }),
+        Response::Done,
     ];
     let mut frames = vec![
         Frame::Append { session: 5, number: 0, request: append(vote) },

@@ -5,9 +5,11 @@ use std::sync::Arc;
 use futures_util::StreamExt;
 use futures_util::stream::poll_fn;
 use tokio::sync::mpsc;
+use tokio::time::timeout;
 
 use super::mesh::{Mesh, OpenGroup};
 use super::peer::{IN_FLIGHT_MAX, SERVED_MAX, Served};
+use super::quiet::aloud;
 use super::transfers::INSTALL_WAIT;
 use super::types::AppendRequest;
 use super::wire::{Envelope, Frame, Request, Response};
@@ -61,7 +63,14 @@ impl Mesh {
             // Without a reply, the leader sends no more entries, and opens a new session after a few seconds.
             return true;
         }
-        if open_group.forgotten.refuses(from, &request) {
+        if !open_group.takes(from, &request) {
+            return false;
+        }
+        if open_group.needs_snapshot_instead(&request) {
+            // The leader repeats its entries, and this node its request. An older leader sends a snapshot after its first compaction.
+            if self.links().knows_catching_up(from) {
+                self.send(from, group, Frame::Ask { id: self.next_id(), request: Request::Snapshot });
+            }
             return false;
         }
         let peer = self.peer(from);
@@ -112,7 +121,7 @@ impl Mesh {
     fn heartbeat(self: &Arc<Self>, from: NodeKey, group: GroupId, session: u64, request: AppendRequest) {
         let permit = self.requests.clone().try_acquire_owned().ok();
         let open_group = self.open_group(group).filter(|open_group| !open_group.lacks_space_for(&request));
-        let open_group = open_group.filter(|open_group| !open_group.forgotten.refuses(from, &request));
+        let open_group = open_group.filter(|open_group| open_group.takes(from, &request));
         let Some(((open_group, runtime), permit)) = open_group.zip(self.runtime()).zip(permit) else {
             self.send(from, group, Frame::Gone { session });
             return;
@@ -173,7 +182,13 @@ impl Mesh {
             Request::Transfer(request) => raft.handle_transfer_leader(request).await.map(Response::Transfer).ok(),
             // The leader sends the chunk again later, because it gets no reply in time.
             Request::Chunk(_) if !open_group.gets_space_within(INSTALL_WAIT).await => None,
-            Request::Chunk(chunk) => self.assemble(from, group, open_group, chunk).await,
+            Request::Chunk(chunk) if !open_group.admits_snapshot(&chunk) => None,
+            Request::Chunk(chunk) => aloud(self.assemble(from, group, open_group, chunk)).await,
+            Request::Snapshot => open_group.purge_first_entry().await.map(|()| Response::Done),
+            Request::Apply { index } => {
+                let applies = open_group.core.applies(|applied| applied.index >= index);
+                timeout(self.settings.election_max, applies).await.ok()?.then_some(Response::Done)
+            }
         }
     }
 }

@@ -59,8 +59,14 @@ pub(super) enum Request {
     PreVote(#[serde(with = "layout")] VoteRequest<TypeConfig>),
     Transfer(#[serde(with = "layout")] TransferLeaderRequest<TypeConfig>),
     Chunk(Chunk),
-    /// How far does the log of this node go? Release 0.1.0 does not know this request.
+    /// How far does the log of this node go? Commit 2d26a58 does not know this request.
     LogEnd,
+    /// The follower needs a snapshot, although the leader may have all entries. This and the next request are new in 0.1.1.
+    Snapshot,
+    /// Answer when the machine has applied this entry.
+    Apply {
+        index: u64,
+    },
 }
 
 #[derive(Serialize, Deserialize)]
@@ -78,6 +84,7 @@ pub(super) enum Response {
     /// The earlier chunks are missing: the leader must send the snapshot again from the start.
     MustRestart,
     LogEnd(LogEnd),
+    Done,
 }
 
 /// A part of a snapshot.
@@ -188,7 +195,7 @@ impl Request {
             Self::Vote(vote) | Self::PreVote(vote) => [index(&vote.last_log_id), None, None],
             Self::Transfer(transfer) => [transfer.last_log_id().map(|id| id.index), None, None],
             Self::Chunk(Chunk { meta, .. }) => [index(&meta.last_log_id), index(meta.last_membership.log_id()), None],
-            Self::LogEnd => [None; 3],
+            Self::LogEnd | Self::Snapshot | Self::Apply { .. } => [None; 3],
         }
     }
 }

@@ -8,7 +8,7 @@ use tokio::time::timeout;
 use super::cluster::{Cluster, GROUP, Node, command, host, key, soon};
 use super::errors::Errors;
 use super::recorder::Recorder;
-use crate::raft::RaftSettings;
+use crate::raft::{RaftSettings, RosterChange};
 use crate::storage::{LogPosition, LogStore, MemoryLog};
 
 /// Starts three voters and writes ten commands. Only the leader and the first follower have the last five. Returns the leader and the
@@ -130,6 +130,51 @@ async fn a_single_voter_continues_with_what_it_has() {
     cluster.write(0, 7..9).await;
     assert_eq!(cluster.nodes[0].record.commands(), (0..9).map(command).collect::<Vec<_>>());
     cluster.shutdown().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_voter_that_lacks_known_entries_and_has_no_leader_says_that_it_abstains() {
+    let (mut cluster, leader, [first, late]) = written().await;
+    let end = cluster.nodes[first].log.bounds().unwrap().last.unwrap();
+    cluster.isolate(leader);
+    restart(&mut cluster, first, 5, |_| end).await;
+    cluster.net.join(key(first), key(late));
+    assert_without_leader(&cluster, &[first, late]).await;
+    assert_eq!([first, late].map(|node| cluster.nodes[node].group.abstains(|_| false)), [true, false]);
+    cluster.shutdown().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_learner_that_is_ahead_of_the_voters_starts_over_from_a_snapshot() {
+    // With few new entries, the log of the leader stays shorter than that of the learner.
+    for written in [1, 40] {
+        let mut cluster = Cluster::new(1, RaftSettings::default()).await;
+        cluster.leader().await;
+        cluster.add(1, &RaftSettings::default(), &[], |_| {}).await;
+        cluster.nodes[0].group.change(RosterChange::Learn(key(1))).await.unwrap();
+        cluster.write(0, 0..30).await;
+        cluster.nodes[1].record.reached(30).await;
+        lose_power(&mut cluster, 0, 5).await;
+        cluster.leader_among(&[0]).await;
+        cluster.write(0, 100..100 + written).await;
+        cluster.rejoin(0);
+        let Node { host, group, record, .. } = &cluster.nodes[1];
+        let (mut leadership, mut looks) = (group.leadership(), tokio::time::interval(Duration::from_millis(10)));
+        let notices = async {
+            while !group.has_diverged() {
+                looks.tick().await;
+            }
+        };
+        soon("the learner notices the other history", notices).await;
+        assert_eq!(record.commands(), (0..30).map(command).collect::<Vec<_>>());
+        host.give_up(group, true).await.unwrap();
+        let (machine, record) = Recorder::new();
+        host.open(GROUP, Arc::new(MemoryLog::new()), Box::new(machine), &[]).await.unwrap();
+        record.reached(25 + written as usize).await;
+        assert_eq!((record.all(), record.restored()), (cluster.nodes[0].record.all(), 1));
+        soon("the old receiver continues", leadership.wait_for(|now| now.leader.is_some())).await.unwrap();
+        cluster.shutdown().await;
+    }
 }
 
 #[tokio::test(start_paused = true)]

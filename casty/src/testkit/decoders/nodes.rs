@@ -185,7 +185,11 @@ pub(super) fn machine_messages() -> Vec<Vec<u8>> {
         Applied::Lost,
     ];
     let requests = [MachineMessage::Apply { group, id: 1, entry }, MachineMessage::Read { group, id: 2 }];
-    let reads = [MachineMessage::ReadFrom { id: 2, index: Some(7) }, MachineMessage::ReadFrom { id: 2, index: None }];
+    let reads = [
+        MachineMessage::ReadFrom { id: 2, index: Some(7) },
+        MachineMessage::ReadFrom { id: 2, index: None },
+        MachineMessage::ReadInTerm { id: 2, term: 4, index: 7 },
+    ];
     let results = ends.map(|applied| MachineMessage::Applied { id: 1, applied });
     requests.iter().chain(&reads).chain(&results).map(encoded).collect()
 }

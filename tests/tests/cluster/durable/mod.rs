@@ -1,5 +1,6 @@
 //! Tests of nodes that keep their state on disk.
 
+mod ahead;
 mod disks;
 mod failing;
 mod first_release;

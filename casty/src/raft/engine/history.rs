@@ -1,0 +1,101 @@
+//! Notices that a leader lacks entries that this node has committed.
+//!
+//! That happens after a loss that the guarantees allow: most voters lost power before their latest writes were synced, or an operator
+//! has recovered the group. A node without a vote can then be ahead of all voters. The library would skip the leader's entries up to
+//! its own commit index, and continue with a mixture of two histories. So it gets no message of such a leader, and the node
+//! [starts over](crate::raft::Host::give_up).
+//!
+//! The other history begins in a later term than all entries of this one. So it shows as an entry that has a later term than a
+//! committed one, and no later index.
+
+use openraft::async_runtime::WatchReceiver;
+use parking_lot::Mutex;
+
+use super::Engine;
+use super::mesh::OpenGroup;
+use super::types::{AppendRequest, LogId, position};
+use super::wire::Chunk;
+use crate::storage::LogPosition;
+
+/// The commits that leaders have announced to this node. The library publishes its own commit index a moment later.
+pub(super) struct History(Mutex<Announced>);
+
+struct Announced {
+    /// The term of the latest leader.
+    term: u64,
+    /// The last entry that any leader has announced as committed.
+    committed: Option<LogPosition>,
+    /// The same, before the latest leader.
+    earlier: Option<LogPosition>,
+    /// The term of a leader that has another history.
+    contradicted_in: Option<u64>,
+}
+
+impl History {
+    /// Begins with the saved state, and the term of the saved vote.
+    pub(super) fn new(term: u64, saved: Option<LogPosition>) -> Self {
+        Self(Mutex::new(Announced { term, committed: saved, earlier: saved, contradicted_in: None }))
+    }
+}
+
+impl OpenGroup {
+    /// Returns whether the library may see this message.
+    pub(super) fn admits(&self, request: &AppendRequest) -> bool {
+        let entries = request.prev_log_id.iter().chain(request.entries.iter().map(|entry| &entry.log_id));
+        let committed = entries.clone().next_back().min(request.leader_commit.as_ref());
+        self.admits_entries(request.vote.leader_id.term, entries.chain(&request.leader_commit), committed)
+    }
+
+    /// Returns whether the library may see the snapshot of this chunk.
+    pub(super) fn admits_snapshot(&self, chunk: &Chunk) -> bool {
+        let last = chunk.meta.last_log_id.as_ref();
+        self.admits_entries(chunk.vote.leader_id.term, last.into_iter(), last)
+    }
+
+    /// Takes the entries that the leader of `term` names in a message, and the last one that the message commits.
+    fn admits_entries<'a>(&self, term: u64, named: impl Iterator<Item = &'a LogId>, commits: Option<&LogId>) -> bool {
+        let (known_term, known) = {
+            let metrics = self.core.raft.metrics();
+            let metrics = metrics.borrow_watched();
+            (metrics.current_term, metrics.local_committed.as_ref().map(position))
+        };
+        let mut announced = self.history.0.lock();
+        // A deposed leader may lack committed entries. The library refuses it as soon as it knows the later term.
+        if term < known_term.max(announced.term) {
+            return term < known_term;
+        }
+        if term > announced.term {
+            (announced.term, announced.earlier) = (term, announced.committed);
+        }
+        let ours = [known, announced.earlier];
+        let contradicts =
+            |at: LogPosition| ours.iter().flatten().any(|ours| at.term > ours.term && at.index <= ours.index);
+        if named.map(position).any(contradicts) {
+            announced.contradicted_in = Some(term);
+        }
+        announced.committed = announced.committed.max(commits.map(position));
+        announced.contradicted_in.is_none()
+    }
+
+    /// Returns whether these are the first entries of the group, although the machine needs a snapshot.
+    pub(super) fn needs_snapshot_instead(&self, request: &AppendRequest) -> bool {
+        self.starts_over
+            && request.prev_log_id.is_none()
+            && !request.entries.is_empty()
+            && self.log.bounds().is_ok_and(|bounds| bounds.last.is_none())
+    }
+
+    /// Purges the first entry, so that followers without a log get a snapshot. It may take several calls.
+    pub(super) async fn purge_first_entry(&self) -> Option<()> {
+        let raft = &self.core.raft;
+        let has_snapshot = raft.data_metrics().borrow_watched().snapshot.is_some();
+        if has_snapshot { raft.trigger().purge_log(0).await.ok() } else { raft.trigger().snapshot().await.ok() }
+    }
+}
+
+impl Engine {
+    /// Returns the term of a leader that lacks entries that this node has committed.
+    pub(in crate::raft) fn contradicted_in(&self) -> Option<u64> {
+        self.history.0.lock().contradicted_in
+    }
+}
