@@ -1,5 +1,7 @@
 //! Access to the state of a node for simulations.
 
+use std::collections::BTreeSet;
+
 use super::Node;
 use crate::base::{GroupId, NodeId, NodeKey};
 use crate::entity::table::SharedState;
@@ -44,12 +46,11 @@ impl Node {
         placements.map(|(group, placement)| (*group, placement.replicas.clone())).collect()
     }
 
-    /// Returns whether a group may have committed entries that only this node has.
-    pub(crate) fn is_sole_voter(&self) -> bool {
-        let mut rosters = self.inner.host.groups().into_iter().map(|group| group.roster());
-        rosters.any(|roster| {
-            roster.voters.contains(&self.inner.me) && roster.voters.len() <= 1 + usize::from(roster.joint)
-        })
+    /// Returns each group in which these nodes are a majority of the voters, with the term of its last entry on this node.
+    pub(crate) fn majorities_of(&self, nodes: &BTreeSet<NodeKey>) -> Vec<(GroupId, u64)> {
+        let is_majority = |voters: &BTreeSet<NodeKey>| 2 * voters.intersection(nodes).count() > voters.len();
+        let groups = self.inner.host.groups().into_iter().filter(|group| group.voter_sets().iter().any(is_majority));
+        groups.map(|group| (group.id(), group.last().map_or(0, |last| last.term))).collect()
     }
 
     /// Returns the table of a data group, if this node has a replica of it.

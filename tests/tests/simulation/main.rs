@@ -4,6 +4,7 @@
 
 mod determinism;
 mod findings;
+mod losses;
 mod mixed;
 mod remote;
 mod restarts;

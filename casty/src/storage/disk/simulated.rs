@@ -44,6 +44,8 @@ struct State {
     process_ended: bool,
     /// Whether writes and syncs fail.
     failed: bool,
+    /// Whether the process ends before the next write that completes a synced transaction.
+    kills_at_sync: bool,
 }
 
 #[derive(Debug)]
@@ -83,6 +85,16 @@ impl SimulatedDisk {
     /// Makes all further writes and syncs fail. Unsynced writes may or may not be on the disk.
     pub(crate) fn fail(&self) {
         self.files().for_each(|file| file.0.lock().failed = true);
+    }
+
+    /// Sets whether the process ends just before its next synced transaction is complete.
+    pub(crate) fn kill_at_sync(&self, kills: bool) {
+        self.file.0.lock().kills_at_sync = kills;
+    }
+
+    /// Returns whether that has happened.
+    pub(crate) fn has_killed(&self) -> bool {
+        self.file.0.lock().process_ended
     }
 
     pub(crate) fn has_failed(&self) -> bool {
@@ -258,6 +270,9 @@ impl StorageBackend for SimulatedFile {
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
-        self.0.lock().write(|| Write::At(offset, data.to_vec()))
+        let mut state = self.0.lock();
+        // redb completes a synced transaction by writing the header of its file.
+        state.process_ended |= state.kills_at_sync && offset == 0;
+        state.write(|| Write::At(offset, data.to_vec()))
     }
 }

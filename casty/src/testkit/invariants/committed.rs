@@ -7,10 +7,13 @@ use crate::testkit::sim::{Cluster, ClusterGroup, Replica};
 
 /// Checks that all replicas that have committed an index hold the same entry there (Ongaro and Ousterhout 2014, figure 3, "leader
 /// completeness" and "state machine safety").
+///
+/// After an allowed loss, entries of later terms may replace committed ones. A replica that commits such an entry must then have the
+/// whole history of the others.
 #[derive(Default)]
 pub(super) struct CommittedEntriesNeverChange {
     reader: Reader,
-    entries: StableMap<(ClusterGroup, u64), (u64, u64)>,
+    entries: StableMap<(ClusterGroup, usize, u64), (u64, u64)>,
 }
 
 impl Invariant for CommittedEntriesNeverChange {
@@ -20,9 +23,10 @@ impl Invariant for CommittedEntriesNeverChange {
 
     fn check(&mut self, cluster: &Cluster<'_>) -> Result<(), String> {
         for replica in cluster.replicas().iter().filter(|replica| !awaits_a_snapshot(replica)) {
-            for entry in self.reader.new_entries(replica, replica.status.committed)? {
+            let Some(losses) = replica.losses else { continue };
+            for entry in self.reader.new_entries(replica, replica.status.committed, losses)? {
                 let found = (entry.at.term, hash_of(&entry));
-                let known = *self.entries.entry((replica.group, entry.at.index)).or_insert(found);
+                let known = *self.entries.entry((replica.group, losses, entry.at.index)).or_insert(found);
                 if known != found {
                     let (group, node, index) = (replica.group, replica.node, entry.at.index);
                     return Err(format!(

@@ -4,17 +4,23 @@ use crate::base::{StableMap, stable_hash};
 use crate::storage::{LogEntry, LogPosition, LogStore, Payload};
 use crate::testkit::sim::{ClusterGroup, Replica};
 
-/// The position up to which each replica was read. The key is the node, its incarnation and the group.
+/// The position up to which each replica was read. The key is the node, its incarnation, the group and its losses.
 #[derive(Default)]
 pub(super) struct Reader {
-    read: StableMap<(usize, u64, ClusterGroup), LogPosition>,
+    read: StableMap<(usize, u64, ClusterGroup, usize), LogPosition>,
 }
 
 impl Reader {
-    /// Returns the entries of a replica up to index `end` that were not returned before.
-    pub(super) fn new_entries(&mut self, replica: &Replica, end: Option<u64>) -> Result<Vec<LogEntry>, String> {
+    /// Returns the entries of a replica up to index `end` that were not returned before. With another number of `losses`, it
+    /// starts from the beginning.
+    pub(super) fn new_entries(
+        &mut self,
+        replica: &Replica,
+        end: Option<u64>,
+        losses: usize,
+    ) -> Result<Vec<LogEntry>, String> {
         let (Some(log), Some(end)) = (&replica.log, end) else { return Ok(Vec::new()) };
-        let key = (replica.node, replica.incarnation, replica.group);
+        let key = (replica.node, replica.incarnation, replica.group, losses);
         let from = match self.read.get(&key) {
             Some(last) if last.index >= end => return Ok(Vec::new()),
             Some(last) => last.index + 1,
@@ -29,7 +35,7 @@ impl Reader {
 
     /// Starts reading the log of a replica from the beginning if the log was truncated before the last returned entry.
     pub(super) fn rewind(&mut self, replica: &Replica, log: &dyn LogStore) {
-        let key = (replica.node, replica.incarnation, replica.group);
+        let key = (replica.node, replica.incarnation, replica.group, 0);
         let Some(last) = self.read.get(&key).copied() else { return };
         let current = log.read(last.index..last.index + 1, u64::MAX).unwrap_or_default();
         let same = current.first().is_some_and(|entry| entry.at == last);

@@ -29,7 +29,7 @@ impl Invariant for LogsMatch {
                 self.reader.rewind(replica, log.as_ref());
             }
             let mut before = None;
-            for entry in self.reader.new_entries(replica, replica.status.last_index)? {
+            for entry in self.reader.new_entries(replica, replica.status.last_index, 0)? {
                 let found = (hash_of(&entry), before);
                 let known = self.entries.entry((replica.group, entry.at)).or_insert(found);
                 let other_before = known.1.zip(found.1).is_some_and(|(known, found)| known != found);

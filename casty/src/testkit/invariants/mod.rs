@@ -18,6 +18,8 @@ use std::time::Duration;
 use super::sim::Cluster;
 
 #[cfg(feature = "sim")]
+pub(crate) use recording::judge_despite_losses;
+#[cfg(feature = "sim")]
 pub use recording::{Report, judge};
 
 /// A condition that must always hold in a simulation.

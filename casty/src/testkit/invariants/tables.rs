@@ -7,7 +7,7 @@ use crate::testkit::sim::{Cluster, ClusterGroup};
 /// Checks that replicas that have applied the same number of entries hold the same rows and the same stored replies.
 #[derive(Default)]
 pub(super) struct TablesAgree {
-    hashes: StableMap<(ClusterGroup, u64), u64>,
+    hashes: StableMap<(ClusterGroup, usize, u64), u64>,
     seen: StableMap<(usize, u64, ClusterGroup), u64>,
 }
 
@@ -18,7 +18,7 @@ impl Invariant for TablesAgree {
 
     fn check(&mut self, cluster: &Cluster<'_>) -> Result<(), String> {
         for replica in cluster.replicas() {
-            let Some(table) = &replica.table else { continue };
+            let Some((table, losses)) = replica.table.as_ref().zip(replica.losses) else { continue };
             let table = table.lock();
             let applied = table.applied();
             let place = (replica.node, replica.incarnation, replica.group);
@@ -27,7 +27,7 @@ impl Invariant for TablesAgree {
             }
             let (head, rows) = table.whole().map_err(|error| format!("cannot read a table: {error}"))?;
             let (group, node, hash) = (replica.group, replica.node, stable_hash_parts(&[&head, rows.bytes()]));
-            if *self.hashes.entry((group, applied)).or_insert(hash) != hash {
+            if *self.hashes.entry((group, losses, applied)).or_insert(hash) != hash {
                 return Err(format!(
                     "group {group}, index {applied}: the tables of node-{node} and another node differ"
                 ));

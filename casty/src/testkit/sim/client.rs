@@ -39,6 +39,8 @@ pub(super) struct Shared {
     pub(super) trace: Arc<Trace>,
     seed: u64,
     over: AtomicBool,
+    /// Whether entities may lack answered writes, after a loss that the guarantees allow.
+    pub(super) may_miss_writes: AtomicBool,
     next: AtomicU64,
     running: AtomicUsize,
     violation: Mutex<Option<Violation>>,
@@ -86,6 +88,11 @@ impl Client {
         !self.node.is_closed() && !self.shared.is_over()
     }
 
+    /// Whether entities may lack answered writes, after a fault of the kind [`LostWrites`](super::FaultKind::LostWrites).
+    pub fn may_miss_writes(&self) -> bool {
+        self.shared.may_miss_writes.load(Ordering::Relaxed)
+    }
+
     /// Returns the simulated time since the start of the run. All nodes share this clock, so use it for histories.
     pub fn now(&self) -> Duration {
         self.shared.clock.now()
@@ -120,6 +127,7 @@ impl Shared {
             trace,
             seed,
             over: AtomicBool::new(false),
+            may_miss_writes: AtomicBool::new(false),
             next: AtomicU64::new(1),
             running: AtomicUsize::new(0),
             violation: Mutex::default(),

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::host::Host;
+use super::losses::Losses;
 use crate::base::{CollectTree, GroupId, NodeKey};
 use crate::entity::table::SharedState;
 use crate::net::Role;
@@ -18,6 +19,7 @@ use crate::storage::LogStore;
 pub struct Cluster<'a> {
     now: Duration,
     hosts: &'a [Host],
+    losses: &'a Losses,
     replicas: OnceCell<Vec<Replica>>,
 }
 
@@ -35,6 +37,9 @@ pub(crate) struct Replica {
     /// The incarnation of the node.
     pub(crate) incarnation: u64,
     pub(crate) group: ClusterGroup,
+    /// How many allowed losses the group had before the last entry that this replica has committed. Replicas with the same number must
+    /// have the same history. `None` if the log does not tell it at the moment.
+    pub(crate) losses: Option<usize>,
     pub(crate) status: GroupStatus,
     /// The log, unless the disk has failed.
     pub(crate) log: Option<Arc<dyn LogStore>>,
@@ -43,8 +48,8 @@ pub(crate) struct Replica {
 }
 
 impl<'a> Cluster<'a> {
-    pub(super) fn new(now: Duration, hosts: &'a [Host]) -> Self {
-        Self { now, hosts, replicas: OnceCell::new() }
+    pub(super) fn new(now: Duration, hosts: &'a [Host], losses: &'a Losses) -> Self {
+        Self { now, hosts, losses, replicas: OnceCell::new() }
     }
 
     /// Returns the simulated time since the start of the run.
@@ -116,22 +121,36 @@ impl<'a> Cluster<'a> {
     }
 
     fn find_replicas(&self) -> impl Iterator<Item = Replica> {
-        self.hosts.iter().flat_map(|host| {
+        self.hosts.iter().flat_map(move |host| {
             let running = host.incarnation().filter(|incarnation| !incarnation.is_paused());
             let replicas =
                 running.and_then(|incarnation| Some((incarnation.process.node()?, incarnation.disk.clone())));
             replicas.into_iter().flat_map(move |(node, disk)| {
                 let (cluster_id, readable) = (node.cluster_id().unwrap_or_default(), !disk.has_failed());
-                node.groups().into_iter().map(move |(id, status)| Replica {
-                    node: host.number,
-                    incarnation: host.incarnations(),
-                    group: ClusterGroup { cluster_id, id },
-                    status,
-                    log: disk.log_of(id).filter(|_| readable),
-                    table: node.table(id).filter(|_| readable),
+                node.groups().into_iter().map(move |(id, status)| {
+                    let (group, log) = (ClusterGroup { cluster_id, id }, disk.log_of(id).filter(|_| readable));
+                    Replica {
+                        node: host.number,
+                        incarnation: host.incarnations(),
+                        group,
+                        losses: self.losses_before(group, log.as_deref(), status.committed),
+                        status,
+                        log,
+                        table: node.table(id).filter(|_| readable),
+                    }
                 })
             })
         })
+    }
+
+    fn losses_before(&self, group: ClusterGroup, log: Option<&dyn LogStore>, index: Option<u64>) -> Option<usize> {
+        if self.losses.is_empty() {
+            return Some(0);
+        }
+        let (log, index) = log.zip(index)?;
+        let entry = log.read(index..index + 1, u64::MAX).ok()?.first().map(|entry| entry.at);
+        let at = entry.or(log.bounds().ok()?.purged).filter(|at| at.index == index)?;
+        Some(self.losses.before(group, at.term))
     }
 }
 

@@ -63,6 +63,14 @@ pub enum FaultKind {
     /// The disks of all nodes are slow at the same time, as if they were on the same storage. Each flush takes up to a quarter of a
     /// second.
     SlowDisks,
+    /// The process of a node is killed in its next sync: after it has written its journal, and before its file has the transaction. Only
+    /// occurs in a cluster with disks.
+    KillDuringWrite,
+    /// All machines with replicas lose power, and those that do not sync every write lose their latest ones. Observers keep running.
+    ///
+    /// **Answered writes can be lost**, as the guarantees allow for a majority. With this kind, a sole voter can also lose them in any
+    /// other loss of power. Neither [`Faults::all`] nor [`Faults::with_disks`] contains it.
+    LostWrites,
 }
 
 impl FaultKind {
@@ -96,12 +104,14 @@ impl FaultKind {
             Self::Restart,
             Self::ZoneLoss,
             Self::SlowDisks,
+            Self::KillDuringWrite,
+            Self::LostWrites,
         ])
     }
 
     /// Whether the fault can only occur in, or only be survived by, a cluster with disks.
     fn needs_disks(self) -> bool {
-        matches!(self, Self::Blackout | Self::FailedDisk)
+        matches!(self, Self::Blackout | Self::FailedDisk | Self::KillDuringWrite | Self::LostWrites)
     }
 }
 
@@ -121,10 +131,10 @@ impl Faults {
         Self { kinds, every: Duration::from_millis(500), longest: Duration::from_secs(3) }
     }
 
-    /// Returns all kinds of faults, with the frequency and duration of [`all`](Self::all). Use it with
-    /// [`Sim::durable`](super::Sim::durable).
+    /// Returns all kinds of faults in which a cluster with disks loses nothing, with the frequency and duration of
+    /// [`all`](Self::all). Use it with [`Sim::durable`](super::Sim::durable).
     pub fn with_disks() -> Self {
-        Self { kinds: FaultKind::each().collect_tree(), ..Self::all() }
+        Self { kinds: FaultKind::each().collect_tree(), ..Self::all() }.without(FaultKind::LostWrites)
     }
 
     /// Returns a configuration without faults. Add kinds with [`with`](Self::with).
@@ -223,6 +233,13 @@ pub(super) enum Fault {
     ZoneLoss {
         nodes: Vec<usize>,
     },
+    KillDuringWrite {
+        node: usize,
+    },
+    /// These machines lose power and their latest writes. They start their nodes again later.
+    LostWrites {
+        nodes: Vec<usize>,
+    },
 }
 
 impl fmt::Display for Fault {
@@ -246,6 +263,8 @@ impl fmt::Display for Fault {
                 let nodes: Vec<_> = nodes.iter().map(|node| format!("node-{node}")).collect();
                 write!(f, "a zone loses power: {}", nodes.join(", "))
             }
+            Self::KillDuringWrite { node } => write!(f, "node-{node} is killed if it syncs its file"),
+            Self::LostWrites { .. } => write!(f, "all nodes with replicas lose power and their latest writes"),
             Self::FailedDisk { node } => write!(f, "the disk of node-{node} fails"),
             Self::NewName { node } => write!(f, "node-{node} is killed, and comes back with a new name"),
             Self::ReusedAddress { node } => {

@@ -2,15 +2,20 @@
 
 use std::time::Duration;
 
-use super::fault::Fault;
+use super::fault::{Fault, FaultKind};
 use super::host::Host;
+use super::losses::Losses;
 use super::net::{Links, Network};
+use super::sim::Sim;
 
 /// The active faults of a run.
 pub(super) struct ActiveFaults {
     active: Vec<ActiveFault>,
     /// The extra latency of all links during the whole run.
     distance: Duration,
+    /// Whether a majority may lose its latest writes.
+    may_lose: bool,
+    pub(super) losses: Losses,
 }
 
 struct ActiveFault {
@@ -19,10 +24,11 @@ struct ActiveFault {
 }
 
 impl ActiveFaults {
-    /// Returns no faults, on a network with this extra latency.
-    pub(super) fn none(distance: Duration, network: &Network) -> Self {
+    /// Returns no faults, on the network of a simulation.
+    pub(super) fn none(sim: &Sim, network: &Network) -> Self {
+        let (distance, may_lose) = (sim.distance, sim.faults.kinds.contains(&FaultKind::LostWrites));
         network.set_links(Links::default().with_distance(distance));
-        Self { active: Vec::new(), distance }
+        Self { active: Vec::new(), distance, may_lose, losses: Losses::default() }
     }
 
     /// Begins a fault.
@@ -30,16 +36,21 @@ impl ActiveFaults {
         match &fault {
             Fault::BrokenConnections { a, b } => return network.break_connections(*a, *b),
             Fault::ClockJump { node, by } => return hosts[*node].jump(*by),
-            Fault::Crash { node, power } => crash(hosts, *node, *power),
+            Fault::Crash { node, power } => self.crash(hosts, *node, *power),
             Fault::NewName { node } if others_have_all_writes(hosts, *node) => hosts[*node].rename(),
-            Fault::NewName { node } => crash(hosts, *node, false),
+            Fault::NewName { node } => self.crash(hosts, *node, false),
             Fault::ReusedAddress { node } => hosts[*node].give_away(),
             Fault::LeaveDuringPause { node, paused } => {
                 hosts[*paused].pause(false);
                 hosts[*node].leave();
             }
-            Fault::Blackout => (0..hosts.len()).for_each(|node| crash(hosts, node, true)),
-            Fault::ZoneLoss { nodes } => nodes.iter().for_each(|node| crash(hosts, *node, true)),
+            Fault::Blackout => (0..hosts.len()).for_each(|node| self.crash(hosts, node, true)),
+            Fault::ZoneLoss { nodes } => nodes.iter().for_each(|node| self.crash(hosts, *node, true)),
+            Fault::LostWrites { nodes } => {
+                self.losses.add(Losses::if_cut(hosts, nodes));
+                nodes.iter().for_each(|node| _ = hosts[*node].crash(true, true));
+            }
+            Fault::KillDuringWrite { node } => hosts[*node].kill_at_sync(true),
             Fault::Leave { node } => return hosts[*node].leave(),
             Fault::Restart { node } => return hosts[*node].shut_down(),
             Fault::FailedDisk { node } => return hosts[*node].fail_disk(),
@@ -71,7 +82,10 @@ impl ActiveFaults {
                 {
                     to_boot.push(node);
                 }
-                Fault::ZoneLoss { nodes } => to_boot.extend(nodes.into_iter().filter(|host| !self.is_down(*host))),
+                Fault::ZoneLoss { nodes } | Fault::LostWrites { nodes } => {
+                    to_boot.extend(nodes.into_iter().filter(|host| !self.is_down(*host)))
+                }
+                Fault::KillDuringWrite { node } => hosts[node].kill_at_sync(false),
                 Fault::Blackout => to_boot.extend((0..hosts.len()).filter(|host| !self.is_down(*host))),
                 Fault::Pause { node, .. } | Fault::LeaveDuringPause { paused: node, .. } if !self.is_paused(node) => {
                     hosts[node].resume();
@@ -88,11 +102,23 @@ impl ActiveFaults {
     pub(super) fn is_down(&self, host: usize) -> bool {
         let is_down = |fault: &Fault| match fault {
             Fault::Crash { node, .. } | Fault::NewName { node } | Fault::ReusedAddress { node } => *node == host,
-            Fault::ZoneLoss { nodes } => nodes.contains(&host),
+            Fault::ZoneLoss { nodes } | Fault::LostWrites { nodes } => nodes.contains(&host),
             Fault::Blackout => true,
             _ => false,
         };
         self.active.iter().any(|active| is_down(&active.fault))
+    }
+
+    /// Kills a node, or cuts the power of its machine.
+    fn crash(&mut self, hosts: &mut [Host], node: usize, power: bool) {
+        // A node that has returned with a new name may leave a voter behind that never returns.
+        let loses = others_have_all_writes(hosts, node) && !hosts.iter().any(Host::was_renamed);
+        // A sole voter is a majority.
+        let losses = Losses::if_cut(hosts, &[node]);
+        let loses = loses && (self.may_lose || losses.is_empty());
+        if hosts[node].crash(power, loses) {
+            self.losses.add(losses);
+        }
     }
 
     fn is_paused(&self, host: usize) -> bool {
@@ -117,16 +143,6 @@ impl ActiveFaults {
         }
         links
     }
-}
-
-/// Kills a node, or cuts the power of its machine.
-fn crash(hosts: &mut [Host], node: usize, power: bool) {
-    // A node that has returned with a new name may leave a voter behind that never returns.
-    let loses = others_have_all_writes(hosts, node) && !hosts.iter().any(Host::was_renamed);
-    let running = hosts[node].incarnation().and_then(|incarnation| incarnation.process.node());
-    // A sole voter is a majority, which may lose its latest writes.
-    let is_sole_voter = running.is_some_and(|node| node.is_sole_voter());
-    hosts[node].crash(power, loses && !is_sole_voter);
 }
 
 /// Returns whether all other machines have what their nodes have acknowledged. Otherwise, a loss here could be one too many.

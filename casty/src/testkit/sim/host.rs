@@ -286,13 +286,14 @@ impl Host {
     }
 
     /// Kills the node. If `power` is set, the machine loses power, and the node's peers do not see their connections close.
-    /// `loses` tells whether a disk that is not synced at every commit may then lose its latest writes.
-    pub(super) fn crash(&mut self, power: bool, loses: bool) {
+    /// `loses` tells whether a disk that is not synced at every commit may then lose its latest writes. Returns whether it
+    /// may have lost them.
+    pub(super) fn crash(&mut self, power: bool, loses: bool) -> bool {
         match power {
             true => self.setup.network.power_off(self.number),
             false => self.setup.network.end_process(self.number),
         }
-        let Some(incarnation) = self.incarnation.take() else { return };
+        let Some(incarnation) = self.incarnation.take() else { return false };
         if let Disk::Durable(_, disk) = &incarnation.disk {
             let seed = stable_hash_parts(&[&self.setup.seed.to_le_bytes(), &self.incarnations.to_le_bytes()]);
             // The old process keeps the old disk. It cannot write to the new one while it stops.
@@ -302,6 +303,19 @@ impl Host {
         // Dropping the runtime drops the tasks that hold the node, and with them the node.
         incarnation.process.node.lock().take();
         drop(incarnation.runtime);
+        self.disk.has_stopped()
+    }
+
+    /// Returns whether a loss of power can lose writes that the node has acknowledged.
+    pub(super) fn has_journal(&self) -> bool {
+        self.setup.durable && self.disk.has_journal()
+    }
+
+    /// Sets whether the running process is killed when it syncs its file.
+    pub(super) fn kill_at_sync(&self, kills: bool) {
+        if self.incarnation.is_some() {
+            self.disk.kill_at_sync(kills);
+        }
     }
 
     /// Returns whether the node was told to shut down, and still runs.
@@ -413,7 +427,8 @@ impl Host {
 
     /// Returns the reason why the node has stopped by itself, if it has. An operator would restart it.
     pub(super) fn ended(&self) -> Option<String> {
-        self.incarnation.as_ref()?.process.ended()
+        let process = &self.incarnation.as_ref()?.process;
+        if self.disk.has_killed() { Some("it was killed during a write".to_owned()) } else { process.ended() }
     }
 }
 

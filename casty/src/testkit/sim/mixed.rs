@@ -4,9 +4,9 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{Client, Faults, Scenario, Sim};
+use super::{Client, FaultKind, Faults, Scenario, Sim};
 use crate::base::BoxError;
-use crate::testkit::invariants::judge;
+use crate::testkit::invariants::{judge, judge_despite_losses};
 use crate::testkit::workload::{self, Books, Objects, Pace};
 
 /// The range of timeouts for asks to entities in an external store, in milliseconds. The longest ones exceed the time for which
@@ -21,9 +21,9 @@ impl Sim {
     }
 
     /// Creates the configuration of [`mixed`](Self::mixed) with disks. Its faults include failing disks and power failures of all
-    /// machines at once.
+    /// machines at once, in which [answered writes may be lost](FaultKind::LostWrites).
     pub fn mixed_durable() -> Self {
-        Self::mixed().faults(Faults::with_disks()).durable()
+        Self::mixed().faults(Faults::with_disks().with(FaultKind::LostWrites)).durable()
     }
 }
 
@@ -71,6 +71,7 @@ impl Scenario {
             async move {
                 let objects =
                     Objects::start_in(client.node(), store.as_deref()).await.map_err(|error| error.to_string())?;
+                let judge = if client.may_miss_writes() { judge_despite_losses } else { judge };
                 let unanswered = workload::read_all(&objects, &books, &pace, client).await;
                 if !unanswered.is_empty() {
                     return Err(format!("no reply after the faults from: {}", unanswered.join(", ")));

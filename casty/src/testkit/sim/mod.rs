@@ -67,7 +67,7 @@
 //! minority of each group's replicas.
 //!
 //! With [`Sim::durable`], each node has a simulated disk and comes back with its data. [`Faults::with_disks`] then adds disks
-//! that fail, and power failures of all machines at once.
+//! that fail, and power failures of all machines at once. No answered write is lost, unless you add [`FaultKind::LostWrites`].
 
 mod client;
 mod clock;
@@ -79,6 +79,7 @@ mod faults_on;
 mod held;
 mod host;
 mod log;
+mod losses;
 #[cfg(feature = "sim")]
 mod mixed;
 mod net;

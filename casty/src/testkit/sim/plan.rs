@@ -77,6 +77,8 @@ impl Plan {
                 | FaultKind::ReusedAddress
                 | FaultKind::Restart
                 | FaultKind::ZoneLoss
+                | FaultKind::KillDuringWrite
+                | FaultKind::LostWrites
         );
         let crashes = matches!(kind, FaultKind::Crash | FaultKind::PowerLoss | FaultKind::FailedDisk);
         if bootstrapping && (after_bootstrap || crashes != self.crashes_during_bootstrap) {
@@ -104,6 +106,8 @@ impl Plan {
             FaultKind::Leave => Fault::Leave { node },
             FaultKind::Restart => Fault::Restart { node },
             FaultKind::FailedDisk => Fault::FailedDisk { node },
+            FaultKind::KillDuringWrite => Fault::KillDuringWrite { node },
+            FaultKind::LostWrites => Fault::LostWrites { nodes: (0..self.founders).collect() },
             FaultKind::NewName => Fault::NewName { node },
             FaultKind::LeaveDuringPause => {
                 let others: Vec<_> = self.others(node).collect();
@@ -196,7 +200,7 @@ mod tests {
     }
 
     fn drawn(seed: u64, bootstrapping: bool) -> Vec<(Fault, Duration)> {
-        let faults = Faults::with_disks();
+        let faults = Faults::with_disks().with(FaultKind::LostWrites);
         let mut plan = Plan::new(faults, 4, 3, (3, 3), Duration::ZERO, seed);
         (0..60_000).filter_map(|ms| plan.draw(Duration::from_millis(ms), bootstrapping)).collect()
     }
@@ -251,6 +255,8 @@ mod tests {
         assert!(all.iter().any(|(fault, _)| matches!(fault, Fault::NewName { .. })));
         assert!(all.iter().any(|(fault, _)| matches!(fault, Fault::LeaveDuringPause { .. })));
         assert!(all.iter().any(|(fault, _)| matches!(fault, Fault::ReusedAddress { .. })));
+        assert!(all.iter().any(|(fault, _)| matches!(fault, Fault::KillDuringWrite { .. })));
+        assert!(all.iter().any(|(fault, _)| *fault == Fault::LostWrites { nodes: vec![0, 1, 2] }));
         assert!(all.iter().any(|(fault, _)| matches!(fault, Fault::Restart { .. })));
         assert!(all.iter().any(|(fault, _)| *fault == Fault::ZoneLoss { nodes: vec![0, 3] }));
     }

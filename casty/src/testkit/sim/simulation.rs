@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use rand::rngs::StdRng;
@@ -110,7 +111,7 @@ impl Simulation {
             }
         }
         let boots = hosts.iter().map(|_| Some(Duration::from_millis(rng.random_range(0..BOOT_SPREAD_MS)))).collect();
-        let (clients_started, active_faults) = (vec![0; all], ActiveFaults::none(sim.distance, &network));
+        let (clients_started, active_faults) = (vec![0; all], ActiveFaults::none(sim, &network));
         let durable = sim.durable;
         Self { clock, trace, shared, network, hosts, boots, clients_started, active_faults, scenario, durable, rng }
     }
@@ -137,23 +138,30 @@ impl Simulation {
         }
         self.heal();
         self.run_until(HEALING_MAX, "the cluster heals", |me| {
-            let is_idle = || {
-                me.shared.running() == 0
-                    && Cluster::new(me.clock.now(), &me.hosts).nodes().all(|(_, node)| node.notes() == 0)
-            };
+            let is_idle = || me.shared.running() == 0 && me.cluster().nodes().all(|(_, node)| node.notes() == 0);
             me.all_ready() && me.strangers().is_empty() && is_idle() && me.survives_zones(sim)
         })?;
         self.check()
     }
 
+    fn cluster(&self) -> Cluster<'_> {
+        Cluster::new(self.clock.now(), &self.hosts, &self.active_faults.losses)
+    }
+
     /// Whether the cluster has to survive this fault. It survives the loss of a minority of each group's replicas. With disks, a
     /// node that crashes is not lost.
     fn has_to_survive(&self, fault: &Fault) -> bool {
-        let cluster = Cluster::new(self.clock.now(), &self.hosts);
+        let cluster = self.cluster();
         let is_between_runs = |host: &Host| host.is_starting() || host.is_shutting_down();
         match fault {
             Fault::Crash { .. } | Fault::Restart { .. } if self.durable => true,
-            Fault::Blackout | Fault::FailedDisk { .. } => self.durable,
+            Fault::Blackout | Fault::FailedDisk { .. } | Fault::KillDuringWrite { .. } => self.durable,
+            // Afterwards, each group waits for all its voters.
+            Fault::LostWrites { nodes } => {
+                let is_whole =
+                    |host: &Host| host.incarnation().is_some() && !host.is_starting() && host.has_all_writes();
+                self.durable && self.strangers().is_empty() && nodes.iter().all(|node| is_whole(&self.hosts[*node]))
+            }
             // The cluster may need what is on the disk of a node that is about to start, or that shuts down to start again.
             Fault::NewName { node } if self.durable && is_between_runs(&self.hosts[*node]) => false,
             Fault::Crash { node, .. }
@@ -176,6 +184,7 @@ impl Simulation {
         }
         self.note(format!("fault: {fault}, until {:.3} s", until.as_secs_f64()));
         self.active_faults.begin(fault, until, &mut self.hosts, &self.network);
+        self.shared.may_miss_writes.store(self.active_faults.losses.concern_entities(), Ordering::Relaxed);
     }
 
     /// Ends all faults.
@@ -244,7 +253,7 @@ impl Simulation {
         for stranger in self.strangers() {
             text.push_str(&format!("\n  {stranger} still belongs to the cluster"));
         }
-        for replica in Cluster::new(self.clock.now(), &self.hosts).replicas() {
+        for replica in self.cluster().replicas() {
             let (node, group, status) = (replica.node, replica.group.id, replica.status);
             let (leader, last, committed) = (status.leader, status.last_index, status.committed);
             text.push_str(&format!(
@@ -257,7 +266,7 @@ impl Simulation {
 
     /// Whether every group keeps a majority if any zone is lost. This is impossible with fewer than three zones.
     fn survives_zones(&self, sim: &Sim) -> bool {
-        let cluster = Cluster::new(self.clock.now(), &self.hosts);
+        let cluster = self.cluster();
         let of_zone = |zone: usize| (zone..self.hosts.len()).step_by(sim.zones).collect::<Vec<_>>();
         let is_possible = sim.zones >= 3 && (3..=sim.nodes).contains(&sim.replicas);
         !is_possible || (0..sim.zones).all(|zone| cluster.can_lose(&of_zone(zone)))
@@ -295,7 +304,7 @@ impl Simulation {
             self.trace.enter(None);
         }
         self.restart_stopped(now);
-        let cluster = Cluster::new(now, &self.hosts);
+        let cluster = Cluster::new(now, &self.hosts, &self.active_faults.losses);
         for invariant in &mut self.scenario.always {
             let result = invariant.check(&cluster);
             result.map_err(|explanation| Violation { invariant: invariant.name().to_owned(), explanation })?;

@@ -19,14 +19,20 @@ pub use report::Report;
 /// Checks the recorded history of a run's clients. The recording must end with a read of every object, see
 /// [`read_all`](crate::testkit::workload::read_all).
 pub fn judge(recording: &Recording) -> Report {
-    let mut report = Report::of(recording);
+    let mut report = judge_despite_losses(recording);
     report.add("an acknowledged write is never lost", answered::check(recording));
-    report.add("no request is applied twice", once::check(recording));
-    report.add("requests of one sender are applied in order", order::check(recording));
     report.add("only one instance of an entity changes its state at a time", activation::check(recording));
-    report.add("every reply belongs to its ask", replies::check(recording));
-    report.add("every ask ends by its deadline", deadlines::check(recording));
     report.add("no money is created or lost", money::check(recording));
     linearizable::check(recording, &mut report);
+    report
+}
+
+/// Checks the guarantees that also hold after an allowed loss of answered writes.
+pub(crate) fn judge_despite_losses(recording: &Recording) -> Report {
+    let mut report = Report::of(recording);
+    report.add("no request is applied twice", once::check(recording));
+    report.add("requests of one sender are applied in order", order::check(recording));
+    report.add("every reply belongs to its ask", replies::check(recording));
+    report.add("every ask ends by its deadline", deadlines::check(recording));
     report
 }
