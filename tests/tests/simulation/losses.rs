@@ -59,6 +59,8 @@ fn all_nodes_have_one_history_after_a_majority_has_lost_its_latest_writes() {
         Faults::none().with(FaultKind::LostWrites).every(Duration::from_secs(2)).longest(Duration::from_secs(1));
     for voters in [1, 3] {
         let sim = Sim::new(voters).observers(1).durable().faults(faults.clone()).lasting(Duration::from_secs(5));
+        // Voters that return after the last fault get no client, and do not start the machine.
+        let sim = sim.ask_timeout(Duration::from_secs(2));
         let starts_over = |seed: &u64| {
             let run = sim.run_one(*seed, all_agree).unwrap_or_else(|failure| panic!("{failure}"));
             run.lines.iter().any(|line| line.text.contains("the node drops its copy"))

@@ -93,7 +93,8 @@ impl Simulation {
         let config = stores.fold(config, |config, (name, store)| config.entity_store(name, store));
         let client = ClientConfig::new(seeds.clone()).tls(Tls::insecure()).ask_timeout(sim.ask_timeout);
         let host = |number| {
-            let mut config = if all > 1 { config.clone().seeds(seeds.clone()) } else { config.clone() };
+            // A sole founder with seeds would only join.
+            let mut config = if nodes > 1 || number > 0 { config.clone().seeds(seeds.clone()) } else { config.clone() };
             if number >= nodes {
                 config = config.observer();
             }
