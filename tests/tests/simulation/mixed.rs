@@ -4,7 +4,7 @@ use std::io::{Write, stderr};
 use std::thread;
 use std::time::Duration;
 
-use casty::testkit::sim::Sim;
+use casty::testkit::sim::{Faults, Sim};
 use casty_tests::thorough::repetitions;
 
 /// How many seeds begin between two lines of progress.
@@ -31,6 +31,11 @@ fn every_promise_holds_under_all_faults() {
 #[test]
 fn every_promise_holds_with_disks_when_any_number_of_nodes_crash() {
     run_mixed(&Sim::mixed_durable(), repetitions(15, 100));
+}
+
+#[test]
+fn every_promise_holds_and_no_early_answer_is_lost_without_faults() {
+    run_mixed(&Sim::mixed().faults(Faults::none()).lasting(Duration::from_secs(3)), repetitions(1, 20));
 }
 
 #[test]

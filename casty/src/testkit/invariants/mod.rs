@@ -20,7 +20,7 @@ use super::sim::Cluster;
 #[cfg(feature = "sim")]
 pub(crate) use recording::judge_despite_losses;
 #[cfg(feature = "sim")]
-pub use recording::{Report, judge};
+pub use recording::{Report, judge, judge_without_failures};
 
 /// A condition that must always hold in a simulation.
 pub trait Invariant: Send {

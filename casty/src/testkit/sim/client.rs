@@ -41,6 +41,8 @@ pub(super) struct Shared {
     over: AtomicBool,
     /// Whether entities may lack answered writes, after a loss that the guarantees allow.
     pub(super) may_miss_writes: AtomicBool,
+    /// Whether a fault has occurred.
+    pub(super) has_failures: AtomicBool,
     next: AtomicU64,
     running: AtomicUsize,
     violation: Mutex<Option<Violation>>,
@@ -93,6 +95,11 @@ impl Client {
         self.shared.may_miss_writes.load(Ordering::Relaxed)
     }
 
+    /// Whether a fault has occurred.
+    pub(super) fn has_seen_failures(&self) -> bool {
+        self.shared.has_failures.load(Ordering::Relaxed)
+    }
+
     /// Returns the simulated time since the start of the run. All nodes share this clock, so use it for histories.
     pub fn now(&self) -> Duration {
         self.shared.clock.now()
@@ -128,6 +135,7 @@ impl Shared {
             seed,
             over: AtomicBool::new(false),
             may_miss_writes: AtomicBool::new(false),
+            has_failures: AtomicBool::new(false),
             next: AtomicU64::new(1),
             running: AtomicUsize::new(0),
             violation: Mutex::default(),

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::{Client, FaultKind, Faults, Scenario, Sim};
 use crate::base::BoxError;
-use crate::testkit::invariants::{judge, judge_despite_losses};
+use crate::testkit::invariants::{judge, judge_despite_losses, judge_without_failures};
 use crate::testkit::workload::{self, Books, Objects, Pace};
 
 /// The range of timeouts for asks to entities in an external store, in milliseconds. The longest ones exceed the time for which
@@ -71,7 +71,11 @@ impl Scenario {
             async move {
                 let objects =
                     Objects::start_in(client.node(), store.as_deref()).await.map_err(|error| error.to_string())?;
-                let judge = if client.may_miss_writes() { judge_despite_losses } else { judge };
+                let judge = match client.has_seen_failures() {
+                    _ if client.may_miss_writes() => judge_despite_losses,
+                    true => judge,
+                    false => judge_without_failures,
+                };
                 let unanswered = workload::read_all(&objects, &books, &pace, client).await;
                 if !unanswered.is_empty() {
                     return Err(format!("no reply after the faults from: {}", unanswered.join(", ")));

@@ -184,6 +184,7 @@ impl Simulation {
             return;
         }
         self.note(format!("fault: {fault}, until {:.3} s", until.as_secs_f64()));
+        self.shared.has_failures.store(true, Ordering::Relaxed);
         self.active_faults.begin(fault, until, &mut self.hosts, &self.network);
         self.shared.may_miss_writes.store(self.active_faults.losses.concern_entities(), Ordering::Relaxed);
     }

@@ -42,11 +42,12 @@ pub(super) struct Client<'a, S> {
 impl<S: Surroundings> Client<'_, S> {
     async fn step(&mut self) {
         let object = self.surroundings.random(0..self.pace.objects);
-        match self.surroundings.random(0..10) {
+        match self.surroundings.random(0..12) {
             0 | 1 => self.register(&format!("register-{object}")).await,
             2 | 3 => self.counter(&format!("counter-{object}")).await,
             4..=6 => self.list(&format!("list-{object}")).await,
             7 | 8 => self.account(&format!("account-{object}")).await,
+            9 | 10 => self.list(&format!("{}-{object}", Objects::EARLY)).await,
             _ => self.transfer(object).await,
         }
     }
@@ -89,7 +90,7 @@ impl<S: Surroundings> Client<'_, S> {
 
     async fn list(&mut self, id: &str) {
         let params @ AskParams { ask, time } = self.next_ask();
-        let (list, history) = (self.objects.lists.entity(id), self.books.inner.lists.of(id));
+        let (list, history) = (self.objects.lists_of(id).entity(id), self.books.inner.lists.of(id));
         let what = self.surroundings.random(0..4);
         if what == 0 {
             self.read_list(id).await;

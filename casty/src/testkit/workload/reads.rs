@@ -26,7 +26,7 @@ impl<S: Surroundings> Client<'_, S> {
 
     pub(super) async fn read_list(&mut self, id: &str) -> Outcome<AppendListOutput> {
         let params @ AskParams { ask, time } = self.next_ask();
-        let (list, history) = (self.objects.lists.entity(id), self.books.inner.lists.of(id));
+        let (list, history) = (self.objects.lists_of(id).entity(id), self.books.inner.lists.of(id));
         let tokens = |(of, tokens)| (of, AppendListOutput::Tokens(tokens));
         let reply = async { list.tokens(Tokens { ask }).timeout(time).await.map(tokens) };
         self.ask(params, &history, AppendListInput::Read, reply).await
@@ -42,14 +42,15 @@ impl<S: Surroundings> Client<'_, S> {
 
     /// Reads one object of each type. Returns the ids of the objects that did not reply.
     pub(super) async fn final_read(&mut self, object: u64) -> Vec<String> {
-        let [register, counter, list, account] = Objects::KINDS.map(|kind| format!("{kind}-{object}"));
+        let [register, counter, list, early, account] = Objects::KINDS.map(|kind| format!("{kind}-{object}"));
         let answered = [
             matches!(self.read_register(&register).await, Outcome::Replied(_)),
             matches!(self.read_counter(&counter).await, Outcome::Replied(_)),
             matches!(self.read_list(&list).await, Outcome::Replied(_)),
+            matches!(self.read_list(&early).await, Outcome::Replied(_)),
             matches!(self.read_account(&account).await, Outcome::Replied(_)),
         ];
-        let all = [register, counter, list, account].into_iter().zip(answered);
+        let all = [register, counter, list, early, account].into_iter().zip(answered);
         all.filter(|(_, answered)| !answered).map(|(id, _)| id).collect()
     }
 }

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::Report;
 use super::ending::LongestReadModel;
+use super::lists::durable;
 use crate::testkit::history::Operation;
 use crate::testkit::linearizability::models::{AppendList, Counter, Register};
 use crate::testkit::linearizability::{Limits, Model, Verdict, check as search};
@@ -23,7 +24,7 @@ pub(super) fn check(recording: &Recording, report: &mut Report) {
 /// Checks lists. The longest read of a list gives the order of its appends, which makes the check fast. If there is no such read,
 /// or if the fast check finds a violation, a search over all orders follows. Its counterexample explains a violation better.
 fn lists(recording: &Recording, report: &mut Report) {
-    for (id, operations) in &recording.lists {
+    for (id, operations) in durable(recording) {
         let fast =
             LongestReadModel::of(operations).map(|(model, relevant)| search(&model, &relevant, Limits::default()));
         let verdict = match (fast, || search(&AppendList, operations, Limits::default())) {

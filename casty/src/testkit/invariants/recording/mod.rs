@@ -27,6 +27,14 @@ pub fn judge(recording: &Recording) -> Report {
     report
 }
 
+/// Checks a run in which no node has failed and no leader was cut off. In addition to the guarantees of [`judge`], entities with
+/// [`Acknowledge::Leader`](crate::cluster::Acknowledge::Leader) must have kept every answered write.
+pub fn judge_without_failures(recording: &Recording) -> Report {
+    let mut report = judge(recording);
+    report.add("a write that was answered early is lost only in a failure", answered::check_early(recording));
+    report
+}
+
 /// Checks the guarantees that also hold after an allowed loss of answered writes.
 pub(crate) fn judge_despite_losses(recording: &Recording) -> Report {
     let mut report = Report::of(recording);

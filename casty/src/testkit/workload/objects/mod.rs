@@ -15,7 +15,7 @@ pub(super) use register::{CompareAndSet, Read, Register, Write};
 
 use crate::actor::{FromId, Registered};
 use crate::client::{Client, FindError};
-use crate::entity::{Entities, EntityTypeError};
+use crate::entity::{Acknowledge, Entities, EntityTypeError};
 use crate::node::Node;
 use crate::state::Persistent;
 
@@ -24,13 +24,23 @@ use crate::state::Persistent;
 pub struct Objects {
     pub(super) registers: Entities<Register>,
     pub(super) counters: Entities<Counter>,
-    pub(super) lists: Entities<List>,
+    lists: Entities<List>,
+    /// Lists with [`Acknowledge::Leader`]. Their ids begin with [`EARLY`](Self::EARLY).
+    early_lists: Entities<List>,
     pub(super) accounts: Entities<Account>,
 }
 
 impl Objects {
     /// The prefixes of the object ids, one for each type.
-    pub(super) const KINDS: [&str; 4] = ["register", "counter", "list", "account"];
+    pub(super) const KINDS: [&str; 5] = ["register", "counter", "list", Self::EARLY, "account"];
+
+    /// The prefix of the lists that are answered before a majority has the change.
+    pub(in crate::testkit) const EARLY: &str = "early";
+
+    /// Returns the type of a list.
+    pub(super) fn lists_of(&self, id: &str) -> &Entities<List> {
+        if id.starts_with(Self::EARLY) { &self.early_lists } else { &self.lists }
+    }
 
     /// Looks up the entity types as an external client. A node must have started them.
     pub async fn find(client: &Client) -> Result<Arc<Self>, FindError> {
@@ -38,6 +48,7 @@ impl Objects {
             registers: client.entities("registers").await?,
             counters: client.entities("counters").await?,
             lists: client.entities("lists").await?,
+            early_lists: client.entities("early-lists").await?,
             accounts: client.entities("accounts").await?,
         }))
     }
@@ -54,6 +65,7 @@ impl Objects {
             registers: start_type(node, "registers", store).await?,
             counters: start_type(node, "counters", store).await?,
             lists: start_type(node, "lists", store).await?,
+            early_lists: node.entities("early-lists").shards(8).acknowledge(Acknowledge::Leader).start().await?,
             accounts: start_type(node, "accounts", store).await?,
         }))
     }
