@@ -65,6 +65,9 @@ fn all_nodes_have_one_history_after_a_majority_has_lost_its_latest_writes() {
             let run = sim.run_one(*seed, all_agree).unwrap_or_else(|failure| panic!("{failure}"));
             run.lines.iter().any(|line| line.text.contains("the node drops its copy"))
         };
-        assert!((0..repetitions(6, 50)).filter(starts_over).count() > 0, "no node was ahead of {voters} voters");
+        // In half of the runs, most disks sync every write.
+        let wanted = repetitions(1, 20);
+        let found = (0..20 * wanted as u64).filter(starts_over).take(wanted).count();
+        assert_eq!(found, wanted, "a node is too rarely ahead of {voters} voters");
     }
 }
