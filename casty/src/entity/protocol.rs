@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::table::Recorded;
 use crate::actor::Access;
 use crate::base::{Caller, Callers, EntityId, GroupId, NodeKey, SessionId};
 use crate::codec::{DecodeError, at_once, decode_prefix, encode_into};
@@ -204,6 +205,15 @@ pub(crate) enum Outcome {
     Unavailable(String),
     /// The change may or may not be committed, for this reason.
     Unknown(String),
+}
+
+impl From<&Recorded> for Outcome {
+    fn from(recorded: &Recorded) -> Self {
+        match recorded {
+            Recorded::Value(bytes) => Self::Value(bytes.clone()),
+            Recorded::Failed => Self::Failed,
+        }
+    }
 }
 
 impl Outcome {

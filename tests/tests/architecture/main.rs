@@ -89,6 +89,21 @@ fn only_the_stores_of_entities_name_their_databases() {
     only("tokio_postgres::", "storage/entities/postgres");
 }
 
+#[test]
+fn the_core_of_a_region_does_no_io_and_its_parts_do_not_know_each_other() {
+    const PARTS: [&str; 5] = ["sessions", "cells", "log", "external", "reads"];
+    let core = root().join("entity/region/open");
+    for (file, _) in sources().into_iter().filter(|(file, _)| file.starts_with(&core) && !file.ends_with("tests.rs")) {
+        let source = fs::read_to_string(&file).unwrap();
+        let is_part = PARTS.iter().any(|part| file.ends_with(format!("{part}.rs")));
+        let mut forbidden = ["spawn", ".await", "::now()", ".elapsed()"].map(String::from).to_vec();
+        forbidden.extend(PARTS.iter().filter(|_| is_part).map(|part| format!("super::{part}::")));
+        forbidden.extend((!file.ends_with("mod.rs")).then(|| "OpenRegion".to_owned()));
+        forbidden.retain(|word| source.contains(word));
+        assert!(forbidden.is_empty(), "{} has {forbidden:?}", file.display());
+    }
+}
+
 /// Whoever locks with the standard library's has to say what a panic under the lock means.
 #[test]
 fn locks_know_no_poison() {

@@ -18,7 +18,7 @@ use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::task::{JoinHandle, spawn_blocking};
 
-use super::Journal;
+use super::Host;
 use super::threads::{HandlerThreads, Permit, Waiting};
 use crate::base::RequestId;
 
@@ -86,7 +86,7 @@ impl MayBlock {
 pub(super) struct CellFuture {
     task: Task,
     may_block: Arc<MayBlock>,
-    journal: Arc<dyn Journal>,
+    host: Arc<dyn Host>,
     /// `None` in simulations, which run everything on one thread.
     threads: Option<Arc<HandlerThreads>>,
     /// The task waits for this permit.
@@ -112,41 +112,41 @@ impl CellFuture {
     pub(super) fn new(
         task: BoxFuture<'static, ()>,
         may_block: Arc<MayBlock>,
-        journal: Arc<dyn Journal>,
+        host: Arc<dyn Host>,
         threads: Option<Arc<HandlerThreads>>,
     ) -> Self {
         may_block.permitted.store(threads.is_none(), Ordering::Relaxed);
-        Self { task: Task::Here(task), may_block, journal, threads, permit: None }
+        Self { task: Task::Here(task), may_block, host, threads, permit: None }
     }
 
     /// Polls the task on a thread that it may block. Returns `None` if that is another thread.
     fn poll_blocking(&mut self, cx: &mut Context<'_>) -> Option<Poll<()>> {
-        let Self { task, may_block, journal, threads, permit } = self;
-        let Some(threads) = threads else { return Some(task.poll_here(&**journal, cx)) };
-        let Poll::Ready(permit) = threads.poll_permit(may_block, journal, permit, cx) else {
+        let Self { task, may_block, host, threads, permit } = self;
+        let Some(threads) = threads else { return Some(task.poll_here(&**host, cx)) };
+        let Poll::Ready(permit) = threads.poll_permit(may_block, host, permit, cx) else {
             return Some(Poll::Pending);
         };
         let polled = threads.run_on_worker(|| {
             permit.enter();
-            task.poll_here(&**journal, cx)
+            task.poll_here(&**host, cx)
         });
         if polled.is_none() {
-            task.poll_elsewhere(journal.clone(), permit, cx.waker());
+            task.poll_elsewhere(host.clone(), permit, cx.waker());
         }
         polled
     }
 }
 
 impl Task {
-    fn poll_here(&mut self, journal: &dyn Journal, cx: &mut Context<'_>) -> Poll<()> {
+    fn poll_here(&mut self, host: &dyn Host, cx: &mut Context<'_>) -> Poll<()> {
         let Self::Here(task) = self else { return Poll::Ready(()) };
         let polled = task.poll_unpin(cx);
-        journal.deliver();
+        host.flush();
         polled
     }
 
     /// Begins to poll the task on a thread of the blocking pool.
-    fn poll_elsewhere(&mut self, journal: Arc<dyn Journal>, permit: Permit, waker: &Waker) {
+    fn poll_elsewhere(&mut self, host: Arc<dyn Host>, permit: Permit, waker: &Waker) {
         let Self::Here(mut task) = std::mem::replace(self, Self::Ended) else { return };
         let woken = Arc::new(Woken { is_woken: AtomicBool::new(false), task: waker.clone() });
         let waker = Waker::from(woken.clone());
@@ -154,7 +154,7 @@ impl Task {
             permit.enter();
             let polled = task.poll_unpin(&mut Context::from_waker(&waker));
             drop(permit);
-            journal.deliver();
+            host.flush();
             polled.is_pending().then_some(task)
         });
         *self = Self::Elsewhere(polling, woken);
@@ -195,7 +195,7 @@ impl Future for CellFuture {
                 }
                 continue;
             }
-            let polled = me.task.poll_here(&*me.journal, cx);
+            let polled = me.task.poll_here(&*me.host, cx);
             if polled.is_ready() || !me.may_block.wanted.load(Ordering::Relaxed) {
                 return polled;
             }
@@ -232,15 +232,15 @@ pub(super) mod tests {
     use tokio::time::timeout;
 
     use super::*;
-    use crate::actor::entity::Effect;
+    use crate::actor::entity::Report;
     use crate::actor::entity::threads::BLOCKING_PER_WORKER_MAX;
 
     const LIMIT: Duration = Duration::from_secs(20);
 
     pub(in crate::actor::entity) struct NoEffects;
 
-    impl Journal for NoEffects {
-        fn record(&self, _: Effect) {}
+    impl Host for NoEffects {
+        fn report(&self, _: Report) {}
     }
 
     /// Returns an entity of this runtime whose task may block.

@@ -12,19 +12,21 @@ use super::{Cell, Keep};
 use crate::actor::life::handle;
 use crate::actor::mailbox::Received;
 use crate::actor::{Access, ActorRef, ActorSystem, ByteTarget, Ctx, Failure, FromId, Registered, Routed};
-use crate::base::{BoxError, EntityId, RequestId};
+use crate::base::{BoxError, Callers, EntityId, RequestId};
 use crate::codec::EncodeError;
 use crate::state::{Emitted, Saver};
 
 /// A message in the mailbox of a cell.
 pub(super) struct Item<A: Registered> {
     pub(super) request: RequestId,
+    pub(super) callers: Callers,
     pub(super) msg: A::Msg,
 }
 
 /// A request taken out of the mailbox, and its handler, which has not started yet.
 pub(super) struct Next<'a> {
     pub(super) request: RequestId,
+    pub(super) callers: Callers,
     pub(super) access: Access,
     /// The name of the message.
     pub(super) message: &'static str,
@@ -98,10 +100,10 @@ impl<A: Registered + FromId, K: Keep<A>> AnyInstance for Instance<A, K> {
     }
 
     fn next(&mut self) -> Option<Next<'_>> {
-        let Item { request, msg } = self.batch.pop()?;
+        let Item { request, callers, msg } = self.batch.pop()?;
         let (access, message) = (A::access(&msg), A::message_name(&msg));
         // The handler must not run before its first poll, because its sent messages are held back only from then on.
-        Some(Next { request, access, message, handler: handle(&mut self.actor, msg, &mut self.ctx).boxed() })
+        Some(Next { request, callers, access, message, handler: handle(&mut self.actor, msg, &mut self.ctx).boxed() })
     }
 
     fn take_remaining(&mut self) -> Vec<RequestId> {

@@ -14,8 +14,8 @@ use super::instance::{AnyInstance, Next};
 use super::measured::Measured;
 use super::progress::CellScope;
 use super::{
-    CellCore, CellSpec, EFFECT_BYTES_MAX, Effect, GIVEN_UP, HandlerOutcome, Journal, SNAPSHOT_BYTES_MAX, TOO_MUCH_WORK,
-    What,
+    Cause, CellCore, CellParts, EFFECT_BYTES_MAX, GIVEN_UP, Handled, HandlerOutcome, Host, Reply, Report,
+    SNAPSHOT_BYTES_MAX, TOO_MUCH_WORK, Write,
 };
 use crate::actor::mailbox::Received;
 use crate::actor::reply::SinkReply;
@@ -47,8 +47,8 @@ pub(super) struct CellTask {
     instance: Box<dyn AnyInstance>,
     core: Arc<CellCore>,
     scope: Arc<CellScope>,
-    journal: Arc<dyn Journal>,
-    /// The version after the last record that the journal received.
+    host: Arc<dyn Host>,
+    /// The version after the last record that the region received.
     version: u64,
     /// The number of handlers that have sent messages.
     sends: u64,
@@ -58,6 +58,8 @@ pub(super) struct CellTask {
     has_events: bool,
     /// The request whose handler is running.
     current: Option<RequestId>,
+    /// The number of deliveries that were taken out of the mailbox.
+    taken: u64,
     /// Whether the instance has begun to run. Otherwise it has nothing to stop.
     has_begun: bool,
     /// Whether no handler has run since the entity was woken.
@@ -71,7 +73,7 @@ pub(super) type CreateInstance<'a> =
 impl CellTask {
     /// Creates an instance with its stored state, and spawns the task that runs it.
     pub(super) fn start(
-        spec: CellSpec,
+        parts: CellParts,
         core: Arc<CellCore>,
         actor: &'static str,
         layout: Option<&'static Layout>,
@@ -79,22 +81,22 @@ impl CellTask {
     ) -> Result<(), BoxError> {
         let _inside = core.env.clone().enter();
         // `new` and `Deserialize` are the user's code.
-        let task = std::panic::catch_unwind(AssertUnwindSafe(|| Self::new(spec, core, actor, layout, create)));
+        let task = std::panic::catch_unwind(AssertUnwindSafe(|| Self::new(parts, core, actor, layout, create)));
         let task = task.map_err(|panic| format!("the actor panicked: {}", Failure::from_panic(panic).reason))??;
-        let (deep, journal, threads) = (task.core.deep.clone(), task.journal.clone(), task.core.env.handler_threads());
+        let (deep, host, threads) = (task.core.deep.clone(), task.host.clone(), task.core.env.handler_threads());
         let may_block = task.core.may_block.clone();
-        spawn_boxed(CellFuture::new(WithStack::new(task.run(), deep).boxed(), may_block, journal, threads));
+        spawn_boxed(CellFuture::new(WithStack::new(task.run(), deep).boxed(), may_block, host, threads));
         Ok(())
     }
 
     fn new(
-        spec: CellSpec,
+        parts: CellParts,
         core: Arc<CellCore>,
         actor: &'static str,
         layout: Option<&'static Layout>,
         create: CreateInstance<'_>,
     ) -> Result<Self, BoxError> {
-        let CellSpec { id, version, state, events, journal, route, system } = spec;
+        let CellParts { id, version, state, events, host, route, system } = parts;
         let mut instance = create(&id, route, system)?;
         let is_current_version = match &state {
             Some(state) => core.deep.watch(|| instance.restore(state, &events))?,
@@ -102,7 +104,7 @@ impl CellTask {
         };
         let layout = layout.unwrap_or(&Layout::NONE);
         let recorded = RecordedState::new(layout, (state, events), is_current_version, |saver| instance.save(saver))?;
-        let scope = Arc::new(CellScope::new(id.clone(), core.progress.clone(), journal.clone()));
+        let scope = Arc::new(CellScope::new(id.clone(), core.progress.clone()));
         let (has_events, sends, current, has_begun) = (layout.events.is_some(), 0, None, false);
         let mut task = Self {
             id,
@@ -110,12 +112,13 @@ impl CellTask {
             instance,
             core,
             scope,
-            journal,
+            host,
             version,
             sends,
             recorded,
             has_events,
             current,
+            taken: 0,
             has_begun,
             was_idle: true,
         };
@@ -142,7 +145,7 @@ impl CellTask {
         }
     }
 
-    /// Stops the instance and then records [`What::Gone`]. Until then, new requests wait, and the entity is not loaded
+    /// Stops the instance and then reports [`Report::Gone`]. Until then, new requests wait, and the entity is not loaded
     /// again.
     async fn passivate(mut self) {
         let stopped =
@@ -150,10 +153,10 @@ impl CellTask {
         if !stopped.unwrap_or(true) {
             tracing::warn!(actor = %label(&self.actor), entity = %label(&self.id), after = ?STOP_MAX, "cancelled the on_stop of an entity, because it took too long");
         }
-        let Self { instance, journal, .. } = self;
+        let Self { instance, host, .. } = self;
         // A `Drop` is the user's code, and may panic.
         let _ = std::panic::catch_unwind(AssertUnwindSafe(|| drop(instance)));
-        journal.record(Effect { request: None, what: What::Gone, held: Vec::new() });
+        host.report(Report::Gone);
     }
 
     /// Runs `on_stop` and discards its effects.
@@ -187,7 +190,7 @@ impl CellTask {
                     if self.core.progress.has_come_to(self.version, self.sends) && !self.instance.is_busy() {
                         return Ok(End::Passivated);
                     }
-                    self.record(None, What::Stays, Vec::new());
+                    self.host.report(Report::Stays);
                 }
                 Received::Closed if self.core.progress.is_finishing() => return Ok(End::Passivated),
                 Received::Closed | Received::Stop => return Ok(End::Stopped),
@@ -211,59 +214,63 @@ impl CellTask {
         let change = self.emitted_events().and_then(|events| self.next_record(events, self.limits(0)));
         let (change, held) = (change.map_err(|why| format!("on_start failed: {why}"))?, self.scope.take());
         if change.is_some() || !held.is_empty() {
-            self.version += 1;
-            // There is no request, so no caller gets this reply.
-            let what = What::Write { version: self.version, change, reply: SinkReply::Failed };
-            self.record(None, what, held);
+            let write = self.next_write(change);
+            self.report(Cause::Start, Some(write), Reply::None, held);
         }
         Ok(())
     }
 
-    /// Runs the next handler and passes its effects to the journal. Returns false if no message is left.
+    /// Runs the next handler and passes its effects to the region. Returns false if no message is left.
     async fn handle_next(&mut self) -> Result<bool, BoxError> {
-        let Some(Next { request, access, message, handler }) = self.instance.next() else { return Ok(false) };
-        if !self.journal.is_quick(message) {
+        let Some(Next { request, callers, access, message, handler }) = self.instance.next() else { return Ok(false) };
+        if !self.host.is_quick(message) {
             self.core.may_block.begin(Some((request, message))).await;
         }
-        let is_wanted = self.journal.is_wanted(request);
-        if !is_wanted || access == Access::Read && !self.journal.has_room(request) {
+        self.taken += 1;
+        let is_wanted = !self.core.progress.take_cancelled(self.taken) && self.host.is_wanted(request);
+        if !is_wanted || access == Access::Read && !self.host.has_room(request) {
             // Dropping the handler drops its message. That is the user's code and may panic. It also puts the reply
             // `Stopped` into the sink, which must not be sent.
             let _ = std::panic::catch_unwind(AssertUnwindSafe(|| drop(handler)));
             drop(self.core.sink.take());
             if is_wanted {
-                self.journal.postpone(request);
+                self.host.report(Report::Postponed(request));
             } else {
                 let reason = if self.was_idle { TOO_MUCH_WORK } else { GIVEN_UP };
-                let what = What::Refused { reason: reason.to_owned() };
-                self.record(Some(request), what, Vec::new());
+                self.refuse(request, reason.to_owned());
             }
             return Ok(true);
         }
         (self.current, self.was_idle) = (Some(request), false);
-        self.scope.begin(self.version, self.sends, Some(request));
+        self.scope.begin(self.version, self.sends, Some((request, callers)));
         let handler = AssertUnwindSafe(scope::enter(self.scope.clone(), handler)).catch_unwind();
         let (ended, took) = Measured::new(handler).await;
-        let recorded = self.record_handler(access, ended);
+        let recorded = self.record_handler(request, access, ended);
         let outcome = match &recorded {
             Ok(()) => HandlerOutcome::Answered,
             Err(HandlerError::Refused(_)) => HandlerOutcome::Refused,
             Err(HandlerError::Failed(_) | HandlerError::Broken(_)) => HandlerOutcome::Failed,
         };
-        self.journal.measure(message, outcome, took);
+        self.host.measure(message, outcome, took);
+        self.current.take_if(|_| !matches!(recorded, Err(HandlerError::Broken(_))));
         match recorded {
             // `Ctx::stop` does not end an entity. A new instance continues with the last record and the next message.
             Ok(()) if self.instance.stop_requested() => self.restart().await?,
             Ok(()) => {}
-            Err(HandlerError::Failed(failure)) => self.handle_failure(access, &failure).await?,
-            Err(HandlerError::Refused(refusal)) => self.handle_refusal(refusal).await?,
+            Err(HandlerError::Failed(failure)) => self.handle_failure(request, access, &failure).await?,
+            Err(HandlerError::Refused(refusal)) => self.handle_refusal(request, refusal).await?,
             Err(HandlerError::Broken(error)) => return Err(error),
         }
         Ok(true)
     }
 
-    /// Passes the effects of a handler that has ended to the journal.
-    fn record_handler(&mut self, access: Access, ended: std::thread::Result<()>) -> Result<(), HandlerError> {
+    /// Passes the effects of a handler that has ended to the region.
+    fn record_handler(
+        &mut self,
+        request: RequestId,
+        access: Access,
+        ended: std::thread::Result<()>,
+    ) -> Result<(), HandlerError> {
         let reply = match (ended, self.core.sink.take()) {
             (Err(panic), _) => return Err(HandlerError::Failed(Failure::from_panic(panic))),
             (Ok(()), Some(SinkReply::Value(reply))) => reply,
@@ -277,50 +284,48 @@ impl CellTask {
                 return Err(HandlerError::Failed(Failure::from_text("cannot encode the reply".to_owned())));
             }
         };
-        let what = match access {
-            Access::Read => What::Read { reply: SinkReply::Value(reply) },
+        let write = match access {
+            Access::Read => None,
             Access::Write => {
-                let change =
-                    self.emitted_events().and_then(|events| self.next_record(events, self.limits(reply.len())));
-                let change = change.map_err(HandlerError::from)?;
-                self.version += 1;
-                What::Write { version: self.version, change, reply: SinkReply::Value(reply) }
+                let events = self.emitted_events()?;
+                let change = self.next_record(events, self.limits(reply.len()))?;
+                Some(self.next_write(change))
             }
         };
-        let (request, held) = (self.current.take(), self.scope.take());
-        self.record(request, what, held);
+        self.report(Cause::Request(request), write, Reply::Value(reply), self.scope.take());
         Ok(())
     }
 
-    /// Passes an effect to the journal.
-    fn record(&mut self, request: Option<RequestId>, what: What, held: Vec<Held>) {
-        self.sends += u64::from(!held.is_empty());
-        self.journal.record(Effect { request, what, held });
+    fn next_write(&mut self, change: Option<Vec<u8>>) -> Write {
+        self.version += 1;
+        Write { version: self.version, change }
+    }
+
+    /// Passes the effects of a handler or a hook to the region.
+    fn report(&mut self, cause: Cause, write: Option<Write>, reply: Reply, sends: Vec<Held>) {
+        self.sends += u64::from(!sends.is_empty());
+        self.host.report(Report::Handled(Handled { cause, write, reply, sends }));
+    }
+
+    fn refuse(&mut self, request: RequestId, reason: String) {
+        self.report(Cause::Request(request), None, Reply::Refused(reason), Vec::new());
     }
 
     /// Handles a failed handler: discards its changes and its messages, and restarts the actor from its last record.
-    async fn handle_failure(&mut self, access: Access, failure: &Failure) -> Result<(), BoxError> {
+    async fn handle_failure(&mut self, request: RequestId, access: Access, failure: &Failure) -> Result<(), BoxError> {
         tracing::error!(actor = %label(&self.actor), entity = %label(&self.id), panic = %line(&failure.reason), "a handler failed");
         drop(self.scope.take());
-        let what = match access {
-            Access::Read => What::Read { reply: SinkReply::Failed },
-            Access::Write => {
-                self.version += 1;
-                What::Write { version: self.version, change: None, reply: SinkReply::Failed }
-            }
-        };
-        let request = self.current.take();
-        self.record(request, what, Vec::new());
+        let write = (access == Access::Write).then(|| self.next_write(None));
+        self.report(Cause::Request(request), write, Reply::Failed, Vec::new());
         let _ = std::panic::catch_unwind(AssertUnwindSafe(|| self.instance.on_error(failure)));
         self.restart().await
     }
 
     /// Handles changes that can never be stored: discards them, and restarts the actor from its last record.
-    async fn handle_refusal(&mut self, refusal: String) -> Result<(), BoxError> {
+    async fn handle_refusal(&mut self, request: RequestId, refusal: String) -> Result<(), BoxError> {
         tracing::warn!(actor = %label(&self.actor), entity = %label(&self.id), refusal = %line(&refusal), "discarded the changes of a handler");
         drop(self.scope.take());
-        let request = self.current.take();
-        self.record(request, What::Refused { reason: refusal }, Vec::new());
+        self.refuse(request, refusal);
         self.restart().await
     }
 
@@ -377,11 +382,9 @@ impl CellTask {
         tracing::error!(actor = %label(&self.actor), entity = %label(&self.id), error = %line(&error), "stopped an entity, because it failed");
         let queued = self.instance.take_remaining();
         for request in self.current.take().into_iter().chain(queued) {
-            let reason = format!("cannot run the entity `{}`: {}", label(&self.id), line(error));
-            let what = What::Refused { reason };
-            self.journal.record(Effect { request: Some(request), what, held: Vec::new() });
+            self.refuse(request, format!("cannot run the entity `{}`: {}", label(&self.id), line(error)));
         }
-        self.journal.record(Effect { request: None, what: What::Gone, held: Vec::new() });
+        self.host.report(Report::Gone);
     }
 }
 

@@ -1,12 +1,14 @@
 //! The cell of an entity. It holds back the effects of its handlers until they are committed.
 //!
 //! The cell runs handlers like a local cell does. It passes the effects of each handler (changed state, reply, sent
-//! messages) to a [`Journal`], which decides when to release them. The state in memory may be ahead of the committed
+//! messages) to its region, which decides when to release them. The state in memory may be ahead of the committed
 //! state, but nothing that depends on uncommitted state leaves the cell.
 
 mod blocking;
+mod compat;
 mod deep;
 mod instance;
+mod interface;
 mod keep;
 mod life;
 mod measured;
@@ -19,25 +21,25 @@ mod tests;
 use std::marker::PhantomData;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
-use std::time::Duration;
-
-use bytes::Bytes;
 
 use self::blocking::MayBlock;
+#[doc(hidden)]
+pub use self::compat::Birth;
+pub use self::compat::{CellSpec, Effect, EntityCell, Journal, What};
 use self::deep::Deep;
 use self::instance::{Instance, Item};
+pub(crate) use self::interface::{Cause, CellHandle, CellParts, Delivery, Handled, Host, Reply, Report, Write};
 pub use self::keep::{Fields, Keep, Nothing};
 use self::life::CellTask;
 pub use self::measured::HandlerTime;
 pub(super) use self::measured::Measured;
-use self::progress::Progress;
+pub(crate) use self::progress::Progress;
 pub(crate) use self::threads::HandlerThreads;
 use super::mailbox::{Mailbox, Overflow, Refused};
-use super::scope::Held;
-use super::{Access, ActorSystem, ByteTarget, Env, Failure, FromId, Registered};
+use super::{Access, Env, Failure, FromId, Registered};
 use crate::actor::registration::Origin;
 use crate::actor::reply::{ReplySink, SinkReply};
-use crate::base::{BoxError, Callers, EntityId, RequestId};
+use crate::base::{BoxError, RequestId};
 use crate::codec::DecodeError;
 use crate::state::Layout;
 
@@ -69,63 +71,12 @@ pub trait EntityType: Send + Sync {
     ///
     /// Returns an error if the actor cannot be created, or its state cannot be read.
     fn activate(&self, spec: CellSpec) -> Result<Arc<dyn EntityCell>, BoxError>;
-}
 
-/// The name of [`CellSpec`] in the first release.
-#[doc(hidden)]
-pub use self::CellSpec as Birth;
-
-/// The parts that start a cell.
-pub struct CellSpec {
-    /// The id of the entity.
-    pub id: EntityId,
-    /// The number of committed records of the entity.
-    pub version: u64,
-    /// The persistent fields, [encoded](crate::state::save); `None` if no record ever changed them.
-    pub state: Option<Bytes>,
-    /// The events after this state, grouped by record.
-    pub events: Vec<Bytes>,
-    /// The journal that receives the effects of the handlers.
-    pub journal: Arc<dyn Journal>,
-    /// The route to the entity itself.
-    pub route: Arc<dyn ByteTarget>,
-    /// The actor system of the node.
-    pub system: ActorSystem,
-}
-
-/// A loaded entity.
-pub trait EntityCell: Send + Sync {
-    /// Puts a message into the mailbox. If `writable` is false, accepts only messages that a `&self` handler takes.
-    fn deliver(&self, request: RequestId, tag: u32, body: &[u8], writable: bool) -> Result<(), Undelivered>;
-
-    /// Notifies the cell that its records up to `version` are committed.
-    fn committed(&self, version: u64);
-
-    /// Notifies the cell that the messages of its first `sends` handlers have left. Only handlers that sent messages
-    /// count.
-    fn released(&self, sends: u64);
-
-    /// Returns whether the cell was notified that its records up to `version` are committed, and that the messages of its
-    /// first `sends` sending handlers have left.
-    fn has_come_to(&self, version: u64, sends: u64) -> bool;
-
-    /// Asks the cell to end after it has handled all delivered messages. The cell then records [`What::Gone`], or
-    /// [`What::Stays`] if it still has work of its own.
-    fn passivate(&self);
-
-    /// Ends the cell after it has handled all delivered messages, even if it still has work of its own. The cell then
-    /// records [`What::Gone`].
-    fn finish(&self) {
-        self.passivate();
+    /// Starts a cell for a region, like [`activate`](Self::activate).
+    #[doc(hidden)]
+    fn start(&self, _parts: CellParts) -> Result<Arc<dyn CellHandle>, BoxError> {
+        Err("only `#[actor]` can define an entity type".into())
     }
-
-    /// Returns the request whose handler holds a thread now, without an `await` that lets other tasks run. Quick handlers do not count.
-    fn holds_thread(&self) -> Option<RequestId> {
-        None
-    }
-
-    /// Stops the cell. The running handler is cancelled at its next await, and its effects are discarded.
-    fn stop(&self);
 }
 
 /// Why a handler did not run whose caller has given up. If the entity was idle before, the node has too much work, and the senders should
@@ -148,45 +99,6 @@ pub enum Undelivered {
     Stopped,
 }
 
-/// Receives the effects of a cell, in the order in which its handlers end.
-pub trait Journal: Send + Sync + 'static {
-    /// Records the effect of a handler that has ended.
-    fn record(&self, effect: Effect);
-
-    /// Passes on what was recorded. The cell calls this when it lets other tasks run.
-    fn deliver(&self) {}
-
-    /// Returns whether there is room for the reply to a request. If not, the cell does not run a handler that only
-    /// reads, and [postpones](Self::postpone) its request.
-    fn has_room(&self, _request: RequestId) -> bool {
-        true
-    }
-
-    /// Returns the entities that wait for the answer to a request.
-    fn callers(&self, _request: RequestId) -> Callers {
-        None
-    }
-
-    /// Returns whether the caller of a request still waits. If not, the handler does not run.
-    fn is_wanted(&self, _request: RequestId) -> bool {
-        true
-    }
-
-    /// Takes back a request whose handler did not run because there is no room for its reply.
-    fn postpone(&self, _request: RequestId) {}
-
-    /// Measures a handler that has ended.
-    fn measure(&self, _message: &'static str, _outcome: HandlerOutcome, _took: HandlerTime) {}
-
-    /// Notes that a handler still holds its thread after this time.
-    fn holds_thread(&self, _message: &'static str, _blocked: Duration) {}
-
-    /// Returns whether the handlers of a message have been quick so far.
-    fn is_quick(&self, _message: &'static str) -> bool {
-        false
-    }
-}
-
 /// How a handler has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum HandlerOutcome {
@@ -196,47 +108,6 @@ pub enum HandlerOutcome {
     Failed,
     /// Its changes or its reply cannot be stored.
     Refused,
-}
-
-/// The effect of a handler.
-pub struct Effect {
-    /// The request that the effect answers; `None` for `on_start`, [`What::Gone`] and [`What::Stays`].
-    pub request: Option<RequestId>,
-    /// The outcome.
-    pub what: What,
-    /// The messages that the handler sent.
-    pub held: Vec<Held>,
-}
-
-/// The kinds of [`Effect`].
-#[derive(Debug, PartialEq, Eq)]
-pub enum What {
-    /// A `&mut self` handler or `on_start` has ended, or a `&mut self` handler has failed. The journal makes a record
-    /// of it.
-    Write {
-        /// The version of the entity after the record.
-        version: u64,
-        /// The changed persistent fields or the emitted events, encoded.
-        change: Option<Vec<u8>>,
-        /// The reply.
-        reply: SinkReply,
-    },
-    /// A `&self` handler has ended. It needs no record.
-    Read {
-        /// The reply.
-        reply: SinkReply,
-    },
-    /// The message was not handled, or its effects were discarded.
-    Refused {
-        /// The reason.
-        reason: String,
-    },
-    /// The cell has ended, by itself or because it was [asked](EntityCell::passivate) or [told](EntityCell::finish) to. It
-    /// takes no more messages.
-    Gone,
-    /// The cell was asked to end but continues: it has a running timer or future, or its last effects are not released
-    /// yet.
-    Stays,
 }
 
 /// The [`EntityType`] of the actor `A`. `K` defines its persistent state.
@@ -257,10 +128,14 @@ impl<A: Registered + FromId, K: Keep<A>> EntityType for Of<A, K> {
     }
 
     fn activate(&self, spec: CellSpec) -> Result<Arc<dyn EntityCell>, BoxError> {
-        let core = CellCore::new(&spec);
+        compat::activate(self, spec)
+    }
+
+    fn start(&self, parts: CellParts) -> Result<Arc<dyn CellHandle>, BoxError> {
+        let core = CellCore::new(&parts);
         let cell =
             Arc::new(Cell { mailbox: Mailbox::new(ENTITY_MAILBOX_CAPACITY, Overflow::Fail), core: core.clone() });
-        CellTask::start(spec, core, A::NAME, K::LAYOUT, &mut |id, route, system| {
+        CellTask::start(parts, core, A::NAME, K::LAYOUT, &mut |id, route, system| {
             Ok(Box::new(Instance::<A, K>::new(id, route, system, cell.clone())?))
         })?;
         Ok(cell)
@@ -283,15 +158,16 @@ struct CellCore {
 }
 
 impl CellCore {
-    fn new(spec: &CellSpec) -> Arc<Self> {
-        let progress = Arc::new(Progress::new(spec.version));
+    fn new(parts: &CellParts) -> Arc<Self> {
+        let progress = Arc::new(Progress::new(parts.version));
         let (sink, deep, may_block) = (Arc::default(), Arc::default(), MayBlock::new());
-        Arc::new(Self { progress, sink, env: Arc::clone(spec.system.env()), deep, may_block })
+        Arc::new(Self { progress, sink, env: Arc::clone(parts.system.env()), deep, may_block })
     }
 }
 
-impl<A: Registered> EntityCell for Cell<A> {
-    fn deliver(&self, request: RequestId, tag: u32, body: &[u8], writable: bool) -> Result<(), Undelivered> {
+impl<A: Registered> CellHandle for Cell<A> {
+    fn deliver(&self, delivery: Delivery<'_>, writable: bool) -> Result<(), Undelivered> {
+        let Delivery { request, tag, body, callers } = delivery;
         let _inside = self.core.env.enter();
         let origin = Origin::answered_to(self.core.sink.clone());
         let decode = || self.core.deep.watch(|| A::decode(tag, body, origin));
@@ -301,22 +177,14 @@ impl<A: Registered> EntityCell for Cell<A> {
         if !writable && A::access(&msg) == Access::Write {
             return Err(Undelivered::ReadOnly);
         }
-        self.mailbox.try_send(Item { request, msg }).map_err(|refused| match refused {
+        self.mailbox.try_send(Item { request, callers, msg }).map_err(|refused| match refused {
             Refused::Full(_) | Refused::Displaced(_) => Undelivered::Full,
             Refused::Closed(_) => Undelivered::Stopped,
         })
     }
 
-    fn committed(&self, version: u64) {
-        self.core.progress.commit(version);
-    }
-
-    fn released(&self, sends: u64) {
-        self.core.progress.release(sends);
-    }
-
-    fn has_come_to(&self, version: u64, sends: u64) -> bool {
-        self.core.progress.has_come_to(version, sends)
+    fn progress(&self) -> &Progress {
+        &self.core.progress
     }
 
     fn passivate(&self) {

@@ -1,5 +1,6 @@
 //! Tracks which writes and messages of an entity are released, so that its handlers can wait for them.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::task::{Context, Poll, Waker};
@@ -7,24 +8,26 @@ use std::task::{Context, Poll, Waker};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use super::Journal;
 use crate::actor::AskFailure;
 use crate::actor::scope::{Held, Scope};
 use crate::base::{Caller, Callers, EntityId, RequestId};
 
-/// The committed version of one cell, and the number of its handlers whose messages have left.
-pub(super) struct Progress {
+/// The committed version of one cell, the number of its handlers whose messages have left, and its cancelled deliveries.
+pub struct Progress {
     committed: AtomicU64,
     released: AtomicU64,
     finishing: AtomicBool,
     stopped: AtomicBool,
     stopping: Notify,
     waiting: Mutex<Vec<Waker>>,
+    /// The numbers of deliveries, counted from 1.
+    cancelled: Mutex<BTreeSet<u64>>,
+    has_cancelled: AtomicBool,
 }
 
 impl Progress {
     /// Creates the progress of a cell whose records up to `version` are committed.
-    pub(super) fn new(version: u64) -> Self {
+    pub(crate) fn new(version: u64) -> Self {
         Self {
             committed: AtomicU64::new(version),
             released: AtomicU64::new(0),
@@ -32,19 +35,40 @@ impl Progress {
             stopped: AtomicBool::new(false),
             stopping: Notify::new(),
             waiting: Mutex::default(),
+            cancelled: Mutex::default(),
+            has_cancelled: AtomicBool::new(false),
         }
     }
 
     /// Notes that the records up to `version` are committed.
-    pub(super) fn commit(&self, version: u64) {
+    pub(crate) fn commit(&self, version: u64) {
         self.committed.fetch_max(version, Ordering::AcqRel);
         self.wake();
     }
 
     /// Notes that the messages of the first `sends` sending handlers have left.
-    pub(super) fn release(&self, sends: u64) {
+    pub(crate) fn release(&self, sends: u64) {
         self.released.fetch_max(sends, Ordering::AcqRel);
         self.wake();
+    }
+
+    /// Notes that the handler of the delivery with this number need not run. Without this, a node with too much work would only do what
+    /// nobody waits for any more.
+    pub(crate) fn cancel(&self, delivery: u64) {
+        self.cancelled.lock().insert(delivery);
+        self.has_cancelled.store(true, Ordering::Release);
+    }
+
+    /// Returns whether a delivery is cancelled, and forgets it and all earlier ones.
+    pub(crate) fn take_cancelled(&self, delivery: u64) -> bool {
+        if !self.has_cancelled.load(Ordering::Acquire) {
+            return false;
+        }
+        let mut cancelled = self.cancelled.lock();
+        *cancelled = cancelled.split_off(&delivery);
+        let is_cancelled = cancelled.remove(&delivery);
+        self.has_cancelled.store(!cancelled.is_empty(), Ordering::Release);
+        is_cancelled
     }
 
     /// Notes that the cell has to end after the messages that it has now, even if it has work of its own.
@@ -73,7 +97,7 @@ impl Progress {
 
     /// Returns whether the records up to `version` are committed, and the messages of the first `sends` sending handlers
     /// have left.
-    pub(super) fn has_come_to(&self, version: u64, sends: u64) -> bool {
+    pub(crate) fn has_come_to(&self, version: u64, sends: u64) -> bool {
         self.committed.load(Ordering::Acquire) >= version && self.released.load(Ordering::Acquire) >= sends
     }
 
@@ -112,9 +136,8 @@ const CALLER_ID_BYTES_MAX: usize = 1 << 10;
 /// Holds back the messages of an entity's handlers, and delays their asks until earlier effects are released.
 pub(super) struct CellScope {
     id: EntityId,
-    journal: Arc<dyn Journal>,
-    /// The request whose handler is running.
-    running: Mutex<Option<RequestId>>,
+    /// The request whose handler is running, and the entities that wait for its answer.
+    running: Mutex<Option<(RequestId, Callers)>>,
     progress: Arc<Progress>,
     /// The version that must be committed before the handler may ask.
     version: AtomicU64,
@@ -126,14 +149,14 @@ pub(super) struct CellScope {
 
 impl CellScope {
     /// Creates the scope for the handlers of one cell.
-    pub(super) fn new(id: EntityId, progress: Arc<Progress>, journal: Arc<dyn Journal>) -> Self {
+    pub(super) fn new(id: EntityId, progress: Arc<Progress>) -> Self {
         let (version, sends, running, held) = Default::default();
-        Self { id, journal, running, progress, version, sends, held }
+        Self { id, running, progress, version, sends, held }
     }
 
     /// Prepares for a handler that starts on state of this version, after `sends` earlier handlers have sent messages. `request` is
     /// the request that it handles, if any.
-    pub(super) fn begin(&self, version: u64, sends: u64, request: Option<RequestId>) {
+    pub(super) fn begin(&self, version: u64, sends: u64, request: Option<(RequestId, Callers)>) {
         *self.running.lock() = request;
         self.version.store(version, Ordering::Release);
         self.sends.store(sends, Ordering::Release);
@@ -155,8 +178,7 @@ impl Scope for CellScope {
     }
 
     fn callers(&self) -> Callers {
-        let request = (*self.running.lock())?;
-        let earlier = self.journal.callers(request);
+        let (request, earlier) = self.running.lock().clone()?;
         if self.id.as_str().len() > CALLER_ID_BYTES_MAX {
             return earlier;
         }
@@ -169,22 +191,10 @@ impl Scope for CellScope {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::actor::entity::Effect;
     use crate::base::{NodeKey, SessionId};
 
-    /// The journal of an entity whose requests come from these callers.
-    struct CalledBy(Callers);
-
-    impl Journal for CalledBy {
-        fn record(&self, _: Effect) {}
-
-        fn callers(&self, _: RequestId) -> Callers {
-            self.0.clone()
-        }
-    }
-
     fn scope(progress: &Arc<Progress>) -> CellScope {
-        CellScope::new("me".into(), progress.clone(), Arc::new(CalledBy(None)))
+        CellScope::new("me".into(), progress.clone())
     }
 
     #[test]
@@ -195,10 +205,10 @@ mod tests {
             Caller { entity, request: RequestId { session, sequence } }
         };
         let callers = |earlier: u64| {
-            let journal = CalledBy((earlier > 0).then(|| (0..earlier).map(caller).collect()));
-            let scope = CellScope::new("me".into(), Arc::new(Progress::new(0)), Arc::new(journal));
+            let earlier = (earlier > 0).then(|| (0..earlier).map(caller).collect());
+            let scope = scope(&Arc::new(Progress::new(0)));
             assert_eq!(scope.callers(), None, "`on_start` answers no request");
-            scope.begin(0, 0, Some(caller(99).request));
+            scope.begin(0, 0, Some((caller(99).request, earlier)));
             scope.callers().unwrap().to_vec()
         };
         assert_eq!(callers(0), [caller(99)]);

@@ -2,6 +2,7 @@
 
 use std::sync::mpsc as blocking;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::runtime::Handle;
@@ -11,8 +12,9 @@ use tokio::time::{Instant, timeout};
 use super::threads::BLOCKING_PER_WORKER_MAX;
 use super::*;
 use crate::actor::registration::Outbound;
+use crate::actor::{ActorSystem, ByteTarget};
 use crate::actor::{Rejected, WireMessage};
-use crate::base::{NodeKey, SessionId};
+use crate::base::{EntityId, NodeKey, SessionId};
 
 const LIMIT: Duration = Duration::from_secs(20);
 

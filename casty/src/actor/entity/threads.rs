@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use tokio::runtime::{Handle, Id};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
-use super::Journal;
+use super::Host;
 use super::blocking::MayBlock;
 
 /// How many handlers that may block can run at the same time, for each worker thread of the runtime. More would leave consensus too
@@ -39,7 +39,7 @@ pub(crate) struct HandlerThreads {
 /// The entities that have a permit or wait for one.
 #[derive(Default)]
 struct Users {
-    holders: Vec<(Arc<MayBlock>, Arc<dyn Journal>)>,
+    holders: Vec<(Arc<MayBlock>, Arc<dyn Host>)>,
     waiting: usize,
     /// Since when entities have waited, and none has got a permit.
     starved_since: Option<Instant>,
@@ -74,7 +74,7 @@ impl HandlerThreads {
     pub(super) fn poll_permit(
         self: &Arc<Self>,
         holder: &Arc<MayBlock>,
-        journal: &Arc<dyn Journal>,
+        host: &Arc<dyn Host>,
         waiting: &mut Option<Waiting>,
         cx: &mut Context<'_>,
     ) -> Poll<Permit> {
@@ -83,7 +83,7 @@ impl HandlerThreads {
             _ => ready!(waiting.get_or_insert_with(|| self.join_queue()).poll_unpin(cx)),
         };
         let mut users = self.users.lock();
-        users.holders.push((Arc::clone(holder), Arc::clone(journal)));
+        users.holders.push((Arc::clone(holder), Arc::clone(host)));
         users.waiting -= usize::from(waiting.take().is_some());
         // The other entities are not polled while they wait, so their time begins again here.
         users.starved_since = (users.waiting > 0).then(Instant::now);
@@ -103,12 +103,12 @@ impl HandlerThreads {
             && self.users.lock().starved_since.is_some_and(|since| since.elapsed() >= BLOCKED_AFTER)
     }
 
-    /// Reports the handlers that hold a thread now to their journals. They may never return.
+    /// Reports the handlers that hold a thread now to their hosts. They may never return.
     pub(crate) fn report_holders(&self) {
         let holders = self.users.lock().holders.clone();
-        for (holder, journal) in holders {
+        for (holder, host) in holders {
             if let Some(handler) = holder.holds_thread() {
-                journal.holds_thread(handler.message, handler.since.elapsed());
+                host.holds_thread(handler.message, handler.since.elapsed());
             }
         }
     }
@@ -158,9 +158,9 @@ mod tests {
 
     #[tokio::test]
     async fn an_entity_still_starves_after_the_one_before_it_has_got_a_permit() {
-        let (threads, journal) = (HandlerThreads::of(&Handle::current()), Arc::new(NoEffects) as Arc<dyn Journal>);
+        let (threads, host) = (HandlerThreads::of(&Handle::current()), Arc::new(NoEffects) as Arc<dyn Host>);
         let poll = |waiting: &mut Option<Waiting>| {
-            threads.poll_permit(&MayBlock::new(), &journal, waiting, &mut Context::from_waker(Waker::noop()))
+            threads.poll_permit(&MayBlock::new(), &host, waiting, &mut Context::from_waker(Waker::noop()))
         };
         let is_starved = || threads.users.lock().starved_since.is_some();
         let mut permits: Vec<_> = (0..BLOCKING_PER_WORKER_MAX).map(|_| poll(&mut None)).collect();

@@ -4,66 +4,50 @@
 //! cells, and collects the changes into batches. The group commits one batch at a time. Only then does the region send
 //! the answers and the messages that the handlers sent. When the leadership ends, the region drops all uncommitted
 //! state; none of it was answered, except for types with [`Acknowledge::Leader`](super::Acknowledge::Leader).
+//!
+//! [`Region`] queues events. Its [task](task) passes them to [the core](open), which has no I/O, and does what the core returns.
 
-mod activation;
-mod batch;
-mod callers;
-mod cells;
 mod expiry;
-mod external;
-mod given_up;
-mod hand_over;
-mod intake;
+mod host;
+mod live;
 mod open;
-mod passivation;
-mod reads;
 mod regions;
 mod release;
 mod replies;
 mod search;
-mod sends;
-mod sessions;
 mod task;
 mod unsent;
-mod waiting_requests;
 
 use std::sync::Arc;
+#[cfg(feature = "sim-core")]
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
-use tokio::sync::{Notify, watch};
+use tokio::sync::{Notify, oneshot, watch};
+use tokio::time::timeout;
 
-use self::callers::CallersOf;
-use self::cells::CellKey;
 pub(crate) use self::expiry::Expiry;
-use self::external::StoreResult;
-use self::given_up::GivenUp;
-use self::hand_over::Order;
-pub(crate) use self::hand_over::{ENDINGS_MAX, Pause};
-pub(crate) use self::passivation::LiveEntities;
-use self::reads::HandlerResult;
+pub(crate) use self::live::LiveEntities;
+use self::open::Input;
 pub(crate) use self::regions::Regions;
-use self::replies::CellEvent;
 pub(crate) use self::replies::Replies;
 use self::task::Task;
-use super::protocol::{Leading, RegionMessage, RouterMessage};
+use super::protocol::{Leading, RegionMessage};
 use super::{EntityTypes, FrameTransport, Origins, Router};
 use crate::actor::ActorSystem;
-use crate::base::{GroupId, NodeId, NodeKey, StableMap, spawn_boxed};
+use crate::base::{GroupId, NodeId, NodeKey, spawn_boxed};
 use crate::entity::table::SharedState;
-use crate::raft::{Group, LeaderId, ProposeError};
+use crate::raft::{Group, LeaderId, ProposeError, RaftError};
 
-/// A batch of at least this many bytes takes no more records. Together with the largest record it still fits into a
-/// log entry.
-const BATCH_BYTES_MAX: usize = 4 << 20;
+/// How long the entities of a group may take to end before another node takes over.
+pub(crate) const ENDINGS_MAX: Duration = Duration::from_secs(5);
 
-/// The delay before the region retries a request that the group refused temporarily.
-const RETRY_AFTER: Duration = Duration::from_millis(5);
+/// Frames that wait for the region's task. The full windows of about thirty routers fit.
+const FRAMES_MAX: usize = 65_536;
 
 /// The parts of its node that a region uses.
-#[derive(Clone)]
 pub(crate) struct RegionParts {
     pub(crate) me: NodeKey,
     /// The name of this node.
@@ -81,63 +65,56 @@ pub(crate) struct RegionParts {
     pub(crate) replies: Arc<Replies>,
 }
 
-/// Frames that wait for the region's task. The full windows of about thirty routers fit.
-const FRAMES_MAX: usize = 65_536;
-
 /// The handle of a region. It passes frames and events to the region's task.
+///
+/// Routers keep it after its node has stopped, so it has no [parts](RegionParts) of the node.
 pub(crate) struct Region {
     group: GroupId,
     #[cfg(feature = "sim-core")]
     table: SharedState,
-    events: Mutex<Events>,
-    notify: Notify,
-    leading: watch::Sender<Option<Leading>>,
     replies: Arc<Replies>,
-    callers: CallersOf,
-    given_up: GivenUp,
+    events: Mutex<Events>,
+    notify: Arc<Notify>,
+    leading: watch::Sender<Option<Leading>>,
+    /// In simulations: the number of open requests whose callers have given them up.
+    #[cfg(feature = "sim-core")]
+    given_up: AtomicUsize,
 }
 
 /// The events since the region's task last checked.
 #[derive(Default)]
 struct Events {
     frames: Vec<(NodeKey, RegionMessage)>,
-    cells: Vec<(Source, CellEvent)>,
-    proposals: Vec<ProposalResult>,
-    read_indexes: Vec<ReadIndexResult>,
-    /// Results of external stores, with the epoch of the region that called the store.
-    stores: Vec<(u64, StoreResult)>,
-    /// The peers whose link broke.
-    lost: Vec<NodeKey>,
-    /// The peers whose queues were full and have room again.
-    room: Vec<NodeKey>,
-    /// Orders of the tasks that hand the group over.
-    orders: Vec<Order>,
-    /// Retry what the group refused temporarily.
-    retry: bool,
+    /// Reports of cells and results of I/O, with the epoch that has caused them.
+    inputs: Vec<(u64, Input)>,
+    signals: Vec<Signal>,
     /// The region's task has ended, and accepts no more events.
     closed: bool,
 }
 
-/// A cell, and the epoch of the region that started it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-struct Source {
-    epoch: u64,
-    cell: CellKey,
+/// An event for the task itself.
+enum Signal {
+    /// The result of a proposal in this leadership and epoch: the output of its log entry, or the reason why it failed.
+    Proposed(LeaderId, u64, Result<Bytes, ProposeError>),
+    /// Propose the batch again that the group has refused temporarily.
+    Retry,
+    /// The link to this peer broke.
+    Lost(NodeKey),
+    /// The full queue of this peer has room again.
+    Room(NodeKey),
+    /// A [`Pause`] begins. Drop the sender when the entities have ended.
+    Pause(oneshot::Sender<()>),
+    Resume,
 }
 
-/// The result of a proposal: the output of its log entry, or the reason why it failed.
-struct ProposalResult {
-    /// The leadership in which the batch was proposed.
-    leader: LeaderId,
-    epoch: u64,
-    result: Result<Bytes, ProposeError>,
-}
+/// The entities with an `on_stop` have ended, or their time is over. Dropping this starts them again if the node still leads.
+#[must_use = "the entities start again when this is dropped"]
+pub(crate) struct Pause(Arc<Region>);
 
-/// The result of a read index.
-struct ReadIndexResult {
-    epoch: u64,
-    reads: Vec<HandlerResult>,
-    leads: bool,
+impl Drop for Pause {
+    fn drop(&mut self) {
+        self.0.signal(Signal::Resume);
+    }
 }
 
 impl Region {
@@ -148,15 +125,14 @@ impl Region {
             group: parts.group.id(),
             #[cfg(feature = "sim-core")]
             table: parts.state.clone(),
-            events: Mutex::default(),
-            notify: Notify::new(),
-            leading: watch::Sender::new(None),
             replies: parts.replies.clone(),
-            callers: CallersOf::default(),
-            given_up: GivenUp::default(),
+            events: Mutex::default(),
+            notify: Arc::default(),
+            leading: watch::Sender::new(None),
+            #[cfg(feature = "sim-core")]
+            given_up: AtomicUsize::new(0),
         });
-        let task = Task::new(region.clone(), router, parts);
-        (region, task.run())
+        (region.clone(), Task::new(region, Arc::new(parts), router).run())
     }
 
     /// Returns the group whose entities the region runs.
@@ -170,10 +146,10 @@ impl Region {
         &self.table
     }
 
-    /// Returns how many notes about requests the region keeps. Without requests there are none.
+    /// Returns how many open requests their callers have given up. They end when their entities get to them.
     #[cfg(feature = "sim-core")]
     pub(crate) fn notes(&self) -> usize {
-        self.callers.len() + self.given_up.len()
+        self.given_up.load(Ordering::Relaxed)
     }
 
     /// Passes a router's frame to the region. The caller must keep the order in which the router sent its frames.
@@ -181,16 +157,17 @@ impl Region {
     /// If too many frames are waiting, the frame is dropped. The region then notices the gap in the session, and has
     /// it opened again.
     pub(crate) fn deliver(&self, from: NodeKey, frame: RegionMessage) {
-        self.push(|events| {
+        self.add(|events| {
             if events.frames.len() < FRAMES_MAX {
                 events.frames.push((from, frame));
             }
         });
+        self.notify.notify_one();
     }
 
     /// Handles a broken link to a peer. Answers to the peer may be lost.
     pub(crate) fn peer_lost(&self, peer: NodeKey) {
-        self.push(|events| events.lost.push(peer));
+        self.signal(Signal::Lost(peer));
     }
 
     /// Returns the latest announcement of this region, if it was ever open.
@@ -198,9 +175,42 @@ impl Region {
         *self.leading.borrow()
     }
 
-    fn push(&self, change: impl FnOnce(&mut Events)) {
-        self.add(change);
+    /// Ends the entities that have an `on_stop`, and waits until they have ended, for `limit` at most. The next leader starts new
+    /// instances at once, and `on_stop` must not run beside them.
+    pub(crate) async fn end_entities(self: &Arc<Self>, limit: Duration) -> Pause {
+        let (pause, (ended, all_ended)) = (Pause(self.clone()), oneshot::channel());
+        self.signal(Signal::Pause(ended));
+        if timeout(limit, all_ended).await.is_err() {
+            tracing::warn!(group = %self.group(), after = ?limit, "entities did not end in time; the next leader starts them anyway");
+        }
+        pause
+    }
+
+    /// Transfers the leadership of the group to another voter, after the entities with an `on_stop` have ended.
+    pub(crate) async fn hand_over(self: &Arc<Self>, group: &Group, to: NodeKey) -> Result<(), RaftError> {
+        let _pause = self.end_entities(ENDINGS_MAX).await;
+        group.transfer(to).await
+    }
+
+    fn signal(&self, signal: Signal) {
+        self.add(|events| events.signals.push(signal));
         self.notify.notify_one();
+    }
+
+    /// Queues the output of `work` as a signal.
+    fn signal_after(self: &Arc<Self>, work: impl Future<Output = Signal> + Send + 'static) {
+        let region = self.clone();
+        spawn_boxed(async move { region.signal(work.await) });
+    }
+
+    /// Queues the output of `work` as an input for the core of this epoch.
+    fn input_after(self: &Arc<Self>, epoch: u64, work: impl Future<Output = Input> + Send + 'static) {
+        let region = self.clone();
+        spawn_boxed(async move {
+            let input = work.await;
+            region.add(|events| events.inputs.push((epoch, input)));
+            region.notify.notify_one();
+        });
     }
 
     /// Adds events without waking the region's task.
@@ -210,35 +220,4 @@ impl Region {
             change(&mut events);
         }
     }
-
-    /// Schedules a retry after [`RETRY_AFTER`].
-    fn retry_soon(self: &Arc<Self>) {
-        let region = self.clone();
-        spawn_boxed(async move {
-            tokio::time::sleep(RETRY_AFTER).await;
-            region.push(|events| events.retry = true);
-        });
-    }
-
-    /// Wakes the region when the queue of the peer `to` has `room`, so that it sends the waiting messages.
-    fn send_after(self: &Arc<Self>, room: BoxFuture<'static, ()>, to: NodeKey) {
-        let region = self.clone();
-        spawn_boxed(async move {
-            room.await;
-            region.push(|events| events.room.push(to));
-        });
-    }
-
-    fn take(&self) -> Events {
-        std::mem::take(&mut *self.events.lock())
-    }
-
-    /// Stops accepting events, and drops those that are waiting.
-    fn stop_accepting(&self) {
-        let events = std::mem::replace(&mut *self.events.lock(), Events { closed: true, ..Events::default() });
-        drop(events);
-    }
 }
-
-/// Messages to routers, by node.
-type Outbox = StableMap<NodeKey, Vec<RouterMessage>>;

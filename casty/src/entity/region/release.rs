@@ -9,8 +9,8 @@ use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
-use super::sends::HeldSends;
-use crate::actor::entity::EntityCell;
+use super::open::HeldSends;
+use crate::actor::entity::CellHandle;
 use crate::actor::{ActorSystem, DeadReason, Env};
 use crate::base::{StableMap, spawn_boxed};
 
@@ -31,7 +31,7 @@ pub(super) struct Releaser {
 /// The released sends of a handler, and the cell that may wait until they have left.
 struct Released {
     held_sends: HeldSends,
-    cell: Option<Arc<dyn EntityCell>>,
+    cell: Option<Arc<dyn CellHandle>>,
     _permit: OwnedSemaphorePermit,
 }
 
@@ -64,10 +64,10 @@ impl Releaser {
     }
 
     /// Releases the sends of one handler. Its cell, if there still is one, is notified when they have left.
-    pub(super) fn release(&self, held_sends: HeldSends, cell: Option<Arc<dyn EntityCell>>) {
+    pub(super) fn release(&self, held_sends: HeldSends, cell: Option<Arc<dyn CellHandle>>) {
         let Ok(permit) = self.room.clone().try_acquire_owned() else {
             held_sends.sends.iter().for_each(|_| record_lost_send(&self.env, DeadReason::NoRoom));
-            return cell.into_iter().for_each(|cell| cell.released(held_sends.number));
+            return cell.into_iter().for_each(|cell| cell.progress().release(held_sends.number));
         };
         // This fails only if the runtime is shutting down.
         let _ = self.queue.send(Released { held_sends, cell, _permit: permit });
@@ -104,7 +104,7 @@ async fn perform(released: Released, env: Arc<Env>) -> u64 {
             record_lost_send(&env, DeadReason::Unavailable);
         }
     }
-    cell.into_iter().for_each(|cell| cell.released(number));
+    cell.into_iter().for_each(|cell| cell.progress().release(number));
     entity
 }
 

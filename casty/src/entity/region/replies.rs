@@ -4,11 +4,10 @@ use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 
 use parking_lot::Mutex;
+use tokio::sync::Notify;
 
-use super::Region;
-use crate::actor::entity::{Effect, What};
-use crate::actor::reply::SinkReply;
-use crate::base::{NodeKey, RequestId, StableMap};
+use crate::actor::entity::{Cause, Handled, Reply, Report};
+use crate::base::{NodeKey, StableMap};
 use crate::entity::protocol::LARGE_REPLY_BYTES;
 
 /// When this many bytes of large replies wait for one receiver, its further requests for large replies wait before
@@ -53,7 +52,7 @@ struct State {
 struct Receiver {
     bytes: usize,
     /// The regions in which requests of this receiver wait.
-    regions: Vec<Weak<Region>>,
+    regions: Vec<Weak<Notify>>,
 }
 
 /// Bytes that count for a receiver until this is dropped.
@@ -61,14 +60,6 @@ pub(super) struct Charge {
     replies: Arc<Replies>,
     receiver: NodeKey,
     bytes: usize,
-}
-
-/// An event that a cell reports to its region.
-pub(super) enum CellEvent {
-    /// A handler has ended, or the cell itself has ended or refused to. The reply of a handler is counted if it is large.
-    Done(Effect, Option<Charge>),
-    /// There is no room for the reply. The handler has to run later, again if it has already run.
-    Postponed(RequestId),
 }
 
 impl Replies {
@@ -105,23 +96,20 @@ impl Replies {
 
     /// Counts the reply of a handler that has ended, if it is large. If too many bytes already wait, the handler has
     /// to run again.
-    pub(super) fn record(self: &Arc<Self>, effect: Effect) -> CellEvent {
-        let (What::Read { reply } | What::Write { reply, .. }) = &effect.what else {
-            return CellEvent::Done(effect, None);
+    pub(super) fn record(self: &Arc<Self>, report: Report) -> (Report, Option<Charge>) {
+        let Report::Handled(Handled { cause: Cause::Request(request), write, reply: Reply::Value(reply), sends }) =
+            &report
+        else {
+            return (report, None);
         };
-        let (Some(request), SinkReply::Value(bytes)) = (effect.request, reply) else {
-            return CellEvent::Done(effect, None);
-        };
-        let (receiver, bytes) = (request.session.origin, bytes.len());
+        let (receiver, bytes) = (request.session.origin, reply.len());
         if bytes < LARGE_REPLY_BYTES || self.is_own_origin(receiver) {
-            return CellEvent::Done(effect, None);
+            return (report, None);
         }
-        let runs_again = matches!(effect.what, What::Read { .. }) && effect.held.is_empty();
-        if runs_again && self.bytes(receiver) + bytes > KEPT_BYTES_MAX {
-            return CellEvent::Postponed(request);
+        if write.is_none() && sends.is_empty() && self.bytes(receiver) + bytes > KEPT_BYTES_MAX {
+            return (Report::Postponed(*request), None);
         }
-        let charge = self.charge(receiver, bytes);
-        CellEvent::Done(effect, Some(charge))
+        (report, Some(self.charge(receiver, bytes)))
     }
 
     /// Learns the size of a reply to a message.
@@ -141,7 +129,7 @@ impl Replies {
         self: &Arc<Self>,
         receiver: NodeKey,
         message: MessageType,
-        region: Weak<Region>,
+        region: Weak<Notify>,
     ) -> Option<Charge> {
         let mut state = self.state.lock();
         let expected = state.sizes.get(&message).copied().unwrap_or(0);
@@ -196,7 +184,7 @@ impl Drop for Charge {
         }
         drop(state);
         for region in regions.iter().filter_map(Weak::upgrade) {
-            region.notify.notify_one();
+            region.notify_one();
         }
     }
 }
@@ -218,17 +206,18 @@ mod tests {
         replies
     }
 
-    fn charge(recorded: CellEvent) -> Option<Charge> {
-        match recorded {
-            CellEvent::Done(_, charge) => charge,
-            CellEvent::Postponed(_) => panic!("the reply was dropped"),
-        }
+    fn charge(recorded: (Report, Option<Charge>)) -> Option<Charge> {
+        assert!(matches!(recorded.0, Report::Handled(_)), "the reply was dropped");
+        recorded.1
     }
 
-    fn read(origin: NodeKey, bytes: usize) -> Effect {
-        let session = SessionId { origin, entity_type: 1, shard: 0 };
-        let (request, reply) = (Some(RequestId { session, sequence: 0 }), SinkReply::Value(vec![0; bytes]));
-        Effect { request, what: What::Read { reply }, held: Vec::new() }
+    fn read(origin: NodeKey, bytes: usize) -> Report {
+        read_that_sends(origin, bytes, Vec::new())
+    }
+
+    fn read_that_sends(origin: NodeKey, bytes: usize, sends: Vec<crate::actor::scope::Held>) -> Report {
+        let cause = Cause::Request(RequestId { session: SessionId { origin, entity_type: 1, shard: 0 }, sequence: 0 });
+        Report::Handled(Handled { cause, write: None, reply: Reply::Value(vec![0; bytes]), sends })
     }
 
     #[test]
@@ -265,9 +254,8 @@ mod tests {
     fn a_reply_above_the_limit_is_dropped_if_its_handler_can_run_again() {
         let replies = Arc::new(Replies::default());
         let _waiting = replies.charge(RECEIVER, KEPT_BYTES_MAX);
-        assert!(matches!(replies.record(read(RECEIVER, LARGE_REPLY_BYTES)), CellEvent::Postponed(_)));
-        let mut effect = read(RECEIVER, LARGE_REPLY_BYTES);
-        effect.held.push(Box::new(|| Box::pin(async {})));
+        assert!(matches!(replies.record(read(RECEIVER, LARGE_REPLY_BYTES)).0, Report::Postponed(_)));
+        let effect = read_that_sends(RECEIVER, LARGE_REPLY_BYTES, vec![Box::new(|| Box::pin(async {}))]);
         assert_eq!(
             charge(replies.record(effect)).unwrap().bytes(),
             LARGE_REPLY_BYTES,

@@ -1,31 +1,37 @@
-//! The task that runs a region.
+//! The task of a region. It opens and closes the core, passes events to it, and does its I/O.
 
 use std::collections::BTreeSet;
+use std::io::ErrorKind;
+use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use tokio::time::{Instant, MissedTickBehavior};
+use futures_util::FutureExt;
+use tokio::sync::oneshot;
+use tokio::time::{Instant, MissedTickBehavior, sleep};
 
-use super::batch::Batch;
 use super::expiry::Expiry;
-use super::open::OpenRegion;
+use super::host::OnNode;
+use super::open::{Batch, Input, Loaded, OpenRegion, Opening, Ready, Save, Starting};
 use super::release::Releaser;
 use super::search::LeaderSearch;
-use super::unsent::shorten;
-use super::{Events, Outbox, ProposalResult, Region, RegionParts};
+use super::unsent::Unsent;
+use super::{Events, Region, RegionParts, Signal};
 use crate::base::{NodeKey, label, line, spawn_boxed};
 use crate::entity::Router;
-use crate::entity::protocol::{
-    Announcement, Leading, RegionMessage, RouterMessage, WORDS_BYTES_MAX, append, encode_to_router,
-};
-use crate::entity::table::encode_expire;
+use crate::entity::external::SaveError;
+use crate::entity::protocol::{Announcement, Leading, RouterMessage, append};
+use crate::entity::table::{BatchOutcome, encode_expire};
 use crate::net::wire::Kind;
 use crate::raft::{LeaderId, Leadership, ProposeError, Proposed, Refusal};
 
 /// How many times the region yields to other tasks before it proposes a batch, so that changes which are almost
 /// finished share the log entry.
 const LINGER_YIELDS: usize = 3;
+
+/// The delay before the region retries a request that the group refused temporarily.
+const RETRY_AFTER: Duration = Duration::from_millis(5);
 
 /// How often a leader looks for sessions whose origins are gone.
 const EXPIRY_PERIOD: Duration = Duration::from_secs(10);
@@ -36,8 +42,8 @@ const PASSIVATION_PERIOD: Duration = Duration::from_secs(1);
 /// The task of a region.
 pub(super) struct Task {
     region: Arc<Region>,
+    parts: Arc<RegionParts>,
     router: Arc<Router>,
-    parts: RegionParts,
     releaser: Releaser,
     /// A leadership that has ended, and in which the region must not reopen. The next leader may still commit the lost
     /// proposal, so this node could not tell whether a repeated request was applied.
@@ -45,57 +51,68 @@ pub(super) struct Task {
     /// How many times the region has opened.
     epoch: u64,
     open: Option<OpenRegion>,
+    ready: Ready,
     /// The batch that is being committed. It stays here when the region closes, because the region must not reopen
     /// before the result is known.
     proposed: Option<Batch>,
-    /// Whether the group has temporarily refused the batch.
-    refused: bool,
-    /// Messages that did not fit into the queue of a connected peer. They are [limited](shorten) for each peer.
-    unsent: Outbox,
+    unsent: Unsent,
     /// The search for another leader, as the region left it when it closed.
     search: LeaderSearch,
+    /// The number of [pauses](super::Pause).
+    pauses: usize,
+    /// Dropped when the entities have ended for these pauses.
+    pausing: Vec<oneshot::Sender<()>>,
 }
 
 impl Task {
     /// Creates the task of a closed region.
-    pub(super) fn new(region: Arc<Region>, router: Arc<Router>, parts: RegionParts) -> Self {
+    pub(super) fn new(region: Arc<Region>, parts: Arc<RegionParts>, router: Arc<Router>) -> Self {
+        let (releaser, unsent) = (Releaser::start(&parts.system), Unsent::new(region.clone(), parts.clone()));
+        let (ended_leader, epoch, open, ready, proposed, search, pauses, pausing) = Default::default();
         Self {
             region,
-            router,
-            releaser: Releaser::start(&parts.system),
             parts,
-            ended_leader: None,
-            epoch: 0,
-            open: None,
-            proposed: None,
-            refused: false,
-            unsent: Outbox::default(),
-            search: LeaderSearch::default(),
+            router,
+            releaser,
+            ended_leader,
+            epoch,
+            open,
+            ready,
+            proposed,
+            unsent,
+            search,
+            pauses,
+            pausing,
         }
     }
 
     /// Runs the region until its group stops.
     pub(super) async fn run(mut self) {
-        let mut leadership = self.parts.group.leadership();
+        let region = self.region.clone();
+        let (mut leadership, mut learned) = (self.parts.group.leadership(), self.parts.entity_types.learned());
         let mut expiry_ticks = tokio::time::interval(EXPIRY_PERIOD);
         let mut passivation_ticks = tokio::time::interval(PASSIVATION_PERIOD);
         passivation_ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let mut expiry = Expiry::default();
-        let mut learned = self.parts.entity_types.learned();
+        let (mut expiry, mut events) = (Expiry::default(), Events::default());
         loop {
-            self.follow(*leadership.borrow_and_update());
+            // A hand-over ends with the signal to resume. The new leadership is visible by then, and is looked at after the
+            // signals were taken, so only a node that still leads starts entities again.
+            std::mem::swap(&mut events, &mut *region.events.lock());
+            let (now, leads) = (Instant::now(), *leadership.borrow_and_update());
+            self.follow(now, leads);
+            self.turn(now, &mut events);
             tokio::select! {
-                _ = learned.changed() => self.start_singletons(),
-                () = self.region.notify.notified() => {}
+                _ = learned.changed() => self.input(Instant::now(), Input::StartSingletons),
+                () = region.notify.notified() => {}
                 changed = leadership.changed() => if changed.is_err() { break },
-                now = passivation_ticks.tick(), if self.has_entities() => {
-                    self.open.iter_mut().for_each(|open| open.passivate(now));
+                now = passivation_ticks.tick(), if self.open.as_ref().is_some_and(OpenRegion::has_entities) => {
+                    self.input(now, Input::Passivate);
                     self.parts.system.env().report_held_threads();
                 }
-                _ = expiry_ticks.tick() => {
+                now = expiry_ticks.tick() => {
                     self.expire(&mut expiry);
                     // Singletons that have ended are restarted.
-                    self.start_singletons();
+                    self.input(now, Input::StartSingletons);
                 }
             }
             if self.proposed.is_none() && self.open.is_some() {
@@ -103,59 +120,51 @@ impl Task {
                     tokio::task::yield_now().await;
                 }
             }
-            let events = self.region.take();
-            // A hand-over ends with the order to start entities again. The new leadership is visible by then, and is looked at
-            // after the orders were taken, so only a node that still leads carries them out.
-            self.follow(*leadership.borrow());
-            self.step(events);
         }
         self.close();
     }
 
-    fn has_entities(&self) -> bool {
-        self.open.as_ref().is_some_and(|open| open.cells.len() > 0)
-    }
-
     /// Opens or closes the region when this node starts or stops leading the group.
-    fn follow(&mut self, leadership: Leadership) {
-        if self.open.as_ref().is_some_and(|open| Some(open.leader) != leadership.ours) {
+    fn follow(&mut self, now: Instant, leadership: Leadership) {
+        if self.open.as_ref().is_some_and(|open| Some(open.leader()) != leadership.ours) {
             self.close();
         }
         if let (Some(leader), None, None) = (leadership.ours, &self.open, &self.proposed)
             && self.ended_leader != Some(leader)
         {
             self.open(leader);
+            self.input(now, if self.pauses > 0 { Input::Pause } else { Input::StartSingletons });
         }
     }
 
     fn open(&mut self, leader: LeaderId) {
         self.epoch += 1;
-        let epoch = self.epoch;
-        tracing::debug!(group = %self.region.group, term = leader.term, epoch, "region opened");
-        let (parts, region, router) = (self.parts.clone(), self.region.clone(), self.router.clone());
-        self.open = Some(OpenRegion::new(leader, epoch, parts, region, router, self.search));
-        self.announce(Leading { group: self.region.group, leader, epoch, open: true });
-        self.start_singletons();
-    }
-
-    /// Starts the singletons of the group that do not run.
-    fn start_singletons(&mut self) {
-        let Some(open) = &mut self.open else { return };
-        open.start_singletons();
-        if open.hand_over_to.is_some() {
-            // `step` hands the group over. It has to run now, even if no request arrives.
-            self.region.notify.notify_one();
-        }
+        let (region, router, epoch) = (self.region.clone(), self.router.clone(), self.epoch);
+        let (parts, group) = (self.parts.clone(), region.group());
+        tracing::debug!(%group, term = leader.term, epoch, "region opened");
+        let opening = Opening {
+            node: parts.node.clone(),
+            group,
+            groups: parts.groups,
+            leader,
+            epoch,
+            table: parts.state.clone(),
+            live: parts.live.clone(),
+            replies: parts.replies.clone(),
+            has_room: Arc::downgrade(&region.notify),
+        };
+        self.open = Some(OpenRegion::new(opening, self.search, Box::new(OnNode { region, parts, router, epoch })));
+        self.announce(Leading { group, leader, epoch, open: true });
     }
 
     fn close(&mut self) {
-        let Some(mut open) = self.open.take() else { return };
-        self.search = open.search;
-        open.release_all_sends(&self.releaser);
-        self.region.callers.clear();
-        self.region.given_up.clear();
-        tracing::debug!(group = %self.region.group, term = open.leader.term, epoch = open.epoch, "region closed");
-        self.announce(Leading { group: self.region.group, leader: open.leader, epoch: open.epoch, open: false });
+        let Some(open) = self.open.take() else { return };
+        let (group, leader, epoch) = (self.region.group(), open.leader(), self.epoch);
+        self.search = open.close(&mut self.ready);
+        self.ready.sends.drain(..).for_each(|(sends, cell)| self.releaser.release(sends, cell));
+        self.ready = Ready { answers: std::mem::take(&mut self.ready.answers), ..Ready::default() };
+        tracing::debug!(%group, term = leader.term, epoch, "region closed");
+        self.announce(Leading { group, leader, epoch, open: false });
     }
 
     /// Announces to all connected nodes whether the region is open. Other nodes get the announcement when their link
@@ -168,54 +177,123 @@ impl Task {
         self.parts.post.broadcast(Kind::ROUTE, &mut |out| append(&announcement, out));
     }
 
-    /// Handles new events, and proposes the next batch.
-    fn step(&mut self, events: Events) {
-        let mut outbox = Outbox::default();
-        for peer in events.room {
-            outbox.extend(self.unsent.remove(&peer).map(|messages| (peer, messages)));
+    fn input(&mut self, now: Instant, input: Input) {
+        if let Some(open) = &mut self.open {
+            open.handle(now, input, &mut self.ready);
         }
-        if events.retry {
-            self.propose_again();
-            self.open.iter_mut().for_each(OpenRegion::retry_reads);
-        }
-        for proposal in events.proposals {
-            self.settle(proposal, &mut outbox);
-        }
-        match &mut self.open {
-            None => self.reject_frames(events.frames, &mut outbox),
-            Some(open) => {
-                events.lost.into_iter().for_each(|peer| open.peer_lost(peer));
-                for order in events.orders {
-                    open.obey(order, &mut outbox);
-                }
-                for confirmed in events.read_indexes {
-                    open.confirmed(confirmed, &mut outbox, &self.releaser);
-                }
-                for (epoch, result) in events.stores {
-                    open.store_answered(epoch, result, &mut outbox, &self.releaser);
-                }
-                for (source, event) in events.cells {
-                    open.cell_event(source, event, &mut outbox, &self.releaser);
-                }
-                open.resend_postponed(&mut outbox);
-                for (from, frame) in events.frames {
-                    open.frame(from, frame, &mut outbox);
-                }
-                if !open.waiting_requests.is_empty() {
-                    open.admit_waiting(&mut outbox);
-                }
-                open.save(&mut outbox, &self.releaser);
-                open.confirm_reads();
+    }
+
+    /// Handles new events, and does what follows from them.
+    fn turn(&mut self, now: Instant, events: &mut Events) {
+        events.signals.drain(..).for_each(|signal| self.signal(now, signal));
+        let epoch = self.epoch;
+        events.inputs.drain(..).filter(|(of, _)| *of == epoch).for_each(|(_, input)| self.input(now, input));
+        if self.open.is_none() {
+            for from in events.frames.drain(..).map(|(from, _)| from).collect::<BTreeSet<_>>() {
+                self.ready.answers.entry(from).or_default().push(RouterMessage::Closed { epoch });
             }
         }
-        self.propose();
-        self.flush(outbox);
-        if self.open.as_ref().is_some_and(|open| open.must_close) {
-            self.close();
+        events.frames.drain(..).for_each(|(from, frame)| self.input(now, Input::Frame(from, frame)));
+        while let Some(open) = &mut self.open {
+            open.end_turn(now, self.proposed.is_none(), &mut self.ready);
+            let loads = std::mem::take(&mut self.ready.loads);
+            self.carry_out();
+            if loads.is_empty() {
+                break;
+            }
+            loads.into_iter().for_each(|starting| self.load(now, starting));
         }
-        if let Some(to) = self.open.as_mut().and_then(|open| open.hand_over_to.take()) {
+        let lost = self.unsent.send(&mut self.ready.answers, &self.router);
+        if !lost.is_empty() {
+            self.input(now, Input::Dropped(lost));
+        }
+        if std::mem::take(&mut self.ready.must_close) {
+            self.close();
+            self.region.notify.notify_one();
+        }
+        if !self.pausing.is_empty() && self.open.as_ref().is_none_or(OpenRegion::is_paused) {
+            self.pausing.clear();
+        }
+        #[cfg(feature = "sim-core")]
+        if crate::base::ThreadRng::is_seeded() {
+            let given_up = self.open.as_ref().map_or(0, |open| open.check(self.proposed.as_ref()));
+            self.region.given_up.store(given_up, std::sync::atomic::Ordering::Relaxed);
+        }
+    }
+
+    fn signal(&mut self, now: Instant, signal: Signal) {
+        match signal {
+            Signal::Proposed(leader, epoch, result) => self.settle(now, leader, epoch, result),
+            // If the region has closed since, the batch is dropped. It never reached the log.
+            Signal::Retry => self.proposed.take().into_iter().for_each(|batch| self.propose(batch)),
+            Signal::Lost(peer) => self.input(now, Input::PeerLost(peer)),
+            Signal::Room(peer) => {
+                self.ready.answers.entry(peer).or_default().splice(..0, self.unsent.take(peer)).for_each(drop)
+            }
+            Signal::Pause(ended) => {
+                self.pauses += 1;
+                self.pausing.push(ended);
+                self.input(now, Input::Pause);
+            }
+            Signal::Resume => {
+                self.pauses -= 1;
+                if self.pauses == 0 {
+                    self.pausing.clear();
+                    self.input(now, Input::Resume);
+                }
+            }
+        }
+    }
+
+    /// Begins the work that the core has listed, except for loads and answers.
+    fn carry_out(&mut self) {
+        if let Some(batch) = self.ready.proposal.take() {
+            self.propose(batch);
+        }
+        self.ready.sends.drain(..).for_each(|(sends, cell)| self.releaser.release(sends, cell));
+        for Save { cell, location, revision, row } in self.ready.saves.drain(..) {
+            self.region.input_after(self.epoch, async move {
+                let saved = AssertUnwindSafe(location.store.save(&location.key, revision, row)).catch_unwind().await;
+                Input::Saved(cell, saved.unwrap_or_else(|_| Err(SaveError::Unknown(location.panicked()))))
+            });
+        }
+        if let Some(leader) = self.ready.confirm.take() {
+            let group = self.parts.group.clone();
+            self.region.input_after(self.epoch, async move {
+                let leads = group.confirm(leader).await.is_ok();
+                if !leads {
+                    // If this node no longer leads, its leadership ends soon, and the region closes.
+                    sleep(RETRY_AFTER).await;
+                }
+                Input::Confirmed(leads)
+            });
+        }
+        if let Some(to) = self.ready.hand_over.take() {
             self.hand_over(to);
         }
+    }
+
+    /// Reads the row of an entity: from the table at once, and from a database in another task.
+    fn load(&mut self, now: Instant, starting: Box<Starting>) {
+        if let Some(location) = starting.location.clone() {
+            return self.region.input_after(self.epoch, async move {
+                let loaded = AssertUnwindSafe(location.store.load(&location.key)).catch_unwind().await;
+                let loaded = loaded.unwrap_or_else(|_| Err(location.panicked()));
+                Input::Loaded(starting, loaded.map_or_else(Loaded::Failed, |row| Loaded::External(Box::new(row))))
+            });
+        }
+        let (row, entity) = (self.parts.state.lock().row(starting.entity_type, starting.id.as_str()), &starting.id);
+        let loaded = match row {
+            Ok(row) => Loaded::Row(row.unwrap_or_default()),
+            Err(error) if error.kind() == ErrorKind::InvalidData => {
+                Loaded::Failed(format!("cannot read the state of `{}`: {error}", label(entity)))
+            }
+            Err(error) => {
+                tracing::debug!(entity = %label(&entity), error = %line(&error), "cannot read the state of an entity");
+                Loaded::Unreadable
+            }
+        };
+        self.input(now, Input::Loaded(starting, loaded));
     }
 
     /// Hands the leadership to another node, because this node cannot run an entity of the group.
@@ -229,141 +307,59 @@ impl Task {
         });
     }
 
-    /// Proposes the next batch, unless one is being committed.
-    fn propose(&mut self) {
-        let Some(open) = self.open.as_mut().filter(|_| self.proposed.is_none()) else { return };
-        let Some(mut batch) = open.next_batch() else { return };
-        let (command, leader, epoch) = (batch.command(), open.leader, open.epoch);
+    fn propose(&mut self, mut batch: Batch) {
+        let Some(open) = &self.open else { return self.region.notify.notify_one() };
+        let (region, leader, epoch) = (self.region.clone(), open.leader(), self.epoch);
+        let done = move |result: Result<Proposed, ProposeError>| {
+            region.signal(Signal::Proposed(leader, epoch, result.map(|proposed| proposed.output)));
+        };
+        self.parts.group.propose(leader, batch.command(), Box::new(done));
         self.proposed = Some(batch);
-        self.submit(command, leader, epoch);
     }
 
-    /// Proposes a batch again that the group has temporarily refused.
-    fn propose_again(&mut self) {
-        if !std::mem::take(&mut self.refused) {
-            return;
-        }
-        match (&self.open, &mut self.proposed) {
-            (Some(open), Some(batch)) => {
-                let (command, leader, epoch) = (batch.command(), open.leader, open.epoch);
-                self.submit(command, leader, epoch);
-            }
-            // The region has closed since. The batch never reached the log, so it can be dropped.
-            _ => self.proposed = None,
-        }
-    }
-
-    fn submit(&self, command: Bytes, leader: LeaderId, epoch: u64) {
-        let region = self.region.clone();
-        let done = Box::new(move |result: Result<Proposed, ProposeError>| {
-            let result = result.map(|proposed| proposed.output);
-            region.push(|events| events.proposals.push(ProposalResult { leader, epoch, result }));
-        });
-        self.parts.group.propose(leader, command, done);
-    }
-
-    /// Handles the result of a proposal. On success the region releases the answers and sends of the batch. On failure
-    /// it closes, and drops all uncommitted state.
-    fn settle(&mut self, proposal: ProposalResult, outbox: &mut Outbox) {
+    /// Handles the result of a proposal. After a failure, the region closes and drops all uncommitted state.
+    fn settle(&mut self, now: Instant, leader: LeaderId, epoch: u64, result: Result<Bytes, ProposeError>) {
         let Some(batch) = self.proposed.take() else { return };
-        if proposal.result.as_ref().is_err_and(ends_leadership) {
-            self.ended_leader = Some(proposal.leader);
-        }
-        let open = self.open.as_mut().filter(|open| open.epoch == proposal.epoch);
-        match (proposal.result, open) {
-            (Ok(output), Some(open)) if output.is_empty() => open.committed(batch, outbox, &self.releaser),
-            (Ok(output), open) => {
-                let group = self.region.group;
-                if !output.is_empty() && open.is_some() {
+        let (group, is_open) = (self.region.group(), self.open.is_some() && self.epoch == epoch);
+        match result.map(|output| BatchOutcome::decode(&output)) {
+            Ok(BatchOutcome::Applied) if is_open => return self.input(now, Input::Committed(batch)),
+            Ok(outcome) => {
+                if is_open {
                     tracing::warn!(%group, "the table refused records of a batch; the region reopens");
-                    self.close();
                 }
+                self.close();
                 // Routers repeat their requests and get the recorded answers. The messages that the handlers sent have to
                 // leave now, because no handler runs again to send them.
-                for held_sends in batch.sends_of_applied(&output) {
-                    self.releaser.release(held_sends, None);
-                }
+                batch.sends_of_applied(&outcome).for_each(|sends| self.releaser.release(sends, None));
             }
-            (Err(ProposeError::NotProposed { why, .. }), Some(_)) if is_temporary(&why) => {
+            Err(ProposeError::NotProposed {
+                why: Refusal::NoQuorum | Refusal::Transferring | Refusal::Busy, ..
+            }) if is_open => {
                 self.proposed = Some(batch);
-                self.refused = true;
-                self.region.retry_soon();
+                return self.region.signal_after(sleep(RETRY_AFTER).map(|()| Signal::Retry));
             }
-            (Err(error), Some(_)) => {
-                tracing::debug!(group = %self.region.group, error = %line(&error), "a batch was not committed; the region closes");
+            Err(error) => {
+                tracing::debug!(%group, error = %line(&error), "a batch was not committed");
+                if ends_leadership(&error) {
+                    self.ended_leader = Some(leader);
+                }
                 self.close();
             }
-            (Err(_), None) => {}
         }
-    }
-
-    /// Tells routers that no region is open here.
-    fn reject_frames(&self, frames: Vec<(NodeKey, RegionMessage)>, outbox: &mut Outbox) {
-        let message = RouterMessage::Closed { epoch: self.epoch };
-        for from in frames.into_iter().map(|(from, _)| from).collect::<BTreeSet<_>>() {
-            outbox.entry(from).or_default().push(message.clone());
-        }
-    }
-
-    /// Sends messages to their nodes. Messages that do not fit into the queue of a connected peer wait, up to a limit.
-    /// If the link is down, the messages are dropped: the router opens its sessions again when the link is back.
-    fn flush(&mut self, outbox: Outbox) {
-        let mut lost = Vec::new();
-        for (to, mut messages) in outbox {
-            if to == self.parts.me {
-                self.router.receive(to, self.region.group, messages);
-                continue;
-            }
-            self.post(to, &mut messages);
-            if messages.is_empty() {
-                continue;
-            }
-            if !self.parts.post.is_linked(to) {
-                lost.append(&mut messages);
-                continue;
-            }
-            let unsent = self.unsent.entry(to).or_default();
-            if unsent.is_empty() {
-                self.region.send_after(self.parts.post.room(to), to);
-            }
-            unsent.append(&mut messages);
-            lost.extend(shorten(unsent));
-        }
-        if let Some(open) = &mut self.open {
-            open.messages_dropped(&lost);
-        }
-    }
-
-    /// Sends as many messages as the peer's queue has room for, and removes them from `messages`.
-    fn post(&self, to: NodeKey, messages: &mut Vec<RouterMessage>) {
-        while !messages.is_empty() {
-            let mut bytes = 0;
-            let mut fits = |message: &RouterMessage| {
-                bytes += message.bytes();
-                bytes <= WORDS_BYTES_MAX && !matches!(message, RouterMessage::HoldsThread { .. })
-            };
-            let count = messages.iter().take_while(|message| fits(message)).count().max(1);
-            let (frame, group) = (&messages[..count], self.region.group);
-            if !self.parts.post.post(to, Kind::REPLY, &mut |out| encode_to_router(group, frame, out)) {
-                return;
-            }
-            messages.drain(..count);
-        }
+        // The next turn may open the region again.
+        self.region.notify.notify_one();
     }
 
     /// Has the group drop the sessions of origins that have been gone for too long.
     fn expire(&mut self, expiry: &mut Expiry) {
-        let Some(open) = &mut self.open else {
-            expiry.clear();
-            return;
+        let Some((leader, held)) = self.open.as_ref().map(|open| (open.leader(), open.origins())) else {
+            return expiry.clear();
         };
-        let mut held = self.parts.state.lock().sessions().origins();
-        held.extend(open.external_origins());
         for origin in expiry.overdue(&held, &self.parts.origins.live(), Instant::now()) {
             if let Ok(command) = encode_expire(origin) {
-                tracing::info!(group = %self.region.group, origin = %label(&origin), "dropping the sessions of a node that is gone");
-                open.expire(origin);
-                self.parts.group.propose(open.leader, command.into(), Box::new(|_| {}));
+                tracing::info!(group = %self.region.group(), origin = %label(&origin), "dropping the sessions of a node that is gone");
+                self.input(Instant::now(), Input::Expire(origin));
+                self.parts.group.propose(leader, command.into(), Box::new(|_| {}));
             }
         }
     }
@@ -371,7 +367,8 @@ impl Task {
 
 impl Drop for Task {
     fn drop(&mut self) {
-        self.region.stop_accepting();
+        let waiting = std::mem::replace(&mut *self.region.events.lock(), Events { closed: true, ..Events::default() });
+        drop(waiting);
     }
 }
 
@@ -381,9 +378,4 @@ fn ends_leadership(error: &ProposeError) -> bool {
         ProposeError::Lost { .. } => true,
         ProposeError::NotProposed { why, .. } => matches!(why, Refusal::NotLeader { .. } | Refusal::Stopped),
     }
-}
-
-/// Returns whether the refusal is temporary, so that the leadership goes on.
-fn is_temporary(why: &Refusal) -> bool {
-    matches!(why, Refusal::NoQuorum | Refusal::Transferring | Refusal::Busy)
 }

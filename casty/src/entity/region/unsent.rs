@@ -1,18 +1,83 @@
-//! Limits the messages that wait for a slow peer.
+//! Sends the messages of a region to routers, and limits those that wait for a slow peer.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
-use crate::base::{CollectTree, SessionId};
-use crate::entity::protocol::RouterMessage;
+use futures_util::FutureExt;
+
+use super::open::Outbox;
+use super::{Region, RegionParts, Signal};
+use crate::base::{CollectTree, NodeKey, SessionId};
+use crate::entity::Router;
+use crate::entity::protocol::{RouterMessage, WORDS_BYTES_MAX, encode_to_router};
+use crate::net::wire::Kind;
 
 /// The most bytes of messages that wait for room in the queue of one connected peer. The queue itself takes as many.
 const UNSENT_BYTES_MAX: usize = 64 << 20;
+
+/// The messages that did not fit into the queue of a connected peer.
+pub(super) struct Unsent {
+    region: Arc<Region>,
+    parts: Arc<RegionParts>,
+    waiting: Outbox,
+}
+
+impl Unsent {
+    pub(super) fn new(region: Arc<Region>, parts: Arc<RegionParts>) -> Self {
+        Self { region, parts, waiting: Outbox::default() }
+    }
+
+    /// Returns the messages for a peer that has room again.
+    pub(super) fn take(&mut self, peer: NodeKey) -> Vec<RouterMessage> {
+        self.waiting.remove(&peer).unwrap_or_default()
+    }
+
+    /// Sends messages to their nodes, and returns the dropped ones. If a link is down, the router opens its sessions again when the link
+    /// is back.
+    pub(super) fn send(&mut self, outbox: &mut Outbox, router: &Router) -> Vec<RouterMessage> {
+        let (parts, mut lost) = (&self.parts, Vec::new());
+        for (to, mut messages) in outbox.drain() {
+            if to == parts.me {
+                router.receive(to, self.region.group(), messages);
+                continue;
+            }
+            post(parts, to, &mut messages);
+            if messages.is_empty() || !parts.post.is_linked(to) {
+                lost.append(&mut messages);
+                continue;
+            }
+            let waiting = self.waiting.entry(to).or_default();
+            if waiting.is_empty() {
+                self.region.signal_after(parts.post.room(to).map(move |()| Signal::Room(to)));
+            }
+            waiting.append(&mut messages);
+            lost.extend(shorten(waiting));
+        }
+        lost
+    }
+}
+
+/// Sends as many messages as the peer's queue has room for, and removes them from `messages`.
+fn post(parts: &RegionParts, to: NodeKey, messages: &mut Vec<RouterMessage>) {
+    while !messages.is_empty() {
+        let mut bytes = 0;
+        let mut fits = |message: &RouterMessage| {
+            bytes += message.bytes();
+            bytes <= WORDS_BYTES_MAX && !matches!(message, RouterMessage::HoldsThread { .. })
+        };
+        let count = messages.iter().take_while(|message| fits(message)).count().max(1);
+        if !parts.post.post(to, Kind::REPLY, &mut |out| encode_to_router(parts.group.id(), &messages[..count], out)) {
+            return;
+        }
+        messages.drain(..count);
+    }
+}
 
 /// Limits the messages to a node: keeps the first ones, and drops and returns the others.
 ///
 /// The sessions of dropped messages have to be opened again. The router then repeats its requests, and gets the
 /// answers from the table or from another read.
-pub(super) fn shorten(messages: &mut Vec<RouterMessage>) -> Vec<RouterMessage> {
+fn shorten(messages: &mut Vec<RouterMessage>) -> Vec<RouterMessage> {
     let mut bytes = 0;
     let fits = |message: &&RouterMessage| {
         bytes += message.bytes();

@@ -19,4 +19,4 @@ pub(crate) use record::{Record, Reply, encode_batch_header, encode_expire};
 pub(crate) use replay::Replay;
 use row::describe_row;
 pub(crate) use row::{Row, RowInfo};
-pub(crate) use state::{GroupState, SharedState};
+pub(crate) use state::{BatchOutcome, GroupState, SharedState};

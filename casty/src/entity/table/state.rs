@@ -164,6 +164,34 @@ impl Machine for SharedState {
     }
 }
 
+/// The output of a log entry with a batch.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) enum BatchOutcome {
+    Applied,
+    /// All records were applied, except for those at these positions.
+    Refused(Vec<u32>),
+    Unreadable,
+}
+
+impl BatchOutcome {
+    pub(crate) fn decode(output: &[u8]) -> Self {
+        match output.as_chunks::<4>() {
+            ([], []) => Self::Applied,
+            (positions, []) => Self::Refused(positions.iter().copied().map(u32::from_le_bytes).collect()),
+            _ => Self::Unreadable,
+        }
+    }
+
+    /// Returns whether the record at this position was applied.
+    pub(crate) fn has_applied(&self, position: u32) -> bool {
+        match self {
+            Self::Applied => true,
+            Self::Refused(positions) => !positions.contains(&position),
+            Self::Unreadable => false,
+        }
+    }
+}
+
 /// The output of an entry that cannot be read. None of its records are applied.
 const UNREADABLE: &[u8] = b"unreadable";
 

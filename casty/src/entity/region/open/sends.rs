@@ -7,12 +7,12 @@ use crate::actor::scope::Held;
 use crate::base::{EntityId, stable_hash_parts};
 
 /// The sends of one handler.
-pub(super) struct HeldSends {
+pub(in crate::entity::region) struct HeldSends {
     /// The hash of the entity.
-    pub(super) entity: u64,
+    pub(in crate::entity::region) entity: u64,
     /// The position among the sends of the cell's handlers, from 1.
-    pub(super) number: u64,
-    pub(super) sends: Vec<Held>,
+    pub(in crate::entity::region) number: u64,
+    pub(in crate::entity::region) sends: Vec<Held>,
 }
 
 /// The sends of one cell that have not left yet. The sends of a handler wait for those of all earlier handlers.

@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::replies::Charge;
+use super::Place;
 use crate::base::NodeKey;
+use crate::entity::region::replies::Charge;
 
 /// The region's side of a session, while this node leads the group.
 ///
@@ -21,13 +22,21 @@ pub(super) struct Intake {
     inherited: u64,
     /// All lower sequences are answered or given up.
     floor: u64,
-    /// The sequences whose handlers are running or waiting, or whose records are not committed yet, with the tags of
-    /// their messages.
-    pending: BTreeMap<u64, u32>,
+    /// The open requests: those that were accepted and are not answered, or whose early answers are not committed.
+    pending: BTreeMap<u64, Entry>,
     /// The large replies that are expected, or that have not arrived yet.
     replies: BTreeMap<u64, Charge>,
     /// The sequences that may have been applied although this leader refuses them.
     doubtful: BTreeSet<u64>,
+}
+
+/// The one entry of an open request.
+pub(super) struct Entry {
+    /// The tag of its message.
+    pub(super) tag: u32,
+    pub(super) place: Place,
+    /// Whether its caller no longer waits.
+    pub(super) is_given_up: bool,
 }
 
 /// How to handle a sequence.
@@ -85,14 +94,19 @@ impl Intake {
         self.advance(counter, sequence)
     }
 
-    /// Records that the handler of this sequence is running or waiting. `tag` is the tag of the message.
+    /// Opens the request with this sequence. `tag` is the tag of the message.
     pub(super) fn started(&mut self, sequence: u64, tag: u32) {
-        self.pending.insert(sequence, tag);
+        self.pending.insert(sequence, Entry { tag, place: Place::Admission, is_given_up: false });
     }
 
-    /// Returns the tag of a message whose handler is running or waiting.
-    pub(super) fn tag(&self, sequence: u64) -> Option<u32> {
-        self.pending.get(&sequence).copied()
+    /// Returns the entry of an open request.
+    pub(super) fn entry(&mut self, sequence: u64) -> Option<&mut Entry> {
+        self.pending.get_mut(&sequence)
+    }
+
+    /// Returns the open requests.
+    pub(super) fn entries(&self) -> &BTreeMap<u64, Entry> {
+        &self.pending
     }
 
     /// Returns whether the router has given up this sequence.

@@ -1,0 +1,138 @@
+//! The interface between a cell and its region. No user can name its items, so they may grow. Some are `pub`, because a
+//! method of the public trait `EntityType` has them in its signature.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use super::{HandlerOutcome, HandlerTime, Progress, Undelivered};
+use crate::actor::scope::Held;
+use crate::actor::{ActorSystem, ByteTarget};
+use crate::base::{Callers, EntityId, RequestId};
+
+/// The parts that start a cell.
+pub struct CellParts {
+    pub(crate) id: EntityId,
+    /// The number of committed records of the entity.
+    pub(crate) version: u64,
+    /// The persistent fields, [encoded](crate::state::save); `None` if no record ever changed them.
+    pub(crate) state: Option<Bytes>,
+    /// The events after this state, grouped by record.
+    pub(crate) events: Vec<Bytes>,
+    pub(crate) host: Arc<dyn Host>,
+    /// The route to the entity itself.
+    pub(crate) route: Arc<dyn ByteTarget>,
+    pub(crate) system: ActorSystem,
+}
+
+/// A running cell.
+pub trait CellHandle: Send + Sync {
+    /// Puts a message into the mailbox. Unless it is `writable`, the cell takes only messages for `&self` handlers.
+    fn deliver(&self, delivery: Delivery<'_>, writable: bool) -> Result<(), Undelivered>;
+
+    /// Returns the place at which the cell learns of commits, released sends and cancelled deliveries.
+    fn progress(&self) -> &Progress;
+
+    /// Asks the cell to end after it has handled all deliveries. It reports [`Report::Gone`] or [`Report::Stays`].
+    fn passivate(&self);
+
+    /// Ends the cell after it has handled all deliveries, even if it has work of its own. It reports [`Report::Gone`].
+    fn finish(&self);
+
+    /// Stops the cell. The running handler is cancelled at its next await, and its effects are discarded.
+    fn stop(&self);
+
+    /// Returns the request whose handler holds a thread now. Quick handlers do not count.
+    fn holds_thread(&self) -> Option<RequestId>;
+}
+
+/// A message for a cell.
+pub struct Delivery<'a> {
+    pub(crate) request: RequestId,
+    pub(crate) tag: u32,
+    pub(crate) body: &'a [u8],
+    pub(crate) callers: Callers,
+}
+
+/// The region, as one of its cells sees it.
+pub(crate) trait Host: Send + Sync + 'static {
+    /// Takes the next report of the cell.
+    fn report(&self, report: Report);
+
+    /// Passes the reports on. The cell calls this when it lets other tasks run.
+    fn flush(&self) {}
+
+    /// Returns whether there is room for the reply to a request. If not, the cell postpones a handler that only reads.
+    fn has_room(&self, _request: RequestId) -> bool {
+        true
+    }
+
+    /// Returns whether the handler of a request should still run. The region [cancels](Progress::cancel) deliveries instead.
+    fn is_wanted(&self, _request: RequestId) -> bool {
+        true
+    }
+
+    /// Measures a handler that has ended.
+    fn measure(&self, _message: &'static str, _outcome: HandlerOutcome, _took: HandlerTime) {}
+
+    /// Notes that a handler still holds its thread after this time.
+    fn holds_thread(&self, _message: &'static str, _blocked: Duration) {}
+
+    /// Returns whether the handlers of a message have been quick so far.
+    fn is_quick(&self, _message: &'static str) -> bool {
+        false
+    }
+}
+
+/// News of a cell. Each delivery has one report, unless the cell is stopped.
+pub(crate) enum Report {
+    Handled(Handled),
+    /// There is no room for the reply. The handler has to run later, again if it has already run.
+    Postponed(RequestId),
+    /// The cell has ended, and takes no more messages.
+    Gone,
+    /// The cell was asked to end, but it has a running timer or future, or effects that are not released.
+    Stays,
+}
+
+/// The effects of a handler or a hook.
+pub(crate) struct Handled {
+    pub(crate) cause: Cause,
+    /// Set if it needs a record.
+    pub(crate) write: Option<Write>,
+    pub(crate) reply: Reply,
+    pub(crate) sends: Vec<Held>,
+}
+
+/// Why a handler or a hook runs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Cause {
+    Start,
+    Request(RequestId),
+}
+
+impl Cause {
+    pub(crate) fn request(self) -> Option<RequestId> {
+        if let Self::Request(request) = self { Some(request) } else { None }
+    }
+}
+
+/// The part of a record that the cell knows.
+pub(crate) struct Write {
+    /// The version of the entity after the record.
+    pub(crate) version: u64,
+    /// The changed persistent fields or the emitted events, encoded.
+    pub(crate) change: Option<Vec<u8>>,
+}
+
+/// The reply to a request.
+pub(crate) enum Reply {
+    /// There is no request.
+    None,
+    Value(Vec<u8>),
+    /// The handler has failed, and has changed nothing.
+    Failed,
+    /// The handler did not run, or its effects were discarded, for this reason.
+    Refused(String),
+}

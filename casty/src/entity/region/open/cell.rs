@@ -1,0 +1,145 @@
+//! The running cell of one entity, as its region sees it.
+
+use std::sync::Arc;
+
+use tokio::time::Instant;
+
+use super::sends::{HeldSends, Sends};
+use super::{Accepted, Started, Starting};
+use crate::actor::entity::{CellHandle, Delivery, Undelivered};
+use crate::actor::scope::Held;
+use crate::entity::meters::EntityMeters;
+use crate::entity::settings::EntityTypeSettings;
+
+/// A cell, and the work that it has not completed. It stops when this is dropped.
+pub(super) struct Cell {
+    handle: Arc<dyn CellHandle>,
+    meters: Arc<EntityMeters>,
+    settings: EntityTypeSettings,
+    sends: Sends,
+    has_on_stop: bool,
+    /// The number of deliveries so far.
+    delivered: u64,
+    /// The deliveries without a report.
+    unhandled: usize,
+    /// The completions that wait for a commit, a save or a read index.
+    incomplete: usize,
+    /// The number of the batch that holds the latest record; 0 if there is none.
+    last_batch: u64,
+    /// When the cell last got or handled a message.
+    last_used: Instant,
+}
+
+impl Cell {
+    pub(super) fn new(starting: &Starting, Started { handle, meters, settings }: Started, now: Instant) -> Self {
+        meters.started();
+        let (sends, has_on_stop) = (Sends::of(starting.entity_type, &starting.id), starting.run.has_on_stop());
+        let (delivered, unhandled, incomplete, last_batch) = Default::default();
+        Self {
+            handle,
+            meters,
+            settings,
+            sends,
+            has_on_stop,
+            delivered,
+            unhandled,
+            incomplete,
+            last_batch,
+            last_used: now,
+        }
+    }
+
+    pub(super) fn handle(&self) -> &Arc<dyn CellHandle> {
+        &self.handle
+    }
+
+    pub(super) fn settings(&self) -> &EntityTypeSettings {
+        &self.settings
+    }
+
+    pub(super) fn has_on_stop(&self) -> bool {
+        self.has_on_stop
+    }
+
+    pub(super) fn last_used(&self) -> Instant {
+        self.last_used
+    }
+
+    /// Returns the batch that has to be committed before a read may show the state of this cell.
+    pub(super) fn last_batch(&self) -> u64 {
+        self.last_batch
+    }
+
+    /// Passes a request to the cell. Returns the number of the delivery.
+    pub(super) fn deliver(
+        &mut self,
+        accepted: &mut Accepted,
+        writable: bool,
+        now: Instant,
+    ) -> Result<u64, Undelivered> {
+        let (request, callers) = (accepted.id(), accepted.request.callers.take());
+        let delivery = Delivery { request, tag: accepted.request.tag, body: &accepted.request.body, callers };
+        self.handle.deliver(delivery, writable)?;
+        self.meters.queued();
+        (self.delivered, self.unhandled, self.last_used) = (self.delivered + 1, self.unhandled + 1, now);
+        Ok(self.delivered)
+    }
+
+    /// Records the report about a delivery.
+    pub(super) fn handled(&mut self, now: Instant) {
+        (self.unhandled, self.last_used) = (self.unhandled - 1, now);
+        self.meters.taken();
+    }
+
+    /// Records that a completion begins to wait, and numbers its sends.
+    pub(super) fn expect(&mut self, sends: Vec<Held>) -> Option<HeldSends> {
+        self.incomplete += 1;
+        self.sends.number(sends)
+    }
+
+    pub(super) fn recorded_in(&mut self, batch: u64) {
+        self.last_batch = batch;
+    }
+
+    /// Records that a completion is safe. Returns the sends that may leave now, in the order of their handlers.
+    pub(super) fn complete(&mut self, version: Option<u64>, sends: Option<HeldSends>) -> Vec<HeldSends> {
+        self.incomplete -= 1;
+        version.into_iter().for_each(|version| self.handle.progress().commit(version));
+        sends.map_or_else(Vec::new, |sends| self.sends.release(sends))
+    }
+
+    /// Returns whether all results of the cell are safe, so that the next cell can start from the row.
+    pub(super) fn is_settled(&self) -> bool {
+        self.incomplete == 0
+    }
+
+    /// Asks the cell to end if it has handled all of its messages, its results are safe, and its sends have left. Otherwise the next cell
+    /// could start from an older state, or its sends could overtake those of this cell. Returns whether the cell was asked.
+    pub(super) fn passivate_if_idle(&self, is_crowded: bool) -> bool {
+        let has_sent = || self.handle.progress().has_come_to(0, self.sends.numbered());
+        let is_idle = self.unhandled == 0 && self.is_settled() && has_sent();
+        if is_idle {
+            self.meters.passivated(is_crowded);
+            self.handle.passivate();
+        }
+        is_idle
+    }
+
+    /// Takes the sends that are safe, but wait for earlier ones that never will be. Their handlers do not run again.
+    pub(super) fn take_safe_sends(&mut self) -> impl Iterator<Item = HeldSends> + use<> {
+        self.sends.take_ready()
+    }
+
+    /// Returns the number of deliveries without a report, and of completions that wait.
+    #[cfg(any(test, feature = "sim-core"))]
+    pub(super) fn work(&self) -> (usize, usize) {
+        (self.unhandled, self.incomplete)
+    }
+}
+
+impl Drop for Cell {
+    fn drop(&mut self) {
+        self.meters.ended(self.unhandled);
+        self.handle.stop();
+    }
+}

@@ -1,0 +1,266 @@
+//! One entry for each entity: its phase, its cell, the requests that wait for it, and the check whether it is idle.
+//!
+//! Only the region passes messages to cells, so it knows which cells are idle. It asks such a cell to end. Requests for the entity then
+//! wait until the cell has ended, or has refused to.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::cell::Cell;
+use super::{Accepted, CellKey};
+use crate::base::{EntityId, StableMap};
+use crate::entity::region::LiveEntities;
+
+/// The most requests that wait for one entity while it is loaded, leaves memory, or starts on the next leader.
+const WAITING_MAX: usize = 65_536;
+
+/// The most cells that are checked in a row, so that requests do not have to wait for long.
+const LOOKS_MAX: usize = 10_000;
+
+/// The most cells that are checked for each one that has to end because the node has too many. Many cells at the front
+/// of the queue may have been used since they were queued.
+const CHECKS_PER_END: usize = 8;
+
+/// How many cells are asked to end for each new one, if the node has too many.
+const ENDS_PER_START: usize = 2;
+
+/// The shortest delay before a cell is checked again that was busy or has refused to end.
+const LOOK_AGAIN_AFTER: Duration = Duration::from_secs(1);
+
+/// The life of an entity. Its requests wait in every phase but [`Running`](Self::Running).
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Phase {
+    /// It has no cell yet.
+    Loading,
+    /// It gets no cell, because this node hands the group over.
+    HeldForNextLeader,
+    Running,
+    /// The cell was idle, and may end or stay.
+    AskedToEnd,
+    /// The cell ends after the messages that it has, because another node takes over.
+    Finishing,
+    /// The cell has ended. The next one has to start from its records, so it waits until they are safe.
+    Settling,
+}
+
+/// The entities of an open region.
+pub(super) struct Cells {
+    live: Arc<LiveEntities>,
+    keys: StableMap<(u32, EntityId), CellKey>,
+    entities: StableMap<CellKey, Entity>,
+    next: CellKey,
+    /// The number of cells that have an `on_stop`.
+    with_on_stop: usize,
+    /// The cells that may leave memory, by the time of their next check.
+    checks: BTreeSet<(Instant, CellKey)>,
+}
+
+/// One entity.
+pub(super) struct Entity {
+    entity_type: u32,
+    id: EntityId,
+    phase: Phase,
+    waiting: Vec<Accepted>,
+    cell: Option<Cell>,
+    /// The time of its entry in `checks`, if it has one.
+    check_at: Option<Instant>,
+    /// The cell has refused to end. It is not asked again before this time, even if the node has too many entities.
+    stays_until: Option<Instant>,
+}
+
+impl Cells {
+    /// Creates an empty collection. Its cells count towards the live entities of the node.
+    pub(super) fn new(live: Arc<LiveEntities>) -> Self {
+        Self {
+            live,
+            keys: StableMap::default(),
+            entities: StableMap::default(),
+            next: 0,
+            with_on_stop: 0,
+            checks: BTreeSet::new(),
+        }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.entities.is_empty()
+    }
+
+    /// Returns whether any cell has an `on_stop`.
+    pub(super) fn has_on_stop(&self) -> bool {
+        self.with_on_stop > 0
+    }
+
+    pub(super) fn find(&self, entity_type: u32, id: &EntityId) -> Option<CellKey> {
+        self.keys.get(&(entity_type, id.clone())).copied()
+    }
+
+    pub(super) fn get(&mut self, key: CellKey) -> Option<&mut Entity> {
+        self.entities.get_mut(&key)
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = (CellKey, &Entity)> {
+        self.entities.iter().map(|(key, entity)| (*key, entity))
+    }
+
+    /// Adds an entity without a cell.
+    pub(super) fn add(&mut self, entity_type: u32, id: EntityId, phase: Phase) -> CellKey {
+        self.next += 1;
+        self.keys.insert((entity_type, id.clone()), self.next);
+        let (waiting, cell, check_at, stays_until) = Default::default();
+        self.entities.insert(self.next, Entity { entity_type, id, phase, waiting, cell, check_at, stays_until });
+        self.next
+    }
+
+    /// Gives an entity its cell, and returns the requests that have waited. A cell that `stays` does not leave memory when it is idle.
+    pub(super) fn start(&mut self, key: CellKey, cell: Cell, stays: bool, now: Instant) -> Vec<Accepted> {
+        // The new cell has no check yet, so that it can handle its first request before it may end.
+        if self.live.is_full() {
+            self.make_room(ENDS_PER_START, now);
+        }
+        let Some(entity) = self.entities.get_mut(&key) else { return Vec::new() };
+        self.live.add();
+        self.with_on_stop += usize::from(cell.has_on_stop());
+        entity.check_at = now.checked_add(cell.settings().passivate_after()).filter(|_| !stays);
+        self.checks.extend(entity.check_at.map(|at| (at, key)));
+        (entity.cell, entity.phase) = (Some(cell), Phase::Running);
+        std::mem::take(&mut entity.waiting)
+    }
+
+    /// Handles a cell that has refused to end, and returns the requests that have waited. A cell that has to finish does so all the same.
+    pub(super) fn keep(&mut self, key: CellKey, now: Instant) -> Vec<Accepted> {
+        let Some(entity) = self.entities.get_mut(&key).filter(|it| it.phase == Phase::AskedToEnd) else {
+            return Vec::new();
+        };
+        let after = entity.cell.as_ref().map_or(Duration::ZERO, |cell| cell.settings().passivate_after());
+        (entity.phase, entity.stays_until) = (Phase::Running, Some(now + LOOK_AGAIN_AFTER));
+        entity.check_at = now.checked_add(after.max(LOOK_AGAIN_AFTER));
+        self.checks.extend(entity.check_at.map(|at| (at, key)));
+        std::mem::take(&mut entity.waiting)
+    }
+
+    /// Removes an entity. Returns the requests that have waited, and its cell.
+    pub(super) fn remove(&mut self, key: CellKey) -> (Vec<Accepted>, Option<Cell>) {
+        let Some(Entity { entity_type, id, waiting, cell, check_at, .. }) = self.entities.remove(&key) else {
+            return (Vec::new(), None);
+        };
+        self.keys.remove(&(entity_type, id));
+        check_at.map(|at| self.checks.remove(&(at, key)));
+        self.live.sub(usize::from(cell.is_some()));
+        self.with_on_stop -= usize::from(cell.as_ref().is_some_and(Cell::has_on_stop));
+        (waiting, cell)
+    }
+
+    /// Ends the cells that have an `on_stop`, after the messages that they have.
+    pub(super) fn finish_those_with_on_stop(&mut self) {
+        for entity in self.entities.values_mut().filter(|it| matches!(it.phase, Phase::Running | Phase::AskedToEnd)) {
+            if let Some(cell) = entity.cell.as_ref().filter(|cell| cell.has_on_stop()) {
+                cell.handle().finish();
+                entity.phase = Phase::Finishing;
+            }
+        }
+    }
+
+    /// Asks cells to end that have been idle for their configured time. Asks more of them if the node has too many.
+    pub(super) fn passivate(&mut self, now: Instant) {
+        for _ in 0..LOOKS_MAX {
+            if self.checks.first().is_none_or(|(at, _)| *at > now) {
+                break;
+            }
+            self.check_first(now, false);
+        }
+        self.make_room(self.live.excess(self.entities.len()), now);
+    }
+
+    fn make_room(&mut self, wanted: usize, now: Instant) {
+        let mut asked = 0;
+        for _ in 0..wanted.saturating_mul(CHECKS_PER_END).min(LOOKS_MAX) {
+            if asked == wanted || self.checks.is_empty() {
+                return;
+            }
+            asked += usize::from(self.check_first(now, true) == Some(Phase::AskedToEnd));
+        }
+    }
+
+    /// Checks the first cell in the queue, and asks it to end if it has been idle for its configured time. If the node has too many
+    /// entities (`hurry`), it is enough that the cell was not used since its check was scheduled. Returns the new phase of a running cell.
+    fn check_first(&mut self, now: Instant, hurry: bool) -> Option<Phase> {
+        let (at, key) = self.checks.pop_first()?;
+        let entity = self.entities.get_mut(&key)?;
+        entity.check_at = None;
+        let cell = entity.cell.as_ref().filter(|_| entity.phase == Phase::Running)?;
+        let after = cell.settings().passivate_after();
+        let due = cell.last_used().checked_add(after)?;
+        if due > now && !(hurry && due <= at) {
+            entity.check_at = Some(due);
+        } else if entity.stays_until.is_none_or(|until| until <= now) && cell.passivate_if_idle(due > now) {
+            entity.phase = Phase::AskedToEnd;
+        } else {
+            entity.check_at = now.checked_add(after.max(LOOK_AGAIN_AFTER));
+        }
+        self.checks.extend(entity.check_at.map(|at| (at, key)));
+        Some(entity.phase)
+    }
+
+    /// Removes all entities, and returns their cells.
+    pub(super) fn take_all(&mut self) -> Vec<Cell> {
+        (self.keys, self.checks, self.with_on_stop) = Default::default();
+        let cells: Vec<_> = self.entities.drain().filter_map(|(_, entity)| entity.cell).collect();
+        self.live.sub(cells.len());
+        cells
+    }
+}
+
+impl Drop for Cells {
+    fn drop(&mut self) {
+        self.take_all();
+    }
+}
+
+impl Entity {
+    pub(super) fn id(&self) -> &EntityId {
+        &self.id
+    }
+
+    pub(super) fn phase(&self) -> Phase {
+        self.phase
+    }
+
+    pub(super) fn cell(&self) -> Option<&Cell> {
+        self.cell.as_ref()
+    }
+
+    /// Returns the cell, with the type and the id of the entity.
+    pub(super) fn live(&mut self) -> Option<(&mut Cell, u32, &EntityId)> {
+        Some((self.cell.as_mut()?, self.entity_type, &self.id))
+    }
+
+    /// Queues a request. Returns `false` if too many are waiting.
+    pub(super) fn queue(&mut self, accepted: Accepted) -> bool {
+        let has_room = self.waiting.len() < WAITING_MAX;
+        self.waiting.extend(has_room.then_some(accepted));
+        has_room
+    }
+
+    /// Records that a loaded entity starts on the next leader.
+    pub(super) fn hold(&mut self) {
+        self.phase = Phase::HeldForNextLeader;
+    }
+
+    /// Records that the cell has ended.
+    pub(super) fn ended(&mut self) {
+        self.phase = Phase::Settling;
+    }
+
+    /// Returns whether the cell has ended and all its results are safe.
+    pub(super) fn is_over(&self) -> bool {
+        self.phase == Phase::Settling && self.cell.as_ref().is_some_and(Cell::is_settled)
+    }
+
+    #[cfg(any(test, feature = "sim-core"))]
+    pub(super) fn waiting(&self) -> &[Accepted] {
+        &self.waiting
+    }
+}

@@ -1,0 +1,113 @@
+//! Collects records into batches that share a log entry.
+
+use std::collections::VecDeque;
+
+use bytes::Bytes;
+
+use super::sends::HeldSends;
+use super::{Change, Completion};
+use crate::actor::entity::{EFFECT_BYTES_MAX, SNAPSHOT_BYTES_MAX};
+use crate::codec::{EncodeError, encode_into};
+use crate::entity::table::{BatchOutcome, encode_batch_header};
+use crate::raft::COMMAND_BYTES_MAX;
+
+/// A batch of at least this many bytes takes no more records.
+const BATCH_BYTES_MAX: usize = 4 << 20;
+
+/// The largest record that shares a log entry with others, in bytes.
+const RECORD_BYTES_MAX: usize = EFFECT_BYTES_MAX + HEADERS_BYTES_MAX;
+
+/// The most bytes that a record and its log entry take in addition to state, reply and id.
+const HEADERS_BYTES_MAX: usize = 64 << 10;
+
+// A batch fits into one log entry, even if its last record begins just below the limit.
+const _: () = assert!(BATCH_BYTES_MAX + RECORD_BYTES_MAX < COMMAND_BYTES_MAX);
+const _: () = assert!(SNAPSHOT_BYTES_MAX + HEADERS_BYTES_MAX <= COMMAND_BYTES_MAX);
+
+/// The batches that are not proposed yet. They collect records while an earlier one is being committed, so under load they get larger
+/// instead of more frequent.
+#[derive(Default)]
+pub(super) struct Log {
+    /// New records go into the last batch. The others are full.
+    batches: VecDeque<Batch>,
+    /// The number of the last batch that was begun.
+    begun: u64,
+    /// The number of the last committed batch.
+    committed: u64,
+}
+
+/// The records of one log entry.
+pub(crate) struct Batch {
+    /// The first batch after the region has opened is number 1.
+    number: u64,
+    bytes: Vec<u8>,
+    command: Option<Bytes>,
+    /// One for each record.
+    completions: Vec<Completion>,
+}
+
+impl Log {
+    /// Adds a record, and returns the number of its batch. No record is added if this fails.
+    pub(super) fn push(&mut self, change: &Change<'_>, completion: Completion) -> Result<u64, EncodeError> {
+        // A large snapshot gets a batch of its own.
+        let is_small = change.change.is_none_or(|change| change.len() <= EFFECT_BYTES_MAX);
+        if let Some(batch) = self.batches.back_mut().filter(|batch| is_small && batch.bytes.len() < BATCH_BYTES_MAX) {
+            return batch.push(change, completion, RECORD_BYTES_MAX);
+        }
+        let mut batch = Batch { number: self.begun + 1, bytes: Vec::new(), command: None, completions: Vec::new() };
+        encode_batch_header(&mut batch.bytes);
+        self.begun = batch.push(change, completion, COMMAND_BYTES_MAX - batch.bytes.len())?;
+        self.batches.push_back(batch);
+        Ok(self.begun)
+    }
+
+    /// Returns the batch to propose next.
+    pub(super) fn next(&mut self) -> Option<Batch> {
+        self.batches.pop_front()
+    }
+
+    /// Records that a batch is committed, and returns its completions.
+    pub(super) fn commit(&mut self, batch: Batch) -> Vec<Completion> {
+        self.committed = batch.number;
+        batch.completions
+    }
+
+    /// Returns the number of the last committed batch.
+    pub(super) fn committed(&self) -> u64 {
+        self.committed
+    }
+
+    #[cfg(any(test, feature = "sim-core"))]
+    pub(super) fn completions<'a>(&'a self, proposed: Option<&'a Batch>) -> impl Iterator<Item = &'a Completion> {
+        proposed.into_iter().chain(&self.batches).flat_map(|batch| &batch.completions)
+    }
+}
+
+impl Batch {
+    fn push(&mut self, change: &Change<'_>, completion: Completion, max: usize) -> Result<u64, EncodeError> {
+        let before = self.bytes.len();
+        let mut written = encode_into(&completion.record(change), &mut self.bytes);
+        let bytes = self.bytes.len() - before;
+        if written.is_ok() && bytes > max {
+            let why =
+                format!("its state and reply take {bytes} bytes, and {max} are allowed; keep less state in one entity");
+            written = Err(EncodeError::new("record of an entity", why));
+        }
+        written.inspect_err(|_| self.bytes.truncate(before))?;
+        self.completions.push(completion);
+        Ok(self.number)
+    }
+
+    /// Returns the log entry.
+    pub(crate) fn command(&mut self) -> Bytes {
+        self.command.get_or_insert_with(|| std::mem::take(&mut self.bytes).into()).clone()
+    }
+
+    /// Returns the sends of the records that were applied.
+    pub(crate) fn sends_of_applied(self, outcome: &BatchOutcome) -> impl Iterator<Item = HeldSends> {
+        (0..)
+            .zip(self.completions)
+            .filter(|(position, _)| outcome.has_applied(*position))
+            .filter_map(|(_, it)| it.sends)
+    }
+}

@@ -1,0 +1,494 @@
+//! The core of a region: its state in one epoch, without I/O and without a clock.
+//!
+//! A message takes one way: [`sessions`] → [`cells`] → handler → [`log`] or [`external`] → [`reads`], if needed → `complete`. The parts
+//! return values and never call each other. Only this file moves requests between them.
+
+mod cell;
+mod cells;
+#[cfg(any(test, feature = "sim-core"))]
+mod check;
+mod external;
+mod intake;
+mod log;
+mod reads;
+mod reasons;
+mod sends;
+mod sessions;
+#[cfg(test)]
+mod tests;
+mod types;
+
+use std::collections::BTreeSet;
+
+use tokio::time::Instant;
+
+use self::cell::Cell;
+use self::cells::{Cells, Phase};
+use self::external::{External, Step};
+pub(super) use self::log::Batch;
+use self::log::Log;
+use self::reads::Reads;
+pub(super) use self::sends::HeldSends;
+use self::sessions::{Admitted, Sessions};
+use self::types::{Accepted, Answer, Change, Completion, Location, Place};
+pub(super) use self::types::{CellKey, Input, Loaded, Opening, Outbox, Ready, Save, Started, Starting, Surroundings};
+use super::replies::Charge;
+use super::search::LeaderSearch;
+use crate::actor::entity::{Handled, Reply, Report};
+use crate::base::{BoxError, Caller, EntityId, NodeKey, label, line};
+use crate::codec::fields::version_of;
+use crate::codec::tag;
+use crate::entity::external::SaveError;
+use crate::entity::protocol::Outcome;
+use crate::entity::shard::{group_of, shard_of, slot_of};
+use crate::entity::table::Row;
+use crate::entity::types::TypeStatus;
+use crate::raft::LeaderId;
+use crate::storage::EntityKey;
+
+/// A region in one epoch. All of its state ends with it.
+pub(super) struct OpenRegion {
+    opening: Opening,
+    node: Box<dyn Surroundings>,
+    sessions: Sessions,
+    cells: Cells,
+    log: Log,
+    external: External,
+    reads: Reads,
+    /// The recent hand-overs because this node cannot run an entity.
+    search: LeaderSearch,
+    /// Whether this node hands the group over.
+    is_leaving: bool,
+}
+
+/// Why an entity gets no cell.
+enum NoCell {
+    /// Its requests are refused for this reason.
+    Refused(String),
+    /// The declaration of its type reaches this node soon, or another node will lead. Routers send the requests again.
+    Later,
+}
+
+impl OpenRegion {
+    pub(super) fn new(opening: Opening, search: LeaderSearch, node: Box<dyn Surroundings>) -> Self {
+        let (sessions, cells) = (Sessions::new(&opening), Cells::new(opening.live.clone()));
+        let (log, external, reads) = Default::default();
+        Self { opening, node, sessions, cells, log, external, reads, search, is_leaving: false }
+    }
+
+    pub(super) fn leader(&self) -> LeaderId {
+        self.opening.leader
+    }
+
+    pub(super) fn has_entities(&self) -> bool {
+        !self.cells.is_empty()
+    }
+
+    /// Returns whether the entities with an `on_stop` have ended after a pause.
+    pub(super) fn is_paused(&self) -> bool {
+        self.is_leaving && !self.cells.has_on_stop()
+    }
+
+    /// Returns the origins whose answers the table or the rows of running entities keep.
+    pub(super) fn origins(&self) -> BTreeSet<NodeKey> {
+        let mut origins = self.sessions.origins();
+        origins.extend(self.external.origins().filter(|origin| !self.sessions.is_expired(*origin)));
+        origins
+    }
+
+    /// Takes one input.
+    pub(super) fn handle(&mut self, now: Instant, input: Input, ready: &mut Ready) {
+        match input {
+            Input::Frame(from, frame) => {
+                match self.sessions.frame(from, frame, self.node.types(), &mut ready.answers) {
+                    Some(Admitted::Request(accepted)) => self.run(now, accepted, ready),
+                    Some(Admitted::GivenUp(key, delivery)) => {
+                        self.cells
+                            .get(key)
+                            .and_then(|it| it.cell())
+                            .inspect(|cell| cell.handle().progress().cancel(delivery));
+                    }
+                    None => {}
+                }
+            }
+            Input::Cell(key, report, charge) => self.report(now, key, report, charge, ready),
+            Input::Loaded(starting, loaded) => self.loaded(now, &starting, loaded, ready),
+            Input::Committed(batch) => {
+                self.log.commit(batch).into_iter().for_each(|completion| self.complete(now, completion, ready));
+                self.reads.committed(self.log.committed());
+            }
+            Input::Saved(key, Ok(())) => self.external.saved(key).into_iter().for_each(|it| self.reads.push(it, 0, 0)),
+            Input::Saved(key, Err(why)) => self.stop_unsaved(now, key, &why, ready),
+            Input::Confirmed(leads) => self.reads.ended(leads).into_iter().for_each(|it| self.complete(now, it, ready)),
+            Input::PeerLost(peer) => self.sessions.peer_lost(peer),
+            Input::Dropped(messages) => messages.iter().for_each(|message| self.sessions.dropped(message)),
+            Input::Expire(origin) => self.sessions.expire(origin),
+            Input::Pause => self.pause(ready),
+            Input::Resume => self.resume(now, ready),
+            Input::Passivate => self.cells.passivate(now),
+            Input::StartSingletons => self.start_singletons(now, ready),
+        }
+    }
+
+    /// Lists the work that the inputs of a turn share.
+    pub(super) fn end_turn(&mut self, now: Instant, can_propose: bool, ready: &mut Ready) {
+        for accepted in self.sessions.admit(self.node.types(), &mut ready.answers) {
+            self.run(now, accepted, ready);
+        }
+        for key in self.external.take_touched() {
+            let Some(stored) = self.external.get(key) else { continue };
+            stored.prune(|session| self.sessions.floor(session), |origin| self.sessions.is_expired(origin));
+            match stored.next(key) {
+                Some(Step::Save(save)) => ready.saves.push(save),
+                Some(Step::Saved(reads)) => reads.into_iter().for_each(|read| self.reads.push(read, 0, 0)),
+                Some(Step::Failed(why)) => self.stop_unsaved(now, key, &why, ready),
+                None => {}
+            }
+        }
+        ready.confirm = self.reads.begin().then_some(self.opening.leader);
+        ready.proposal = if can_propose { self.log.next() } else { None };
+    }
+
+    /// Stops all cells, and releases the sends that are safe. Returns the search for the next epoch.
+    pub(super) fn close(mut self, ready: &mut Ready) -> LeaderSearch {
+        let sends = self.cells.take_all().into_iter().flat_map(|mut cell| cell.take_safe_sends());
+        ready.sends.extend(sends.map(|sends| (sends, None)));
+        self.search
+    }
+
+    /// Passes a request to the cell of its entity, or lets it wait for one.
+    fn run(&mut self, now: Instant, mut accepted: Accepted, ready: &mut Ready) {
+        let (id, entity) = (accepted.id(), &accepted.request.entity);
+        let (entity_type, callers) = (id.session.entity_type, accepted.request.callers.as_deref().unwrap_or_default());
+        let is_called = |it: &Caller| it.request.session.entity_type == entity_type && it.entity == *entity;
+        // If a handler of the entity waits for this answer, neither would ever continue.
+        if let Some(first) = callers.iter().position(|it| is_called(it) && self.sessions.is_open(it.request)) {
+            return self.sessions.finish(id, reasons::cycle(&callers[first..], self.node.types()), &mut ready.answers);
+        }
+        let found = self.cells.find(entity_type, entity);
+        let key = match found.map_or_else(|| self.activate(now, entity_type, id.session.shard, entity, ready), Ok) {
+            Ok(key) => key,
+            Err(why) => return self.refuse([accepted], &why, ready),
+        };
+        let Some(entity) = self.cells.get(key) else { return };
+        let runs = entity.phase() == Phase::Running;
+        let Some((cell, ..)) = entity.live().filter(|_| runs) else {
+            return match entity.queue(accepted) {
+                true => _ = self.sessions.place(id, Place::Queue),
+                false => self.sessions.finish(id, Outcome::Full, &mut ready.answers),
+            };
+        };
+        let mut stored = self.external.get(key);
+        if let Some(outcome) = stored.as_ref().and_then(|stored| stored.recorded(id)) {
+            // The answer reveals a saved change. So it waits for a read index, like the reply of a read.
+            let (answer, sends) = (Some(Answer { id, outcome, sent_in: None }), cell.expect(Vec::new()));
+            self.sessions.place(id, Place::Completion);
+            return drop(self.external.push(None, Completion { cell: key, version: None, answer, sends }));
+        }
+        if let Some(stored) = stored.as_mut().filter(|stored| stored.is_full()) {
+            stored.prune(|session| self.sessions.floor(session), |origin| self.sessions.is_expired(origin));
+            if stored.is_full() {
+                return self.sessions.finish(id, Outcome::Full, &mut ready.answers);
+            }
+        }
+        match cell.deliver(&mut accepted, stored.is_some() || !self.node.is_full(), now) {
+            Ok(delivery) if self.sessions.place(id, Place::Cell(key, delivery)) => {
+                cell.handle().progress().cancel(delivery)
+            }
+            Ok(_) => {}
+            Err(why) => {
+                self.sessions.finish(id, reasons::undelivered(why, &accepted, &self.opening.node), &mut ready.answers)
+            }
+        }
+    }
+
+    /// Runs requests that have waited.
+    fn run_all(&mut self, now: Instant, waiting: Vec<Accepted>, ready: &mut Ready) {
+        for accepted in waiting {
+            if self.sessions.resumes(accepted.id(), &mut ready.answers) {
+                self.run(now, accepted, ready);
+            }
+        }
+    }
+
+    fn refuse(&mut self, requests: impl IntoIterator<Item = Accepted>, why: &NoCell, ready: &mut Ready) {
+        for id in requests.into_iter().map(|accepted| accepted.id()) {
+            match why {
+                NoCell::Refused(reason) => {
+                    self.sessions.finish(id, Outcome::Unavailable(reason.clone()), &mut ready.answers)
+                }
+                NoCell::Later => self.sessions.resend(id, &mut ready.answers),
+            }
+        }
+    }
+
+    /// Adds an entity, and begins to load it unless it starts on the next leader.
+    fn activate(
+        &mut self,
+        now: Instant,
+        entity_type: u32,
+        shard: u32,
+        id: &EntityId,
+        ready: &mut Ready,
+    ) -> Result<CellKey, NoCell> {
+        let (name, run, store, is_singleton, shards) = match self.node.status(entity_type) {
+            TypeStatus::Known { name, run, store, single, shards } => (name, run, store, single, shards),
+            TypeStatus::Undeclared => return Err(NoCell::Later),
+            TypeStatus::Missing { name, why } => {
+                let why = format!("node {} cannot run the entity type `{name}`: {why}", self.opening.node);
+                self.leave_to_another(now, why, ready)?;
+                return Ok(self.cells.add(entity_type, id.clone(), Phase::HeldForNextLeader));
+            }
+        };
+        // A client may have found the type in an earlier cluster of the same nodes.
+        if shard_of(id.as_str(), shards) != shard || !self.has_shard(&name, shard) {
+            return Err(NoCell::Refused(format!(
+                "the entity type `{}` now has {shards} shards; look it up again",
+                label(&name)
+            )));
+        }
+        if self.is_leaving && run.has_on_stop() {
+            return Ok(self.cells.add(entity_type, id.clone(), Phase::HeldForNextLeader));
+        }
+        let key = self.cells.add(entity_type, id.clone(), Phase::Loading);
+        let in_store =
+            |store| Location { store, key: EntityKey { entity_type: name.as_str().into(), id: id.clone() } }.into();
+        let (location, id) = (store.map(in_store), id.clone());
+        ready.loads.push(Box::new(Starting { key, entity_type, shard, id, name, run, is_singleton, location }));
+        Ok(key)
+    }
+
+    fn has_shard(&self, name: &str, shard: u32) -> bool {
+        group_of(slot_of(name, shard), self.opening.groups) == self.opening.group
+    }
+
+    fn loaded(&mut self, now: Instant, starting: &Starting, loaded: Loaded, ready: &mut Ready) {
+        let (key, mut stored) = (starting.key, None);
+        let started = match loaded {
+            Loaded::Row(row) => self.start_cell(now, starting, row, ready),
+            Loaded::External(loaded) => self.start_cell(now, starting, stored.insert(*loaded).1.row().clone(), ready),
+            Loaded::Failed(reason) => Err(NoCell::Refused(reason)),
+            Loaded::Unreadable => Err(NoCell::Later),
+        };
+        match started {
+            Ok(Some(cell)) => {
+                starting
+                    .location
+                    .clone()
+                    .zip(stored)
+                    .into_iter()
+                    .for_each(|(at, row)| self.external.insert(key, at, row));
+                let waiting = self.cells.start(key, cell, starting.is_singleton, now);
+                self.run_all(now, waiting, ready);
+            }
+            Ok(None) => self.cells.get(key).into_iter().for_each(|entity| entity.hold()),
+            Err(why) => {
+                match &why {
+                    NoCell::Refused(reason) if starting.location.is_some() => {
+                        tracing::warn!(reason = %line(&reason), "cannot load an entity");
+                    }
+                    NoCell::Refused(reason) if starting.is_singleton => warn_of_singleton(&starting.name, reason),
+                    NoCell::Refused(_) | NoCell::Later => {}
+                }
+                let (waiting, _) = self.cells.remove(key);
+                self.refuse(waiting, &why, ready);
+            }
+        }
+    }
+
+    /// Starts a cell from its row. Returns `None` if the entity starts on the next leader.
+    fn start_cell(
+        &mut self,
+        now: Instant,
+        starting: &Starting,
+        row: Row,
+        ready: &mut Ready,
+    ) -> Result<Option<Cell>, NoCell> {
+        let Starting { key, id, name, run, .. } = starting;
+        if row.state.as_deref().and_then(version_of) > Some(run.layout().map_or(u32::MAX, |layout| layout.version)) {
+            let node = &self.opening.node;
+            let why = format!(
+                "node {node} cannot run `{name}/{id}`: its program is older than the one that last changed the entity; update the node"
+            );
+            return self.leave_to_another(now, why, ready).map(|()| None);
+        }
+        if self.is_leaving && run.has_on_stop() {
+            return Ok(None);
+        }
+        let failed = |error| NoCell::Refused(format!("cannot start `{name}/{}`: {}", label(&id), line(&error)));
+        self.node.start(*key, starting, row).map(|started| Some(Cell::new(starting, started, now))).map_err(failed)
+    }
+
+    /// Hands the group over, because this node cannot run an entity. Fails if no other node can lead, or the others have just had their turn.
+    fn leave_to_another(&mut self, now: Instant, why: String, ready: &mut Ready) -> Result<(), NoCell> {
+        if !self.is_leaving {
+            let next = self.search.attempt(self.opening.leader.node, &self.node.other_voters(), now);
+            (ready.hand_over, self.is_leaving) = (Some(next.ok_or(NoCell::Refused(why))?), true);
+        }
+        Ok(())
+    }
+
+    /// Starts the singletons of the group that are not running.
+    fn start_singletons(&mut self, now: Instant, ready: &mut Ready) {
+        for name in self.node.types().singletons() {
+            let (id, entity_type) = (EntityId::from(name.as_str()), tag(&name));
+            if self.has_shard(&name, 0)
+                && self.cells.find(entity_type, &id).is_none()
+                && let Err(NoCell::Refused(reason)) = self.activate(now, entity_type, 0, &id, ready)
+            {
+                warn_of_singleton(&name, &reason);
+            }
+        }
+    }
+
+    fn report(&mut self, now: Instant, key: CellKey, report: Report, charge: Option<Charge>, ready: &mut Ready) {
+        // Reports of a cell that was stopped are ignored.
+        let Some(entity) = self.cells.get(key) else { return };
+        match report {
+            Report::Handled(handled) => self.handled(now, key, handled, charge, ready),
+            Report::Postponed(id) => {
+                entity.live().into_iter().for_each(|(cell, ..)| cell.handled(now));
+                self.sessions.postpone(id, &mut ready.answers);
+            }
+            Report::Gone => {
+                entity.ended();
+                if entity.is_over() {
+                    self.replace(now, key, ready);
+                }
+            }
+            Report::Stays => {
+                let waiting = self.cells.keep(key, now);
+                self.run_all(now, waiting, ready);
+            }
+        }
+    }
+
+    /// Passes the result of a handler or hook to the part in which it waits until it is safe.
+    fn handled(&mut self, now: Instant, key: CellKey, handled: Handled, charge: Option<Charge>, ready: &mut Ready) {
+        let Some((cell, entity_type, entity)) = self.cells.get(key).and_then(|entity| entity.live()) else { return };
+        let Handled { cause, write, reply, sends } = handled;
+        let (request, is_external) = (cause.request(), self.external.get(key).is_some());
+        // Changes in an external store are always saved first.
+        let is_early = !is_external && cell.settings().answers_early();
+        let session = request.inspect(|_| cell.handled(now)).and_then(|id| self.sessions.handled(id, charge));
+        let is_safe = matches!(reply, Reply::Refused(_)) || is_early && write.is_none() && sends.is_empty();
+        let outcome = reasons::outcome_of(reply);
+        if let Some(id) = request.filter(|_| is_safe) {
+            return self.sessions.finish(id, outcome, &mut ready.answers);
+        }
+        // The request stays open. Until the record is committed, no replica can tell that it was answered.
+        let sent_in = session.filter(|_| is_early && write.is_some()).map(|(_, counter)| counter);
+        let early = request.zip(sent_in).map(|(id, _)| (id, outcome.clone()));
+        let (answer, version) =
+            (request.map(|id| Answer { id, outcome, sent_in }), write.as_ref().map(|it| it.version));
+        let completion = Completion { cell: key, version, answer, sends: cell.expect(sends) };
+        let (entity, floor) = (entity.as_str(), session.map_or(0, |(floor, _)| floor));
+        let change = write.as_ref().map(|it| Change {
+            entity_type,
+            entity,
+            version: it.version,
+            floor,
+            change: it.change.as_deref(),
+        });
+        let pushed = match (is_external, &change) {
+            (true, change) => self.external.push(change.as_ref(), completion),
+            (false, Some(change)) => {
+                self.log.push(change, completion).map(|batch| cell.recorded_in(batch)).map_err(BoxError::from)
+            }
+            (false, None) => return self.reads.push(completion, cell.last_batch(), self.log.committed()),
+        };
+        if let Err(error) = pushed {
+            // The cell has a change that cannot be committed. Only a restart from the committed state corrects it.
+            tracing::error!(entity = %label(&entity), error = %line(&error), "cannot commit a change; the region reopens");
+            ready.must_close = true;
+            let outcome = Outcome::Unavailable(format!("cannot commit the change: {error}"));
+            request.into_iter().for_each(|id| self.sessions.finish(id, outcome.clone(), &mut ready.answers));
+        } else if let Some((id, outcome)) = early {
+            self.sessions.answer(id, outcome, &mut ready.answers);
+        }
+    }
+
+    /// Releases a result that is safe.
+    fn complete(&mut self, now: Instant, completion: Completion, ready: &mut Ready) {
+        let Completion { cell: key, version, answer, sends } = completion;
+        answer.into_iter().for_each(|answer| self.sessions.complete(answer, &mut ready.answers));
+        let Some(entity) = self.cells.get(key) else { return ready.sends.extend(sends.map(|sends| (sends, None))) };
+        if let Some((cell, ..)) = entity.live() {
+            ready
+                .sends
+                .extend(cell.complete(version, sends).into_iter().map(|sends| (sends, Some(cell.handle().clone()))));
+        }
+        if entity.is_over() {
+            self.replace(now, key, ready);
+        }
+    }
+
+    /// Removes an entity. The requests that have waited for it start it again.
+    fn replace(&mut self, now: Instant, key: CellKey, ready: &mut Ready) {
+        self.external.remove(key);
+        let (waiting, _) = self.cells.remove(key);
+        self.run_all(now, waiting, ready);
+    }
+
+    /// Stops a cell whose row was not saved, because its state is ahead of the store. The next request loads the entity again.
+    fn stop_unsaved(&mut self, now: Instant, key: CellKey, why: &SaveError, ready: &mut Ready) {
+        let Some((at, saving, later)) = self.external.remove(key) else { return };
+        tracing::warn!(entity = %label(&at.key), store = %label(&at.store.name), why = %line(&format_args!("{why:?}")), "cannot save an entity; it restarts from its store");
+        let (waiting, cell) = self.cells.remove(key);
+        ready.sends.extend(cell.into_iter().flat_map(|mut cell| cell.take_safe_sends()).map(|sends| (sends, None)));
+        let in_cell =
+            self.sessions.requests().filter(|(_, place, _)| matches!(place, Place::Cell(of, _) if *of == key));
+        let unsaved = later.iter().filter_map(Completion::request).chain(in_cell.map(|(id, ..)| id));
+        let unsaved = unsaved.chain(waiting.iter().map(Accepted::id)).map(|id| (id, false));
+        let in_save =
+            saving.iter().filter_map(|completion| Some((completion.request()?, completion.version.is_some())));
+        for (id, may_be_saved) in in_save.chain(unsaved).collect::<Vec<_>>() {
+            match why {
+                SaveError::Conflict => self.sessions.resend(id, &mut ready.answers),
+                SaveError::Unknown(reason) if may_be_saved => {
+                    self.sessions.finish(id, Outcome::Unknown(reason.clone()), &mut ready.answers)
+                }
+                SaveError::Unknown(reason) | SaveError::Unavailable(reason) => {
+                    self.sessions.finish(id, Outcome::Unavailable(reason.clone()), &mut ready.answers);
+                }
+            }
+        }
+        if *why == SaveError::Conflict {
+            self.start_singletons(now, ready);
+        }
+    }
+
+    fn pause(&mut self, ready: &mut Ready) {
+        let blocking =
+            self.cells.iter().filter_map(|(_, entity)| Some((entity.id(), entity.cell()?.handle().holds_thread()?)));
+        for (entity, request) in blocking.filter(|_| self.node.is_blocked()) {
+            tracing::error!(
+                group = %self.opening.group,
+                entity = %label(&entity),
+                "a handler has held its thread for too long; this node hands its groups over, because it cannot serve other entities"
+            );
+            self.sessions.report_held_thread(request, &mut ready.answers);
+        }
+        self.is_leaving = true;
+        self.cells.finish_those_with_on_stop();
+    }
+
+    fn resume(&mut self, now: Instant, ready: &mut Ready) {
+        self.is_leaving = false;
+        let held = self.cells.iter().filter(|(_, entity)| entity.phase() == Phase::HeldForNextLeader);
+        held.map(|(key, _)| key).collect::<BTreeSet<_>>().into_iter().for_each(|key| self.replace(now, key, ready));
+        self.start_singletons(now, ready);
+    }
+
+    /// Checks the invariants of the core. `proposed` is the batch that the task has. Returns how many open requests are given up.
+    #[cfg(any(test, feature = "sim-core"))]
+    pub(super) fn check(&self, proposed: Option<&Batch>) -> usize {
+        let completions =
+            self.log.completions(proposed).chain(self.external.completions()).chain(self.reads.completions());
+        check::check(&self.sessions, &self.cells, completions.collect())
+    }
+}
+
+fn warn_of_singleton(name: &str, reason: &str) {
+    tracing::warn!(singleton = %label(&name), error = %line(&reason), "cannot start a singleton");
+}

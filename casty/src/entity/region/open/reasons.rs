@@ -1,0 +1,49 @@
+//! The texts with which the core refuses requests.
+
+use super::Accepted;
+use crate::actor::entity::{Reply, Undelivered};
+use crate::actor::{Payload, Refusal, reason_of_cycle};
+use crate::base::{Caller, NodeId, label, line};
+use crate::entity::EntityTypes;
+use crate::entity::protocol::Outcome;
+
+/// The largest reply, in bytes. Replies of writes are limited to far less, because they are part of the log.
+const REPLY_BYTES_MAX: usize = 16 << 20;
+
+/// Returns the answer to a request with this reply.
+pub(super) fn outcome_of(reply: Reply) -> Outcome {
+    match reply {
+        Reply::Value(bytes) if bytes.len() > REPLY_BYTES_MAX => {
+            Outcome::Unavailable(Refusal::too_large(Payload::Reply, bytes.len(), REPLY_BYTES_MAX).to_string())
+        }
+        Reply::Value(bytes) => Outcome::Value(bytes.into()),
+        Reply::Failed | Reply::None => Outcome::Failed,
+        Reply::Refused(reason) => Outcome::Unavailable(reason),
+    }
+}
+
+/// Returns the answer to a request that its cell on this node has not taken.
+pub(super) fn undelivered(why: Undelivered, accepted: &Accepted, node: &NodeId) -> Outcome {
+    let entity = label(&accepted.request.entity);
+    Outcome::Unavailable(match why {
+        Undelivered::Malformed(error) => Refusal::reason_to_decode(Payload::Message, &error),
+        Undelivered::Panicked(panic) => {
+            format!("cannot decode a message to `{entity}`: its `Deserialize` panicked: {}", line(&panic))
+        }
+        // If another node has room, the node hands the group over to it (see `placement`).
+        Undelivered::ReadOnly => {
+            format!("there is no room on the disk of {node}, which leads the entity's group; free some space there")
+        }
+        Undelivered::Full => return Outcome::Full,
+        Undelivered::Stopped => format!("`{entity}` is stopping"),
+    })
+}
+
+/// Returns the answer to a request that would close this ring of waiting entities.
+pub(super) fn cycle(ring: &[Caller], types: &EntityTypes) -> Outcome {
+    let names = ring.iter().chain(ring.first()).map(|Caller { entity, request }| {
+        let entity_type = request.session.entity_type;
+        format!("{}/{}", types.name(entity_type).unwrap_or_else(|| entity_type.to_string()), label(entity))
+    });
+    Outcome::Unavailable(reason_of_cycle(&names.collect::<Vec<_>>().join(" -> ")))
+}

@@ -1,0 +1,360 @@
+//! The sessions of routers, and one entry for each open request.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::{Arc, Weak};
+
+use tokio::sync::Notify;
+
+use super::intake::{Intake, Verdict};
+use super::{Accepted, Answer, CellKey, Opening, Outbox, Place};
+use crate::actor::Access;
+use crate::base::{GroupId, NodeKey, RequestId, SessionId, StableMap};
+use crate::entity::EntityTypes;
+use crate::entity::protocol::{ARRIVED, Call, LARGE_REPLY_BYTES, NO_REQUEST, Outcome, RegionMessage, RouterMessage};
+use crate::entity::region::replies::{Charge, Replies};
+use crate::entity::table::{SessionTable, SharedState};
+use crate::raft::LeaderId;
+
+/// The most sessions that a group keeps. A session holds the requests of one node to one shard.
+const SESSIONS_MAX: usize = 65_536;
+
+/// The most bytes of recorded replies that a group keeps.
+const SESSION_BYTES_MAX: usize = 256 << 20;
+
+/// The sessions of an open region.
+pub(super) struct Sessions {
+    group: GroupId,
+    leader: LeaderId,
+    epoch: u64,
+    table: SharedState,
+    intakes: StableMap<SessionId, Intake>,
+    replies: Arc<Replies>,
+    has_room: Weak<Notify>,
+    /// The requests that wait because their origin has not received earlier large replies. An origin keeps an empty queue while large
+    /// replies to it are on their way.
+    behind: StableMap<NodeKey, VecDeque<Accepted>>,
+    /// The origins whose routers confirm when a large reply has arrived.
+    confirming: BTreeSet<NodeKey>,
+}
+
+/// What a frame means for the entities.
+pub(super) enum Admitted {
+    Request(Accepted),
+    /// The caller of a cell's delivery has given up.
+    GivenUp(CellKey, u64),
+}
+
+impl Sessions {
+    pub(super) fn new(opening: &Opening) -> Self {
+        let Opening { group, leader, epoch, .. } = *opening;
+        let (table, replies, has_room) = (opening.table.clone(), opening.replies.clone(), opening.has_room.clone());
+        let (intakes, behind, confirming) = Default::default();
+        Self { group, leader, epoch, table, intakes, replies, has_room, behind, confirming }
+    }
+
+    /// Handles a frame of a router.
+    pub(super) fn frame(
+        &mut self,
+        from: NodeKey,
+        frame: RegionMessage,
+        types: &EntityTypes,
+        out: &mut Outbox,
+    ) -> Option<Admitted> {
+        let RegionMessage { session, counter, what, .. } = frame;
+        let (verdict, intake, request) = match (what, self.intakes.get_mut(&session)) {
+            (Call::Skip { sequence }, _) if counter == ARRIVED => return self.arrived(RequestId { session, sequence }),
+            (Call::Open { leader, epoch, first, fresh }, _) => {
+                if (leader, epoch) == (self.leader, self.epoch) {
+                    self.open(from, session, (counter, first, fresh), out);
+                }
+                return None;
+            }
+            (what, None) => {
+                out.entry(from).or_default().push(self.not_open(session, counter, &what, types));
+                return None;
+            }
+            (Call::Skip { sequence }, Some(intake)) => (intake.skip(counter, sequence), intake, None),
+            (Call::Request(it), Some(intake)) => (intake.request(counter, it.sequence, it.floor), intake, Some(it)),
+        };
+        if verdict == Verdict::Gap {
+            out.entry(from).or_default().push(RouterMessage::Reopen { session, counter: intake.counter() });
+        }
+        let request = request.filter(|_| matches!(verdict, Verdict::Run | Verdict::Recall))?;
+        intake.started(request.sequence, request.tag);
+        let accepted = Accepted { session, request };
+        if self.has_to_wait(&accepted) {
+            self.behind.entry(session.origin).or_default().push_back(accepted);
+            return None;
+        }
+        if verdict == Verdict::Recall { self.recall(accepted, types, out) } else { Some(accepted) }
+            .map(Admitted::Request)
+    }
+
+    fn open(&mut self, from: NodeKey, session: SessionId, (counter, first, fresh): (u64, u64, u64), out: &mut Outbox) {
+        if from == self.leader.node {
+            self.replies.set_own_origin(session.origin);
+        }
+        if let Some(intake) = self.intakes.get_mut(&session) {
+            intake.reopen(from, counter, first, fresh);
+        } else if self.is_expired(session.origin) {
+            out.entry(from).or_default().push(RouterMessage::Expired { origin: session.origin });
+        } else if self.has_room_for(session) {
+            self.intakes.insert(session, Intake::open(from, counter, first, fresh));
+        }
+    }
+
+    /// Returns whether the group knows a session, or has room for another one and its replies.
+    fn has_room_for(&self, session: SessionId) -> bool {
+        let state = self.table.lock();
+        let table: &SessionTable = state.sessions();
+        table.has(session) || self.intakes.len().max(table.len()) < SESSIONS_MAX && table.bytes() < SESSION_BYTES_MAX
+    }
+
+    /// Returns the response to a frame whose session is not open. The router may open the session, unless the group has no room for it.
+    fn not_open(&self, session: SessionId, counter: u64, what: &Call, types: &EntityTypes) -> RouterMessage {
+        match what {
+            Call::Request(request) if !self.has_room_for(session) => {
+                let reason =
+                    format!("group {} keeps the replies of too many sessions; call it from fewer nodes", self.group);
+                let outcome = Outcome::Unavailable(reason);
+                let outcome = if types.is_external(session.entity_type) { outcome.in_doubt() } else { outcome };
+                RouterMessage::Answer { session, counter, sequence: request.sequence, outcome }
+            }
+            _ => RouterMessage::Reopen { session, counter },
+        }
+    }
+
+    /// Answers a request that may have been answered before, or returns it if it has no recorded answer.
+    fn recall(&mut self, accepted: Accepted, types: &EntityTypes, out: &mut Outbox) -> Option<Accepted> {
+        let id = accepted.id();
+        let recorded = self.table.lock().sessions().recorded(id).map(Outcome::from);
+        if let Some(outcome) = recorded {
+            self.finish(id, outcome, out);
+            return None;
+        }
+        // The table does not know the requests to external entities. An earlier leader may have saved the change of this request, or may
+        // still save it.
+        if accepted.request.access == Access::Write
+            && types.is_external(id.session.entity_type)
+            && let Some(intake) = self.intakes.get_mut(&id.session).filter(|intake| intake.is_inherited(id.sequence))
+        {
+            intake.set_doubtful(id.sequence);
+        }
+        Some(accepted)
+    }
+
+    /// Returns whether too many large replies are on their way to the origin of a request, or an earlier one to its entity waits.
+    fn has_to_wait(&self, Accepted { session, request }: &Accepted) -> bool {
+        if !self.replies.any() {
+            return false;
+        }
+        let queue = self.behind.get(&session.origin);
+        let same = |it: &Accepted| it.session.entity_type == session.entity_type && it.request.entity == request.entity;
+        queue.is_some_and(|queue| queue.iter().any(same))
+            || self.replies.has_to_wait(session.origin, (session.entity_type, request.tag), queue.is_some())
+    }
+
+    /// Returns the waiting requests for whose replies there is room now.
+    pub(super) fn admit(&mut self, types: &EntityTypes, out: &mut Outbox) -> Vec<Accepted> {
+        let mut admitted = Vec::new();
+        for (origin, queue) in &mut self.behind {
+            while let Some(Accepted { session, request }) = queue.front() {
+                match self.intakes.get_mut(session) {
+                    Some(intake) if !intake.is_given_up(request.sequence) => {
+                        let message = (session.entity_type, request.tag);
+                        let Some(reply) = self.replies.reserve(*origin, message, self.has_room.clone()) else { break };
+                        intake.track_reply(request.sequence, reply);
+                        admitted.extend(queue.pop_front());
+                    }
+                    intake => {
+                        intake.into_iter().for_each(|intake| intake.answered(request.sequence));
+                        queue.pop_front();
+                    }
+                }
+            }
+        }
+        self.behind.retain(|origin, queue| !queue.is_empty() || self.replies.bytes(*origin) > 0);
+        admitted.into_iter().filter_map(|accepted| self.recall(accepted, types, out)).collect()
+    }
+
+    /// Handles a router's confirmation that an answer has arrived, or is no longer needed.
+    fn arrived(&mut self, id: RequestId) -> Option<Admitted> {
+        if id.sequence == NO_REQUEST {
+            self.confirming.insert(id.session.origin);
+        }
+        let intake = self.intakes.get_mut(&id.session)?;
+        let Some(entry) = intake.entry(id.sequence) else {
+            intake.drop_reply(id.sequence);
+            return None;
+        };
+        entry.is_given_up = true;
+        match entry.place {
+            Place::Cell(cell, delivery) => return Some(Admitted::GivenUp(cell, delivery)),
+            Place::Admission => {
+                intake.answered(id.sequence);
+                self.behind.get_mut(&id.session.origin)?.retain(|accepted| accepted.id() != id);
+            }
+            Place::Queue | Place::Completion => {}
+        }
+        None
+    }
+
+    /// Records where a request is. Returns whether its caller has given it up.
+    pub(super) fn place(&mut self, id: RequestId, place: Place) -> bool {
+        let entry = self.intakes.get_mut(&id.session).and_then(|intake| intake.entry(id.sequence));
+        entry.is_some_and(|entry| {
+            entry.place = place;
+            entry.is_given_up
+        })
+    }
+
+    /// Records that the handler of a request has ended, and counts its reply. Returns the floor and the counter of the session.
+    pub(super) fn handled(&mut self, id: RequestId, reply: Option<Charge>) -> Option<(u64, u64)> {
+        let intake = self.intakes.get_mut(&id.session)?;
+        let entry = intake.entry(id.sequence)?;
+        entry.place = Place::Completion;
+        let message = (id.session.entity_type, entry.tag);
+        if reply.is_some() || intake.tracks_reply(id.sequence) {
+            self.replies.learn(message, reply.as_ref().map_or(0, Charge::bytes));
+            intake.drop_reply(id.sequence);
+            reply.into_iter().for_each(|reply| intake.track_reply(id.sequence, reply));
+        }
+        Some((intake.floor(), intake.counter()))
+    }
+
+    /// Ends a request. If it may have been applied although this leader refuses it, the caller gets [`Outcome::Unknown`] instead.
+    pub(super) fn finish(&mut self, id: RequestId, outcome: Outcome, out: &mut Outbox) {
+        self.complete(Answer { id, outcome, sent_in: None }, out);
+    }
+
+    /// Ends a request, like [`finish`](Self::finish). An answer that the present opening already has is not sent again.
+    pub(super) fn complete(&mut self, Answer { id, outcome, sent_in }: Answer, out: &mut Outbox) {
+        let Some(intake) = self.intakes.get_mut(&id.session) else { return };
+        intake.answered(id.sequence);
+        if sent_in == Some(intake.counter()) {
+            return;
+        }
+        let outcome = if intake.is_doubtful(id.sequence) { outcome.in_doubt() } else { outcome };
+        if matches!(outcome, Outcome::Unknown(_)) {
+            // The answer may be lost. The request then arrives again, and is still in doubt.
+            intake.set_doubtful(id.sequence);
+        }
+        self.answer(id, outcome, out);
+    }
+
+    /// Sends an answer to the peer that opened the session last. A large one counts until the router confirms it, unless it goes to this
+    /// node or to a router that confirms nothing.
+    pub(super) fn answer(&mut self, id: RequestId, outcome: Outcome, out: &mut Outbox) {
+        let Some(intake) = self.intakes.get_mut(&id.session) else { return };
+        let RequestId { session, sequence } = id;
+        let is_confirmed = || intake.peer != self.leader.node && self.confirming.contains(&session.origin);
+        match &outcome {
+            Outcome::Value(reply) if reply.len() >= LARGE_REPLY_BYTES && is_confirmed() => {
+                if !intake.tracks_reply(sequence) {
+                    intake.track_reply(sequence, self.replies.charge(session.origin, reply.len()));
+                }
+            }
+            _ => intake.drop_reply(sequence),
+        }
+        let counter = intake.counter();
+        out.entry(intake.peer).or_default().push(RouterMessage::Answer { session, counter, sequence, outcome });
+    }
+
+    /// Ends a request that was neither applied nor answered. Its router sends it again, and all later ones of the session after it.
+    pub(super) fn resend(&mut self, RequestId { session, sequence }: RequestId, out: &mut Outbox) {
+        let Some(intake) = self.intakes.get_mut(&session) else { return };
+        intake.answered(sequence);
+        intake.drop_reply(sequence);
+        if !intake.is_interrupted() {
+            intake.interrupt();
+            out.entry(intake.peer).or_default().push(RouterMessage::Reopen { session, counter: intake.counter() });
+        }
+    }
+
+    /// Has a request sent again for whose reply there is no room. It then waits in the queue of its origin.
+    pub(super) fn postpone(&mut self, id: RequestId, out: &mut Outbox) {
+        self.behind.entry(id.session.origin).or_default();
+        self.resend(id, out);
+    }
+
+    /// Returns whether a request that has waited may run. If an earlier one of its session is sent again, this one has to follow it.
+    pub(super) fn resumes(&mut self, id: RequestId, out: &mut Outbox) -> bool {
+        let is_interrupted = self.intakes.get(&id.session).map(Intake::is_interrupted);
+        if is_interrupted == Some(true) {
+            self.resend(id, out);
+        }
+        is_interrupted == Some(false)
+    }
+
+    /// Tells the sender of a request that its handler holds a thread.
+    pub(super) fn report_held_thread(&self, RequestId { session, sequence }: RequestId, out: &mut Outbox) {
+        if let Some(intake) = self.intakes.get(&session) {
+            out.entry(intake.peer).or_default().push(RouterMessage::HoldsThread {
+                session,
+                sequence,
+                leader: self.leader,
+            });
+        }
+    }
+
+    /// Handles a broken link. Answers may be lost, so their replies no longer count. The router sends the waiting requests again.
+    pub(super) fn peer_lost(&mut self, peer: NodeKey) {
+        self.intakes.values_mut().filter(|intake| intake.peer == peer).for_each(Intake::drop_sent_replies);
+        for queue in self.behind.values_mut() {
+            queue.retain(|Accepted { session, request }| {
+                let lost = self.intakes.get_mut(session).filter(|intake| intake.peer == peer);
+                lost.map(|intake| intake.answered(request.sequence)).is_none()
+            });
+        }
+    }
+
+    /// Handles a message that was dropped before it left.
+    pub(super) fn dropped(&mut self, message: &RouterMessage) {
+        if let RouterMessage::Answer { session, sequence, .. } = message
+            && let Some(intake) = self.intakes.get_mut(session)
+        {
+            intake.drop_reply(*sequence);
+        }
+    }
+
+    /// Drops the sessions of this origin.
+    pub(super) fn expire(&mut self, origin: NodeKey) {
+        self.intakes.retain(|session, _| session.origin != origin);
+        self.confirming.remove(&origin);
+    }
+
+    /// Returns whether the group refuses an origin.
+    pub(super) fn is_expired(&self, origin: NodeKey) -> bool {
+        self.table.lock().sessions().is_expired(origin)
+    }
+
+    /// Returns the origins that have recorded replies in the table.
+    pub(super) fn origins(&self) -> BTreeSet<NodeKey> {
+        self.table.lock().sessions().origins()
+    }
+
+    /// Returns the sequence below which the router of an open session asks for no answer any more.
+    pub(super) fn floor(&self, session: SessionId) -> Option<u64> {
+        self.intakes.get(&session).map(Intake::floor)
+    }
+
+    pub(super) fn is_open(&self, id: RequestId) -> bool {
+        self.intakes.get(&id.session).is_some_and(|intake| intake.entries().contains_key(&id.sequence))
+    }
+
+    /// Iterates over the open requests with their places, and whether their callers have given them up.
+    pub(super) fn requests(&self) -> impl Iterator<Item = (RequestId, Place, bool)> {
+        self.intakes.iter().flat_map(|(&session, intake)| {
+            intake
+                .entries()
+                .iter()
+                .map(move |(&sequence, it)| (RequestId { session, sequence }, it.place, it.is_given_up))
+        })
+    }
+
+    /// Iterates over the requests that wait behind large replies.
+    #[cfg(any(test, feature = "sim-core"))]
+    pub(super) fn waiting(&self) -> impl Iterator<Item = RequestId> {
+        self.behind.values().flatten().map(Accepted::id)
+    }
+}

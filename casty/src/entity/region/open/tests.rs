@@ -1,0 +1,468 @@
+//! Tests the core with lists of inputs. The invariants are checked after each of them.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+
+use super::*;
+use crate::actor::Access;
+use crate::actor::entity::{
+    Cause, CellHandle, CellSpec, Delivery, EntityCell, EntityType, Progress, Undelivered, Write,
+};
+use crate::base::{GroupId, RequestId, SessionId};
+use crate::entity::meters::EntityMeters;
+use crate::entity::protocol::{ARRIVED, Call, RegionMessage, Request, RouterMessage};
+use crate::entity::settings::EntityTypeSettings;
+use crate::entity::table::{GroupState, SharedState};
+use crate::entity::{Acknowledge, EntityTypes, ExternalStore, LiveEntities};
+use crate::state::Layout;
+use crate::storage::{MemoryEntityStore, MemoryState};
+
+const LEADER: LeaderId = LeaderId { term: 1, node: NodeKey(1) };
+const ROUTER: NodeKey = NodeKey(2);
+const SESSION: SessionId = SessionId { origin: ROUTER, entity_type: 7, shard: 0 };
+const GROUP: GroupId = GroupId(1);
+
+/// The one entity type of a test.
+#[derive(Clone, Copy, PartialEq)]
+enum Kind {
+    Plain,
+    Early,
+    WithOnStop,
+    InDatabase,
+    Undeclared,
+    Missing,
+}
+
+impl EntityType for Kind {
+    fn layout(&self) -> Option<&'static Layout> {
+        None
+    }
+
+    fn has_on_stop(&self) -> bool {
+        *self == Self::WithOnStop
+    }
+
+    fn activate(&self, _: CellSpec) -> Result<Arc<dyn EntityCell>, BoxError> {
+        Err("the test plays the cells".into())
+    }
+}
+
+/// A cell that notes what it is told.
+struct Played {
+    calls: Mutex<Vec<String>>,
+    progress: Progress,
+}
+
+impl CellHandle for Played {
+    fn deliver(&self, delivery: Delivery<'_>, _: bool) -> Result<(), Undelivered> {
+        self.calls.lock().push(delivery.request.sequence.to_string());
+        Ok(())
+    }
+
+    fn progress(&self) -> &Progress {
+        &self.progress
+    }
+
+    fn passivate(&self) {
+        self.calls.lock().push("passivate".into());
+    }
+
+    fn finish(&self) {
+        self.calls.lock().push("finish".into());
+    }
+
+    fn stop(&self) {
+        self.calls.lock().push("stop".into());
+    }
+
+    fn holds_thread(&self) -> Option<RequestId> {
+        None
+    }
+}
+
+type PlayedCells = Arc<Mutex<BTreeMap<CellKey, Arc<Played>>>>;
+
+struct Node(Kind, EntityTypes, PlayedCells);
+
+impl Surroundings for Node {
+    fn types(&self) -> &EntityTypes {
+        &self.1
+    }
+
+    fn status(&self, _: u32) -> TypeStatus {
+        let (name, run) = ("type".to_owned(), &*Box::leak(Box::new(self.0)));
+        let store = ExternalStore { name: "rows".into(), store: Arc::new(MemoryEntityStore::new()) };
+        match self.0 {
+            Kind::Undeclared => TypeStatus::Undeclared,
+            Kind::Missing => TypeStatus::Missing { name, why: "no actor".to_owned() },
+            kind => TypeStatus::Known {
+                name,
+                run,
+                store: (kind == Kind::InDatabase).then_some(store),
+                single: false,
+                shards: 1,
+            },
+        }
+    }
+
+    fn is_full(&self) -> bool {
+        false
+    }
+
+    fn is_blocked(&self) -> bool {
+        false
+    }
+
+    fn other_voters(&self) -> Vec<NodeKey> {
+        vec![ROUTER]
+    }
+
+    fn start(&self, key: CellKey, _: &Starting, row: Row) -> Result<Started, BoxError> {
+        let handle = Arc::new(Played { calls: Mutex::default(), progress: Progress::new(row.version) });
+        self.2.lock().insert(key, handle.clone());
+        let acknowledge = if self.0 == Kind::Early { Acknowledge::Leader } else { Acknowledge::Quorum };
+        Ok(Started {
+            handle,
+            meters: Arc::new(EntityMeters::new("", "type")),
+            settings: EntityTypeSettings::new(acknowledge),
+        })
+    }
+}
+
+/// A core with one open session. The test plays the task and the cells.
+struct Test {
+    core: OpenRegion,
+    cells: PlayedCells,
+    now: Instant,
+    ready: Ready,
+    proposed: Option<Batch>,
+    next: u64,
+}
+
+fn id(sequence: u64) -> RequestId {
+    RequestId { session: SESSION, sequence }
+}
+
+impl Test {
+    fn new(kind: Kind) -> Self {
+        let opening = Opening {
+            node: "node-1".into(),
+            group: GROUP,
+            groups: 1,
+            leader: LEADER,
+            epoch: 1,
+            table: SharedState::new(GroupState::new(Box::new(MemoryState::default()))),
+            live: Arc::new(LiveEntities::new(100)),
+            replies: Arc::default(),
+            has_room: Weak::new(),
+        };
+        let cells = PlayedCells::default();
+        let node = Node(kind, EntityTypes::new(Acknowledge::Quorum), cells.clone());
+        let core = OpenRegion::new(opening, LeaderSearch::default(), Box::new(node));
+        let mut test = Self { core, cells, now: Instant::now(), ready: Ready::default(), proposed: None, next: 0 };
+        test.frame(1, Call::Open { leader: LEADER, epoch: 1, first: 0, fresh: 0 });
+        test
+    }
+
+    /// Returns a test whose entity runs in cell 1, and has request 0.
+    fn running(kind: Kind) -> Self {
+        let mut test = Self::new(kind);
+        test.request();
+        test.load();
+        assert_eq!(test.calls(1), "0");
+        test
+    }
+
+    /// Runs one turn. Returns its messages to the router in a short form.
+    fn input(&mut self, input: Input) -> Vec<String> {
+        self.core.handle(self.now, input, &mut self.ready);
+        self.core.end_turn(self.now, self.proposed.is_none(), &mut self.ready);
+        self.proposed = self.proposed.take().or(self.ready.proposal.take());
+        self.core.check(self.proposed.as_ref());
+        let short = |message| match message {
+            RouterMessage::Answer { sequence, outcome: Outcome::Value(_), .. } => format!("{sequence}"),
+            RouterMessage::Answer { sequence, outcome: Outcome::Unavailable(_), .. } => format!("{sequence} refused"),
+            RouterMessage::Answer { sequence, outcome: Outcome::Unknown(_), .. } => format!("{sequence} unknown"),
+            RouterMessage::Reopen { .. } => "reopen".to_owned(),
+            other => format!("{other:?}"),
+        };
+        self.ready.answers.remove(&ROUTER).into_iter().flatten().map(short).collect()
+    }
+
+    fn frame(&mut self, counter: u64, what: Call) -> Vec<String> {
+        self.input(Input::Frame(ROUTER, RegionMessage { group: GROUP, session: SESSION, counter, what }))
+    }
+
+    fn request(&mut self) -> Vec<String> {
+        self.request_of(None)
+    }
+
+    fn request_of(&mut self, callers: crate::base::Callers) -> Vec<String> {
+        let (sequence, entity, access, body) = (self.next, "alice".into(), Access::Write, Bytes::new());
+        self.next += 1;
+        self.frame(1, Call::Request(Request { sequence, floor: 0, entity, tag: 1, access, body, callers }))
+    }
+
+    fn load(&mut self) -> Vec<String> {
+        let starting = self.ready.loads.pop().expect("a load");
+        let loaded =
+            if starting.location.is_some() { Loaded::External(Box::default()) } else { Loaded::Row(Row::default()) };
+        self.input(Input::Loaded(starting, loaded))
+    }
+
+    fn report(&mut self, cell: CellKey, report: Report) -> Vec<String> {
+        self.input(Input::Cell(cell, report, None))
+    }
+
+    /// Ends a handler of cell 1 that has sent a message. It has a record if there is a `version`.
+    fn handled(&mut self, sequence: u64, version: Option<u64>) -> Vec<String> {
+        let (cause, write) = (Cause::Request(id(sequence)), version.map(|version| Write { version, change: None }));
+        let sends: Vec<crate::actor::scope::Held> = vec![Box::new(|| Box::pin(async {}))];
+        self.report(1, Report::Handled(Handled { cause, write, reply: Reply::Value(Vec::new()), sends }))
+    }
+
+    fn commit(&mut self) -> Vec<String> {
+        let batch = self.proposed.take().expect("a proposal");
+        self.input(Input::Committed(batch))
+    }
+
+    fn confirm(&mut self, leads: bool) -> Vec<String> {
+        self.input(Input::Confirmed(leads))
+    }
+
+    /// Returns the numbers of the sends that were released since the last call.
+    fn sent(&mut self) -> Vec<u64> {
+        let release = |(sends, cell): (HeldSends, Option<Arc<dyn CellHandle>>)| {
+            cell.inspect(|cell| cell.progress().release(sends.number));
+            sends.number
+        };
+        self.ready.sends.drain(..).map(release).collect()
+    }
+
+    fn calls(&self, cell: CellKey) -> String {
+        self.cells.lock()[&cell].calls.lock().join(" ")
+    }
+
+    fn idle(&mut self) {
+        self.now += Duration::from_secs(200);
+        self.input(Input::Passivate);
+    }
+
+    fn open_requests(&self) -> usize {
+        self.core.sessions.requests().count()
+    }
+}
+
+const NOTHING: [&str; 0] = [];
+
+#[test]
+fn a_write_is_answered_and_sends_after_its_commit_and_later_ones_share_the_next_batch() {
+    let mut test = Test::running(Kind::Plain);
+    (0..2).for_each(|_| drop(test.request()));
+    assert_eq!([0, 1, 2].map(|it| test.handled(it, Some(it + 1))).concat(), NOTHING);
+    assert_eq!(test.sent(), []);
+    assert_eq!((test.commit(), test.sent()), (vec!["0".to_owned()], vec![1]));
+    assert_eq!(test.commit(), ["1", "2"]);
+    assert_eq!((test.sent(), test.open_requests()), (vec![2, 3], 0));
+}
+
+#[test]
+fn an_early_answer_is_sent_once_and_its_request_stays_open_until_the_commit() {
+    let mut test = Test::running(Kind::Early);
+    assert_eq!(test.handled(0, Some(1)), ["0"]);
+    assert_eq!((test.open_requests(), test.sent()), (1, vec![]));
+    assert_eq!(test.commit(), NOTHING);
+    assert_eq!((test.open_requests(), test.sent()), (0, vec![1]));
+}
+
+#[test]
+fn an_early_answer_is_repeated_if_the_session_was_opened_again() {
+    let mut test = Test::running(Kind::Early);
+    test.handled(0, Some(1));
+    test.frame(2, Call::Open { leader: LEADER, epoch: 1, first: 0, fresh: 1 });
+    assert_eq!(test.commit(), ["0"]);
+}
+
+#[test]
+fn a_read_waits_for_the_writes_that_it_saw_and_then_for_a_read_index_that_succeeds() {
+    let mut test = Test::running(Kind::Plain);
+    test.request();
+    test.handled(0, Some(1));
+    test.handled(1, None);
+    assert_eq!(test.ready.confirm, None);
+    assert_eq!(test.commit(), ["0"]);
+    assert_eq!(test.ready.confirm, Some(LEADER));
+    assert_eq!(test.confirm(false), NOTHING);
+    assert_eq!(test.ready.confirm, Some(LEADER));
+    assert_eq!(test.confirm(true), ["1"]);
+}
+
+#[test]
+fn a_read_never_shares_a_read_index_that_already_runs() {
+    let mut test = Test::running(Kind::Plain);
+    test.request();
+    test.handled(0, None);
+    test.handled(1, None);
+    assert_eq!(test.ready.confirm, None);
+    assert_eq!([test.confirm(true), test.confirm(true)], [["0"], ["1"]]);
+}
+
+#[test]
+fn sends_keep_the_order_of_their_handlers_and_safe_ones_leave_when_the_region_closes() {
+    let mut test = Test::running(Kind::Plain);
+    test.request();
+    test.handled(0, None);
+    test.handled(1, Some(1));
+    assert_eq!((test.commit(), test.sent()), (vec!["1".to_owned()], vec![]));
+    let Test { core, mut ready, cells, .. } = test;
+    core.close(&mut ready);
+    assert_eq!(ready.sends.iter().map(|(sends, _)| sends.number).collect::<Vec<_>>(), [2]);
+    assert_eq!(cells.lock()[&1].calls.lock().join(" "), "0 1 stop");
+}
+
+#[test]
+fn a_request_that_is_given_up_is_cancelled_in_its_cell_also_if_it_still_waits_for_one() {
+    let mut test = Test::new(Kind::Plain);
+    (0..3).for_each(|_| drop(test.request()));
+    test.frame(ARRIVED, Call::Skip { sequence: 0 });
+    test.load();
+    test.frame(ARRIVED, Call::Skip { sequence: 2 });
+    let cell = test.cells.lock()[&1].clone();
+    assert_eq!([1, 2, 3].map(|delivery| cell.progress.take_cancelled(delivery)), [true, false, true]);
+    assert_eq!(test.core.check(None), 2);
+}
+
+#[test]
+fn a_request_that_is_given_up_after_its_handler_ends_with_its_commit() {
+    let mut test = Test::running(Kind::Plain);
+    test.handled(0, Some(1));
+    assert_eq!(test.frame(ARRIVED, Call::Skip { sequence: 0 }), NOTHING);
+    test.commit();
+    assert_eq!((test.open_requests(), test.core.check(None)), (0, 0));
+}
+
+#[test]
+fn a_cell_is_asked_to_end_only_when_its_work_is_complete_and_requests_then_wait_for_the_next_one() {
+    let mut test = Test::running(Kind::Plain);
+    test.idle();
+    test.handled(0, Some(1));
+    test.idle();
+    test.commit();
+    test.idle();
+    assert_eq!((test.calls(1), test.sent()), ("0".to_owned(), vec![1]));
+    test.idle();
+    test.request();
+    test.report(1, Report::Gone);
+    test.load();
+    assert_eq!([test.calls(1), test.calls(2)], ["0 passivate stop", "1"]);
+}
+
+#[test]
+fn a_cell_that_stays_gets_the_requests_that_have_waited() {
+    let mut test = Test::running(Kind::Plain);
+    test.handled(0, None);
+    test.confirm(true);
+    test.sent();
+    test.idle();
+    test.request();
+    assert_eq!(test.calls(1), "0 passivate");
+    test.report(1, Report::Stays);
+    assert_eq!(test.calls(1), "0 passivate 1");
+}
+
+#[test]
+fn the_next_cell_starts_only_after_the_records_of_one_that_has_ended_are_committed() {
+    let mut test = Test::running(Kind::Plain);
+    test.handled(0, Some(1));
+    test.report(1, Report::Gone);
+    test.request();
+    assert!(test.ready.loads.is_empty());
+    test.commit();
+    test.load();
+    assert_eq!(test.calls(2), "1");
+}
+
+#[test]
+fn a_pause_ends_entities_with_an_on_stop_and_holds_their_requests_until_it_is_over() {
+    let mut test = Test::running(Kind::WithOnStop);
+    test.input(Input::Pause);
+    test.request();
+    test.handled(0, Some(1));
+    test.report(1, Report::Gone);
+    assert!(!test.core.is_paused(), "its record is not committed");
+    test.commit();
+    assert!(test.core.is_paused() && test.ready.loads.is_empty());
+    test.input(Input::Resume);
+    test.load();
+    assert_eq!([test.calls(1), test.calls(3)], ["0 finish stop", "1"]);
+}
+
+#[test]
+fn an_entity_with_an_on_stop_does_not_start_if_a_pause_begins_while_it_is_loaded() {
+    let mut test = Test::new(Kind::WithOnStop);
+    test.request();
+    test.input(Input::Pause);
+    test.load();
+    assert!(test.core.is_paused() && test.cells.lock().is_empty());
+}
+
+#[test]
+fn a_node_that_cannot_run_an_entity_hands_the_group_over_three_times_and_then_refuses() {
+    let mut test = Test::new(Kind::Missing);
+    assert_eq!(test.request(), NOTHING);
+    for answers in [&[][..], &[], &["0 refused"]] {
+        assert_eq!(test.ready.hand_over.take(), Some(ROUTER));
+        assert_eq!(test.input(Input::Resume), answers);
+    }
+}
+
+#[test]
+fn requests_are_sent_again_if_their_type_is_undeclared_or_their_row_unreadable() {
+    assert_eq!(Test::new(Kind::Undeclared).request(), ["reopen"]);
+    let mut test = Test::new(Kind::Plain);
+    (0..2).for_each(|_| drop(test.request()));
+    let starting = test.ready.loads.pop().unwrap();
+    assert_eq!(test.input(Input::Loaded(starting, Loaded::Unreadable)), ["reopen"]);
+    assert_eq!(test.open_requests(), 0);
+}
+
+#[test]
+fn a_request_is_refused_while_a_handler_of_its_entity_waits_for_it() {
+    let mut test = Test::running(Kind::Plain);
+    let callers = Some([Caller { entity: "alice".into(), request: id(0) }].into());
+    assert_eq!(test.request_of(callers.clone()), ["1 refused"]);
+    test.handled(0, Some(1));
+    test.commit();
+    assert_eq!(test.request_of(callers), NOTHING);
+}
+
+#[test]
+fn a_change_in_a_database_is_answered_after_its_save_and_a_later_read_index() {
+    let mut test = Test::running(Kind::InDatabase);
+    test.request();
+    test.handled(0, Some(1));
+    test.handled(1, Some(2));
+    assert_eq!((test.ready.saves.len(), test.ready.confirm, test.proposed.is_some()), (1, None, false));
+    assert_eq!(test.input(Input::Saved(1, Ok(()))), NOTHING);
+    assert_eq!(test.ready.saves.iter().map(|save| save.revision).collect::<Vec<_>>(), [0, 1]);
+    assert_eq!(test.confirm(true), ["0"]);
+}
+
+#[test]
+fn a_failed_save_ends_all_requests_of_its_entity() {
+    let unknown = (SaveError::Unknown(String::new()), &["0 unknown", "1 refused", "2 refused"][..]);
+    let refused = (SaveError::Unavailable(String::new()), &["0 refused", "1 refused", "2 refused"][..]);
+    for (why, answers) in [unknown, refused, (SaveError::Conflict, &["reopen"])] {
+        let mut test = Test::running(Kind::InDatabase);
+        (0..2).for_each(|_| drop(test.request()));
+        test.handled(0, Some(1));
+        test.handled(1, Some(2));
+        assert_eq!(test.input(Input::Saved(1, Err(why))), answers);
+        assert_eq!((test.open_requests(), test.sent(), test.calls(1)), (0, vec![], "0 1 2 stop".to_owned()));
+        assert_eq!(test.handled(2, Some(3)), NOTHING, "the cell was stopped");
+    }
+}

@@ -1,0 +1,223 @@
+//! The values that enter and leave the core, and that pass between its parts.
+
+use std::sync::{Arc, Weak};
+
+use bytes::Bytes;
+use tokio::sync::Notify;
+
+use super::log::Batch;
+use super::sends::HeldSends;
+use crate::actor::entity::{CellHandle, EntityType, Report};
+use crate::base::{BoxError, EntityId, GroupId, NodeId, NodeKey, RequestId, SessionId, StableMap};
+use crate::entity::external::{self, SaveError};
+use crate::entity::meters::EntityMeters;
+use crate::entity::protocol::{Outcome, RegionMessage, Request, RouterMessage};
+use crate::entity::region::replies::Charge;
+use crate::entity::region::{LiveEntities, Replies};
+use crate::entity::settings::EntityTypeSettings;
+use crate::entity::table::{Record, Reply, Row, SharedState};
+use crate::entity::types::TypeStatus;
+use crate::entity::{EntityTypes, ExternalStore};
+use crate::raft::LeaderId;
+use crate::storage::EntityKey;
+
+/// The key of an entity from its load to the end of its cell. It is unique until the region closes.
+pub(crate) type CellKey = u64;
+
+/// Messages to routers, by node.
+pub(crate) type Outbox = StableMap<NodeKey, Vec<RouterMessage>>;
+
+/// The facts of one epoch, and the memory that it shares with its node.
+pub(crate) struct Opening {
+    /// The name of this node.
+    pub(crate) node: NodeId,
+    pub(crate) group: GroupId,
+    /// The number of data groups in the cluster.
+    pub(crate) groups: u16,
+    pub(crate) leader: LeaderId,
+    pub(crate) epoch: u64,
+    /// The core reads only the recorded replies of the table.
+    pub(crate) table: SharedState,
+    pub(crate) live: Arc<LiveEntities>,
+    pub(crate) replies: Arc<Replies>,
+    /// Notified when a request that waits behind large replies may run.
+    pub(crate) has_room: Weak<Notify>,
+}
+
+/// Answers the questions of the core without waiting, and starts its cells.
+pub(crate) trait Surroundings: Send {
+    fn types(&self) -> &EntityTypes;
+
+    /// Returns whether this node can run a type.
+    fn status(&self, entity_type: u32) -> TypeStatus;
+
+    /// Returns whether the log has no room for more entries.
+    fn is_full(&self) -> bool;
+
+    /// Returns whether handlers have held all threads for too long.
+    fn is_blocked(&self) -> bool;
+
+    /// Returns the other voters that this node is connected with, in order.
+    fn other_voters(&self) -> Vec<NodeKey>;
+
+    fn start(&self, key: CellKey, starting: &Starting, row: Row) -> Result<Started, BoxError>;
+}
+
+/// An event for the core.
+pub(crate) enum Input {
+    Frame(NodeKey, RegionMessage),
+    /// A report, with the charge of its reply if that is large.
+    Cell(CellKey, Report, Option<Charge>),
+    Loaded(Box<Starting>, Loaded),
+    Committed(Batch),
+    Saved(CellKey, Result<(), SaveError>),
+    /// Whether the read index has confirmed that this node leads.
+    Confirmed(bool),
+    /// The link to a peer broke.
+    PeerLost(NodeKey),
+    /// These messages did not leave. Their routers ask for the answers again.
+    Dropped(Vec<RouterMessage>),
+    /// The group drops the sessions of this origin.
+    Expire(NodeKey),
+    /// End the entities that have an `on_stop`, and start no others.
+    Pause,
+    Resume,
+    /// Ask idle entities to leave memory.
+    Passivate,
+    StartSingletons,
+}
+
+/// The work that the task has to do. It clears each field, and uses the value again.
+#[derive(Default)]
+pub(crate) struct Ready {
+    pub(crate) answers: Outbox,
+    #[expect(clippy::vec_box, reason = "each returns in an `Input`, which stays small")]
+    pub(crate) loads: Vec<Box<Starting>>,
+    pub(crate) saves: Vec<Save>,
+    /// The sends that may leave, each with the cell that waits for that.
+    pub(crate) sends: Vec<(HeldSends, Option<Arc<dyn CellHandle>>)>,
+    pub(crate) proposal: Option<Batch>,
+    /// Start a read index in this leadership.
+    pub(crate) confirm: Option<LeaderId>,
+    /// Hand the group to this node, which may be able to run an entity that this node cannot run.
+    pub(crate) hand_over: Option<NodeKey>,
+    /// An entity is ahead of what can be committed, so the region has to close and reopen.
+    pub(crate) must_close: bool,
+}
+
+/// An entity whose cell starts when its row is loaded.
+pub(crate) struct Starting {
+    pub(crate) key: CellKey,
+    pub(crate) entity_type: u32,
+    pub(crate) shard: u32,
+    pub(crate) id: EntityId,
+    /// The name of the entity type.
+    pub(crate) name: String,
+    pub(crate) run: &'static dyn EntityType,
+    pub(crate) is_singleton: bool,
+    /// `None` if the table has the row.
+    pub(crate) location: Option<Arc<Location>>,
+}
+
+/// The place of a row in a database.
+pub(crate) struct Location {
+    pub(crate) store: ExternalStore,
+    pub(crate) key: EntityKey,
+}
+
+impl Location {
+    pub(crate) fn panicked(&self) -> String {
+        format!("the store `{}` panicked", self.store.name)
+    }
+}
+
+/// The result of a load.
+pub(crate) enum Loaded {
+    Row(Row),
+    External(Box<external::Loaded>),
+    /// The requests are refused for this reason.
+    Failed(String),
+    /// The storage of this node has failed. The node stops, and another one will lead.
+    Unreadable,
+}
+
+/// A cell that has started.
+pub(crate) struct Started {
+    pub(crate) handle: Arc<dyn CellHandle>,
+    pub(crate) meters: Arc<EntityMeters>,
+    pub(crate) settings: EntityTypeSettings,
+}
+
+/// A row that has to replace this revision in its database.
+pub(crate) struct Save {
+    pub(crate) cell: CellKey,
+    pub(crate) location: Arc<Location>,
+    pub(crate) revision: u64,
+    pub(crate) row: Bytes,
+}
+
+/// An open request that no cell has yet.
+pub(super) struct Accepted {
+    pub(super) session: SessionId,
+    pub(super) request: Request,
+}
+
+impl Accepted {
+    pub(super) fn id(&self) -> RequestId {
+        RequestId { session: self.session, sequence: self.request.sequence }
+    }
+}
+
+/// Where an open request is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Place {
+    /// It waits behind large replies.
+    Admission,
+    /// It waits in the queue of its entity.
+    Queue,
+    /// A cell has it, as its delivery with this number.
+    Cell(CellKey, u64),
+    /// Its [`Completion`] waits for a commit, a save or a read index.
+    Completion,
+}
+
+/// The answer and the sends of a handler or hook, which leave when its result is safe.
+pub(super) struct Completion {
+    pub(super) cell: CellKey,
+    /// The version of the entity after the record, if there is one.
+    pub(super) version: Option<u64>,
+    pub(super) answer: Option<Answer>,
+    pub(super) sends: Option<HeldSends>,
+}
+
+/// The answer to a request.
+pub(super) struct Answer {
+    pub(super) id: RequestId,
+    pub(super) outcome: Outcome,
+    /// The counter of the session's opening, if the answer was sent before the commit.
+    pub(super) sent_in: Option<u64>,
+}
+
+/// The parts of a record that its completion does not have.
+pub(super) struct Change<'a> {
+    pub(super) entity_type: u32,
+    pub(super) entity: &'a str,
+    pub(super) version: u64,
+    pub(super) floor: u64,
+    pub(super) change: Option<&'a [u8]>,
+}
+
+impl Completion {
+    pub(super) fn request(&self) -> Option<RequestId> {
+        self.answer.as_ref().map(|answer| answer.id)
+    }
+
+    pub(super) fn record<'a>(&'a self, change: &Change<'a>) -> Record<'a> {
+        let Change { entity_type, entity, version, floor, change } = *change;
+        let reply = match &self.answer {
+            Some(Answer { outcome: Outcome::Value(bytes), .. }) => Reply::Value(bytes),
+            _ => Reply::Failed,
+        };
+        Record { entity_type, entity, version, request: self.request(), floor, change, reply }
+    }
+}
