@@ -61,10 +61,13 @@ pub enum DeadReason {
     Unavailable,
     /// The message was removed because the mailbox was full. [`Overflow`](super::Overflow) sets when this happens.
     Displaced,
+    /// The message was sent to an entity, and no answer arrived. Unlike with all other reasons, it may have been handled.
+    Unknown,
 }
 
 impl DeadReason {
-    const ALL: [Self; 5] = [Self::Stopped, Self::LeftBehind, Self::NoRoom, Self::Unavailable, Self::Displaced];
+    const ALL: [Self; 6] =
+        [Self::Stopped, Self::LeftBehind, Self::NoRoom, Self::Unavailable, Self::Displaced, Self::Unknown];
 
     /// Returns the value of the `reason` label in metrics.
     const fn name(self) -> &'static str {
@@ -74,6 +77,7 @@ impl DeadReason {
             Self::NoRoom => "no_room",
             Self::Unavailable => "unavailable",
             Self::Displaced => "displaced",
+            Self::Unknown => "unknown",
         }
     }
 }

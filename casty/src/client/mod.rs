@@ -34,7 +34,7 @@ use crate::actor::remote::Addressed;
 use crate::actor::{ActorRef, ActorSystem, FromId, Registered, ShutdownReport};
 use crate::base::NodeId;
 use crate::codec::{DecodeError, EncodeError, decode, encode};
-use crate::entity::{Declaration, Entities, EntityRef, Regions, Router, RouterSettings};
+use crate::entity::{Declaration, Entities, EntityRef, LAST_SENDS_MAX, Regions, Router, RouterSettings};
 use crate::net::{GatewayLink, Member, Settings};
 use crate::node::{LookupResult, LookupTarget, incarnation};
 use crate::remote::Hub;
@@ -226,11 +226,15 @@ impl Client {
         .boxed()
     }
 
-    /// Stops the client's actors, sends all queued messages, and closes the connection. Requests that still wait for an answer
-    /// fail.
+    /// Stops the client's actors, waits up to ten seconds until the messages are handled that it has sent to entities, sends all
+    /// queued messages, and closes the connection. Asks that still wait for an answer fail.
     pub fn shutdown(mut self) -> BoxFuture<'static, ShutdownReport> {
         async move {
             let report = self.inner.system.shutdown().await;
+            self.inner.router.begin_to_close("the client has been shut down");
+            let sends = self.inner.router.open_sends();
+            sends.all_ended(crate::base::deadline(LAST_SENDS_MAX)).await;
+            sends.log_the_rest();
             self.inner.hub.close("the client has been shut down");
             self.inner.router.close("the client has been shut down");
             self.gateway.shutdown().await;

@@ -127,9 +127,9 @@ impl<A: Registered> EntityRef<A> {
 
     /// Sends a message without waiting for a reply.
     ///
-    /// `Ok` means that this node has accepted the message. The entity then handles it exactly once, with two exceptions.
-    /// If this node stops first, the message may be lost. If the entity refuses the message, for example because its
-    /// mailbox is full, or if the group stays unreachable until the deadline, the message goes to dead letters.
+    /// `Ok` means that this node has accepted the message. The entity then handles it exactly once, however long that takes, with two
+    /// exceptions. If this node fails first, the message may be lost. If the entity refuses the message, or if its group stays without a
+    /// leader, the message goes to dead letters. With [`DeadReason::Unknown`](crate::actor::DeadReason::Unknown), it may have been handled.
     pub fn send<M: Message>(&self, msg: impl SentTo<A, Message = M>) -> SendRequest<'_, A, Routed<A>, M>
     where
         A: Handles<M>,
@@ -229,6 +229,7 @@ impl EntityPath {
             tag,
             access,
             body: body.into(),
+            open: reply.is_none().then(|| self.router.open_sends().open()),
             reply,
             deadline,
             timeout: to_ms(deadline.duration_since(Instant::now())),

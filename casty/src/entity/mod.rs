@@ -17,6 +17,7 @@ mod external;
 mod handle;
 mod meters;
 mod needs;
+mod open_sends;
 mod origins;
 mod protocol;
 pub(crate) mod region;
@@ -35,6 +36,7 @@ pub use error::EntityTypeError;
 pub(crate) use external::ExternalStore;
 pub use handle::{Entities, EntityRef};
 pub(crate) use needs::TypeNeeds;
+pub(crate) use open_sends::LAST_SENDS_MAX;
 pub(crate) use origins::Origins;
 pub(crate) use protocol::{Announcement, Leading, decode_to_region, decode_to_router};
 #[cfg(feature = "sim")]

@@ -13,10 +13,10 @@ use super::leave::has_replacement;
 use super::meta::{Command, Topology};
 use crate::base::{GroupId, NodeKey, line};
 use crate::entity::allocation::Placement;
-use crate::entity::region::{ENDINGS_MAX, Pause};
+use crate::entity::region::{ENDINGS_MAX, Hold, Leaving, Pause, SETTLING_MAX};
 use crate::raft::{Group, RaftError};
 
-/// How long other nodes may take to become the leaders, after the entities with an `on_stop` have ended.
+/// How long other nodes may take to become the leaders, after the regions have settled.
 const SUCCESSION_MAX: Duration = Duration::from_secs(2);
 
 /// How long the cluster may take to record that the state of this node ends with its process.
@@ -29,7 +29,7 @@ const RESCUE_MAX: Duration = Duration::from_secs(20);
 const RESCUE_PERIOD: Duration = Duration::from_millis(20);
 
 impl Inner {
-    /// Transfers the leadership of a group to another voter, after it has applied the log and the entities with an `on_stop` have ended.
+    /// Transfers the leadership of a group to another voter, after it has applied the log and the region has settled.
     pub(super) async fn transfer(&self, group: &Group, to: NodeKey) -> Result<(), RaftError> {
         if !self.host.is_applied_on(group, to).await {
             let why = "it has not applied the log yet".to_owned();
@@ -49,7 +49,7 @@ impl Inner {
         if self.ended.borrow().is_some() {
             return;
         }
-        let deadline = Instant::now() + ENDINGS_MAX + SUCCESSION_MAX;
+        let deadline = Instant::now() + ENDINGS_MAX + SETTLING_MAX + SUCCESSION_MAX;
         let groups = self.host.groups();
         join_all(groups.iter().map(|group| timeout_at(deadline, self.hand_over_group(group)))).await;
         if !self.record.outlives_process() {
@@ -57,12 +57,24 @@ impl Inner {
         }
     }
 
-    /// Ends the entities of the groups that this node still leads, because there was no successor. They start again when the
-    /// result is dropped, unless the groups are closed by then.
-    pub(super) async fn end_entities(&self) -> Vec<Pause> {
+    /// Ends the entities of the groups that this node still leads, because there was no successor, and waits for all open sends. The
+    /// entities continue when the result is dropped, unless the groups are closed by then.
+    pub(super) async fn end_entities(&self, deadline: Instant) -> (Vec<Hold>, Vec<Pause>) {
+        let sends = self.router.open_sends();
+        sends.all_ended(deadline).await;
         let regions = self.regions.all();
         let led = regions.iter().filter(|region| region.leading().is_some_and(|leading| leading.open));
-        join_all(led.map(|region| region.end_entities(ENDINGS_MAX))).await
+        let pauses: Vec<_> = led.map(|region| region.pause(Leaving::Stop)).collect();
+        loop {
+            let holds = join_all(pauses.iter().map(Pause::settle)).await;
+            if sends.count() == 0 || Instant::now() >= deadline {
+                sends.log_the_rest();
+                return (holds, pauses);
+            }
+            // An `on_stop` or a last handler has sent messages, and their targets may be here.
+            drop(holds);
+            sends.all_ended(deadline).await;
+        }
     }
 
     async fn hand_over_group(&self, group: &Group) {

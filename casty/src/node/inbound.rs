@@ -136,6 +136,8 @@ impl Inner {
     fn to_region(&self, from: NodeKey, body: &Bytes) -> Result<(), DecodeError> {
         let frame = decode_to_region(body)?;
         match self.regions.get(frame.group) {
+            // Their handlers would send messages without an end, and this node waits for its sends before it stops.
+            Some(_) if self.router.is_closing() && self.links.is_client(from) => {}
             Some(region) => region.deliver(from, frame),
             None => {
                 tracing::debug!(from = %label(&from), group = %frame.group, "dropped a request for a group without a replica on this node")

@@ -2,12 +2,18 @@
 
 use std::io;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
+use tokio::time::Instant;
 
 use super::{Node, NotReady};
 use crate::actor::{Shutdown, ShutdownReport, on_shutdown_signal};
+use crate::entity::LAST_SENDS_MAX;
+
+/// The time for sends after the actors have stopped, if earlier sends have taken all of [`LAST_SENDS_MAX`].
+const LAST_SENDS_MIN: Duration = Duration::from_secs(1);
 
 impl Node {
     /// Waits until the node stops its part in the cluster by itself, and returns the reason. For example, its disk failed or
@@ -23,6 +29,9 @@ impl Node {
     /// node stops its actors, its consensus groups and its links. The actors stop as [`Shutdown::default`] says.
     ///
     /// Before another node starts an entity or a singleton that has an `on_stop`, that `on_stop` ends here, within five seconds.
+    ///
+    /// The node waits up to ten seconds until the messages are handled that it has sent to entities, also those of `on_stop` and of its
+    /// entities' handlers. It logs how many are left.
     ///
     /// Without a `data_dir`, groups that have a majority only with this node first move to other nodes, within 20 seconds. A node
     /// that is alone stops at once.
@@ -69,8 +78,15 @@ impl Node {
             self.inner.hand_over_leaderships().await;
         }
         self.inner.reconciler.rescues.store(false, Ordering::Release);
+        let deadline = Instant::now() + LAST_SENDS_MAX;
+        if !at_once {
+            // Their handlers may need the actors of this node.
+            self.inner.router.open_sends().earlier_ones_ended(deadline).await;
+        }
+        let time_left = deadline.duration_since(Instant::now()).max(LAST_SENDS_MIN);
         let report = actors.await;
-        let _ended = if at_once { Vec::new() } else { self.inner.end_entities().await };
+        self.inner.router.begin_to_close(&NotReady::ShutDown.to_string());
+        let _ended = if at_once { None } else { Some(self.inner.end_entities(Instant::now() + time_left).await) };
         self.inner.hub.close(&NotReady::ShutDown.to_string());
         self.inner.router.close(&NotReady::ShutDown.to_string());
         self.inner.host.shutdown().await;

@@ -144,7 +144,7 @@ fn assemble(
         window: config.window,
         ask_timeout: config.ask_timeout,
         first_number,
-        ..RouterSettings::default()
+        patience: RouterSettings::patience_with(config.effective_raft().election_max),
     };
     let regions = Arc::<Regions>::default();
     let router = Router::new(me, links.clone(), regions.clone(), router_settings, system.env().clone());

@@ -30,7 +30,8 @@ use tokio::time::timeout;
 
 pub(crate) use self::expiry::Expiry;
 pub(crate) use self::live::LiveEntities;
-use self::open::Input;
+pub(crate) use self::open::Leaving;
+use self::open::{Input, OpenRegion};
 pub(crate) use self::regions::Regions;
 pub(crate) use self::replies::Replies;
 use self::task::Task;
@@ -43,6 +44,9 @@ use crate::raft::{Group, LeaderId, ProposeError, RaftError};
 
 /// How long the entities of a group may take to end before another node takes over.
 pub(crate) const ENDINGS_MAX: Duration = Duration::from_secs(5);
+
+/// How long the group may then take to commit the changes that the region has.
+pub(crate) const SETTLING_MAX: Duration = Duration::from_secs(5);
 
 /// Frames that wait for the region's task. The full windows of about thirty routers fit.
 const FRAMES_MAX: usize = 65_536;
@@ -102,18 +106,52 @@ enum Signal {
     Lost(NodeKey),
     /// The full queue of this peer has room again.
     Room(NodeKey),
-    /// A [`Pause`] begins. Drop the sender when the entities have ended.
-    Pause(oneshot::Sender<()>),
+    /// A [`Pause`] begins.
+    Pause(Leaving),
     Resume,
+    /// A [`Hold`] begins or ends.
+    Hold(bool),
+    /// Drop the sender when the condition is met, or the region is closed.
+    Watch(Condition, oneshot::Sender<()>),
 }
 
-/// The entities with an `on_stop` have ended, or their time is over. Dropping this starts them again if the node still leads.
+type Condition = fn(&OpenRegion) -> bool;
+
+/// The entities with an `on_stop` end. Dropping this starts them again if the node still leads.
 #[must_use = "the entities start again when this is dropped"]
 pub(crate) struct Pause(Arc<Region>);
+
+/// The region takes no more results from its entities. Routers repeat their requests at the next leader. Dropping this lets the
+/// entities continue if the node still leads.
+#[must_use = "the entities continue when this is dropped"]
+pub(crate) struct Hold(Arc<Region>);
+
+impl Pause {
+    /// Waits until the entities with an `on_stop` have ended, and then until all results that the region has are safe and their sends
+    /// are released. It does not wait for other handlers, because one of them may wait for this group.
+    pub(crate) async fn settle(&self) -> Hold {
+        let (region, group) = (&self.0, self.0.group);
+        if !region.reaches(OpenRegion::is_paused, ENDINGS_MAX).await {
+            tracing::warn!(%group, after = ?ENDINGS_MAX, "entities did not end in time; the next leader starts them anyway");
+        }
+        let hold = Hold(region.clone());
+        region.signal(Signal::Hold(true));
+        if !region.reaches(OpenRegion::is_settled, SETTLING_MAX).await {
+            tracing::warn!(%group, after = ?SETTLING_MAX, "the last changes were not committed in time; early answers and the sends of handlers may be lost");
+        }
+        hold
+    }
+}
 
 impl Drop for Pause {
     fn drop(&mut self) {
         self.0.signal(Signal::Resume);
+    }
+}
+
+impl Drop for Hold {
+    fn drop(&mut self) {
+        self.0.signal(Signal::Hold(false));
     }
 }
 
@@ -175,21 +213,25 @@ impl Region {
         *self.leading.borrow()
     }
 
-    /// Ends the entities that have an `on_stop`, and waits until they have ended, for `limit` at most. The next leader starts new
-    /// instances at once, and `on_stop` must not run beside them.
-    pub(crate) async fn end_entities(self: &Arc<Self>, limit: Duration) -> Pause {
-        let (pause, (ended, all_ended)) = (Pause(self.clone()), oneshot::channel());
-        self.signal(Signal::Pause(ended));
-        if timeout(limit, all_ended).await.is_err() {
-            tracing::warn!(group = %self.group(), after = ?limit, "entities did not end in time; the next leader starts them anyway");
-        }
-        pause
+    /// Begins to end the entities that have an `on_stop`. The next leader starts new instances at once, and `on_stop` must not run
+    /// beside them.
+    pub(crate) fn pause(self: &Arc<Self>, leaving: Leaving) -> Pause {
+        self.signal(Signal::Pause(leaving));
+        Pause(self.clone())
     }
 
-    /// Transfers the leadership of the group to another voter, after the entities with an `on_stop` have ended.
+    /// Transfers the leadership of the group to another voter, after the region has [settled](Pause::settle).
     pub(crate) async fn hand_over(self: &Arc<Self>, group: &Group, to: NodeKey) -> Result<(), RaftError> {
-        let _pause = self.end_entities(ENDINGS_MAX).await;
+        let pause = self.pause(Leaving::HandOver);
+        let _hold = pause.settle().await;
         group.transfer(to).await
+    }
+
+    /// Returns whether the core meets a condition, or the region closes, within this time.
+    async fn reaches(&self, condition: Condition, within: Duration) -> bool {
+        let (is_met, met) = oneshot::channel();
+        self.signal(Signal::Watch(condition, is_met));
+        timeout(within, met).await.is_ok()
     }
 
     fn signal(&self, signal: Signal) {

@@ -1,5 +1,6 @@
 //! Performs the sends of handlers once the changes of these handlers are committed.
 
+use std::cell::Cell;
 use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,11 +14,12 @@ use super::open::HeldSends;
 use crate::actor::entity::CellHandle;
 use crate::actor::{ActorSystem, DeadReason, Env};
 use crate::base::{StableMap, spawn_boxed};
+use crate::entity::open_sends::RELEASED;
 
 /// The most handlers of one region whose sends may wait for room at their targets. Further sends go to dead letters.
 const RELEASED_MAX: usize = 65_536;
 
-/// How long a send may wait for room at its target. After that it goes to dead letters.
+/// How long a send may wait for room at a target that is no entity. After that it goes to dead letters.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Performs released sends. Those of one entity leave one after the other, in order. If the target of one has no room, only this entity
@@ -98,11 +100,17 @@ impl Waiting {
 
 /// Performs the sends of a handler. Returns its entity.
 async fn perform(released: Released, env: Arc<Env>) -> u64 {
-    let Released { held_sends: HeldSends { entity, number, sends }, cell, _permit } = released;
+    let Released { held_sends: HeldSends { entity, number, sends, open: _open }, cell, _permit } = released;
     for send in sends {
-        if tokio::time::timeout(RELEASE_TIMEOUT, send()).await.is_err() {
-            record_lost_send(&env, DeadReason::Unavailable);
-        }
+        let sending = async {
+            let mut sent = send();
+            match tokio::time::timeout(RELEASE_TIMEOUT, &mut sent).await {
+                Ok(()) => {}
+                Err(_) if RELEASED.with(Cell::get) => sent.await,
+                Err(_) => record_lost_send(&env, DeadReason::Unavailable),
+            }
+        };
+        RELEASED.scope(Cell::new(false), sending).await;
     }
     cell.into_iter().for_each(|cell| cell.progress().release(number));
     entity
@@ -118,6 +126,23 @@ mod tests {
     use tokio::time::timeout;
 
     use super::*;
+    use crate::entity::open_sends::OpenSends;
+
+    #[tokio::test(start_paused = true)]
+    async fn only_a_send_that_waits_for_an_entity_outlasts_the_timeout() {
+        let system = ActorSystem::new("test");
+        let (releaser, open_sends) = (Releaser::start(&system), Arc::<OpenSends>::default());
+        for (entity, waits_in_window) in [(1, true), (2, false)] {
+            let send = move || {
+                RELEASED.with(|waits| waits.set(waits_in_window));
+                std::future::pending().boxed()
+            };
+            releaser
+                .release(HeldSends { entity, number: 1, sends: vec![Box::new(send)], open: open_sends.open() }, None);
+        }
+        open_sends.all_ended(tokio::time::Instant::now() + 10 * RELEASE_TIMEOUT).await;
+        assert_eq!((open_sends.count(), system.dead_letters().total()), (1, 1));
+    }
 
     #[tokio::test(start_paused = true)]
     async fn a_send_that_waits_for_room_delays_only_later_sends_of_its_entity() {
@@ -135,7 +160,8 @@ mod tests {
                 };
                 leaves.boxed()
             };
-            releaser.release(HeldSends { entity, number, sends: vec![Box::new(send)] }, None);
+            let open = Arc::<OpenSends>::default().open();
+            releaser.release(HeldSends { entity, number, sends: vec![Box::new(send)], open }, None);
         };
         release(1, 1, true);
         release(1, 2, false);

@@ -13,11 +13,11 @@ use tokio::time::{Instant, MissedTickBehavior, sleep};
 
 use super::expiry::Expiry;
 use super::host::OnNode;
-use super::open::{Batch, Input, Loaded, OpenRegion, Opening, Ready, Save, Starting};
+use super::open::{Batch, Input, Leaving, Loaded, OpenRegion, Opening, Ready, Save, Starting};
 use super::release::Releaser;
 use super::search::LeaderSearch;
 use super::unsent::Unsent;
-use super::{Events, Region, RegionParts, Signal};
+use super::{Condition, Events, Region, RegionParts, Signal};
 use crate::base::{NodeKey, label, line, spawn_boxed};
 use crate::entity::Router;
 use crate::entity::external::SaveError;
@@ -58,17 +58,19 @@ pub(super) struct Task {
     unsent: Unsent,
     /// The search for another leader, as the region left it when it closed.
     search: LeaderSearch,
-    /// The number of [pauses](super::Pause).
-    pauses: usize,
-    /// Dropped when the entities have ended for these pauses.
-    pausing: Vec<oneshot::Sender<()>>,
+    /// One for each [pause](super::Pause).
+    pauses: Vec<Leaving>,
+    /// The number of [holds](super::Hold).
+    holds: usize,
+    /// Each sender is dropped when its condition is met.
+    watchers: Vec<(Condition, oneshot::Sender<()>)>,
 }
 
 impl Task {
     /// Creates the task of a closed region.
     pub(super) fn new(region: Arc<Region>, parts: Arc<RegionParts>, router: Arc<Router>) -> Self {
         let (releaser, unsent) = (Releaser::start(&parts.system), Unsent::new(region.clone(), parts.clone()));
-        let (ended_leader, epoch, open, ready, proposed, search, pauses, pausing) = Default::default();
+        let (ended_leader, epoch, open, ready, proposed, search, pauses, holds, watchers) = Default::default();
         Self {
             region,
             parts,
@@ -82,7 +84,8 @@ impl Task {
             unsent,
             search,
             pauses,
-            pausing,
+            holds,
+            watchers,
         }
     }
 
@@ -133,7 +136,8 @@ impl Task {
             && self.ended_leader != Some(leader)
         {
             self.open(leader);
-            self.input(now, if self.pauses > 0 { Input::Pause } else { Input::StartSingletons });
+            self.input(now, Input::Hold(self.holds > 0));
+            self.input(now, self.pauses.last().copied().map_or(Input::StartSingletons, Input::Pause));
         }
     }
 
@@ -151,6 +155,7 @@ impl Task {
             table: parts.state.clone(),
             live: parts.live.clone(),
             replies: parts.replies.clone(),
+            open_sends: router.open_sends().clone(),
             has_room: Arc::downgrade(&region.notify),
         };
         self.open = Some(OpenRegion::new(opening, self.search, Box::new(OnNode { region, parts, router, epoch })));
@@ -211,9 +216,7 @@ impl Task {
             self.close();
             self.region.notify.notify_one();
         }
-        if !self.pausing.is_empty() && self.open.as_ref().is_none_or(OpenRegion::is_paused) {
-            self.pausing.clear();
-        }
+        self.watchers.retain(|(is_met, to)| !to.is_closed() && !self.open.as_ref().is_none_or(is_met));
         #[cfg(feature = "sim-core")]
         if crate::base::ThreadRng::is_seeded() {
             let given_up = self.open.as_ref().map_or(0, |open| open.check(self.proposed.as_ref()));
@@ -230,18 +233,21 @@ impl Task {
             Signal::Room(peer) => {
                 self.ready.answers.entry(peer).or_default().splice(..0, self.unsent.take(peer)).for_each(drop)
             }
-            Signal::Pause(ended) => {
-                self.pauses += 1;
-                self.pausing.push(ended);
-                self.input(now, Input::Pause);
+            Signal::Pause(leaving) => {
+                self.pauses.push(leaving);
+                self.input(now, Input::Pause(leaving));
             }
             Signal::Resume => {
-                self.pauses -= 1;
-                if self.pauses == 0 {
-                    self.pausing.clear();
+                self.pauses.pop();
+                if self.pauses.is_empty() {
                     self.input(now, Input::Resume);
                 }
             }
+            Signal::Hold(begins) => {
+                self.holds = if begins { self.holds + 1 } else { self.holds - 1 };
+                self.input(now, Input::Hold(self.holds > 0));
+            }
+            Signal::Watch(condition, is_met) => self.watchers.push((condition, is_met)),
         }
     }
 

@@ -291,8 +291,9 @@ impl GroupQueue {
 
     /// Gives a request that was admitted its sequence, and sends it if the leader is known.
     fn start(&mut self, request: NewRequest, admitted_at: Instant, sender: &FrameSender) {
-        let NewRequest { entity_type, shard, entity, tag, access, body, reply, deadline, timeout, nested: _, callers } =
-            request;
+        let NewRequest {
+            entity_type, shard, entity, tag, access, body, reply, open, deadline, timeout, callers, ..
+        } = request;
         let id = SessionId { origin: self.origin, entity_type, shard };
         let (group, leader) = (self.group, self.leader);
         let session = self.session(id);
@@ -305,6 +306,7 @@ impl GroupQueue {
             body,
             callers,
             reply,
+            open,
             deadline,
             admitted_at,
             timeout,
@@ -352,8 +354,12 @@ impl GroupQueue {
         finished.extend(refused.into_iter().map(full));
     }
 
+    /// Ends the asks whose deadline has passed. A late send stays, unless its session would have to refuse other requests.
     fn end_overdue(&mut self, now: Instant, finished: &mut Vec<Finished>) {
-        let overdue = |session: &Session| session.find(|pending| pending.deadline <= now);
+        let overdue = |session: &Session| {
+            let is_long = session.span() >= self.span_max;
+            session.find(|pending| pending.deadline <= now && (pending.open.is_none() || is_long))
+        };
         let late: Vec<_> = self.sessions.iter().map(|(id, session)| (*id, overdue(session))).collect();
         if late.iter().any(|(_, sequences)| !sequences.is_empty()) {
             self.window.timed_out(now);

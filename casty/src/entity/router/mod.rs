@@ -22,6 +22,7 @@ use self::arrivals::needs_confirmation;
 use self::group_queue::GroupQueue;
 pub(super) use self::request::{Finished, NewRequest, Submit};
 use super::meters::RequestMeters;
+use super::open_sends::{OpenSends, RELEASED};
 use super::protocol::{Announcement, Call, Leading, RegionMessage, RouterMessage};
 use super::{FrameTransport, Regions};
 use crate::actor::{AskFailure, DeadReason, Env};
@@ -51,6 +52,13 @@ impl Default for RouterSettings {
     }
 }
 
+impl RouterSettings {
+    /// Returns the patience that outlasts two elections, each of which begins after this silence at the latest.
+    pub(crate) fn patience_with(election_timeout: Duration) -> Duration {
+        Self::default().patience.max(election_timeout.saturating_mul(3))
+    }
+}
+
 /// Routes the requests of this node to the groups of the cluster.
 pub(crate) struct Router {
     pub(super) settings: RouterSettings,
@@ -64,6 +72,9 @@ pub(crate) struct Router {
     origin_number: Mutex<u64>,
     /// Why the router no longer accepts requests.
     closed: OnceLock<String>,
+    /// Why the router accepts only the requests of entities' handlers.
+    closing: OnceLock<String>,
+    open_sends: Arc<OpenSends>,
     env: Arc<Env>,
     /// Notified when a group gets another leader, or loses its leader.
     leaders: watch::Sender<()>,
@@ -125,7 +136,21 @@ impl Router {
         let (origin, origin_number, closed) =
             (AtomicU64::new(origin(me, origin_number).0), Mutex::new(origin_number), OnceLock::new());
         let leaders = watch::Sender::new(());
-        Arc::new(Self { settings, me, queues, origin, origin_number, closed, env, leaders, busy, sender })
+        let (closing, open_sends) = Default::default();
+        Arc::new(Self {
+            settings,
+            me,
+            queues,
+            origin,
+            origin_number,
+            closed,
+            closing,
+            open_sends,
+            env,
+            leaders,
+            busy,
+            sender,
+        })
     }
 
     /// Prepares the metrics of requests to an entity type. The requests themselves have only the tag of its name.
@@ -171,7 +196,8 @@ impl Router {
 
     /// Accepts a request, or queues it until the window has room.
     pub(super) fn submit(&self, group: GroupId, request: NewRequest, waker: Option<&Waker>) -> Submit {
-        if let Some(why) = self.closed.get() {
+        let is_of_handler = || request.nested || RELEASED.try_with(|_| ()).is_ok();
+        if let Some(why) = self.closed.get().or_else(|| self.closing.get().filter(|_| !is_of_handler())) {
             return Submit::Unavailable(request, why.clone());
         }
         let Some(mut queue) = self.queue(group) else {
@@ -179,6 +205,9 @@ impl Router {
         };
         let submit = queue.submit(request, waker, &self.sender);
         drop(queue);
+        if matches!(submit, Submit::Waiting(_)) {
+            let _ = RELEASED.try_with(|waits| waits.set(true));
+        }
         self.busy.notify_one();
         submit
     }
@@ -282,6 +311,21 @@ impl Router {
         self.notify_if_changed(changed);
     }
 
+    /// Returns the sends that this node has not finished.
+    pub(crate) fn open_sends(&self) -> &Arc<OpenSends> {
+        &self.open_sends
+    }
+
+    /// Accepts only the requests of entities' handlers from now on, so that the open sends come to an end.
+    pub(crate) fn begin_to_close(&self, why: &str) {
+        let _ = self.closing.set(why.to_owned());
+    }
+
+    /// Returns whether the router has [begun to close](Self::begin_to_close).
+    pub(crate) fn is_closing(&self) -> bool {
+        self.closing.get().is_some()
+    }
+
     /// Ends all requests in flight, and accepts no more.
     pub(crate) fn close(&self, why: &str) {
         // The first reason is kept.
@@ -376,8 +420,11 @@ impl Router {
                 (Some(reply), Err(failure)) => reply.fail(failure),
                 (None, Ok(_)) => {}
                 (None, Err(failure)) => {
-                    let no_room = failure == AskFailure::MailboxFull;
-                    let reason = if no_room { DeadReason::NoRoom } else { DeadReason::Unavailable };
+                    let reason = match failure {
+                        AskFailure::MailboxFull => DeadReason::NoRoom,
+                        AskFailure::Unknown { .. } | AskFailure::Timeout { .. } => DeadReason::Unknown,
+                        _ => DeadReason::Unavailable,
+                    };
                     self.env.dead_letters().record(reason, "a message to an entity", || entity.to_string());
                 }
             }

@@ -9,6 +9,7 @@ use tokio::time::Instant;
 use crate::actor::reply::ReplySlot;
 use crate::actor::{Access, AskFailure};
 use crate::base::{Callers, EntityId};
+use crate::entity::open_sends::OpenSend;
 
 /// A request that does not have a sequence yet.
 pub(in crate::entity) struct NewRequest {
@@ -19,6 +20,9 @@ pub(in crate::entity) struct NewRequest {
     pub(in crate::entity) access: Access,
     pub(in crate::entity) body: Bytes,
     pub(in crate::entity) reply: Option<Arc<dyn ReplySlot>>,
+    /// Set for a send.
+    pub(in crate::entity) open: Option<OpenSend>,
+    /// A send outlasts it, as long as its group has a leader.
     pub(in crate::entity) deadline: Instant,
     /// The time that the caller has set for the request.
     pub(in crate::entity) timeout: Duration,

@@ -10,6 +10,7 @@ use tokio::time::Instant;
 use crate::actor::Access;
 use crate::actor::reply::ReplySlot;
 use crate::base::{Callers, EntityId};
+use crate::entity::open_sends::OpenSend;
 use crate::raft::{LeaderId, LostLeaders};
 
 /// An unanswered request.
@@ -21,6 +22,8 @@ pub(super) struct Pending {
     pub(super) body: Bytes,
     pub(super) callers: Callers,
     pub(super) reply: Option<Arc<dyn ReplySlot>>,
+    /// Set for a send.
+    pub(super) open: Option<OpenSend>,
     pub(super) deadline: Instant,
     /// When the window had room for the request.
     pub(super) admitted_at: Instant,
@@ -184,6 +187,7 @@ mod tests {
             access,
             body,
             reply: None,
+            open: None,
             deadline: Instant::now(),
             admitted_at: Instant::now(),
             timeout: Duration::ZERO,

@@ -81,6 +81,7 @@ impl TestRouter {
         let (entity, access, body) = ("a".into(), Access::Write, Bytes::new());
         let reply: Option<Arc<dyn ReplySlot>> = Some(end.clone());
         let request = NewRequest {
+            open: None,
             callers: None,
             entity_type: 1,
             shard: 0,

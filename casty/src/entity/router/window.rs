@@ -149,7 +149,7 @@ impl Window {
         }
     }
 
-    /// Admits the next waiting request if a place is free. The request then has the place. Requests that would be too late are added to
+    /// Admits the next waiting request if a place is free. The request then has the place. Asks that would be too late are added to
     /// `refused`.
     pub(super) fn admit(
         &mut self,
@@ -161,7 +161,7 @@ impl Window {
             if !self.wakers.contains_key(&next.ticket) {
                 continue;
             }
-            if self.is_narrow() {
+            if self.is_narrow() && next.request.open.is_none() {
                 let timeout = next.request.timeout;
                 let needed = (SPARE * self.latency).min(timeout - timeout / FRESH_SHARE);
                 if next.request.deadline < now + needed {
@@ -237,7 +237,7 @@ impl Window {
         drained
     }
 
-    /// Removes the waiting requests whose deadline has passed, and cleans up cancelled ones.
+    /// Removes the waiting asks whose deadline has passed, and cleans up cancelled ones.
     pub(super) fn overdue(&mut self, now: Instant) -> Vec<(NewRequest, Waker)> {
         let Self { queue, blocked, wakers, .. } = self;
         let mut overdue = Vec::new();
@@ -245,7 +245,8 @@ impl Window {
             let mut place = 0;
             while let Some(waiting) = queue.get(place) {
                 let cancelled = !wakers.contains_key(&waiting.ticket);
-                if !cancelled && waiting.request.deadline + WITHDRAWN_WITHIN > now {
+                let NewRequest { open, deadline, .. } = &waiting.request;
+                if !cancelled && (open.is_some() || *deadline + WITHDRAWN_WITHIN > now) {
                     place += 1;
                 } else if let Some(Waiting { ticket, request }) = queue.remove(place) {
                     overdue.extend(wakers.remove(&ticket).map(|waker| (request, waker)));
@@ -308,6 +309,7 @@ mod tests {
             access: Access::Write,
             body: Bytes::new(),
             reply: None,
+            open: None,
             deadline: Instant::now(),
             timeout: std::time::Duration::ZERO,
             nested: false,

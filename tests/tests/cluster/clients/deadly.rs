@@ -12,7 +12,7 @@ use super::support::{CLIENT, client, gateway};
 /// Starts five nodes that all hold every group. Returns the cluster, and the entity type as each node sees it.
 async fn five_nodes() -> (Cluster, Vec<Entities<Journal>>) {
     let whole = Durability::balanced().replicas(5);
-    let cluster = Cluster::start_with(5, |config| casty_tests::cluster::steady(config).durability(whole.clone())).await;
+    let cluster = Cluster::start_with(5, |config| config.link_timeout(DEADLINE).durability(whole.clone())).await;
     let journals = cluster.entities::<Journal>("journal").await;
     (cluster, journals)
 }

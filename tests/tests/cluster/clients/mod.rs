@@ -8,4 +8,4 @@ mod endless;
 mod gateways;
 mod large;
 mod refounded;
-mod support;
+pub(crate) mod support;

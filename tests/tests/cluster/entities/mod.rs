@@ -20,5 +20,6 @@ mod replication;
 mod replies;
 mod retries;
 mod sends;
+mod slow;
 mod timers;
 mod windows;

@@ -9,6 +9,7 @@ use super::{Accepted, Started, Starting};
 use crate::actor::entity::{CellHandle, Delivery, Undelivered};
 use crate::actor::scope::Held;
 use crate::entity::meters::EntityMeters;
+use crate::entity::open_sends::OpenSends;
 use crate::entity::settings::EntityTypeSettings;
 
 /// A cell, and the work that it has not completed. It stops when this is dropped.
@@ -92,9 +93,9 @@ impl Cell {
     }
 
     /// Records that a completion begins to wait, and numbers its sends.
-    pub(super) fn expect(&mut self, sends: Vec<Held>) -> Option<HeldSends> {
+    pub(super) fn expect(&mut self, sends: Vec<Held>, all: &Arc<OpenSends>) -> Option<HeldSends> {
         self.incomplete += 1;
-        self.sends.number(sends)
+        self.sends.number(sends, all)
     }
 
     pub(super) fn recorded_in(&mut self, batch: u64) {

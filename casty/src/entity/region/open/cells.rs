@@ -40,7 +40,7 @@ pub(super) enum Phase {
     Running,
     /// The cell was idle, and may end or stay.
     AskedToEnd,
-    /// The cell ends after the messages that it has, because another node takes over.
+    /// The cell ends after the messages that it has, because the region ends.
     Finishing,
     /// The cell has ended. The next one has to start from its records, so it waits until they are safe.
     Settling,
@@ -155,12 +155,7 @@ impl Cells {
 
     /// Ends the cells that have an `on_stop`, after the messages that they have.
     pub(super) fn finish_those_with_on_stop(&mut self) {
-        for entity in self.entities.values_mut().filter(|it| matches!(it.phase, Phase::Running | Phase::AskedToEnd)) {
-            if let Some(cell) = entity.cell.as_ref().filter(|cell| cell.has_on_stop()) {
-                cell.handle().finish();
-                entity.phase = Phase::Finishing;
-            }
-        }
+        self.entities.values_mut().for_each(Entity::finish_with_on_stop);
     }
 
     /// Asks cells to end that have been idle for their configured time. Asks more of them if the node has too many.
@@ -242,6 +237,15 @@ impl Entity {
         let has_room = self.waiting.len() < WAITING_MAX;
         self.waiting.extend(has_room.then_some(accepted));
         has_room
+    }
+
+    /// Ends the cell after the messages that it has, if it has an `on_stop`.
+    pub(super) fn finish_with_on_stop(&mut self) {
+        let runs = matches!(self.phase, Phase::Running | Phase::AskedToEnd);
+        if let Some(cell) = self.cell.as_ref().filter(|cell| runs && cell.has_on_stop()) {
+            cell.handle().finish();
+            self.phase = Phase::Finishing;
+        }
     }
 
     /// Records that a loaded entity starts on the next leader.

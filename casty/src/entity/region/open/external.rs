@@ -87,6 +87,11 @@ impl External {
         self.rows.remove(&key).map(|stored| (stored.location, stored.saving, stored.later))
     }
 
+    /// Returns whether no result waits for a store.
+    pub(super) fn is_saved(&self) -> bool {
+        self.rows.values().all(|stored| stored.saving.is_empty() && stored.later.is_empty())
+    }
+
     /// Iterates over the origins of the requests whose answers the rows keep.
     pub(super) fn origins(&self) -> impl Iterator<Item = NodeKey> {
         self.rows.values().flat_map(|stored| stored.row.origins())

@@ -72,6 +72,11 @@ impl Log {
         batch.completions
     }
 
+    /// Returns whether all records are committed.
+    pub(super) fn is_committed(&self) -> bool {
+        self.committed == self.begun
+    }
+
     /// Returns the number of the last committed batch.
     pub(super) fn committed(&self) -> u64 {
         self.committed

@@ -23,13 +23,14 @@ use std::collections::BTreeSet;
 use tokio::time::Instant;
 
 use self::cell::Cell;
-use self::cells::{Cells, Phase};
+use self::cells::{Cells, Entity, Phase};
 use self::external::{External, Step};
 pub(super) use self::log::Batch;
 use self::log::Log;
 use self::reads::Reads;
 pub(super) use self::sends::HeldSends;
 use self::sessions::{Admitted, Sessions};
+pub(crate) use self::types::Leaving;
 use self::types::{Accepted, Answer, Change, Completion, Location, Place};
 pub(super) use self::types::{CellKey, Input, Loaded, Opening, Outbox, Ready, Save, Started, Starting, Surroundings};
 use super::replies::Charge;
@@ -57,8 +58,9 @@ pub(super) struct OpenRegion {
     reads: Reads,
     /// The recent hand-overs because this node cannot run an entity.
     search: LeaderSearch,
-    /// Whether this node hands the group over.
-    is_leaving: bool,
+    leaving: Option<Leaving>,
+    /// The reports that wait until a [hold](Input::Hold) ends.
+    held: Option<Vec<Input>>,
 }
 
 /// Why an entity gets no cell.
@@ -73,7 +75,7 @@ impl OpenRegion {
     pub(super) fn new(opening: Opening, search: LeaderSearch, node: Box<dyn Surroundings>) -> Self {
         let (sessions, cells) = (Sessions::new(&opening), Cells::new(opening.live.clone()));
         let (log, external, reads) = Default::default();
-        Self { opening, node, sessions, cells, log, external, reads, search, is_leaving: false }
+        Self { opening, node, sessions, cells, log, external, reads, search, leaving: None, held: None }
     }
 
     pub(super) fn leader(&self) -> LeaderId {
@@ -86,7 +88,12 @@ impl OpenRegion {
 
     /// Returns whether the entities with an `on_stop` have ended after a pause.
     pub(super) fn is_paused(&self) -> bool {
-        self.is_leaving && !self.cells.has_on_stop()
+        self.leaving.is_some() && !self.cells.has_on_stop()
+    }
+
+    /// Returns whether all results are safe, and their answers and sends are released.
+    pub(super) fn is_settled(&self) -> bool {
+        self.log.is_committed() && self.reads.is_empty() && self.external.is_saved()
     }
 
     /// Returns the origins whose answers the table or the rows of running entities keep.
@@ -111,6 +118,7 @@ impl OpenRegion {
                     None => {}
                 }
             }
+            Input::Cell(..) if self.held.is_some() => self.held.get_or_insert_default().push(input),
             Input::Cell(key, report, charge) => self.report(now, key, report, charge, ready),
             Input::Loaded(starting, loaded) => self.loaded(now, &starting, loaded, ready),
             Input::Committed(batch) => {
@@ -123,7 +131,9 @@ impl OpenRegion {
             Input::PeerLost(peer) => self.sessions.peer_lost(peer),
             Input::Dropped(messages) => messages.iter().for_each(|message| self.sessions.dropped(message)),
             Input::Expire(origin) => self.sessions.expire(origin),
-            Input::Pause => self.pause(ready),
+            Input::Hold(true) => _ = self.held.get_or_insert_default(),
+            Input::Hold(false) => self.held.take().into_iter().flatten().for_each(|it| self.handle(now, it, ready)),
+            Input::Pause(leaving) => self.pause(leaving, ready),
             Input::Resume => self.resume(now, ready),
             Input::Passivate => self.cells.passivate(now),
             Input::StartSingletons => self.start_singletons(now, ready),
@@ -181,7 +191,8 @@ impl OpenRegion {
         let mut stored = self.external.get(key);
         if let Some(outcome) = stored.as_ref().and_then(|stored| stored.recorded(id)) {
             // The answer reveals a saved change. So it waits for a read index, like the reply of a read.
-            let (answer, sends) = (Some(Answer { id, outcome, sent_in: None }), cell.expect(Vec::new()));
+            let (answer, sends) =
+                (Some(Answer { id, outcome, sent_in: None }), cell.expect(Vec::new(), &self.opening.open_sends));
             self.sessions.place(id, Place::Completion);
             return drop(self.external.push(None, Completion { cell: key, version: None, answer, sends }));
         }
@@ -247,7 +258,7 @@ impl OpenRegion {
                 label(&name)
             )));
         }
-        if self.is_leaving && run.has_on_stop() {
+        if self.leaving == Some(Leaving::HandOver) && run.has_on_stop() {
             return Ok(self.cells.add(entity_type, id.clone(), Phase::HeldForNextLeader));
         }
         let key = self.cells.add(entity_type, id.clone(), Phase::Loading);
@@ -280,6 +291,7 @@ impl OpenRegion {
                     .for_each(|(at, row)| self.external.insert(key, at, row));
                 let waiting = self.cells.start(key, cell, starting.is_singleton, now);
                 self.run_all(now, waiting, ready);
+                self.leaving.and_then(|_| self.cells.get(key)).into_iter().for_each(Entity::finish_with_on_stop);
             }
             Ok(None) => self.cells.get(key).into_iter().for_each(|entity| entity.hold()),
             Err(why) => {
@@ -312,7 +324,7 @@ impl OpenRegion {
             );
             return self.leave_to_another(now, why, ready).map(|()| None);
         }
-        if self.is_leaving && run.has_on_stop() {
+        if self.leaving == Some(Leaving::HandOver) && run.has_on_stop() {
             return Ok(None);
         }
         let failed = |error| NoCell::Refused(format!("cannot start `{name}/{}`: {}", label(&id), line(&error)));
@@ -321,9 +333,9 @@ impl OpenRegion {
 
     /// Hands the group over, because this node cannot run an entity. Fails if no other node can lead, or the others have just had their turn.
     fn leave_to_another(&mut self, now: Instant, why: String, ready: &mut Ready) -> Result<(), NoCell> {
-        if !self.is_leaving {
+        if self.leaving.is_none() {
             let next = self.search.attempt(self.opening.leader.node, &self.node.other_voters(), now);
-            (ready.hand_over, self.is_leaving) = (Some(next.ok_or(NoCell::Refused(why))?), true);
+            (ready.hand_over, self.leaving) = (Some(next.ok_or(NoCell::Refused(why))?), Some(Leaving::HandOver));
         }
         Ok(())
     }
@@ -332,7 +344,8 @@ impl OpenRegion {
     fn start_singletons(&mut self, now: Instant, ready: &mut Ready) {
         for name in self.node.types().singletons() {
             let (id, entity_type) = (EntityId::from(name.as_str()), tag(&name));
-            if self.has_shard(&name, 0)
+            if self.leaving != Some(Leaving::Stop)
+                && self.has_shard(&name, 0)
                 && self.cells.find(entity_type, &id).is_none()
                 && let Err(NoCell::Refused(reason)) = self.activate(now, entity_type, 0, &id, ready)
             {
@@ -381,7 +394,7 @@ impl OpenRegion {
         let early = request.zip(sent_in).map(|(id, _)| (id, outcome.clone()));
         let (answer, version) =
             (request.map(|id| Answer { id, outcome, sent_in }), write.as_ref().map(|it| it.version));
-        let completion = Completion { cell: key, version, answer, sends: cell.expect(sends) };
+        let completion = Completion { cell: key, version, answer, sends: cell.expect(sends, &self.opening.open_sends) };
         let (entity, floor) = (entity.as_str(), session.map_or(0, |(floor, _)| floor));
         let change = write.as_ref().map(|it| Change {
             entity_type,
@@ -458,7 +471,7 @@ impl OpenRegion {
         }
     }
 
-    fn pause(&mut self, ready: &mut Ready) {
+    fn pause(&mut self, leaving: Leaving, ready: &mut Ready) {
         let blocking =
             self.cells.iter().filter_map(|(_, entity)| Some((entity.id(), entity.cell()?.handle().holds_thread()?)));
         for (entity, request) in blocking.filter(|_| self.node.is_blocked()) {
@@ -469,12 +482,12 @@ impl OpenRegion {
             );
             self.sessions.report_held_thread(request, &mut ready.answers);
         }
-        self.is_leaving = true;
+        self.leaving = Some(leaving);
         self.cells.finish_those_with_on_stop();
     }
 
     fn resume(&mut self, now: Instant, ready: &mut Ready) {
-        self.is_leaving = false;
+        self.leaving = None;
         let held = self.cells.iter().filter(|(_, entity)| entity.phase() == Phase::HeldForNextLeader);
         held.map(|(key, _)| key).collect::<BTreeSet<_>>().into_iter().for_each(|key| self.replace(now, key, ready));
         self.start_singletons(now, ready);

@@ -23,6 +23,10 @@ impl Reads {
         if after > committed { self.behind.push((after, read)) } else { self.ready.push(read) }
     }
 
+    pub(super) fn is_empty(&self) -> bool {
+        self.behind.is_empty() && self.ready.is_empty() && self.confirming.is_empty()
+    }
+
     /// Handles the commit of a batch.
     pub(super) fn committed(&mut self, committed: u64) {
         self.ready.extend(self.behind.extract_if(.., |(after, _)| *after <= committed).map(|(_, read)| read));

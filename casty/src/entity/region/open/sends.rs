@@ -2,9 +2,11 @@
 //! order.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use crate::actor::scope::Held;
 use crate::base::{EntityId, stable_hash_parts};
+use crate::entity::open_sends::{OpenSend, OpenSends};
 
 /// The sends of one handler.
 pub(in crate::entity::region) struct HeldSends {
@@ -13,6 +15,7 @@ pub(in crate::entity::region) struct HeldSends {
     /// The position among the sends of the cell's handlers, from 1.
     pub(in crate::entity::region) number: u64,
     pub(in crate::entity::region) sends: Vec<Held>,
+    pub(in crate::entity::region) open: OpenSend,
 }
 
 /// The sends of one cell that have not left yet. The sends of a handler wait for those of all earlier handlers.
@@ -33,12 +36,12 @@ impl Sends {
     }
 
     /// Numbers the sends of a handler. Returns `None` if there are none.
-    pub(super) fn number(&mut self, sends: Vec<Held>) -> Option<HeldSends> {
+    pub(super) fn number(&mut self, sends: Vec<Held>, all: &Arc<OpenSends>) -> Option<HeldSends> {
         if sends.is_empty() {
             return None;
         }
         self.numbered += 1;
-        Some(HeldSends { entity: self.entity, number: self.numbered, sends })
+        Some(HeldSends { entity: self.entity, number: self.numbered, sends, open: all.open() })
     }
 
     /// Marks the sends of a handler as ready. Returns all sends that may leave now, in order.
@@ -68,7 +71,7 @@ mod tests {
     use super::*;
 
     fn held_sends(sends: &mut Sends) -> HeldSends {
-        sends.number(vec![Box::new(|| Box::pin(async {}))]).unwrap()
+        sends.number(vec![Box::new(|| Box::pin(async {}))], &Arc::default()).unwrap()
     }
 
     fn numbers(held_sends: impl IntoIterator<Item = HeldSends>) -> Vec<u64> {
@@ -95,6 +98,6 @@ mod tests {
 
     #[test]
     fn a_handler_without_sends_gets_no_number() {
-        assert!(Sends::of(1, &"entity".into()).number(Vec::new()).is_none());
+        assert!(Sends::of(1, &"entity".into()).number(Vec::new(), &Arc::default()).is_none());
     }
 }

@@ -158,6 +158,7 @@ impl Test {
             table: SharedState::new(GroupState::new(Box::new(MemoryState::default()))),
             live: Arc::new(LiveEntities::new(100)),
             replies: Arc::default(),
+            open_sends: Arc::default(),
             has_room: Weak::new(),
         };
         let cells = PlayedCells::default();
@@ -389,7 +390,7 @@ fn the_next_cell_starts_only_after_the_records_of_one_that_has_ended_are_committ
 #[test]
 fn a_pause_ends_entities_with_an_on_stop_and_holds_their_requests_until_it_is_over() {
     let mut test = Test::running(Kind::WithOnStop);
-    test.input(Input::Pause);
+    test.input(Input::Pause(Leaving::HandOver));
     test.request();
     test.handled(0, Some(1));
     test.report(1, Report::Gone);
@@ -405,7 +406,7 @@ fn a_pause_ends_entities_with_an_on_stop_and_holds_their_requests_until_it_is_ov
 fn an_entity_with_an_on_stop_does_not_start_if_a_pause_begins_while_it_is_loaded() {
     let mut test = Test::new(Kind::WithOnStop);
     test.request();
-    test.input(Input::Pause);
+    test.input(Input::Pause(Leaving::HandOver));
     test.load();
     assert!(test.core.is_paused() && test.cells.lock().is_empty());
 }
@@ -465,4 +466,29 @@ fn a_failed_save_ends_all_requests_of_its_entity() {
         assert_eq!((test.open_requests(), test.sent(), test.calls(1)), (0, vec![], "0 1 2 stop".to_owned()));
         assert_eq!(test.handled(2, Some(3)), NOTHING, "the cell was stopped");
     }
+}
+
+#[test]
+fn a_hold_commits_what_was_answered_early_and_answers_nothing_more() {
+    let mut test = Test::running(Kind::Early);
+    (0..2).for_each(|_| drop(test.request()));
+    assert_eq!([test.handled(0, Some(1)), test.handled(1, Some(2))], [["0"], ["1"]]);
+    test.input(Input::Hold(true));
+    assert_eq!(test.handled(2, Some(3)), NOTHING);
+    test.commit();
+    assert!(!test.core.is_settled(), "the second record was only collected");
+    test.commit();
+    assert!(test.core.is_settled() && test.proposed.is_none());
+    assert_eq!(test.sent(), [1, 2]);
+    assert_eq!(test.input(Input::Hold(false)), ["2"], "the cell continues if the hand-over fails");
+}
+
+#[test]
+fn a_node_that_stops_starts_an_entity_with_an_on_stop_for_a_last_request() {
+    let mut test = Test::new(Kind::WithOnStop);
+    test.input(Input::Pause(Leaving::Stop));
+    test.request();
+    test.load();
+    assert_eq!(test.calls(1), "0 finish");
+    assert!(!test.core.is_paused());
 }

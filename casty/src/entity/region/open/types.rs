@@ -11,6 +11,7 @@ use crate::actor::entity::{CellHandle, EntityType, Report};
 use crate::base::{BoxError, EntityId, GroupId, NodeId, NodeKey, RequestId, SessionId, StableMap};
 use crate::entity::external::{self, SaveError};
 use crate::entity::meters::EntityMeters;
+use crate::entity::open_sends::OpenSends;
 use crate::entity::protocol::{Outcome, RegionMessage, Request, RouterMessage};
 use crate::entity::region::replies::Charge;
 use crate::entity::region::{LiveEntities, Replies};
@@ -40,6 +41,7 @@ pub(crate) struct Opening {
     pub(crate) table: SharedState,
     pub(crate) live: Arc<LiveEntities>,
     pub(crate) replies: Arc<Replies>,
+    pub(crate) open_sends: Arc<OpenSends>,
     /// Notified when a request that waits behind large replies may run.
     pub(crate) has_room: Weak<Notify>,
 }
@@ -79,12 +81,23 @@ pub(crate) enum Input {
     Dropped(Vec<RouterMessage>),
     /// The group drops the sessions of this origin.
     Expire(NodeKey),
-    /// End the entities that have an `on_stop`, and start no others.
-    Pause,
+    /// End the entities that have an `on_stop`.
+    Pause(Leaving),
     Resume,
+    /// Whether the reports of cells wait. Then nothing more is answered early, and the results that the core has become safe.
+    Hold(bool),
     /// Ask idle entities to leave memory.
     Passivate,
     StartSingletons,
+}
+
+/// How a region ends.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Leaving {
+    /// Another node takes over. Entities with an `on_stop` start there.
+    HandOver,
+    /// The node stops, and no other one takes over. Entities with an `on_stop` start only for the requests that wait for them.
+    Stop,
 }
 
 /// The work that the task has to do. It clears each field, and uses the value again.
