@@ -110,7 +110,8 @@ impl Cluster {
     ) {
         for number in numbers {
             let seed = self.live().next().map_or("127.0.0.1:1".to_owned(), |(_, node)| node.address());
-            let config = config(number + 1, folders.len()).seeds([seed]).data_dir(folders.path(number));
+            let config = config(number + 1, folders.len()).data_dir(folders.path(number));
+            let config = if folders.len() > 1 { config.seeds([seed]) } else { config };
             let node = node_in_folder(settings(config.net(self.network.of(number)))).await;
             self.addresses[number] = node.address();
             self.nodes[number] = Some(node);

@@ -8,7 +8,7 @@ use std::sync::{Arc, LazyLock};
 use super::entity::{self, EntityType};
 use super::message::ReplyCodec;
 use super::remote::{self, Address, RemoteType, Sender, SpawnType};
-use super::reply::{Port, ReplySink, ReplySlot};
+use super::reply::{Port, ReplyForm, ReplySink, ReplySlot};
 use super::{Access, Actor, FromId, Handles, WireMessage, WireReply};
 use crate::codec::{DecodeError, EncodeError, Shape, buffer, stack};
 use crate::state::Persistent;
@@ -91,8 +91,13 @@ where
     A::Reply: WireReply,
 {
     let msg = M::decode(bytes)?;
-    let port =
-        origin.sink.map_or(Port::none(), |sink| Port::into_sink_with(sink, const { ReplyCodec::to::<M>().encode }));
+    let form = const {
+        let is_result = size_of::<Result<(), A::Error>>() > 0;
+        ReplyForm { has_value: size_of::<A::Ok>() > 0, begins_with_variant: is_result && !M::HAS_SELF_DESCRIBING_REPLY }
+    };
+    let port = origin
+        .sink
+        .map_or(Port::none(), |sink| Port::into_sink_with(sink, const { ReplyCodec::to::<M>().encode }, form));
     Ok(A::wrap(msg, port.with_sender(origin.sender)))
 }
 

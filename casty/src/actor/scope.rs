@@ -11,6 +11,7 @@ use std::task::{Context, Poll};
 
 use futures_util::future::BoxFuture;
 
+use super::ActorId;
 use super::error::AskFailure;
 use crate::base::Callers;
 
@@ -33,7 +34,15 @@ pub trait Scope: Send + Sync {
     fn callers(&self) -> Callers {
         None
     }
+
+    /// Returns the lifetime of the instance whose handler runs, if `id` is its entity. `actor` is the wire name of the type of `id`.
+    fn lifetime_of(&self, _actor: &'static str, _id: &ActorId) -> Option<Lifetime> {
+        None
+    }
 }
+
+/// Returns whether an instance of an entity has ended.
+pub type Lifetime = Arc<dyn Fn() -> bool + Send + Sync>;
 
 /// Runs `future`, and sets `scope` for the thread during each poll.
 pub(crate) fn enter<T>(scope: Arc<dyn Scope>, future: BoxFuture<'_, T>) -> Scoped<'_, T> {

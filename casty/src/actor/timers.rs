@@ -15,16 +15,6 @@ use crate::base::{StableMap, deadline, saturating_add};
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct Timer(u64);
 
-impl Timer {
-    pub(super) fn new(number: u64) -> Self {
-        Self(number)
-    }
-
-    pub(super) fn number(self) -> u64 {
-        self.0
-    }
-}
-
 /// The timers of one actor.
 pub(super) struct Timers<T> {
     /// Sorted by due time, then by number.
@@ -83,6 +73,11 @@ impl<T> Timers<T> {
     pub(super) fn cancel(&mut self, timer: Timer) -> bool {
         let due = self.by_number.remove(&timer.0);
         due.is_some_and(|due| self.due.remove(&(due, timer.0)).is_some())
+    }
+
+    /// Returns whether any timer will send a message.
+    pub(super) fn is_running(&self) -> bool {
+        !self.due.is_empty()
     }
 
     /// Sets the message for an idle actor, and how long the actor must be idle. `None` disables it.

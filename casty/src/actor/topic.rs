@@ -10,7 +10,7 @@ use parking_lot::{Mutex, MutexGuard};
 use super::cell::Cell;
 use super::dead_letters::DeadReason;
 use super::error::TopicError;
-use super::scope::{self, Held};
+use super::scope::{self, Held, Lifetime};
 use super::topic_stream::TopicStream;
 use super::{ActorId, ActorRef, ActorTarget, Handles, Message, Port, Rejected, RemoteTarget, Target};
 use crate::base::StableMap;
@@ -77,17 +77,29 @@ impl<M: Message + Clone> Topic<M> {
     /// Subscribes the actor to the messages that are published from now on, until it stops. Returns `false` if it is already
     /// subscribed.
     ///
-    /// The topic does not keep the actor running.
+    /// The topic does not keep the actor running. If an entity subscribes itself, the subscription ends when the entity leaves memory or
+    /// moves to another node, so do that in `on_start`. A subscription that others make for an entity stays, and its messages start the entity.
     pub fn subscribe<A: Handles<M>>(&self, actor: &ActorRef<A>) -> bool {
         let id = actor.id();
         let new: Box<dyn Subscriber<M>> = match actor.target() {
             ActorTarget::Local(local) => Box::new(Arc::downgrade(local.cell())),
             ActorTarget::Remote(remote) => Box::new(Arc::clone(remote)),
         };
+        self.add(id.clone(), new, scope::current().and_then(|scope| scope.lifetime_of(A::NAME, &id)))
+    }
+
+    /// Adds a subscriber. With a `lifetime`, the subscription ends with an instance of an entity.
+    fn add(&self, id: ActorId, subscriber: Box<dyn Subscriber<M>>, lifetime: Option<Lifetime>) -> bool {
         let subscribers = self.0.subscribers.lock();
-        let is_new = !subscribers.iter().any(|(other, subscriber)| *other == id && !subscriber.has_stopped());
-        if is_new {
-            update_subscribers(subscribers, |(_, subscriber)| !subscriber.has_stopped(), Some((id, new)));
+        let old = subscribers.iter().find(|(other, subscriber)| *other == id && !subscriber.has_stopped());
+        let is_new = old.is_none();
+        if old.is_none_or(|(_, old)| old.is_of_instance() && lifetime.is_none()) {
+            let new = match lifetime {
+                Some(has_ended) => Box::new(OfInstance { subscriber, has_ended }),
+                None => subscriber,
+            };
+            let stays = |(other, subscriber): &Entry<M>| *other != id && !subscriber.has_stopped();
+            update_subscribers(subscribers, stays, Some((id.clone(), new)));
         }
         is_new
     }
@@ -178,6 +190,33 @@ pub(super) trait Subscriber<M>: Send + Sync {
     fn deliver(&self, msg: M) -> Delivered;
     fn has_stopped(&self) -> bool;
     fn clone_box(&self) -> Box<dyn Subscriber<M>>;
+    fn is_of_instance(&self) -> bool {
+        false
+    }
+}
+
+/// A subscription that an instance of an entity has made for itself.
+struct OfInstance<M> {
+    subscriber: Box<dyn Subscriber<M>>,
+    has_ended: Lifetime,
+}
+
+impl<M: Message> Subscriber<M> for OfInstance<M> {
+    fn deliver(&self, msg: M) -> Delivered {
+        if self.has_stopped() { Delivered::Stopped } else { self.subscriber.deliver(msg) }
+    }
+
+    fn has_stopped(&self) -> bool {
+        (self.has_ended)()
+    }
+
+    fn clone_box(&self) -> Box<dyn Subscriber<M>> {
+        Box::new(Self { subscriber: self.subscriber.clone_box(), has_ended: self.has_ended.clone() })
+    }
+
+    fn is_of_instance(&self) -> bool {
+        true
+    }
 }
 
 pub(super) enum Delivered {

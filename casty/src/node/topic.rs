@@ -67,7 +67,8 @@ impl<M: WireMessage + Clone> ClusterTopic<M> {
     }
 
     /// Subscribes an actor to messages that are published from now on, until it stops. Returns `false` if it was already
-    /// subscribed. The topic does not keep the actor alive.
+    /// subscribed. The topic does not keep the actor alive. [`Topic::subscribe`](crate::Topic::subscribe) says how long the subscription of an
+    /// entity lasts.
     pub fn subscribe<A: Handles<M>>(&self, actor: &ActorRef<A>) -> bool {
         let fresh = self.0.local.subscribe(actor);
         self.0.changed();

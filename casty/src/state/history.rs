@@ -86,6 +86,14 @@ impl History {
         Ok(Some(change))
     }
 
+    /// Returns a record with the snapshot, if it is not stored yet and fits.
+    pub(super) fn first_record(&mut self, limits: RecordLimits) -> Option<Vec<u8>> {
+        if self.stored || limits.check_first_snapshot(self.snapshot.len()).is_err() {
+            return None;
+        }
+        self.replace_snapshot(self.snapshot.to_vec()).ok()
+    }
+
     fn replace_snapshot(&mut self, state: Vec<u8>) -> Result<Vec<u8>, RecordError> {
         let change = ChangeBytes::Snapshot(StateBytes::decode(&state)?).encode()?;
         (self.snapshot, self.stored, self.count) = (state.into(), true, 0);

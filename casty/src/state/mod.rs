@@ -22,7 +22,7 @@ mod shape;
 use bytes::Bytes;
 
 pub use by_hand::State;
-pub(crate) use emitted::{Emitted, EmittedEvents};
+pub(crate) use emitted::Emitted;
 pub use error::StateError;
 pub use events::EventSourced;
 pub use old::OldState;

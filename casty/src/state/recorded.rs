@@ -130,4 +130,14 @@ impl RecordedState {
         self.loaded.take_if(|_| record.is_some());
         Ok(record)
     }
+
+    /// Returns a record with all fields, unless they are stored in this version. The values from `new` or from a migration may be
+    /// others at the next start, so they have to be stored before they are shown. A state that cannot be stored is left as it is.
+    pub(crate) fn first_record(&mut self, limits: RecordLimits) -> Option<Vec<u8>> {
+        match &mut self.kind {
+            _ if self.loaded.is_some() => None,
+            Kind::Fields(captured) => captured.first_record(limits),
+            Kind::Events(history) => history.first_record(limits),
+        }
+    }
 }

@@ -137,6 +137,15 @@ impl Captured {
         Ok(Some(change))
     }
 
+    /// Returns a record with all captured fields, if they are due and fit.
+    pub(super) fn first_record(&mut self, limits: RecordLimits) -> Option<Vec<u8>> {
+        let none = ChangedFields(Vec::new());
+        if !self.all_fields_due || self.fields.is_empty() || limits.check(self.bytes_with(&none)).is_err() {
+            return None;
+        }
+        self.change(&none).ok().inspect(|_| self.mark_stored())
+    }
+
     /// Returns the fields that `save` saves and that differ from the captured ones.
     fn changed_fields(
         &mut self,

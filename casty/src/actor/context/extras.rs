@@ -36,8 +36,6 @@ pub(super) struct Attached {
     pub(super) watched: StableMap<ActorId, Watch>,
     /// Futures whose output goes to the actor. Finished futures are removed when another one is added.
     futures: JoinSet<()>,
-    /// The timer tasks of an entity. They send messages through the entity's reference.
-    pub(super) timer_tasks: StableMap<u64, AbortHandle>,
     /// Tests that wait until the actor has nothing to do.
     #[cfg(feature = "testkit")]
     pub(super) when_idle: Vec<tokio::sync::oneshot::Sender<()>>,
@@ -142,7 +140,6 @@ impl Attached {
             family: None,
             watched: StableMap::default(),
             futures: JoinSet::new(),
-            timer_tasks: StableMap::default(),
             #[cfg(feature = "testkit")]
             when_idle: Vec::new(),
         }
@@ -195,7 +192,7 @@ impl Watch {
 }
 
 /// Returns a number that was not returned before in this process.
-pub(super) fn next_id() -> u64 {
+fn next_id() -> u64 {
     static NEXT: AtomicU64 = AtomicU64::new(1);
     NEXT.fetch_add(1, Ordering::Relaxed)
 }

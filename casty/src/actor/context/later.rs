@@ -8,37 +8,28 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use futures_util::{FutureExt, Stream, StreamExt};
 use tokio::task::coop::consume_budget;
-use tokio::time::{MissedTickBehavior, interval_at, sleep};
+use tokio::time::MissedTickBehavior;
 
-use super::extras::next_id;
-use super::{Ctx, Home};
+use super::{Ctx, Home, warn_of_unsupported};
 use crate::actor::cell::AnyCell;
 use crate::actor::dead_letters::DeadReason;
 use crate::actor::send::deliver;
 use crate::actor::timers::Timer;
 use crate::actor::watch::Signal;
 use crate::actor::{Actor, ActorRef, ActorTarget, Deferred, Failure, Handles, Message, Port, SentTo};
-use crate::base::{deadline, label, line};
+use crate::base::{label, line};
 
 impl<A: Actor> Ctx<A> {
     /// Sends `msg` to this actor after `delay`. The actor handles it before the messages in its mailbox.
     ///
     /// The timer is cancelled when the actor stops or restarts. In an entity, it is also cancelled when the entity moves to
-    /// another node, and `msg` is queued like a message from any other sender. While the timer runs, the entity does not
+    /// another node. While the timer runs, the entity does not
     /// [leave memory](crate::cluster::StartEntities::passivate_after).
     pub fn after<M: Message>(&mut self, delay: Duration, msg: impl SentTo<A, Message = M>) -> Timer
     where
         A: Handles<M>,
     {
-        let msg: M = msg.into();
-        let Home::Entity(entity) = &self.home else {
-            return self.extras().deferred().timers.once(delay, A::wrap(msg, Port::none()));
-        };
-        let myself = entity.myself.clone();
-        self.spawn_timer(async move {
-            sleep(delay).await;
-            send_to_self(&myself, msg).await;
-        })
+        self.extras().deferred().timers.once(delay, A::wrap(msg.into(), Port::none()))
     }
 
     /// Sends `msg` to this actor every `period`. The first message arrives after one period. Missed ticks are skipped; use
@@ -62,43 +53,24 @@ impl<A: Actor> Ctx<A> {
     where
         A: Handles<M>,
     {
-        let Home::Entity(entity) = &self.home else {
-            return self.extras().deferred().timers.every(
-                period,
-                missed,
-                Box::new(move || A::wrap(make(), Port::none())),
-            );
-        };
-        let myself = entity.myself.clone();
-        let period = period.max(Duration::from_millis(1));
-        self.spawn_timer(async move {
-            let mut ticks = interval_at(deadline(period), period);
-            ticks.set_missed_tick_behavior(missed);
-            loop {
-                ticks.tick().await;
-                send_to_self(&myself, make()).await;
-            }
-        })
+        self.extras().deferred().timers.every(period, missed, Box::new(move || A::wrap(make(), Port::none())))
     }
 
     /// Cancels a timer, so that it sends no more messages. Returns `false` if the timer was already over.
     pub fn cancel(&mut self, timer: Timer) -> bool {
-        let Some(extras) = &mut self.extras else { return false };
-        match extras.timer_tasks.remove(&timer.number()) {
-            Some(task) => {
-                let runs = !task.is_finished();
-                task.abort();
-                runs
-            }
-            None => extras.deferred_if_any().is_some_and(|deferred| deferred.concrete().timers.cancel(timer)),
-        }
+        let deferred = self.extras.as_mut().and_then(|extras| extras.deferred_if_any());
+        deferred.is_some_and(|deferred| deferred.concrete().timers.cancel(timer))
     }
 
-    /// Sends `msg` to this actor whenever it has handled no message for the duration `after`. It has no effect in an entity.
+    /// Sends `msg` to this actor whenever it has handled no message for the duration `after`. In an entity, it only logs a
+    /// warning: use [`after`](Self::after), or `passivate_after` with an `on_stop`.
     pub fn set_receive_timeout<M: Message + Clone>(&mut self, after: Duration, msg: impl SentTo<A, Message = M>)
     where
         A: Handles<M>,
     {
+        if let Home::Entity(entity) = &self.home {
+            return warn_of_unsupported(A::NAME, &entity.id, "set_receive_timeout");
+        }
         let msg: M = msg.into();
         let make = Box::new(move || A::wrap(msg.clone(), Port::none()));
         self.extras().deferred().timers.set_idle(Some((after, make)));
@@ -242,16 +214,6 @@ impl<A: Actor> Ctx<A> {
             }
         });
         self.extras().run(attached.boxed());
-    }
-
-    /// Runs a timer of an entity as a task that sends messages to the entity.
-    fn spawn_timer(&mut self, timer: impl Future<Output = ()> + Send + 'static) -> Timer {
-        let extras = self.extras();
-        extras.timer_tasks.retain(|_, task| !task.is_finished());
-        let number = next_id();
-        let task = extras.run(timer.boxed());
-        extras.timer_tasks.insert(number, task);
-        Timer::new(number)
     }
 }
 

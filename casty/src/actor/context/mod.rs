@@ -17,7 +17,7 @@ use super::remote::Sender;
 use super::reply::Port;
 use super::supervision::Family;
 use super::{Actor, ActorRef, ActorSystem};
-use crate::base::EntityId;
+use crate::base::{EntityId, label};
 use crate::state::Emitted;
 
 /// The context of an actor. Handlers that declare a `ctx` parameter receive it.
@@ -215,7 +215,9 @@ impl<A: Actor> Ctx<A> {
 
     /// Returns whether the entity has a running timer or future.
     pub(super) fn is_busy(&mut self) -> bool {
-        self.extras.as_mut().is_some_and(|extras| extras.is_busy())
+        self.extras.as_mut().is_some_and(|extras| {
+            extras.is_busy() || extras.deferred_if_any().is_some_and(|deferred| deferred.concrete().timers.is_running())
+        })
     }
 
     /// Returns the actor's children, if it ever had any.
@@ -242,4 +244,9 @@ impl<A: Actor> Ctx<A> {
         }
         port
     }
+}
+
+#[cold]
+fn warn_of_unsupported(actor: &'static str, entity: &EntityId, method: &'static str) {
+    tracing::warn!(actor = %label(&actor), entity = %label(&entity), method = %label(&method), "this method of `Ctx` has no effect in an entity");
 }

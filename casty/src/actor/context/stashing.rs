@@ -1,6 +1,6 @@
 //! Messages that an actor stashes until it is ready to handle them.
 
-use super::{Ctx, Home};
+use super::{Ctx, Home, warn_of_unsupported};
 use crate::actor::{Actor, Handles};
 
 impl<A: Actor> Ctx<A> {
@@ -9,13 +9,14 @@ impl<A: Actor> Ctx<A> {
     ///
     /// The stash holds as many messages as the mailbox. When it is full, new messages of these types go to dead letters, and
     /// their callers get `AskError::MailboxFull`. After a restart, the stashed messages are handled first, and nothing is
-    /// stashed any more. Entities cannot stash messages: the call has no effect.
+    /// stashed any more. Entities cannot stash messages: the call only logs a warning.
     pub fn stash<M>(&mut self)
     where
         A: Handles<M>,
     {
-        if let Home::Local(_) = self.home {
-            self.extras().deferred().stash.begin::<M>();
+        match &self.home {
+            Home::Local(_) => self.extras().deferred().stash.begin::<M>(),
+            Home::Entity(entity) => warn_of_unsupported(A::NAME, &entity.id, "stash"),
         }
     }
 

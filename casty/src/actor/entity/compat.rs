@@ -6,12 +6,12 @@ use std::time::Duration;
 
 use bytes::Bytes;
 
-use super::interface::{CellHandle, CellParts, Delivery, Handled, Host, Reply, Report, Write};
+use super::interface::{CellHandle, CellParts, Delivery, HOOK_SHARD, Handled, Host, Reply, Report, Write};
 use super::{EntityType, HandlerOutcome, HandlerTime, Undelivered};
 use crate::actor::reply::SinkReply;
 use crate::actor::scope::Held;
 use crate::actor::{ActorSystem, ByteTarget};
-use crate::base::{BoxError, Callers, EntityId, RequestId};
+use crate::base::{BoxError, Callers, EntityId, NodeKey, RequestId, SessionId};
 
 /// The name of [`CellSpec`] in the first release.
 #[doc(hidden)]
@@ -154,7 +154,20 @@ pub enum What {
 pub(super) fn activate(actor: &dyn EntityType, spec: CellSpec) -> Result<Arc<dyn EntityCell>, BoxError> {
     let CellSpec { id, version, state, events, journal, route, system } = spec;
     let host = Arc::new(JournalHost(journal.clone()));
-    let cell = actor.start(CellParts { id, version, state, events, host, route, system })?;
+    let session = SessionId { origin: NodeKey(0), entity_type: route.entity_type().unwrap_or(0), shard: HOOK_SHARD };
+    let (is_singleton, first_hook, callers) = (false, RequestId { session, sequence: 0 }, None);
+    let cell = actor.start(CellParts {
+        id,
+        version,
+        state,
+        events,
+        is_singleton,
+        first_hook,
+        callers,
+        host,
+        route,
+        system,
+    })?;
     Ok(Arc::new(Adapter { cell, journal }))
 }
 

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 
-use super::{Cell, Keep};
+use super::{Cause, Cell, Keep};
 use crate::actor::life::handle;
 use crate::actor::mailbox::Received;
 use crate::actor::{Access, ActorRef, ActorSystem, ByteTarget, Ctx, Failure, FromId, Registered, Routed};
@@ -23,9 +23,9 @@ pub(super) struct Item<A: Registered> {
     pub(super) msg: A::Msg,
 }
 
-/// A request taken out of the mailbox, and its handler, which has not started yet.
+/// A message of the mailbox or of a timer, and its handler, which has not started yet.
 pub(super) struct Next<'a> {
-    pub(super) request: RequestId,
+    pub(super) cause: Cause,
     pub(super) callers: Callers,
     pub(super) access: Access,
     /// The name of the message.
@@ -40,8 +40,10 @@ pub(super) trait AnyInstance: Send {
     fn poll_recv(&mut self, cx: &mut Context<'_>) -> Poll<Received>;
     /// Clears the signal of the mailbox, before the cell reacts to it.
     fn take_signal(&self);
-    /// Returns the next fetched message with its handler.
-    fn next(&mut self) -> Option<Next<'_>>;
+    /// Ready when a timer is due.
+    fn poll_timers(&mut self, cx: &mut Context<'_>) -> Poll<()>;
+    /// Returns the next message with its handler. Timers that are due and fetched messages take turns.
+    fn next(&mut self, with_timers: bool) -> Option<Next<'_>>;
     /// Closes the mailbox. Returns the requests that will not be handled.
     fn take_remaining(&mut self) -> Vec<RequestId>;
 
@@ -99,11 +101,18 @@ impl<A: Registered + FromId, K: Keep<A>> AnyInstance for Instance<A, K> {
         self.cell.mailbox.take_signal();
     }
 
-    fn next(&mut self) -> Option<Next<'_>> {
-        let Item { request, callers, msg } = self.batch.pop()?;
+    fn poll_timers(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+        self.ctx.poll_timers(cx)
+    }
+
+    fn next(&mut self, with_timers: bool) -> Option<Next<'_>> {
+        let (cause, callers, msg) = match if with_timers { self.ctx.next(&mut Vec::new()) } else { None } {
+            Some(tick) => (Cause::Timer, None, tick),
+            None => self.batch.pop().map(|Item { request, callers, msg }| (Cause::Request(request), callers, msg))?,
+        };
         let (access, message) = (A::access(&msg), A::message_name(&msg));
         // The handler must not run before its first poll, because its sent messages are held back only from then on.
-        Some(Next { request, callers, access, message, handler: handle(&mut self.actor, msg, &mut self.ctx).boxed() })
+        Some(Next { cause, callers, access, message, handler: handle(&mut self.actor, msg, &mut self.ctx).boxed() })
     }
 
     fn take_remaining(&mut self) -> Vec<RequestId> {

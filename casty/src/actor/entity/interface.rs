@@ -11,6 +11,9 @@ use crate::actor::scope::Held;
 use crate::actor::{ActorSystem, ByteTarget};
 use crate::base::{Callers, EntityId, RequestId};
 
+/// The shard in the id of a hook or a timer. No session has it.
+pub(crate) const HOOK_SHARD: u32 = u32::MAX;
+
 /// The parts that start a cell.
 pub struct CellParts {
     pub(crate) id: EntityId,
@@ -20,6 +23,12 @@ pub struct CellParts {
     pub(crate) state: Option<Bytes>,
     /// The events after this state, grouped by record.
     pub(crate) events: Vec<Bytes>,
+    /// Whether the state is stored at the start, even if nothing changes it.
+    pub(crate) is_singleton: bool,
+    /// Names the first hook or timer of the cell among [`Callers`]. Later ones have the following sequences.
+    pub(crate) first_hook: RequestId,
+    /// The entities that wait for the requests which have started the cell.
+    pub(crate) callers: Callers,
     pub(crate) host: Arc<dyn Host>,
     /// The route to the entity itself.
     pub(crate) route: Arc<dyn ByteTarget>,
@@ -73,6 +82,11 @@ pub(crate) trait Host: Send + Sync + 'static {
         true
     }
 
+    /// Returns whether there is room for the record of a timer.
+    fn is_writable(&self) -> bool {
+        true
+    }
+
     /// Measures a handler that has ended.
     fn measure(&self, _message: &'static str, _outcome: HandlerOutcome, _took: HandlerTime) {}
 
@@ -109,6 +123,8 @@ pub(crate) struct Handled {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Cause {
     Start,
+    Stop,
+    Timer,
     Request(RequestId),
 }
 

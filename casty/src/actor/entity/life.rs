@@ -3,10 +3,9 @@
 use std::future::poll_fn;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
-use std::time::Duration;
+use std::task::{Context, Poll, ready};
 
 use futures_util::FutureExt;
-use tokio::time::timeout;
 
 use super::blocking::CellFuture;
 use super::deep::WithStack;
@@ -20,16 +19,16 @@ use super::{
 use crate::actor::mailbox::Received;
 use crate::actor::reply::SinkReply;
 use crate::actor::scope::Held;
-use crate::actor::{Access, ActorSystem, ByteTarget, Failure, Payload, Refusal, scope};
-use crate::base::{BoxError, EntityId, RequestId, label, line, spawn_boxed};
+use crate::actor::{Access, ActorSystem, ByteTarget, DeadReason, Failure, Payload, Refusal, scope};
+use crate::base::{BoxError, Callers, EntityId, RequestId, label, line, spawn_boxed};
 use crate::state::Layout;
-use crate::state::{Emitted, EmittedEvents, RecordError, RecordLimits, RecordedState};
+use crate::state::{Emitted, RecordError, RecordLimits, RecordedState};
 
 /// How many messages a cell handles before it yields to other tasks.
 const BUDGET: u32 = 256;
 
-/// How long `on_stop` may run when an entity is passivated. New requests for the entity wait meanwhile.
-const STOP_MAX: Duration = Duration::from_secs(5);
+/// After this many messages of timers, the next one waits until their effects are released. No window limits them.
+const TICKS_AHEAD_MAX: u32 = 256;
 
 /// Why a cell ends without an error.
 enum End {
@@ -41,17 +40,17 @@ enum End {
 
 /// A running instance of an entity, and its last recorded state.
 pub(super) struct CellTask {
-    id: EntityId,
+    pub(super) id: EntityId,
     /// The wire name of the actor.
-    actor: &'static str,
-    instance: Box<dyn AnyInstance>,
-    core: Arc<CellCore>,
-    scope: Arc<CellScope>,
-    host: Arc<dyn Host>,
+    pub(super) actor: &'static str,
+    pub(super) instance: Box<dyn AnyInstance>,
+    pub(super) core: Arc<CellCore>,
+    pub(super) scope: Arc<CellScope>,
+    pub(super) host: Arc<dyn Host>,
     /// The version after the last record that the region received.
-    version: u64,
+    pub(super) version: u64,
     /// The number of handlers that have sent messages.
-    sends: u64,
+    pub(super) sends: u64,
     /// The state after the last record.
     recorded: RecordedState,
     /// Whether only events may change the state.
@@ -60,8 +59,12 @@ pub(super) struct CellTask {
     current: Option<RequestId>,
     /// The number of deliveries that were taken out of the mailbox.
     taken: u64,
+    /// The messages of timers since their effects were last known to be released.
+    ticks: u32,
+    /// The version and the sends after the last of them.
+    last_tick: (u64, u64),
     /// Whether the instance has begun to run. Otherwise it has nothing to stop.
-    has_begun: bool,
+    pub(super) has_begun: bool,
     /// Whether no handler has run since the entity was woken.
     was_idle: bool,
 }
@@ -79,13 +82,18 @@ impl CellTask {
         layout: Option<&'static Layout>,
         create: CreateInstance<'_>,
     ) -> Result<(), BoxError> {
-        let _inside = core.env.clone().enter();
+        let (_inside, callers, is_singleton) = (core.env.clone().enter(), parts.callers.clone(), parts.is_singleton);
         // `new` and `Deserialize` are the user's code.
         let task = std::panic::catch_unwind(AssertUnwindSafe(|| Self::new(parts, core, actor, layout, create)));
         let task = task.map_err(|panic| format!("the actor panicked: {}", Failure::from_panic(panic).reason))??;
         let (deep, host, threads) = (task.core.deep.clone(), task.host.clone(), task.core.env.handler_threads());
         let may_block = task.core.may_block.clone();
-        spawn_boxed(CellFuture::new(WithStack::new(task.run(), deep).boxed(), may_block, host, threads));
+        spawn_boxed(CellFuture::new(
+            WithStack::new(task.run(callers, is_singleton), deep).boxed(),
+            may_block,
+            host,
+            threads,
+        ));
         Ok(())
     }
 
@@ -96,7 +104,7 @@ impl CellTask {
         layout: Option<&'static Layout>,
         create: CreateInstance<'_>,
     ) -> Result<Self, BoxError> {
-        let CellParts { id, version, state, events, host, route, system } = parts;
+        let CellParts { id, version, state, events, first_hook, host, route, system, .. } = parts;
         let mut instance = create(&id, route, system)?;
         let is_current_version = match &state {
             Some(state) => core.deep.watch(|| instance.restore(state, &events))?,
@@ -104,7 +112,7 @@ impl CellTask {
         };
         let layout = layout.unwrap_or(&Layout::NONE);
         let recorded = RecordedState::new(layout, (state, events), is_current_version, |saver| instance.save(saver))?;
-        let scope = Arc::new(CellScope::new(id.clone(), core.progress.clone()));
+        let scope = Arc::new(CellScope::new(id.clone(), first_hook, core.progress.clone()));
         let (has_events, sends, current, has_begun) = (layout.events.is_some(), 0, None, false);
         let mut task = Self {
             id,
@@ -119,6 +127,8 @@ impl CellTask {
             has_events,
             current,
             taken: 0,
+            ticks: 0,
+            last_tick: (0, 0),
             has_begun,
             was_idle: true,
         };
@@ -127,50 +137,27 @@ impl CellTask {
     }
 
     /// Handles messages until the region stops or passivates the cell, or until the actor fails for good.
-    async fn run(mut self) {
+    async fn run(mut self, callers: Callers, is_singleton: bool) {
         let core = self.core.clone();
         let ended = tokio::select! {
             biased;
             () = core.progress.stopped() => Ok(Ok(End::Stopped)),
-            ended = AssertUnwindSafe(self.handle_messages()).catch_unwind() => ended,
+            ended = AssertUnwindSafe(self.handle_messages(callers, is_singleton)).catch_unwind() => ended,
         };
         let panicked = |panic| Err(format!("the actor panicked: {}", Failure::from_panic(panic).reason).into());
         match ended.unwrap_or_else(panicked) {
-            Ok(End::Passivated) => return self.passivate().await,
+            Ok(End::Passivated) => return Box::pin(self.passivate()).await,
             Ok(End::Stopped) => {}
             Err(error) => self.end_after(&error),
         }
         if self.has_begun {
-            self.run_on_stop().await;
+            Box::pin(self.run_on_stop_in_vain()).await;
         }
     }
 
-    /// Stops the instance and then reports [`Report::Gone`]. Until then, new requests wait, and the entity is not loaded
-    /// again.
-    async fn passivate(mut self) {
-        let stopped =
-            AssertUnwindSafe(async { timeout(STOP_MAX, self.run_on_stop()).await.is_ok() }).catch_unwind().await;
-        if !stopped.unwrap_or(true) {
-            tracing::warn!(actor = %label(&self.actor), entity = %label(&self.id), after = ?STOP_MAX, "cancelled the on_stop of an entity, because it took too long");
-        }
-        let Self { instance, host, .. } = self;
-        // A `Drop` is the user's code, and may panic.
-        let _ = std::panic::catch_unwind(AssertUnwindSafe(|| drop(instance)));
-        host.report(Report::Gone);
-    }
-
-    /// Runs `on_stop` and discards its effects.
-    async fn run_on_stop(&mut self) {
-        let may_block = self.core.may_block.clone();
-        if let Some(stopped) = self.instance.on_stop() {
-            may_block.begin(None).await;
-            let _ = AssertUnwindSafe(scope::enter(self.scope.clone(), stopped)).catch_unwind().await;
-        }
-    }
-
-    async fn handle_messages(&mut self) -> Result<End, BoxError> {
+    async fn handle_messages(&mut self, callers: Callers, is_singleton: bool) -> Result<End, BoxError> {
         self.has_begun = true;
-        self.run_on_start().await?;
+        self.run_on_start(callers, is_singleton).await?;
         self.core.may_block.end();
         let mut budget = BUDGET;
         loop {
@@ -182,7 +169,7 @@ impl CellTask {
                     tokio::task::yield_now().await;
                 }
             }
-            match poll_fn(|cx| self.instance.poll_recv(cx)).await {
+            match poll_fn(|cx| self.poll_next(cx)).await {
                 Received::Batch => self.was_idle = true,
                 Received::Signal => {
                     self.instance.take_signal();
@@ -198,54 +185,62 @@ impl CellTask {
         }
     }
 
-    /// Runs `on_start`. Its changes get a record of their own, which precedes every reply.
-    async fn run_on_start(&mut self) -> Result<(), BoxError> {
-        let Some(started) = self.instance.on_start() else { return Ok(()) };
-        // If the cell stops while it waits for a thread, `on_stop` must not run.
-        self.has_begun = false;
-        self.core.may_block.begin(None).await;
-        self.has_begun = true;
-        self.scope.begin(self.version, self.sends, None);
-        match AssertUnwindSafe(scope::enter(self.scope.clone(), started)).catch_unwind().await {
-            Ok(Ok(())) => {}
-            Ok(Err(error)) => return Err(format!("on_start failed: {error}").into()),
-            Err(panic) => return Err(format!("on_start panicked: {}", Failure::from_panic(panic).reason).into()),
+    /// Waits for messages, a signal, or a timer.
+    fn poll_next(&mut self, cx: &mut Context<'_>) -> Poll<Received> {
+        if let Poll::Ready(received) = self.instance.poll_recv(cx) {
+            return Poll::Ready(received);
         }
-        let change = self.emitted_events().and_then(|events| self.next_record(events, self.limits(0)));
-        let (change, held) = (change.map_err(|why| format!("on_start failed: {why}"))?, self.scope.take());
-        if change.is_some() || !held.is_empty() {
-            let write = self.next_write(change);
-            self.report(Cause::Start, Some(write), Reply::None, held);
+        if self.ticks >= TICKS_AHEAD_MAX
+            && ready!(self.core.progress.poll(cx, self.last_tick.0, self.last_tick.1)).is_err()
+        {
+            return Poll::Ready(Received::Stop);
         }
-        Ok(())
+        self.instance.poll_timers(cx).map(|()| Received::Batch)
     }
 
     /// Runs the next handler and passes its effects to the region. Returns false if no message is left.
     async fn handle_next(&mut self) -> Result<bool, BoxError> {
-        let Some(Next { request, callers, access, message, handler }) = self.instance.next() else { return Ok(false) };
-        if !self.host.is_quick(message) {
-            self.core.may_block.begin(Some((request, message))).await;
+        if self.ticks > 0 && self.core.progress.has_come_to(self.last_tick.0, self.last_tick.1) {
+            self.ticks = 0;
         }
-        self.taken += 1;
-        let is_wanted = !self.core.progress.take_cancelled(self.taken) && self.host.is_wanted(request);
-        if !is_wanted || access == Access::Read && !self.host.has_room(request) {
+        let with_timers = self.ticks < TICKS_AHEAD_MAX;
+        let Some(Next { cause, callers, access, message, handler }) = self.instance.next(with_timers) else {
+            return Ok(false);
+        };
+        let id = cause.request().unwrap_or_else(|| self.scope.next_hook());
+        if !self.host.is_quick(message) {
+            self.core.may_block.begin(Some((id, message))).await;
+        }
+        let is_tick = cause == Cause::Timer;
+        self.taken += u64::from(!is_tick);
+        let is_wanted = is_tick || !self.core.progress.take_cancelled(self.taken) && self.host.is_wanted(id);
+        let has_room = || match access {
+            Access::Read => is_tick || self.host.has_room(id),
+            Access::Write => !is_tick || self.host.is_writable(),
+        };
+        if !is_wanted || !has_room() {
             // Dropping the handler drops its message. That is the user's code and may panic. It also puts the reply
             // `Stopped` into the sink, which must not be sent.
             let _ = std::panic::catch_unwind(AssertUnwindSafe(|| drop(handler)));
             drop(self.core.sink.take());
-            if is_wanted {
-                self.host.report(Report::Postponed(request));
+            if is_tick {
+                self.core.env.dead_letters().record(DeadReason::NoRoom, message, || self.id.to_string());
+            } else if is_wanted {
+                self.host.report(Report::Postponed(id));
             } else {
                 let reason = if self.was_idle { TOO_MUCH_WORK } else { GIVEN_UP };
-                self.refuse(request, reason.to_owned());
+                self.refuse(cause, reason.to_owned());
             }
             return Ok(true);
         }
-        (self.current, self.was_idle) = (Some(request), false);
-        self.scope.begin(self.version, self.sends, Some((request, callers)));
+        (self.current, self.was_idle) = (cause.request(), false);
+        self.scope.begin(self.version, self.sends, id, callers);
         let handler = AssertUnwindSafe(scope::enter(self.scope.clone(), handler)).catch_unwind();
         let (ended, took) = Measured::new(handler).await;
-        let recorded = self.record_handler(request, access, ended);
+        let recorded = self.record_handler(cause, access, ended);
+        if is_tick {
+            (self.ticks, self.last_tick) = (self.ticks + 1, (self.version, self.sends));
+        }
         let outcome = match &recorded {
             Ok(()) => HandlerOutcome::Answered,
             Err(HandlerError::Refused(_)) => HandlerOutcome::Refused,
@@ -257,8 +252,8 @@ impl CellTask {
             // `Ctx::stop` does not end an entity. A new instance continues with the last record and the next message.
             Ok(()) if self.instance.stop_requested() => self.restart().await?,
             Ok(()) => {}
-            Err(HandlerError::Failed(failure)) => self.handle_failure(request, access, &failure).await?,
-            Err(HandlerError::Refused(refusal)) => self.handle_refusal(request, refusal).await?,
+            Err(HandlerError::Failed(failure)) => self.handle_failure(cause, access, &failure).await?,
+            Err(HandlerError::Refused(refusal)) => self.handle_refusal(cause, refusal).await?,
             Err(HandlerError::Broken(error)) => return Err(error),
         }
         Ok(true)
@@ -267,11 +262,12 @@ impl CellTask {
     /// Passes the effects of a handler that has ended to the region.
     fn record_handler(
         &mut self,
-        request: RequestId,
+        cause: Cause,
         access: Access,
         ended: std::thread::Result<()>,
     ) -> Result<(), HandlerError> {
-        let reply = match (ended, self.core.sink.take()) {
+        let (reply, has_value) = self.core.sink.take();
+        let reply = match (ended, reply) {
             (Err(panic), _) => return Err(HandlerError::Failed(Failure::from_panic(panic))),
             (Ok(()), Some(SinkReply::Value(reply))) => reply,
             (Ok(()), Some(SinkReply::TooDeep)) => {
@@ -280,19 +276,37 @@ impl CellTask {
             (Ok(()), Some(SinkReply::Unsupported(error))) => {
                 return Err(HandlerError::Refused(Refusal::reason_to_encode(Payload::Reply, &error)));
             }
+            (Ok(()), _) if cause == Cause::Timer => {
+                let sends = self.scope.take();
+                match access {
+                    Access::Read => self.report(cause, None, Reply::None, sends),
+                    Access::Write => self.record_hook(cause, sends, false)?,
+                }
+                return Ok(());
+            }
             (Ok(()), _) => {
                 return Err(HandlerError::Failed(Failure::from_text("cannot encode the reply".to_owned())));
             }
         };
+        let sends = self.scope.take();
         let write = match access {
             Access::Read => None,
             Access::Write => {
-                let events = self.emitted_events()?;
-                let change = self.next_record(events, self.limits(reply.len()))?;
+                let change = self.next_change(reply.len(), has_value || !sends.is_empty())?;
                 Some(self.next_write(change))
             }
         };
-        self.report(Cause::Request(request), write, Reply::Value(reply), self.scope.take());
+        self.report(cause, write, Reply::Value(reply), sends);
+        Ok(())
+    }
+
+    /// Passes the effects of a hook or a timer to the region. Without any, it gets no record, unless the state has to be stored.
+    pub(super) fn record_hook(&mut self, cause: Cause, sends: Vec<Held>, stores: bool) -> Result<(), RecordError> {
+        let change = self.next_change(0, stores || !sends.is_empty())?;
+        let write = (change.is_some() || !sends.is_empty()).then(|| self.next_write(change));
+        if write.is_some() || cause == Cause::Timer {
+            self.report(cause, write, Reply::None, sends);
+        }
         Ok(())
     }
 
@@ -307,25 +321,25 @@ impl CellTask {
         self.host.report(Report::Handled(Handled { cause, write, reply, sends }));
     }
 
-    fn refuse(&mut self, request: RequestId, reason: String) {
-        self.report(Cause::Request(request), None, Reply::Refused(reason), Vec::new());
+    fn refuse(&mut self, cause: Cause, reason: String) {
+        self.report(cause, None, Reply::Refused(reason), Vec::new());
     }
 
     /// Handles a failed handler: discards its changes and its messages, and restarts the actor from its last record.
-    async fn handle_failure(&mut self, request: RequestId, access: Access, failure: &Failure) -> Result<(), BoxError> {
+    async fn handle_failure(&mut self, cause: Cause, access: Access, failure: &Failure) -> Result<(), BoxError> {
         tracing::error!(actor = %label(&self.actor), entity = %label(&self.id), panic = %line(&failure.reason), "a handler failed");
         drop(self.scope.take());
-        let write = (access == Access::Write).then(|| self.next_write(None));
-        self.report(Cause::Request(request), write, Reply::Failed, Vec::new());
+        let write = (access == Access::Write && cause != Cause::Timer).then(|| self.next_write(None));
+        self.report(cause, write, Reply::Failed, Vec::new());
         let _ = std::panic::catch_unwind(AssertUnwindSafe(|| self.instance.on_error(failure)));
         self.restart().await
     }
 
     /// Handles changes that can never be stored: discards them, and restarts the actor from its last record.
-    async fn handle_refusal(&mut self, request: RequestId, refusal: String) -> Result<(), BoxError> {
+    async fn handle_refusal(&mut self, cause: Cause, refusal: String) -> Result<(), BoxError> {
         tracing::warn!(actor = %label(&self.actor), entity = %label(&self.id), refusal = %line(&refusal), "discarded the changes of a handler");
         drop(self.scope.take());
-        self.refuse(request, refusal);
+        self.refuse(cause, refusal);
         self.restart().await
     }
 
@@ -334,29 +348,19 @@ impl CellTask {
         let (state, records) = self.recorded.snapshot_and_events()?;
         self.instance.restart(&self.id, state.as_ref(), records)?;
         self.watch_state();
-        self.run_on_start().await
+        self.run_on_start(None, false).await
     }
 
-    /// Returns the events of the handler that has ended, or why its changes cannot be recorded.
-    fn emitted_events(&mut self) -> Result<EmittedEvents, RecordError> {
-        self.with_emitted(|emitted, instance| emitted.take(|saver| instance.save(saver)))
-    }
-
-    /// Returns the next record of the state.
-    fn next_record(&mut self, events: EmittedEvents, limits: RecordLimits) -> Result<Option<Vec<u8>>, RecordError> {
+    /// Returns the change for a record that has a reply of `reply` bytes. If the handler `shows` the state, it is stored even if it is unchanged.
+    pub(super) fn next_change(&mut self, reply: usize, shows: bool) -> Result<Option<Vec<u8>>, RecordError> {
+        let events = self.with_emitted(|emitted, instance| emitted.take(|saver| instance.save(saver)))?;
+        let overhead = self.id.as_str().len() + reply;
+        let limits = RecordLimits { overhead, record: EFFECT_BYTES_MAX, snapshot: SNAPSHOT_BYTES_MAX };
         // A large reply can exceed the limit even if the state has not changed.
         limits.check(0)?;
         let Self { core, recorded, instance, .. } = self;
-        core.deep.watch(|| recorded.next_record(events, |saver| instance.save(saver), limits))
-    }
-
-    /// Returns the limits of a record that contains a reply of `reply` bytes.
-    fn limits(&self, reply: usize) -> RecordLimits {
-        RecordLimits {
-            overhead: self.id.as_str().len() + reply,
-            record: EFFECT_BYTES_MAX,
-            snapshot: SNAPSHOT_BYTES_MAX,
-        }
+        let change = core.deep.watch(|| recorded.next_record(events, |saver| instance.save(saver), limits))?;
+        Ok(change.or_else(|| shows.then(|| recorded.first_record(limits))?))
     }
 
     /// Starts to check that only events change the state, if the state has events.
@@ -382,7 +386,10 @@ impl CellTask {
         tracing::error!(actor = %label(&self.actor), entity = %label(&self.id), error = %line(&error), "stopped an entity, because it failed");
         let queued = self.instance.take_remaining();
         for request in self.current.take().into_iter().chain(queued) {
-            self.refuse(request, format!("cannot run the entity `{}`: {}", label(&self.id), line(error)));
+            self.refuse(
+                Cause::Request(request),
+                format!("cannot run the entity `{}`: {}", label(&self.id), line(error)),
+            );
         }
         self.host.report(Report::Gone);
     }

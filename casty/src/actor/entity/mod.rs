@@ -7,6 +7,7 @@
 mod blocking;
 mod compat;
 mod deep;
+mod hooks;
 mod instance;
 mod interface;
 mod keep;
@@ -21,6 +22,7 @@ mod tests;
 use std::marker::PhantomData;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use self::blocking::MayBlock;
 #[doc(hidden)]
@@ -28,7 +30,9 @@ pub use self::compat::Birth;
 pub use self::compat::{CellSpec, Effect, EntityCell, Journal, What};
 use self::deep::Deep;
 use self::instance::{Instance, Item};
-pub(crate) use self::interface::{Cause, CellHandle, CellParts, Delivery, Handled, Host, Reply, Report, Write};
+pub(crate) use self::interface::{
+    Cause, CellHandle, CellParts, Delivery, HOOK_SHARD, Handled, Host, Reply, Report, Write,
+};
 pub use self::keep::{Fields, Keep, Nothing};
 use self::life::CellTask;
 pub use self::measured::HandlerTime;
@@ -208,16 +212,24 @@ impl<A: Registered> CellHandle for Cell<A> {
 
 /// Receives the reply of the running handler.
 #[derive(Default)]
-struct CellSink(parking_lot::Mutex<Option<SinkReply>>);
+struct CellSink {
+    reply: parking_lot::Mutex<Option<SinkReply>>,
+    has_no_value: AtomicBool,
+}
 
 impl CellSink {
-    fn take(&self) -> Option<SinkReply> {
-        self.0.lock().take()
+    /// Returns the reply, and whether it has a value that may show the state.
+    fn take(&self) -> (Option<SinkReply>, bool) {
+        (self.reply.lock().take(), !self.has_no_value.swap(false, Ordering::Relaxed))
     }
 }
 
 impl ReplySink for CellSink {
     fn complete(&self, reply: SinkReply) {
-        *self.0.lock() = Some(reply);
+        *self.reply.lock() = Some(reply);
+    }
+
+    fn note_no_value(&self) {
+        self.has_no_value.store(true, Ordering::Relaxed);
     }
 }

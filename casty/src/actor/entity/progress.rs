@@ -8,8 +8,9 @@ use std::task::{Context, Poll, Waker};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use crate::actor::AskFailure;
-use crate::actor::scope::{Held, Scope};
+use super::HOOK_SHARD;
+use crate::actor::scope::{Held, Lifetime, Scope};
+use crate::actor::{ActorId, AskFailure};
 use crate::base::{Caller, Callers, EntityId, RequestId};
 
 /// The committed version of one cell, the number of its handlers whose messages have left, and its cancelled deliveries.
@@ -23,7 +24,11 @@ pub struct Progress {
     /// The numbers of deliveries, counted from 1.
     cancelled: Mutex<BTreeSet<u64>>,
     has_cancelled: AtomicBool,
+    /// The sequence in the id of the hook or timer that runs, or [`NO_HOOK`].
+    hook: AtomicU64,
 }
+
+const NO_HOOK: u64 = u64::MAX;
 
 impl Progress {
     /// Creates the progress of a cell whose records up to `version` are committed.
@@ -37,6 +42,7 @@ impl Progress {
             waiting: Mutex::default(),
             cancelled: Mutex::default(),
             has_cancelled: AtomicBool::new(false),
+            hook: AtomicU64::new(NO_HOOK),
         }
     }
 
@@ -71,6 +77,11 @@ impl Progress {
         is_cancelled
     }
 
+    /// Returns whether the hook or timer with this id runs now.
+    pub(crate) fn runs_hook(&self, id: RequestId) -> bool {
+        id.session.shard == HOOK_SHARD && self.hook.load(Ordering::Acquire) == id.sequence
+    }
+
     /// Notes that the cell has to end after the messages that it has now, even if it has work of its own.
     pub(super) fn finish(&self) {
         self.finishing.store(true, Ordering::Release);
@@ -102,7 +113,7 @@ impl Progress {
     }
 
     /// Waits until [`has_come_to`](Self::has_come_to) is true. Fails if the cell is stopped before that.
-    fn poll(&self, cx: &Context<'_>, version: u64, sends: u64) -> Poll<Result<(), AskFailure>> {
+    pub(super) fn poll(&self, cx: &Context<'_>, version: u64, sends: u64) -> Poll<Result<(), AskFailure>> {
         let mut waiting = self.waiting.lock();
         if self.has_come_to(version, sends) {
             return Poll::Ready(Ok(()));
@@ -136,6 +147,10 @@ const CALLER_ID_BYTES_MAX: usize = 1 << 10;
 /// Holds back the messages of an entity's handlers, and delays their asks until earlier effects are released.
 pub(super) struct CellScope {
     id: EntityId,
+    /// The id of the first hook or timer.
+    first_hook: RequestId,
+    /// The number of hooks and timers so far.
+    hooks: AtomicU64,
     /// The request whose handler is running, and the entities that wait for its answer.
     running: Mutex<Option<(RequestId, Callers)>>,
     progress: Arc<Progress>,
@@ -149,21 +164,30 @@ pub(super) struct CellScope {
 
 impl CellScope {
     /// Creates the scope for the handlers of one cell.
-    pub(super) fn new(id: EntityId, progress: Arc<Progress>) -> Self {
-        let (version, sends, running, held) = Default::default();
-        Self { id, running, progress, version, sends, held }
+    pub(super) fn new(id: EntityId, first_hook: RequestId, progress: Arc<Progress>) -> Self {
+        let (hooks, version, sends, running, held) = Default::default();
+        Self { id, first_hook, hooks, running, progress, version, sends, held }
+    }
+
+    /// Returns the id of a hook or timer that begins. Until it [ends](Self::take), an ask that names it and returns to this entity is a
+    /// cycle.
+    pub(super) fn next_hook(&self) -> RequestId {
+        let sequence = self.first_hook.sequence.wrapping_add(self.hooks.fetch_add(1, Ordering::Relaxed));
+        self.progress.hook.store(sequence, Ordering::Release);
+        RequestId { sequence, ..self.first_hook }
     }
 
     /// Prepares for a handler that starts on state of this version, after `sends` earlier handlers have sent messages. `request` is
-    /// the request that it handles, if any.
-    pub(super) fn begin(&self, version: u64, sends: u64, request: Option<(RequestId, Callers)>) {
-        *self.running.lock() = request;
+    /// the request that it handles, or the id of a hook or timer.
+    pub(super) fn begin(&self, version: u64, sends: u64, request: RequestId, callers: Callers) {
+        *self.running.lock() = Some((request, callers));
         self.version.store(version, Ordering::Release);
         self.sends.store(sends, Ordering::Release);
     }
 
-    /// Returns the messages that the handler sent.
+    /// Ends a handler or hook, and returns the messages that it sent.
     pub(super) fn take(&self) -> Vec<Held> {
+        self.progress.hook.store(NO_HOOK, Ordering::Release);
         std::mem::take(&mut *self.held.lock())
     }
 }
@@ -186,6 +210,13 @@ impl Scope for CellScope {
         let kept = earlier.iter().skip((earlier.len() + 1).saturating_sub(CALLERS_MAX)).cloned();
         Some(kept.chain([Caller { entity: self.id.clone(), request }]).collect())
     }
+
+    fn lifetime_of(&self, actor: &'static str, id: &ActorId) -> Option<Lifetime> {
+        let myself = ActorId::scoped(actor, Some(self.id.as_str()), self.first_hook.session.entity_type.into());
+        let progress = Arc::downgrade(&self.progress);
+        let has_ended = move || progress.upgrade().is_none_or(|progress| progress.stopped.load(Ordering::Acquire));
+        (*id == myself).then(|| Arc::new(has_ended) as Lifetime)
+    }
 }
 
 #[cfg(test)]
@@ -193,8 +224,11 @@ mod tests {
     use super::*;
     use crate::base::{NodeKey, SessionId};
 
+    const HOOK: RequestId =
+        RequestId { session: SessionId { origin: NodeKey(1), entity_type: 2, shard: HOOK_SHARD }, sequence: 7 };
+
     fn scope(progress: &Arc<Progress>) -> CellScope {
-        CellScope::new("me".into(), progress.clone())
+        CellScope::new("me".into(), HOOK, progress.clone())
     }
 
     #[test]
@@ -207,8 +241,7 @@ mod tests {
         let callers = |earlier: u64| {
             let earlier = (earlier > 0).then(|| (0..earlier).map(caller).collect());
             let scope = scope(&Arc::new(Progress::new(0)));
-            assert_eq!(scope.callers(), None, "`on_start` answers no request");
-            scope.begin(0, 0, Some((caller(99).request, earlier)));
+            scope.begin(0, 0, caller(99).request, earlier);
             scope.callers().unwrap().to_vec()
         };
         assert_eq!(callers(0), [caller(99)]);
@@ -217,13 +250,24 @@ mod tests {
     }
 
     #[test]
+    fn a_hook_counts_as_a_caller_only_while_it_runs() {
+        let progress = Arc::new(Progress::new(0));
+        let scope = scope(&progress);
+        let first = scope.next_hook();
+        assert!(progress.runs_hook(first));
+        drop(scope.take());
+        assert!(!progress.runs_hook(first));
+        assert!(progress.runs_hook(scope.next_hook()) && !progress.runs_hook(first));
+    }
+
+    #[test]
     fn an_ask_waits_only_for_earlier_writes() {
         let progress = Arc::new(Progress::new(3));
         let scope = scope(&progress);
         let mut cx = Context::from_waker(Waker::noop());
-        scope.begin(3, 0, None);
+        scope.begin(3, 0, HOOK, None);
         assert!(scope.poll_committed(&mut cx, &mut None).is_ready());
-        scope.begin(5, 0, None);
+        scope.begin(5, 0, HOOK, None);
         progress.commit(4);
         assert!(scope.poll_committed(&mut cx, &mut None).is_pending());
         progress.commit(5);
@@ -235,7 +279,7 @@ mod tests {
         let progress = Arc::new(Progress::new(0));
         let scope = scope(&progress);
         let mut cx = Context::from_waker(Waker::noop());
-        scope.begin(0, 2, None);
+        scope.begin(0, 2, HOOK, None);
         progress.release(1);
         assert!(scope.poll_committed(&mut cx, &mut None).is_pending());
         progress.release(2);
@@ -246,7 +290,7 @@ mod tests {
     fn an_ask_from_a_stopped_cell_fails() {
         let progress = Arc::new(Progress::new(0));
         let scope = scope(&progress);
-        scope.begin(1, 0, None);
+        scope.begin(1, 0, HOOK, None);
         progress.stop();
         let waited = scope.poll_committed(&mut Context::from_waker(Waker::noop()), &mut None);
         assert!(matches!(waited, Poll::Ready(Err(AskFailure::Unavailable { .. }))));

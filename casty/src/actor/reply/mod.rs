@@ -23,6 +23,7 @@ pub use sink::{ReplySink, SinkReply};
 pub use stream::{ReplyStream, StreamError, StreamSendError, StreamSender};
 pub use wire_slot::ReplySlot;
 
+pub(super) use sink::ReplyForm;
 pub(crate) use slot::{Answer, Wait, pair};
 pub(crate) use sweeper::{Due, Sweeper};
 pub(crate) use unanswered::drop_displaced;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::sink::{ReplySink, SinkPort};
+use super::sink::{ReplyForm, ReplySink, SinkPort};
 use super::slot::SlotPort;
 use super::wire_slot::{ReplySlot, WireSlot};
 use crate::actor::WireReply;
@@ -85,11 +85,11 @@ impl<R: Send + 'static> Port<R> {
 impl<R: WireReply> Port<R> {
     /// Creates a port that passes the encoded reply to `sink`.
     pub fn into_sink(sink: Arc<dyn ReplySink>) -> Self {
-        Self::into_sink_with(sink, R::encode)
+        Self::into_sink_with(sink, R::encode, ReplyForm::ANY)
     }
 
-    pub(in crate::actor) fn into_sink_with(sink: Arc<dyn ReplySink>, encode: Encode<R>) -> Self {
-        Self(Kind::Sink(Box::new(SinkPort::new(sink, encode))))
+    pub(in crate::actor) fn into_sink_with(sink: Arc<dyn ReplySink>, encode: Encode<R>, form: ReplyForm) -> Self {
+        Self(Kind::Sink(Box::new(SinkPort::new(sink, encode, form))))
     }
 
     /// Returns the slot of the caller with its type erased, so that an encoded reply can answer it. Returns `None` if no

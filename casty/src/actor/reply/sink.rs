@@ -13,6 +13,9 @@ pub trait ReplySink: Send + Sync {
     /// Called once for each port created from this sink.
     fn complete(&self, reply: SinkReply);
 
+    /// Called before [`complete`](Self::complete) if the reply is `()`, `Ok(())` or an `Err`.
+    fn note_no_value(&self) {}
+
     /// Returns the node that gets the reply, and the number of its ask. Reply streams need them to send their items.
     fn destination(&self) -> Option<(Arc<dyn Exchange>, NodeKey, u64)> {
         None
@@ -42,27 +45,46 @@ pub enum SinkReply {
 pub(super) struct SinkPort<R> {
     sink: Option<Arc<dyn ReplySink>>,
     encode: Encode<R>,
+    form: ReplyForm,
+}
+
+/// Tells from the bytes of a reply whether it has a value.
+#[derive(Clone, Copy)]
+pub(in crate::actor) struct ReplyForm {
+    /// Whether the handler returns a value if it succeeds.
+    pub(in crate::actor) has_value: bool,
+    /// Whether the reply is a `Result`, and its first byte is the index of the variant.
+    pub(in crate::actor) begins_with_variant: bool,
+}
+
+impl ReplyForm {
+    pub(super) const ANY: Self = Self { has_value: true, begins_with_variant: false };
 }
 
 impl<R> SinkPort<R> {
-    pub(super) fn new(sink: Arc<dyn ReplySink>, encode: Encode<R>) -> Self {
-        Self { sink: Some(sink), encode }
+    pub(super) fn new(sink: Arc<dyn ReplySink>, encode: Encode<R>, form: ReplyForm) -> Self {
+        Self { sink: Some(sink), encode, form }
     }
 
     pub(super) fn reply(mut self, reply: &R) {
         if let Some(sink) = self.sink.take() {
-            complete(&*sink, &|bytes| (self.encode)(reply, bytes));
+            complete(&*sink, self.form, &|bytes| (self.encode)(reply, bytes));
         }
     }
 }
 
-fn complete(sink: &dyn ReplySink, encode: &dyn Fn(&mut Vec<u8>) -> Result<(), EncodeError>) {
+fn complete(sink: &dyn ReplySink, form: ReplyForm, encode: &dyn Fn(&mut Vec<u8>) -> Result<(), EncodeError>) {
     let mut bytes = buffer();
     let scope = EncodingReply::new(sink.destination());
     let encoded = encode(&mut bytes);
     drop(scope);
     match encoded {
-        Ok(()) => sink.complete(SinkReply::Value(bytes)),
+        Ok(()) => {
+            if !form.has_value || form.begins_with_variant && bytes.first() != Some(&0) {
+                sink.note_no_value();
+            }
+            sink.complete(SinkReply::Value(bytes));
+        }
         Err(error) => {
             tracing::error!(error = %line(&error), "cannot encode the reply of a handler; the caller gets an error");
             sink.complete(match error {

@@ -1,18 +1,19 @@
 //! Connects the core of a region with its node: answers its questions, starts its cells, and takes their reports.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use super::open::{CellKey, Input, Started, Starting, Surroundings};
 use super::{Region, RegionParts};
-use crate::actor::entity::{CellParts, HandlerOutcome, HandlerTime, Host, Report};
-use crate::base::{BoxError, NodeKey, RequestId};
+use crate::actor::entity::{CellParts, HOOK_SHARD, HandlerOutcome, HandlerTime, Host, Report};
+use crate::base::{BoxError, Callers, NodeKey, RequestId, SessionId, stable_hash_parts};
 use crate::entity::handle::EntityPath;
 use crate::entity::meters::EntityMeters;
 use crate::entity::table::Row;
 use crate::entity::types::TypeStatus;
 use crate::entity::{EntityTypes, Router};
+use crate::raft::Group;
 
 /// The node, as the core of one epoch sees it.
 pub(super) struct OnNode {
@@ -50,17 +51,31 @@ impl Surroundings for OnNode {
             .collect()
     }
 
-    fn start(&self, key: CellKey, starting: &Starting, row: Row) -> Result<Started, BoxError> {
-        let (Starting { entity_type, shard, id, name, run, .. }, region) = (starting, self.region.clone());
-        let system = self.parts.system.clone();
+    fn start(&self, starting: &Starting, row: Row, callers: Callers) -> Result<Started, BoxError> {
+        let &Starting { key, entity_type, shard, ref id, ref name, run, is_singleton, .. } = starting;
+        let (region, system, epoch) = (self.region.clone(), self.parts.system.clone(), self.epoch);
         let meters = self.types().meters(system.name(), name);
         self.router.register_type(name);
-        let route = Arc::new(EntityPath::of(self.router.clone(), region.group(), *entity_type, *shard, id.clone()));
-        let host =
-            Arc::new(CellHost { region, epoch: self.epoch, key, meters: meters.clone(), has_news: false.into() });
-        let Row { version, state, events } = row;
-        let handle = run.start(CellParts { id: id.clone(), version, state, events, host, route, system })?;
-        Ok(Started { handle, meters, settings: self.types().settings(*entity_type) })
+        let route = Arc::new(EntityPath::of(self.router.clone(), region.group(), entity_type, shard, id.clone()));
+        let session = SessionId { origin: self.parts.me, entity_type, shard: HOOK_SHARD };
+        // Other instances of the entity have other sequences, also on other nodes.
+        let sequence = stable_hash_parts(&[&session.origin.0.to_le_bytes(), &epoch.to_le_bytes(), &key.to_le_bytes()]);
+        let log = starting.location.is_none().then(|| Arc::downgrade(&self.parts.group));
+        let host = Arc::new(CellHost { region, epoch, key, log, meters: meters.clone(), has_news: false.into() });
+        let (Row { version, state, events }, id, first_hook) = (row, id.clone(), RequestId { session, sequence });
+        let handle = run.start(CellParts {
+            id,
+            version,
+            state,
+            events,
+            is_singleton,
+            first_hook,
+            callers,
+            host,
+            route,
+            system,
+        })?;
+        Ok(Started { handle, meters, settings: self.types().settings(entity_type) })
     }
 }
 
@@ -69,6 +84,8 @@ struct CellHost {
     region: Arc<Region>,
     epoch: u64,
     key: CellKey,
+    /// The group, if its log has the records of the cell.
+    log: Option<Weak<Group>>,
     meters: Arc<EntityMeters>,
     /// Whether the region has reports of the cell that it was not notified of.
     has_news: AtomicBool,
@@ -89,6 +106,10 @@ impl Host for CellHost {
 
     fn has_room(&self, request: RequestId) -> bool {
         !self.region.replies.is_full(request.session.origin)
+    }
+
+    fn is_writable(&self) -> bool {
+        self.log.as_ref().and_then(Weak::upgrade).is_none_or(|group| !group.is_full())
     }
 
     fn measure(&self, message: &'static str, outcome: HandlerOutcome, took: HandlerTime) {

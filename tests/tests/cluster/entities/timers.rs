@@ -75,6 +75,17 @@ impl Alarm {
         self.bell.take().is_some_and(|bell| ctx.cancel(bell))
     }
 
+    /// Waits for many periods, and cancels the timer. Returns the number of rings.
+    #[message]
+    async fn stall_and_silence(&mut self, ctx: &mut Ctx<Self>) -> u64 {
+        let begun = Instant::now();
+        while begun.elapsed() < SOON * LATER {
+            tokio::task::yield_now().await;
+        }
+        assert!(self.silence(ctx));
+        self.rings
+    }
+
     /// Returns the number of rings and chimes.
     #[message]
     fn counts(&self) -> (u64, u64) {
@@ -153,6 +164,13 @@ async fn a_timer_of_an_entity_can_be_cancelled() {
     alarm.ring_every(SOON).await.unwrap();
     reaches(&alarm, 3, 0).await;
     assert_eq!((alarm.silence().await, alarm.silence().await), (Ok(true), Ok(false)));
-    let rings = rings_meanwhile(&alarm).await;
-    assert!(rings <= 1, "at most one ring may have been pending, but there were {rings}");
+    assert_eq!(rings_meanwhile(&alarm).await, 0);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_timer_that_is_due_while_a_handler_runs_has_no_backlog_and_can_still_be_cancelled() {
+    let (_cluster, [alarm, _]) = alarm("stalled").await;
+    alarm.ring_every(SOON).await.unwrap();
+    let rings = alarm.stall_and_silence().await.unwrap();
+    assert_eq!(alarm.counts().await, Ok((rings, 0)));
 }

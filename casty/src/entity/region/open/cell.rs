@@ -92,6 +92,11 @@ impl Cell {
         self.meters.taken();
     }
 
+    /// Records that the cell has handled the message of a timer.
+    pub(super) fn ticked(&mut self, now: Instant) {
+        self.last_used = now;
+    }
+
     /// Records that a completion begins to wait, and numbers its sends.
     pub(super) fn expect(&mut self, sends: Vec<Held>, all: &Arc<OpenSends>) -> Option<HeldSends> {
         self.incomplete += 1;

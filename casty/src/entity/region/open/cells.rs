@@ -11,11 +11,14 @@ use tokio::time::Instant;
 
 use super::cell::Cell;
 use super::{Accepted, CellKey};
-use crate::base::{EntityId, StableMap};
+use crate::base::{Callers, EntityId, StableMap};
 use crate::entity::region::LiveEntities;
 
 /// The most requests that wait for one entity while it is loaded, leaves memory, or starts on the next leader.
 const WAITING_MAX: usize = 65_536;
+
+/// The number of waiting requests whose callers `on_start` learns.
+const CALLING_REQUESTS: usize = 16;
 
 /// The most cells that are checked in a row, so that requests do not have to wait for long.
 const LOOKS_MAX: usize = 10_000;
@@ -237,6 +240,13 @@ impl Entity {
         let has_room = self.waiting.len() < WAITING_MAX;
         self.waiting.extend(has_room.then_some(accepted));
         has_room
+    }
+
+    /// Returns the entities that wait for the first of the waiting requests.
+    pub(super) fn callers(&self) -> Callers {
+        let callers = self.waiting.iter().take(CALLING_REQUESTS).filter_map(|it| it.request.callers.as_deref());
+        let callers: Vec<_> = callers.flatten().cloned().collect();
+        (!callers.is_empty()).then(|| callers.into())
     }
 
     /// Ends the cell after the messages that it has, if it has an `on_stop`.

@@ -35,7 +35,7 @@ use self::types::{Accepted, Answer, Change, Completion, Location, Place};
 pub(super) use self::types::{CellKey, Input, Loaded, Opening, Outbox, Ready, Save, Started, Starting, Surroundings};
 use super::replies::Charge;
 use super::search::LeaderSearch;
-use crate::actor::entity::{Handled, Reply, Report};
+use crate::actor::entity::{Cause, Handled, Reply, Report};
 use crate::base::{BoxError, Caller, EntityId, NodeKey, label, line};
 use crate::codec::fields::version_of;
 use crate::codec::tag;
@@ -171,11 +171,13 @@ impl OpenRegion {
         let (id, entity) = (accepted.id(), &accepted.request.entity);
         let (entity_type, callers) = (id.session.entity_type, accepted.request.callers.as_deref().unwrap_or_default());
         let is_called = |it: &Caller| it.request.session.entity_type == entity_type && it.entity == *entity;
-        // If a handler of the entity waits for this answer, neither would ever continue.
-        if let Some(first) = callers.iter().position(|it| is_called(it) && self.sessions.is_open(it.request)) {
+        let found = self.cells.find(entity_type, entity);
+        let cell = found.filter(|_| !callers.is_empty()).and_then(|key| self.cells.get(key)?.cell());
+        let waits = |id| self.sessions.is_open(id) || cell.is_some_and(|cell| cell.handle().progress().runs_hook(id));
+        // If a handler or hook of the entity waits for this answer, neither would ever continue.
+        if let Some(first) = callers.iter().position(|it| is_called(it) && waits(it.request)) {
             return self.sessions.finish(id, reasons::cycle(&callers[first..], self.node.types()), &mut ready.answers);
         }
-        let found = self.cells.find(entity_type, entity);
         let key = match found.map_or_else(|| self.activate(now, entity_type, id.session.shard, entity, ready), Ok) {
             Ok(key) => key,
             Err(why) => return self.refuse([accepted], &why, ready),
@@ -328,7 +330,8 @@ impl OpenRegion {
             return Ok(None);
         }
         let failed = |error| NoCell::Refused(format!("cannot start `{name}/{}`: {}", label(&id), line(&error)));
-        self.node.start(*key, starting, row).map(|started| Some(Cell::new(starting, started, now))).map_err(failed)
+        let callers = self.cells.get(*key).and_then(|entity| entity.callers());
+        self.node.start(starting, row, callers).map(|started| Some(Cell::new(starting, started, now))).map_err(failed)
     }
 
     /// Hands the group over, because this node cannot run an entity. Fails if no other node can lead, or the others have just had their turn.
@@ -380,6 +383,12 @@ impl OpenRegion {
     fn handled(&mut self, now: Instant, key: CellKey, handled: Handled, charge: Option<Charge>, ready: &mut Ready) {
         let Some((cell, entity_type, entity)) = self.cells.get(key).and_then(|entity| entity.live()) else { return };
         let Handled { cause, write, reply, sends } = handled;
+        if cause == Cause::Timer {
+            cell.ticked(now);
+            if write.is_none() && sends.is_empty() {
+                return;
+            }
+        }
         let (request, is_external) = (cause.request(), self.external.get(key).is_some());
         // Changes in an external store are always saved first.
         let is_early = !is_external && cell.settings().answers_early();

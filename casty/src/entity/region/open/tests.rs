@@ -121,9 +121,9 @@ impl Surroundings for Node {
         vec![ROUTER]
     }
 
-    fn start(&self, key: CellKey, _: &Starting, row: Row) -> Result<Started, BoxError> {
+    fn start(&self, starting: &Starting, row: Row, _: crate::base::Callers) -> Result<Started, BoxError> {
         let handle = Arc::new(Played { calls: Mutex::default(), progress: Progress::new(row.version) });
-        self.2.lock().insert(key, handle.clone());
+        self.2.lock().insert(starting.key, handle.clone());
         let acknowledge = if self.0 == Kind::Early { Acknowledge::Leader } else { Acknowledge::Quorum };
         Ok(Started {
             handle,

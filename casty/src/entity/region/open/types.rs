@@ -8,7 +8,7 @@ use tokio::sync::Notify;
 use super::log::Batch;
 use super::sends::HeldSends;
 use crate::actor::entity::{CellHandle, EntityType, Report};
-use crate::base::{BoxError, EntityId, GroupId, NodeId, NodeKey, RequestId, SessionId, StableMap};
+use crate::base::{BoxError, Callers, EntityId, GroupId, NodeId, NodeKey, RequestId, SessionId, StableMap};
 use crate::entity::external::{self, SaveError};
 use crate::entity::meters::EntityMeters;
 use crate::entity::open_sends::OpenSends;
@@ -62,7 +62,8 @@ pub(crate) trait Surroundings: Send {
     /// Returns the other voters that this node is connected with, in order.
     fn other_voters(&self) -> Vec<NodeKey>;
 
-    fn start(&self, key: CellKey, starting: &Starting, row: Row) -> Result<Started, BoxError>;
+    /// Starts a cell. `callers` wait for that.
+    fn start(&self, starting: &Starting, row: Row, callers: Callers) -> Result<Started, BoxError>;
 }
 
 /// An event for the core.
