@@ -60,7 +60,10 @@ impl OpenSends {
     pub(crate) fn log_the_rest(&self) {
         let sends = self.count();
         if sends > 0 {
-            tracing::warn!(sends, "stopping although sends have not ended; their messages may not be handled");
+            tracing::warn!(
+                requests = sends,
+                "stopping although sends have not ended; their messages may not be handled"
+            );
         }
     }
 
