@@ -10,7 +10,7 @@ use super::bootstrap::Charter;
 use super::control::{ControlMessage, decode_control};
 use super::group_recovery::RecoveryAnswer;
 use super::inner::Inner;
-use crate::base::{NodeId, NodeKey, label, line};
+use crate::base::{GroupId, NodeId, NodeKey, label, line};
 use crate::codec::DecodeError;
 use crate::entity::{Announcement, decode_to_region, decode_to_router};
 use crate::net::wire::Kind;
@@ -167,7 +167,10 @@ impl Inner {
 
     /// Sends a peer everything that it may have missed before the link was up.
     fn greet(self: &Arc<Self>, peer: NodeKey) {
-        self.notify_removed();
+        // After a loss of writes, a node without a vote may know of a removal that has never happened.
+        if self.host.group(GroupId::META).is_some_and(|meta| meta.roster().voters.contains(&self.me)) {
+            self.notify_removed();
+        }
         self.report_needs(peer, self.entity_types.needs().own());
         if let Some(charter) = self.offered_charter() {
             self.control(peer, &ControlMessage::Founded(charter));

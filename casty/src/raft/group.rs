@@ -249,6 +249,11 @@ impl Group {
         self.engine.contradicted_in().is_some()
     }
 
+    /// Returns whether this replica has started over, and its machine still has the state of the other history.
+    pub(crate) fn awaits_snapshot(&self) -> bool {
+        self.engine.starts_over() && self.last().is_none()
+    }
+
     /// Waits until the machine has applied an entry of this term or a later one. Its state is then from the history of the term's leader.
     /// Returns `false` if the group stops first.
     pub(crate) async fn applies_term(&self, term: u64) -> bool {

@@ -181,6 +181,11 @@ impl Host {
         group.engine().is_applied_on(&self.mesh, node).await
     }
 
+    /// Returns the settings of all groups.
+    pub(crate) fn settings(&self) -> &RaftSettings {
+        &self.settings
+    }
+
     /// Stops all groups. No group can be opened afterwards.
     pub fn shutdown(&self) -> BoxFuture<'_, ()> {
         async move {

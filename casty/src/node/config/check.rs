@@ -12,7 +12,7 @@ const TIMEOUTS: RangeInclusive<Duration> = Duration::from_millis(100)..=Duration
 /// The largest number of nodes that can found a cluster.
 const EXPECTED_SIZE_MAX: usize = 64;
 
-/// How long a sole founder waits for the members of an earlier cluster. They dial at least once a second.
+/// How long a sole founder waits for the members of an earlier cluster. They dial at least once a second if their attempts are refused.
 const FOUND_AFTER: Duration = Duration::from_millis(1_500);
 
 impl NodeConfig {

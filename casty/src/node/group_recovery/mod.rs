@@ -183,7 +183,7 @@ impl Inner {
         let last = open.last().map(|last| (last.term, last.index));
         let mut voters = open.voter_sets();
         voters.extend(open.abstains(|leader| self.links.reaches(leader)).then(BTreeSet::new));
-        ReplicaReport { open: true, last, voters }
+        ReplicaReport { open: !open.awaits_snapshot(), last, voters }
     }
 
     /// Lets the meta group remove the unreachable voters of another group, and plan its replicas without them. Returns the epoch of

@@ -75,7 +75,7 @@ pub enum RecoverGroupError {
 /// The replica of a group on one node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ReplicaReport {
-    /// Whether the node has opened the group.
+    /// Whether the node has opened the group, with a machine that fits its log.
     pub(crate) open: bool,
     /// The term and index of the last entry.
     pub(crate) last: Option<(u64, u64)>,

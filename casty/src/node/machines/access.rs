@@ -134,7 +134,7 @@ impl Access {
     /// Waits until this node's copy has what a read needs. Returns `false` if the group stops or starts over first.
     async fn reaches(&self, Needed { term, index }: Needed) -> bool {
         // After a loss, the copy may have this index in a history that the leader does not have.
-        if !self.group().applies_term(term).await {
+        if !self.group().applies_term(term).await || self.group().has_diverged() {
             return false;
         }
         self.copy.encoded.reaches(index).await;

@@ -5,8 +5,7 @@
 //! its own commit index, and continue with a mixture of two histories. So it gets no message of such a leader, and the node
 //! [starts over](crate::raft::Host::give_up).
 //!
-//! The other history begins in a later term than all entries of this one. So it shows as an entry that has a later term than a
-//! committed one, and no later index.
+//! Terms never fall within one log. So the other history shows as an entry that cannot be in one log with a committed one.
 
 use openraft::async_runtime::WatchReceiver;
 use parking_lot::Mutex;
@@ -68,9 +67,7 @@ impl OpenGroup {
             (announced.term, announced.earlier) = (term, announced.committed);
         }
         let ours = [known, announced.earlier];
-        let contradicts =
-            |at: LogPosition| ours.iter().flatten().any(|ours| at.term > ours.term && at.index <= ours.index);
-        if named.map(position).any(contradicts) {
+        if named.map(position).any(|at| ours.iter().flatten().any(|ours| contradict(at, *ours))) {
             announced.contradicted_in = Some(term);
         }
         announced.committed = announced.committed.max(commits.map(position));
@@ -97,5 +94,28 @@ impl Engine {
     /// Returns the term of a leader that lacks entries that this node has committed.
     pub(in crate::raft) fn contradicted_in(&self) -> Option<u64> {
         self.history.0.lock().contradicted_in
+    }
+
+    /// Returns whether the machine was not in its initial state when the group was opened with an empty log.
+    pub(in crate::raft) fn starts_over(&self) -> bool {
+        self.starts_over
+    }
+}
+
+/// Returns whether no log can have both entries.
+fn contradict(one: LogPosition, other: LogPosition) -> bool {
+    one.term > other.term && one.index <= other.index || one.term < other.term && one.index >= other.index
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_later_leader_and_the_tail_of_an_earlier_one_both_show_another_history() {
+        let committed = LogPosition { term: 2, index: 95 };
+        let contradicts = |(term, index)| contradict(LogPosition { term, index }, committed);
+        assert_eq!([(3, 91), (3, 95), (1, 95), (1, 100)].map(contradicts), [true; 4]);
+        assert_eq!([(1, 90), (2, 91), (2, 95), (2, 96), (3, 96)].map(contradicts), [false; 5]);
     }
 }

@@ -66,6 +66,7 @@ pub(super) struct Engine {
     core: Core,
     forgotten: Arc<Forgotten>,
     history: Arc<History>,
+    starts_over: bool,
 }
 
 impl Engine {
@@ -125,7 +126,7 @@ impl Engine {
             starts_over,
         };
         mesh.add(group, open_group);
-        let engine = Self { group, me, heartbeat: settings.heartbeat, core, forgotten, history };
+        let engine = Self { group, me, heartbeat: settings.heartbeat, core, forgotten, history, starts_over };
         spawn_boxed(engine.clone().compact_when(snapshot_due));
         spawn_boxed(engine.clone().trim_after(snapshots, log.clone(), settings.log_entries_kept));
         if !may_elect {
