@@ -19,6 +19,9 @@ use crate::raft::{Group, RaftError};
 /// How long other nodes may take to become the leaders, after the regions have settled.
 const SUCCESSION_MAX: Duration = Duration::from_secs(2);
 
+/// The time for the sends of `on_stop`s, if earlier sends have taken all of theirs.
+const LAST_SENDS_MIN: Duration = Duration::from_secs(1);
+
 /// How long the cluster may take to record that the state of this node ends with its process.
 const FAREWELL_MAX: Duration = Duration::from_secs(1);
 
@@ -29,6 +32,12 @@ const RESCUE_MAX: Duration = Duration::from_secs(20);
 const RESCUE_PERIOD: Duration = Duration::from_millis(20);
 
 impl Inner {
+    /// Returns how long a [`transfer`](Self::transfer) can take. One that is cancelled would let the region answer early again.
+    pub(super) fn transfer_max(&self) -> Duration {
+        // The successor may take two election timeouts to apply the log, and two more to win.
+        ENDINGS_MAX + SETTLING_MAX + 4 * self.host.settings().election_max
+    }
+
     /// Transfers the leadership of a group to another voter, after it has applied the log and the region has settled.
     pub(super) async fn transfer(&self, group: &Group, to: NodeKey) -> Result<(), RaftError> {
         if !self.host.is_applied_on(group, to).await {
@@ -49,7 +58,7 @@ impl Inner {
         if self.ended.borrow().is_some() {
             return;
         }
-        let deadline = Instant::now() + ENDINGS_MAX + SETTLING_MAX + SUCCESSION_MAX;
+        let deadline = Instant::now() + self.transfer_max() + SUCCESSION_MAX;
         let groups = self.host.groups();
         join_all(groups.iter().map(|group| timeout_at(deadline, self.hand_over_group(group)))).await;
         if !self.record.outlives_process() {
@@ -65,8 +74,11 @@ impl Inner {
         let regions = self.regions.all();
         let led = regions.iter().filter(|region| region.leading().is_some_and(|leading| leading.open));
         let pauses: Vec<_> = led.map(|region| region.pause(Leaving::Stop)).collect();
+        // No region is held before all entities have ended, because an `on_stop` may ask entities of other groups.
+        join_all(pauses.iter().map(Pause::ended)).await;
+        let deadline = deadline.max(Instant::now() + LAST_SENDS_MIN);
         loop {
-            let holds = join_all(pauses.iter().map(Pause::settle)).await;
+            let holds = join_all(pauses.iter().map(Pause::hold)).await;
             if sends.count() == 0 || Instant::now() >= deadline {
                 sends.log_the_rest();
                 return (holds, pauses);
@@ -74,6 +86,7 @@ impl Inner {
             // An `on_stop` or a last handler has sent messages, and their targets may be here.
             drop(holds);
             sends.all_ended(deadline).await;
+            join_all(pauses.iter().map(Pause::ended)).await;
         }
     }
 

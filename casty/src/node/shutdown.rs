@@ -2,7 +2,6 @@
 
 use std::io;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
@@ -11,9 +10,6 @@ use tokio::time::Instant;
 use super::{Node, NotReady};
 use crate::actor::{Shutdown, ShutdownReport, on_shutdown_signal};
 use crate::entity::LAST_SENDS_MAX;
-
-/// The time for sends after the actors have stopped, if earlier sends have taken all of [`LAST_SENDS_MAX`].
-const LAST_SENDS_MIN: Duration = Duration::from_secs(1);
 
 impl Node {
     /// Waits until the node stops its part in the cluster by itself, and returns the reason. For example, its disk failed or
@@ -83,7 +79,7 @@ impl Node {
             // Their handlers may need the actors of this node.
             self.inner.router.open_sends().earlier_ones_ended(deadline).await;
         }
-        let time_left = deadline.duration_since(Instant::now()).max(LAST_SENDS_MIN);
+        let time_left = deadline.duration_since(Instant::now());
         let report = actors.await;
         self.inner.router.begin_to_close(&NotReady::ShutDown.to_string());
         let _ended = if at_once { None } else { Some(self.inner.end_entities(Instant::now() + time_left).await) };

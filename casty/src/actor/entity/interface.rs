@@ -46,7 +46,7 @@ pub trait CellHandle: Send + Sync {
     /// Asks the cell to end after it has handled all deliveries. It reports [`Report::Gone`] or [`Report::Stays`].
     fn passivate(&self);
 
-    /// Ends the cell after it has handled all deliveries, even if it has work of its own. It reports [`Report::Gone`].
+    /// Ends the cell after it has handled its deliveries for a limited time, even if it has work of its own. It reports [`Report::Gone`].
     fn finish(&self);
 
     /// Stops the cell. The running handler is cancelled at its next await, and its effects are discarded.
@@ -99,7 +99,7 @@ pub(crate) trait Host: Send + Sync + 'static {
     }
 }
 
-/// News of a cell. Each delivery has one report, unless the cell is stopped.
+/// News of a cell. Each delivery has one report, unless the cell is stopped or has to finish.
 pub(crate) enum Report {
     Handled(Handled),
     /// There is no room for the reply. The handler has to run later, again if it has already run.

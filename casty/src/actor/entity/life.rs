@@ -4,8 +4,10 @@ use std::future::poll_fn;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
 use futures_util::FutureExt;
+use tokio::time::Instant;
 
 use super::blocking::CellFuture;
 use super::deep::WithStack;
@@ -20,12 +22,15 @@ use crate::actor::mailbox::Received;
 use crate::actor::reply::SinkReply;
 use crate::actor::scope::Held;
 use crate::actor::{Access, ActorSystem, ByteTarget, DeadReason, Failure, Payload, Refusal, scope};
-use crate::base::{BoxError, Callers, EntityId, RequestId, label, line, spawn_boxed};
+use crate::base::{BoxError, Callers, EntityId, RequestId, deadline, label, line, spawn_boxed};
 use crate::state::Layout;
 use crate::state::{Emitted, RecordError, RecordLimits, RecordedState};
 
 /// How many messages a cell handles before it yields to other tasks.
 const BUDGET: u32 = 256;
+
+/// How long a cell that has to finish continues with its mailbox. The next instance gets the rest, so that `on_stop` has time.
+const BACKLOG_MAX: Duration = Duration::from_secs(2);
 
 /// After this many messages of timers, the next one waits until their effects are released. No window limits them.
 const TICKS_AHEAD_MAX: u32 = 256;
@@ -159,10 +164,15 @@ impl CellTask {
         self.has_begun = true;
         self.run_on_start(callers, is_singleton).await?;
         self.core.may_block.end();
-        let mut budget = BUDGET;
+        let (mut budget, mut finish_at) = (BUDGET, None);
         loop {
             while self.handle_next().await? {
                 self.core.may_block.end();
+                if self.core.progress.is_finishing()
+                    && *finish_at.get_or_insert_with(|| deadline(BACKLOG_MAX)) <= Instant::now()
+                {
+                    return Ok(End::Passivated);
+                }
                 budget -= 1;
                 if budget == 0 {
                     budget = BUDGET;

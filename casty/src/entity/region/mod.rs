@@ -127,17 +127,20 @@ pub(crate) struct Pause(Arc<Region>);
 pub(crate) struct Hold(Arc<Region>);
 
 impl Pause {
-    /// Waits until the entities with an `on_stop` have ended, and then until all results that the region has are safe and their sends
-    /// are released. It does not wait for other handlers, because one of them may wait for this group.
-    pub(crate) async fn settle(&self) -> Hold {
-        let (region, group) = (&self.0, self.0.group);
-        if !region.reaches(OpenRegion::is_paused, ENDINGS_MAX).await {
-            tracing::warn!(%group, after = ?ENDINGS_MAX, "entities did not end in time; the next leader starts them anyway");
+    /// Waits until the entities with an `on_stop` have ended.
+    pub(crate) async fn ended(&self) {
+        if !self.0.reaches(OpenRegion::is_paused, ENDINGS_MAX).await {
+            tracing::warn!(group = %self.0.group, after = ?ENDINGS_MAX, "entities did not end in time; the next leader starts them anyway");
         }
-        let hold = Hold(region.clone());
-        region.signal(Signal::Hold(true));
-        if !region.reaches(OpenRegion::is_settled, SETTLING_MAX).await {
-            tracing::warn!(%group, after = ?SETTLING_MAX, "the last changes were not committed in time; early answers and the sends of handlers may be lost");
+    }
+
+    /// Waits until all results that the region has are safe, and their sends are released. It does not wait for running handlers,
+    /// because one of them may wait for this group.
+    pub(crate) async fn hold(&self) -> Hold {
+        let hold = Hold(self.0.clone());
+        self.0.signal(Signal::Hold(true));
+        if !self.0.reaches(OpenRegion::is_settled, SETTLING_MAX).await {
+            tracing::warn!(group = %self.0.group, after = ?SETTLING_MAX, "the last changes were not committed in time; early answers and the sends of handlers may be lost");
         }
         hold
     }
@@ -220,10 +223,11 @@ impl Region {
         Pause(self.clone())
     }
 
-    /// Transfers the leadership of the group to another voter, after the region has [settled](Pause::settle).
+    /// Transfers the leadership of the group to another voter, after the region has settled.
     pub(crate) async fn hand_over(self: &Arc<Self>, group: &Group, to: NodeKey) -> Result<(), RaftError> {
         let pause = self.pause(Leaving::HandOver);
-        let _hold = pause.settle().await;
+        pause.ended().await;
+        let _hold = pause.hold().await;
         group.transfer(to).await
     }
 

@@ -165,6 +165,9 @@ impl Task {
     fn close(&mut self) {
         let Some(open) = self.open.take() else { return };
         let (group, leader, epoch) = (self.region.group(), open.leader(), self.epoch);
+        if self.holds > 0 && !open.is_settled() {
+            tracing::warn!(%group, "the leadership ended before the last changes were committed; early answers and the sends of handlers may be lost");
+        }
         self.search = open.close(&mut self.ready);
         self.ready.sends.drain(..).for_each(|(sends, cell)| self.releaser.release(sends, cell));
         self.ready = Ready { answers: std::mem::take(&mut self.ready.answers), ..Ready::default() };

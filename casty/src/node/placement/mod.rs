@@ -29,7 +29,6 @@ use super::inner::Inner;
 use super::meta::{Command, Topology, Verdict};
 use crate::base::{CollectTree, GroupId, NodeKey, StableMap, label, line};
 use crate::entity::allocation::Zones;
-use crate::entity::region::ENDINGS_MAX;
 use crate::net::Member;
 use crate::raft::{Group, RosterChange};
 
@@ -163,7 +162,8 @@ impl Inner {
         drop(under_way);
         for group in self.host.groups() {
             // A group that was closed in the meantime is no longer in the host.
-            let failure = group.failure().filter(|_| self.host.group(group.id()).is_some());
+            let is_open = || self.host.group(group.id()).is_some_and(|open| Arc::ptr_eq(&open, &group));
+            let failure = group.failure().filter(|_| is_open());
             if let Some(error) = failure {
                 // The other nodes cannot see the failure, and the replica falls behind. The node stops, so that others replace
                 // the replica.
@@ -247,7 +247,7 @@ impl Inner {
             }
             let (inner, group) = (self.clone(), group.clone());
             self.spawn(async move {
-                let max = STEP_MAX + if matches!(step, Step::HandOver(_)) { ENDINGS_MAX } else { Duration::ZERO };
+                let max = STEP_MAX + if matches!(step, Step::HandOver(_)) { inner.transfer_max() } else { Duration::ZERO };
                 if timeout(max, inner.take_step(&group, epoch, step.clone())).await.is_err() {
                     tracing::debug!(group = %id, step = %line(&format_args!("{step:?}")), "a membership change of a group timed out");
                 }

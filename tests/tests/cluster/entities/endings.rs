@@ -37,22 +37,23 @@ impl Purse {
     }
 }
 
-/// Says farewell to its host when it stops.
+/// When it stops, it sends a farewell to its host, and asks purses to take a tip.
 #[persistent(farewells)]
 struct Guest {
     host: Option<EntityRef<Guest>>,
+    purses: Vec<EntityRef<Purse>>,
     farewells: u64,
 }
 
 #[actor(name = "endings.Guest")]
 impl Guest {
     fn new(_: EntityId) -> Self {
-        Self { host: None, farewells: 0 }
+        Self { host: None, purses: Vec::new(), farewells: 0 }
     }
 
     #[message]
-    fn visit(&mut self, host: EntityRef<Guest>) -> u64 {
-        self.host = Some(host);
+    fn visit(&mut self, host: EntityRef<Guest>, purses: Vec<EntityRef<Purse>>) -> u64 {
+        (self.host, self.purses) = (Some(host), purses);
         self.farewells
     }
 
@@ -69,6 +70,9 @@ impl Guest {
     async fn on_stop(&mut self) {
         if let Some(host) = &self.host {
             host.farewell().send().await.unwrap();
+        }
+        for purse in &self.purses {
+            purse.credit().await.unwrap();
         }
     }
 }
@@ -99,14 +103,22 @@ async fn a_node_that_is_alone_handles_its_sends_and_their_consequences_before_it
     let mut cluster = Cluster::start_in(&folders).await;
     let guests = cluster.entities::<Guest>("guest").await.remove(0);
     assert_eq!(guests.entity("host").farewells().await, Ok(0));
-    assert_eq!(guests.entity("guest").visit(guests.entity("host")).await, Ok(0));
-    send_payments(&cluster.entities::<Purse>("purse").await[0]).await;
+    let purses = cluster.entities::<Purse>("purse").await.remove(0);
+    let tipped: Vec<_> = (0..8).map(|number| format!("waiter-{number}")).collect();
+    assert!(tipped.iter().any(|id| purses.group_of(id) != guests.group_of("guest")));
+    let waiters = tipped.iter().map(|id| purses.entity(id.as_str())).collect();
+    assert_eq!(guests.entity("guest").visit(guests.entity("host"), waiters).await, Ok(0));
+    send_payments(&purses).await;
     let node = cluster.take(0);
     node.shutdown().await;
     assert_eq!(node.dead_letters().total(), 0);
 
     cluster.start_again(&folders, [0]).await;
-    assert_eq!(cluster.entities::<Purse>("purse").await[0].entity("shop").sums().await, Ok((0, PAYMENTS)));
+    let purses = cluster.entities::<Purse>("purse").await.remove(0);
+    assert_eq!(purses.entity("shop").sums().await, Ok((0, PAYMENTS)));
+    for id in tipped {
+        assert_eq!(purses.entity(id).sums().await, Ok((0, 1)));
+    }
     assert_eq!(cluster.entities::<Guest>("guest").await[0].entity("host").farewells().await, Ok(1));
 }
 

@@ -39,6 +39,16 @@ impl Player {
         ctx.set_receive_timeout(Duration::from_secs(1), Idle);
     }
 
+    /// Returns how many stops there were before its turn. It takes a twentieth of a second, unless there was one.
+    #[message]
+    async fn play(&mut self) -> u64 {
+        let begun = std::time::Instant::now();
+        while self.stops == 0 && begun.elapsed() < Duration::from_millis(50) {
+            tokio::task::yield_now().await;
+        }
+        self.stops
+    }
+
     #[handler]
     fn idle(&mut self, _: Idle) {}
 
@@ -79,6 +89,18 @@ async fn the_changes_and_sends_of_on_stop_are_committed_at_a_hand_over() {
     let (player, journal) = joined(&cluster, &cluster.entities("player").await[0], "moved-player").await;
     cluster.take(1).shutdown().await;
     assert_eq!((player.stops().await, journal.entries(Entries).await), (Ok(1), Ok(vec![1])));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn an_entity_with_a_long_backlog_ends_in_time_and_leaves_the_rest_to_the_next_instance() {
+    let mut cluster = Cluster::start(3).await;
+    let (player, _) = joined(&cluster, &cluster.entities("player").await[0], "busy-player").await;
+    for _ in 0..240 {
+        player.play().send().await.unwrap();
+    }
+    cluster.take(1).shutdown().await;
+    assert_eq!(player.play().await, Ok(1));
+    assert_eq!(cluster.node(0).dead_letters().total(), 0);
 }
 
 /// Runs a test on a runtime whose threads all record their warnings, because hooks and handlers may run on any of them.

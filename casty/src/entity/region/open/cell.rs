@@ -114,6 +114,11 @@ impl Cell {
         sends.map_or_else(Vec::new, |sends| self.sends.release(sends))
     }
 
+    /// Returns whether a delivery has no report yet.
+    pub(super) fn has_deliveries(&self) -> bool {
+        self.unhandled > 0
+    }
+
     /// Returns whether all results of the cell are safe, so that the next cell can start from the row.
     pub(super) fn is_settled(&self) -> bool {
         self.incomplete == 0

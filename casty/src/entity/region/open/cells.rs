@@ -263,9 +263,10 @@ impl Entity {
         self.phase = Phase::HeldForNextLeader;
     }
 
-    /// Records that the cell has ended.
-    pub(super) fn ended(&mut self) {
+    /// Records that the cell has ended. If it has left deliveries, this takes the waiting requests, which must not overtake them.
+    pub(super) fn ended(&mut self) -> Option<Vec<Accepted>> {
         self.phase = Phase::Settling;
+        self.cell.as_ref().is_some_and(Cell::has_deliveries).then(|| std::mem::take(&mut self.waiting))
     }
 
     /// Returns whether the cell has ended and all its results are safe.

@@ -367,7 +367,10 @@ impl OpenRegion {
                 self.sessions.postpone(id, &mut ready.answers);
             }
             Report::Gone => {
-                entity.ended();
+                if let Some(waiting) = entity.ended() {
+                    let left: Vec<_> = self.sessions.in_cell(key).chain(waiting.iter().map(Accepted::id)).collect();
+                    left.into_iter().for_each(|id| self.sessions.resend(id, &mut ready.answers));
+                }
                 if entity.is_over() {
                     self.replace(now, key, ready);
                 }
@@ -458,9 +461,7 @@ impl OpenRegion {
         tracing::warn!(entity = %label(&at.key), store = %label(&at.store.name), why = %line(&format_args!("{why:?}")), "cannot save an entity; it restarts from its store");
         let (waiting, cell) = self.cells.remove(key);
         ready.sends.extend(cell.into_iter().flat_map(|mut cell| cell.take_safe_sends()).map(|sends| (sends, None)));
-        let in_cell =
-            self.sessions.requests().filter(|(_, place, _)| matches!(place, Place::Cell(of, _) if *of == key));
-        let unsaved = later.iter().filter_map(Completion::request).chain(in_cell.map(|(id, ..)| id));
+        let unsaved = later.iter().filter_map(Completion::request).chain(self.sessions.in_cell(key));
         let unsaved = unsaved.chain(waiting.iter().map(Accepted::id)).map(|id| (id, false));
         let in_save =
             saving.iter().filter_map(|completion| Some((completion.request()?, completion.version.is_some())));

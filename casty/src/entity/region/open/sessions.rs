@@ -342,6 +342,13 @@ impl Sessions {
         self.intakes.get(&id.session).is_some_and(|intake| intake.entries().contains_key(&id.sequence))
     }
 
+    /// Iterates over the requests that a cell has.
+    pub(super) fn in_cell(&self, key: CellKey) -> impl Iterator<Item = RequestId> {
+        self.requests()
+            .filter(move |(_, place, _)| matches!(place, Place::Cell(of, _) if *of == key))
+            .map(|(id, ..)| id)
+    }
+
     /// Iterates over the open requests with their places, and whether their callers have given them up.
     pub(super) fn requests(&self) -> impl Iterator<Item = (RequestId, Place, bool)> {
         self.intakes.iter().flat_map(|(&session, intake)| {

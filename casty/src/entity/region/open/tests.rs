@@ -492,3 +492,12 @@ fn a_node_that_stops_starts_an_entity_with_an_on_stop_for_a_last_request() {
     assert_eq!(test.calls(1), "0 finish");
     assert!(!test.core.is_paused());
 }
+
+#[test]
+fn the_requests_that_a_finished_cell_leaves_are_sent_again() {
+    let mut test = Test::running(Kind::WithOnStop);
+    test.input(Input::Pause(Leaving::HandOver));
+    test.request();
+    assert_eq!(test.report(1, Report::Gone), ["reopen"]);
+    assert!(test.core.is_paused() && test.open_requests() == 0);
+}
