@@ -4,36 +4,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
-
 use super::interface::{CellHandle, CellParts, Delivery, HOOK_SHARD, Handled, Host, Reply, Report, Write};
-use super::{EntityType, HandlerOutcome, HandlerTime, Undelivered};
+use super::{CellSpec, EntityType, HandlerOutcome, HandlerTime, Undelivered};
 use crate::actor::reply::SinkReply;
 use crate::actor::scope::Held;
-use crate::actor::{ActorSystem, ByteTarget};
-use crate::base::{BoxError, Callers, EntityId, NodeKey, RequestId, SessionId};
-
-/// The name of [`CellSpec`] in the first release.
-#[doc(hidden)]
-pub use self::CellSpec as Birth;
-
-/// The parts that start a cell.
-pub struct CellSpec {
-    /// The id of the entity.
-    pub id: EntityId,
-    /// The number of committed records of the entity.
-    pub version: u64,
-    /// The persistent fields, [encoded](crate::state::save); `None` if no record ever changed them.
-    pub state: Option<Bytes>,
-    /// The events after this state, grouped by record.
-    pub events: Vec<Bytes>,
-    /// The journal that receives the effects of the handlers.
-    pub journal: Arc<dyn Journal>,
-    /// The route to the entity itself.
-    pub route: Arc<dyn ByteTarget>,
-    /// The actor system of the node.
-    pub system: ActorSystem,
-}
+use crate::base::{BoxError, Callers, NodeKey, RequestId, SessionId};
 
 /// A loaded entity.
 pub trait EntityCell: Send + Sync {

@@ -24,10 +24,10 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 
+use bytes::Bytes;
+
 use self::blocking::MayBlock;
-#[doc(hidden)]
-pub use self::compat::Birth;
-pub use self::compat::{CellSpec, Effect, EntityCell, Journal, What};
+pub use self::compat::{Effect, EntityCell, Journal, What};
 use self::deep::Deep;
 use self::instance::{Instance, Item};
 pub(crate) use self::interface::{
@@ -40,10 +40,10 @@ pub(super) use self::measured::Measured;
 pub(crate) use self::progress::Progress;
 pub(crate) use self::threads::HandlerThreads;
 use super::mailbox::{Mailbox, Overflow, Refused};
-use super::{Access, Env, Failure, FromId, Registered};
+use super::{Access, ActorSystem, ByteTarget, Env, Failure, FromId, Registered};
 use crate::actor::registration::Origin;
 use crate::actor::reply::{ReplySink, SinkReply};
-use crate::base::{BoxError, RequestId};
+use crate::base::{BoxError, EntityId, RequestId};
 use crate::codec::DecodeError;
 use crate::state::Layout;
 
@@ -58,6 +58,28 @@ pub(crate) const EFFECT_BYTES_MAX: usize = 3 << 20;
 /// The largest snapshot that may precede the events of a new state version, in bytes. The snapshot has a log entry of
 /// its own.
 pub(crate) const SNAPSHOT_BYTES_MAX: usize = (8 << 20) - (64 << 10);
+
+/// The name of [`CellSpec`] in the first release.
+#[doc(hidden)]
+pub use self::CellSpec as Birth;
+
+/// The parts that start a cell with a [`Journal`].
+pub struct CellSpec {
+    /// The id of the entity.
+    pub id: EntityId,
+    /// The number of committed records of the entity.
+    pub version: u64,
+    /// The persistent fields, [encoded](crate::state::save); `None` if no record ever changed them.
+    pub state: Option<Bytes>,
+    /// The events after this state, grouped by record.
+    pub events: Vec<Bytes>,
+    /// The journal that receives the effects of the handlers.
+    pub journal: Arc<dyn Journal>,
+    /// The route to the entity itself.
+    pub route: Arc<dyn ByteTarget>,
+    /// The actor system of the node.
+    pub system: ActorSystem,
+}
 
 /// An actor type that can run as an entity.
 pub trait EntityType: Send + Sync {

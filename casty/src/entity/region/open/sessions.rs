@@ -37,7 +37,7 @@ pub(super) struct Sessions {
     confirming: BTreeSet<NodeKey>,
 }
 
-/// What a frame means for the entities.
+/// The effect of a frame on the entities.
 pub(super) enum Admitted {
     Request(Accepted),
     /// The caller of a cell's delivery has given up.
