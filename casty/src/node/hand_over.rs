@@ -28,6 +28,9 @@ const FAREWELL_MAX: Duration = Duration::from_secs(1);
 /// How long other nodes may take to copy the groups that would end with this node.
 const RESCUE_MAX: Duration = Duration::from_secs(20);
 
+/// How long the node waits for that while the groups are planned on an unreachable node. That node may be restarting.
+const ABSENT_MAX: Duration = Duration::from_secs(2);
+
 /// How often the node checks whether they have.
 const RESCUE_PERIOD: Duration = Duration::from_millis(20);
 
@@ -147,8 +150,13 @@ impl Inner {
         let leave = Command::Leave { node: self.me };
         // Without a verdict, the cluster removes the node after a while.
         let mut verdict = self.agree(&leave, Instant::now() + FAREWELL_MAX).await;
-        let mut period = interval(RESCUE_PERIOD);
+        let (mut period, mut possible_at) = (interval(RESCUE_PERIOD), Instant::now());
         while self.ended.borrow().is_none() && self.topology().is_some_and(waits) {
+            if !self.topology().is_some_and(|topology| is_blocked_by_absence(&topology, self.me, reaches)) {
+                possible_at = Instant::now();
+            } else if possible_at.elapsed() >= ABSENT_MAX {
+                return tracing::warn!("groups lose their majority with this node, because another one is unreachable");
+            }
             self.reconciler.rescues.store(true, Ordering::Release);
             self.reconciler.wake();
             if verdict.is_none() {
@@ -174,6 +182,16 @@ fn can_be_rescued(
     let followers = topology.followers(group);
     let may_hold = |node| reaches(node) && followers.as_ref().is_none_or(|nodes| nodes.contains(&node));
     needs_me && topology.has_begun(group) && has_replacement(topology, me, may_hold)
+}
+
+/// Returns whether each group that needs this node is planned on nodes of which no majority is reachable.
+fn is_blocked_by_absence(topology: &Topology, me: NodeKey, reaches: impl Fn(NodeKey) -> bool) -> bool {
+    let mut needy =
+        topology.placements().iter().filter(|(group, at)| can_be_rescued(topology, **group, at, me, &reaches));
+    needy.all(|(_, at)| {
+        let absent = at.replicas.iter().filter(|node| !reaches(**node)).count();
+        absent > 0 && 2 * absent >= at.replicas.iter().filter(|node| **node != me).count()
+    })
 }
 
 fn has_majority(at: &Placement, counts: impl Fn(NodeKey) -> bool) -> bool {
