@@ -51,7 +51,7 @@ impl EntityType for Kind {
     }
 }
 
-/// A cell that notes what it is told.
+/// A cell that records its calls.
 struct Played {
     calls: Mutex<Vec<String>>,
     progress: Progress,
