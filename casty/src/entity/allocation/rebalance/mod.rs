@@ -63,7 +63,7 @@ impl Layout<'_> {
 ///
 /// Groups with missing replicas come first, and those that can be spread over more zones. After that, replicas move one at a time
 /// from the node with the most to the node with the fewest, but never to a zone with more replicas of the group. Leaderships are
-/// balanced last.
+/// balanced last, and together: between two plans, the cluster would look settled.
 pub(crate) fn rebalance(layout: &Layout<'_>) -> Vec<(GroupId, Vec<NodeKey>)> {
     let mut view = View::new(layout);
     let in_progress = layout.data().filter(|(_, placement)| !placement.is_settled()).count();
@@ -85,7 +85,7 @@ pub(crate) fn rebalance(layout: &Layout<'_>) -> Vec<(GroupId, Vec<NodeKey>)> {
         changes.extend(view.move_replica());
     }
     if changes.is_empty() && in_progress == 0 {
-        changes.extend(view.move_leadership());
+        changes = view.move_leaderships();
     }
     changes
 }
@@ -238,11 +238,21 @@ impl<'a> View<'a> {
         Some((*group, placement.replicas.iter().map(swap).collect()))
     }
 
-    /// Moves the leadership of a group from the node that leads the most to another replica, if that makes the load
+    /// Moves leaderships as long as that makes the load more even, each at most once.
+    fn move_leaderships(&mut self) -> Vec<(GroupId, Vec<NodeKey>)> {
+        let mut moved = BTreeMap::new();
+        while let Some((group, replicas)) = self.move_leadership(|group| !moved.contains_key(group)) {
+            self.replace(group, &self.layout.placements[&group].replicas, &replicas);
+            moved.insert(group, replicas);
+        }
+        moved.into_iter().collect()
+    }
+
+    /// Moves the leadership of a group that `may_move` from the node that leads the most to another replica, if that makes the load
     /// more even.
-    fn move_leadership(&self) -> Option<(GroupId, Vec<NodeKey>)> {
+    fn move_leadership(&self, may_move: impl Fn(&GroupId) -> bool) -> Option<(GroupId, Vec<NodeKey>)> {
         let led = |node: &NodeKey| self.led.get(node).copied().unwrap_or_default();
-        let gains = self.layout.data().flat_map(|(group, placement)| {
+        let gains = self.layout.data().filter(|(group, _)| may_move(group)).flat_map(|(group, placement)| {
             let first = placement.replicas.first();
             let others = placement.replicas.iter().skip(1).filter(|node| self.status(**node) == NodeStatus::Available);
             others.filter_map(move |other| Some((led(first?).checked_sub(led(other) + 2)?, *group, placement, *other)))

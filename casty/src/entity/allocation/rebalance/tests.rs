@@ -123,6 +123,16 @@ fn a_new_cluster_is_balanced() {
 }
 
 #[test]
+fn all_leaderships_are_balanced_in_one_plan() {
+    let nodes = nodes(0..3);
+    let mut placements = initial_placements(&keys(&nodes), 12, 3);
+    placements.values_mut().for_each(|placement| placement.replicas.sort_unstable());
+    assert_eq!(changes(&placements, &nodes).len(), 8, "the first node keeps four groups");
+    assert_eq!(settle(&mut placements, &nodes), 1);
+    assert_even(&placements, 3);
+}
+
+#[test]
 fn new_nodes_get_their_share() {
     for joined in [4, 5, 6, 9] {
         let mut placements = initial_placements(&keys(&nodes(0..3)), 12, 3);
