@@ -30,8 +30,8 @@ impl Sim {
 impl Scenario {
     /// Adds the clients of the mixed workload and the checks of their recorded history.
     ///
-    /// Each node runs two clients: one sends its requests through the node, the other connects to the cluster as an external
-    /// client.
+    /// Each node runs three clients. Two send their requests through the node, and one of them only reads. The third connects to the
+    /// cluster as an external client.
     pub fn mixed(&mut self) {
         self.mixed_of(None);
     }
@@ -63,6 +63,15 @@ impl Scenario {
                 match connect_externally(&client).await {
                     Ok((objects, _connection)) => workload::run(&objects, &books, &pace, client).await,
                     Err(error) => client.note(format!("a client cannot begin: {error}")),
+                }
+            }
+        });
+        let of_readers = (books.clone(), store.clone());
+        self.client(move |client| {
+            let (books, store) = of_readers.clone();
+            async move {
+                if let Ok(objects) = Objects::start_in(client.node(), store.as_deref()).await {
+                    workload::run_reader(&objects, &books, client).await;
                 }
             }
         });

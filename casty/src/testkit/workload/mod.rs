@@ -20,6 +20,7 @@ pub use entries::{Change, Entry};
 pub use objects::{AccountInput, AccountModel, AccountOutput, Objects};
 pub use pace::Pace;
 pub use probe::read_all;
+pub(super) use reads::run_reader;
 pub use surroundings::Surroundings;
 
 /// The number of bits in a token for the client's own count. The upper bits hold the number of the client.

@@ -1,12 +1,36 @@
 //! The reads of the workload.
 
+use std::ops::Range;
+use std::time::Duration;
+
+use tokio::time::sleep;
+
 use super::asking::{AskParams, Outcome};
 use super::client::Client;
 use super::objects::{AccountInput, AccountOutput, Balance, Read, Tokens, Total};
-use super::{Objects, Surroundings};
+use super::{Books, Objects, Pace, Surroundings};
 use crate::testkit::linearizability::models::{
     AppendListInput, AppendListOutput, CounterInput, RegisterInput, RegisterOutput,
 };
+
+/// The timeouts of a client that only reads, in milliseconds.
+const READER_TIMEOUT_MS: Range<u64> = 10..60;
+
+/// Runs a client that only reads, until [`Surroundings::goes_on`] returns `false`.
+///
+/// On a leader that is cut off, other clients wait for their writes. This one keeps reading while the next leader answers writes.
+pub(in crate::testkit) async fn run_reader(objects: &Objects, books: &Books, surroundings: impl Surroundings) {
+    let pace = &Pace { timeout_ms: READER_TIMEOUT_MS, ..Pace::default() };
+    let mut client = Client { objects, books, pace, surroundings, ask_count: 0, token_count: 0 };
+    while client.surroundings.goes_on() {
+        let object = client.surroundings.random(0..pace.objects);
+        match client.surroundings.random(0..2) {
+            0 => _ = client.read_counter(&format!("counter-{object}")).await,
+            _ => _ = client.read_account(&format!("account-{object}")).await,
+        }
+        sleep(Duration::from_millis(client.surroundings.random(pace.pause_ms.clone()))).await;
+    }
+}
 
 impl<S: Surroundings> Client<'_, S> {
     pub(super) async fn read_register(&mut self, id: &str) -> Outcome<RegisterOutput> {
