@@ -42,6 +42,13 @@ impl ReusableTimeout {
         .await
     }
 
+    /// Lets other tasks run, like tokio's `yield_now`. With that alone, only the same worker thread could continue the task, and a
+    /// handler may block this thread first. The timer wakes the task on another one.
+    pub(crate) async fn yield_now(&mut self) {
+        const AT_MOST: Duration = Duration::from_millis(5);
+        let _ = self.within(AT_MOST, tokio::task::yield_now()).await;
+    }
+
     fn poll_reached(&mut self, cx: &mut Context<'_>, now: Instant, until: Instant) -> Poll<()> {
         let timer = self.timer.get_or_insert_with(|| Box::pin(sleep_until(until)));
         if timer.deadline() > until {
@@ -70,6 +77,23 @@ mod tests {
     use tokio::time::{sleep, timeout};
 
     use super::*;
+
+    #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+    async fn a_task_that_yields_continues_while_the_next_one_blocks_its_thread() {
+        let (continued, has_continued) = std::sync::mpsc::channel();
+        let yielding = async move {
+            let blocking = tokio::spawn(async move {
+                // As before a handler that may block, this wakes the other worker.
+                tokio::spawn(async {});
+                tokio::spawn(async {});
+                has_continued.recv_timeout(Duration::from_secs(20))
+            });
+            ReusableTimeout::default().yield_now().await;
+            continued.send(()).unwrap();
+            blocking.await
+        };
+        assert_eq!(tokio::spawn(yielding).await.unwrap().unwrap(), Ok(()));
+    }
 
     const SECOND: Duration = Duration::from_secs(1);
 

@@ -1,6 +1,6 @@
 //! Lets a writer collect more frames before it writes.
 
-use tokio::task::yield_now;
+use crate::base::ReusableTimeout;
 
 /// The greatest number of writes between two yields if yielding brings no further frames.
 const PAUSE_MAX: u32 = 127;
@@ -16,6 +16,7 @@ pub(super) struct WriteCoalescer {
     interval: u32,
     /// The number of writes until the next yield.
     remaining: u32,
+    timer: ReusableTimeout,
 }
 
 impl WriteCoalescer {
@@ -26,7 +27,7 @@ impl WriteCoalescer {
             return;
         }
         let before = queued();
-        yield_now().await;
+        self.timer.yield_now().await;
         self.interval = if queued() > before { 0 } else { (2 * self.interval + 1).min(PAUSE_MAX) };
         self.remaining = self.interval;
     }

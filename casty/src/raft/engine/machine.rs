@@ -2,17 +2,19 @@
 
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
-use futures_util::{Stream, TryStreamExt};
+use futures_util::{FutureExt, Stream, TryStreamExt};
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine, Snapshot};
 use openraft::{EntryPayload, OptionalSend};
 use tokio::sync::{Notify, OwnedMutexGuard, watch};
+use tokio::time::Instant;
 
 use super::quiet::aloud;
 use super::replica::{Received, Replica, Saving, State};
 use super::saved;
 use super::types::{LogId, SnapshotMeta, StoredMembership, TypeConfig};
-use crate::base::BoxError;
+use crate::base::{BoxError, ReusableTimeout};
 use crate::raft::RaftSettings;
 use crate::storage::SnapshotStore;
 
@@ -26,6 +28,8 @@ const ENTRY_BYTES: u64 = 64;
 const OVERDUE_LOG_FACTOR: u64 = 4;
 /// Other tasks run after commands of this size have been applied, in bytes. They answer heartbeats and pings.
 const TURN_BYTES: u64 = 128 << 10;
+/// They also run after this time, because a small command may change a large row.
+const TURN_TIME: Duration = Duration::from_millis(5);
 
 /// The machine of a group, as the library drives it.
 pub(super) struct MachineAdapter {
@@ -38,8 +42,8 @@ pub(super) struct MachineAdapter {
     compacted: watch::Sender<Option<u64>>,
     /// The save that is running because many rows have changed.
     saving: Option<Saving>,
-    /// The size of the commands that were applied since other tasks have last had a turn.
-    turn_bytes: u64,
+    /// The size of the commands that were applied since other tasks have last had a turn, and the time that they took.
+    turn: (u64, Duration),
 }
 
 /// A snapshot to send or to install. The leader creates the data only when it is about to send them. So no snapshot is
@@ -57,7 +61,15 @@ impl MachineAdapter {
         compacted: watch::Sender<Option<u64>>,
     ) -> Self {
         let RaftSettings { snapshot_log_bytes: log_bytes_max, checkpoint_bytes, .. } = *settings;
-        Self { replica, log_bytes_max, checkpoint_bytes, snapshot_due, compacted, saving: None, turn_bytes: 0 }
+        Self {
+            replica,
+            log_bytes_max,
+            checkpoint_bytes,
+            snapshot_due,
+            compacted,
+            saving: None,
+            turn: Default::default(),
+        }
     }
 
     async fn apply_all<S>(&mut self, mut entries: S) -> io::Result<()>
@@ -69,9 +81,11 @@ impl MachineAdapter {
             if let EntryPayload::Normal(command) = &entry.payload {
                 let bytes = command.0.len() as u64 + ENTRY_BYTES;
                 log_bytes += bytes;
-                self.turn_bytes += bytes;
+                self.turn.0 += bytes;
             }
+            let begun = Instant::now();
             let output = state.apply(entry)?;
+            self.turn.1 += begun.elapsed();
             if let Some(responder) = responder {
                 responder.send(output);
             }
@@ -80,9 +94,9 @@ impl MachineAdapter {
             {
                 self.checkpoint(&*store, &state).await?;
             }
-            if self.turn_bytes >= TURN_BYTES {
-                self.turn_bytes = 0;
-                tokio::task::yield_now().await;
+            if self.turn.0 >= TURN_BYTES || self.turn.1 >= TURN_TIME {
+                self.turn = Default::default();
+                ReusableTimeout::default().yield_now().boxed().await;
             }
         }
         self.replica.log_bytes.send_modify(|bytes| *bytes += log_bytes);
