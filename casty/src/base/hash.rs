@@ -2,6 +2,7 @@
 //! version.
 
 use std::hash::{BuildHasherDefault, Hasher};
+use std::io::Write;
 
 use xxhash_rust::xxh3::{Xxh3, xxh3_64};
 
@@ -14,6 +15,15 @@ pub fn stable_hash(bytes: &[u8]) -> u64 {
 /// Returns the XXH3 hash of several parts. Each part is preceded by its length, so that `["ab", "c"]` and `["a", "bc"]`
 /// differ.
 pub fn stable_hash_parts(parts: &[&[u8]]) -> u64 {
+    /// Up to this size, it is faster to join the parts than to create a hasher.
+    const JOINED_BYTES: usize = 128;
+    let mut joined = [0; JOINED_BYTES];
+    let mut rest = &mut joined[..];
+    let mut join = |part: &[u8]| rest.write_all(&(part.len() as u64).to_le_bytes()).and_then(|()| rest.write_all(part));
+    if parts.iter().try_for_each(|part| join(part)).is_ok() {
+        let length = JOINED_BYTES - rest.len();
+        return xxh3_64(&joined[..length]);
+    }
     let mut hash = Xxh3::new();
     for part in parts {
         hash.update(&(part.len() as u64).to_le_bytes());
@@ -79,6 +89,14 @@ mod tests {
         // versions.
         assert_eq!(stable_hash(b""), 0x2d06_8005_38d3_94c2);
         assert_eq!(stable_hash(b"user-1"), 0x7c76_15c1_1438_e5c9);
+    }
+
+    #[test]
+    fn short_and_long_parts_are_hashed_in_the_same_way() {
+        for part in (0..300).map(|length| vec![7; length]) {
+            let joined = [&1_u64.to_le_bytes()[..], b"a", &(part.len() as u64).to_le_bytes(), &part].concat();
+            assert_eq!(stable_hash_parts(&[b"a", &part]), stable_hash(&joined));
+        }
     }
 
     #[test]

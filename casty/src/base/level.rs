@@ -26,6 +26,9 @@ impl Level {
     /// The level from which the meta group stores the schemas of state.
     pub(crate) const SCHEMAS: u16 = 1;
 
+    /// The level from which a record may have only the changed ranges of a field.
+    pub(crate) const PATCHES: u16 = 1;
+
     /// Returns the level with this number.
     pub(crate) fn of(number: u16) -> Self {
         let release = RELEASES.get(usize::from(number)).copied().unwrap_or(THIS);

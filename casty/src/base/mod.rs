@@ -14,6 +14,10 @@ pub(crate) mod meters;
 mod patience;
 mod request;
 mod rng;
+#[cfg(feature = "cluster")]
+mod sequences;
+#[cfg(feature = "cluster")]
+mod small;
 mod task;
 mod text;
 #[cfg(all(test, feature = "cluster"))]
@@ -29,6 +33,10 @@ pub(crate) use level::{LaterEntry, Level};
 pub(crate) use patience::{Elapsed, ReusableTimeout};
 pub use request::{Caller, Callers, RequestId, SessionId};
 pub(crate) use rng::ThreadRng;
+#[cfg(feature = "cluster")]
+pub(crate) use sequences::BySequence;
+#[cfg(feature = "cluster")]
+pub(crate) use small::SmallBytes;
 pub(crate) use task::{spawn_boxed, spawn_boxed_on};
 pub use text::{Plain, label, line};
 #[cfg(all(test, feature = "cluster"))]

@@ -2,12 +2,13 @@
 //! changed fields.
 //!
 //! A state is the version of its layout, followed by its fields in the order of their names. A change is a whole state,
-//! some fields of a state, or events. The decoder refuses fields that are duplicated or not in order.
+//! [edits](super::edits) of some fields, or events. The decoder refuses fields that are duplicated or not in order.
 
 use std::collections::BTreeMap;
 
 use serde::{Serialize, Serializer};
 
+use super::edits::Edits;
 use super::events::count_events;
 use super::{DecodeError, EncodeError, decode_prefix, encode_into};
 
@@ -28,8 +29,8 @@ pub(crate) struct StateBytes<'a> {
 pub(crate) enum ChangeBytes<'a> {
     /// Replaces the state.
     Whole(StateBytes<'a>),
-    /// Replaces these fields.
-    Some(Fields<'a>),
+    /// Changes some fields.
+    Edits(Edits<'a>),
     /// Replaces the state. Later changes are [events](super::events).
     Snapshot(StateBytes<'a>),
     /// Applies these [events](super::events).
@@ -37,9 +38,16 @@ pub(crate) enum ChangeBytes<'a> {
 }
 
 const WHOLE: u8 = 0;
-const SOME: u8 = 1;
+pub(super) const SOME: u8 = 1;
 const SNAPSHOT: u8 = 2;
 const EVENTS: u8 = 3;
+/// From [level 1](crate::base::Level::PATCHES) on.
+pub(super) const PATCHES: u8 = 4;
+
+/// Returns whether an encoded change is of the kind that can have patches.
+pub(crate) fn has_patches(change: &[u8]) -> bool {
+    change.first() == Some(&PATCHES)
+}
 
 /// Returns the layout version of an encoded state.
 pub(crate) fn version_of(state: &[u8]) -> Option<u32> {
@@ -65,7 +73,7 @@ impl<'a> StateBytes<'a> {
 
     fn encode_into(&self, out: &mut Vec<u8>) -> Result<(), EncodeError> {
         encode_into(&self.version, out)?;
-        encode_fields(&self.fields, out)
+        self.fields.iter().try_for_each(|(name, value)| encode_into(&(name, Raw(value)), out))
     }
 }
 
@@ -74,7 +82,7 @@ impl<'a> ChangeBytes<'a> {
     pub(crate) fn decode(bytes: &'a [u8]) -> Result<Self, DecodeError> {
         match bytes.split_first() {
             Some((&WHOLE, rest)) => StateBytes::decode(rest).map(Self::Whole),
-            Some((&SOME, rest)) => decode_fields(rest).map(Self::Some),
+            Some((kind @ &(SOME | PATCHES), bytes)) => Ok(Self::Edits(Edits { has_patches: *kind == PATCHES, bytes })),
             Some((&SNAPSHOT, rest)) => StateBytes::decode(rest).map(Self::Snapshot),
             Some((&EVENTS, rest)) => count_events(rest).map(|_| Self::Events(rest)),
             _ => Err(malformed(bytes, "unknown kind")),
@@ -85,7 +93,7 @@ impl<'a> ChangeBytes<'a> {
     pub(crate) fn encode(&self) -> Result<Vec<u8>, EncodeError> {
         let (kind, bytes) = match self {
             Self::Whole(state) => (WHOLE, size_hint(&state.fields)),
-            Self::Some(fields) => (SOME, size_hint(fields)),
+            Self::Edits(edits) => (if edits.has_patches { PATCHES } else { SOME }, edits.bytes.len()),
             Self::Snapshot(state) => (SNAPSHOT, size_hint(&state.fields)),
             Self::Events(events) => (EVENTS, events.len()),
         };
@@ -93,8 +101,7 @@ impl<'a> ChangeBytes<'a> {
         out.push(kind);
         match self {
             Self::Whole(state) | Self::Snapshot(state) => state.encode_into(&mut out)?,
-            Self::Some(fields) => encode_fields(fields, &mut out)?,
-            Self::Events(events) => out.extend_from_slice(events),
+            Self::Edits(Edits { bytes, .. }) | Self::Events(bytes) => out.extend_from_slice(bytes),
         }
         Ok(out)
     }
@@ -111,10 +118,6 @@ fn decode_fields(mut bytes: &[u8]) -> Result<Fields<'_>, DecodeError> {
         bytes = &bytes[used..];
     }
     Ok(fields)
-}
-
-fn encode_fields(fields: &Fields<'_>, out: &mut Vec<u8>) -> Result<(), EncodeError> {
-    fields.iter().try_for_each(|(name, value)| encode_into(&(name, Raw(value)), out))
 }
 
 /// Returns the approximate size of the encoded fields. For large fields it is exact.
@@ -147,8 +150,7 @@ mod tests {
     #[test]
     fn a_change_round_trips_and_invalid_ones_are_refused() {
         let state = || StateBytes { version: 2, fields: Fields::from([("a", &b"1"[..])]) };
-        let (some, events) = (ChangeBytes::Some(state().fields), ChangeBytes::Events(b"\x011\x00"));
-        for change in [ChangeBytes::Whole(state()), some, ChangeBytes::Snapshot(state()), events] {
+        for change in [ChangeBytes::Whole(state()), ChangeBytes::Snapshot(state()), ChangeBytes::Events(b"\x011\x00")] {
             let bytes = change.encode().unwrap();
             assert_eq!(ChangeBytes::decode(&bytes).unwrap(), change);
             assert!(ChangeBytes::decode(&bytes[..bytes.len() - 1]).is_err() || bytes[0] == EVENTS);

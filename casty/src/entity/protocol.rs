@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::table::Recorded;
 use crate::actor::Access;
-use crate::base::{Caller, Callers, EntityId, GroupId, NodeKey, SessionId};
+use crate::base::{Caller, Callers, EntityId, GroupId, NodeKey, SessionId, SmallBytes};
 use crate::codec::{DecodeError, at_once, decode_prefix, encode_into};
 use crate::raft::LeaderId;
 
@@ -54,7 +54,7 @@ pub(crate) struct Request {
     pub(crate) entity: EntityId,
     pub(crate) tag: u32,
     pub(crate) access: Access,
-    pub(crate) body: Bytes,
+    pub(crate) body: SmallBytes,
     pub(crate) callers: Callers,
 }
 
@@ -135,7 +135,7 @@ pub(crate) fn decode_to_region(bytes: &Bytes) -> Result<RegionMessage, DecodeErr
             entity: entity.into(),
             tag,
             access,
-            body: bytes.slice(used..),
+            body: SmallBytes::part_of(bytes, &bytes[used..]),
             callers,
         })
     };
@@ -196,7 +196,7 @@ pub(crate) use crate::actor::entity::TOO_MUCH_WORK;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Outcome {
     /// The encoded return value of the handler.
-    Value(Bytes),
+    Value(SmallBytes),
     /// The handler failed.
     Failed,
     /// The entity's mailbox is full. Nothing was applied.
@@ -309,7 +309,7 @@ pub(crate) fn decode_to_router(bytes: &Bytes) -> Result<(GroupId, Vec<RouterMess
             }
             RouterItem::Answer { session, counter, sequence, outcome } => {
                 let outcome = match outcome {
-                    OutcomeItem::Value(value) => Outcome::Value(bytes.slice_ref(value)),
+                    OutcomeItem::Value(value) => Outcome::Value(SmallBytes::part_of(bytes, value)),
                     OutcomeItem::Failed => Outcome::Failed,
                     OutcomeItem::Full => Outcome::Full,
                     OutcomeItem::Unavailable(reason) => Outcome::Unavailable(reason.to_owned()),
@@ -372,7 +372,7 @@ mod tests {
                 entity: "alice".into(),
                 tag: 6,
                 access: Access::Write,
-                body: Bytes::from_static(b"message"),
+                body: b"message".to_vec().into(),
                 callers: callers.clone(),
             };
             let what = Call::Request(request);
@@ -393,7 +393,7 @@ mod tests {
                 session: session(),
                 counter: 3,
                 sequence: 1,
-                outcome: Outcome::Value(Bytes::from_static(b"v")),
+                outcome: Outcome::Value(b"v".to_vec().into()),
             },
             RouterMessage::Answer {
                 session: session(),

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::AtomicU16;
 
 use parking_lot::RwLock;
 use serde::{Deserialize, Serialize};
@@ -96,6 +97,7 @@ pub(crate) struct EntityTypes {
     settings: Arc<RwLock<StableMap<u32, EntityTypeSettings>>>,
     needs: Arc<Needs>,
     meters: Arc<RwLock<StableMap<u32, Arc<EntityMeters>>>>,
+    level: Arc<AtomicU16>,
 }
 
 /// Whether a region can run an entity type.
@@ -136,7 +138,13 @@ impl EntityTypes {
             settings: Arc::default(),
             needs: Arc::default(),
             meters: Arc::default(),
+            level: Arc::default(),
         }
+    }
+
+    /// Returns the place of the cluster's level, which decides what the records of entities may contain.
+    pub(crate) fn level(&self) -> &Arc<AtomicU16> {
+        &self.level
     }
 
     /// Adds the external stores of this node.

@@ -19,7 +19,7 @@ pub(crate) struct Emitted {
     events: Vec<u8>,
     count: usize,
     /// Why the handler's changes cannot be recorded.
-    error: Option<RecordError>,
+    error: Option<Box<RecordError>>,
     /// A fingerprint of the state after the last event; `None` if the state is not checked.
     fingerprint: Option<u64>,
 }
@@ -53,11 +53,8 @@ impl Emitted {
     fn add(&mut self, event: Result<Vec<u8>, EncodeError>) {
         if let Err(error) = event.and_then(|event| add_encoded(&event, &mut self.events)) {
             let is_refusal = error.is_too_deep() || error.is_unsupported;
-            self.error.get_or_insert(if is_refusal {
-                error.into()
-            } else {
-                RecordError::RuleBroken(error.to_string())
-            });
+            let error = if is_refusal { error.into() } else { RecordError::RuleBroken(error.to_string()) };
+            self.error.get_or_insert(Box::new(error));
         }
         self.count += 1;
     }
@@ -74,7 +71,7 @@ impl Emitted {
         {
             let error =
                 "a handler changed persistent fields without an event: emit an event, and change the fields in `apply`";
-            self.error.get_or_insert_with(|| RecordError::RuleBroken(error.to_owned()));
+            self.error.get_or_insert_with(|| RecordError::RuleBroken(error.to_owned()).into());
         }
     }
 
@@ -86,7 +83,7 @@ impl Emitted {
         self.check(save);
         let emitted_events =
             EmittedEvents { events: std::mem::take(&mut self.events), count: std::mem::take(&mut self.count) };
-        self.error.take().map_or(Ok(emitted_events), Err)
+        self.error.take().map_or(Ok(emitted_events), |error| Err(*error))
     }
 
     /// Discards the events of the running handler.

@@ -125,7 +125,7 @@ mod tests {
     }
 
     fn limits(record: usize) -> RecordLimits {
-        RecordLimits { overhead: 0, record, snapshot: record }
+        RecordLimits { overhead: 0, record, snapshot: record, may_patch: true }
     }
 
     /// Records `numbers` as events, which leave a state of `total`, and returns the record.
@@ -188,7 +188,7 @@ mod tests {
         let mut history = History::unstored(&Layout::NONE, 2, state(0));
         let large = |saver: &mut Saver<'_>| saver.field("total", &[7_u8; 100][..]);
         let next = |history: &mut History, overhead| {
-            history.next_record(emitted(&[1]), large, RecordLimits { overhead, record: 50, snapshot: 200 })
+            history.next_record(emitted(&[1]), large, RecordLimits { overhead, snapshot: 200, ..limits(50) })
         };
         let refused = next(&mut history, 100);
         assert!(matches!(refused, Err(RecordError::TooLarge { bytes: 201.., max: 200 })), "{refused:?}");

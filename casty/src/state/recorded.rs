@@ -25,7 +25,7 @@ enum Kind {
     /// The fields of a state without events.
     Fields(Captured),
     /// The last snapshot, and the events after it.
-    Events(History),
+    Events(Box<History>),
 }
 
 /// Why the changes of a handler cannot be recorded.
@@ -50,7 +50,7 @@ pub(crate) enum RecordError {
     Decode(#[from] DecodeError),
 }
 
-/// The limits on the size of the next record, in bytes.
+/// The limits on the next record. Sizes are in bytes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct RecordLimits {
     /// The bytes that the record holds besides the state.
@@ -59,6 +59,8 @@ pub(crate) struct RecordLimits {
     pub(crate) record: usize,
     /// The limit for the first snapshot of a state version. It has to be recorded before any events of that version.
     pub(crate) snapshot: usize,
+    /// Whether the record may have only the changed ranges of a field.
+    pub(crate) may_patch: bool,
 }
 
 impl RecordLimits {
@@ -88,16 +90,18 @@ impl RecordedState {
     ) -> Result<Self, BoxError> {
         if let (Some(EventsOf { snapshot_every, .. }), Some(snapshot), true) = (layout.events, &loaded.0, is_current) {
             let history = History::stored(layout, snapshot_every, snapshot.clone(), loaded.1)?;
-            return Ok(Self { kind: Kind::Events(history), loaded: None });
+            return Ok(Self { kind: Kind::Events(history.into()), loaded: None });
         }
         let mut captured = Captured::new(layout);
         captured.capture(save)?;
-        if is_current {
-            captured.mark_stored();
+        if let (Some(state), true) = (&loaded.0, is_current) {
+            captured.loaded_from(state);
         }
         let loaded = captured.check().is_err().then(|| Box::new(loaded));
         let kind = match layout.events {
-            Some(events) => Kind::Events(History::unstored(layout, events.snapshot_every, captured.encode()?.into())),
+            Some(events) => {
+                Kind::Events(History::unstored(layout, events.snapshot_every, captured.encode()?.into()).into())
+            }
             None => Kind::Fields(captured),
         };
         Ok(Self { kind, loaded })

@@ -7,6 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use parking_lot::RwLock;
 
+use super::state::update_in_place;
 use super::{Change, Flushed, FrozenRows, RowBatch, RowReader, StagedRows, StateStore};
 use crate::base::{CollectTree, StableMap, stable_hash};
 
@@ -78,6 +79,17 @@ impl StateStore for MemoryState {
                 Change::Put(key, value) => table.put(key, value),
                 Change::Delete(key) => table.delete(key),
             }
+        }
+        Ok(())
+    }
+
+    fn update(&self, key: &[u8], change: &mut dyn FnMut(&mut Vec<u8>) -> bool) -> io::Result<()> {
+        let mut table = self.table.write();
+        let (part, mut new) = (table.part_mut(key), Box::default());
+        if let Some(value) = part.get_mut(key) {
+            update_in_place(value, change);
+        } else if update_in_place(&mut new, change) {
+            part.insert(key.into(), new);
         }
         Ok(())
     }

@@ -30,6 +30,13 @@ pub trait StateStore: Send + Sync + 'static {
     /// Applies all changes of a batch, in order. A reader sees either none or all of them.
     fn write(&self, batch: &[Change<'_>]) -> io::Result<()>;
 
+    /// Changes the value of a key. `change` is called once, unless the row cannot be read. It gets the value, which is empty if there is
+    /// no row, and returns whether it has changed it. The default uses [`get`](Self::get) and [`write`](Self::write), which copy the value.
+    fn update(&self, key: &[u8], change: &mut dyn FnMut(&mut Vec<u8>) -> bool) -> io::Result<()> {
+        let mut value = self.get(key)?.map_or_else(Vec::new, Vec::from);
+        if change(&mut value) { self.write(&[Change::Put(key, &value)]) } else { Ok(()) }
+    }
+
     /// Returns the current rows, while the table continues to change. The time that this takes does not depend on the number of
     /// rows.
     fn freeze(&self) -> io::Result<FrozenRows>;
@@ -85,4 +92,12 @@ pub trait StagedRows: Send + 'static {
     ///
     /// After a restart the store still has the old rows, unless the table was frozen and saved again.
     fn adopt(self: Box<Self>) -> io::Result<()>;
+}
+
+/// Lets the function of an [update](StateStore::update) change a value in memory, without copying it.
+pub(super) fn update_in_place(value: &mut Box<[u8]>, change: &mut dyn FnMut(&mut Vec<u8>) -> bool) -> bool {
+    let mut bytes = std::mem::take(value).into_vec();
+    let is_changed = change(&mut bytes);
+    *value = bytes.into_boxed_slice();
+    is_changed
 }

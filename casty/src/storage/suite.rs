@@ -167,6 +167,30 @@ fn batch(rows: &Rows) -> RowBatch {
     batch.build()
 }
 
+fn an_update_changes_a_row_wherever_it_is_and_no_frozen_copy(table: &TestTable) {
+    let append = |key: u32, keeps: bool| {
+        let mut change = |value: &mut Vec<u8>| {
+            value.extend(keeps.then_some(b'+'));
+            keeps
+        };
+        table.state.update(&key.to_be_bytes(), &mut change).unwrap();
+    };
+    table.put(0..2, b"old");
+    append(0, true);
+    append(9, false);
+    let unsaved = table.state.unsaved_bytes();
+    assert!(matches!(unsaved, 0 | 15), "two keys and their values, on a disk: {unsaved}");
+    let frozen = table.freeze();
+    [0, 0, 1, 2].into_iter().for_each(|key| append(key, true));
+    let expected = |values: &[&str]| {
+        (0_u32..).zip(values).map(|(key, it)| (key.to_be_bytes().into(), it.as_bytes().into())).collect()
+    };
+    assert_eq!(
+        [read(frozen), read(table.freeze())],
+        [&["old+", "old"][..], &["old+++", "old+", "+"]].map::<_, Rows>(expected)
+    );
+}
+
 fn a_row_has_the_last_written_value(table: &TestTable) {
     let state = &table.state;
     for _ in 0..2 {
@@ -275,7 +299,8 @@ macro_rules! logs {
 macro_rules! tables {
     ($make:expr) => {
         suite!($make => a_row_has_the_last_written_value a_frozen_table_does_not_change
-            adopted_rows_replace_all_others_at_once dropped_staged_rows_change_nothing);
+            adopted_rows_replace_all_others_at_once dropped_staged_rows_change_nothing
+            an_update_changes_a_row_wherever_it_is_and_no_frozen_copy);
     };
 }
 

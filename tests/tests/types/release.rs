@@ -1,5 +1,8 @@
 //! The folders, the database and the contract that commit cf606ee wrote.
 
+#[path = "../../fixtures/level-1/added.rs"]
+#[allow(dead_code, missing_docs, unreachable_pub, reason = "it is compiled as it was written")]
+mod added;
 #[path = "../../fixtures/cf606ee/program.rs"]
 #[allow(missing_docs, unreachable_pub, reason = "it is compiled as it was written")]
 mod program;
@@ -57,6 +60,7 @@ async fn the_folders_of_level_1_open_with_all_values() {
     let (cluster, program) = start(&folders, |config| config).await;
     assert_eq!(cluster.node(2).level(), 1);
     assert_eq!(program.read().await.unwrap(), text("cf606ee/values.txt"));
+    assert_eq!(added::read(cluster.node(2)).await.unwrap(), text("level-1/added.txt"));
 }
 
 #[test]

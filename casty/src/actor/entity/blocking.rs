@@ -29,8 +29,8 @@ pub(super) struct MayBlock {
     wanted: AtomicBool,
     /// Whether the task runs on a thread that it may block.
     permitted: AtomicBool,
-    /// The handler that runs, if it may block.
-    handler: Mutex<Option<Handler>>,
+    /// The handler that runs, if it may block. The box keeps idle entities small.
+    handler: Mutex<Option<Box<Handler>>>,
 }
 
 /// A handler that may block its thread.
@@ -51,7 +51,8 @@ impl MayBlock {
     /// Waits until the task runs on a thread that it may block. `handler` is the request and the name of the message, or `None` for a hook.
     pub(super) async fn begin(&self, handler: Option<(RequestId, &'static str)>) {
         self.wanted.store(true, Ordering::Relaxed);
-        *self.handler.lock() = handler.map(|(request, message)| Handler { request, message, since: Instant::now() });
+        *self.handler.lock() =
+            handler.map(|(request, message)| Handler { request, message, since: Instant::now() }.into());
         // The `CellFuture` polls again at once, so no waker is needed.
         poll_fn(|_| if self.permitted.load(Ordering::Relaxed) { Poll::Ready(()) } else { Poll::Pending }).await;
     }
@@ -78,7 +79,7 @@ impl MayBlock {
 
     /// Returns the handler that holds a thread now.
     pub(super) fn holds_thread(&self) -> Option<Handler> {
-        if self.permitted.load(Ordering::Relaxed) { *self.handler.lock() } else { None }
+        if self.permitted.load(Ordering::Relaxed) { self.handler.lock().as_deref().copied() } else { None }
     }
 }
 

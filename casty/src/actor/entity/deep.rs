@@ -8,6 +8,7 @@ use std::task::{Context, Poll};
 
 use pin_project_lite::pin_project;
 
+use super::CellCore;
 use crate::codec::stack;
 
 /// Whether an entity has values that need a large stack. Stays true once it is set.
@@ -38,13 +39,13 @@ pin_project! {
     pub(super) struct WithStack<F> {
         #[pin]
         task: Option<F>,
-        deep: Arc<Deep>,
+        core: Arc<CellCore>,
     }
 
     impl<F> PinnedDrop for WithStack<F> {
         fn drop(this: Pin<&mut Self>) {
             let mut this = this.project();
-            if this.deep.get() {
+            if this.core.deep.get() {
                 stack::on_large(|| this.task.set(None));
             }
         }
@@ -52,8 +53,8 @@ pin_project! {
 }
 
 impl<F> WithStack<F> {
-    pub(super) fn new(task: F, deep: Arc<Deep>) -> Self {
-        Self { task: Some(task), deep }
+    pub(super) fn new(task: F, core: Arc<CellCore>) -> Self {
+        Self { task: Some(task), core }
     }
 }
 
@@ -63,7 +64,7 @@ impl<F: Future<Output = ()>> Future for WithStack<F> {
     fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
         let this = self.project();
         let Some(task) = this.task.as_pin_mut() else { return Poll::Ready(()) };
-        if this.deep.get() { stack::on_large(|| task.poll(cx)) } else { task.poll(cx) }
+        if this.core.deep.get() { stack::on_large(|| task.poll(cx)) } else { task.poll(cx) }
     }
 }
 

@@ -12,7 +12,7 @@ use super::life::CellTask;
 use super::{Cause, Report};
 use crate::actor::scope::Held;
 use crate::actor::{DeadReason, Env, Failure, scope};
-use crate::base::{BoxError, Callers, EntityId, label, line};
+use crate::base::{BoxError, EntityId, label, line};
 
 /// How long `on_stop` may run when an entity is passivated. New requests for the entity wait meanwhile.
 const STOP_MAX: Duration = Duration::from_secs(5);
@@ -21,9 +21,9 @@ const STOP_MAX: Duration = Duration::from_secs(5);
 const NOT_LEADING: &str = "this node no longer leads the entity's group";
 
 impl CellTask {
-    /// Runs `on_start`, whose record precedes every reply. `callers` wait for it. With `stores`, the state is stored even if nothing
-    /// changes it.
-    pub(super) async fn run_on_start(&mut self, callers: Callers, stores: bool) -> Result<(), BoxError> {
+    /// Runs `on_start`, whose record precedes every reply. With `stores`, the state is stored even if nothing changes it.
+    pub(super) async fn run_on_start(&mut self, stores: bool) -> Result<(), BoxError> {
+        let callers = self.callers.take();
         let has_hook = if let Some(started) = self.instance.on_start() {
             // If the cell stops while it waits for a thread, `on_stop` must not run.
             self.has_begun = false;

@@ -87,6 +87,11 @@ pub(crate) trait Host: Send + Sync + 'static {
         true
     }
 
+    /// Returns whether a record may have only the changed ranges of a field.
+    fn may_patch(&self) -> bool {
+        false
+    }
+
     /// Measures a handler that has ended.
     fn measure(&self, _message: &'static str, _outcome: HandlerOutcome, _took: HandlerTime) {}
 

@@ -22,12 +22,9 @@ use crate::actor::mailbox::Received;
 use crate::actor::reply::SinkReply;
 use crate::actor::scope::Held;
 use crate::actor::{Access, ActorSystem, ByteTarget, DeadReason, Failure, Payload, Refusal, scope};
-use crate::base::{BoxError, Callers, EntityId, RequestId, deadline, label, line, spawn_boxed};
+use crate::base::{BoxError, Callers, EntityId, RequestId, ReusableTimeout, deadline, label, line};
 use crate::state::Layout;
 use crate::state::{Emitted, RecordError, RecordLimits, RecordedState};
-
-/// How many messages a cell handles before it yields to other tasks.
-const BUDGET: u32 = 256;
 
 /// How long a cell that has to finish continues with its mailbox. The next instance gets the rest, so that `on_stop` has time.
 const BACKLOG_MAX: Duration = Duration::from_secs(2);
@@ -60,6 +57,8 @@ pub(super) struct CellTask {
     recorded: RecordedState,
     /// Whether only events may change the state.
     has_events: bool,
+    /// The entities that wait for the first `on_start`.
+    pub(super) callers: Callers,
     /// The request whose handler is running.
     current: Option<RequestId>,
     /// The number of deliveries that were taken out of the mailbox.
@@ -72,6 +71,10 @@ pub(super) struct CellTask {
     pub(super) has_begun: bool,
     /// Whether no handler has run since the entity was woken.
     was_idle: bool,
+    /// Counts the messages. The cell yields to other tasks whenever this wraps around.
+    handled: u8,
+    /// When a cell that has to finish leaves the rest of its mailbox.
+    finish_at: Option<Instant>,
 }
 
 /// Creates an instance from the entity's id, the route to the entity and the actor system of the node.
@@ -87,18 +90,15 @@ impl CellTask {
         layout: Option<&'static Layout>,
         create: CreateInstance<'_>,
     ) -> Result<(), BoxError> {
-        let (_inside, callers, is_singleton) = (core.env.clone().enter(), parts.callers.clone(), parts.is_singleton);
+        let (_inside, is_singleton) = (core.env.clone().enter(), parts.is_singleton);
         // `new` and `Deserialize` are the user's code.
         let task = std::panic::catch_unwind(AssertUnwindSafe(|| Self::new(parts, core, actor, layout, create)));
         let task = task.map_err(|panic| format!("the actor panicked: {}", Failure::from_panic(panic).reason))??;
-        let (deep, host, threads) = (task.core.deep.clone(), task.host.clone(), task.core.env.handler_threads());
-        let may_block = task.core.may_block.clone();
-        spawn_boxed(CellFuture::new(
-            WithStack::new(task.run(callers, is_singleton), deep).boxed(),
-            may_block,
-            host,
-            threads,
-        ));
+        let (core, host) = (task.core.clone(), task.host.clone());
+        let (may_block, threads) = (core.may_block.clone(), core.env.handler_threads());
+        let run = WithStack::new(task.run(is_singleton), core).boxed();
+        // This future fits into the padding of tokio's task, so a box would only take memory.
+        tokio::spawn(CellFuture::new(run, may_block, host, threads));
         Ok(())
     }
 
@@ -109,7 +109,7 @@ impl CellTask {
         layout: Option<&'static Layout>,
         create: CreateInstance<'_>,
     ) -> Result<Self, BoxError> {
-        let CellParts { id, version, state, events, first_hook, host, route, system, .. } = parts;
+        let CellParts { id, version, state, events, first_hook, callers, host, route, system, .. } = parts;
         let mut instance = create(&id, route, system)?;
         let is_current_version = match &state {
             Some(state) => core.deep.watch(|| instance.restore(state, &events))?,
@@ -130,57 +130,60 @@ impl CellTask {
             sends,
             recorded,
             has_events,
+            callers,
             current,
             taken: 0,
             ticks: 0,
             last_tick: (0, 0),
             has_begun,
             was_idle: true,
+            handled: 0,
+            finish_at: None,
         };
         task.watch_state();
         Ok(task)
     }
 
     /// Handles messages until the region stops or passivates the cell, or until the actor fails for good.
-    async fn run(mut self, callers: Callers, is_singleton: bool) {
-        let core = self.core.clone();
-        let ended = tokio::select! {
-            biased;
-            () = core.progress.stopped() => Ok(Ok(End::Stopped)),
-            ended = AssertUnwindSafe(self.handle_messages(callers, is_singleton)).catch_unwind() => ended,
-        };
+    ///
+    /// Every idle entity has this future, so all work is in boxes that exist only while it is done.
+    #[expect(clippy::manual_async_fn, reason = "an `async fn` keeps its arguments twice")]
+    fn run(mut self, is_singleton: bool) -> impl Future<Output = ()> {
+        async move {
+            let progress = self.core.progress.clone();
+            let ended = tokio::select! {
+                biased;
+                () = progress.stopped() => Ok(Ok(End::Stopped)),
+                ended = AssertUnwindSafe(self.handle_messages(is_singleton)).catch_unwind() => ended,
+            };
+            Box::pin(self.end(ended)).await;
+        }
+    }
+
+    async fn end(mut self, ended: std::thread::Result<Result<End, BoxError>>) {
         let panicked = |panic| Err(format!("the actor panicked: {}", Failure::from_panic(panic).reason).into());
         match ended.unwrap_or_else(panicked) {
-            Ok(End::Passivated) => return Box::pin(self.passivate()).await,
+            Ok(End::Passivated) => return self.passivate().await,
             Ok(End::Stopped) => {}
             Err(error) => self.end_after(&error),
         }
         if self.has_begun {
-            Box::pin(self.run_on_stop_in_vain()).await;
+            self.run_on_stop_in_vain().await;
         }
     }
 
-    async fn handle_messages(&mut self, callers: Callers, is_singleton: bool) -> Result<End, BoxError> {
+    async fn handle_messages(&mut self, is_singleton: bool) -> Result<End, BoxError> {
         self.has_begun = true;
-        self.run_on_start(callers, is_singleton).await?;
+        Box::pin(self.run_on_start(is_singleton)).await?;
         self.core.may_block.end();
-        let (mut budget, mut finish_at) = (BUDGET, None);
         loop {
-            while self.handle_next().await? {
-                self.core.may_block.end();
-                if self.core.progress.is_finishing()
-                    && *finish_at.get_or_insert_with(|| deadline(BACKLOG_MAX)) <= Instant::now()
-                {
-                    return Ok(End::Passivated);
-                }
-                budget -= 1;
-                if budget == 0 {
-                    budget = BUDGET;
-                    tokio::task::yield_now().await;
-                }
-            }
             match poll_fn(|cx| self.poll_next(cx)).await {
-                Received::Batch => self.was_idle = true,
+                Received::Batch => {
+                    self.was_idle = true;
+                    if let Some(end) = Box::pin(self.handle_fetched()).await? {
+                        return Ok(end);
+                    }
+                }
                 Received::Signal => {
                     self.instance.take_signal();
                     // An `on_start` may have changed state or sent messages after the region asked.
@@ -193,6 +196,23 @@ impl CellTask {
                 Received::Closed | Received::Stop => return Ok(End::Stopped),
             }
         }
+    }
+
+    /// Handles the fetched messages and the timers that are due, unless the cell has to end before.
+    async fn handle_fetched(&mut self) -> Result<Option<End>, BoxError> {
+        while self.handle_next().await? {
+            self.core.may_block.end();
+            if self.core.progress.is_finishing()
+                && *self.finish_at.get_or_insert_with(|| deadline(BACKLOG_MAX)) <= Instant::now()
+            {
+                return Ok(Some(End::Passivated));
+            }
+            self.handled = self.handled.wrapping_add(1);
+            if self.handled == 0 {
+                ReusableTimeout::default().yield_now().boxed().await;
+            }
+        }
+        Ok(None)
     }
 
     /// Waits for messages, a signal, or a timer.
@@ -232,7 +252,7 @@ impl CellTask {
             // Dropping the handler drops its message. That is the user's code and may panic. It also puts the reply
             // `Stopped` into the sink, which must not be sent.
             let _ = std::panic::catch_unwind(AssertUnwindSafe(|| drop(handler)));
-            drop(self.core.sink.take());
+            drop(self.core.take_reply());
             if is_tick {
                 self.core.env.dead_letters().record(DeadReason::NoRoom, message, || self.id.to_string());
             } else if is_wanted {
@@ -260,10 +280,10 @@ impl CellTask {
         self.current.take_if(|_| !matches!(recorded, Err(HandlerError::Broken(_))));
         match recorded {
             // `Ctx::stop` does not end an entity. A new instance continues with the last record and the next message.
-            Ok(()) if self.instance.stop_requested() => self.restart().await?,
+            Ok(()) if self.instance.stop_requested() => Box::pin(self.restart()).await?,
             Ok(()) => {}
-            Err(HandlerError::Failed(failure)) => self.handle_failure(cause, access, &failure).await?,
-            Err(HandlerError::Refused(refusal)) => self.handle_refusal(cause, refusal).await?,
+            Err(HandlerError::Failed(failure)) => Box::pin(self.handle_failure(cause, access, &failure)).await?,
+            Err(HandlerError::Refused(refusal)) => Box::pin(self.handle_refusal(cause, refusal)).await?,
             Err(HandlerError::Broken(error)) => return Err(error),
         }
         Ok(true)
@@ -276,7 +296,7 @@ impl CellTask {
         access: Access,
         ended: std::thread::Result<()>,
     ) -> Result<(), HandlerError> {
-        let (reply, has_value) = self.core.sink.take();
+        let (reply, has_value) = self.core.take_reply();
         let reply = match (ended, reply) {
             (Err(panic), _) => return Err(HandlerError::Failed(Failure::from_panic(panic))),
             (Ok(()), Some(SinkReply::Value(reply))) => reply,
@@ -358,14 +378,15 @@ impl CellTask {
         let (state, records) = self.recorded.snapshot_and_events()?;
         self.instance.restart(&self.id, state.as_ref(), records)?;
         self.watch_state();
-        self.run_on_start(None, false).await
+        self.run_on_start(false).await
     }
 
     /// Returns the change for a record that has a reply of `reply` bytes. If the handler `shows` the state, it is stored even if it is unchanged.
     pub(super) fn next_change(&mut self, reply: usize, shows: bool) -> Result<Option<Vec<u8>>, RecordError> {
         let events = self.with_emitted(|emitted, instance| emitted.take(|saver| instance.save(saver)))?;
         let overhead = self.id.as_str().len() + reply;
-        let limits = RecordLimits { overhead, record: EFFECT_BYTES_MAX, snapshot: SNAPSHOT_BYTES_MAX };
+        let may_patch = self.host.may_patch();
+        let limits = RecordLimits { overhead, record: EFFECT_BYTES_MAX, snapshot: SNAPSHOT_BYTES_MAX, may_patch };
         // A large reply can exceed the limit even if the state has not changed.
         limits.check(0)?;
         let Self { core, recorded, instance, .. } = self;

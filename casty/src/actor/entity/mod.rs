@@ -159,8 +159,9 @@ impl<A: Registered + FromId, K: Keep<A>> EntityType for Of<A, K> {
 
     fn start(&self, parts: CellParts) -> Result<Arc<dyn CellHandle>, BoxError> {
         let core = CellCore::new(&parts);
-        let cell =
-            Arc::new(Cell { mailbox: Mailbox::new(ENTITY_MAILBOX_CAPACITY, Overflow::Fail), core: core.clone() });
+        // Most entities never have two messages at once.
+        let mailbox = Mailbox::with_buffer(ENTITY_MAILBOX_CAPACITY, Overflow::Fail, Vec::with_capacity(1));
+        let cell = Arc::new(Cell { mailbox, core: core.clone() });
         CellTask::start(parts, core, A::NAME, K::LAYOUT, &mut |id, route, system| {
             Ok(Box::new(Instance::<A, K>::new(id, route, system, cell.clone())?))
         })?;
@@ -177,17 +178,25 @@ struct Cell<A: Registered> {
 /// The parts of a cell that do not depend on the actor's type.
 struct CellCore {
     progress: Arc<Progress>,
-    sink: Arc<CellSink>,
     env: Arc<Env>,
-    deep: Arc<Deep>,
+    deep: Deep,
     may_block: Arc<MayBlock>,
+    /// The reply of the running handler.
+    reply: parking_lot::Mutex<Option<SinkReply>>,
+    has_no_value: AtomicBool,
 }
 
 impl CellCore {
     fn new(parts: &CellParts) -> Arc<Self> {
         let progress = Arc::new(Progress::new(parts.version));
-        let (sink, deep, may_block) = (Arc::default(), Arc::default(), MayBlock::new());
-        Arc::new(Self { progress, sink, env: Arc::clone(parts.system.env()), deep, may_block })
+        let (env, may_block) = (Arc::clone(parts.system.env()), MayBlock::new());
+        let (deep, reply, has_no_value) = Default::default();
+        Arc::new(Self { progress, env, deep, may_block, reply, has_no_value })
+    }
+
+    /// Returns the reply of a handler, and whether it has a value that may show the state.
+    fn take_reply(&self) -> (Option<SinkReply>, bool) {
+        (self.reply.lock().take(), !self.has_no_value.swap(false, Ordering::Relaxed))
     }
 }
 
@@ -195,7 +204,7 @@ impl<A: Registered> CellHandle for Cell<A> {
     fn deliver(&self, delivery: Delivery<'_>, writable: bool) -> Result<(), Undelivered> {
         let Delivery { request, tag, body, callers } = delivery;
         let _inside = self.core.env.enter();
-        let origin = Origin::answered_to(self.core.sink.clone());
+        let origin = Origin::answered_to(self.core.clone());
         let decode = || self.core.deep.watch(|| A::decode(tag, body, origin));
         let decoded = catch_unwind(AssertUnwindSafe(decode));
         let msg = decoded.map_err(|panic| Undelivered::Panicked(Failure::from_panic(panic).reason))?;
@@ -232,21 +241,7 @@ impl<A: Registered> CellHandle for Cell<A> {
     }
 }
 
-/// Receives the reply of the running handler.
-#[derive(Default)]
-struct CellSink {
-    reply: parking_lot::Mutex<Option<SinkReply>>,
-    has_no_value: AtomicBool,
-}
-
-impl CellSink {
-    /// Returns the reply, and whether it has a value that may show the state.
-    fn take(&self) -> (Option<SinkReply>, bool) {
-        (self.reply.lock().take(), !self.has_no_value.swap(false, Ordering::Relaxed))
-    }
-}
-
-impl ReplySink for CellSink {
+impl ReplySink for CellCore {
     fn complete(&self, reply: SinkReply) {
         *self.reply.lock() = Some(reply);
     }

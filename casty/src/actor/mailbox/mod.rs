@@ -184,8 +184,13 @@ impl<T> Queue<T> {
 impl<T: Send + 'static> Mailbox<T> {
     /// Creates an empty mailbox for `capacity` messages. The minimum is 1.
     pub(crate) fn new(capacity: usize, overflow: Overflow) -> Self {
+        Self::with_buffer(capacity, overflow, Vec::new())
+    }
+
+    /// Creates a mailbox whose first messages go into the empty buffer `items`.
+    pub(crate) fn with_buffer(capacity: usize, overflow: Overflow, items: Vec<T>) -> Self {
         let capacity = u32::try_from(capacity.max(1)).unwrap_or(u32::MAX);
-        let queue = Queue { items: Vec::new(), waiting: None, gate: Gate::new(capacity) };
+        let queue = Queue { items, waiting: None, gate: Gate::new(capacity) };
         Self { queue: Mutex::new(queue), capacity, flags: AtomicU8::new(0), overflow }
     }
 

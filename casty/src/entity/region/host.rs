@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::open::{CellKey, Input, Started, Starting, Surroundings};
 use super::{Region, RegionParts};
 use crate::actor::entity::{CellParts, HOOK_SHARD, HandlerOutcome, HandlerTime, Host, Report};
-use crate::base::{BoxError, Callers, NodeKey, RequestId, SessionId, stable_hash_parts};
+use crate::base::{BoxError, Callers, Level, NodeKey, RequestId, SessionId, stable_hash_parts};
 use crate::entity::handle::EntityPath;
 use crate::entity::meters::EntityMeters;
 use crate::entity::table::Row;
@@ -110,6 +110,11 @@ impl Host for CellHost {
 
     fn is_writable(&self) -> bool {
         self.log.as_ref().and_then(Weak::upgrade).is_none_or(|group| !group.is_full())
+    }
+
+    fn may_patch(&self) -> bool {
+        // A database gets the whole row anyway.
+        self.log.is_some() && self.region.level.load(Ordering::Relaxed) >= Level::PATCHES
     }
 
     fn measure(&self, message: &'static str, outcome: HandlerOutcome, took: HandlerTime) {

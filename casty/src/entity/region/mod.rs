@@ -19,11 +19,13 @@ mod task;
 mod unsent;
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicU16;
 #[cfg(feature = "sim-core")]
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::FutureExt;
 use parking_lot::Mutex;
 use tokio::sync::{Notify, oneshot, watch};
 use tokio::time::timeout;
@@ -77,6 +79,8 @@ pub(crate) struct Region {
     #[cfg(feature = "sim-core")]
     table: SharedState,
     replies: Arc<Replies>,
+    /// The level of the cluster.
+    level: Arc<AtomicU16>,
     events: Mutex<Events>,
     notify: Arc<Notify>,
     leading: watch::Sender<Option<Leading>>,
@@ -167,6 +171,7 @@ impl Region {
             #[cfg(feature = "sim-core")]
             table: parts.state.clone(),
             replies: parts.replies.clone(),
+            level: parts.entity_types.level().clone(),
             events: Mutex::default(),
             notify: Arc::default(),
             leading: watch::Sender::new(None),
@@ -246,17 +251,16 @@ impl Region {
     /// Queues the output of `work` as a signal.
     fn signal_after(self: &Arc<Self>, work: impl Future<Output = Signal> + Send + 'static) {
         let region = self.clone();
-        spawn_boxed(async move { region.signal(work.await) });
+        spawn_boxed(work.map(move |signal| region.signal(signal)));
     }
 
     /// Queues the output of `work` as an input for the core of this epoch.
     fn input_after(self: &Arc<Self>, epoch: u64, work: impl Future<Output = Input> + Send + 'static) {
         let region = self.clone();
-        spawn_boxed(async move {
-            let input = work.await;
+        spawn_boxed(work.map(move |input| {
             region.add(|events| events.inputs.push((epoch, input)));
             region.notify.notify_one();
-        });
+        }));
     }
 
     /// Adds events without waking the region's task.

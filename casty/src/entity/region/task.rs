@@ -18,7 +18,7 @@ use super::release::Releaser;
 use super::search::LeaderSearch;
 use super::unsent::Unsent;
 use super::{Condition, Events, Region, RegionParts, Signal};
-use crate::base::{NodeKey, label, line, spawn_boxed};
+use crate::base::{NodeKey, ReusableTimeout, label, line, spawn_boxed};
 use crate::entity::Router;
 use crate::entity::external::SaveError;
 use crate::entity::protocol::{Announcement, Leading, RouterMessage, append};
@@ -26,9 +26,12 @@ use crate::entity::table::{BatchOutcome, encode_expire};
 use crate::net::wire::Kind;
 use crate::raft::{LeaderId, Leadership, ProposeError, Proposed, Refusal};
 
-/// How many times the region yields to other tasks before it proposes a batch, so that changes which are almost
-/// finished share the log entry.
-const LINGER_YIELDS: usize = 3;
+/// How many times the region yields to other tasks before it begins a proposal or a read index, so that more results share it. That takes
+/// microseconds on an idle node, and gives larger batches on a busy one.
+const LINGER_YIELDS: usize = 5;
+
+/// After this time, the region does not yield again. Other tasks may take long.
+const LINGER_TIME: Duration = Duration::from_millis(5);
 
 /// The delay before the region retries a request that the group refused temporarily.
 const RETRY_AFTER: Duration = Duration::from_millis(5);
@@ -55,6 +58,8 @@ pub(super) struct Task {
     /// The batch that is being committed. It stays here when the region closes, because the region must not reopen
     /// before the result is known.
     proposed: Option<Batch>,
+    /// How many times the task has yielded for the next proposal or read index, and since when.
+    lingering: Option<(usize, Instant)>,
     unsent: Unsent,
     /// The search for another leader, as the region left it when it closed.
     search: LeaderSearch,
@@ -81,6 +86,7 @@ impl Task {
             open,
             ready,
             proposed,
+            lingering: None,
             unsent,
             search,
             pauses,
@@ -96,7 +102,7 @@ impl Task {
         let mut expiry_ticks = tokio::time::interval(EXPIRY_PERIOD);
         let mut passivation_ticks = tokio::time::interval(PASSIVATION_PERIOD);
         passivation_ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let (mut expiry, mut events) = (Expiry::default(), Events::default());
+        let (mut expiry, mut events, mut timer) = (Expiry::default(), Events::default(), ReusableTimeout::default());
         loop {
             // A hand-over ends with the signal to resume. The new leadership is visible by then, and is looked at after the
             // signals were taken, so only a node that still leads starts entities again.
@@ -104,6 +110,10 @@ impl Task {
             let (now, leads) = (Instant::now(), *leadership.borrow_and_update());
             self.follow(now, leads);
             self.turn(now, &mut events);
+            if self.lingering.is_some() {
+                timer.yield_now().await;
+                continue;
+            }
             tokio::select! {
                 _ = learned.changed() => self.input(Instant::now(), Input::StartSingletons),
                 () = region.notify.notified() => {}
@@ -116,11 +126,6 @@ impl Task {
                     self.expire(&mut expiry);
                     // Singletons that have ended are restarted.
                     self.input(now, Input::StartSingletons);
-                }
-            }
-            if self.proposed.is_none() && self.open.is_some() {
-                for _ in 0..LINGER_YIELDS {
-                    tokio::task::yield_now().await;
                 }
             }
         }
@@ -202,8 +207,15 @@ impl Task {
             }
         }
         events.frames.drain(..).for_each(|(from, frame)| self.input(now, Input::Frame(from, frame)));
+        let (yields, since) = self.lingering.take().unwrap_or((0, now));
         while let Some(open) = &mut self.open {
-            open.end_turn(now, self.proposed.is_none(), &mut self.ready);
+            open.end_turn(now, &mut self.ready);
+            let can_propose = self.proposed.is_none();
+            let lingers = open.expects_more(can_propose) && yields < LINGER_YIELDS && now < since + LINGER_TIME;
+            self.lingering = lingers.then_some((yields + 1, since));
+            if !lingers {
+                open.begin(can_propose, &mut self.ready);
+            }
             let loads = std::mem::take(&mut self.ready.loads);
             self.carry_out();
             if loads.is_empty() {

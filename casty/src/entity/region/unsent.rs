@@ -109,10 +109,8 @@ fn session_of(message: &RouterMessage) -> Option<(SessionId, u64)> {
 
 #[cfg(test)]
 mod tests {
-    use bytes::Bytes;
-
     use super::*;
-    use crate::base::NodeKey;
+    use crate::base::{NodeKey, SmallBytes};
     use crate::entity::protocol::Outcome;
 
     fn session(shard: u32) -> SessionId {
@@ -121,7 +119,7 @@ mod tests {
 
     /// Returns answers of one mebibyte each, to alternating sessions. They share the bytes.
     fn answers(count: u64) -> Vec<RouterMessage> {
-        let value = Bytes::from(vec![0; 1 << 20]);
+        let value = SmallBytes::from(vec![0; 1 << 20]);
         let answer = |sequence| RouterMessage::Answer {
             session: session((sequence % 2) as u32),
             counter: 7,

@@ -3,7 +3,6 @@
 use std::task::Waker;
 use std::time::Duration;
 
-use bytes::Bytes;
 use tokio::time::Instant;
 
 use super::arrivals::{Arrivals, announce_confirmations};
@@ -12,7 +11,7 @@ use super::session::{Pending, Session};
 use super::window::Window;
 use super::{FrameSender, RouterSettings};
 use crate::actor::AskFailure;
-use crate::base::{GroupId, NodeKey, SessionId, StableMap, label};
+use crate::base::{GroupId, NodeKey, SessionId, SmallBytes, StableMap, label};
 use crate::entity::protocol::{Call, Leading, Outcome, RegionMessage, Request, TOO_MUCH_WORK};
 use crate::raft::{LOST_TWICE, LeaderId, LostLeaders};
 
@@ -74,7 +73,9 @@ impl GroupQueue {
 
     /// Accepts a request. If the window is full, the request waits if it has a waker.
     pub(super) fn submit(&mut self, request: NewRequest, waker: Option<&Waker>, sender: &FrameSender) -> Submit {
-        if let Some(reason) = self.leader_timeout(Instant::now()) {
+        // The request has not waited, so this is when its caller began to wait.
+        let now = request.deadline - request.timeout;
+        if let Some(reason) = self.leader_timeout(now) {
             sender.post.reconnect();
             // The sender of a message without a reply would not learn of a later failure.
             if request.reply.is_none() || !self.awaits_leader(sender) {
@@ -86,8 +87,6 @@ impl GroupQueue {
             return Submit::Full(request);
         }
         if self.window.enter(&request) {
-            // It has not waited, so this is also when its caller began to wait.
-            let now = request.deadline - request.timeout;
             self.start(request, now, sender);
             return Submit::Taken;
         }
@@ -104,10 +103,10 @@ impl GroupQueue {
         counter: u64,
         sequence: u64,
         outcome: Outcome,
+        now: Instant,
         finished: &mut Vec<Finished>,
     ) {
         let Some(session) = self.sessions.get_mut(&id) else { return };
-        let now = Instant::now();
         session.answer_received(now);
         if matches!(&outcome, Outcome::Unavailable(reason) if reason == TOO_MUCH_WORK) {
             self.window.too_much_work(now);
@@ -232,7 +231,7 @@ impl GroupQueue {
             }
         }
         self.window.tick(now);
-        self.admit_waiting(sender, finished);
+        self.admit_waiting(now, sender, finished);
     }
 
     /// Switches to another origin, because the cluster permanently refuses the current one. Requests in flight fail.
@@ -334,7 +333,7 @@ impl GroupQueue {
         &mut self,
         id: SessionId,
         sequence: u64,
-        end: Result<Bytes, AskFailure>,
+        end: Result<SmallBytes, AskFailure>,
         now: Instant,
         finished: &mut Vec<Finished>,
     ) {
@@ -345,8 +344,8 @@ impl GroupQueue {
     }
 
     /// Admits waiting requests to free places in the window. Those that would be too late fail.
-    pub(super) fn admit_waiting(&mut self, sender: &FrameSender, finished: &mut Vec<Finished>) {
-        let (now, mut refused) = (Instant::now(), Vec::new());
+    pub(super) fn admit_waiting(&mut self, now: Instant, sender: &FrameSender, finished: &mut Vec<Finished>) {
+        let mut refused = Vec::new();
         while let Some((request, waker)) = self.window.admit(now, &mut refused) {
             self.start(request, now, sender);
             waker.wake();

@@ -224,7 +224,7 @@ impl Router {
 
     /// Handles the messages of a group's region on `from`.
     pub(crate) fn receive(&self, from: NodeKey, group: GroupId, messages: Vec<RouterMessage>) {
-        let (mut finished, mut arrived) = (Vec::new(), Vec::new());
+        let (now, mut finished, mut arrived) = (Instant::now(), Vec::with_capacity(messages.len()), Vec::new());
         let (mut expired, mut changed) = (None, false);
         if let Some(mut queue) = self.queue(group) {
             let before = queue.leader();
@@ -234,17 +234,17 @@ impl Router {
                         if from != self.me && needs_confirmation(&outcome) {
                             arrived.push((session, sequence));
                         }
-                        queue.answer(session, counter, sequence, outcome, &mut finished);
+                        queue.answer(session, counter, sequence, outcome, now, &mut finished);
                     }
                     RouterMessage::Reopen { session, counter } => queue.session_closed(session, counter),
-                    RouterMessage::Closed { epoch } => queue.closed(from, epoch, Instant::now()),
+                    RouterMessage::Closed { epoch } => queue.closed(from, epoch, now),
                     RouterMessage::Expired { origin } => expired = Some(origin),
                     RouterMessage::HoldsThread { session, sequence, leader } => {
                         queue.held_thread(session, sequence, leader, &mut finished);
                     }
                 }
             }
-            queue.admit_waiting(&self.sender, &mut finished);
+            queue.admit_waiting(now, &self.sender, &mut finished);
             changed = queue.leader() != before;
         }
         self.notify_if_changed(changed);

@@ -3,12 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use tokio::time::Instant;
 
 use crate::actor::reply::ReplySlot;
 use crate::actor::{Access, AskFailure};
-use crate::base::{Callers, EntityId};
+use crate::base::{Callers, EntityId, SmallBytes};
 use crate::entity::open_sends::OpenSend;
 
 /// A request that does not have a sequence yet.
@@ -18,7 +17,7 @@ pub(in crate::entity) struct NewRequest {
     pub(in crate::entity) entity: EntityId,
     pub(in crate::entity) tag: u32,
     pub(in crate::entity) access: Access,
-    pub(in crate::entity) body: Bytes,
+    pub(in crate::entity) body: SmallBytes,
     pub(in crate::entity) reply: Option<Arc<dyn ReplySlot>>,
     /// Set for a send.
     pub(in crate::entity) open: Option<OpenSend>,
@@ -57,5 +56,5 @@ pub(in crate::entity) struct Finished {
     pub(in crate::entity) entity_type: u32,
     pub(in crate::entity) entity: EntityId,
     pub(in crate::entity) reply: Option<Arc<dyn ReplySlot>>,
-    pub(in crate::entity) end: Result<Bytes, AskFailure>,
+    pub(in crate::entity) end: Result<SmallBytes, AskFailure>,
 }

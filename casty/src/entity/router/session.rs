@@ -4,12 +4,11 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
 use tokio::time::Instant;
 
 use crate::actor::Access;
 use crate::actor::reply::ReplySlot;
-use crate::base::{Callers, EntityId};
+use crate::base::{Callers, EntityId, SmallBytes};
 use crate::entity::open_sends::OpenSend;
 use crate::raft::{LeaderId, LostLeaders};
 
@@ -19,7 +18,7 @@ pub(super) struct Pending {
     pub(super) tag: u32,
     pub(super) access: Access,
     /// Kept because the request may have to be sent again to another leader.
-    pub(super) body: Bytes,
+    pub(super) body: SmallBytes,
     pub(super) callers: Callers,
     pub(super) reply: Option<Arc<dyn ReplySlot>>,
     /// Set for a send.
@@ -112,7 +111,7 @@ impl Session {
         if self.is_idle() {
             // Silence before this request says nothing about the leader now.
             self.silences = 0;
-            self.silent_at = Some(Instant::now() + SILENCE);
+            self.silent_at = Some(request.admitted_at + SILENCE);
         }
         self.slots.push_back(Some(request));
         sequence
@@ -179,7 +178,7 @@ mod tests {
     use crate::base::NodeKey;
 
     fn request() -> Pending {
-        let (entity, tag, access, body) = ("a".into(), 0, Access::Write, Bytes::new());
+        let (entity, tag, access, body) = ("a".into(), 0, Access::Write, Vec::new().into());
         Pending {
             callers: None,
             entity,

@@ -1,6 +1,5 @@
 //! Tests of requests whose leaders are lost.
 
-use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 
@@ -78,7 +77,7 @@ impl TestRouter {
 
     fn ask(&self) -> Arc<CallResult> {
         let (end, deadline) = (Arc::new(CallResult::default()), Instant::now() + TIMEOUT);
-        let (entity, access, body) = ("a".into(), Access::Write, Bytes::new());
+        let (entity, access, body) = ("a".into(), Access::Write, Vec::new().into());
         let reply: Option<Arc<dyn ReplySlot>> = Some(end.clone());
         let request = NewRequest {
             open: None,

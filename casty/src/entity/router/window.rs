@@ -1,6 +1,7 @@
 //! The window of a group: it bounds the requests in flight, and queues the others.
 
 use std::collections::VecDeque;
+use std::collections::hash_map::Entry;
 use std::task::Waker;
 use std::time::Duration;
 
@@ -130,13 +131,9 @@ impl Window {
     pub(super) fn leave(&mut self, entity_type: u32, entity: &EntityId) {
         self.in_flight = self.in_flight.saturating_sub(1);
         let key = (entity_type, entity.clone());
-        if let Some(load) = self.loads.get_mut(&key) {
-            *load -= 1;
-            if *load == 0 {
-                self.loads.remove(&key);
-            }
-        }
-        if let Some(blocked) = self.blocked.get_mut(&key) {
+        if !self.blocked.is_empty()
+            && let Some(blocked) = self.blocked.get_mut(&key)
+        {
             while let Some(next) = blocked.pop_front() {
                 if self.wakers.contains_key(&next.ticket) {
                     self.queue.push_back(next);
@@ -145,6 +142,12 @@ impl Window {
             }
             if blocked.is_empty() {
                 self.blocked.remove(&key);
+            }
+        }
+        if let Entry::Occupied(mut load) = self.loads.entry(key) {
+            *load.get_mut() -= 1;
+            if *load.get() == 0 {
+                load.remove();
             }
         }
     }
@@ -279,7 +282,9 @@ impl Window {
 
     /// Returns whether the share of the entity has room, and no request waits for it.
     fn has_share(&self, key: &Key) -> bool {
-        !self.blocked.contains_key(key) && self.loads.get(key).copied().unwrap_or(0) < self.entity_limit()
+        let is_below = |load: usize| load < self.entity_limit();
+        !self.blocked.contains_key(key)
+            && (is_below(self.in_flight) || is_below(self.loads.get(key).copied().unwrap_or(0)))
     }
 
     fn take(&mut self, key: Key) -> bool {
@@ -293,7 +298,6 @@ impl Window {
 mod tests {
     use super::*;
     use crate::actor::Access;
-    use bytes::Bytes;
 
     fn admit(window: &mut Window) -> Option<(NewRequest, Waker)> {
         window.admit(Instant::now(), &mut Vec::new())
@@ -307,7 +311,7 @@ mod tests {
             entity: entity.into(),
             tag: 0,
             access: Access::Write,
-            body: Bytes::new(),
+            body: Vec::new().into(),
             reply: None,
             open: None,
             deadline: Instant::now(),

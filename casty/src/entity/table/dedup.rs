@@ -1,12 +1,12 @@
 //! Records which requests are answered, and how. Only applied log entries change the records, so all replicas have the
 //! same.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 
-use bytes::Bytes;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::base::{NodeKey, RequestId, SessionId, StableMap};
+use super::Reply;
+use crate::base::{BySequence, NodeKey, RequestId, SessionId, SmallBytes, StableMap};
 
 /// The answers of one group's sessions that their origins may still ask for.
 ///
@@ -51,7 +51,7 @@ impl Expired {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 struct Session<R> {
     floor: u64,
-    replies: BTreeMap<u64, R>,
+    replies: BySequence<R>,
     /// The size of the replies, in bytes.
     #[serde(skip)]
     bytes: usize,
@@ -67,9 +67,18 @@ pub(crate) trait Kept: Clone {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Recorded {
     /// The encoded return value of the handler.
-    Value(Bytes),
+    Value(SmallBytes),
     /// The handler failed.
     Failed,
+}
+
+impl From<Reply<'_>> for Recorded {
+    fn from(reply: Reply<'_>) -> Self {
+        match reply {
+            Reply::Value(bytes) => Self::Value(bytes.into()),
+            Reply::Failed => Self::Failed,
+        }
+    }
 }
 
 impl Kept for Recorded {
@@ -80,7 +89,7 @@ impl Kept for Recorded {
 
 /// Returns the memory that a reply takes, in bytes.
 fn cost(reply: &impl Kept) -> usize {
-    /// The entry in the tree.
+    /// The entry in its session.
     const OVERHEAD_BYTES: usize = 48;
     OVERHEAD_BYTES + reply.bytes()
 }
@@ -88,7 +97,7 @@ fn cost(reply: &impl Kept) -> usize {
 impl<R: Kept> SessionTable<R> {
     /// Returns the recorded answer to a request, if its origin has not confirmed it yet.
     pub(crate) fn recorded(&self, id: RequestId) -> Option<&R> {
-        self.sessions.get(&id.session)?.replies.get(&id.sequence)
+        self.sessions.get(&id.session)?.replies.get(id.sequence)
     }
 
     /// Returns whether a request may still be recorded: it is not answered, not below the floor, and its origin is not
@@ -98,7 +107,7 @@ impl<R: Kept> SessionTable<R> {
             && self
                 .sessions
                 .get(&id.session)
-                .is_none_or(|session| id.sequence >= session.floor && !session.replies.contains_key(&id.sequence))
+                .is_none_or(|session| id.sequence >= session.floor && session.replies.get(id.sequence).is_none())
     }
 
     /// Records an answer, and drops the answers below `floor`.
@@ -118,11 +127,8 @@ impl<R: Kept> SessionTable<R> {
         while self.bytes > max {
             let largest = self.sessions.iter_mut().max_by_key(|(id, session)| (session.bytes, **id));
             let Some((_, session)) = largest else { return };
-            let mut oldest = session.replies.iter();
-            let Some((sequence, short)) = oldest.find_map(|(sequence, reply)| Some((*sequence, shortened(reply)?)))
-            else {
-                return;
-            };
+            let oldest = session.replies.iter().find_map(|(sequence, reply)| Some((sequence, shortened(reply)?)));
+            let Some((sequence, short)) = oldest else { return };
             self.bytes -= session.bytes;
             session.put(sequence, short);
             self.bytes += session.bytes;
@@ -193,7 +199,7 @@ impl<R: Kept> SessionTable<R> {
     pub(super) fn from_parts(parts: Parts<R>) -> Self {
         let mut sessions: StableMap<_, Session<R>> = parts.sessions.into_iter().collect();
         for session in sessions.values_mut() {
-            session.bytes = session.replies.values().map(cost).sum();
+            session.bytes = session.replies.iter().map(|(_, reply)| cost(reply)).sum();
         }
         let bytes = sessions.values().map(|session| session.bytes).sum();
         let mut expired = Expired::default();
@@ -207,9 +213,7 @@ impl<R: Kept> Session<R> {
     fn confirm(&mut self, floor: u64) {
         if floor > self.floor {
             self.floor = floor;
-            let kept = self.replies.split_off(&floor);
-            let gone = std::mem::replace(&mut self.replies, kept);
-            self.bytes -= gone.values().map(cost).sum::<usize>();
+            self.replies.remove_below(floor, |reply| self.bytes -= cost(&reply));
         }
     }
 
@@ -229,7 +233,7 @@ impl<R> Default for SessionTable<R> {
 
 impl<R> Default for Session<R> {
     fn default() -> Self {
-        Self { floor: 0, replies: BTreeMap::new(), bytes: 0 }
+        Self { floor: 0, replies: BySequence::default(), bytes: 0 }
     }
 }
 
@@ -261,7 +265,7 @@ mod tests {
     }
 
     fn value(byte: u8) -> Recorded {
-        Recorded::Value(Bytes::from(vec![byte]))
+        Reply::Value(&[byte]).into()
     }
 
     #[test]
@@ -306,7 +310,7 @@ mod tests {
             session: SessionId { origin: NodeKey(origin), ..request(0).session },
             sequence,
         };
-        let large = || Recorded::Value(Bytes::from(vec![7; 1_000]));
+        let large = || Recorded::from(Reply::Value(&[7; 1_000]));
         let mut table = SessionTable::default();
         table.record(of(1, 0), 0, large());
         (0..4).for_each(|sequence| table.record(of(2, sequence), 0, large()));

@@ -112,8 +112,8 @@ mod tests {
         let read = ExternalRow::decode(&row.encode().unwrap()).unwrap();
         assert_eq!(read.row(), row.row());
         assert_eq!((read.row().version, read.row().state.is_some()), (2, true));
-        assert_eq!(read.recorded(request(1, 4)), Some(&Recorded::Value(Bytes::from_static(b"x"))));
-        assert_eq!(read.recorded(request(2, 0)), Some(&Recorded::Failed));
+        assert_eq!(read.recorded(request(1, 4)), Some(&Reply::Value(b"x").into()));
+        assert_eq!(read.recorded(request(2, 0)), Some(&Reply::Failed.into()));
         assert_eq!(read.encode().unwrap(), row.encode().unwrap());
     }
 

@@ -10,6 +10,7 @@ mod replay;
 mod row;
 mod snapshot;
 mod state;
+mod writer;
 
 pub(crate) use dedup::{Kept, Recorded, SessionTable};
 pub(crate) use external::ExternalRow;

@@ -2,11 +2,14 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::base::{NodeKey, RequestId};
-use crate::codec::{DecodeError, EncodeError, at_once, decode, decode_prefix, encode_into};
+use crate::base::{NodeKey, RequestId, SessionId};
+use crate::codec::fields::has_patches;
+use crate::codec::plain::{Cursor, put_bytes, put_number};
+use crate::codec::{DecodeError, EncodeError, at_once, decode, encode_into};
 
 /// The result of one handler: the change of its entity, and the answer to the request that caused it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[cfg_attr(test, derive(Serialize))]
 pub(crate) struct Record<'a> {
     /// The [tag](crate::codec::tag) of the entity type's name.
     pub(crate) entity_type: u32,
@@ -21,7 +24,6 @@ pub(crate) struct Record<'a> {
     /// The [change](crate::codec::fields) of the persistent fields; `None` if the handler did not change them.
     pub(crate) change: Option<&'a [u8]>,
     /// The answer.
-    #[serde(borrow)]
     pub(crate) reply: Reply<'a>,
 }
 
@@ -45,10 +47,53 @@ pub(crate) enum Command<'a> {
 
 const BATCH: u8 = 0;
 const EXPIRE: u8 = 1;
+/// From [level 1](crate::base::Level::PATCHES) on. It has its own kind, because an earlier release would skip the records with patches.
+const BATCH_WITH_PATCHES: u8 = 2;
 
-/// Appends the header of a batch. The records follow it, each encoded separately.
+/// Appends the header of a batch. The records [follow](Record::add_to) it.
 pub(crate) fn encode_batch_header(out: &mut Vec<u8>) {
     out.push(BATCH);
+}
+
+impl<'a> Record<'a> {
+    /// Appends the record to a batch that has its header. The format is the one that serde would give it.
+    pub(crate) fn add_to(&self, batch: &mut Vec<u8>) {
+        put_number(self.entity_type.into(), batch);
+        put_bytes(self.entity.as_bytes(), batch);
+        put_number(self.version, batch);
+        batch.push(self.request.is_some().into());
+        if let Some(RequestId { session: SessionId { origin, entity_type, shard }, sequence }) = self.request {
+            [origin.0, entity_type.into(), shard.into(), sequence].into_iter().for_each(|it| put_number(it, batch));
+        }
+        put_number(self.floor, batch);
+        batch.push(self.change.is_some().into());
+        if let Some(change) = self.change {
+            put_bytes(change, batch);
+            if has_patches(change) {
+                batch[0] = BATCH_WITH_PATCHES;
+            }
+        }
+        batch.push((self.reply == Reply::Failed).into());
+        if let Reply::Value(reply) = self.reply {
+            put_bytes(reply, batch);
+        }
+    }
+
+    fn read(from: &mut Cursor<'a>) -> Option<Self> {
+        let request = |from: &mut Cursor<'_>| {
+            let (origin, entity_type, shard) = (NodeKey(from.number()?), from.number()?, from.number()?);
+            Some(RequestId { session: SessionId { origin, entity_type, shard }, sequence: from.number()? })
+        };
+        Some(Self {
+            entity_type: from.number()?,
+            entity: from.text()?,
+            version: from.number()?,
+            request: if from.flag()? { Some(request(from)?) } else { None },
+            floor: from.number()?,
+            change: if from.flag()? { Some(from.bytes()?) } else { None },
+            reply: if from.flag()? { Reply::Failed } else { Reply::Value(from.bytes()?) },
+        })
+    }
 }
 
 /// Encodes [`Command::Expire`].
@@ -60,38 +105,36 @@ pub(crate) fn encode_expire(origin: NodeKey) -> Result<Vec<u8>, EncodeError> {
 
 /// Returns whether this release knows the kind of an entry. An empty entry is damaged, not unknown.
 pub(crate) fn is_known(entry: &[u8]) -> bool {
-    matches!(entry.first(), None | Some(&(BATCH | EXPIRE)))
+    matches!(entry.first(), None | Some(&(BATCH | EXPIRE | BATCH_WITH_PATCHES)))
 }
 
 /// Decodes a log entry.
 pub(crate) fn decode_command(bytes: &[u8]) -> Result<Command<'_>, DecodeError> {
+    /// The size of a small record, in bytes.
+    const SMALL: usize = 48;
+    let malformed = |why| DecodeError::Malformed { of: "a log entry", bytes: bytes.len(), why };
     match bytes.split_first() {
-        Some((&BATCH, mut rest)) => {
-            let mut records = Vec::new();
-            while !rest.is_empty() {
-                let (record, used) = decode_prefix(rest)?;
-                records.push(record);
-                rest = &rest[used..];
+        Some((&(BATCH | BATCH_WITH_PATCHES), rest)) => {
+            let (mut rest, mut records) = (Cursor(rest), Vec::with_capacity(rest.len().div_ceil(SMALL).min(512)));
+            while !rest.0.is_empty() {
+                let record = Record::read(&mut rest);
+                records.push(record.ok_or_else(|| malformed(format!("record {} is malformed", records.len())))?);
             }
             Ok(Command::Batch(records))
         }
         Some((&EXPIRE, rest)) => Ok(Command::Expire(decode(rest)?)),
-        other => Err(DecodeError::Malformed {
-            of: "a log entry",
-            bytes: bytes.len(),
-            why: format!("unknown kind {:?}", other.map(|(kind, _)| kind)),
-        }),
+        other => Err(malformed(format!("unknown kind {:?}", other.map(|(kind, _)| kind)))),
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::SessionId;
+    use crate::codec::encode;
 
     #[test]
-    fn a_batch_round_trips() {
-        let session = SessionId { origin: NodeKey(9), entity_type: 1, shard: 7 };
+    fn a_batch_round_trips_in_the_format_of_serde() {
+        let session = SessionId { origin: NodeKey(u64::MAX), entity_type: 1 << 20, shard: 700 };
         let record = Record {
             entity_type: 1,
             entity: "alice",
@@ -104,9 +147,13 @@ mod tests {
         let second = Record { version: 4, request: None, change: None, reply: Reply::Failed, ..record };
         let mut bytes = Vec::new();
         encode_batch_header(&mut bytes);
-        encode_into(&record, &mut bytes).unwrap();
-        encode_into(&second, &mut bytes).unwrap();
-        assert_eq!(decode_command(&bytes).unwrap(), Command::Batch(vec![record, second]));
+        record.add_to(&mut bytes);
+        second.add_to(&mut bytes);
+        assert_eq!(bytes, encode(&(BATCH, record, second)).unwrap());
+        let patched = Record { change: Some(&[4]), ..record };
+        patched.add_to(&mut bytes);
+        assert_eq!(bytes[0], BATCH_WITH_PATCHES, "earlier releases stop at this entry");
+        assert_eq!(decode_command(&bytes).unwrap(), Command::Batch(vec![record, second, patched]));
     }
 
     #[test]

@@ -6,10 +6,11 @@ use std::sync::Arc;
 use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
 
-use super::record::{Command, Record, Reply, decode_command, is_known};
-use super::row::{Draft, MainRow, MergeError, Row, row_key};
+use super::record::{Command, Record, decode_command, is_known};
+use super::row::{MergeError, Row, row_key};
+use super::writer::RowWriter;
 use super::{Recorded, SessionTable, snapshot};
-use crate::base::{BoxError, LaterEntry, RequestId, StableMap, label, line};
+use crate::base::{BoxError, LaterEntry, label, line};
 use crate::raft::{Machine, MachineSnapshot};
 #[cfg(any(test, feature = "sim-core"))]
 use crate::storage::RowBatch;
@@ -58,7 +59,7 @@ impl GroupState {
         &self.sessions
     }
 
-    /// Applies a log entry. Nothing changes if this fails.
+    /// Applies a log entry. If the store fails, a part of it may be applied, and the replica has to stop.
     fn apply_command(&mut self, command: &Command<'_>) -> io::Result<Applied> {
         match command {
             Command::Batch(records) => self.apply_batch(records),
@@ -73,43 +74,22 @@ impl GroupState {
     /// Other records are refused, and change nothing.
     fn apply_batch(&mut self, records: &[Record<'_>]) -> io::Result<Applied> {
         let mut applied = Applied::default();
-        let mut draft = Draft::new(&*self.rows);
-        let mut answers = StableMap::default();
+        let mut rows = RowWriter::new(&*self.rows);
         for (position, record) in (0..).zip(records) {
-            let key = row_key(record.entity_type, record.entity);
-            let main_row = draft.main_row(&key)?;
-            let fresh = |id: RequestId| self.sessions.admits(id) && !answers.contains_key(&id);
-            if Some(record.version) != main_row.version.checked_add(1) || !record.request.is_none_or(fresh) {
-                applied.rejected.push(position);
-                continue;
-            }
-            match draft.apply(key, MainRow { version: record.version, ..main_row }, record.change) {
-                Ok(()) => {}
-                Err(MergeError::Rows(error)) => return Err(error),
-                Err(error) => {
+            let is_fresh = record.request.is_none_or(|id| self.sessions.admits(id));
+            match is_fresh.then(|| rows.apply(record)) {
+                Some(Ok(())) => record.request.into_iter().for_each(|id| {
+                    self.sessions.record(id, record.floor, Recorded::from(record.reply));
+                }),
+                Some(Err(MergeError::Rows(error))) => return Err(error),
+                None | Some(Err(MergeError::NotNext)) => applied.rejected.push(position),
+                Some(Err(error)) => {
                     tracing::error!(entity = %label(&record.entity), version = record.version, error = %line(&error), "cannot apply the change of a record; the record is skipped");
                     applied.rejected.push(position);
-                    continue;
                 }
             }
-            if let Some(id) = record.request {
-                answers.insert(id, (record.floor, Recorded::from(record.reply)));
-            }
-        }
-        draft.write()?;
-        for (id, (floor, reply)) in answers {
-            self.sessions.record(id, floor, reply);
         }
         Ok(applied)
-    }
-}
-
-impl From<Reply<'_>> for Recorded {
-    fn from(reply: Reply<'_>) -> Self {
-        match reply {
-            Reply::Value(bytes) => Self::Value(Bytes::copy_from_slice(bytes)),
-            Reply::Failed => Self::Failed,
-        }
     }
 }
 
@@ -134,9 +114,10 @@ impl Machine for SharedState {
     ///
     /// Every replica reads the same bytes, so all of them skip a damaged entry.
     fn apply(&mut self, index: u64, command: &Bytes) -> Result<Bytes, BoxError> {
-        self.lock().applied = index;
-        let applied = match decode_command(command) {
-            Ok(command) => self.lock().apply_command(&command)?,
+        let (decoded, mut state) = (decode_command(command), self.lock());
+        state.applied = index;
+        let applied = match decoded {
+            Ok(command) => state.apply_command(&command)?,
             Err(_) if !is_known(command) => return Err(LaterEntry.into()),
             Err(error) => {
                 tracing::error!(index, error = %line(&error), "cannot read a log entry; it is skipped");
@@ -198,10 +179,10 @@ const UNREADABLE: &[u8] = b"unreadable";
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::base::{NodeKey, SessionId};
-    use crate::codec::encode_into;
+    use crate::base::{NodeKey, RequestId, SessionId};
+    use crate::codec::edits::whole_values;
     use crate::codec::fields::{ChangeBytes, Fields, StateBytes};
-    use crate::entity::table::encode_batch_header;
+    use crate::entity::table::{Reply, encode_batch_header};
     use crate::storage::{Change, MemoryState};
 
     fn state() -> GroupState {
@@ -235,9 +216,7 @@ mod tests {
     fn apply(state: &mut GroupState, records: &[Record<'_>]) -> Vec<u32> {
         let mut bytes = Vec::new();
         encode_batch_header(&mut bytes);
-        for record in records {
-            encode_into(record, &mut bytes).unwrap();
-        }
+        records.iter().for_each(|record| record.add_to(&mut bytes));
         state.apply_command(&decode_command(&bytes).unwrap()).unwrap().rejected
     }
 
@@ -253,7 +232,7 @@ mod tests {
     #[test]
     fn a_row_with_the_highest_version_accepts_no_records() {
         let mut state = state();
-        let last = MainRow { version: u64::MAX, ..MainRow::default() }.encode();
+        let last = [&u64::MAX.to_le_bytes()[..], &[0]].concat();
         state.rows.write(&[Change::Put(&row_key(7, "a"), &last)]).unwrap();
         assert_eq!(apply(&mut state, &[write(0, 0, b"x"), write(u64::MAX, 1, b"y")]), [0, 1]);
     }
@@ -262,7 +241,7 @@ mod tests {
     fn a_replica_stops_at_an_entry_of_a_later_release_and_skips_a_damaged_one() {
         let mut state = SharedState::new(state());
         assert_eq!(state.apply(1, &Bytes::from_static(&[0, 255])).unwrap(), UNREADABLE);
-        assert!(state.apply(2, &Bytes::from_static(&[2])).is_err());
+        assert!(state.apply(2, &Bytes::from_static(&[99])).is_err());
     }
 
     #[test]
@@ -288,7 +267,7 @@ mod tests {
         let rubbish = Record { change: Some(b"rubbish"), ..write(1, 0, b"x") };
         assert_eq!(apply(&mut state, &[rubbish, write(1, 1, b"x")]), [0]);
         assert_eq!(state.sessions().recorded(rubbish.request.unwrap()), None);
-        let some = ChangeBytes::Some(Fields::from([("other", &b"y"[..])])).encode().unwrap();
+        let some = whole_values(&Fields::from([("other", &b"y"[..])]));
         assert_eq!(apply(&mut state, &[Record { change: Some(&some), ..write(2, 2, b"") }]), []);
         let fields = Fields::from([("field", &b"x"[..]), ("other", &b"y"[..])]);
         let both = StateBytes { version: 1, fields }.encode().unwrap();

@@ -1,14 +1,17 @@
 //! The library's handle to the core of a group, which can be closed.
 
+use std::pin::Pin;
 use std::sync::Arc;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use openraft::async_runtime::WatchReceiver;
 use parking_lot::Mutex;
+use pin_project_lite::pin_project;
 use tokio::time::Instant;
-use tokio_util::sync::CancellationToken;
+use tokio_util::sync::{CancellationToken, WaitForCancellationFuture};
 
-use super::quiet::quiet;
+use super::quiet::{Quiet, quiet};
 use super::types::{LogId, Raft};
 
 /// How long an election may take after this node has voted, as a multiple of the time in which the vote was saved.
@@ -61,12 +64,8 @@ impl Core {
     }
 
     /// Returns the result of a call, or `None` if the group is closed before the call ends.
-    pub(super) async fn unless_closed<T>(&self, call: impl Future<Output = T>) -> Option<T> {
-        tokio::select! {
-            biased;
-            () = self.closed.cancelled() => None,
-            result = quiet(call) => Some(result),
-        }
+    pub(super) fn unless_closed<F: Future>(&self, call: F) -> UnlessClosed<'_, F> {
+        UnlessClosed { closed: self.closed.cancelled(), call: quiet(call) }
     }
 
     /// Waits until the machine has applied an entry that is far enough. Returns `false` if the group stops first.
@@ -78,6 +77,25 @@ impl Core {
             }
         }
         true
+    }
+}
+
+pin_project! {
+    /// The future of [`Core::unless_closed`]. An `async fn` would have twice the size of the call.
+    pub(super) struct UnlessClosed<'a, F> {
+        #[pin]
+        closed: WaitForCancellationFuture<'a>,
+        #[pin]
+        call: Quiet<F>,
+    }
+}
+
+impl<F: Future> Future for UnlessClosed<'_, F> {
+    type Output = Option<F::Output>;
+
+    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        let this = self.project();
+        if this.closed.poll(cx).is_ready() { Poll::Ready(None) } else { this.call.poll(cx).map(Some) }
     }
 }
 

@@ -4,9 +4,10 @@
 //! the end of each transfer as an error, and most calls as information. casty reports what an operator has to know.
 
 use std::cell::RefCell;
-use std::future::poll_fn;
-use std::pin::pin;
+use std::pin::Pin;
+use std::task::{Context, Poll};
 
+use pin_project_lite::pin_project;
 use tracing::instrument::{WithDispatch, WithSubscriber};
 use tracing::{Dispatch, Level, dispatcher};
 
@@ -16,18 +17,31 @@ thread_local! {
 }
 
 /// Runs a task of the library, or a call to it, without a log.
-pub(super) async fn quiet<F: Future>(task: F) -> F::Output {
-    let mut task = pin!(task);
-    poll_fn(|cx| {
+pub(super) fn quiet<F: Future>(task: F) -> Quiet<F> {
+    Quiet { task }
+}
+
+pin_project! {
+    /// The future of [`quiet`]. An `async fn` would have twice the size of the task.
+    pub(super) struct Quiet<F> {
+        #[pin]
+        task: F,
+    }
+}
+
+impl<F: Future> Future for Quiet<F> {
+    type Output = F::Output;
+
+    fn poll(self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<F::Output> {
+        let task = self.project().task;
         if !tracing::enabled!(target: "openraft", Level::ERROR) || tracing::enabled!(target: "openraft", Level::DEBUG) {
-            return task.as_mut().poll(cx);
+            return task.poll(cx);
         }
         let outer = HIDDEN.replace(Some(dispatcher::get_default(Dispatch::clone)));
-        let polled = dispatcher::with_default(&Dispatch::none(), || task.as_mut().poll(cx));
+        let polled = dispatcher::with_default(&Dispatch::none(), || task.poll(cx));
         HIDDEN.set(outer);
         polled
-    })
-    .await
+    }
 }
 
 /// Gives the log back to code of casty or of the program that the library calls.

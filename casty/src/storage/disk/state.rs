@@ -13,10 +13,11 @@ use super::rows::{self, Generation};
 use super::work::Work;
 use super::writer::Writer;
 use crate::base::StableMap;
+use crate::storage::state::update_in_place;
 use crate::storage::{Change, Flushed, FrozenRows, RowBatch, StagedRows, StateStore};
 
 /// Rows that were put (`Some`) or deleted.
-pub(super) type Changes = StableMap<Box<[u8]>, Option<Bytes>>;
+pub(super) type Changes = StableMap<Box<[u8]>, Option<Box<[u8]>>>;
 
 /// A table whose rows are in the file as of the last snapshot. Memory holds the rows that have changed since then. So a row that
 /// changes often is written to the file only once for each snapshot.
@@ -70,13 +71,13 @@ impl DiskState {
 
 impl DiskTable {
     /// Returns the changed value of a row, if the row has changed since the last snapshot.
-    fn changed(&self, key: &[u8]) -> Option<&Option<Bytes>> {
+    fn changed(&self, key: &[u8]) -> Option<&Option<Box<[u8]>>> {
         let frozen = || self.layers.iter().rev().find_map(|layer| layer.changes.get(key));
         self.changes.get(key).or_else(frozen)
     }
 
-    fn change(&mut self, key: &[u8], value: Option<Bytes>) {
-        let bytes = |value: &Option<Bytes>| (key.len() + value.as_ref().map_or(0, Bytes::len)) as u64;
+    fn change(&mut self, key: &[u8], value: Option<Box<[u8]>>) {
+        let bytes = |value: &Option<Box<[u8]>>| (key.len() + value.as_deref().map_or(0, <[u8]>::len)) as u64;
         self.bytes += bytes(&value);
         if let Some(known) = self.changes.get_mut(key) {
             self.bytes -= bytes(known);
@@ -93,7 +94,7 @@ impl StateStore for DiskState {
         let table = self.table.read();
         self.writer.check()?;
         if let Some(changed) = table.changed(key) {
-            return Ok(changed.clone());
+            return Ok(changed.as_deref().map(Bytes::copy_from_slice));
         }
         self.writer.read(|read| rows::get(read, table.generation, key))
     }
@@ -103,9 +104,26 @@ impl StateStore for DiskState {
         let mut table = self.table.write();
         for change in batch {
             match *change {
-                Change::Put(key, value) => table.change(key, Some(Bytes::copy_from_slice(value))),
+                Change::Put(key, value) => table.change(key, Some(value.into())),
                 Change::Delete(key) => table.change(key, None),
             }
+        }
+        Ok(())
+    }
+
+    fn update(&self, key: &[u8], change: &mut dyn FnMut(&mut Vec<u8>) -> bool) -> io::Result<()> {
+        self.writer.check()?;
+        if let DiskTable { changes, bytes, .. } = &mut *self.table.write()
+            && let Some(Some(value)) = changes.get_mut(key)
+        {
+            *bytes -= value.len() as u64;
+            update_in_place(value, change);
+            *bytes += value.len() as u64;
+            return Ok(());
+        }
+        let mut value = self.get(key)?.map_or_else(Vec::new, Vec::from);
+        if change(&mut value) {
+            self.table.write().change(key, Some(value.into()));
         }
         Ok(())
     }

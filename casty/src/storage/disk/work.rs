@@ -104,7 +104,7 @@ impl Work {
 impl Checkpoint {
     fn bytes(&self) -> u64 {
         let layers = self.rows.iter().flat_map(|rows| &rows.layers).flat_map(|layer| layer.iter());
-        let rows: usize = layers.map(|(key, value)| key.len() + value.as_ref().map_or(0, Bytes::len)).sum();
+        let rows: usize = layers.map(|(key, value)| key.len() + value.as_deref().map_or(0, <[u8]>::len)).sum();
         (self.snapshot.meta.len() + self.snapshot.head.len() + rows) as u64
     }
 }

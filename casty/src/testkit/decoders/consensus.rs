@@ -2,8 +2,9 @@
 
 use bytes::Bytes;
 
-use super::whole::{check_body, encoded};
+use super::whole::check_body;
 use crate::base::{NodeKey, RequestId, SessionId};
+use crate::codec::edits::{Edit, encode_edits, whole_values};
 use crate::codec::fields::{ChangeBytes, Fields, StateBytes};
 use crate::entity::table::{
     Command, GroupState, Record, Reply, SharedState, decode_command, encode_batch_header, encode_expire, is_known,
@@ -89,7 +90,7 @@ fn command_bytes(command: &Command<'_>) -> Vec<u8> {
 fn batch(records: &[Record<'_>]) -> Vec<u8> {
     let mut out = Vec::new();
     encode_batch_header(&mut out);
-    records.iter().for_each(|record| out.extend(encoded(record)));
+    records.iter().for_each(|record| record.add_to(&mut out));
     out
 }
 
@@ -106,9 +107,11 @@ fn expire(origin: NodeKey) -> Vec<u8> {
 }
 
 pub(super) fn entries() -> Vec<Vec<u8>> {
-    let fields = |value| Fields::from([("balance", value), ("limit", value)]);
+    fn fields(value: &[u8]) -> Fields<'_> {
+        Fields::from([("balance", value), ("limit", value)])
+    }
     let whole = change(&ChangeBytes::Whole(StateBytes { version: 300, fields: fields(b"state") }));
-    let some = change(&ChangeBytes::Some(fields(b"")));
+    let some = whole_values(&fields(b""));
     let session = SessionId { origin: NodeKey(9), entity_type: 1, shard: 7 };
     let first = Record {
         entity_type: 1,
@@ -126,7 +129,12 @@ pub(super) fn entries() -> Vec<Vec<u8>> {
     let fourth = Record { entity: "bob", change: Some(&snapshot), request: None, ..first };
     let fifth = Record { version: 2, change: Some(&events), ..fourth };
     let sixth = Record { version: 3, change: Some(&snapshot), ..fourth };
-    vec![batch(&[first, second, third]), batch(&[fourth, fifth]), batch(&[sixth]), batch(&[]), expire(NodeKey(300))]
+    let (old, new) = ([7; 130], [[7; 100].as_slice(), &[8], &[7; 30]].concat());
+    let long = whole_values(&fields(&old));
+    let patch = encode_edits([Edit { name: "limit", value: &new, stored: Some(&old) }].into_iter());
+    let patched = [(4, &long), (5, &patch)].map(|(version, change)| Record { version, change: Some(change), ..second });
+    let batches = [&[first, second, third][..], &[fourth, fifth], &[sixth], &[]];
+    batches.into_iter().map(batch).chain([expire(NodeKey(300)), batch(&patched)]).collect()
 }
 
 pub(super) fn snapshots() -> Vec<Vec<u8>> {

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use super::whole::{check_body, check_round_trip, encoded};
 use crate::actor::Access;
 use crate::actor::remote::Address;
-use crate::base::{Caller, GroupId, Level, NodeKey, RequestId, SessionId};
+use crate::base::{Caller, GroupId, Level, NodeKey, RequestId, SessionId, SmallBytes};
 use crate::entity::{
     Announcement, Call, Declaration, Leading, Outcome, RegionMessage, Request, RouterMessage, TypeNeeds,
     decode_to_region, decode_to_router, encode_to_router,
@@ -74,7 +74,7 @@ fn leader() -> LeaderId {
 }
 
 pub(super) fn calls() -> Vec<Vec<u8>> {
-    let body = Bytes::from_static(b"message");
+    let body = SmallBytes::from(b"message".to_vec());
     let caller = Caller { entity: "bob".into(), request: RequestId { session: session(), sequence: 7 } };
     let request = |callers| {
         let (entity, access, body) = ("alice".into(), Access::Write, body.clone());
@@ -96,7 +96,7 @@ pub(super) fn calls() -> Vec<Vec<u8>> {
 
 pub(super) fn messages() -> Vec<Vec<u8>> {
     let outcomes = [
-        Outcome::Value(Bytes::from_static(b"reply")),
+        Outcome::Value(b"reply".to_vec().into()),
         Outcome::Failed,
         Outcome::Full,
         Outcome::Unavailable("no leader".to_owned()),

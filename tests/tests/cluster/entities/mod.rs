@@ -18,6 +18,7 @@ mod observer;
 mod order;
 mod panics;
 mod passivation;
+mod patches;
 mod references;
 mod replication;
 mod replies;

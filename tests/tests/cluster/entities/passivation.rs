@@ -226,8 +226,10 @@ async fn added_by_many(all: Vec<Entities<Counter>>, prefix: &str) {
         let counters = all[number as usize % all.len()].clone();
         let (answered, id) = (answered.clone(), format!("{prefix}-{number}"));
         readers.spawn(async move {
-            let counter = counters.entity(id);
+            let (other, counter) = (counters.entity(format!("{id}-other")), counters.entity(id));
             loop {
+                // A counter that is read without a pause is never idle.
+                other.total().timeout(DEADLINE).await.unwrap();
                 let before = answered[number as usize].load(Ordering::SeqCst);
                 let read = counter.total().timeout(DEADLINE).await.unwrap();
                 assert!(read >= before, "{read} is read after {before} was answered");

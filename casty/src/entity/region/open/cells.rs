@@ -53,7 +53,7 @@ pub(super) enum Phase {
 pub(super) struct Cells {
     live: Arc<LiveEntities>,
     keys: StableMap<(u32, EntityId), CellKey>,
-    entities: StableMap<CellKey, Entity>,
+    entities: StableMap<CellKey, Box<Entity>>,
     next: CellKey,
     /// The number of cells that have an `on_stop`.
     with_on_stop: usize,
@@ -101,11 +101,11 @@ impl Cells {
     }
 
     pub(super) fn get(&mut self, key: CellKey) -> Option<&mut Entity> {
-        self.entities.get_mut(&key)
+        self.entities.get_mut(&key).map(Box::as_mut)
     }
 
     pub(super) fn iter(&self) -> impl Iterator<Item = (CellKey, &Entity)> {
-        self.entities.iter().map(|(key, entity)| (*key, entity))
+        self.entities.iter().map(|(key, entity)| (*key, &**entity))
     }
 
     /// Adds an entity without a cell.
@@ -113,7 +113,7 @@ impl Cells {
         self.next += 1;
         self.keys.insert((entity_type, id.clone()), self.next);
         let (waiting, cell, check_at, stays_until) = Default::default();
-        self.entities.insert(self.next, Entity { entity_type, id, phase, waiting, cell, check_at, stays_until });
+        self.entities.insert(self.next, Entity { entity_type, id, phase, waiting, cell, check_at, stays_until }.into());
         self.next
     }
 
@@ -146,7 +146,8 @@ impl Cells {
 
     /// Removes an entity. Returns the requests that have waited, and its cell.
     pub(super) fn remove(&mut self, key: CellKey) -> (Vec<Accepted>, Option<Cell>) {
-        let Some(Entity { entity_type, id, waiting, cell, check_at, .. }) = self.entities.remove(&key) else {
+        let Some(Entity { entity_type, id, waiting, cell, check_at, .. }) = self.entities.remove(&key).map(|it| *it)
+        else {
             return (Vec::new(), None);
         };
         self.keys.remove(&(entity_type, id));
@@ -158,7 +159,7 @@ impl Cells {
 
     /// Ends the cells that have an `on_stop`, after the messages that they have.
     pub(super) fn finish_those_with_on_stop(&mut self) {
-        self.entities.values_mut().for_each(Entity::finish_with_on_stop);
+        self.entities.values_mut().for_each(|entity| entity.finish_with_on_stop());
     }
 
     /// Asks cells to end that have been idle for their configured time. Asks more of them if the node has too many.

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Place;
-use crate::base::NodeKey;
+use crate::base::{BySequence, NodeKey};
 use crate::entity::region::replies::Charge;
 
 /// The region's side of a session, while this node leads the group.
@@ -23,7 +23,7 @@ pub(super) struct Intake {
     /// All lower sequences are answered or given up.
     floor: u64,
     /// The open requests: those that were accepted and are not answered, or whose early answers are not committed.
-    pending: BTreeMap<u64, Entry>,
+    pending: BySequence<Entry>,
     /// The large replies that are expected, or that have not arrived yet.
     replies: BTreeMap<u64, Charge>,
     /// The sequences that may have been applied although this leader refuses them.
@@ -58,7 +58,7 @@ pub(super) enum Verdict {
 impl Intake {
     /// Creates a session that a router opens for the first time in this leadership.
     pub(super) fn open(peer: NodeKey, counter: u64, first: u64, fresh: u64) -> Self {
-        let (pending, replies, doubtful) = (BTreeMap::new(), BTreeMap::new(), BTreeSet::new());
+        let (pending, replies, doubtful) = Default::default();
         Self { peer, counter, cursor: first, fresh, inherited: fresh, floor: first, pending, replies, doubtful }
     }
 
@@ -79,11 +79,13 @@ impl Intake {
             other => return other,
         }
         self.floor = self.floor.max(floor);
-        self.doubtful = self.doubtful.split_off(&self.floor);
+        if !self.doubtful.is_empty() {
+            self.doubtful = self.doubtful.split_off(&self.floor);
+        }
         if !self.replies.is_empty() {
             self.replies = self.replies.split_off(&self.floor);
         }
-        if self.pending.contains_key(&sequence) || self.replies.contains_key(&sequence) {
+        if self.pending.get(sequence).is_some() || self.replies.contains_key(&sequence) {
             return Verdict::Join;
         }
         if sequence < self.fresh { Verdict::Recall } else { Verdict::Run }
@@ -101,11 +103,11 @@ impl Intake {
 
     /// Returns the entry of an open request.
     pub(super) fn entry(&mut self, sequence: u64) -> Option<&mut Entry> {
-        self.pending.get_mut(&sequence)
+        self.pending.get_mut(sequence)
     }
 
     /// Returns the open requests.
-    pub(super) fn entries(&self) -> &BTreeMap<u64, Entry> {
+    pub(super) fn entries(&self) -> &BySequence<Entry> {
         &self.pending
     }
 
@@ -132,7 +134,7 @@ impl Intake {
     /// Removes the replies that were sent, because they may be lost. The router asks for them again.
     pub(super) fn drop_sent_replies(&mut self) {
         let pending = &self.pending;
-        self.replies.retain(|sequence, _| pending.contains_key(sequence));
+        self.replies.retain(|sequence, _| pending.get(*sequence).is_some());
     }
 
     /// Returns whether this sequence may have been sent to an earlier leader.
@@ -152,7 +154,7 @@ impl Intake {
 
     /// Records that this sequence is answered.
     pub(super) fn answered(&mut self, sequence: u64) {
-        self.pending.remove(&sequence);
+        self.pending.remove(sequence);
     }
 
     /// Refuses all requests until the session is opened again.
@@ -168,7 +170,7 @@ impl Intake {
     /// Returns the sequence below which no answer will be recorded any more. It never passes a running request, even
     /// if the router has given that request up.
     pub(super) fn floor(&self) -> u64 {
-        self.pending.first_key_value().map_or(self.floor, |(first, _)| self.floor.min(*first))
+        self.pending.iter().next().map_or(self.floor, |(first, _)| self.floor.min(first))
     }
 
     /// Returns the counter of the current opening.

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use super::sends::HeldSends;
 use super::{Change, Completion};
 use crate::actor::entity::{EFFECT_BYTES_MAX, SNAPSHOT_BYTES_MAX};
-use crate::codec::{EncodeError, encode_into};
+use crate::codec::EncodeError;
 use crate::entity::table::{BatchOutcome, encode_batch_header};
 use crate::raft::COMMAND_BYTES_MAX;
 
@@ -19,6 +19,9 @@ const RECORD_BYTES_MAX: usize = EFFECT_BYTES_MAX + HEADERS_BYTES_MAX;
 
 /// The most bytes that a record and its log entry take in addition to state, reply and id.
 const HEADERS_BYTES_MAX: usize = 64 << 10;
+
+/// The largest buffer that is prepared for a batch, in bytes.
+const SPARE_BYTES: usize = 64 << 10;
 
 // A batch fits into one log entry, even if its last record begins just below the limit.
 const _: () = assert!(BATCH_BYTES_MAX + RECORD_BYTES_MAX < COMMAND_BYTES_MAX);
@@ -34,6 +37,10 @@ pub(super) struct Log {
     begun: u64,
     /// The number of the last committed batch.
     committed: u64,
+    /// The capacity of a new batch: a little more than the size of the last one.
+    usual_bytes: usize,
+    /// The empty list of a committed batch, for the next one.
+    spare: Vec<Completion>,
 }
 
 /// The records of one log entry.
@@ -54,22 +61,34 @@ impl Log {
         if let Some(batch) = self.batches.back_mut().filter(|batch| is_small && batch.bytes.len() < BATCH_BYTES_MAX) {
             return batch.push(change, completion, RECORD_BYTES_MAX);
         }
-        let mut batch = Batch { number: self.begun + 1, bytes: Vec::new(), command: None, completions: Vec::new() };
+        let (bytes, completions) = (Vec::with_capacity(self.usual_bytes), std::mem::take(&mut self.spare));
+        let mut batch = Batch { number: self.begun + 1, bytes, command: None, completions };
         encode_batch_header(&mut batch.bytes);
         self.begun = batch.push(change, completion, COMMAND_BYTES_MAX - batch.bytes.len())?;
         self.batches.push_back(batch);
         Ok(self.begun)
     }
 
+    pub(super) fn has_next(&self) -> bool {
+        !self.batches.is_empty()
+    }
+
     /// Returns the batch to propose next.
     pub(super) fn next(&mut self) -> Option<Batch> {
-        self.batches.pop_front()
+        self.batches.pop_front().inspect(|batch| self.usual_bytes = (batch.bytes.len() * 5 / 4).min(SPARE_BYTES))
     }
 
     /// Records that a batch is committed, and returns its completions.
     pub(super) fn commit(&mut self, batch: Batch) -> Vec<Completion> {
         self.committed = batch.number;
         batch.completions
+    }
+
+    /// Keeps the empty list of a committed batch, unless it is large.
+    pub(super) fn reuse(&mut self, completions: Vec<Completion>) {
+        if completions.capacity() * size_of::<Completion>() <= SPARE_BYTES {
+            self.spare = completions;
+        }
     }
 
     /// Returns whether all records are committed.
@@ -91,21 +110,27 @@ impl Log {
 impl Batch {
     fn push(&mut self, change: &Change<'_>, completion: Completion, max: usize) -> Result<u64, EncodeError> {
         let before = self.bytes.len();
-        let mut written = encode_into(&completion.record(change), &mut self.bytes);
+        completion.record(change).add_to(&mut self.bytes);
         let bytes = self.bytes.len() - before;
-        if written.is_ok() && bytes > max {
+        if bytes > max {
+            self.bytes.truncate(before);
             let why =
                 format!("its state and reply take {bytes} bytes, and {max} are allowed; keep less state in one entity");
-            written = Err(EncodeError::new("record of an entity", why));
+            return Err(EncodeError::new("record of an entity", why));
         }
-        written.inspect_err(|_| self.bytes.truncate(before))?;
         self.completions.push(completion);
         Ok(self.number)
     }
 
+    /// Returns the number of records.
+    pub(super) fn len(&self) -> usize {
+        self.completions.len()
+    }
+
     /// Returns the log entry.
     pub(crate) fn command(&mut self) -> Bytes {
-        self.command.get_or_insert_with(|| std::mem::take(&mut self.bytes).into()).clone()
+        // Logs keep the entry for a long time, and count only its length.
+        self.command.get_or_insert_with(|| std::mem::take(&mut self.bytes).into_boxed_slice().into()).clone()
     }
 
     /// Returns the sends of the records that were applied.

@@ -61,6 +61,8 @@ pub(super) struct OpenRegion {
     leaving: Option<Leaving>,
     /// The reports that wait until a [hold](Input::Hold) ends.
     held: Option<Vec<Input>>,
+    /// Whether several results have shared the last batch or read index.
+    is_sharing: bool,
 }
 
 /// Why an entity gets no cell.
@@ -74,8 +76,8 @@ enum NoCell {
 impl OpenRegion {
     pub(super) fn new(opening: Opening, search: LeaderSearch, node: Box<dyn Surroundings>) -> Self {
         let (sessions, cells) = (Sessions::new(&opening), Cells::new(opening.live.clone()));
-        let (log, external, reads) = Default::default();
-        Self { opening, node, sessions, cells, log, external, reads, search, leaving: None, held: None }
+        let (log, external, reads, is_sharing) = Default::default();
+        Self { opening, node, sessions, cells, log, external, reads, search, leaving: None, held: None, is_sharing }
     }
 
     pub(super) fn leader(&self) -> LeaderId {
@@ -122,7 +124,9 @@ impl OpenRegion {
             Input::Cell(key, report, charge) => self.report(now, key, report, charge, ready),
             Input::Loaded(starting, loaded) => self.loaded(now, &starting, loaded, ready),
             Input::Committed(batch) => {
-                self.log.commit(batch).into_iter().for_each(|completion| self.complete(now, completion, ready));
+                let mut completions = self.log.commit(batch);
+                completions.drain(..).for_each(|completion| self.complete(now, completion, ready));
+                self.log.reuse(completions);
                 self.reads.committed(self.log.committed());
             }
             Input::Saved(key, Ok(())) => self.external.saved(key).into_iter().for_each(|it| self.reads.push(it, 0, 0)),
@@ -140,8 +144,8 @@ impl OpenRegion {
         }
     }
 
-    /// Lists the work that the inputs of a turn share.
-    pub(super) fn end_turn(&mut self, now: Instant, can_propose: bool, ready: &mut Ready) {
+    /// Lists the work that the inputs of a turn share, except for that of [`begin`](Self::begin).
+    pub(super) fn end_turn(&mut self, now: Instant, ready: &mut Ready) {
         for accepted in self.sessions.admit(self.node.types(), &mut ready.answers) {
             self.run(now, accepted, ready);
         }
@@ -155,8 +159,20 @@ impl OpenRegion {
                 None => {}
             }
         }
+    }
+
+    /// Returns whether results wait for [`begin`](Self::begin), and others may join them, because several have shared the last batch or
+    /// read index.
+    pub(super) fn expects_more(&self, can_propose: bool) -> bool {
+        self.is_sharing && (can_propose && self.log.has_next() || self.reads.can_begin())
+    }
+
+    /// Lists the next proposal and the next read index.
+    pub(super) fn begin(&mut self, can_propose: bool, ready: &mut Ready) {
         ready.confirm = self.reads.begin().then_some(self.opening.leader);
         ready.proposal = if can_propose { self.log.next() } else { None };
+        let begun = ready.proposal.as_ref().map(Batch::len).max(ready.confirm.map(|_| self.reads.confirming()));
+        self.is_sharing = begun.map_or(self.is_sharing, |results| results > 1);
     }
 
     /// Stops all cells, and releases the sends that are safe. Returns the search for the next epoch.

@@ -32,13 +32,23 @@ impl Reads {
         self.ready.extend(self.behind.extract_if(.., |(after, _)| *after <= committed).map(|(_, read)| read));
     }
 
-    /// Returns whether a read index has to start: reads wait, and none is running.
+    /// Returns whether reads wait, and no read index is running.
+    pub(super) fn can_begin(&self) -> bool {
+        self.confirming.is_empty() && !self.ready.is_empty()
+    }
+
+    /// Returns whether a read index has to start now.
     pub(super) fn begin(&mut self) -> bool {
-        let begins = self.confirming.is_empty() && !self.ready.is_empty();
+        let begins = self.can_begin();
         if begins {
             std::mem::swap(&mut self.confirming, &mut self.ready);
         }
         begins
+    }
+
+    /// Returns the number of reads that wait for the running read index.
+    pub(super) fn confirming(&self) -> usize {
+        self.confirming.len()
     }
 
     /// Handles the end of the read index, and returns the confirmed reads. After a failure, they wait for the next one.

@@ -339,7 +339,7 @@ impl Sessions {
     }
 
     pub(super) fn is_open(&self, id: RequestId) -> bool {
-        self.intakes.get(&id.session).is_some_and(|intake| intake.entries().contains_key(&id.sequence))
+        self.intakes.get(&id.session).is_some_and(|intake| intake.entries().get(id.sequence).is_some())
     }
 
     /// Iterates over the requests that a cell has.
@@ -355,7 +355,7 @@ impl Sessions {
             intake
                 .entries()
                 .iter()
-                .map(move |(&sequence, it)| (RequestId { session, sequence }, it.place, it.is_given_up))
+                .map(move |(sequence, it)| (RequestId { session, sequence }, it.place, it.is_given_up))
         })
     }
 

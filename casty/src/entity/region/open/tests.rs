@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use bytes::Bytes;
 use parking_lot::Mutex;
 
 use super::*;
@@ -181,7 +180,8 @@ impl Test {
     /// Runs one turn. Returns its messages to the router in a short form.
     fn input(&mut self, input: Input) -> Vec<String> {
         self.core.handle(self.now, input, &mut self.ready);
-        self.core.end_turn(self.now, self.proposed.is_none(), &mut self.ready);
+        self.core.end_turn(self.now, &mut self.ready);
+        self.core.begin(self.proposed.is_none(), &mut self.ready);
         self.proposed = self.proposed.take().or(self.ready.proposal.take());
         self.core.check(self.proposed.as_ref());
         let short = |message| match message {
@@ -203,7 +203,7 @@ impl Test {
     }
 
     fn request_of(&mut self, callers: crate::base::Callers) -> Vec<String> {
-        let (sequence, entity, access, body) = (self.next, "alice".into(), Access::Write, Bytes::new());
+        let (sequence, entity, access, body) = (self.next, "alice".into(), Access::Write, Vec::new().into());
         self.next += 1;
         self.frame(1, Call::Request(Request { sequence, floor: 0, entity, tag: 1, access, body, callers }))
     }
