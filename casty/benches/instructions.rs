@@ -1,4 +1,4 @@
-//! Counts the processor instructions of one tell, of one ask, and of one write to an entity, including the work of tokio's scheduler:
+//! Counts the processor instructions of one tell and of one ask, including the work of tokio's scheduler:
 //! `cargo bench -p casty --bench instructions`. Unlike times, the counts are the same in every run, so they show small changes.
 //! The bench needs `valgrind`, and is skipped without it.
 //!
@@ -16,9 +16,8 @@ use casty::prelude::*;
 use self::adder::{Add, Adder, Sum};
 
 /// The measured paths. In a relay, the handler of one actor asks another actor. So there are two asks, and the second is checked
-/// for deadlocks. The entity is in a cluster of one node, whose group commits each write.
-const PATHS: [&str; 6] =
-    ["tell", "ask", "relay", "relay without cycle detection", "write", "write with a recorder of metrics"];
+/// for deadlocks.
+const PATHS: [&str; 4] = ["tell", "ask", "relay", "relay without cycle detection"];
 /// The numbers of operations of the two runs.
 const COUNTS: [u64; 2] = [10_000, 30_000];
 /// How many messages are sent before the sender yields to the actor.
@@ -31,24 +30,6 @@ impl Relay {
     #[handler]
     async fn sum(&mut self, sum: Sum) -> u64 {
         self.0.ask(sum).await.unwrap()
-    }
-}
-
-/// An entity that adds numbers.
-#[persistent]
-struct Account {
-    balance: u64,
-}
-
-#[actor]
-impl Account {
-    fn new(_: EntityId) -> Self {
-        Self { balance: 0 }
-    }
-
-    #[handler]
-    fn add(&mut self, Add(amount): Add) {
-        self.balance += amount;
     }
 }
 
@@ -73,13 +54,6 @@ fn main() {
 fn work(path: String, count: u64) {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let system = ActorSystem::builder("bench").detect_ask_cycles(path != "relay without cycle detection").build();
-    if path.starts_with("write") {
-        #[cfg(feature = "metrics")]
-        if path.ends_with("metrics") {
-            metrics::set_global_recorder(recorder::Atomics).unwrap();
-        }
-        return runtime.block_on(async { tokio::spawn(write(count)).await.unwrap() });
-    }
     let work = async move {
         let adder = system.spawn(Adder(0)).await.unwrap();
         let relay = system.spawn(Relay(adder.clone())).await.unwrap();
@@ -106,55 +80,6 @@ fn work(path: String, count: u64) {
     };
     // The work runs in a task, because a runtime polls for events each time its main future waits.
     runtime.block_on(async { tokio::spawn(work).await.unwrap() });
-}
-
-async fn write(count: u64) {
-    let node = Node::start(NodeConfig::new("127.0.0.1:0").tls(Tls::insecure())).await.unwrap();
-    node.ready().await.unwrap();
-    let accounts = node.entities::<Account>("account").start().await.unwrap();
-    let account = accounts.entity("one");
-    for _ in 0..count {
-        account.add(Add(1)).await.unwrap();
-    }
-}
-
-/// A recorder that does the least that a recorder has to do.
-#[cfg(feature = "metrics")]
-mod recorder {
-    use std::sync::Arc;
-    use std::sync::atomic::{AtomicU64, Ordering};
-
-    use metrics::{Counter, Gauge, Histogram, HistogramFn, Key, KeyName, Metadata, Recorder, SharedString, Unit};
-
-    pub(super) struct Atomics;
-
-    /// The number of values of each magnitude.
-    struct Buckets([AtomicU64; 64]);
-
-    impl HistogramFn for Buckets {
-        fn record(&self, value: f64) {
-            let bucket = (value * 1e9) as u64 | 1;
-            self.0[63 - bucket.leading_zeros() as usize].fetch_add(1, Ordering::Relaxed);
-        }
-    }
-
-    impl Recorder for Atomics {
-        fn describe_counter(&self, _: KeyName, _: Option<Unit>, _: SharedString) {}
-        fn describe_gauge(&self, _: KeyName, _: Option<Unit>, _: SharedString) {}
-        fn describe_histogram(&self, _: KeyName, _: Option<Unit>, _: SharedString) {}
-
-        fn register_counter(&self, _: &Key, _: &Metadata<'_>) -> Counter {
-            Counter::from_arc(Arc::new(AtomicU64::new(0)))
-        }
-
-        fn register_gauge(&self, _: &Key, _: &Metadata<'_>) -> Gauge {
-            Gauge::from_arc(Arc::new(AtomicU64::new(0)))
-        }
-
-        fn register_histogram(&self, _: &Key, _: &Metadata<'_>) -> Histogram {
-            Histogram::from_arc(Arc::new(Buckets([const { AtomicU64::new(0) }; 64])))
-        }
-    }
 }
 
 /// Runs this program with `count` operations, and returns the number of instructions.

@@ -1,0 +1,164 @@
+//! The counts, and the values that they are compared with.
+
+use std::process::Command;
+use std::{env, fs};
+
+use casty::prelude::BoxError;
+
+use crate::load::{Call, Cluster, Load, on_one_thread};
+use crate::probe;
+
+/// The argument of the process that measures one row.
+pub const MEASURE: &str = "measure-row";
+
+/// A count may grow by this part.
+const GROWTH_MAX: f64 = 0.1;
+
+/// One count.
+struct Row {
+    name: &'static str,
+    /// The count that `docs/benchmarks.md` has. `None` if the count varies too much to be compared.
+    known: Option<f64>,
+    unit: Unit,
+    load: Load,
+    calls: usize,
+    /// How many times slower the clock runs. With a normal clock, timers would be most of the work under valgrind.
+    slowed: i64,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Unit {
+    /// Of a call.
+    Instructions,
+    /// Of a call.
+    Allocations,
+    /// Of an entity, in bytes.
+    Heap,
+}
+
+const WRITES: Load = Load { call: Call::Write, callers: 256, entities: 4_096, nodes: 3 };
+const WRITE: Row = Row {
+    name: "instructions of a write, 256 callers",
+    known: Some(40_000.0),
+    unit: Unit::Instructions,
+    load: WRITES,
+    calls: 8_000,
+    slowed: 50,
+};
+
+const ROWS: [Row; 8] = [
+    WRITE,
+    Row {
+        name: "instructions of a write, 4,096 callers",
+        known: Some(26_000.0),
+        load: Load { callers: 4_096, ..WRITES },
+        calls: 16_000,
+        slowed: 200,
+        ..WRITE
+    },
+    Row {
+        name: "instructions of a write, one hot entity",
+        known: Some(25_000.0),
+        load: Load { entities: 1, ..WRITES },
+        ..WRITE
+    },
+    Row {
+        name: "instructions of a write, 1 caller",
+        known: None,
+        load: Load { callers: 1, entities: 64, ..WRITES },
+        calls: 400,
+        slowed: 200,
+        ..WRITE
+    },
+    Row {
+        name: "instructions of a read, 256 callers",
+        known: Some(27_000.0),
+        load: Load { call: Call::Read, ..WRITES },
+        ..WRITE
+    },
+    Row {
+        name: "instructions of one changed element of 64 KB",
+        known: Some(1_200_000.0),
+        load: Load { call: Call::Element(64 << 10), callers: 1, entities: 1, ..WRITES },
+        calls: 60,
+        slowed: 200,
+        ..WRITE
+    },
+    Row {
+        name: "allocations of a write, 256 callers",
+        known: Some(21.0),
+        unit: Unit::Allocations,
+        calls: 40_000,
+        slowed: 3,
+        ..WRITE
+    },
+    Row {
+        name: "bytes of heap of a live entity",
+        known: Some(2_200.0),
+        unit: Unit::Heap,
+        load: Load { entities: 50_000, nodes: 1, ..WRITES },
+        calls: 0,
+        slowed: 1,
+    },
+];
+
+/// Prints all counts. Fails if one has grown.
+pub fn check() -> Result<(), BoxError> {
+    let mut grown = Vec::new();
+    for (number, row) in ROWS.iter().enumerate() {
+        let count = count(number, row)?;
+        let growth = row.known.map(|known| count / known - 1.0);
+        let change = growth.map_or("not compared".to_owned(), |growth| format!("{:+.1} %", 100.0 * growth));
+        println!("{:<48} {count:>11.1}  {change}", row.name);
+        grown.extend(growth.filter(|growth| *growth > GROWTH_MAX).map(|_| row.name));
+    }
+    if grown.is_empty() {
+        Ok(())
+    } else {
+        Err(format!("these counts have grown by more than a tenth: {}", grown.join("; ")).into())
+    }
+}
+
+/// Measures a row in another process.
+fn count(number: usize, row: &Row) -> Result<f64, BoxError> {
+    let program = env::current_exe()?;
+    let profile = program.with_file_name(format!("callgrind-{number}"));
+    let mut command = Command::new(&program);
+    if row.unit == Unit::Instructions {
+        command = Command::new("valgrind");
+        command.args(["--quiet", "--tool=callgrind", "--instr-atstart=no"]);
+        command.arg(format!("--callgrind-out-file={}", profile.display())).arg(program);
+    }
+    let ran = command.args([MEASURE, &number.to_string()]).output();
+    let ran = ran.map_err(|error| format!("cannot run {}: {error}", command.get_program().display()))?;
+    if !ran.status.success() {
+        return Err(format!("cannot count the {}: {}", row.name, String::from_utf8_lossy(&ran.stderr)).into());
+    }
+    if row.unit != Unit::Instructions {
+        return Ok(String::from_utf8(ran.stdout)?.trim().parse()?);
+    }
+    let profile = fs::read_to_string(profile.with_extension("1"))?;
+    let total = profile.lines().find_map(|line| line.strip_prefix("totals: ")).ok_or("the profile has no total")?;
+    Ok(total.parse::<f64>()? / row.calls as f64)
+}
+
+/// Makes the calls of a row. Prints its count, unless valgrind has it.
+pub fn measure(number: usize) -> Result<(), BoxError> {
+    let Row { unit, load, calls, slowed, .. } = *ROWS.get(number).ok_or("there is no such row")?;
+    on_one_thread(async move {
+        let cluster = Cluster::start(load).await?;
+        probe::slow_down_clock(slowed);
+        if unit == Unit::Heap {
+            let heap = probe::heap(cluster.create()).await?;
+            println!("{}", heap.bytes as f64 / load.entities as f64);
+            return Ok(());
+        }
+        cluster.create().await?;
+        cluster.run(calls.min(4_000)).await?;
+        if unit == Unit::Allocations {
+            println!("{}", probe::heap(cluster.run(calls)).await?.allocations as f64 / calls as f64);
+            return Ok(());
+        }
+        probe::profile(cluster.run(calls / 8), cluster.run(calls)).await
+    })
+}

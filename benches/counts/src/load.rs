@@ -1,0 +1,156 @@
+//! A cluster in this process, and callers of its entities.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use casty::prelude::*;
+use tokio::task::JoinSet;
+
+/// How long the cluster gets to rise to its level, and to end the work of its start.
+const SETTLING: Duration = Duration::from_millis(1_500);
+
+/// A prime by which callers step through the entities.
+const STRIDE: usize = 7_919;
+
+#[persistent]
+struct Counter {
+    total: u64,
+}
+
+#[actor(name = "counts.Counter")]
+impl Counter {
+    fn new(_: EntityId) -> Self {
+        Self { total: 0 }
+    }
+
+    #[message]
+    fn add(&mut self, number: u64) -> u64 {
+        self.total += number;
+        self.total
+    }
+
+    #[message]
+    fn total(&self) -> u64 {
+        self.total
+    }
+}
+
+#[persistent]
+struct List {
+    changes: u64,
+    numbers: Vec<u64>,
+}
+
+#[actor(name = "counts.List")]
+impl List {
+    fn new(_: EntityId) -> Self {
+        Self { changes: 0, numbers: Vec::new() }
+    }
+
+    /// Changes one of `count` numbers. The first call creates them.
+    #[message]
+    fn change(&mut self, count: usize) -> u64 {
+        let missing = self.numbers.len()..count;
+        self.numbers.extend(missing.map(|index| (1 << 60) + (index * STRIDE) as u64));
+        self.changes += 1;
+        self.numbers[self.changes as usize * 31 % count] += 1;
+        self.changes
+    }
+}
+
+/// The kind of the calls.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Call {
+    /// Adds to a number.
+    Write,
+    /// Reads a number.
+    Read,
+    /// Changes one element of a list that takes this many bytes in memory.
+    Element(usize),
+}
+
+/// The shape of a load.
+#[derive(Clone, Copy, Debug)]
+pub struct Load {
+    pub call: Call,
+    pub callers: usize,
+    pub entities: usize,
+    pub nodes: usize,
+}
+
+/// The entities of a load, as the first node of their cluster sees them.
+#[derive(Clone)]
+pub struct Cluster {
+    load: Load,
+    ids: Arc<[EntityId]>,
+    counters: Entities<Counter>,
+    lists: Entities<List>,
+    _nodes: Arc<[Node]>,
+}
+
+impl Cluster {
+    /// Starts nodes in memory. Their timeouts are long enough for a run under valgrind.
+    pub async fn start(load: Load) -> Result<Self, BoxError> {
+        let mut nodes: Vec<Node> = Vec::new();
+        for number in 1..=load.nodes {
+            let config = NodeConfig::new("127.0.0.1:0")
+                .node_id(format!("node-{number:02}"))
+                .expected_size(load.nodes)
+                .seeds(nodes.first().map(Node::address))
+                .tls(Tls::insecure())
+                .rng_seed(number as u64)
+                .live_entities_max(load.entities)
+                .ask_timeout(Duration::from_secs(120))
+                .election_timeout(Duration::from_millis(1_500))
+                .link_timeout(Duration::from_secs(15));
+            nodes.push(Node::start(config).await?);
+        }
+        for node in &nodes {
+            node.ready().await?;
+        }
+        let counters = nodes[0].entities::<Counter>("counter").start().await?;
+        let lists = nodes[0].entities::<List>("list").start().await?;
+        tokio::time::sleep(SETTLING).await;
+        let ids = (0..load.entities).map(|number| format!("user-{number}").into()).collect();
+        Ok(Self { load, ids, counters, lists, _nodes: nodes.into() })
+    }
+
+    /// Writes each entity once.
+    pub async fn create(&self) -> Result<(), BoxError> {
+        let call = if self.load.call == Call::Read { Call::Write } else { self.load.call };
+        self.call(call, self.load.entities, |_, _, number| number).await
+    }
+
+    /// Makes this number of calls.
+    pub async fn run(&self, calls: usize) -> Result<(), BoxError> {
+        self.call(self.load.call, calls, |caller, turn, _| caller * 131 + turn * STRIDE).await
+    }
+
+    /// `choose` returns an entity for a caller, the number of its own call, and the number of the call among all.
+    async fn call(&self, call: Call, calls: usize, choose: fn(usize, usize, usize) -> usize) -> Result<(), BoxError> {
+        let (begun, mut callers) = (Arc::new(AtomicUsize::new(0)), JoinSet::new());
+        for caller in 0..self.load.callers {
+            let (Self { ids, counters, lists, .. }, begun) = (self.clone(), begun.clone());
+            callers.spawn(async move {
+                let numbers = std::iter::repeat_with(|| begun.fetch_add(1, Ordering::Relaxed));
+                for (turn, number) in (1..).zip(numbers.take_while(|number| *number < calls)) {
+                    let id = ids[choose(caller, turn, number) % ids.len()].clone();
+                    match call {
+                        Call::Write => counters.entity(id).add(1).await?,
+                        Call::Read => counters.entity(id).total().await?,
+                        Call::Element(bytes) => lists.entity(id).change(bytes / size_of::<u64>()).await?,
+                    };
+                }
+                Ok(())
+            });
+        }
+        callers.join_all().await.into_iter().collect()
+    }
+}
+
+/// Runs a measurement on one thread. It is a task, because a runtime polls for events each time that its main future waits.
+pub fn on_one_thread(work: impl Future<Output = Result<(), BoxError>> + Send + 'static) -> Result<(), BoxError> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    runtime.block_on(async { tokio::spawn(work).await? })
+}

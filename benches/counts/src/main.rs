@@ -1,0 +1,26 @@
+//! Counts the work of calls to entities, on three nodes in one process. `docs/benchmarks.md` has the results.
+//!
+//! - `cargo run --release` prints the counts, and fails if one has grown by a tenth. It needs valgrind, Linux and x86-64.
+//! - `cargo run --release -- growth` prints time and memory for more and more entities, and for larger and larger state.
+//!
+//! Each measurement has its own process, because the probes see the whole process.
+
+mod counts;
+mod growth;
+mod load;
+mod probe;
+
+use std::env;
+
+use casty::prelude::BoxError;
+
+fn main() -> Result<(), BoxError> {
+    let args: Vec<String> = env::args().skip(1).collect();
+    match args.iter().map(String::as_str).collect::<Vec<_>>()[..] {
+        [] => counts::check(),
+        ["growth"] => growth::report(),
+        [counts::MEASURE, row] => counts::measure(row.parse()?),
+        [growth::MEASURE, step] => growth::measure(step.parse()?),
+        _ => Err("give no argument for the counts, or `growth`".into()),
+    }
+}
