@@ -1,12 +1,15 @@
 //! Parses attributes and their arguments.
 
-use proc_macro2::TokenStream;
+use proc_macro2::{Span, TokenStream, TokenTree};
 use quote::ToTokens;
 use syn::parse::Parser;
-use syn::{Attribute, LitInt, LitStr, Path};
+use syn::{Attribute, LitInt, LitStr, Meta, Path};
 
 /// The name of the attribute on a field, and of the argument of `#[message]`.
 pub(crate) const SELF_DESCRIBING: &str = "self_describing";
+
+/// The name of an argument of `#[actor]` and of its handlers.
+const UNDO_ON_ERR: &str = "undo_on_err";
 
 /// The arguments of `#[actor]` and `#[message]`.
 #[derive(Default)]
@@ -23,6 +26,8 @@ pub(crate) struct Args {
     pub(crate) messages: Option<LitStr>,
     /// Where generated code finds casty: `crate = path`.
     pub(crate) krate: Option<Path>,
+    /// The place of an actor's `undo_on_err`, which [`take_undo`] has removed.
+    pub(crate) undo_on_err: Option<Span>,
 }
 
 impl Args {
@@ -52,7 +57,7 @@ impl Args {
             let is_name = meta.path.is_ident("name");
             if !is_name && !meta.path.is_ident("messages") {
                 let given = meta.path.to_token_stream();
-                let allowed = "`name = \"…\"`, `version = …` and `self_describing` of a message, `messages = \"…\"` of an actor, `local` and `crate = path` are allowed";
+                let allowed = "`name = \"…\"`, `version = …` and `self_describing` of a message, `messages = \"…\"` of an actor, `undo_on_err` of an actor or a handler, `local` and `crate = path` are allowed";
                 return Err(meta.error(format!("unknown argument `{given}`; {allowed}")));
             }
             let value: LitStr = meta.value()?.parse()?;
@@ -75,6 +80,33 @@ impl Args {
             _ => Ok(parsed),
         }
     }
+}
+
+/// Removes `undo_on_err` from the arguments of an attribute, and returns its place.
+pub(crate) fn take_undo(args: &mut TokenStream) -> Option<Span> {
+    let tokens: Vec<_> = std::mem::take(args).into_iter().collect();
+    let is_comma = |token: &TokenTree| matches!(token, TokenTree::Punct(punct) if punct.as_char() == ',');
+    let mut found = None;
+    for arg in tokens.split_inclusive(is_comma) {
+        match arg {
+            [TokenTree::Ident(name), rest @ ..] if name == UNDO_ON_ERR && rest.iter().all(is_comma) => {
+                found = Some(name.span())
+            }
+            _ => args.extend(arg.iter().cloned()),
+        }
+    }
+    found
+}
+
+/// Removes `undo_on_err` from the `#[handler]` or `#[message]` of a method, and returns its place.
+pub(crate) fn take_undo_of_method(attrs: &mut [Attribute]) -> Option<Span> {
+    let attr = attrs.iter_mut().find(|attr| attr.path().is_ident("handler") || attr.path().is_ident("message"))?;
+    let Meta::List(list) = &mut attr.meta else { return None };
+    let found = take_undo(&mut list.tokens)?;
+    if list.tokens.is_empty() {
+        attr.meta = Meta::Path(list.path.clone());
+    }
+    Some(found)
 }
 
 /// Checks that a version is at least 1.
@@ -112,6 +144,15 @@ mod tests {
         let none = Args::parse(quote!()).unwrap();
         assert!(none.name.is_none() && none.local.is_none());
         assert!(Args::parse(quote!(local)).unwrap().local.is_some());
+    }
+
+    #[test]
+    fn undo_on_err_is_removed_from_any_position() {
+        for mut args in [quote!(undo_on_err, name = "a",), quote!(name = "a", undo_on_err)] {
+            assert!(take_undo(&mut args).is_some());
+            assert_eq!(args.to_string(), quote!(name = "a",).to_string());
+        }
+        assert!(take_undo(&mut quote!(undo_on_err = false, crate = undo_on_err)).is_none());
     }
 
     #[test]

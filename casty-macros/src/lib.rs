@@ -110,6 +110,9 @@ pub fn message(args: TokenStream, item: TokenStream) -> TokenStream {
 /// The wire name is the module path and the name of the type. `#[actor(name = "bank.Account")]` sets a fixed name.
 /// `#[actor(messages = "bank")]` replaces the module path in the wire names of the `#[message]` methods: `bank::Rename`.
 ///
+/// With `#[actor(undo_on_err)]`, a handler that returns `Err` is undone: the persistent fields get their earlier values back, and in an
+/// entity its events and sends are discarded. `#[handler(undo_on_err)]` and `#[message(undo_on_err)]` say so for one method.
+///
 /// # Example
 ///
 /// ```ignore

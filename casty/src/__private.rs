@@ -14,7 +14,7 @@ pub use crate::actor::registration::{
 pub use crate::actor::remote::{Addressed, MadeOf, NotSpawned, RemoteType, SpawnProbe};
 pub use crate::actor::reply::{Deferred, DeferredProbe, IntoOutcome, NotDeferred, Port, Returned};
 pub use crate::actor::{
-    Access, Actor, Ctx, Directive, Failure, FromId, Handles, Message, Request, Target, Terminated, WatchesOthers,
+    Access, Actor, Ctx, Directive, Failure, FromId, Handles, Message, Request, Target, Terminated, Undo, WatchesOthers,
     WireMessage, WireReply,
 };
 pub use crate::base::{BoxError, EntityId};

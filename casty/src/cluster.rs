@@ -3,6 +3,7 @@
 //! Start a [`Node`] with [`Node::start`] and a [`NodeConfig`]. Start an entity type with [`Node::entities`], which returns its
 //! [`Entities`], and call one entity through an [`EntityRef`]. A [`Client`] calls a cluster without being a node.
 
+pub use crate::actor::remote::NoEntity;
 pub use crate::base::{GroupId, NodeId};
 pub use crate::client::{Client, ClientConfig, ClientEnded, ConnectError, Find, FindError};
 pub use crate::entity::{Acknowledge, AskEntity, Entities, EntityRef, EntityTypeError, SendEntity};

@@ -30,6 +30,8 @@ pub(crate) struct Handler {
     pub(crate) deferred: Option<Deferred>,
     /// Whether the reply is written as a `Result`.
     pub(crate) is_result: bool,
+    /// The place of `undo_on_err`, if an `Err` undoes the handler.
+    pub(crate) undo_on_err: Option<Span>,
     /// Whether the method takes `&self`.
     pub(crate) is_read: bool,
     /// Whether it is an `async fn`.
@@ -121,6 +123,7 @@ impl Handler {
             deferred,
             reply,
             is_result,
+            undo_on_err: None,
             is_read,
             is_async: sig.asyncness.is_some(),
             args,

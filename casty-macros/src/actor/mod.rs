@@ -15,7 +15,7 @@ mod second_block;
 use proc_macro2::TokenStream;
 use quote::ToTokens;
 
-use crate::attr::Args;
+use crate::attr::{Args, take_undo};
 use crate::errors::Errors;
 use crate::fallback;
 use crate::path::with_crate;
@@ -25,9 +25,10 @@ use model::Model;
 ///
 /// If a handler has a mistake, no code is generated for it. The code for the rest of the actor is generated, so that the user's
 /// other code compiles as far as possible.
-pub(crate) fn expand(args: TokenStream, item: TokenStream) -> TokenStream {
+pub(crate) fn expand(mut args: TokenStream, item: TokenStream) -> TokenStream {
     let mut errors = Errors::default();
-    let args = errors.take(Args::parse(args)).unwrap_or_default();
+    let undo_on_err = take_undo(&mut args);
+    let args = Args { undo_on_err, ..errors.take(Args::parse(args)).unwrap_or_default() };
     let krate = args.krate.clone();
     with_crate(krate.as_ref(), || expand_with(args, item, errors))
 }

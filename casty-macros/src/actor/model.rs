@@ -48,13 +48,24 @@ impl Model {
         for item in &mut block.items {
             let ImplItem::Fn(method) = item else { continue };
             let hook = HookKind::of(&method.sig.ident);
+            let undo_on_err = attr::take_undo_of_method(&mut method.attrs);
             let role = take_role(method, hook, errors);
             if !matches!(role, Role::Plain) {
                 method.attrs.push(allow_signature_lints());
             }
             match role {
                 Role::Handler { message } => {
-                    handlers.extend(errors.take(Handler::parse(method, message.as_deref(), &actor)));
+                    let mut handler = errors.take(Handler::parse(method, message.as_deref(), &actor));
+                    match (&mut handler, undo_on_err) {
+                        (Some(handler), _) if handler.is_result => {
+                            handler.undo_on_err = undo_on_err.or(args.undo_on_err)
+                        }
+                        (Some(_), Some(at)) => {
+                            errors.push(syn::Error::new(at, "`undo_on_err` needs a handler that returns a `Result`"))
+                        }
+                        _ => {}
+                    }
+                    handlers.extend(handler);
                     for input in method.sig.inputs.iter_mut().filter(|_| message.is_some()) {
                         if let FnArg::Typed(input) = input {
                             attr::take(&mut input.attrs, attr::SELF_DESCRIBING);
@@ -106,7 +117,10 @@ fn take_role(method: &mut ImplItemFn, hook: Option<HookKind>, errors: &mut Error
             Some(syn::Error::new_spanned(attr, message))
         }
         (Some(attr), None, None) => attr.meta.require_path_only().err().map(|error| {
-            syn::Error::new(error.span(), "`#[handler]` takes no arguments: the message is the method's argument")
+            syn::Error::new(
+                error.span(),
+                "`#[handler]` takes no arguments but `undo_on_err`: the message is the method's argument",
+            )
         }),
         (None, _, _) => None,
     };

@@ -1,7 +1,10 @@
 //! The data that all references of one system share.
 
+use std::any::Any;
 use std::sync::{Arc, OnceLock, Weak};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
+
+use tokio::time::Instant;
 
 use super::cycles::Waits;
 use super::dead_letters::DeadLetters;
@@ -27,6 +30,10 @@ pub struct Env {
     naming: OnceLock<Box<dyn Naming>>,
     /// The threads on which the entities of the node run. Not set in simulations.
     handler_threads: OnceLock<Arc<HandlerThreads>>,
+    /// The node that the system belongs to. Only higher modules know its type.
+    node: OnceLock<Weak<dyn Any + Send + Sync>>,
+    /// In tests: the time of day at an instant of tokio's clock.
+    clock: OnceLock<(SystemTime, Instant)>,
 }
 
 impl Env {
@@ -39,7 +46,7 @@ impl Env {
     ) -> Arc<Self> {
         let (waits, dead_letters) = (detect_ask_cycles.then(Waits::default), DeadLetters::new(&system));
         let (sweeper, exchange, naming) = (Sweeper::new(waits), OnceLock::new(), OnceLock::new());
-        let handler_threads = OnceLock::new();
+        let (handler_threads, node, clock) = Default::default();
         Arc::new(Self {
             system,
             ask_timeout,
@@ -50,12 +57,34 @@ impl Env {
             exchange,
             naming,
             handler_threads,
+            node,
+            clock,
         })
     }
 
     /// Connects the system to its node. Later calls have no effect.
     pub(crate) fn join(&self, exchange: Weak<dyn Exchange>) {
         let _ = self.exchange.set(exchange);
+    }
+
+    /// Sets the node that the system belongs to. Later calls have no effect.
+    pub(crate) fn set_node(&self, node: Weak<dyn Any + Send + Sync>) {
+        let _ = self.node.set(node);
+    }
+
+    /// Returns the node that the system belongs to, while it exists.
+    pub(crate) fn node<T: Any + Send + Sync>(&self) -> Option<Arc<T>> {
+        self.node.get()?.upgrade()?.downcast().ok()
+    }
+
+    /// Sets the time of day, which follows tokio's clock from now on. Later calls have no effect.
+    pub(crate) fn set_clock(&self, now: SystemTime) {
+        let _ = self.clock.set((now, Instant::now()));
+    }
+
+    /// Returns the time of day.
+    pub(crate) fn now(&self) -> SystemTime {
+        self.clock.get().map_or_else(SystemTime::now, |(time, at)| *time + at.elapsed())
     }
 
     /// Sets the threads on which the entities of the node run.

@@ -65,6 +65,8 @@ mod tests;
 
 pub use actor::{Actor, FromId, Handles};
 pub use builder::SystemBuilder;
+#[doc(hidden)]
+pub use context::Undo;
 pub use context::{Ctx, WatchError};
 pub use dead_letters::{DeadLetter, DeadLetters, DeadReason};
 pub use error::{AskError, LookupError, SendError, SpawnError, TopicError};

@@ -67,6 +67,12 @@ impl Declaration {
     }
 }
 
+/// The parts of a declaration that the address of an entity needs.
+pub(crate) struct Found {
+    pub(crate) shards: u32,
+    pub(crate) single: bool,
+}
+
 /// A declaration, and whether this program can run its entities.
 struct Declared {
     declaration: Declaration,
@@ -262,17 +268,18 @@ impl EntityTypes {
         declared.values().map(|known| known.declaration.clone()).collect()
     }
 
-    /// Returns the declaration of the type with this name, if `actor` is its actor.
-    pub(crate) fn find(&self, name: &str, actor: &str) -> Result<Declaration, NoEntity> {
-        let found = self.named(name).ok_or_else(|| NoEntity::Undeclared { entity_type: name.to_owned() })?;
-        if found.actor != actor {
-            return Err(NoEntity::OtherActor {
-                entity_type: name.to_owned(),
+    /// Returns how the entities of the type with this name are addressed, if `actor` is its actor.
+    pub(crate) fn find(&self, name: &str, actor: &str) -> Result<Found, NoEntity> {
+        let (declared, entity_type) = (self.declared.read(), || name.to_owned());
+        match declared.get(&tag(name)).map(|known| &known.declaration).filter(|found| found.name == name) {
+            Some(found) if found.actor == actor => Ok(Found { shards: found.shards, single: found.single }),
+            Some(found) => Err(NoEntity::OtherActor {
+                entity_type: entity_type(),
                 expected: actor.to_owned(),
-                found: found.actor,
-            });
+                found: found.actor.clone(),
+            }),
+            None => Err(NoEntity::Undeclared { entity_type: entity_type() }),
         }
-        Ok(found)
     }
 
     /// Returns whether an external store keeps the entities of the type with this tag.

@@ -2,6 +2,7 @@
 
 mod bootstrap;
 mod config;
+mod context;
 mod control;
 mod copies;
 mod durability;

@@ -87,10 +87,12 @@ impl Node {
             if !config.nonces_from_seed {
                 system.env().set_handler_threads(HandlerThreads::of(&Handle::current()));
             }
+            config.clock.into_iter().for_each(|now| system.env().set_clock(now));
             warn_of_conflicts(&config.name);
             let dispatch = Arc::new(Dispatch::default());
             let node = listening.start(dispatch.clone(), |cluster| {
                 let inner = assemble(&config, &cluster, system, seed, stores, record);
+                inner.system.env().set_node(Arc::downgrade(&inner) as _);
                 dispatch.connect(&inner);
                 start_tasks(&inner, config.founding_delay());
                 Node::new(inner, cluster)

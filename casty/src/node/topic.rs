@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::Node;
 use crate::actor::remote::ClusterTopicError;
 use crate::actor::{ActorRef, Handles, TopicStream, WireMessage};
-use crate::remote::SharedTopic;
+use crate::remote::{Hub, SharedTopic};
 
 /// A topic for the whole cluster: any node can publish messages of one type, and subscribers on every node get a copy.
 ///
@@ -43,11 +43,15 @@ impl Node {
     /// # Ok(()) }
     /// ```
     pub fn topic<M: WireMessage + Clone>(&self, name: &str) -> Result<ClusterTopic<M>, ClusterTopicError> {
-        Ok(ClusterTopic(Arc::new(SharedTopic::open(&self.inner.hub, name)?)))
+        ClusterTopic::open(&self.inner.hub, name)
     }
 }
 
 impl<M: WireMessage + Clone> ClusterTopic<M> {
+    pub(super) fn open(hub: &Arc<Hub>, name: &str) -> Result<Self, ClusterTopicError> {
+        Ok(Self(Arc::new(SharedTopic::open(hub, name)?)))
+    }
+
     /// Returns the name of the topic.
     pub fn name(&self) -> &str {
         self.0.local.name()

@@ -135,6 +135,18 @@ impl RecordedState {
         Ok(record)
     }
 
+    /// Returns whether a handler that has ended may have changed the state. `save` saves the state that the handler left.
+    pub(crate) fn is_changed(
+        &self,
+        emitted: &EmittedEvents,
+        save: impl FnOnce(&mut Saver<'_>) -> Result<(), EncodeError>,
+    ) -> bool {
+        match &self.kind {
+            Kind::Fields(captured) => captured.differs(save),
+            Kind::Events(_) => emitted.count > 0,
+        }
+    }
+
     /// Returns a record with all fields, unless they are stored in this version. The values from `new` or from a migration may be
     /// others at the next start, so they have to be stored before they are shown. A state that cannot be stored is left as it is.
     pub(crate) fn first_record(&mut self, limits: RecordLimits) -> Option<Vec<u8>> {

@@ -6,5 +6,6 @@ mod determinism;
 mod findings;
 mod losses;
 mod mixed;
+mod program;
 mod remote;
 mod restarts;

@@ -72,9 +72,22 @@ fn dispatch(model: &Model, names: &Names<'_>) -> TokenStream {
     let (casty, msg, at) = (Casty, &names.msg, names.at);
     let arm = |handler: &Handler| {
         let (Handler { variant, cfgs, .. }, reply) = (handler, call(handler));
-        let answer = match &handler.deferred {
-            Some(Deferred { returned, .. }) => quote!(#returned::answer(#reply, port);),
-            None => quote!(port.reply(#reply);),
+        let answer = match (&handler.deferred, handler.undo_on_err) {
+            (Some(Deferred { returned, .. }), _) => quote!(#returned::answer(#reply, port);),
+            (None, Some(at)) => {
+                let (here, access) = (Casty.at(at), handles::access(handler));
+                let actor = place(quote!(Self), at);
+                let begin = quote_spanned!(at=> #here::Undo::<#actor>::begin);
+                quote! {
+                    let undo = #begin(self, ctx, #access);
+                    let reply = #reply;
+                    if ::core::result::Result::is_err(&reply) {
+                        undo.run(self, ctx);
+                    }
+                    port.reply(reply);
+                }
+            }
+            (None, None) => quote!(port.reply(#reply);),
         };
         quote! {
             #(#cfgs)*

@@ -11,8 +11,8 @@ impl<A: Actor> Ctx<A> {
     /// Emits an event: applies `event` to `actor` at once. `actor` is the `self` of the handler.
     ///
     /// In an entity, the events of a message are recorded together with its reply, in one write, before the reply is sent.
-    /// If the handler panics, none of its events are recorded. If it returns an `Err`, its events are recorded. Events that
-    /// are emitted in `on_stop` are not recorded. An actor that is not an entity records no events.
+    /// If the handler panics, none of its events are recorded. If it returns an `Err`, its events are recorded, unless
+    /// it has `undo_on_err`. An actor that is not an entity records no events.
     pub fn emit(&mut self, actor: &mut A, event: A::Event)
     where
         A: Persistent + EventSourced,

@@ -5,18 +5,21 @@ mod emitting;
 mod extras;
 mod later;
 mod stashing;
+mod undo;
 mod watching;
 
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::time::SystemTime;
 
 use self::extras::Extras;
+pub use self::undo::Undo;
 pub use self::watching::WatchError;
 use super::cell::Cell;
 use super::remote::Sender;
 use super::reply::Port;
 use super::supervision::Family;
-use super::{Actor, ActorRef, ActorSystem};
+use super::{Actor, ActorRef, ActorSystem, Env};
 use crate::base::{EntityId, label};
 use crate::state::Emitted;
 
@@ -41,6 +44,8 @@ struct Entity<A: Actor> {
     myself: ActorRef<A>,
     system: ActorSystem,
     stop: bool,
+    /// Whether the current handler has to be undone.
+    undo: bool,
     /// The events that the current handler has emitted.
     emitted: Emitted,
 }
@@ -52,7 +57,7 @@ impl<A: Actor> Ctx<A> {
 
     /// Creates the context of the entity `id`. `myself` is a reference that reaches the entity from any node.
     pub(crate) fn for_entity(id: EntityId, myself: ActorRef<A>, system: ActorSystem) -> Self {
-        let entity = Entity { id, myself, system, stop: false, emitted: Emitted::default() };
+        let entity = Entity { id, myself, system, stop: false, undo: false, emitted: Emitted::default() };
         let home = Home::Entity(Box::new(entity));
         Self { home, sender: None, extras: None }
     }
@@ -137,9 +142,21 @@ impl<A: Actor> Ctx<A> {
     /// # }
     /// ```
     pub fn provided<T: Send + Sync + 'static>(&self) -> Option<Arc<T>> {
+        self.env().provided().get()
+    }
+
+    /// Returns the time of day. Unlike [`SystemTime::now`], it is simulated in a simulation, and follows tokio's paused clock in a
+    /// `TestKit`.
+    ///
+    /// The clocks of nodes can differ. So after an entity has moved, the time can be earlier than one that it has stored.
+    pub fn now(&self) -> SystemTime {
+        self.env().now()
+    }
+
+    pub(crate) fn env(&self) -> &Env {
         match &self.home {
-            Home::Local(cell) => cell.shared().env().provided().get(),
-            Home::Entity(entity) => entity.system.env().provided().get(),
+            Home::Local(cell) => cell.shared().env(),
+            Home::Entity(entity) => entity.system.env(),
         }
     }
 
@@ -165,7 +182,7 @@ impl<A: Actor> Ctx<A> {
         #[cfg(not(feature = "testkit"))]
         drop(old);
         if let Home::Entity(entity) = &mut self.home {
-            entity.stop = false;
+            (entity.stop, entity.undo) = (false, false);
             entity.emitted.clear();
         }
     }

@@ -63,6 +63,8 @@ pub(super) trait AnyInstance: Send {
     fn restore(&mut self, state: &Bytes, records: &[Bytes]) -> Result<bool, BoxError>;
     /// Returns the events of the running handler, if the actor has events.
     fn emitted(&mut self) -> Option<&mut Emitted>;
+    /// Returns whether the last handler has to be undone.
+    fn take_undo(&mut self) -> bool;
     /// Returns whether a timer or a future of the actor is running.
     fn is_busy(&mut self) -> bool;
     /// Returns whether the actor has asked to be stopped.
@@ -155,6 +157,10 @@ impl<A: Registered + FromId, K: Keep<A>> AnyInstance for Instance<A, K> {
 
     fn emitted(&mut self) -> Option<&mut Emitted> {
         self.ctx.emitted()
+    }
+
+    fn take_undo(&mut self) -> bool {
+        self.ctx.take_undo()
     }
 
     fn is_busy(&mut self) -> bool {

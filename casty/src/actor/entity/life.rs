@@ -11,20 +11,15 @@ use tokio::time::Instant;
 
 use super::blocking::CellFuture;
 use super::deep::WithStack;
+use super::effects::HandlerError;
 use super::instance::{AnyInstance, Next};
 use super::measured::Measured;
 use super::progress::CellScope;
-use super::{
-    Cause, CellCore, CellParts, EFFECT_BYTES_MAX, GIVEN_UP, Handled, HandlerOutcome, Host, Reply, Report,
-    SNAPSHOT_BYTES_MAX, TOO_MUCH_WORK, Write,
-};
+use super::{Cause, CellCore, CellParts, GIVEN_UP, HandlerOutcome, Host, Reply, Report, TOO_MUCH_WORK};
 use crate::actor::mailbox::Received;
-use crate::actor::reply::SinkReply;
-use crate::actor::scope::Held;
-use crate::actor::{Access, ActorSystem, ByteTarget, DeadReason, Failure, Payload, Refusal, scope};
+use crate::actor::{Access, ActorSystem, ByteTarget, DeadReason, Failure, scope};
 use crate::base::{BoxError, Callers, EntityId, RequestId, ReusableTimeout, deadline, label, line};
-use crate::state::Layout;
-use crate::state::{Emitted, RecordError, RecordLimits, RecordedState};
+use crate::state::{Layout, RecordedState};
 
 /// How long a cell that has to finish continues with its mailbox. The next instance gets the rest, so that `on_stop` has time.
 const BACKLOG_MAX: Duration = Duration::from_secs(2);
@@ -54,9 +49,9 @@ pub(super) struct CellTask {
     /// The number of handlers that have sent messages.
     pub(super) sends: u64,
     /// The state after the last record.
-    recorded: RecordedState,
+    pub(super) recorded: RecordedState,
     /// Whether only events may change the state.
-    has_events: bool,
+    pub(super) has_events: bool,
     /// The entities that wait for the first `on_start`.
     pub(super) callers: Callers,
     /// The request whose handler is running.
@@ -71,6 +66,8 @@ pub(super) struct CellTask {
     pub(super) has_begun: bool,
     /// Whether no handler has run since the entity was woken.
     was_idle: bool,
+    /// Whether only a restart can undo the last handler.
+    pub(super) must_restart: bool,
     /// Counts the messages. The cell yields to other tasks whenever this wraps around.
     handled: u8,
     /// When a cell that has to finish leaves the rest of its mailbox.
@@ -137,6 +134,7 @@ impl CellTask {
             last_tick: (0, 0),
             has_begun,
             was_idle: true,
+            must_restart: false,
             handled: 0,
             finish_at: None,
         };
@@ -280,79 +278,15 @@ impl CellTask {
         self.current.take_if(|_| !matches!(recorded, Err(HandlerError::Broken(_))));
         match recorded {
             // `Ctx::stop` does not end an entity. A new instance continues with the last record and the next message.
-            Ok(()) if self.instance.stop_requested() => Box::pin(self.restart()).await?,
+            Ok(()) if std::mem::take(&mut self.must_restart) || self.instance.stop_requested() => {
+                Box::pin(self.restart()).await?
+            }
             Ok(()) => {}
             Err(HandlerError::Failed(failure)) => Box::pin(self.handle_failure(cause, access, &failure)).await?,
             Err(HandlerError::Refused(refusal)) => Box::pin(self.handle_refusal(cause, refusal)).await?,
             Err(HandlerError::Broken(error)) => return Err(error),
         }
         Ok(true)
-    }
-
-    /// Passes the effects of a handler that has ended to the region.
-    fn record_handler(
-        &mut self,
-        cause: Cause,
-        access: Access,
-        ended: std::thread::Result<()>,
-    ) -> Result<(), HandlerError> {
-        let (reply, has_value) = self.core.take_reply();
-        let reply = match (ended, reply) {
-            (Err(panic), _) => return Err(HandlerError::Failed(Failure::from_panic(panic))),
-            (Ok(()), Some(SinkReply::Value(reply))) => reply,
-            (Ok(()), Some(SinkReply::TooDeep)) => {
-                return Err(HandlerError::Refused(Refusal::TooDeep { what: Payload::Reply }.to_string()));
-            }
-            (Ok(()), Some(SinkReply::Unsupported(error))) => {
-                return Err(HandlerError::Refused(Refusal::reason_to_encode(Payload::Reply, &error)));
-            }
-            (Ok(()), _) if cause == Cause::Timer => {
-                let sends = self.scope.take();
-                match access {
-                    Access::Read => self.report(cause, None, Reply::None, sends),
-                    Access::Write => self.record_hook(cause, sends, false)?,
-                }
-                return Ok(());
-            }
-            (Ok(()), _) => {
-                return Err(HandlerError::Failed(Failure::from_text("cannot encode the reply".to_owned())));
-            }
-        };
-        let sends = self.scope.take();
-        let write = match access {
-            Access::Read => None,
-            Access::Write => {
-                let change = self.next_change(reply.len(), has_value || !sends.is_empty())?;
-                Some(self.next_write(change))
-            }
-        };
-        self.report(cause, write, Reply::Value(reply), sends);
-        Ok(())
-    }
-
-    /// Passes the effects of a hook or a timer to the region. Without any, it gets no record, unless the state has to be stored.
-    pub(super) fn record_hook(&mut self, cause: Cause, sends: Vec<Held>, stores: bool) -> Result<(), RecordError> {
-        let change = self.next_change(0, stores || !sends.is_empty())?;
-        let write = (change.is_some() || !sends.is_empty()).then(|| self.next_write(change));
-        if write.is_some() || cause == Cause::Timer {
-            self.report(cause, write, Reply::None, sends);
-        }
-        Ok(())
-    }
-
-    fn next_write(&mut self, change: Option<Vec<u8>>) -> Write {
-        self.version += 1;
-        Write { version: self.version, change }
-    }
-
-    /// Passes the effects of a handler or a hook to the region.
-    fn report(&mut self, cause: Cause, write: Option<Write>, reply: Reply, sends: Vec<Held>) {
-        self.sends += u64::from(!sends.is_empty());
-        self.host.report(Report::Handled(Handled { cause, write, reply, sends }));
-    }
-
-    fn refuse(&mut self, cause: Cause, reason: String) {
-        self.report(cause, None, Reply::Refused(reason), Vec::new());
     }
 
     /// Handles a failed handler: discards its changes and its messages, and restarts the actor from its last record.
@@ -381,37 +315,6 @@ impl CellTask {
         self.run_on_start(false).await
     }
 
-    /// Returns the change for a record that has a reply of `reply` bytes. If the handler `shows` the state, it is stored even if it is unchanged.
-    pub(super) fn next_change(&mut self, reply: usize, shows: bool) -> Result<Option<Vec<u8>>, RecordError> {
-        let events = self.with_emitted(|emitted, instance| emitted.take(|saver| instance.save(saver)))?;
-        let overhead = self.id.as_str().len() + reply;
-        let may_patch = self.host.may_patch();
-        let limits = RecordLimits { overhead, record: EFFECT_BYTES_MAX, snapshot: SNAPSHOT_BYTES_MAX, may_patch };
-        // A large reply can exceed the limit even if the state has not changed.
-        limits.check(0)?;
-        let Self { core, recorded, instance, .. } = self;
-        let change = core.deep.watch(|| recorded.next_record(events, |saver| instance.save(saver), limits))?;
-        Ok(change.or_else(|| shows.then(|| recorded.first_record(limits))?))
-    }
-
-    /// Starts to check that only events change the state, if the state has events.
-    fn watch_state(&mut self) {
-        if self.has_events {
-            self.with_emitted(|emitted, instance| emitted.watch(|saver| instance.save(saver)));
-        }
-    }
-
-    /// Calls `look` with the emitted events and the actor. The events are part of the actor's context, so they are
-    /// taken out meanwhile.
-    fn with_emitted<T>(&mut self, look: impl FnOnce(&mut Emitted, &dyn AnyInstance) -> T) -> T {
-        let mut emitted = self.instance.emitted().map(std::mem::take).unwrap_or_default();
-        let seen = look(&mut emitted, &*self.instance);
-        if let Some(place) = self.instance.emitted() {
-            *place = emitted;
-        }
-        seen
-    }
-
     /// Ends the cell after an error. Refuses all requests that still wait.
     fn end_after(&mut self, error: &BoxError) {
         tracing::error!(actor = %label(&self.actor), entity = %label(&self.id), error = %line(&error), "stopped an entity, because it failed");
@@ -423,30 +326,5 @@ impl CellTask {
             );
         }
         self.host.report(Report::Gone);
-    }
-}
-
-/// Why the effects of a handler cannot be recorded.
-enum HandlerError {
-    /// The handler failed.
-    Failed(Failure),
-    /// The changes can never be stored. The text is that of a [`Refusal`].
-    Refused(String),
-    /// The actor cannot continue.
-    Broken(BoxError),
-}
-
-impl From<RecordError> for HandlerError {
-    fn from(why: RecordError) -> Self {
-        match why {
-            RecordError::TooLarge { bytes, max } => {
-                Self::Refused(Refusal::too_large(Payload::State, bytes, max).to_string())
-            }
-            RecordError::Encode(error) if error.is_too_deep() || error.is_unsupported => {
-                Self::Refused(Refusal::reason_to_encode(Payload::State, &error))
-            }
-            RecordError::RuleBroken(why) => Self::Failed(Failure::from_text(why)),
-            other => Self::Broken(other.into()),
-        }
     }
 }

@@ -7,6 +7,7 @@
 mod blocking;
 mod compat;
 mod deep;
+mod effects;
 mod hooks;
 mod instance;
 mod interface;

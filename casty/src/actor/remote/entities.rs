@@ -14,35 +14,47 @@ pub trait EntityRoutes: Send + Sync + 'static {
     fn route(&self, entity_type: &str, actor: &str, id: &EntityId) -> Result<Arc<dyn ByteTarget>, NoEntity>;
 }
 
-/// Why a reference to an entity cannot be decoded.
+/// Why an entity type cannot be reached, from a handler or from a reference that is decoded.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum NoEntity {
-    /// No running node is decoding the reference.
-    #[error("cannot decode a reference to an entity here: only a running node can resolve it")]
+    /// The code does not run on a node.
+    #[error("cannot reach an entity here: only a running node can resolve it")]
     NoNode,
     /// The node does not know the entity type.
     #[error(
-        "cannot decode a reference to an entity: this node does not know the entity type `{entity_type}`; start it with \
-         `node.entities(..)`, and send again",
+        "cannot reach an entity: this node does not know the entity type `{entity_type}`; start it with `node.entities(..)`, and \
+         try again",
         entity_type = label(.entity_type)
     )]
     Undeclared {
         /// The name of the type.
         entity_type: String,
     },
-    /// The entities of the type run another actor than the reference expects.
+    /// The entities of the type run another actor than expected.
     #[error(
-        "cannot decode a reference to an entity: the entities of `{entity_type}` are `{found}`, not `{expected}`",
+        "cannot reach an entity: the entities of `{entity_type}` are `{found}`, not `{expected}`",
         entity_type = label(.entity_type), found = label(.found)
     )]
     OtherActor {
         /// The name of the type.
         entity_type: String,
-        /// The wire name of the actor that the reference expects.
+        /// The wire name of the expected actor.
         expected: String,
         /// The wire name of the actor behind the type.
         found: String,
+    },
+    /// The name belongs to a singleton and not to a type with many entities, or the other way round.
+    #[error(
+        "cannot reach an entity: `{entity_type}` is {}",
+        if *.is_singleton { "a singleton; use `ctx.singleton`" } else { "no singleton; use `ctx.entities`" },
+        entity_type = label(.entity_type)
+    )]
+    OtherKind {
+        /// The name of the type.
+        entity_type: String,
+        /// Whether it is a singleton.
+        is_singleton: bool,
     },
 }
 

@@ -36,4 +36,9 @@ pub enum ClusterTopicError {
         /// The limit.
         max: usize,
     },
+    /// The actor that has asked for the topic does not run on a node.
+    #[error(
+        "cannot use a topic of the cluster: the actor does not run on a node; spawn it in `node.system()`, or use `ActorSystem::topic`"
+    )]
+    NoNode,
 }

@@ -8,7 +8,7 @@ pub(crate) use check::WINDOW_MIN;
 use std::fmt;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use super::Durability;
 use super::level::Levels;
@@ -59,6 +59,8 @@ pub struct NodeConfig {
     pub(super) compression: Compression,
     pub(super) seed: Option<u64>,
     pub(super) nonces_from_seed: bool,
+    /// In simulations: the time of day at the start.
+    pub(super) clock: Option<SystemTime>,
     pub(super) incarnation: Option<u64>,
     pub(super) net: Arc<dyn Net>,
     pub(super) data_dir: Option<PathBuf>,
@@ -108,6 +110,7 @@ impl NodeConfig {
             compression: Compression::off(),
             seed: None,
             nonces_from_seed: false,
+            clock: None,
             incarnation: None,
             net: Arc::new(TcpNet),
             data_dir: None,
@@ -297,7 +300,7 @@ impl NodeConfig {
     /// Sets how many entities this node keeps in memory. Above this number, the least recently called idle entities
     /// leave memory, even before their [`passivate_after`](crate::cluster::StartEntities::passivate_after). Entities
     /// with work stay, so the number can be exceeded. The next request loads an entity again from its state. Default:
-    /// 250,000, which take about 900 MB beside their state.
+    /// 250,000, which take about 550 MB beside their state.
     pub fn live_entities_max(mut self, entities: usize) -> Self {
         self.live_entities_max = entities;
         self
@@ -319,10 +322,10 @@ impl NodeConfig {
     }
 
     /// Draws the challenges of the handshake from `rng_seed` too, so that a run can be replayed. Anyone who knows the
-    /// seed can predict them.
+    /// seed can predict them. The node uses no folder of the machine, and its time of day begins at `now`.
     #[cfg(feature = "sim-core")]
-    pub(crate) fn replayable(mut self) -> Self {
-        self.nonces_from_seed = true;
+    pub(crate) fn replayable(mut self, now: SystemTime) -> Self {
+        (self.nonces_from_seed, self.data_dir, self.clock) = (true, None, Some(now));
         self
     }
 

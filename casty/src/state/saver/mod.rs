@@ -200,6 +200,12 @@ impl Captured {
         Ok(Some(change))
     }
 
+    /// Returns whether the fields that `save` saves differ from the captured ones, or cannot be saved.
+    pub(super) fn differs(&self, save: impl FnOnce(&mut Saver<'_>) -> Result<(), EncodeError>) -> bool {
+        let mut changed = ChangedFields::new();
+        save(&mut self.saver(&mut changed)).is_err() || !changed.fields.is_empty()
+    }
+
     /// Returns a record with all captured fields, if they are due and fit.
     pub(super) fn first_record(&mut self, limits: RecordLimits) -> Option<Vec<u8>> {
         let is_due = self.all_fields_due && !self.fields.is_empty() && limits.check(self.bytes_with(&[])).is_ok();

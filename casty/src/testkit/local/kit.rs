@@ -1,7 +1,7 @@
 //! The entry point for tests of actors.
 
 use std::ops::Deref;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use tokio::sync::mpsc;
 
@@ -56,9 +56,12 @@ pub struct TestKit {
 }
 
 impl TestKit {
-    /// Creates a test kit with a new actor system. Expectations wait for up to 3 seconds.
+    /// Creates a test kit with a new actor system. Expectations wait for up to 3 seconds. [`Ctx::now`](crate::Ctx::now)
+    /// follows the clock of tokio, so a test can pause and advance it.
     pub fn new(system: impl Into<String>) -> Self {
-        Self::with(ActorSystem::new(system))
+        let system = ActorSystem::new(system);
+        system.env().set_clock(SystemTime::now());
+        Self::with(system)
     }
 
     /// Creates a test kit for an existing actor system, for example that of a [`Node`](crate::cluster::Node) or one with

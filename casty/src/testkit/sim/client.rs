@@ -6,14 +6,14 @@ use std::panic::AssertUnwindSafe;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use futures_util::FutureExt;
 use parking_lot::Mutex;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
-use super::clock::SimClock;
+use super::clock::{SimClock, start_of_run};
 use super::host::{Incarnation, Process};
 use super::pace::paced;
 use super::trace::Trace;
@@ -69,6 +69,20 @@ impl Client {
         self.node.clone()
     }
 
+    pub(super) fn process(&self) -> Arc<Process> {
+        self.process.clone()
+    }
+
+    /// Returns the value that a [setup](super::Scenario::setup) has returned on this node.
+    ///
+    /// # Panics
+    ///
+    /// Panics if no setup of the scenario has returned a `T`. That fails the run.
+    #[expect(clippy::panic, reason = "it is a mistake in the test")]
+    pub fn program<T: Send + Sync + 'static>(&self) -> Arc<T> {
+        self.process.program().unwrap_or_else(|| panic!("no setup has returned a `{}`", std::any::type_name::<T>()))
+    }
+
     /// Connects to the cluster as an external client, through any node that answers. Use it to test requests that do not go
     /// through the router of this client's node.
     ///
@@ -103,6 +117,12 @@ impl Client {
     /// Returns the simulated time since the start of the run. All nodes share this clock, so use it for histories.
     pub fn now(&self) -> Duration {
         self.shared.clock.now()
+    }
+
+    /// Returns the simulated time as a time of day. A run begins on 1 January 2030, at 00:00 UTC. [`Ctx::now`](crate::Ctx::now) is the
+    /// same, unless a fault has changed the clock of its node.
+    pub fn time_of_day(&self) -> SystemTime {
+        start_of_run() + self.now()
     }
 
     /// Returns how long the client's process has been running. Unlike [`now`](Self::now), this clock stops while the process is

@@ -1,7 +1,12 @@
 //! The clock of a simulation.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
+
+/// Returns the time of day at the start of a run: 2030-01-01, 00:00 UTC.
+pub(super) fn start_of_run() -> SystemTime {
+    SystemTime::UNIX_EPOCH + Duration::from_secs(1_893_456_000)
+}
 
 /// How far the clocks of two machines may differ.
 pub(super) const CLOCK_AHEAD_MAX: Duration = Duration::from_secs(3_600);

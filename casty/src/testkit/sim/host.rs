@@ -1,17 +1,19 @@
 //! A simulated machine and the node processes that it runs, one after the other.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::Instant;
 
-use super::clock::{CLOCK_AHEAD_MAX, STEP};
+use super::clock::{CLOCK_AHEAD_MAX, STEP, start_of_run};
 use super::disk::Disk;
 use super::held::in_step;
 use super::net::{HostNet, Network};
+use super::scenario::Configure;
+use crate::actor::Provided;
 use crate::base::stable_hash_parts;
 use crate::client::{Client, ClientConfig, ConnectError};
 use crate::node::{Node, NodeConfig};
@@ -27,6 +29,10 @@ const UPGRADE: Duration = Duration::from_secs(2);
 #[derive(Clone)]
 pub(super) struct Setup {
     pub(super) config: NodeConfig,
+    /// The changes of the scenario to it.
+    pub(super) configure: Vec<Configure>,
+    /// The number of the scenario's setups.
+    pub(super) setups: usize,
     /// The configuration of external clients that run on this machine.
     pub(super) client: ClientConfig,
     pub(super) network: Arc<Network>,
@@ -79,6 +85,10 @@ pub(super) struct Process {
     /// How long the process has run, by its own clock, in nanoseconds.
     ran: AtomicU64,
     ready: AtomicBool,
+    /// The number of the scenario's setups, and how many have begun and ended.
+    setups: (usize, AtomicUsize, AtomicUsize),
+    /// The results of the setups.
+    programs: Mutex<Provided>,
     /// Whether the node has asked to leave and the cluster has not refused.
     leaving: AtomicBool,
     /// Whether the node was told to shut down.
@@ -88,12 +98,14 @@ pub(super) struct Process {
 }
 
 impl Process {
-    fn new(client: ClientConfig) -> Self {
+    fn new(client: ClientConfig, setups: usize) -> Self {
         Self {
             client,
             node: Mutex::default(),
             ran: AtomicU64::default(),
             ready: AtomicBool::default(),
+            setups: (setups, AtomicUsize::new(0), AtomicUsize::new(0)),
+            programs: Mutex::default(),
             leaving: AtomicBool::default(),
             shutting_down: AtomicBool::default(),
             ended: Mutex::default(),
@@ -121,9 +133,29 @@ impl Process {
         self.shutting_down.load(Ordering::Relaxed)
     }
 
-    /// Whether the node has become ready and is not leaving.
+    /// Whether the node has become ready and is not leaving, and its setups have ended.
     pub(super) fn is_ready(&self) -> bool {
-        self.ready.load(Ordering::Relaxed)
+        let (all, _, ended) = &self.setups;
+        self.ready.load(Ordering::Relaxed) && ended.load(Ordering::Relaxed) == *all
+    }
+
+    /// Returns the number of the setup that has to begin now.
+    pub(super) fn next_setup(&self) -> Option<usize> {
+        let (all, begun, ended) = &self.setups;
+        let next = ended.load(Ordering::Relaxed);
+        let is_due = next < *all && next == begun.load(Ordering::Relaxed) && self.node().is_some();
+        is_due.then(|| begun.fetch_add(1, Ordering::Relaxed))
+    }
+
+    /// Keeps the result of a setup that has ended.
+    pub(super) fn keep<T: Send + Sync + 'static>(&self, program: T) {
+        self.programs.lock().add(program);
+        self.setups.2.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Returns the result of a setup.
+    pub(super) fn program<T: Send + Sync + 'static>(&self) -> Option<Arc<T>> {
+        self.programs.lock().get()
     }
 
     /// Returns how long the process has been running, by its own clock and without pauses.
@@ -224,7 +256,12 @@ impl Host {
         // The first node runs an earlier release until a fault restarts it. Then the cluster switches to the new level.
         let earlier = self.incarnations == 1 && self.number == 0;
         let config = self.setup.config.clone().level_newest(u16::from(!earlier)).level_after(UPGRADE);
-        self.incarnation = Some(self.start(runtime, config.node_id(name).incarnation(incarnation), disk));
+        let config = {
+            let _inside = runtime.enter();
+            self.setup.configure.iter().fold(config, |config, change| change(self.number, config))
+        };
+        let config = config.node_id(name).incarnation(incarnation).replayable(start_of_run() + now + self.clock_ahead);
+        self.incarnation = Some(self.start(runtime, config, disk));
         Ok(())
     }
 
@@ -243,10 +280,9 @@ impl Host {
         let config = config
             .listen(HostNet::address(self.number))
             .rng_seed(self.process_seed())
-            .replayable()
             .net(net.clone())
             .stores(disk.stores());
-        let process = Arc::new(Process::new(self.setup.client.clone().net(net)));
+        let process = Arc::new(Process::new(self.setup.client.clone().net(net), self.setup.setups));
         runtime.spawn(process.clone().run(config));
         let until = runtime.block_on(async { Instant::now() });
         Incarnation { runtime, process, disk, until, held: Default::default(), paused: None }
@@ -257,7 +293,10 @@ impl Host {
         self.crash(false, false);
         self.incarnations += 1;
         let config = self.setup.config.clone().expected_size(1).seeds::<String>([]);
-        let mut config = config.node_id(format!("neighbour-{}", self.number)).incarnation(self.incarnations);
+        let mut config = config
+            .node_id(format!("neighbour-{}", self.number))
+            .incarnation(self.incarnations)
+            .replayable(start_of_run());
         config.founds_at_once = true;
         let runtime = runtime(self.process_seed()).ok();
         self.neighbour = runtime.map(|runtime| self.start(runtime, config, Disk::Memory(Arc::default())));
@@ -302,6 +341,7 @@ impl Host {
         }
         // Dropping the runtime drops the tasks that hold the node, and with them the node.
         incarnation.process.node.lock().take();
+        drop(std::mem::take(&mut *incarnation.process.programs.lock()));
         drop(incarnation.runtime);
         self.disk.has_stopped()
     }

@@ -48,13 +48,34 @@
 //! `CASTY_SIM_SEED=17 cargo test …`. To check the replies that clients received, use
 //! [`History`](super::history::History) and [`linearizability`](super::linearizability).
 //!
+//! # Your real program
+//!
+//! [`Scenario::configure`] changes the configuration of each node, and [`Scenario::setup`] runs the start of your program on it, also
+//! after each restart. Clients get its result:
+//!
+//! ```no_run
+//! # use casty::prelude::*;
+//! # use casty::testkit::sim::Sim;
+//! # struct Payments;
+//! # struct Shop;
+//! # impl Shop {
+//! #     async fn start(_: &Node) -> Result<Self, BoxError> { Ok(Self) }
+//! #     async fn buy(&self) {}
+//! # }
+//! Sim::new(3).run(0..10, |run| {
+//!     run.configure(|_node, config| config.provide(Payments));
+//!     run.setup(|client| async move { Shop::start(client.node()).await });
+//!     run.client(|client| async move { client.program::<Shop>().buy().await });
+//! });
+//! ```
+//!
 //! # Requirements
 //!
 //! - The feature `sim` or `sim-core` in the dev-dependencies.
 //! - `--cfg tokio_unstable` for the build, because tokio's random choices can be seeded only under this flag. In
 //!   `.cargo/config.toml`: `[build]`, `rustflags = ["--cfg", "tokio_unstable"]`. Without it, every run fails with an error that
 //!   names this setting.
-//! - Actors and clients that behave deterministically. They take the time from `tokio::time` and random numbers from
+//! - Actors and clients that behave deterministically. They take the time from [`Ctx::now`](crate::Ctx::now) or `tokio::time`, and random numbers from
 //!   [`Client::random`], start no threads, and do not depend on the order of a `HashMap` with its random hasher.
 //!
 //! # Computations

@@ -6,17 +6,24 @@ use std::sync::{Arc, OnceLock};
 use futures_util::future::BoxFuture;
 
 use super::client::{Client, Task, Violation};
+use crate::base::BoxError;
+use crate::node::NodeConfig;
 use crate::storage::EntityStore;
 use crate::testkit::invariants::{self, Invariant};
 
-/// The part of a run that a test defines: its clients, stores and checks. Each seed gets a new one.
+/// The part of a run that a test defines: its program, clients, stores and checks. Each seed gets a new one.
 pub struct Scenario {
     seed: u64,
     pub(super) stores: Vec<(String, Arc<dyn EntityStore>)>,
+    pub(super) configure: Vec<Configure>,
+    pub(super) setups: Vec<Box<dyn Fn(Client) -> Task + Send>>,
     pub(super) clients: Vec<Box<dyn Fn(Client) -> Task + Send>>,
     pub(super) always: Vec<Box<dyn Invariant>>,
     pub(super) finally: Vec<Check>,
 }
+
+/// Changes the configuration of the node with this number.
+pub(super) type Configure = Arc<dyn Fn(usize, NodeConfig) -> NodeConfig + Send + Sync>;
 
 /// A check that runs at the end.
 pub(super) struct Check {
@@ -30,8 +37,8 @@ pub(super) type Verdict = Arc<OnceLock<Result<(), Violation>>>;
 impl Scenario {
     /// Creates a scenario without clients. It checks the invariants that hold for every cluster.
     pub(super) fn new(seed: u64) -> Self {
-        let (stores, clients, finally) = (Vec::new(), Vec::new(), Vec::new());
-        Self { seed, stores, clients, always: invariants::of_every_cluster(), finally }
+        let (stores, configure, setups, clients, finally) = Default::default();
+        Self { seed, stores, configure, setups, clients, always: invariants::of_every_cluster(), finally }
     }
 
     /// Returns the seed of the run. Use it for random choices in the scenario.
@@ -45,6 +52,41 @@ impl Scenario {
     /// The store outlives the nodes. Its calls run on the simulated time of the nodes and must be deterministic.
     pub fn entity_store(&mut self, name: impl Into<String>, store: impl EntityStore) {
         self.stores.push((name.into(), Arc::new(store)));
+    }
+
+    /// Changes the configuration at each start of each node, for example to [provide](NodeConfig::provide) values. `change` also gets the
+    /// number of the node, from 0. The address, id, network and disk of a node stay those of the simulation.
+    pub fn configure(&mut self, change: impl Fn(usize, NodeConfig) -> NodeConfig + Send + Sync + 'static) {
+        self.configure.push(Arc::new(change));
+    }
+
+    /// Runs what the `main` of a program does after `Node::start`, at each start of each node. The node may not be ready yet.
+    ///
+    /// Clients and checks of the node begin after its setup, and get the result with [`Client::program`]. The result is kept until the
+    /// process ends. Several setups run one after the other. An `Err` fails the run, unless the node has stopped.
+    pub fn setup<F, Fut, T>(&mut self, setup: F)
+    where
+        F: Fn(Client) -> Fut + Send + 'static,
+        Fut: Future<Output = Result<T, BoxError>> + Send + 'static,
+        T: Send + Sync + 'static,
+    {
+        self.setups.push(Box::new(move |given| {
+            let (process, node) = (given.process(), given.shared_node());
+            let running = setup(given);
+            Box::pin(async move {
+                match running.await {
+                    Ok(program) => process.keep(program),
+                    Err(_) if node.is_closed() => {}
+                    Err(error) => {
+                        return Err(Violation {
+                            invariant: "the setup succeeds".to_owned(),
+                            explanation: error.to_string(),
+                        });
+                    }
+                }
+                Ok(())
+            })
+        }));
     }
 
     /// Runs this client on every node as soon as the node is ready, and again each time the node has restarted.

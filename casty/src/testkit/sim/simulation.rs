@@ -102,7 +102,8 @@ impl Simulation {
                 config = config.zone(format!("zone-{}", number % sim.zones));
             }
             let (client, network, durable) = (client.clone(), network.clone(), sim.durable);
-            Host::new(number, Setup { config, client, network, seed, durable })
+            let (configure, setups) = (scenario.configure.clone(), scenario.setups.len());
+            Host::new(number, Setup { config, configure, setups, client, network, seed, durable })
         };
         let mut hosts: Vec<_> = (0..all).map(host).collect();
         if sim.faults.kinds.contains(&FaultKind::ClockDifference) {
@@ -302,6 +303,7 @@ impl Simulation {
         for host in 0..self.hosts.len() {
             self.trace.enter(Some(host));
             self.hosts[host].step();
+            self.start_setup(host);
             self.start_clients(host);
             self.trace.enter(None);
         }
@@ -324,6 +326,16 @@ impl Simulation {
             }
         }
         Ok(())
+    }
+
+    /// Starts the next setup of a node that has started.
+    fn start_setup(&self, host: usize) {
+        if let Some(incarnation) = self.hosts[host].incarnation()
+            && let Some(number) = incarnation.process.next_setup()
+            && let Some(client) = self.shared.client(incarnation)
+        {
+            self.shared.spawn(incarnation, self.scenario.setups[number](client));
+        }
     }
 
     /// Starts the clients of a node that has become ready.

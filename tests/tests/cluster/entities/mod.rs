@@ -27,4 +27,6 @@ mod sends;
 mod slow;
 mod subscriptions;
 mod timers;
+mod undo;
 mod windows;
+mod wiring;

@@ -1,0 +1,170 @@
+//! Turns the effects of a handler or hook into a report to the region, or undoes them.
+
+use super::instance::AnyInstance;
+use super::life::CellTask;
+use super::{Cause, EFFECT_BYTES_MAX, Handled, Reply, Report, SNAPSHOT_BYTES_MAX, Write};
+use crate::actor::reply::SinkReply;
+use crate::actor::scope::Held;
+use crate::actor::{Access, Failure, Payload, Refusal};
+use crate::base::BoxError;
+use crate::state::{Emitted, RecordError, RecordLimits};
+
+impl CellTask {
+    /// Passes the effects of a handler that has ended to the region.
+    pub(super) fn record_handler(
+        &mut self,
+        cause: Cause,
+        access: Access,
+        ended: std::thread::Result<()>,
+    ) -> Result<(), HandlerError> {
+        let ((reply, has_value), is_undone) = (self.core.take_reply(), self.instance.take_undo());
+        let reply = match (ended, reply) {
+            (Err(panic), _) => return Err(HandlerError::Failed(Failure::from_panic(panic))),
+            (Ok(()), Some(SinkReply::Value(reply))) => reply,
+            (Ok(()), Some(SinkReply::TooDeep)) => {
+                return Err(HandlerError::Refused(Refusal::TooDeep { what: Payload::Reply }.to_string()));
+            }
+            (Ok(()), Some(SinkReply::Unsupported(error))) => {
+                return Err(HandlerError::Refused(Refusal::reason_to_encode(Payload::Reply, &error)));
+            }
+            (Ok(()), _) if cause == Cause::Timer && is_undone => return self.undo(cause, access, Reply::None),
+            (Ok(()), _) if cause == Cause::Timer => {
+                let sends = self.scope.take();
+                match access {
+                    Access::Read => self.report(cause, None, Reply::None, sends),
+                    Access::Write => self.record_hook(cause, sends, false)?,
+                }
+                return Ok(());
+            }
+            (Ok(()), _) => {
+                return Err(HandlerError::Failed(Failure::from_text("cannot encode the reply".to_owned())));
+            }
+        };
+        if is_undone {
+            return self.undo(cause, access, Reply::Value(reply));
+        }
+        let sends = self.scope.take();
+        let write = match access {
+            Access::Read => None,
+            Access::Write => {
+                let change = self.next_change(reply.len(), has_value || !sends.is_empty())?;
+                Some(self.next_write(change))
+            }
+        };
+        self.report(cause, write, Reply::Value(reply), sends);
+        Ok(())
+    }
+
+    /// Discards the changes and the sends of a handler that has returned `Err`. The reply to a write gets a record, so that the request
+    /// does not run again.
+    fn undo(&mut self, cause: Cause, access: Access, reply: Reply) -> Result<(), HandlerError> {
+        if let (Reply::Value(reply), Access::Write) = (&reply, access) {
+            self.limits(reply.len()).check(0)?;
+        }
+        drop(self.scope.take());
+        self.must_restart = access == Access::Write && !self.restore_fields().map_err(HandlerError::Broken)?;
+        let write = (access == Access::Write && cause != Cause::Timer).then(|| self.next_write(None));
+        self.report(cause, write, reply, Vec::new());
+        Ok(())
+    }
+
+    /// Gives the persistent fields the values of the last record. Returns `false` if only a new instance can have these values.
+    fn restore_fields(&mut self) -> Result<bool, BoxError> {
+        let emitted = self.with_emitted(|emitted, instance| emitted.take(|saver| instance.save(saver)));
+        let Self { core, recorded, instance, .. } = self;
+        if emitted.is_ok_and(|emitted| !recorded.is_changed(&emitted, |saver| instance.save(saver))) {
+            return Ok(true);
+        }
+        let ((Some(state), records), _inside) = (recorded.snapshot_and_events()?, core.env.enter()) else {
+            return Ok(false);
+        };
+        core.deep.watch(|| instance.restore(&state, records))?;
+        self.watch_state();
+        Ok(true)
+    }
+
+    /// Passes the effects of a hook or a timer to the region. Without any, it gets no record, unless the state has to be stored.
+    pub(super) fn record_hook(&mut self, cause: Cause, sends: Vec<Held>, stores: bool) -> Result<(), RecordError> {
+        let change = self.next_change(0, stores || !sends.is_empty())?;
+        let write = (change.is_some() || !sends.is_empty()).then(|| self.next_write(change));
+        if write.is_some() || cause == Cause::Timer {
+            self.report(cause, write, Reply::None, sends);
+        }
+        Ok(())
+    }
+
+    pub(super) fn next_write(&mut self, change: Option<Vec<u8>>) -> Write {
+        self.version += 1;
+        Write { version: self.version, change }
+    }
+
+    /// Passes the effects of a handler or a hook to the region.
+    pub(super) fn report(&mut self, cause: Cause, write: Option<Write>, reply: Reply, sends: Vec<Held>) {
+        self.sends += u64::from(!sends.is_empty());
+        self.host.report(Report::Handled(Handled { cause, write, reply, sends }));
+    }
+
+    pub(super) fn refuse(&mut self, cause: Cause, reason: String) {
+        self.report(cause, None, Reply::Refused(reason), Vec::new());
+    }
+
+    /// Returns the change for a record that has a reply of `reply` bytes. If the handler `shows` the state, it is stored even if it is unchanged.
+    pub(super) fn next_change(&mut self, reply: usize, shows: bool) -> Result<Option<Vec<u8>>, RecordError> {
+        let events = self.with_emitted(|emitted, instance| emitted.take(|saver| instance.save(saver)))?;
+        let limits = self.limits(reply);
+        // A large reply can exceed the limit even if the state has not changed.
+        limits.check(0)?;
+        let Self { core, recorded, instance, .. } = self;
+        let change = core.deep.watch(|| recorded.next_record(events, |saver| instance.save(saver), limits))?;
+        Ok(change.or_else(|| shows.then(|| recorded.first_record(limits))?))
+    }
+
+    /// Returns the limits of a record that has a reply of `reply` bytes.
+    fn limits(&self, reply: usize) -> RecordLimits {
+        let (overhead, may_patch) = (self.id.as_str().len() + reply, self.host.may_patch());
+        RecordLimits { overhead, record: EFFECT_BYTES_MAX, snapshot: SNAPSHOT_BYTES_MAX, may_patch }
+    }
+
+    /// Starts to check that only events change the state, if the state has events.
+    pub(super) fn watch_state(&mut self) {
+        if self.has_events {
+            self.with_emitted(|emitted, instance| emitted.watch(|saver| instance.save(saver)));
+        }
+    }
+
+    /// Calls `look` with the emitted events and the actor. The events are part of the actor's context, so they are
+    /// taken out meanwhile.
+    fn with_emitted<T>(&mut self, look: impl FnOnce(&mut Emitted, &dyn AnyInstance) -> T) -> T {
+        let mut emitted = self.instance.emitted().map(std::mem::take).unwrap_or_default();
+        let seen = look(&mut emitted, &*self.instance);
+        if let Some(place) = self.instance.emitted() {
+            *place = emitted;
+        }
+        seen
+    }
+}
+
+/// Why the effects of a handler cannot be recorded.
+pub(super) enum HandlerError {
+    /// The handler failed.
+    Failed(Failure),
+    /// The changes can never be stored. The text is that of a [`Refusal`].
+    Refused(String),
+    /// The actor cannot continue.
+    Broken(BoxError),
+}
+
+impl From<RecordError> for HandlerError {
+    fn from(why: RecordError) -> Self {
+        match why {
+            RecordError::TooLarge { bytes, max } => {
+                Self::Refused(Refusal::too_large(Payload::State, bytes, max).to_string())
+            }
+            RecordError::Encode(error) if error.is_too_deep() || error.is_unsupported => {
+                Self::Refused(Refusal::reason_to_encode(Payload::State, &error))
+            }
+            RecordError::RuleBroken(why) => Self::Failed(Failure::from_text(why)),
+            other => Self::Broken(other.into()),
+        }
+    }
+}

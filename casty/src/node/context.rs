@@ -1,0 +1,96 @@
+//! The entity types and topics of a cluster, as a handler reaches them through its context.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use tokio::time::timeout;
+
+use super::ClusterTopic;
+use super::inner::Inner;
+use crate::actor::remote::{ClusterTopicError, NoEntity};
+use crate::actor::{Actor, Ctx, FromId, Registered, WireMessage};
+use crate::entity::{Entities, EntityRef, Router};
+use crate::state::Persistent;
+
+/// How long a handler waits for an entity type that its node does not know.
+const TYPE_WAIT_MAX: Duration = Duration::from_secs(5);
+
+impl<A: Actor> Ctx<A> {
+    /// Returns an entity type that any node has [started](super::Node::entities).
+    ///
+    /// The entities of a node can run before its program has started all types. So this waits up to five seconds for an unknown name.
+    /// Otherwise it does not wait, and sends nothing over the network.
+    ///
+    /// ```no_run
+    /// # use casty::prelude::*;
+    /// # #[persistent] struct Stock(u64);
+    /// # #[actor] impl Stock {
+    /// #     fn new(_: EntityId) -> Self { Self(0) }
+    /// #     #[message] fn reserve(&mut self) -> bool { true }
+    /// # }
+    /// # #[persistent] struct Cart(Vec<String>);
+    /// #[actor]
+    /// impl Cart {
+    /// #   fn new(_: EntityId) -> Self { Self(Vec::new()) }
+    ///     #[message]
+    ///     async fn add(&mut self, item: String, ctx: &Ctx<Self>) -> Result<(), String> {
+    ///         let stock = ctx.entities::<Stock>("stock").await.map_err(|error| error.to_string())?;
+    ///         if stock.entity(&*item).reserve().await.map_err(|error| error.to_string())? {
+    ///             self.0.push(item);
+    ///         }
+    ///         Ok(())
+    ///     }
+    /// }
+    /// # fn main() {}
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// Fails if the actor does not run on a node, if no node has started the type, or if the name belongs to another actor or to a singleton.
+    pub fn entities<B: Registered + Persistent + FromId>(
+        &self,
+        name: &str,
+    ) -> impl Future<Output = Result<Entities<B>, NoEntity>> + Send + use<A, B> {
+        let found = find(self.env().node(), name.to_owned(), B::NAME, false);
+        found.map(|found| found.map(|(router, name, shards)| Entities::new(router, &name, shards)))
+    }
+
+    /// Returns a singleton that any node has [started](super::Node::singleton). It waits and fails like [`entities`](Self::entities).
+    pub fn singleton<B: Registered + FromId>(
+        &self,
+        name: &str,
+    ) -> impl Future<Output = Result<EntityRef<B>, NoEntity>> + Send + use<A, B> {
+        let found = find(self.env().node(), name.to_owned(), B::NAME, true);
+        found.map(|found| found.map(|(router, name, shards)| Entities::new(router, &name, shards).entity(name)))
+    }
+
+    /// Returns a topic of the cluster, as [`Node::topic`](super::Node::topic) does. It also fails if the actor does not run on a node.
+    pub fn topic<M: WireMessage + Clone>(&self, name: &str) -> Result<ClusterTopic<M>, ClusterTopicError> {
+        let node = self.env().node::<Inner>().ok_or(ClusterTopicError::NoNode)?;
+        ClusterTopic::open(&node.hub, name)
+    }
+}
+
+/// Waits until a node knows an entity type. Returns its router, the name, and the number of shards. This is not generic, so that it is
+/// compiled with casty.
+fn find(
+    node: Option<Arc<Inner>>,
+    name: String,
+    actor: &'static str,
+    is_singleton: bool,
+) -> BoxFuture<'static, Result<(Arc<Router>, String, u32), NoEntity>> {
+    let parts = node.map(|node| (node.router.clone(), node.entity_types.clone()));
+    async move {
+        let (router, types) = parts.ok_or(NoEntity::NoNode)?;
+        let mut learned = types.learned();
+        let is_unknown = || matches!(types.find(&name, actor), Err(NoEntity::Undeclared { .. }));
+        let _ = timeout(TYPE_WAIT_MAX, async { while is_unknown() && learned.changed().await.is_ok() {} }).await;
+        match types.find(&name, actor)? {
+            found if found.single == is_singleton => Ok((router, name, found.shards)),
+            found => Err(NoEntity::OtherKind { entity_type: name, is_singleton: found.single }),
+        }
+    }
+    .boxed()
+}
