@@ -5,6 +5,6 @@
 
 pub use crate::client::recover_group;
 pub use crate::node::{
-    GroupRecovery, InspectedEntity, InspectedGroup, Inspection, RecoverError, RecoverGroupError, RecoveredGroup,
-    Recovery, inspect, recover,
+    CompactError, GroupRecovery, InspectedEntity, InspectedGroup, Inspection, RecoverError, RecoverGroupError,
+    RecoveredGroup, Recovery, inspect, recover,
 };

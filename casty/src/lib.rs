@@ -26,6 +26,8 @@ mod compat;
 #[cfg(feature = "cluster")]
 pub mod contract;
 #[cfg(feature = "cluster")]
+pub mod durable;
+#[cfg(feature = "cluster")]
 mod entity;
 pub mod guide;
 #[cfg(feature = "cluster")]

@@ -77,9 +77,9 @@ impl Env {
         self.node.get()?.upgrade()?.downcast().ok()
     }
 
-    /// Sets the time of day, which follows tokio's clock from now on. Later calls have no effect.
-    pub(crate) fn set_clock(&self, now: SystemTime) {
-        let _ = self.clock.set((now, Instant::now()));
+    /// Sets the time of day at an instant of tokio's clock, which it then follows. Later calls have no effect.
+    pub(crate) fn set_clock(&self, clock: (SystemTime, Instant)) {
+        let _ = self.clock.set(clock);
     }
 
     /// Returns the time of day.
@@ -93,7 +93,7 @@ impl Env {
     }
 
     /// Returns the threads on which the entities of the node run.
-    pub(super) fn handler_threads(&self) -> Option<Arc<HandlerThreads>> {
+    pub(crate) fn handler_threads(&self) -> Option<Arc<HandlerThreads>> {
         self.handler_threads.get().cloned()
     }
 

@@ -12,6 +12,8 @@ mod ids;
 mod level;
 pub(crate) mod meters;
 mod patience;
+#[cfg(feature = "cluster")]
+mod questions;
 mod request;
 mod rng;
 #[cfg(feature = "cluster")]
@@ -31,6 +33,8 @@ pub use ids::{EntityId, GroupId, NodeId, NodeKey};
 #[cfg(feature = "cluster")]
 pub(crate) use level::{LaterEntry, Level};
 pub(crate) use patience::{Elapsed, ReusableTimeout};
+#[cfg(feature = "cluster")]
+pub(crate) use questions::Questions;
 pub use request::{Caller, Callers, RequestId, SessionId};
 pub(crate) use rng::ThreadRng;
 #[cfg(feature = "cluster")]

@@ -8,7 +8,6 @@ mod find;
 mod group_recovery;
 mod inner;
 mod links;
-mod questions;
 
 use std::fmt;
 use std::ops::Deref;

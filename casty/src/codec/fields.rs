@@ -2,7 +2,7 @@
 //! changed fields.
 //!
 //! A state is the version of its layout, followed by its fields in the order of their names. A change is a whole state,
-//! [edits](super::edits) of some fields, or events. The decoder refuses fields that are duplicated or not in order.
+//! [edits](super::edits) of some fields, events, or a delete. The decoder refuses fields that are duplicated or not in order.
 
 use std::collections::BTreeMap;
 
@@ -35,6 +35,8 @@ pub(crate) enum ChangeBytes<'a> {
     Snapshot(StateBytes<'a>),
     /// Applies these [events](super::events).
     Events(&'a [u8]),
+    /// Removes the state.
+    Delete,
 }
 
 const WHOLE: u8 = 0;
@@ -44,9 +46,12 @@ const EVENTS: u8 = 3;
 /// From [level 1](crate::base::Level::PATCHES) on.
 pub(super) const PATCHES: u8 = 4;
 
-/// Returns whether an encoded change is of the kind that can have patches.
-pub(crate) fn has_patches(change: &[u8]) -> bool {
-    change.first() == Some(&PATCHES)
+/// The encoded [`ChangeBytes::Delete`]. From [level 1](crate::base::Level::DELETES) on.
+pub(crate) const DELETE: &[u8] = &[5];
+
+/// Returns whether an encoded change has a kind that level 0 lacks.
+pub(crate) fn needs_level(change: &[u8]) -> bool {
+    change.first() == Some(&PATCHES) || change == DELETE
 }
 
 /// Returns the layout version of an encoded state.
@@ -85,6 +90,7 @@ impl<'a> ChangeBytes<'a> {
             Some((kind @ &(SOME | PATCHES), bytes)) => Ok(Self::Edits(Edits { has_patches: *kind == PATCHES, bytes })),
             Some((&SNAPSHOT, rest)) => StateBytes::decode(rest).map(Self::Snapshot),
             Some((&EVENTS, rest)) => count_events(rest).map(|_| Self::Events(rest)),
+            _ if bytes == DELETE => Ok(Self::Delete),
             _ => Err(malformed(bytes, "unknown kind")),
         }
     }
@@ -96,12 +102,14 @@ impl<'a> ChangeBytes<'a> {
             Self::Edits(edits) => (if edits.has_patches { PATCHES } else { SOME }, edits.bytes.len()),
             Self::Snapshot(state) => (SNAPSHOT, size_hint(&state.fields)),
             Self::Events(events) => (EVENTS, events.len()),
+            Self::Delete => (DELETE[0], 0),
         };
         let mut out = Vec::with_capacity(1 + bytes);
         out.push(kind);
         match self {
             Self::Whole(state) | Self::Snapshot(state) => state.encode_into(&mut out)?,
             Self::Edits(Edits { bytes, .. }) | Self::Events(bytes) => out.extend_from_slice(bytes),
+            Self::Delete => {}
         }
         Ok(out)
     }

@@ -10,6 +10,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::call::{AskEntity, SendEntity};
+use super::listing::{Ids, ScanError, Scanner};
 use super::router::{NewRequest, Router, Submit};
 use super::shard::{group_of, shard_of, slot_of};
 use crate::actor::entity::EFFECT_BYTES_MAX;
@@ -82,6 +83,29 @@ impl<A: Registered> Entities<A> {
     {
         let (entity, msg) = (self.entity(id), msg.into());
         SendEntity::new(async move { Request::new(entity.handle.as_ref(), msg).send().await })
+    }
+
+    /// Lists the ids that begin with `prefix`, of the entities that have stored state, in the order of their bytes. It starts no entity.
+    ///
+    /// An entity that has state during the whole listing is in it once. One that is created or deleted meanwhile may be in it or not. The
+    /// stream holds one page of each group, however many ids there are. [The guide](crate::guide::entities#deleting-and-listing) has an
+    /// example.
+    pub fn ids(&self, prefix: impl Into<String>) -> Ids {
+        Ids::new(self.scanner(), prefix.into())
+    }
+
+    /// Returns whether the entity with this id has stored state. It starts no entity, and sees every write that was answered before. With
+    /// [`Acknowledge::Leader`](super::Acknowledge::Leader), it sees a write only after its commit.
+    ///
+    /// # Errors
+    ///
+    /// Fails if a database keeps the entities, or if their group does not answer within the timeout of asks.
+    pub fn exists<I: Into<EntityId>>(&self, id: I) -> impl Future<Output = Result<bool, ScanError>> + Send + use<A, I> {
+        self.scanner().exists(id.into())
+    }
+
+    fn scanner(&self) -> Scanner {
+        Scanner { router: self.router.clone(), name: self.name.clone(), shards: self.shards }
     }
 
     /// Returns the name of the entity type.
@@ -188,7 +212,7 @@ pub(super) struct EntityPath {
 }
 
 /// Returns the consensus group that holds a shard.
-fn group_in(router: &Router, entity_type: &str, shard: u32) -> GroupId {
+pub(super) fn group_in(router: &Router, entity_type: &str, shard: u32) -> GroupId {
     group_of(slot_of(entity_type, shard), router.groups().unwrap_or(1))
 }
 

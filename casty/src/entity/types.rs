@@ -68,6 +68,7 @@ impl Declaration {
 }
 
 /// The parts of a declaration that the address of an entity needs.
+#[derive(Debug, PartialEq, Eq)]
 pub(crate) struct Found {
     pub(crate) shards: u32,
     pub(crate) single: bool,
@@ -479,7 +480,7 @@ mod tests {
         let unknown = NoEntity::Undeclared { entity_type: "account".to_owned() };
         assert_eq!(types.find("account", "bank.Account"), Err(unknown));
         types.learn([account.clone()]);
-        assert_eq!(types.find("account", "bank.Account"), Ok(account));
+        assert_eq!(types.find("account", "bank.Account"), Ok(Found { shards: account.shards, single: false }));
         let error = types.find("account", "bank.Branch").unwrap_err();
         assert!(matches!(&error, NoEntity::OtherActor { found, .. } if found == "bank.Account"), "{error}");
     }

@@ -73,14 +73,16 @@ impl<A: Actor> Ctx<A> {
     }
 }
 
-/// Waits until a node knows an entity type. Returns its router, the name, and the number of shards. This is not generic, so that it is
-/// compiled with casty.
+/// The router of a node, and the name and the number of shards of an entity type.
+type Found = (Arc<Router>, String, u32);
+
+/// Waits until a node knows an entity type. This is not generic, so that it is compiled with casty.
 fn find(
     node: Option<Arc<Inner>>,
     name: String,
     actor: &'static str,
     is_singleton: bool,
-) -> BoxFuture<'static, Result<(Arc<Router>, String, u32), NoEntity>> {
+) -> BoxFuture<'static, Result<Found, NoEntity>> {
     let parts = node.map(|node| (node.router.clone(), node.entity_types.clone()));
     async move {
         let (router, types) = parts.ok_or(NoEntity::NoNode)?;

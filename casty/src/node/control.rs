@@ -6,6 +6,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::bootstrap::Charter;
+use super::compaction::{Indexes, Purged};
 use super::group_recovery::RecoveryAnswer;
 use super::meta::{Command, Verdict};
 use super::waiting::Expected;
@@ -56,6 +57,10 @@ pub(crate) enum ControlMessage {
     Pong { sent: u64 },
     /// The sender has started entity types with these needs. An empty list of values replaces the needs of an earlier program.
     Needs(Vec<TypeNeeds>),
+    /// Asks the receiver to [purge](super::compaction) its logs up to these indexes. Only nodes that can read level 1 get this message.
+    Purge { id: u64, through: Indexes },
+    /// The answer to a [`Purge`](Self::Purge).
+    Purged { id: u64, purged: Purged },
 }
 
 /// The largest body of a control frame or an announcement, in bytes. The largest charter takes a third of it. A decoded frame

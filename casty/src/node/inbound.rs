@@ -217,6 +217,8 @@ impl Inner {
                 });
             }
             ControlMessage::RecoveryAnswer { id, answer } => self.recoveries.answered(from, id, answer),
+            ControlMessage::Purge { id, through } => self.purge_for(from, id, through),
+            ControlMessage::Purged { id, purged } => self.purges.answered(id, purged),
             ControlMessage::Expects(expected) => self.learn_expectation(from, expected),
             ControlMessage::Copying { .. } => self.copies.grow(),
             ControlMessage::Ping { sent } => {

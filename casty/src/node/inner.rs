@@ -13,6 +13,7 @@ use tokio::time::{Instant, MissedTickBehavior};
 
 use super::NotReady;
 use super::bootstrap::{Bootstrap, Charter, Founder, Step};
+use super::compaction::Purged;
 use super::control::ControlMessage;
 use super::copies::Copies;
 use super::events::ClusterEvent;
@@ -29,7 +30,7 @@ use super::placement::Reconciler;
 use super::proposals::Proposals;
 use super::waiting::Expectations;
 use crate::actor::{ActorSystem, Topic};
-use crate::base::{GroupId, NodeId, NodeKey, line};
+use crate::base::{GroupId, NodeId, NodeKey, Questions, line};
 use crate::entity::{Announcement, EntityTypes, Leading, LiveEntities, Origins, Regions, Replies, Router};
 use crate::net::wire::Kind;
 use crate::net::{Lane, Role};
@@ -100,6 +101,7 @@ pub(super) struct Inner {
     pub(super) returned: Returned,
     /// The questions of group recoveries that wait for answers.
     pub(super) recoveries: Recoveries,
+    pub(super) purges: Questions<Purged>,
     /// Set when this node knows that the state of the cluster is lost.
     pub(super) state_lost: AtomicBool,
     /// Why the node stopped by itself. `None` while it runs, and after a shutdown.

@@ -1,6 +1,7 @@
 //! Nodes of a cluster.
 
 mod bootstrap;
+mod compaction;
 mod config;
 mod context;
 mod control;
@@ -47,6 +48,7 @@ use std::sync::Arc;
 
 #[cfg(feature = "sim")]
 pub(crate) use bootstrap::{Charter, Founder, Terms};
+pub use compaction::CompactError;
 pub(crate) use config::WINDOW_MIN;
 pub use config::{ConfigError, NodeConfig};
 #[cfg(feature = "sim")]

@@ -87,7 +87,7 @@ impl Node {
             if !config.nonces_from_seed {
                 system.env().set_handler_threads(HandlerThreads::of(&Handle::current()));
             }
-            config.clock.into_iter().for_each(|now| system.env().set_clock(now));
+            config.clock.into_iter().for_each(|clock| system.env().set_clock(clock));
             warn_of_conflicts(&config.name);
             let dispatch = Arc::new(Dispatch::default());
             let node = listening.start(dispatch.clone(), |cluster| {
@@ -196,6 +196,7 @@ fn assemble(
         tasks: Default::default(),
         returned: Default::default(),
         recoveries: Default::default(),
+        purges: Default::default(),
         state_lost: Default::default(),
         ended: Default::default(),
     })

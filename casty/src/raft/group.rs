@@ -276,6 +276,19 @@ impl Group {
         async move { self.engine.compact().await }.boxed()
     }
 
+    /// Removes the entries up to `through` from the log, as soon as this replica has applied them and has a snapshot of them.
+    pub(crate) async fn purge(&self, through: u64) -> Result<(), RaftError> {
+        loop {
+            match self.status() {
+                status if status.purged >= Some(through) => return Ok(()),
+                status if status.snapshot_index >= Some(through) => self.engine.purge_now(through).await?,
+                status if status.applied >= Some(through) => self.engine.compact().await?,
+                _ => self.failure().map_or(Ok(()), Err)?,
+            }
+            tokio::time::sleep(self.settings.heartbeat).await;
+        }
+    }
+
     /// Returns the progress of the group on this node.
     pub fn status(&self) -> GroupStatus {
         self.engine.status()

@@ -14,7 +14,7 @@ use crate::codec::{DecodeError, EncodeError};
 /// A snapshot of the state, and the events after it.
 #[derive(Debug)]
 pub(crate) struct History {
-    layout: &'static Layout,
+    pub(super) layout: &'static Layout,
     snapshot_every: u32,
     /// The number of events after which the next snapshot is due.
     next_snapshot_at: usize,

@@ -42,6 +42,12 @@ pub(crate) enum RecordError {
         /// The limit in bytes.
         max: usize,
     },
+    /// The record is of a kind that the cluster cannot store yet.
+    #[error(
+        "cannot delete an entity before the cluster has risen to the level of casty 0.1.1; upgrade all nodes, and see \
+         `NodeConfig::level_after` and `level_max`"
+    )]
+    BelowLevel,
     /// A value cannot be encoded.
     #[error(transparent)]
     Encode(#[from] EncodeError),
@@ -105,6 +111,14 @@ impl RecordedState {
             None => Kind::Fields(captured),
         };
         Ok(Self { kind, loaded })
+    }
+
+    /// Returns the layout of the state.
+    pub(crate) fn layout(&self) -> &'static Layout {
+        match &self.kind {
+            Kind::Fields(captured) => captured.layout,
+            Kind::Events(history) => history.layout,
+        }
     }
 
     /// Returns the last recorded state, and the events after it. Without a state, the entity has the values from `new`.

@@ -8,7 +8,7 @@ use bytes::Bytes;
 use parking_lot::RwLock;
 
 use super::state::update_in_place;
-use super::{Change, Flushed, FrozenRows, RowBatch, RowReader, StagedRows, StateStore};
+use super::{Change, Flushed, FrozenRows, KeyScan, RowBatch, RowReader, StagedRows, StateStore};
 use crate::base::{CollectTree, StableMap, stable_hash};
 
 /// The number of maps in a table. A map that grows moves all of its rows at once. With a million rows in one map, the lock would
@@ -90,6 +90,13 @@ impl StateStore for MemoryState {
             update_in_place(value, change);
         } else if update_in_place(&mut new, change) {
             part.insert(key.into(), new);
+        }
+        Ok(())
+    }
+
+    fn scan(&self, scan: &mut KeyScan) -> io::Result<()> {
+        for part in 0..PARTS {
+            self.table.read().parts[part].iter().for_each(|(key, value)| scan.offer(key, value));
         }
         Ok(())
     }

@@ -11,6 +11,7 @@ mod memory_log;
 mod memory_state;
 mod private;
 mod rows;
+mod scan;
 mod snapshot;
 mod state;
 mod stores;
@@ -37,6 +38,7 @@ pub use self::{
     memory_log::MemoryLog,
     memory_state::MemoryState,
     rows::{RowBatch, RowBatchBuilder},
+    scan::KeyScan,
     snapshot::{SnapshotStore, StoredSnapshot},
     state::{Change, FrozenRows, RowReader, StagedRows, StateStore},
     stores::{MemoryStores, Stores},

@@ -5,7 +5,7 @@ use std::io;
 
 use bytes::Bytes;
 
-use super::{Flushed, RowBatch};
+use super::{Flushed, KeyScan, RowBatch};
 
 /// One change of a table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,6 +35,12 @@ pub trait StateStore: Send + Sync + 'static {
     fn update(&self, key: &[u8], change: &mut dyn FnMut(&mut Vec<u8>) -> bool) -> io::Result<()> {
         let mut value = self.get(key)?.map_or_else(Vec::new, Vec::from);
         if change(&mut value) { self.write(&[Change::Put(key, &value)]) } else { Ok(()) }
+    }
+
+    /// Offers `scan` at least the rows that it covers. A row that changes meanwhile may be offered as it was before or after. This may
+    /// take milliseconds, and delays writes only briefly. The default fails.
+    fn scan(&self, _scan: &mut KeyScan) -> io::Result<()> {
+        Err(io::Error::new(io::ErrorKind::Unsupported, "this store cannot list its rows"))
     }
 
     /// Returns the current rows, while the table continues to change. The time that this takes does not depend on the number of

@@ -191,6 +191,30 @@ fn an_update_changes_a_row_wherever_it_is_and_no_frozen_copy(table: &TestTable) 
     );
 }
 
+fn scans_find_each_wanted_key_once_wherever_its_row_is(table: &TestTable) {
+    // The first rows are more than one scan of a file reads.
+    table.put(250..262, &vec![0; 1 << 20]);
+    table.put(262..520, &[1]);
+    drop(table.freeze());
+    table.put(270..280, &[0]);
+    table.put(257..259, &[1]);
+    table.state.write(&[Change::Delete(&300u32.to_be_bytes())]).unwrap();
+    let wanted = (257..259).chain(262..270).chain(280..300).chain(301..512u32);
+    let wanted: Vec<_> = wanted.map(|key| key.to_be_bytes().to_vec()).collect();
+    for (keys_max, bytes_max) in [(1, 100), (7, 100), (1_000, 40), (1_000, 1), (1_000, 10_000)] {
+        let (mut found, mut next) = (Vec::new(), Some(Vec::new()));
+        while let Some(from) = next {
+            let mut scan = super::KeyScan::new(vec![0, 0, 1], from, |_, value| value[0] == 1, keys_max, bytes_max);
+            table.state.scan(&mut scan).unwrap();
+            let keys;
+            (keys, next) = scan.finish();
+            assert!(keys.len() <= keys_max.min(bytes_max / 4).max(1));
+            found.extend(keys);
+        }
+        assert_eq!(found, wanted, "{keys_max} keys, {bytes_max} bytes");
+    }
+}
+
 fn a_row_has_the_last_written_value(table: &TestTable) {
     let state = &table.state;
     for _ in 0..2 {
@@ -300,7 +324,7 @@ macro_rules! tables {
     ($make:expr) => {
         suite!($make => a_row_has_the_last_written_value a_frozen_table_does_not_change
             adopted_rows_replace_all_others_at_once dropped_staged_rows_change_nothing
-            an_update_changes_a_row_wherever_it_is_and_no_frozen_copy);
+            an_update_changes_a_row_wherever_it_is_and_no_frozen_copy scans_find_each_wanted_key_once_wherever_its_row_is);
     };
 }
 

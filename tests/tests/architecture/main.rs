@@ -26,7 +26,7 @@ const RANKS: &[&[&str]] = &[
 ];
 
 /// The crate's front: it re-exports, and nobody inside imports from it.
-const FRONT: &[&str] = &["lib", "prelude", "__private", "admin", "cluster", "compat", "guide", "machine"];
+const FRONT: &[&str] = &["lib", "prelude", "__private", "admin", "cluster", "compat", "durable", "guide", "machine"];
 
 /// The test kit's actors are written as users write theirs.
 const AS_USERS_DO: &[(&str, &str)] = &[("testkit", "prelude")];

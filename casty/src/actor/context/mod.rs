@@ -1,6 +1,7 @@
 //! The context that a handler gets.
 
 mod children;
+mod deleting;
 mod emitting;
 mod extras;
 mod later;
@@ -12,6 +13,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::SystemTime;
 
+pub(super) use self::deleting::Existence;
 use self::extras::Extras;
 pub use self::undo::Undo;
 pub use self::watching::WatchError;
@@ -46,6 +48,7 @@ struct Entity<A: Actor> {
     stop: bool,
     /// Whether the current handler has to be undone.
     undo: bool,
+    existence: Existence,
     /// The events that the current handler has emitted.
     emitted: Emitted,
 }
@@ -57,7 +60,8 @@ impl<A: Actor> Ctx<A> {
 
     /// Creates the context of the entity `id`. `myself` is a reference that reaches the entity from any node.
     pub(crate) fn for_entity(id: EntityId, myself: ActorRef<A>, system: ActorSystem) -> Self {
-        let entity = Entity { id, myself, system, stop: false, undo: false, emitted: Emitted::default() };
+        let (stop, undo, existence, emitted) = Default::default();
+        let entity = Entity { id, myself, system, stop, undo, existence, emitted };
         let home = Home::Entity(Box::new(entity));
         Self { home, sender: None, extras: None }
     }
@@ -182,7 +186,7 @@ impl<A: Actor> Ctx<A> {
         #[cfg(not(feature = "testkit"))]
         drop(old);
         if let Home::Entity(entity) = &mut self.home {
-            (entity.stop, entity.undo) = (false, false);
+            (entity.stop, entity.undo, entity.existence.is_deleted) = (false, false, false);
             entity.emitted.clear();
         }
     }

@@ -31,7 +31,7 @@ impl<A: Actor> Undo<A> {
     /// Runs after the handler has returned `Err`.
     pub fn run(self, actor: &mut A, ctx: &mut Ctx<A>) {
         if let Home::Entity(entity) = &mut ctx.home {
-            entity.undo = true;
+            (entity.undo, entity.existence.is_deleted) = (true, false);
         }
         let (Some(before), _inside) = (self.before, ctx.env().enter()) else { return };
         let restore = || Ok::<_, BoxError>((self.restore)(actor, before?.into())?);

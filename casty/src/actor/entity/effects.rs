@@ -7,7 +7,10 @@ use crate::actor::reply::SinkReply;
 use crate::actor::scope::Held;
 use crate::actor::{Access, Failure, Payload, Refusal};
 use crate::base::BoxError;
+use crate::codec::fields::DELETE;
 use crate::state::{Emitted, RecordError, RecordLimits};
+
+const DELETE_IN_READ: &str = "a handler that takes `&self` has called `ctx.delete()`; let it take `&mut self`";
 
 impl CellTask {
     /// Passes the effects of a handler that has ended to the region.
@@ -18,6 +21,9 @@ impl CellTask {
         ended: std::thread::Result<()>,
     ) -> Result<(), HandlerError> {
         let ((reply, has_value), is_undone) = (self.core.take_reply(), self.instance.take_undo());
+        if access == Access::Read && ended.is_ok() && self.is_deleted() {
+            return Err(HandlerError::Failed(Failure::from_text(DELETE_IN_READ.to_owned())));
+        }
         let reply = match (ended, reply) {
             (Err(panic), _) => return Err(HandlerError::Failed(Failure::from_panic(panic))),
             (Ok(()), Some(SinkReply::Value(reply))) => reply,
@@ -93,9 +99,27 @@ impl CellTask {
         Ok(())
     }
 
-    pub(super) fn next_write(&mut self, change: Option<Vec<u8>>) -> Write {
+    /// Returns the next record. If the entity has no state after it, the record is a delete, so that the table keeps no row.
+    pub(super) fn next_write(&mut self, mut change: Option<Vec<u8>>) -> Write {
+        let has_state = change.as_ref().map_or(self.has_state, |change| change != DELETE);
+        if has_state != self.has_state {
+            self.set_has_state(has_state);
+        }
+        if !has_state && !self.recorded.layout().fields.is_empty() && self.host.may_delete() {
+            change = Some(DELETE.into());
+        }
         self.version += 1;
         Write { version: self.version, change }
+    }
+
+    pub(super) fn set_has_state(&mut self, has_state: bool) {
+        self.has_state = has_state;
+        self.instance.existence().into_iter().for_each(|existence| existence.has_state = has_state);
+    }
+
+    /// Returns whether the last handler or hook has deleted the entity.
+    pub(super) fn is_deleted(&mut self) -> bool {
+        self.instance.existence().is_some_and(|existence| existence.is_deleted)
     }
 
     /// Passes the effects of a handler or a hook to the region.
@@ -114,6 +138,13 @@ impl CellTask {
         let limits = self.limits(reply);
         // A large reply can exceed the limit even if the state has not changed.
         limits.check(0)?;
+        if self.is_deleted() {
+            if !self.host.may_delete() {
+                return Err(RecordError::BelowLevel);
+            }
+            self.core.progress.delete();
+            return Ok(Some(DELETE.into()));
+        }
         let Self { core, recorded, instance, .. } = self;
         let change = core.deep.watch(|| recorded.next_record(events, |saver| instance.save(saver), limits))?;
         Ok(change.or_else(|| shows.then(|| recorded.first_record(limits))?))
@@ -163,6 +194,7 @@ impl From<RecordError> for HandlerError {
             RecordError::Encode(error) if error.is_too_deep() || error.is_unsupported => {
                 Self::Refused(Refusal::reason_to_encode(Payload::State, &error))
             }
+            RecordError::BelowLevel => Self::Refused(why.to_string()),
             RecordError::RuleBroken(why) => Self::Failed(Failure::from_text(why)),
             other => Self::Broken(other.into()),
         }

@@ -38,6 +38,9 @@ impl CellTask {
         } else {
             false
         };
+        if self.is_deleted() {
+            return Err("on_start has called `ctx.delete()`; delete the entity in a handler".into());
+        }
         if has_hook || stores {
             self.record_hook(Cause::Start, self.scope.take(), stores)
                 .map_err(|why| format!("on_start failed: {why}"))?;
@@ -87,7 +90,7 @@ impl CellTask {
 
     /// Runs `on_stop`. Returns whether the actor has one, or its panic.
     async fn run_on_stop(&mut self) -> Result<bool, String> {
-        let Some(stopped) = self.instance.on_stop() else { return Ok(false) };
+        let Some(stopped) = self.has_begun.then(|| self.instance.on_stop()).flatten() else { return Ok(false) };
         self.core.may_block.begin(None).await;
         self.scope.begin(self.version, self.sends, self.scope.next_hook(), None);
         let ran = AssertUnwindSafe(scope::enter(self.scope.clone(), stopped)).catch_unwind().await;

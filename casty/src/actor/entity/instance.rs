@@ -9,6 +9,7 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 
 use super::{Cause, Cell, Keep};
+use crate::actor::context::Existence;
 use crate::actor::life::handle;
 use crate::actor::mailbox::Received;
 use crate::actor::{Access, ActorRef, ActorSystem, ByteTarget, Ctx, Failure, FromId, Registered, Routed};
@@ -44,6 +45,8 @@ pub(super) trait AnyInstance: Send {
     fn poll_timers(&mut self, cx: &mut Context<'_>) -> Poll<()>;
     /// Returns the next message with its handler. Timers that are due and fetched messages take turns.
     fn next(&mut self, with_timers: bool) -> Option<Next<'_>>;
+    /// Returns the entities that wait for the next fetched message, if there is one.
+    fn peek(&self) -> Option<Callers>;
     /// Closes the mailbox. Returns the requests that will not be handled.
     fn take_remaining(&mut self) -> Vec<RequestId>;
 
@@ -65,6 +68,8 @@ pub(super) trait AnyInstance: Send {
     fn emitted(&mut self) -> Option<&mut Emitted>;
     /// Returns whether the last handler has to be undone.
     fn take_undo(&mut self) -> bool;
+    /// Returns what the context knows about the entity's state.
+    fn existence(&mut self) -> Option<&mut Existence>;
     /// Returns whether a timer or a future of the actor is running.
     fn is_busy(&mut self) -> bool;
     /// Returns whether the actor has asked to be stopped.
@@ -117,6 +122,10 @@ impl<A: Registered + FromId, K: Keep<A>> AnyInstance for Instance<A, K> {
         Some(Next { cause, callers, access, message, handler: handle(&mut self.actor, msg, &mut self.ctx).boxed() })
     }
 
+    fn peek(&self) -> Option<Callers> {
+        self.batch.last().map(|item| item.callers.clone())
+    }
+
     fn take_remaining(&mut self) -> Vec<RequestId> {
         let left = self.cell.mailbox.take_remaining(&mut self.batch);
         left.iter().map(|item| item.request).collect()
@@ -161,6 +170,10 @@ impl<A: Registered + FromId, K: Keep<A>> AnyInstance for Instance<A, K> {
 
     fn take_undo(&mut self) -> bool {
         self.ctx.take_undo()
+    }
+
+    fn existence(&mut self) -> Option<&mut Existence> {
+        self.ctx.existence()
     }
 
     fn is_busy(&mut self) -> bool {

@@ -92,6 +92,11 @@ pub(crate) trait Host: Send + Sync + 'static {
         false
     }
 
+    /// Returns whether a record may delete its entity.
+    fn may_delete(&self) -> bool {
+        false
+    }
+
     /// Measures a handler that has ended.
     fn measure(&self, _message: &'static str, _outcome: HandlerOutcome, _took: HandlerTime) {}
 
@@ -141,7 +146,7 @@ impl Cause {
 
 /// The part of a record that the cell knows.
 pub(crate) struct Write {
-    /// The version of the entity after the record.
+    /// The version of the entity after the record. In a cell it only grows, also through a delete.
     pub(crate) version: u64,
     /// The changed persistent fields or the emitted events, encoded.
     pub(crate) change: Option<Vec<u8>>,

@@ -52,7 +52,10 @@ pub(super) struct CellTask {
     pub(super) recorded: RecordedState,
     /// Whether only events may change the state.
     pub(super) has_events: bool,
-    /// The entities that wait for the first `on_start`.
+    /// Whether the entity has state after the last record.
+    pub(super) has_state: bool,
+    is_singleton: bool,
+    /// The entities that wait for the next `on_start`.
     pub(super) callers: Callers,
     /// The request whose handler is running.
     current: Option<RequestId>,
@@ -62,7 +65,7 @@ pub(super) struct CellTask {
     ticks: u32,
     /// The version and the sends after the last of them.
     last_tick: (u64, u64),
-    /// Whether the instance has begun to run. Otherwise it has nothing to stop.
+    /// Whether the instance has begun to run. Otherwise it has nothing to stop. After a delete, it begins with the next message.
     pub(super) has_begun: bool,
     /// Whether no handler has run since the entity was woken.
     was_idle: bool,
@@ -87,13 +90,13 @@ impl CellTask {
         layout: Option<&'static Layout>,
         create: CreateInstance<'_>,
     ) -> Result<(), BoxError> {
-        let (_inside, is_singleton) = (core.env.clone().enter(), parts.is_singleton);
+        let _inside = core.env.clone().enter();
         // `new` and `Deserialize` are the user's code.
         let task = std::panic::catch_unwind(AssertUnwindSafe(|| Self::new(parts, core, actor, layout, create)));
         let task = task.map_err(|panic| format!("the actor panicked: {}", Failure::from_panic(panic).reason))??;
         let (core, host) = (task.core.clone(), task.host.clone());
         let (may_block, threads) = (core.may_block.clone(), core.env.handler_threads());
-        let run = WithStack::new(task.run(is_singleton), core).boxed();
+        let run = WithStack::new(task.run(), core).boxed();
         // This future fits into the padding of tokio's task, so a box would only take memory.
         tokio::spawn(CellFuture::new(run, may_block, host, threads));
         Ok(())
@@ -106,13 +109,13 @@ impl CellTask {
         layout: Option<&'static Layout>,
         create: CreateInstance<'_>,
     ) -> Result<Self, BoxError> {
-        let CellParts { id, version, state, events, first_hook, callers, host, route, system, .. } = parts;
+        let CellParts { id, version, state, events, is_singleton, first_hook, callers, host, route, system } = parts;
         let mut instance = create(&id, route, system)?;
         let is_current_version = match &state {
             Some(state) => core.deep.watch(|| instance.restore(state, &events))?,
             None => false,
         };
-        let layout = layout.unwrap_or(&Layout::NONE);
+        let (layout, has_state) = (layout.unwrap_or(&Layout::NONE), state.is_some());
         let recorded = RecordedState::new(layout, (state, events), is_current_version, |saver| instance.save(saver))?;
         let scope = Arc::new(CellScope::new(id.clone(), first_hook, core.progress.clone()));
         let (has_events, sends, current, has_begun) = (layout.events.is_some(), 0, None, false);
@@ -127,6 +130,8 @@ impl CellTask {
             sends,
             recorded,
             has_events,
+            has_state,
+            is_singleton,
             callers,
             current,
             taken: 0,
@@ -138,6 +143,7 @@ impl CellTask {
             handled: 0,
             finish_at: None,
         };
+        task.set_has_state(has_state);
         task.watch_state();
         Ok(task)
     }
@@ -146,13 +152,13 @@ impl CellTask {
     ///
     /// Every idle entity has this future, so all work is in boxes that exist only while it is done.
     #[expect(clippy::manual_async_fn, reason = "an `async fn` keeps its arguments twice")]
-    fn run(mut self, is_singleton: bool) -> impl Future<Output = ()> {
+    fn run(mut self) -> impl Future<Output = ()> {
         async move {
             let progress = self.core.progress.clone();
             let ended = tokio::select! {
                 biased;
                 () = progress.stopped() => Ok(Ok(End::Stopped)),
-                ended = AssertUnwindSafe(self.handle_messages(is_singleton)).catch_unwind() => ended,
+                ended = AssertUnwindSafe(self.handle_messages()).catch_unwind() => ended,
             };
             Box::pin(self.end(ended)).await;
         }
@@ -170,10 +176,16 @@ impl CellTask {
         }
     }
 
-    async fn handle_messages(&mut self, is_singleton: bool) -> Result<End, BoxError> {
+    /// Begins to run the instance.
+    async fn begin(&mut self) -> Result<(), BoxError> {
         self.has_begun = true;
-        Box::pin(self.run_on_start(is_singleton)).await?;
+        self.run_on_start(self.is_singleton).await?;
         self.core.may_block.end();
+        Ok(())
+    }
+
+    async fn handle_messages(&mut self) -> Result<End, BoxError> {
+        Box::pin(self.begin()).await?;
         loop {
             match poll_fn(|cx| self.poll_next(cx)).await {
                 Received::Batch => {
@@ -228,6 +240,12 @@ impl CellTask {
 
     /// Runs the next handler and passes its effects to the region. Returns false if no message is left.
     async fn handle_next(&mut self) -> Result<bool, BoxError> {
+        if !self.has_begun
+            && let Some(callers) = self.instance.peek()
+        {
+            self.callers = callers;
+            Box::pin(self.begin()).await?;
+        }
         if self.ticks > 0 && self.core.progress.has_come_to(self.last_tick.0, self.last_tick.1) {
             self.ticks = 0;
         }
@@ -276,7 +294,9 @@ impl CellTask {
         };
         self.host.measure(message, outcome, took);
         self.current.take_if(|_| !matches!(recorded, Err(HandlerError::Broken(_))));
+        let is_deleted = self.is_deleted();
         match recorded {
+            Ok(()) if is_deleted => Box::pin(self.forget()).await?,
             // `Ctx::stop` does not end an entity. A new instance continues with the last record and the next message.
             Ok(()) if std::mem::take(&mut self.must_restart) || self.instance.stop_requested() => {
                 Box::pin(self.restart()).await?
@@ -313,6 +333,16 @@ impl CellTask {
         self.instance.restart(&self.id, state.as_ref(), records)?;
         self.watch_state();
         self.run_on_start(false).await
+    }
+
+    /// Replaces a deleted actor by a new one. Its `on_start` may store state, so it waits for the next message, except in a singleton.
+    async fn forget(&mut self) -> Result<(), BoxError> {
+        self.has_begun = false;
+        self.instance.restart(&self.id, None, &[])?;
+        let layout = self.recorded.layout();
+        self.recorded = RecordedState::new(layout, (None, Vec::new()), false, |saver| self.instance.save(saver))?;
+        self.watch_state();
+        if self.is_singleton { self.begin().await } else { Ok(()) }
     }
 
     /// Ends the cell after an error. Refuses all requests that still wait.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::task::{Context, Poll, Waker};
 
 use parking_lot::Mutex;
@@ -19,6 +19,8 @@ pub struct Progress {
     released: AtomicU64,
     finishing: AtomicBool,
     stopped: AtomicBool,
+    /// How often the entity was deleted.
+    deletes: AtomicU32,
     stopping: Notify,
     waiting: Mutex<Vec<Waker>>,
     /// The numbers of deliveries, counted from 1.
@@ -38,6 +40,7 @@ impl Progress {
             released: AtomicU64::new(0),
             finishing: AtomicBool::new(false),
             stopped: AtomicBool::new(false),
+            deletes: AtomicU32::new(0),
             stopping: Notify::new(),
             waiting: Mutex::default(),
             cancelled: Mutex::default(),
@@ -97,6 +100,11 @@ impl Progress {
         self.stopped.store(true, Ordering::Release);
         self.stopping.notify_one();
         self.wake();
+    }
+
+    /// Notes that the entity was deleted, which ends its subscriptions.
+    pub(super) fn delete(&self) {
+        self.deletes.fetch_add(1, Ordering::AcqRel);
     }
 
     /// Waits until the cell is stopped.
@@ -213,8 +221,12 @@ impl Scope for CellScope {
 
     fn lifetime_of(&self, actor: &'static str, id: &ActorId) -> Option<Lifetime> {
         let myself = ActorId::scoped(actor, Some(self.id.as_str()), self.first_hook.session.entity_type.into());
-        let progress = Arc::downgrade(&self.progress);
-        let has_ended = move || progress.upgrade().is_none_or(|progress| progress.stopped.load(Ordering::Acquire));
+        let (progress, deletes) = (Arc::downgrade(&self.progress), self.progress.deletes.load(Ordering::Acquire));
+        let has_ended = move || {
+            progress
+                .upgrade()
+                .is_none_or(|it| it.stopped.load(Ordering::Acquire) || it.deletes.load(Ordering::Acquire) != deletes)
+        };
         (*id == myself).then(|| Arc::new(has_ended) as Lifetime)
     }
 }

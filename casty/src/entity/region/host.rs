@@ -117,6 +117,10 @@ impl Host for CellHost {
         self.log.is_some() && self.region.level.load(Ordering::Relaxed) >= Level::PATCHES
     }
 
+    fn may_delete(&self) -> bool {
+        self.region.level.load(Ordering::Relaxed) >= Level::DELETES
+    }
+
     fn measure(&self, message: &'static str, outcome: HandlerOutcome, took: HandlerTime) {
         self.meters.handled(message, outcome, took);
     }

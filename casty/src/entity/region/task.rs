@@ -9,6 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use tokio::sync::oneshot;
+use tokio::task::spawn_blocking;
 use tokio::time::{Instant, MissedTickBehavior, sleep};
 
 use super::expiry::Expiry;
@@ -19,10 +20,10 @@ use super::search::LeaderSearch;
 use super::unsent::Unsent;
 use super::{Condition, Events, Region, RegionParts, Signal};
 use crate::base::{NodeKey, ReusableTimeout, label, line, spawn_boxed};
-use crate::entity::Router;
 use crate::entity::external::SaveError;
-use crate::entity::protocol::{Announcement, Leading, RouterMessage, append};
+use crate::entity::protocol::{Announcement, Leading, Outcome, RouterMessage, append};
 use crate::entity::table::{BatchOutcome, encode_expire};
+use crate::entity::{Router, scan};
 use crate::net::wire::Kind;
 use crate::raft::{LeaderId, Leadership, ProposeError, Proposed, Refusal};
 
@@ -276,6 +277,14 @@ impl Task {
             self.region.input_after(self.epoch, async move {
                 let saved = AssertUnwindSafe(location.store.save(&location.key, revision, row)).catch_unwind().await;
                 Input::Saved(cell, saved.unwrap_or_else(|_| Err(SaveError::Unknown(location.panicked()))))
+            });
+        }
+        for (id, query) in self.ready.scans.drain(..) {
+            let (parts, has_threads) = (self.parts.clone(), self.parts.system.env().handler_threads().is_some());
+            let answer = move || scan::answer(&parts.state, &parts.entity_types, id.session.entity_type, &query);
+            self.region.input_after(self.epoch, async move {
+                let outcome = if has_threads { spawn_blocking(answer).await } else { Ok(answer()) };
+                Input::Scanned(id, outcome.unwrap_or(Outcome::Failed))
             });
         }
         if let Some(leader) = self.ready.confirm.take() {

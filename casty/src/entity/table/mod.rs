@@ -5,6 +5,7 @@
 
 mod dedup;
 mod external;
+mod ids;
 mod record;
 mod replay;
 mod row;
@@ -14,6 +15,7 @@ mod writer;
 
 pub(crate) use dedup::{Kept, Recorded, SessionTable};
 pub(crate) use external::ExternalRow;
+pub(crate) use ids::{IdPage, IdRange};
 #[cfg(feature = "sim")]
 pub(crate) use record::{Command, decode_command, is_known};
 pub(crate) use record::{Record, Reply, encode_batch_header, encode_expire};

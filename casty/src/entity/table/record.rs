@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::base::{NodeKey, RequestId, SessionId};
-use crate::codec::fields::has_patches;
+use crate::codec::fields::needs_level;
 use crate::codec::plain::{Cursor, put_bytes, put_number};
 use crate::codec::{DecodeError, EncodeError, at_once, decode, encode_into};
 
@@ -15,7 +15,7 @@ pub(crate) struct Record<'a> {
     pub(crate) entity_type: u32,
     /// The entity's id.
     pub(crate) entity: &'a str,
-    /// The version of the entity after this record. Each record raises it by one.
+    /// The version of the entity after this record. Each record raises it by one, and after a delete it is 0 again.
     pub(crate) version: u64,
     /// The request; `None` for a change by `on_start`.
     pub(crate) request: Option<RequestId>,
@@ -47,8 +47,8 @@ pub(crate) enum Command<'a> {
 
 const BATCH: u8 = 0;
 const EXPIRE: u8 = 1;
-/// From [level 1](crate::base::Level::PATCHES) on. It has its own kind, because an earlier release would skip the records with patches.
-const BATCH_WITH_PATCHES: u8 = 2;
+/// A batch with patches or deletes. It has its own kind, because an earlier release would skip these records.
+const BATCH_OF_LEVEL_1: u8 = 2;
 
 /// Appends the header of a batch. The records [follow](Record::add_to) it.
 pub(crate) fn encode_batch_header(out: &mut Vec<u8>) {
@@ -69,8 +69,8 @@ impl<'a> Record<'a> {
         batch.push(self.change.is_some().into());
         if let Some(change) = self.change {
             put_bytes(change, batch);
-            if has_patches(change) {
-                batch[0] = BATCH_WITH_PATCHES;
+            if needs_level(change) {
+                batch[0] = BATCH_OF_LEVEL_1;
             }
         }
         batch.push((self.reply == Reply::Failed).into());
@@ -105,7 +105,7 @@ pub(crate) fn encode_expire(origin: NodeKey) -> Result<Vec<u8>, EncodeError> {
 
 /// Returns whether this release knows the kind of an entry. An empty entry is damaged, not unknown.
 pub(crate) fn is_known(entry: &[u8]) -> bool {
-    matches!(entry.first(), None | Some(&(BATCH | EXPIRE | BATCH_WITH_PATCHES)))
+    matches!(entry.first(), None | Some(&(BATCH | EXPIRE | BATCH_OF_LEVEL_1)))
 }
 
 /// Decodes a log entry.
@@ -114,7 +114,7 @@ pub(crate) fn decode_command(bytes: &[u8]) -> Result<Command<'_>, DecodeError> {
     const SMALL: usize = 48;
     let malformed = |why| DecodeError::Malformed { of: "a log entry", bytes: bytes.len(), why };
     match bytes.split_first() {
-        Some((&(BATCH | BATCH_WITH_PATCHES), rest)) => {
+        Some((&(BATCH | BATCH_OF_LEVEL_1), rest)) => {
             let (mut rest, mut records) = (Cursor(rest), Vec::with_capacity(rest.len().div_ceil(SMALL).min(512)));
             while !rest.0.is_empty() {
                 let record = Record::read(&mut rest);
@@ -152,8 +152,16 @@ mod tests {
         assert_eq!(bytes, encode(&(BATCH, record, second)).unwrap());
         let patched = Record { change: Some(&[4]), ..record };
         patched.add_to(&mut bytes);
-        assert_eq!(bytes[0], BATCH_WITH_PATCHES, "earlier releases stop at this entry");
+        assert_eq!(bytes[0], BATCH_OF_LEVEL_1, "earlier releases stop at this entry");
         assert_eq!(decode_command(&bytes).unwrap(), Command::Batch(vec![record, second, patched]));
+    }
+
+    #[test]
+    fn earlier_releases_stop_at_a_batch_with_a_delete() {
+        let (change, reply) = (Some(crate::codec::fields::DELETE), Reply::Failed);
+        let mut bytes = vec![BATCH];
+        Record { entity_type: 1, entity: "a", version: 1, request: None, floor: 0, change, reply }.add_to(&mut bytes);
+        assert_eq!(bytes[0], BATCH_OF_LEVEL_1);
     }
 
     #[test]

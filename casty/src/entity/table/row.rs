@@ -110,6 +110,7 @@ impl Row {
                 self.state = Some(state.encode()?.into());
                 self.events.clear();
             }
+            ChangeBytes::Delete => (self.state, self.events) = Default::default(),
             ChangeBytes::Events(_) if self.state.is_none() => return Err(MergeError::NoSnapshot),
             ChangeBytes::Events(bytes) => self.events.push(Bytes::copy_from_slice(bytes)),
         }
@@ -135,6 +136,11 @@ impl Head {
             _ => StateLocation::None,
         };
         Self { version: number(row), state }
+    }
+
+    /// Fails unless `version` follows that of the row.
+    pub(super) fn check_next(self, version: u64) -> Result<(), MergeError> {
+        if self.version.checked_add(1) == Some(version) { Ok(()) } else { Err(MergeError::NotNext) }
     }
 
     /// Replaces the start of a main row. An inline state stays as it is.
@@ -188,6 +194,12 @@ pub(crate) fn describe_row<'a>(key: &'a [u8], row: &[u8]) -> Option<RowInfo<'a>>
     let (id, Head { version, state }) = (std::str::from_utf8(id).ok()?, Head::of(row));
     let bytes = if state == StateLocation::Inline { row.len() - STATE_AT } else { 0 };
     Some(RowInfo { entity_type, id, version: Some(version), bytes })
+}
+
+/// Returns whether this is the main row of an entity that has state.
+pub(super) fn has_state(key: &[u8], row: &[u8]) -> bool {
+    let is_main = key.get(size_of::<u32>()..).is_some_and(|id| !id.contains(&SUFFIX_SEPARATOR));
+    is_main && Head::of(row).state != StateLocation::None
 }
 
 /// A byte that no id contains, because ids are UTF-8. It separates an id from the suffix of a snapshot or event key,

@@ -1,5 +1,6 @@
 //! The table of a data group: the rows of entities, and the recorded answers.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
 
@@ -11,6 +12,7 @@ use super::row::{MergeError, Row, row_key};
 use super::writer::RowWriter;
 use super::{Recorded, SessionTable, snapshot};
 use crate::base::{BoxError, LaterEntry, label, line};
+use crate::codec::fields::DELETE;
 use crate::raft::{Machine, MachineSnapshot};
 #[cfg(any(test, feature = "sim-core"))]
 use crate::storage::RowBatch;
@@ -18,7 +20,7 @@ use crate::storage::{StagedRows, StateStore};
 
 /// The replicated state of one data group.
 pub(crate) struct GroupState {
-    pub(super) rows: Box<dyn StateStore>,
+    pub(super) rows: Arc<dyn StateStore>,
     pub(super) sessions: SessionTable,
     /// The index of the last command that was applied.
     pub(super) applied: u64,
@@ -34,7 +36,7 @@ pub(crate) struct Applied {
 impl GroupState {
     /// Creates an empty table that stores its rows in `rows`.
     pub(crate) fn new(rows: Box<dyn StateStore>) -> Self {
-        Self { rows, sessions: SessionTable::default(), applied: 0 }
+        Self { rows: rows.into(), sessions: SessionTable::default(), applied: 0 }
     }
 
     /// Returns the row of an entity, or `None` if the entity has never changed.
@@ -71,18 +73,23 @@ impl GroupState {
     }
 
     /// Applies the records that have the next version of their entity, an unanswered request, and a valid change.
-    /// Other records are refused, and change nothing.
+    /// Other records are refused, and change nothing. After a refused delete, so are all records of its entity: their versions begin
+    /// again, and could fit the state that has remained.
     fn apply_batch(&mut self, records: &[Record<'_>]) -> io::Result<Applied> {
         let mut applied = Applied::default();
-        let mut rows = RowWriter::new(&*self.rows);
+        let (mut rows, mut undeleted) = (RowWriter::new(&*self.rows), BTreeSet::new());
         for (position, record) in (0..).zip(records) {
-            let is_fresh = record.request.is_none_or(|id| self.sessions.admits(id));
+            let entity = (record.entity_type, record.entity);
+            let is_fresh = record.request.is_none_or(|id| self.sessions.admits(id)) && !undeleted.contains(&entity);
             match is_fresh.then(|| rows.apply(record)) {
                 Some(Ok(())) => record.request.into_iter().for_each(|id| {
                     self.sessions.record(id, record.floor, Recorded::from(record.reply));
                 }),
                 Some(Err(MergeError::Rows(error))) => return Err(error),
-                None | Some(Err(MergeError::NotNext)) => applied.rejected.push(position),
+                None | Some(Err(MergeError::NotNext)) => {
+                    undeleted.extend((record.change == Some(DELETE)).then_some(entity));
+                    applied.rejected.push(position);
+                }
                 Some(Err(error)) => {
                     tracing::error!(entity = %label(&record.entity), version = record.version, error = %line(&error), "cannot apply the change of a record; the record is skipped");
                     applied.rejected.push(position);
@@ -227,6 +234,16 @@ mod tests {
         assert_eq!(apply(&mut state, &[write(1, 2, b"z"), write(4, 3, b"z")]), [0, 1]);
         assert_eq!(state.row(7, "a").unwrap(), Some(Row { version: 2, state: stored(b"y"), events: Vec::new() }));
         assert_eq!(apply(&mut state, &[write(3, 4, b"w")]), []);
+    }
+
+    #[test]
+    fn the_records_after_a_refused_delete_do_not_reach_the_old_state() {
+        let mut state = state();
+        apply(&mut state, &[write(1, 0, b"old")]);
+        let repeated = Record { change: Some(DELETE), ..write(2, 0, b"") };
+        let other = Record { entity: "b", ..write(1, 3, b"x") };
+        assert_eq!(apply(&mut state, &[repeated, write(1, 1, b"new"), write(2, 2, b"newer"), other]), [0, 1, 2]);
+        assert_eq!(state.row(7, "a").unwrap().unwrap().state, stored(b"old"));
     }
 
     #[test]

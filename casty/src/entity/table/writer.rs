@@ -30,6 +30,9 @@ impl<'a> RowWriter<'a> {
         };
         let Self { rows, key, splices } = self;
         put_row_key(record.entity_type, record.entity, key);
+        if change == Some(ChangeBytes::Delete) {
+            return self.delete(record.version);
+        }
         let mut before = None;
         rows.update(key, &mut |row| {
             before.insert(change_main_row(row, record.version, change.as_ref(), &state, splices)).is_ok()
@@ -47,6 +50,16 @@ impl<'a> RowWriter<'a> {
             _ => {}
         }
         Ok(())
+    }
+
+    /// Deletes all rows of the entity.
+    fn delete(&self, version: u64) -> Result<(), MergeError> {
+        let before = Head::of(&self.rows.get(&self.key)?.unwrap_or_default());
+        before.check_next(version)?;
+        if before.version > 0 {
+            self.rows.write(&[Change::Delete(&self.key)])?;
+        }
+        Ok(self.delete_separate(before.state)?)
     }
 
     /// Deletes the snapshot and the event rows of the entity. It stops at the first missing event row, so a damaged count does no
@@ -74,9 +87,7 @@ fn change_main_row<'a>(
     splices: &mut Vec<Splice<'a>>,
 ) -> Result<StateLocation, MergeError> {
     let before = Head::of(row);
-    if before.version.checked_add(1) != Some(version) {
-        return Err(MergeError::NotNext);
-    }
+    before.check_next(version)?;
     let state = match (change, before.state) {
         (None, state) => state,
         (Some(ChangeBytes::Edits(edits)), StateLocation::Inline) => {
@@ -94,6 +105,7 @@ fn change_main_row<'a>(
             StateLocation::Separate { events: events + 1 }
         }
         (Some(ChangeBytes::Events(_)), _) => return Err(MergeError::NoSnapshot),
+        (Some(ChangeBytes::Delete), _) => StateLocation::None,
     };
     Head { version, state }.write(row);
     Ok(before.state)
@@ -172,6 +184,19 @@ mod tests {
         apply(&rows, &[&ChangeBytes::Whole(state(b"third"))]).unwrap();
         assert_eq!(read(&rows), (bytes(&state(b"third")), Vec::new()));
         assert_eq!(row_count(&rows), 1, "only the row of the entity is left");
+    }
+
+    #[test]
+    fn a_delete_removes_all_rows_and_the_entity_begins_again() {
+        let (rows, one) = (MemoryState::new(), event(1));
+        for first in [ChangeBytes::Whole(state(b"x")), ChangeBytes::Delete] {
+            apply(&rows, &[&first, &ChangeBytes::Delete]).unwrap();
+            assert_eq!(row_count(&rows), 0);
+        }
+        apply(&rows, &[&ChangeBytes::Snapshot(state(b"x")), &ChangeBytes::Events(&one), &ChangeBytes::Delete]).unwrap();
+        assert_eq!(row_count(&rows), 0);
+        apply(&rows, &[&ChangeBytes::Whole(state(b"y"))]).unwrap();
+        assert_eq!(Row::read(&rows, &key()).unwrap().unwrap().version, 1);
     }
 
     #[test]

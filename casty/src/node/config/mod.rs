@@ -10,6 +10,8 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use tokio::time::Instant;
+
 use super::Durability;
 use super::level::Levels;
 use crate::actor::Provided;
@@ -59,8 +61,8 @@ pub struct NodeConfig {
     pub(super) compression: Compression,
     pub(super) seed: Option<u64>,
     pub(super) nonces_from_seed: bool,
-    /// In simulations: the time of day at the start.
-    pub(super) clock: Option<SystemTime>,
+    /// In simulations: the time of day at an instant of tokio's clock.
+    pub(super) clock: Option<(SystemTime, Instant)>,
     pub(super) incarnation: Option<u64>,
     pub(super) net: Arc<dyn Net>,
     pub(super) data_dir: Option<PathBuf>,
@@ -322,10 +324,10 @@ impl NodeConfig {
     }
 
     /// Draws the challenges of the handshake from `rng_seed` too, so that a run can be replayed. Anyone who knows the
-    /// seed can predict them. The node uses no folder of the machine, and its time of day begins at `now`.
+    /// seed can predict them. The node uses no folder of the machine, and `now` is the time of day on the current runtime.
     #[cfg(feature = "sim-core")]
     pub(crate) fn replayable(mut self, now: SystemTime) -> Self {
-        (self.nonces_from_seed, self.data_dir, self.clock) = (true, None, Some(now));
+        (self.nonces_from_seed, self.data_dir, self.clock) = (true, None, Some((now, Instant::now())));
         self
     }
 

@@ -8,6 +8,7 @@ use openraft::async_runtime::WatchReceiver;
 use tokio::sync::watch;
 
 use super::Engine;
+use crate::raft::RaftError;
 use crate::storage::LogStore;
 
 /// The largest size of the entries that stay before a snapshot, in bytes.
@@ -36,6 +37,11 @@ impl Engine {
         }
     }
 
+    /// Asks the library to purge the log up to an entry that its snapshot includes.
+    pub(in crate::raft) async fn purge_now(&self, through: u64) -> Result<(), RaftError> {
+        self.unless_stopped(self.core.raft.trigger().purge_log(through)).await
+    }
+
     /// Purges the log up to an entry, as soon as the library knows the snapshot.
     async fn purge(&self, through: u64, snapshot: u64) {
         let mut metrics = self.core.raft.data_metrics();
@@ -45,7 +51,7 @@ impl Engine {
             }
         }
         // This fails only if the group has stopped.
-        drop(self.core.raft.trigger().purge_log(through).await);
+        drop(self.purge_now(through).await);
     }
 }
 

@@ -24,7 +24,7 @@ thread_local! {
 /// The persistent fields as of the last record, each encoded.
 #[derive(Debug)]
 pub(crate) struct Captured {
-    layout: &'static Layout,
+    pub(super) layout: &'static Layout,
     fields: Vec<Field>,
     /// Whether the next record must hold all fields, because nothing is stored yet or the stored state has another
     /// layout.

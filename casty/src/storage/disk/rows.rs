@@ -7,7 +7,7 @@ use redb::{AccessGuard, Range, ReadOnlyTable, ReadTransaction, ReadableTable, St
 
 use super::checksum::Place;
 use crate::base::GroupId;
-use crate::storage::{RowBatch, RowBatchBuilder};
+use crate::storage::{KeyScan, RowBatch, RowBatchBuilder};
 
 /// The rows of all groups and their checksums, by group, generation and key.
 pub(super) const ROWS: TableDefinition<'_, RowKey, RowValue> = TableDefinition::new("rows");
@@ -23,6 +23,9 @@ pub(super) const ALL: RangeInclusive<GroupId> = GroupId(0)..=GroupId(u16::MAX);
 
 /// The size in bytes of the rows that one transaction removes. It is limited so that other work does not wait long.
 pub(super) const SWEEP_BYTES: usize = 512 << 10;
+
+/// The size in bytes of the rows after which a scan ends, even if it has found no key.
+const SCAN_BYTES: usize = 4 << 20;
 
 pub(super) type RowsTable<'a> = Table<'a, RowKey, RowValue>;
 pub(super) type RowsView = ReadOnlyTable<RowKey, RowValue>;
@@ -129,6 +132,32 @@ pub(super) fn each(
         let (key, row) = row?;
         let (_, _, key) = key.value();
         show(key, value(of, key, row.value())?);
+    }
+    Ok(())
+}
+
+/// Offers `scan` the rows of a generation that it covers, except for those that have changed since.
+pub(super) fn scan(
+    read: &ReadTransaction,
+    of: Generation,
+    scan: &mut KeyScan,
+    has_changed: &dyn Fn(&[u8]) -> bool,
+) -> Result<(), redb::Error> {
+    let mut bytes = 0;
+    for row in read.open_table(ROWS)?.range(of.key(scan.start())..of.end())? {
+        let (key, row) = row?;
+        let ((_, _, key), row) = (key.value(), row.value());
+        if !scan.covers(key) {
+            break;
+        }
+        if bytes >= SCAN_BYTES {
+            scan.end_before(key);
+            break;
+        }
+        bytes += key.len() + row.1.len();
+        if !has_changed(key) {
+            scan.offer(key, value(of, key, row)?);
+        }
     }
     Ok(())
 }

@@ -1,8 +1,9 @@
 //! The table of one group on the disk.
 
+use std::cell::RefCell;
 #[cfg(any(test, feature = "sim-core"))]
 use std::collections::BTreeMap;
-use std::collections::VecDeque;
+use std::collections::{HashSet, VecDeque};
 use std::io;
 use std::sync::{Arc, Weak};
 
@@ -14,7 +15,7 @@ use super::work::Work;
 use super::writer::Writer;
 use crate::base::StableMap;
 use crate::storage::state::update_in_place;
-use crate::storage::{Change, Flushed, FrozenRows, RowBatch, StagedRows, StateStore};
+use crate::storage::{Change, Flushed, FrozenRows, KeyScan, RowBatch, StagedRows, StateStore};
 
 /// Rows that were put (`Some`) or deleted.
 pub(super) type Changes = StableMap<Box<[u8]>, Option<Box<[u8]>>>;
@@ -126,6 +127,26 @@ impl StateStore for DiskState {
             self.table.write().change(key, Some(value.into()));
         }
         Ok(())
+    }
+
+    fn scan(&self, scan: &mut KeyScan) -> io::Result<()> {
+        self.writer.check()?;
+        // Changes leave the memory only after the file has them, so the file is read last.
+        let (table, mut changed) = (self.table.read(), HashSet::<Box<[u8]>>::new());
+        let mut offer = |changes: &Changes| {
+            for (key, value) in changes {
+                if scan.covers(key) && changed.insert(key.clone()) {
+                    value.iter().for_each(|value| scan.offer(key, value));
+                }
+            }
+        };
+        offer(&table.changes);
+        let layers: Vec<_> = table.layers.iter().rev().map(|layer| layer.changes.clone()).collect();
+        let generation = table.generation;
+        drop(table);
+        layers.iter().for_each(|changes| offer(changes));
+        let scan = RefCell::new(scan);
+        self.writer.read(|read| rows::scan(read, generation, &mut scan.borrow_mut(), &|key| changed.contains(key)))
     }
 
     fn freeze(&self) -> io::Result<FrozenRows> {

@@ -133,8 +133,10 @@ pub(super) fn entries() -> Vec<Vec<u8>> {
     let long = whole_values(&fields(&old));
     let patch = encode_edits([Edit { name: "limit", value: &new, stored: Some(&old) }].into_iter());
     let patched = [(4, &long), (5, &patch)].map(|(version, change)| Record { version, change: Some(change), ..second });
+    let delete = change(&ChangeBytes::Delete);
+    let deleted = [Record { version: 6, change: Some(&delete), ..second }];
     let batches = [&[first, second, third][..], &[fourth, fifth], &[sixth], &[]];
-    batches.into_iter().map(batch).chain([expire(NodeKey(300)), batch(&patched)]).collect()
+    batches.into_iter().map(batch).chain([expire(NodeKey(300)), batch(&patched), batch(&deleted)]).collect()
 }
 
 pub(super) fn snapshots() -> Vec<Vec<u8>> {

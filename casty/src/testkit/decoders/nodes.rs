@@ -6,6 +6,9 @@ use super::whole::{check_body, check_round_trip, encoded};
 use crate::actor::Access;
 use crate::actor::remote::Address;
 use crate::base::{Caller, GroupId, Level, NodeKey, RequestId, SessionId, SmallBytes};
+use crate::codec::decode;
+use crate::entity::scan::{Found, Query, Wanted};
+use crate::entity::table::{IdPage, IdRange};
 use crate::entity::{
     Announcement, Call, Declaration, Leading, Outcome, RegionMessage, Request, RouterMessage, TypeNeeds,
     decode_to_region, decode_to_router, encode_to_router,
@@ -37,6 +40,16 @@ pub fn to_region(bytes: &[u8]) -> bool {
 pub fn to_router(bytes: &[u8]) -> bool {
     let decode = |bytes: &[u8]| decode_to_router(&Bytes::copy_from_slice(bytes)).ok();
     check_body(bytes, decode, |(group, messages)| router_frame(*group, messages))
+}
+
+/// Decodes the body of a scan.
+pub fn scan(bytes: &[u8]) -> bool {
+    check_body(bytes, |bytes| decode::<Query>(bytes).ok(), encoded)
+}
+
+/// Decodes the reply to a scan.
+pub fn scanned(bytes: &[u8]) -> bool {
+    check_body(bytes, |bytes| decode::<Found>(bytes).ok(), encoded)
 }
 
 /// Decodes a control message, which nodes exchange about the cluster itself.
@@ -112,6 +125,18 @@ pub(super) fn messages() -> Vec<Vec<u8>> {
     vec![router_frame(GroupId(7), &messages), router_frame(GroupId(7), &[]), router_frame(GroupId(7), &blocked)]
 }
 
+pub(super) fn queries() -> Vec<Vec<u8>> {
+    let range = IdRange { prefix: "a".to_owned(), from: b"al\0".to_vec(), limit: 300 };
+    [Wanted::Exists("alice".to_owned()), Wanted::Ids(range)].map(|wanted| encoded(&Query { shards: 7, wanted })).into()
+}
+
+pub(super) fn findings() -> Vec<Vec<u8>> {
+    let page = IdPage { ids: vec!["alice".to_owned()], next: Some(b"bob".to_vec()) };
+    let all =
+        [Found::Exists(true), Found::Ids(page), Found::InDatabase("db".to_owned()), Found::Failed("why".to_owned())];
+    all.iter().map(encoded).collect()
+}
+
 pub(super) fn controls() -> Vec<Vec<u8>> {
     let (node, group, epoch) = (NodeKey(1 << 40), GroupId(3), 2);
     let replica = ReplicaReport { open: true, last: Some((5, 300)), voters: vec![[node].into()] };
@@ -169,7 +194,12 @@ pub(super) fn controls() -> Vec<Vec<u8>> {
     ];
     let proposals = commands.map(|command| ControlMessage::Propose { id: 1, command });
     let answers = verdicts.map(|verdict| ControlMessage::Decided { id: 1, verdict });
-    controls.iter().chain(&proposals).chain(&answers).map(encoded).collect()
+    let purges = [
+        ControlMessage::Purge { id: 4, through: [(group, 300)].into() },
+        ControlMessage::Purged { id: 4, purged: Ok([(group, 300)].into()) },
+        ControlMessage::Purged { id: 4, purged: Err("why".to_owned()) },
+    ];
+    controls.iter().chain(&proposals).chain(&answers).chain(&purges).map(encoded).collect()
 }
 
 pub(super) fn machine_messages() -> Vec<Vec<u8>> {

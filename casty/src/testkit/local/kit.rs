@@ -60,7 +60,7 @@ impl TestKit {
     /// follows the clock of tokio, so a test can pause and advance it.
     pub fn new(system: impl Into<String>) -> Self {
         let system = ActorSystem::new(system);
-        system.env().set_clock(SystemTime::now());
+        system.env().set_clock((SystemTime::now(), tokio::time::Instant::now()));
         Self::with(system)
     }
 

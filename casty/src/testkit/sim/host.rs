@@ -39,6 +39,8 @@ pub(super) struct Setup {
     pub(super) seed: u64,
     /// Whether nodes have disks.
     pub(super) durable: bool,
+    /// Whether the first node runs an earlier release until a fault restarts it. Then the cluster switches to the new level.
+    pub(super) upgrades: bool,
 }
 
 /// A machine. It runs at most one node at a time.
@@ -253,14 +255,13 @@ impl Host {
         }
         // The time of the machine's clock. Adding the count makes the number unique on this machine.
         let incarnation = (now + self.clock_ahead).as_micros() as u64 + self.incarnations;
-        // The first node runs an earlier release until a fault restarts it. Then the cluster switches to the new level.
-        let earlier = self.incarnations == 1 && self.number == 0;
+        let earlier = self.setup.upgrades && self.incarnations == 1 && self.number == 0;
         let config = self.setup.config.clone().level_newest(u16::from(!earlier)).level_after(UPGRADE);
         let config = {
             let _inside = runtime.enter();
-            self.setup.configure.iter().fold(config, |config, change| change(self.number, config))
+            let config = self.setup.configure.iter().fold(config, |config, change| change(self.number, config));
+            config.node_id(name).incarnation(incarnation).replayable(start_of_run() + now + self.clock_ahead)
         };
-        let config = config.node_id(name).incarnation(incarnation).replayable(start_of_run() + now + self.clock_ahead);
         self.incarnation = Some(self.start(runtime, config, disk));
         Ok(())
     }
@@ -293,13 +294,12 @@ impl Host {
         self.crash(false, false);
         self.incarnations += 1;
         let config = self.setup.config.clone().expected_size(1).seeds::<String>([]);
-        let mut config = config
-            .node_id(format!("neighbour-{}", self.number))
-            .incarnation(self.incarnations)
-            .replayable(start_of_run());
+        let mut config = config.node_id(format!("neighbour-{}", self.number)).incarnation(self.incarnations);
         config.founds_at_once = true;
-        let runtime = runtime(self.process_seed()).ok();
-        self.neighbour = runtime.map(|runtime| self.start(runtime, config, Disk::Memory(Arc::default())));
+        self.neighbour = runtime(self.process_seed()).ok().map(|runtime| {
+            let config = runtime.block_on(async { config.replayable(start_of_run()) });
+            self.start(runtime, config, Disk::Memory(Arc::default()))
+        });
     }
 
     /// Kills the node of the other cluster.

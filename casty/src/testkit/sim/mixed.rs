@@ -43,6 +43,7 @@ impl Scenario {
     }
 
     fn mixed_of(&mut self, store: Option<String>) {
+        self.upgrades = self.seed() % 2 == 1;
         let (books, mut pace) = (Books::new(), Pace::default());
         if store.is_some() {
             pace.timeout_ms = STORE_TIMEOUT_MS;

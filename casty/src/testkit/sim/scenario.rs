@@ -20,6 +20,8 @@ pub struct Scenario {
     pub(super) clients: Vec<Box<dyn Fn(Client) -> Task + Send>>,
     pub(super) always: Vec<Box<dyn Invariant>>,
     pub(super) finally: Vec<Check>,
+    /// Whether the cluster begins at level 0.
+    pub(super) upgrades: bool,
 }
 
 /// Changes the configuration of the node with this number.
@@ -37,8 +39,8 @@ pub(super) type Verdict = Arc<OnceLock<Result<(), Violation>>>;
 impl Scenario {
     /// Creates a scenario without clients. It checks the invariants that hold for every cluster.
     pub(super) fn new(seed: u64) -> Self {
-        let (stores, configure, setups, clients, finally) = Default::default();
-        Self { seed, stores, configure, setups, clients, always: invariants::of_every_cluster(), finally }
+        let (stores, configure, setups, clients, finally, upgrades) = Default::default();
+        Self { seed, stores, configure, setups, clients, always: invariants::of_every_cluster(), finally, upgrades }
     }
 
     /// Returns the seed of the run. Use it for random choices in the scenario.

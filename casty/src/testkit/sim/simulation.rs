@@ -102,8 +102,8 @@ impl Simulation {
                 config = config.zone(format!("zone-{}", number % sim.zones));
             }
             let (client, network, durable) = (client.clone(), network.clone(), sim.durable);
-            let (configure, setups) = (scenario.configure.clone(), scenario.setups.len());
-            Host::new(number, Setup { config, configure, setups, client, network, seed, durable })
+            let (configure, setups, upgrades) = (scenario.configure.clone(), scenario.setups.len(), scenario.upgrades);
+            Host::new(number, Setup { config, configure, setups, client, network, seed, durable, upgrades })
         };
         let mut hosts: Vec<_> = (0..all).map(host).collect();
         if sim.faults.kinds.contains(&FaultKind::ClockDifference) {

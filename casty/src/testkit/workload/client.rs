@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::asking::{AskParams, Outcome};
 use super::books::Books;
@@ -53,13 +53,14 @@ impl<S: Surroundings> Client<'_, S> {
     }
 
     async fn register(&mut self, id: &str) {
-        let (params, value) = (self.next_ask(), self.surroundings.random(1..VALUES));
+        let (params, value) = (self.next_ask(), self.surroundings.random(0..VALUES));
         let AskParams { ask, time } = params;
         let (register, history) = (self.objects.registers.entity(id), self.books.inner.registers.of(id));
-        match self.surroundings.random(0..3) {
+        match self.surroundings.random(0..4) {
             0 => {
                 self.read_register(id).await;
             }
+            3 => self.look_for_register(id, params, value % 2 == 0).await,
             1 => {
                 let reply = async {
                     register.write(Write { ask, value }).timeout(time).await.map(|of| (of, RegisterOutput::Written))
@@ -74,6 +75,24 @@ impl<S: Surroundings> Client<'_, S> {
                 self.ask(params, &history, RegisterInput::CompareAndSet { expected, new: value }, reply).await;
             }
         }
+    }
+
+    /// Asks whether a register exists. The answer says as much as a compare-and-set from 0 to 0.
+    async fn look_for_register(&mut self, id: &str, params: AskParams, lists: bool) {
+        let (registers, history) = (&self.objects.registers, self.books.inner.registers.of(id));
+        let exists = async {
+            match lists {
+                true => Ok(registers.ids(id).next().await.transpose()?.is_some_and(|first| first.as_str() == id)),
+                false => registers.exists(id).await,
+            }
+        };
+        let reply = async {
+            match timeout(params.time, exists).await {
+                Ok(Ok(exists)) => Ok((params.ask, RegisterOutput::Swapped(!exists))),
+                _ => Err(AskError::<()>::Unavailable { reason: "the scan has failed".to_owned() }),
+            }
+        };
+        self.ask(params, &history, RegisterInput::CompareAndSet { expected: 0, new: 0 }, reply).await;
     }
 
     async fn counter(&mut self, id: &str) {

@@ -2,6 +2,7 @@
 
 mod ahead;
 mod disks;
+mod erasure;
 mod failing;
 mod first_release;
 mod identity;

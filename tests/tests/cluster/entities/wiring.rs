@@ -7,7 +7,6 @@ use casty::prelude::*;
 use casty::testkit::TestKit;
 use casty_tests::bank::{Account, Deposit};
 use casty_tests::cluster::{Cluster, DEADLINE, eventually};
-use futures_util::StreamExt;
 
 static WAITS_FOR_LATE: AtomicBool = AtomicBool::new(false);
 

@@ -6,8 +6,9 @@ use tokio::time::Instant;
 
 use super::sends::{HeldSends, Sends};
 use super::{Accepted, Started, Starting};
-use crate::actor::entity::{CellHandle, Delivery, Undelivered};
+use crate::actor::entity::{CellHandle, Delivery, Undelivered, Write};
 use crate::actor::scope::Held;
+use crate::codec::fields::DELETE;
 use crate::entity::meters::EntityMeters;
 use crate::entity::open_sends::OpenSends;
 use crate::entity::settings::EntityTypeSettings;
@@ -27,6 +28,8 @@ pub(super) struct Cell {
     incomplete: usize,
     /// The number of the batch that holds the latest record; 0 if there is none.
     last_batch: u64,
+    /// The cell's version at its last delete. The table counts from there.
+    deleted_at: u64,
     /// When the cell last got or handled a message.
     last_used: Instant,
 }
@@ -35,7 +38,7 @@ impl Cell {
     pub(super) fn new(starting: &Starting, Started { handle, meters, settings }: Started, now: Instant) -> Self {
         meters.started();
         let (sends, has_on_stop) = (Sends::of(starting.entity_type, &starting.id), starting.run.has_on_stop());
-        let (delivered, unhandled, incomplete, last_batch) = Default::default();
+        let (delivered, unhandled, incomplete, last_batch, deleted_at) = Default::default();
         Self {
             handle,
             meters,
@@ -46,6 +49,7 @@ impl Cell {
             unhandled,
             incomplete,
             last_batch,
+            deleted_at,
             last_used: now,
         }
     }
@@ -101,6 +105,15 @@ impl Cell {
     pub(super) fn expect(&mut self, sends: Vec<Held>, all: &Arc<OpenSends>) -> Option<HeldSends> {
         self.incomplete += 1;
         self.sends.number(sends, all)
+    }
+
+    /// Returns the version that the table gives the cell's next record.
+    pub(super) fn version_in_table(&mut self, write: &Write) -> u64 {
+        let version = write.version - self.deleted_at;
+        if write.change.as_deref() == Some(DELETE) {
+            self.deleted_at = write.version;
+        }
+        version
     }
 
     pub(super) fn recorded_in(&mut self, batch: u64) {

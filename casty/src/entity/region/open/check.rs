@@ -1,15 +1,17 @@
 //! The invariants of the core, which tests and simulations check after each turn.
 
 use super::cells::{Cells, Phase};
+use super::scans::Scans;
 use super::sessions::Sessions;
 use super::{Completion, Place};
 
 /// Panics unless each open request is in exactly one place, and each entity fits its phase. Returns how many requests are given up.
-pub(super) fn check(sessions: &Sessions, cells: &Cells, completions: Vec<&Completion>) -> usize {
+pub(super) fn check(sessions: &Sessions, cells: &Cells, scans: &Scans, completions: Vec<&Completion>) -> usize {
     let queued = cells.iter().flat_map(|(_, entity)| entity.waiting()).map(|accepted| (accepted.id(), Place::Queue));
     let completing = completions.iter().filter_map(|it| Some((it.request()?, Place::Completion)));
     let mut found: Vec<_> =
         sessions.waiting().map(|id| (id, Place::Admission)).chain(queued).chain(completing).collect();
+    found.extend(scans.requests().map(|id| (id, Place::Scans)));
     // The requests of an expired session stay where they are.
     found.retain(|(id, _)| sessions.floor(id.session).is_some());
     let (in_cells, mut open): (Vec<_>, Vec<_>) =

@@ -1,7 +1,7 @@
 //! The core of a region: its state in one epoch, without I/O and without a clock.
 //!
-//! A message takes one way: [`sessions`] → [`cells`] → handler → [`log`] or [`external`] → [`reads`], if needed → `complete`. The parts
-//! return values and never call each other. Only this file moves requests between them.
+//! A message takes one way: [`sessions`] → [`cells`] → handler → [`log`] or [`external`] → [`reads`], if needed → `complete`. A scan
+//! goes through [`scans`] instead of a cell. The parts return values and never call each other. Only this file moves requests between them.
 
 mod cell;
 mod cells;
@@ -12,6 +12,7 @@ mod intake;
 mod log;
 mod reads;
 mod reasons;
+mod scans;
 mod sends;
 mod sessions;
 #[cfg(test)]
@@ -28,19 +29,21 @@ use self::external::{External, Step};
 pub(super) use self::log::Batch;
 use self::log::Log;
 use self::reads::Reads;
+use self::scans::Scans;
 pub(super) use self::sends::HeldSends;
 use self::sessions::{Admitted, Sessions};
 pub(crate) use self::types::Leaving;
-use self::types::{Accepted, Answer, Change, Completion, Location, Place};
+use self::types::{Accepted, Answer, Change, Completion, Location, NO_CELL, Place};
 pub(super) use self::types::{CellKey, Input, Loaded, Opening, Outbox, Ready, Save, Started, Starting, Surroundings};
 use super::replies::Charge;
 use super::search::LeaderSearch;
-use crate::actor::entity::{Cause, Handled, Reply, Report};
+use crate::actor::entity::{Cause, GIVEN_UP, Handled, Reply, Report};
 use crate::base::{BoxError, Caller, EntityId, NodeKey, label, line};
 use crate::codec::fields::version_of;
 use crate::codec::tag;
 use crate::entity::external::SaveError;
 use crate::entity::protocol::Outcome;
+use crate::entity::scan::is_scan;
 use crate::entity::shard::{group_of, shard_of, slot_of};
 use crate::entity::table::Row;
 use crate::entity::types::TypeStatus;
@@ -55,6 +58,7 @@ pub(super) struct OpenRegion {
     cells: Cells,
     log: Log,
     external: External,
+    scans: Scans,
     reads: Reads,
     /// The recent hand-overs because this node cannot run an entity.
     search: LeaderSearch,
@@ -76,8 +80,8 @@ enum NoCell {
 impl OpenRegion {
     pub(super) fn new(opening: Opening, search: LeaderSearch, node: Box<dyn Surroundings>) -> Self {
         let (sessions, cells) = (Sessions::new(&opening), Cells::new(opening.live.clone()));
-        let (log, external, reads, is_sharing) = Default::default();
-        Self { opening, node, sessions, cells, log, external, reads, search, leaving: None, held: None, is_sharing }
+        let (log, external, scans, reads, leaving, held, is_sharing) = Default::default();
+        Self { opening, node, sessions, cells, log, external, scans, reads, search, leaving, held, is_sharing }
     }
 
     pub(super) fn leader(&self) -> LeaderId {
@@ -131,6 +135,12 @@ impl OpenRegion {
             }
             Input::Saved(key, Ok(())) => self.external.saved(key).into_iter().for_each(|it| self.reads.push(it, 0, 0)),
             Input::Saved(key, Err(why)) => self.stop_unsaved(now, key, &why, ready),
+            Input::Scanned(id, outcome) => {
+                self.scans.end(id);
+                self.sessions.place(id, Place::Completion);
+                let answer = Some(Answer { id, outcome, sent_in: None });
+                self.reads.push(Completion { cell: NO_CELL, version: None, answer, sends: None }, 0, 0);
+            }
             Input::Confirmed(leads) => self.reads.ended(leads).into_iter().for_each(|it| self.complete(now, it, ready)),
             Input::PeerLost(peer) => self.sessions.peer_lost(peer),
             Input::Dropped(messages) => messages.iter().for_each(|message| self.sessions.dropped(message)),
@@ -148,6 +158,9 @@ impl OpenRegion {
     pub(super) fn end_turn(&mut self, now: Instant, ready: &mut Ready) {
         for accepted in self.sessions.admit(self.node.types(), &mut ready.answers) {
             self.run(now, accepted, ready);
+        }
+        while let Some(accepted) = self.scans.next() {
+            self.begin_scan(&accepted, ready);
         }
         for key in self.external.take_touched() {
             let Some(stored) = self.external.get(key) else { continue };
@@ -185,6 +198,12 @@ impl OpenRegion {
     /// Passes a request to the cell of its entity, or lets it wait for one.
     fn run(&mut self, now: Instant, mut accepted: Accepted, ready: &mut Ready) {
         let (id, entity) = (accepted.id(), &accepted.request.entity);
+        if is_scan(id.session) {
+            return match self.scans.queue(accepted) {
+                true => _ = self.sessions.place(id, Place::Scans),
+                false => self.sessions.finish(id, Outcome::Full, &mut ready.answers),
+            };
+        }
         let (entity_type, callers) = (id.session.entity_type, accepted.request.callers.as_deref().unwrap_or_default());
         let is_called = |it: &Caller| it.request.session.entity_type == entity_type && it.entity == *entity;
         let found = self.cells.find(entity_type, entity);
@@ -229,6 +248,19 @@ impl OpenRegion {
                 self.sessions.finish(id, reasons::undelivered(why, &accepted, &self.opening.node), &mut ready.answers)
             }
         }
+    }
+
+    /// Lists a scan for the task, unless its caller has given up, or its type has not reached this node yet.
+    fn begin_scan(&mut self, accepted: &Accepted, ready: &mut Ready) {
+        let id = accepted.id();
+        if self.sessions.place(id, Place::Scans) {
+            self.sessions.finish(id, Outcome::Unavailable(GIVEN_UP.to_owned()), &mut ready.answers);
+        } else if matches!(self.node.status(id.session.entity_type), TypeStatus::Undeclared) {
+            self.sessions.resend(id, &mut ready.answers);
+        } else {
+            return ready.scans.push((id, accepted.request.body.to_vec()));
+        }
+        self.scans.end(id);
     }
 
     /// Runs requests that have waited.
@@ -427,7 +459,8 @@ impl OpenRegion {
         let change = write.as_ref().map(|it| Change {
             entity_type,
             entity,
-            version: it.version,
+            // A database keeps the row of a deleted entity, with its replies and its version.
+            version: if is_external { it.version } else { cell.version_in_table(it) },
             floor,
             change: it.change.as_deref(),
         });
@@ -524,7 +557,7 @@ impl OpenRegion {
     pub(super) fn check(&self, proposed: Option<&Batch>) -> usize {
         let completions =
             self.log.completions(proposed).chain(self.external.completions()).chain(self.reads.completions());
-        check::check(&self.sessions, &self.cells, completions.collect())
+        check::check(&self.sessions, &self.cells, &self.scans, completions.collect())
     }
 }
 

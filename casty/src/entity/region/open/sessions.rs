@@ -194,7 +194,7 @@ impl Sessions {
                 intake.answered(id.sequence);
                 self.behind.get_mut(&id.session.origin)?.retain(|accepted| accepted.id() != id);
             }
-            Place::Queue | Place::Completion => {}
+            Place::Queue | Place::Scans | Place::Completion => {}
         }
         None
     }

@@ -303,6 +303,23 @@ fn a_read_waits_for_the_writes_that_it_saw_and_then_for_a_read_index_that_succee
 }
 
 #[test]
+fn four_scans_run_at_a_time_without_a_cell_and_their_answers_wait_for_a_read_index() {
+    let (mut test, session) = (Test::new(Kind::Plain), SessionId { shard: crate::entity::SLOTS, ..SESSION });
+    let request = |sequence| {
+        let (entity, access, body) = ("".into(), Access::Read, Vec::new().into());
+        Call::Request(Request { sequence, floor: 0, entity, tag: 1, access, body, callers: None })
+    };
+    let open = Call::Open { leader: LEADER, epoch: 1, first: 0, fresh: 0 };
+    for what in [open].into_iter().chain((0..5).map(request)) {
+        test.input(Input::Frame(ROUTER, RegionMessage { group: GROUP, session, counter: 1, what }));
+    }
+    assert_eq!((test.ready.scans.len(), test.ready.loads.len()), (4, 0));
+    assert_eq!(test.input(Input::Scanned(test.ready.scans[2].0, Outcome::Value(Vec::new().into()))), NOTHING);
+    assert_eq!((test.ready.scans.len(), test.confirm(false)), (5, Vec::new()));
+    assert_eq!(test.confirm(true), ["2"]);
+}
+
+#[test]
 fn a_read_never_shares_a_read_index_that_already_runs() {
     let mut test = Test::running(Kind::Plain);
     test.request();

@@ -25,6 +25,9 @@ use crate::storage::EntityKey;
 /// The key of an entity from its load to the end of its cell. It is unique until the region closes.
 pub(crate) type CellKey = u64;
 
+/// The key in the completion of a scan. No entity has it.
+pub(super) const NO_CELL: CellKey = 0;
+
 /// Messages to routers, by node.
 pub(crate) type Outbox = StableMap<NodeKey, Vec<RouterMessage>>;
 
@@ -74,6 +77,7 @@ pub(crate) enum Input {
     Loaded(Box<Starting>, Loaded),
     Committed(Batch),
     Saved(CellKey, Result<(), SaveError>),
+    Scanned(RequestId, Outcome),
     /// Whether the read index has confirmed that this node leads.
     Confirmed(bool),
     /// The link to a peer broke.
@@ -108,6 +112,8 @@ pub(crate) struct Ready {
     #[expect(clippy::vec_box, reason = "each returns in an `Input`, which stays small")]
     pub(crate) loads: Vec<Box<Starting>>,
     pub(crate) saves: Vec<Save>,
+    /// Each with its encoded query.
+    pub(crate) scans: Vec<(RequestId, Vec<u8>)>,
     /// The sends that may leave, each with the cell that waits for that.
     pub(crate) sends: Vec<(HeldSends, Option<Arc<dyn CellHandle>>)>,
     pub(crate) proposal: Option<Batch>,
@@ -189,6 +195,8 @@ pub(super) enum Place {
     Admission,
     /// It waits in the queue of its entity.
     Queue,
+    /// It is a scan that runs, or waits for others.
+    Scans,
     /// A cell has it, as its delivery with this number.
     Cell(CellKey, u64),
     /// Its [`Completion`] waits for a commit, a save or a read index.

@@ -1,4 +1,4 @@
-//! A register: a single value that can be read, written, and compared and set.
+//! A register: a single value that can be read, written, and compared and set. It is deleted whenever its value is 0.
 
 use crate::prelude::*;
 
@@ -37,17 +37,19 @@ impl Register {
     }
 
     #[handler]
-    fn write(&mut self, msg: Write) -> u64 {
-        self.value = msg.value;
+    fn write(&mut self, msg: Write, ctx: &mut Ctx<Self>) -> u64 {
+        self.set(msg.value, ctx);
         msg.ask
     }
 
     #[handler]
-    fn compare_and_set(&mut self, msg: CompareAndSet) -> (u64, bool) {
+    fn compare_and_set(&mut self, msg: CompareAndSet, ctx: &mut Ctx<Self>) -> (u64, bool) {
         let same = self.value == msg.expected;
-        if same {
-            self.value = msg.new;
-        }
+        self.set(if same { msg.new } else { self.value }, ctx);
         (msg.ask, same)
+    }
+
+    fn set(&mut self, value: u64, ctx: &mut Ctx<Self>) {
+        if value == 0 { ctx.delete() } else { self.value = value }
     }
 }

@@ -1,14 +1,14 @@
-//! Questions to the client's node, and their answers.
+//! Questions to another process, and their answers.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
-use crate::base::StableMap;
+use super::StableMap;
 
 /// The questions of one kind that wait for an answer.
-pub(super) struct Questions<A> {
+pub(crate) struct Questions<A> {
     waiting: Mutex<StableMap<u64, oneshot::Sender<A>>>,
     next: AtomicU64,
 }
@@ -21,7 +21,7 @@ impl<A> Default for Questions<A> {
 
 impl<A> Questions<A> {
     /// Sends a question with a new id, and waits for its answer. `None` if it was not sent.
-    pub(super) async fn ask(&self, send: impl FnOnce(u64) -> bool) -> Option<A> {
+    pub(crate) async fn ask(&self, send: impl FnOnce(u64) -> bool) -> Option<A> {
         let id = self.next.fetch_add(1, Ordering::Relaxed);
         let (sender, answer) = oneshot::channel();
         self.waiting.lock().insert(id, sender);
@@ -30,7 +30,7 @@ impl<A> Questions<A> {
     }
 
     /// Passes an answer to its question.
-    pub(super) fn answered(&self, id: u64, answer: A) {
+    pub(crate) fn answered(&self, id: u64, answer: A) {
         if let Some(caller) = self.waiting.lock().remove(&id) {
             // The caller may have stopped waiting.
             let _ = caller.send(answer);

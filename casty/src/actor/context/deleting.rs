@@ -1,0 +1,40 @@
+//! Deletes an entity, and tells whether it exists.
+
+use super::{Ctx, Home};
+use crate::actor::Actor;
+
+/// What an entity's context and its cell tell each other.
+#[derive(Clone, Copy, Default)]
+pub(in crate::actor) struct Existence {
+    /// Whether the entity has state after its last record.
+    pub(in crate::actor) has_state: bool,
+    /// Whether the current handler has called [`Ctx::delete`].
+    pub(in crate::actor) is_deleted: bool,
+}
+
+impl<A: Actor> Ctx<A> {
+    /// Deletes the entity when the current handler has ended. After the reply, it is like an entity that was never called.
+    ///
+    /// The reply and the sends of the handler leave as usual. Its timers, futures and subscriptions end, and `on_stop` does not run.
+    /// The next message meets an actor from `new`, and `on_start` runs before it. [The guide](crate::guide::entities#deleting-and-listing)
+    /// says where bytes remain.
+    ///
+    /// A `&self` handler or `on_start` that calls this fails as if it had panicked. While a cluster is upgraded from casty 0.1.0, the
+    /// handler is undone, and its caller gets [`Unavailable`](crate::AskError::Unavailable). An actor that is no entity
+    /// [stops](Self::stop).
+    pub fn delete(&mut self) {
+        match self.existence() {
+            Some(existence) => existence.is_deleted = true,
+            None => self.stop(),
+        }
+    }
+
+    /// Returns whether the entity had stored state when the current handler began. It is always true in an actor that is no entity.
+    pub fn exists(&self) -> bool {
+        if let Home::Entity(entity) = &self.home { entity.existence.has_state } else { true }
+    }
+
+    pub(in crate::actor) fn existence(&mut self) -> Option<&mut Existence> {
+        if let Home::Entity(entity) = &mut self.home { Some(&mut entity.existence) } else { None }
+    }
+}

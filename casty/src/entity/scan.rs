@@ -1,0 +1,65 @@
+//! Scans: requests that ask a group which entities exist. They travel like reads, so routers and gateways have no case for them.
+//!
+//! A scan has the session of a shard that no type has. So a node of 0.1.0 refuses it, and it does not wait for calls to entities.
+
+use serde::{Deserialize, Serialize};
+
+use super::protocol::Outcome;
+use super::table::{IdPage, IdRange, SharedState};
+use super::{EntityTypes, SLOTS};
+use crate::base::{BoxError, GroupId, SessionId, label, line};
+use crate::codec::{decode, encode};
+
+/// The body of a scan.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Query {
+    /// The number of shards from which the caller has computed the group.
+    pub(crate) shards: u32,
+    pub(crate) wanted: Wanted,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Wanted {
+    Exists(String),
+    Ids(IdRange),
+}
+
+/// The reply to a scan.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Found {
+    Exists(bool),
+    Ids(IdPage),
+    /// The store with this name has the entities.
+    InDatabase(String),
+    /// The scan has failed for this reason.
+    Failed(String),
+}
+
+/// Returns the shard in the session of scans of a group.
+pub(super) fn shard_for(group: GroupId) -> u32 {
+    SLOTS + u32::from(group.0)
+}
+
+pub(super) fn is_scan(session: SessionId) -> bool {
+    session.shard >= SLOTS
+}
+
+/// Answers an encoded [`Query`] from the committed rows. This may take milliseconds.
+pub(super) fn answer(table: &SharedState, types: &EntityTypes, entity_type: u32, query: &[u8]) -> Outcome {
+    let found = find(table, types, entity_type, query).unwrap_or_else(|error| Found::Failed(line(&error).to_string()));
+    encode(&found).map_or(Outcome::Failed, |found| Outcome::Value(found.into()))
+}
+
+fn find(table: &SharedState, types: &EntityTypes, entity_type: u32, query: &[u8]) -> Result<Found, BoxError> {
+    let Query { shards, wanted } = decode(query)?;
+    let declared = types.name(entity_type).and_then(|name| types.named(&name)).ok_or("the entity type is unknown")?;
+    // A client may have found the type in an earlier cluster of the same nodes.
+    if declared.shards != shards {
+        return Err(format!("`{}` now has {} shards; look it up again", label(&declared.name), declared.shards).into());
+    }
+    Ok(match (declared.store, wanted) {
+        (Some(store), _) => Found::InDatabase(store),
+        (None, Wanted::Exists(id)) => Found::Exists(table.exists(entity_type, &id)?),
+        (None, Wanted::Ids(range)) => Found::Ids(table.ids(entity_type, &range)?),
+    })
+}
