@@ -39,7 +39,7 @@ enum Unit {
 const WRITES: Load = Load { call: Call::Write, callers: 256, entities: 4_096, nodes: 3 };
 const WRITE: Row = Row {
     name: "instructions of a write, 256 callers",
-    known: Some(40_000.0),
+    known: Some(38_800.0),
     unit: Unit::Instructions,
     load: WRITES,
     calls: 8_000,
@@ -50,7 +50,7 @@ const ROWS: [Row; 8] = [
     WRITE,
     Row {
         name: "instructions of a write, 4,096 callers",
-        known: Some(26_000.0),
+        known: Some(25_400.0),
         load: Load { callers: 4_096, ..WRITES },
         calls: 16_000,
         slowed: 200,
@@ -58,7 +58,7 @@ const ROWS: [Row; 8] = [
     },
     Row {
         name: "instructions of a write, one hot entity",
-        known: Some(25_000.0),
+        known: Some(24_200.0),
         load: Load { entities: 1, ..WRITES },
         ..WRITE
     },
@@ -72,13 +72,13 @@ const ROWS: [Row; 8] = [
     },
     Row {
         name: "instructions of a read, 256 callers",
-        known: Some(27_000.0),
+        known: Some(25_200.0),
         load: Load { call: Call::Read, ..WRITES },
         ..WRITE
     },
     Row {
         name: "instructions of one changed element of 64 KB",
-        known: Some(1_200_000.0),
+        known: Some(900_000.0),
         load: Load { call: Call::Element(64 << 10), callers: 1, entities: 1, ..WRITES },
         calls: 60,
         slowed: 200,
@@ -86,7 +86,7 @@ const ROWS: [Row; 8] = [
     },
     Row {
         name: "allocations of a write, 256 callers",
-        known: Some(21.0),
+        known: Some(14.2),
         unit: Unit::Allocations,
         calls: 40_000,
         slowed: 3,
@@ -94,7 +94,7 @@ const ROWS: [Row; 8] = [
     },
     Row {
         name: "bytes of heap of a live entity",
-        known: Some(2_200.0),
+        known: Some(2_170.0),
         unit: Unit::Heap,
         load: Load { entities: 50_000, nodes: 1, ..WRITES },
         calls: 0,

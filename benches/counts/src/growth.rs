@@ -58,6 +58,28 @@ pub fn measure(step: usize) -> Result<(), BoxError> {
     })
 }
 
+/// Lists a million entities while callers write to them.
+pub fn listing() -> Result<(), BoxError> {
+    const ROUND: usize = 5_000;
+    on_one_thread(async move {
+        let cluster = Cluster::start(Load { call: Call::Write, callers: 256, entities: 1_000_000, nodes: 3 }).await?;
+        cluster.create().await?;
+        let (before, begun, lister) = (resident_bytes()?, Instant::now(), cluster.clone());
+        let listed = tokio::spawn(async move { lister.list().await.map(|ids| (ids, begun.elapsed())) });
+        let (mut writes, mut most) = (0, before);
+        while !listed.is_finished() {
+            cluster.run(ROUND).await?;
+            (writes, most) = (writes + ROUND, most.max(resident_bytes()?));
+        }
+        let (ids, took) = listed.await??;
+        println!(
+            "{ids} ids in {took:.1?}, beside {writes} writes; the process grew by {:.0} MB",
+            (most - before) / 1e6
+        );
+        Ok(())
+    })
+}
+
 async fn micros(work: impl Future<Output = Result<(), BoxError>>) -> Result<f64, BoxError> {
     let begun = Instant::now();
     work.await.map(|()| begun.elapsed().as_secs_f64() * 1e6)

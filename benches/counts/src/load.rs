@@ -122,6 +122,18 @@ impl Cluster {
         self.call(call, self.load.entities, |_, _, number| number).await
     }
 
+    /// Lists the counters, checks their order, and returns their number.
+    pub async fn list(&self) -> Result<usize, BoxError> {
+        let (mut ids, mut last, mut count) = (self.counters.ids(""), EntityId::from(""), 0);
+        while let Some(id) = ids.next().await.transpose()? {
+            if id.as_str() <= last.as_str() {
+                return Err(format!("{id} is listed after {last}").into());
+            }
+            (last, count) = (id, count + 1);
+        }
+        Ok(count)
+    }
+
     /// Makes this number of calls.
     pub async fn run(&self, calls: usize) -> Result<(), BoxError> {
         self.call(self.load.call, calls, |caller, turn, _| caller * 131 + turn * STRIDE).await

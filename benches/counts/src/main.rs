@@ -2,6 +2,7 @@
 //!
 //! - `cargo run --release` prints the counts, and fails if one has grown by a tenth. It needs valgrind, Linux and x86-64.
 //! - `cargo run --release -- growth` prints time and memory for more and more entities, and for larger and larger state.
+//! - `cargo run --release -- listing` lists a million entities while callers write to them.
 //!
 //! Each measurement has its own process, because the probes see the whole process.
 
@@ -19,8 +20,9 @@ fn main() -> Result<(), BoxError> {
     match args.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         [] => counts::check(),
         ["growth"] => growth::report(),
+        ["listing"] => growth::listing(),
         [counts::MEASURE, row] => counts::measure(row.parse()?),
         [growth::MEASURE, step] => growth::measure(step.parse()?),
-        _ => Err("give no argument for the counts, or `growth`".into()),
+        _ => Err("give no argument for the counts, `growth` or `listing`".into()),
     }
 }
