@@ -15,6 +15,7 @@ use crate::codec::tag;
 
 const LIVE: &str = "casty_entities_live";
 const STARTS: &str = "casty_entity_starts_total";
+const DELETES: &str = "casty_entity_deletes_total";
 const PASSIVATIONS: &str = "casty_entity_passivations_total";
 const QUEUED: &str = "casty_entity_queue_depth";
 const CALLS: &str = "casty_entity_calls_total";
@@ -29,6 +30,7 @@ pub(crate) struct EntityMeters {
     /// Entities in memory.
     live: Gauge,
     starts: Counter,
+    deletes: Counter,
     idle: Counter,
     /// Entities that ended because the node had too many.
     crowded: Counter,
@@ -64,6 +66,7 @@ impl EntityMeters {
             entity_type: entity_type.to_owned(),
             live: Gauge::new(LIVE, &labels),
             starts: Counter::new(STARTS, &labels),
+            deletes: Counter::new(DELETES, &labels),
             idle: passivations("idle"),
             crowded: passivations("full"),
             queued: Gauge::new(QUEUED, &labels),
@@ -75,6 +78,11 @@ impl EntityMeters {
     pub(super) fn started(&self) {
         self.starts.increment(1);
         self.live.increment(1.0);
+    }
+
+    /// Counts a handler that has deleted its entity.
+    pub(super) fn deleted(&self) {
+        self.deletes.increment(1);
     }
 
     /// Counts an entity that has left memory, with the messages that it has not handled.
@@ -229,6 +237,7 @@ impl RequestMeters {
 fn describe() {
     describe_gauge(LIVE, "Entities of this type in memory.");
     describe_counter(STARTS, "Entities of this type that were loaded.");
+    describe_counter(DELETES, "Handler runs that have deleted their entity.");
     describe_counter(PASSIVATIONS, "Entities of this type that had to leave memory, by reason.");
     describe_gauge(QUEUED, "Messages that wait for entities of this type, or are being handled.");
     describe_counter(CALLS, "Handler runs of entities, by outcome.");

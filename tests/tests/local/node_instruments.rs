@@ -50,7 +50,7 @@ impl Values {
     }
 }
 
-/// An entity that never answers.
+/// An entity that never answers `wait`.
 #[persistent]
 struct Silent;
 
@@ -63,6 +63,11 @@ impl Silent {
     #[message]
     async fn wait(&mut self) {
         std::future::pending().await
+    }
+
+    #[message]
+    fn vanish(&mut self, ctx: &mut Ctx<Self>) {
+        ctx.delete();
     }
 }
 
@@ -95,6 +100,8 @@ async fn report(snapshotter: Snapshotter) {
         let account = accounts.entity(format!("user-{}", number % 8));
         assert_eq!(account.deposit(Deposit { amount: 1 }).await, Ok(number / 8 + 1));
     }
+    let silents = first.entities::<Silent>("silent").start().await.unwrap();
+    silents.entity("gone").vanish().await.unwrap();
     let begun = Instant::now();
     let mut looks = interval(SNAPSHOT_PERIOD);
     while values.get("casty_ready") != Some(1.0)
@@ -115,6 +122,7 @@ async fn report(snapshotter: Snapshotter) {
         ("casty_clients", 0.0),
         ("casty_entities_live account", 8.0),
         ("casty_entity_starts_total account", 8.0),
+        ("casty_entity_deletes_total silent", 1.0),
         ("casty_entity_queue_depth account", 0.0),
         (&format!("casty_entity_calls_total account {deposit} answered"), 40.0),
         (&format!("casty_entity_handler_seconds account {deposit}"), 40.0),
@@ -133,7 +141,7 @@ async fn report(snapshotter: Snapshotter) {
     ] {
         assert!(values.is_positive(name), "{name}: {:?}", values.get(name));
     }
-    let silent = first.entities::<Silent>("silent").start().await.unwrap().entity("one");
+    let silent = silents.entity("one");
     while !values.is_positive("casty_requests_unknown_total silent") {
         assert!(begun.elapsed() < DEADLINE, "{:#?}", values.0);
         assert!(silent.wait().timeout(SNAPSHOT_PERIOD).await.is_err());

@@ -143,6 +143,7 @@ impl CellTask {
                 return Err(RecordError::BelowLevel);
             }
             self.core.progress.delete();
+            self.host.deleted();
             return Ok(Some(DELETE.into()));
         }
         let Self { core, recorded, instance, .. } = self;

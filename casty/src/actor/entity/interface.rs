@@ -97,6 +97,9 @@ pub(crate) trait Host: Send + Sync + 'static {
         false
     }
 
+    /// Counts a handler that has deleted the entity.
+    fn deleted(&self) {}
+
     /// Measures a handler that has ended.
     fn measure(&self, _message: &'static str, _outcome: HandlerOutcome, _took: HandlerTime) {}
 

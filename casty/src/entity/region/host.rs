@@ -121,6 +121,10 @@ impl Host for CellHost {
         self.region.level.load(Ordering::Relaxed) >= Level::DELETES
     }
 
+    fn deleted(&self) {
+        self.meters.deleted();
+    }
+
     fn measure(&self, message: &'static str, outcome: HandlerOutcome, took: HandlerTime) {
         self.meters.handled(message, outcome, took);
     }

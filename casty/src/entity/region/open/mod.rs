@@ -67,6 +67,8 @@ pub(super) struct OpenRegion {
     held: Option<Vec<Input>>,
     /// Whether several results have shared the last batch or read index.
     is_sharing: bool,
+    /// The number of writes that are answered and not committed.
+    early: usize,
 }
 
 /// Why an entity gets no cell.
@@ -80,8 +82,8 @@ enum NoCell {
 impl OpenRegion {
     pub(super) fn new(opening: Opening, search: LeaderSearch, node: Box<dyn Surroundings>) -> Self {
         let (sessions, cells) = (Sessions::new(&opening), Cells::new(opening.live.clone()));
-        let (log, external, scans, reads, leaving, held, is_sharing) = Default::default();
-        Self { opening, node, sessions, cells, log, external, scans, reads, search, leaving, held, is_sharing }
+        let (log, external, scans, reads, leaving, held, is_sharing, early) = Default::default();
+        Self { opening, node, sessions, cells, log, external, scans, reads, search, leaving, held, is_sharing, early }
     }
 
     pub(super) fn leader(&self) -> LeaderId {
@@ -100,6 +102,11 @@ impl OpenRegion {
     /// Returns whether all results are safe, and their answers and sends are released.
     pub(super) fn is_settled(&self) -> bool {
         self.log.is_committed() && self.reads.is_empty() && self.external.is_saved()
+    }
+
+    /// Returns the number of writes that are answered and not committed.
+    pub(super) fn early_answers(&self) -> usize {
+        self.early
     }
 
     /// Returns the origins whose answers the table or the rows of running entities keep.
@@ -478,6 +485,7 @@ impl OpenRegion {
             let outcome = Outcome::Unavailable(format!("cannot commit the change: {error}"));
             request.into_iter().for_each(|id| self.sessions.finish(id, outcome.clone(), &mut ready.answers));
         } else if let Some((id, outcome)) = early {
+            self.early += 1;
             self.sessions.answer(id, outcome, &mut ready.answers);
         }
     }
@@ -485,6 +493,7 @@ impl OpenRegion {
     /// Releases a result that is safe.
     fn complete(&mut self, now: Instant, completion: Completion, ready: &mut Ready) {
         let Completion { cell: key, version, answer, sends } = completion;
+        self.early -= usize::from(answer.as_ref().is_some_and(|answer| answer.sent_in.is_some()));
         answer.into_iter().for_each(|answer| self.sessions.complete(answer, &mut ready.answers));
         let Some(entity) = self.cells.get(key) else { return ready.sends.extend(sends.map(|sends| (sends, None))) };
         if let Some((cell, ..)) = entity.live() {

@@ -275,9 +275,9 @@ fn a_write_is_answered_and_sends_after_its_commit_and_later_ones_share_the_next_
 fn an_early_answer_is_sent_once_and_its_request_stays_open_until_the_commit() {
     let mut test = Test::running(Kind::Early);
     assert_eq!(test.handled(0, Some(1)), ["0"]);
-    assert_eq!((test.open_requests(), test.sent()), (1, vec![]));
+    assert_eq!((test.open_requests(), test.core.early_answers(), test.sent()), (1, 1, vec![]));
     assert_eq!(test.commit(), NOTHING);
-    assert_eq!((test.open_requests(), test.sent()), (0, vec![1]));
+    assert_eq!((test.open_requests(), test.core.early_answers(), test.sent()), (0, 0, vec![1]));
 }
 
 #[test]
