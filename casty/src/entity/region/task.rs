@@ -174,7 +174,7 @@ impl Task {
         if self.holds > 0 && !open.is_settled() {
             tracing::warn!(%group, "the leadership ended before the last changes were committed; early answers and the sends of handlers may be lost");
         } else if open.early_answers() > 0 {
-            tracing::warn!(%group, writes = open.early_answers(), "the leadership ended before writes that were answered early were committed; they may be lost; check the load and the network of this node");
+            tracing::warn!(%group, requests = open.early_answers(), "the leadership ended before writes that were answered early were committed; they may be lost; check the load and the network of this node");
         }
         self.search = open.close(&mut self.ready);
         self.ready.sends.drain(..).for_each(|(sends, cell)| self.releaser.release(sends, cell));

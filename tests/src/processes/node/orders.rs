@@ -12,6 +12,9 @@ use super::probe::Probe;
 use super::{Answer, Options, Order, Status};
 use crate::bank::{Account, Deposit, GetBalance};
 
+/// With this variable in its environment, a node does not start the entity types of the workload.
+const NO_WORKLOAD: &str = "CASTY_NO_WORKLOAD";
+
 /// Carries out orders.
 pub(super) struct OrderHandler {
     node: Arc<Node>,
@@ -24,7 +27,8 @@ pub(super) struct OrderHandler {
 /// The entity types and the clients, which exist once the node is ready.
 struct Types {
     accounts: Entities<Account>,
-    load: Load,
+    /// `None` if [`NO_WORKLOAD`] is set.
+    load: Option<Load>,
 }
 
 impl OrderHandler {
@@ -48,10 +52,15 @@ impl OrderHandler {
     /// Starts the entity types.
     pub(super) async fn declare(&self) -> Result<(), BoxError> {
         let accounts = self.node.entities::<Account>("account").start().await?;
-        let load = Load::prepare(&self.options, &self.node).await?;
+        let has_workload = std::env::var_os(NO_WORKLOAD).is_none();
+        let load = if has_workload { Some(Load::prepare(&self.options, &self.node).await?) } else { None };
         // This is called only once.
         let _ = self.types.set(Types { accounts, load });
         Ok(())
+    }
+
+    fn load(&self) -> Result<&Load, BoxError> {
+        Ok(self.types()?.load.as_ref().ok_or("the node has no workload")?)
     }
 
     /// Carries out an order, and returns the answer.
@@ -67,11 +76,11 @@ impl OrderHandler {
             Order::Ping { to } => Answer::Echo { us: self.probe.ping(to).await?.map(|took| took.as_micros() as u64) },
             Order::Heard { from } => Answer::Heard(self.probe.received(from)),
             Order::Begin { clients } => {
-                self.types()?.load.begin(clients).await;
+                self.load()?.begin(clients).await;
                 Answer::Done
             }
-            Order::Finish => Answer::Finished(self.types()?.load.finish().await),
-            Order::LastLook => Answer::Silent(self.types()?.load.last_look().await),
+            Order::Finish => Answer::Finished(self.load()?.finish().await),
+            Order::LastLook => Answer::Silent(self.load()?.last_look().await),
             Order::FailSyncs => {
                 fail_syncs()?;
                 Answer::Done
