@@ -50,7 +50,7 @@ pub enum ScanError {
         entity_type: String,
         /// The group.
         group: GroupId,
-        /// What has happened.
+        /// The cause.
         reason: String,
     },
 }

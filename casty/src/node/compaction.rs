@@ -52,7 +52,7 @@ pub enum CompactError {
     Node {
         /// The node.
         node: NodeId,
-        /// What has happened, and what to do.
+        /// The cause and its remedy.
         reason: String,
     },
 }

@@ -3,7 +3,7 @@
 use super::{Ctx, Home};
 use crate::actor::Actor;
 
-/// What an entity's context and its cell tell each other.
+/// The flags that an entity's context shares with its cell.
 #[derive(Clone, Copy, Default)]
 pub(in crate::actor) struct Existence {
     /// Whether the entity has state after its last record.

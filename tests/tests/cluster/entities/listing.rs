@@ -6,7 +6,7 @@ use casty::cluster::{Client, ClientConfig};
 use casty::durable::{Ids, ScanError};
 use casty::prelude::*;
 use casty_tests::bank::{Account, Deposit, GetBalance};
-use casty_tests::cluster::{Cluster, steady};
+use casty_tests::cluster::{Cluster, DEADLINE, steady};
 use futures_util::{StreamExt, TryStreamExt, stream};
 
 async fn create(accounts: &Entities<Account>, ids: &BTreeSet<String>) {
@@ -57,7 +57,8 @@ async fn a_listing_continues_under_a_new_leader_and_fails_without_one() {
 
     cluster.crash(leader);
     // A busy machine may take longer for an election than a request waits for a leader.
-    while accounts.exists("000").await.is_err() {}
+    let elected = async { while accounts.exists("000").await.is_err() {} };
+    tokio::time::timeout(DEADLINE, elected).await.expect("the group has a new leader");
     assert_eq!(all(first).await, ids.iter().skip(1).cloned().collect::<Vec<_>>());
 
     cluster.crash(cluster.other_than(&[leader, caller]));
