@@ -17,6 +17,7 @@ mod replies;
 mod search;
 mod task;
 mod unsent;
+mod watching;
 
 use std::sync::Arc;
 use std::sync::atomic::AtomicU16;
@@ -117,6 +118,14 @@ enum Signal {
     Hold(bool),
     /// Drop the sender when the condition is met, or the region is closed.
     Watch(Condition, oneshot::Sender<()>),
+    /// The node has learned of an entity type.
+    Learned,
+    /// Look for idle entities.
+    Passivate,
+    /// Look for sessions whose origins are gone.
+    Expire,
+    /// The group has stopped.
+    Stopped,
 }
 
 type Condition = fn(&OpenRegion) -> bool;

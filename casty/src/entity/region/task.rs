@@ -9,8 +9,8 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use tokio::sync::oneshot;
-use tokio::task::spawn_blocking;
-use tokio::time::{Instant, MissedTickBehavior, sleep};
+use tokio::task::{JoinSet, spawn_blocking};
+use tokio::time::{Instant, sleep};
 
 use super::expiry::Expiry;
 use super::host::OnNode;
@@ -18,6 +18,7 @@ use super::open::{Batch, Input, Leaving, Loaded, OpenRegion, Opening, Ready, Sav
 use super::release::Releaser;
 use super::search::LeaderSearch;
 use super::unsent::Unsent;
+use super::watching::watch;
 use super::{Condition, Events, Region, RegionParts, Signal};
 use crate::base::{NodeKey, ReusableTimeout, label, line, spawn_boxed};
 use crate::entity::external::SaveError;
@@ -36,12 +37,6 @@ const LINGER_TIME: Duration = Duration::from_millis(5);
 
 /// The delay before the region retries a request that the group refused temporarily.
 const RETRY_AFTER: Duration = Duration::from_millis(5);
-
-/// How often a leader looks for sessions whose origins are gone.
-const EXPIRY_PERIOD: Duration = Duration::from_secs(10);
-
-/// How often a leader looks for idle entities, and for handlers that hold their thread.
-const PASSIVATION_PERIOD: Duration = Duration::from_secs(1);
 
 /// The task of a region.
 pub(super) struct Task {
@@ -70,6 +65,8 @@ pub(super) struct Task {
     holds: usize,
     /// Each sender is dropped when its condition is met.
     watchers: Vec<(Condition, oneshot::Sender<()>)>,
+    expiry: Expiry,
+    has_stopped: bool,
 }
 
 impl Task {
@@ -93,41 +90,29 @@ impl Task {
             pauses,
             holds,
             watchers,
+            expiry: Expiry::default(),
+            has_stopped: false,
         }
     }
 
     /// Runs the region until its group stops.
     pub(super) async fn run(mut self) {
         let region = self.region.clone();
-        let (mut leadership, mut learned) = (self.parts.group.leadership(), self.parts.entity_types.learned());
-        let mut expiry_ticks = tokio::time::interval(EXPIRY_PERIOD);
-        let mut passivation_ticks = tokio::time::interval(PASSIVATION_PERIOD);
-        passivation_ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
-        let (mut expiry, mut events, mut timer) = (Expiry::default(), Events::default(), ReusableTimeout::default());
-        loop {
+        let leadership = self.parts.group.leadership();
+        let mut watching = JoinSet::new();
+        watching.spawn(watch(region.clone(), leadership.clone(), self.parts.entity_types.learned()));
+        let (mut events, mut timer) = (Events::default(), ReusableTimeout::default());
+        while !self.has_stopped {
             // A hand-over ends with the signal to resume. The new leadership is visible by then, and is looked at after the
             // signals were taken, so only a node that still leads starts entities again.
             std::mem::swap(&mut events, &mut *region.events.lock());
-            let (now, leads) = (Instant::now(), *leadership.borrow_and_update());
+            let (now, leads) = (Instant::now(), *leadership.borrow());
             self.follow(now, leads);
             self.turn(now, &mut events);
             if self.lingering.is_some() {
                 timer.yield_now().await;
-                continue;
-            }
-            tokio::select! {
-                _ = learned.changed() => self.input(Instant::now(), Input::StartSingletons),
-                () = region.notify.notified() => {}
-                changed = leadership.changed() => if changed.is_err() { break },
-                now = passivation_ticks.tick(), if self.open.as_ref().is_some_and(OpenRegion::has_entities) => {
-                    self.input(now, Input::Passivate);
-                    self.parts.system.env().report_held_threads();
-                }
-                now = expiry_ticks.tick() => {
-                    self.expire(&mut expiry);
-                    // Singletons that have ended are restarted.
-                    self.input(now, Input::StartSingletons);
-                }
+            } else if !self.has_stopped {
+                region.notify.notified().await;
             }
         }
         self.close();
@@ -266,6 +251,18 @@ impl Task {
                 self.input(now, Input::Hold(self.holds > 0));
             }
             Signal::Watch(condition, is_met) => self.watchers.push((condition, is_met)),
+            Signal::Learned => self.input(now, Input::StartSingletons),
+            Signal::Passivate if self.open.as_ref().is_some_and(OpenRegion::has_entities) => {
+                self.input(now, Input::Passivate);
+                self.parts.system.env().report_held_threads();
+            }
+            Signal::Passivate => {}
+            Signal::Expire => {
+                self.expire();
+                // Singletons that have ended are restarted.
+                self.input(now, Input::StartSingletons);
+            }
+            Signal::Stopped => self.has_stopped = true,
         }
     }
 
@@ -383,11 +380,11 @@ impl Task {
     }
 
     /// Has the group drop the sessions of origins that have been gone for too long.
-    fn expire(&mut self, expiry: &mut Expiry) {
+    fn expire(&mut self) {
         let Some((leader, held)) = self.open.as_ref().map(|open| (open.leader(), open.origins())) else {
-            return expiry.clear();
+            return self.expiry.clear();
         };
-        for origin in expiry.overdue(&held, &self.parts.origins.live(), Instant::now()) {
+        for origin in self.expiry.overdue(&held, &self.parts.origins.live(), Instant::now()) {
             if let Ok(command) = encode_expire(origin) {
                 tracing::info!(group = %self.region.group(), origin = %label(&origin), "dropping the sessions of a node that is gone");
                 self.input(Instant::now(), Input::Expire(origin));
