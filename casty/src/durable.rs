@@ -1,3 +1,9 @@
-//! The types with which a program lists its entities. [The guide](crate::guide::entities#deleting-and-listing) shows how.
+//! The types of entities that act by themselves: times of reminders, keys of requests, stuck work, subscriptions and listings.
+//! [The guide](crate::guide::durable) shows how to use them.
 
-pub use crate::entity::{Ids, ScanError};
+pub use crate::actor::reminders::Reminder;
+#[cfg(feature = "cron")]
+pub use crate::actor::stored::CronError;
+pub use crate::actor::stored::When;
+#[cfg(feature = "cluster")]
+pub use crate::entity::{Ids, Key, ScanError, Stuck, StuckKind, Subscription};

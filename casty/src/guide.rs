@@ -7,6 +7,10 @@ pub mod actors {}
 #[doc = include_str!("docs/entities.md")]
 pub mod entities {}
 
+#[cfg(feature = "cluster")]
+#[doc = include_str!("docs/durable.md")]
+pub mod durable {}
+
 #[doc = include_str!("docs/state.md")]
 pub mod state {}
 

@@ -25,7 +25,6 @@ pub mod codec;
 mod compat;
 #[cfg(feature = "cluster")]
 pub mod contract;
-#[cfg(feature = "cluster")]
 pub mod durable;
 #[cfg(feature = "cluster")]
 mod entity;

@@ -46,7 +46,7 @@ const WRITE: Row = Row {
     slowed: 50,
 };
 
-const ROWS: [Row; 8] = [
+const ROWS: [Row; 11] = [
     WRITE,
     Row {
         name: "instructions of a write, 4,096 callers",
@@ -82,6 +82,24 @@ const ROWS: [Row; 8] = [
         load: Load { call: Call::Element(64 << 10), callers: 1, entities: 1, ..WRITES },
         calls: 60,
         slowed: 200,
+        ..WRITE
+    },
+    Row {
+        name: "instructions of a write with a key",
+        known: None,
+        load: Load { call: Call::Keyed, ..WRITES },
+        ..WRITE
+    },
+    Row {
+        name: "instructions of a write and its post",
+        known: None,
+        load: Load { call: Call::Post, ..WRITES },
+        ..WRITE
+    },
+    Row {
+        name: "instructions of a write and its reminder",
+        known: None,
+        load: Load { call: Call::Remind, ..WRITES },
         ..WRITE
     },
     Row {

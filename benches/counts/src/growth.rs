@@ -85,7 +85,7 @@ async fn micros(work: impl Future<Output = Result<(), BoxError>>) -> Result<f64,
     work.await.map(|()| begun.elapsed().as_secs_f64() * 1e6)
 }
 
-fn resident_bytes() -> Result<f64, BoxError> {
+pub fn resident_bytes() -> Result<f64, BoxError> {
     let status = fs::read_to_string("/proc/self/status")?;
     let kilobytes = status.lines().find_map(|line| line.strip_prefix("VmRSS:")?.strip_suffix("kB"));
     Ok(1_024.0 * kilobytes.ok_or("the status of the process has no `VmRSS`")?.trim().parse::<f64>()?)

@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
+use casty::durable::When;
 use casty::prelude::*;
+use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
 /// How long the cluster gets to rise to its level, and to end the work of its start.
@@ -12,6 +14,11 @@ const SETTLING: Duration = Duration::from_millis(1_500);
 
 /// A prime by which callers step through the entities.
 const STRIDE: usize = 7_919;
+
+static KEYS: AtomicUsize = AtomicUsize::new(0);
+
+/// Gets a permit for each post or reminder that is handled. A caller takes one before its next call.
+static POSTED: Semaphore = Semaphore::const_new(0);
 
 #[persistent]
 struct Counter {
@@ -28,6 +35,24 @@ impl Counter {
     fn add(&mut self, number: u64) -> u64 {
         self.total += number;
         self.total
+    }
+
+    #[message]
+    fn give(&mut self, to: EntityId, ctx: &mut Ctx<Self>) -> u64 {
+        ctx.post(&ctx.entity::<Self>("counter", to), Receive);
+        self.add(1)
+    }
+
+    #[message]
+    fn give_later(&mut self, ctx: &mut Ctx<Self>) -> u64 {
+        ctx.remind("gift", When::now(), Receive);
+        self.add(1)
+    }
+
+    #[message]
+    fn receive(&mut self) {
+        self.add(1);
+        POSTED.add_permits(1);
     }
 
     #[message]
@@ -64,6 +89,12 @@ impl List {
 pub enum Call {
     /// Adds to a number.
     Write,
+    /// The same with a new key.
+    Keyed,
+    /// The same with a post that adds to another number.
+    Post,
+    /// The same with a reminder that fires at once.
+    Remind,
     /// Reads a number.
     Read,
     /// Changes one element of a list that takes this many bytes in memory.
@@ -86,7 +117,7 @@ pub struct Cluster {
     ids: Arc<[EntityId]>,
     counters: Entities<Counter>,
     lists: Entities<List>,
-    _nodes: Arc<[Node]>,
+    nodes: Arc<[Node]>,
 }
 
 impl Cluster {
@@ -113,12 +144,16 @@ impl Cluster {
         let lists = nodes[0].entities::<List>("list").start().await?;
         tokio::time::sleep(SETTLING).await;
         let ids = (0..load.entities).map(|number| format!("user-{number}").into()).collect();
-        Ok(Self { load, ids, counters, lists, _nodes: nodes.into() })
+        Ok(Self { load, ids, counters, lists, nodes: nodes.into() })
+    }
+
+    pub fn nodes(&self) -> &[Node] {
+        &self.nodes
     }
 
     /// Writes each entity once.
     pub async fn create(&self) -> Result<(), BoxError> {
-        let call = if self.load.call == Call::Read { Call::Write } else { self.load.call };
+        let call = if matches!(self.load.call, Call::Element(_)) { self.load.call } else { Call::Write };
         self.call(call, self.load.entities, |_, _, number| number).await
     }
 
@@ -147,12 +182,22 @@ impl Cluster {
             callers.spawn(async move {
                 let numbers = std::iter::repeat_with(|| begun.fetch_add(1, Ordering::Relaxed));
                 for (turn, number) in (1..).zip(numbers.take_while(|number| *number < calls)) {
-                    let id = ids[choose(caller, turn, number) % ids.len()].clone();
+                    // A reminder would replace that of another caller.
+                    let entity = if call == Call::Remind { number } else { choose(caller, turn, number) };
+                    let id = ids[entity % ids.len()].clone();
                     match call {
                         Call::Write => counters.entity(id).add(1).await?,
+                        Call::Keyed => {
+                            counters.keyed(id, KEYS.fetch_add(1, Ordering::Relaxed).to_string()).add(1).await?
+                        }
+                        Call::Post => counters.entity(id).give(ids[number * STRIDE % ids.len()].clone()).await?,
+                        Call::Remind => counters.entity(id).give_later().await?,
                         Call::Read => counters.entity(id).total().await?,
                         Call::Element(bytes) => lists.entity(id).change(bytes / size_of::<u64>()).await?,
                     };
+                    if matches!(call, Call::Post | Call::Remind) {
+                        POSTED.acquire().await?.forget();
+                    }
                 }
                 Ok(())
             });

@@ -3,6 +3,7 @@
 //! - `cargo run --release` prints the counts, and fails if one has grown by a tenth. It needs valgrind, Linux and x86-64.
 //! - `cargo run --release -- growth` prints time and memory for more and more entities, and for larger and larger state.
 //! - `cargo run --release -- listing` lists a million entities while callers write to them.
+//! - `cargo run --release -- reminders` sets a million reminders, and lets all fire at once.
 //!
 //! Each measurement has its own process, because the probes see the whole process.
 
@@ -10,6 +11,7 @@ mod counts;
 mod growth;
 mod load;
 mod probe;
+mod reminders;
 
 use std::env;
 
@@ -21,8 +23,9 @@ fn main() -> Result<(), BoxError> {
         [] => counts::check(),
         ["growth"] => growth::report(),
         ["listing"] => growth::listing(),
+        ["reminders"] => reminders::report(),
         [counts::MEASURE, row] => counts::measure(row.parse()?),
         [growth::MEASURE, step] => growth::measure(step.parse()?),
-        _ => Err("give no argument for the counts, `growth` or `listing`".into()),
+        _ => Err("give no argument for the counts, `growth`, `listing` or `reminders`".into()),
     }
 }

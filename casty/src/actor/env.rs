@@ -4,6 +4,7 @@ use std::any::Any;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, SystemTime};
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::cycles::Waits;
@@ -15,6 +16,9 @@ use super::reply::Sweeper;
 
 /// The default timeout of asks.
 pub const ASK_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A node uses its own clock while it is this close to the time of the cluster.
+pub(super) const CLOCK_TOLERANCE: Duration = Duration::from_millis(50);
 
 /// The data that all references of one system share: its name, the default timeout of asks, and the dead letters.
 pub struct Env {
@@ -34,6 +38,8 @@ pub struct Env {
     node: OnceLock<Weak<dyn Any + Send + Sync>>,
     /// In tests: the time of day at an instant of tokio's clock.
     clock: OnceLock<(SystemTime, Instant)>,
+    /// The time of the node's cluster at an instant, if it is known.
+    agreed: Mutex<Option<(SystemTime, Instant)>>,
 }
 
 impl Env {
@@ -59,6 +65,7 @@ impl Env {
             handler_threads,
             node,
             clock,
+            agreed: Mutex::default(),
         })
     }
 
@@ -82,9 +89,26 @@ impl Env {
         let _ = self.clock.set(clock);
     }
 
+    /// Returns the time of day on this machine.
+    pub(crate) fn own_time(&self) -> SystemTime {
+        self.clock.get().map_or_else(SystemTime::now, |(time, at)| *time + at.elapsed())
+    }
+
+    /// Sets the time of the node's cluster, or that it is unknown.
+    pub(crate) fn set_cluster_time(&self, time: Option<SystemTime>) {
+        *self.agreed.lock() = time.map(|time| (time, Instant::now()));
+    }
+
+    /// Returns the time of the node's cluster, if it is known.
+    pub(crate) fn cluster_time(&self) -> Option<SystemTime> {
+        let (agreed, own) = (self.agreed.lock().map(|(time, at)| time + at.elapsed())?, self.own_time());
+        let apart = own.duration_since(agreed).unwrap_or_else(|behind| behind.duration());
+        Some(if apart <= CLOCK_TOLERANCE { own } else { agreed })
+    }
+
     /// Returns the time of day.
     pub(crate) fn now(&self) -> SystemTime {
-        self.clock.get().map_or_else(SystemTime::now, |(time, at)| *time + at.elapsed())
+        self.cluster_time().unwrap_or_else(|| self.own_time())
     }
 
     /// Sets the threads on which the entities of the node run.

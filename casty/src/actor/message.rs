@@ -68,7 +68,7 @@ pub struct ReplyCodec<R> {
 }
 
 pub(super) type Encode<R> = fn(&R, &mut Vec<u8>) -> Result<(), EncodeError>;
-pub(super) type Decode<R> = fn(&[u8]) -> Result<R, DecodeError>;
+pub(crate) type Decode<R> = fn(&[u8]) -> Result<R, DecodeError>;
 
 impl<R: WireReply> ReplyCodec<R> {
     pub(super) const PLAIN: Self = Self { shape: R::shape, encode: R::encode, decode: R::decode };
@@ -77,6 +77,11 @@ impl<R: WireReply> ReplyCodec<R> {
     pub(super) const fn to<M: WireMessage>() -> Self {
         if M::HAS_SELF_DESCRIBING_REPLY { R::SELF_DESCRIBING } else { Self::PLAIN }
     }
+}
+
+/// Returns the decoder of the reply to an `M`.
+pub(crate) const fn reply_decoder<M: WireMessage, R: WireReply>() -> Decode<R> {
+    ReplyCodec::to::<M>().decode
 }
 
 impl<R> std::fmt::Debug for ReplyCodec<R> {

@@ -50,6 +50,7 @@ mod send;
 mod shutdown;
 mod spawn;
 mod stash;
+pub(crate) mod stored;
 mod supervision;
 mod system;
 mod target;
@@ -67,6 +68,7 @@ pub use actor::{Actor, FromId, Handles};
 pub use builder::SystemBuilder;
 #[doc(hidden)]
 pub use context::Undo;
+pub(crate) use context::reminders;
 pub use context::{Ctx, WatchError};
 pub use dead_letters::{DeadLetter, DeadLetters, DeadReason};
 pub use error::{AskError, LookupError, SendError, SpawnError, TopicError};
@@ -92,6 +94,7 @@ pub use topic_stream::TopicStream;
 pub use watch::{ActorId, StopReason, Terminated};
 pub use weak::WeakActorRef;
 
+pub(crate) use message::{Decode, reply_decoder};
 pub(crate) use provided::Provided;
 pub(crate) use refusal::{Refusal, reason_of_cycle};
 pub(crate) use shutdown::on_shutdown_signal;

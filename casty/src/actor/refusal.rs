@@ -20,10 +20,17 @@ pub enum Payload {
     Reply,
     /// The state of the entity, with its id and the reply.
     State,
+    /// The message of a reminder or a post.
+    StoredMessage,
+    /// The name of a reminder.
+    ReminderName,
+    /// The key of a request.
+    Key,
 }
 
 impl Payload {
-    const ALL: [Self; 4] = [Self::EntityId, Self::Message, Self::Reply, Self::State];
+    const ALL: [Self; 7] =
+        [Self::EntityId, Self::Message, Self::Reply, Self::State, Self::StoredMessage, Self::ReminderName, Self::Key];
 
     const fn name(self) -> &'static str {
         match self {
@@ -31,6 +38,9 @@ impl Payload {
             Self::Message => "the message",
             Self::Reply => "the reply",
             Self::State => "the state of the entity",
+            Self::StoredMessage => "the stored message",
+            Self::ReminderName => "the name of the reminder",
+            Self::Key => "the key",
         }
     }
 }
@@ -54,11 +64,19 @@ const CYCLE: &str = "it would deadlock: ";
 /// The start of the reason for a value that would not read back. The rest says why.
 const UNSUPPORTED: &str = "the format does not support it: ";
 
+/// The reason for a request whose key belongs to another one.
+pub(super) const KEY_REUSED: &str = "the key belongs to another request";
+
 const TOO_DEEP: &str = " is nested too deeply";
 
 impl Refusal {
     pub(crate) fn too_large(what: Payload, bytes: usize, max: usize) -> Self {
         Self::TooLarge { what, bytes: bytes as u64, max: max as u64 }
+    }
+
+    /// Fails with the reason to report if a part is larger than its limit.
+    pub(crate) fn check_size(what: Payload, bytes: usize, max: usize) -> Result<(), String> {
+        if bytes > max { Err(Self::too_large(what, bytes, max).to_string()) } else { Ok(()) }
     }
 
     /// Returns the reason to report for a value that cannot be encoded.

@@ -48,6 +48,11 @@ pub trait ByteTarget: Send + Sync + 'static {
         None
     }
 
+    /// Returns why the route leads nowhere, if it does.
+    fn refusal(&self) -> Option<String> {
+        None
+    }
+
     /// Stops the actor after the current message.
     fn stop(&self) {}
 
@@ -67,7 +72,7 @@ pub trait ByteTarget: Send + Sync + 'static {
 
 /// A typed target that encodes messages for a [`ByteTarget`].
 pub struct Routed<A> {
-    route: Arc<dyn ByteTarget>,
+    pub(crate) route: Arc<dyn ByteTarget>,
     actor: PhantomData<fn() -> A>,
 }
 

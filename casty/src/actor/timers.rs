@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, MissedTickBehavior, Sleep, sleep_until};
 
+use super::reminders::{Plan, Reminder};
 use crate::base::{StableMap, deadline, saturating_add};
 
 /// Identifies a timer of one actor, so that it can be cancelled.
@@ -31,7 +32,17 @@ pub(super) struct Timers<T> {
 
 enum Entry<T> {
     Once(T),
-    Every { period: Duration, missed: MissedTickBehavior, make: Make<T> },
+    Every {
+        period: Duration,
+        missed: MissedTickBehavior,
+        make: Make<T>,
+    },
+    /// The reminder of an actor that is no entity. Not each one has a message.
+    Reminder {
+        name: String,
+        plan: Plan,
+        fire: Make<Option<T>>,
+    },
 }
 
 type Make<T> = Box<dyn FnMut() -> T + Send>;
@@ -73,6 +84,35 @@ impl<T> Timers<T> {
     pub(super) fn cancel(&mut self, timer: Timer) -> bool {
         let due = self.by_number.remove(&timer.0);
         due.is_some_and(|due| self.due.remove(&(due, timer.0)).is_some())
+    }
+
+    /// Adds a reminder, or replaces the one with this name.
+    pub(super) fn remind(&mut self, name: &str, plan: Plan, fire: Make<Option<T>>) {
+        let plan = self.take_reminder(name).filter(|old| old.outlasts(&plan)).unwrap_or(plan);
+        self.add(plan.due(), Entry::Reminder { name: name.to_owned(), plan, fire });
+    }
+
+    /// Removes a reminder. Returns whether it was set.
+    pub(super) fn forget(&mut self, name: &str) -> bool {
+        self.take_reminder(name).is_some()
+    }
+
+    fn take_reminder(&mut self, wanted: &str) -> Option<Plan> {
+        let (&key, _) =
+            self.due.iter().find(|(_, entry)| matches!(entry, Entry::Reminder { name, .. } if name == wanted))?;
+        self.by_number.remove(&key.1);
+        if let Entry::Reminder { plan, .. } = self.due.remove(&key)? { Some(plan) } else { None }
+    }
+
+    /// Returns the reminders in the order of their names.
+    pub(super) fn reminders(&self) -> Vec<Reminder> {
+        let mut times = BTreeMap::new();
+        for entry in self.due.values() {
+            if let Entry::Reminder { name, plan, .. } = entry {
+                times.insert(name.clone(), plan.time());
+            }
+        }
+        times.into_iter().map(|(name, next)| Reminder { name, next }).collect()
     }
 
     /// Returns whether any timer will send a message.
@@ -154,6 +194,14 @@ impl<T> Timers<T> {
             Entry::Once(msg) => {
                 self.by_number.remove(&number);
                 Some(msg)
+            }
+            Entry::Reminder { name, plan, mut fire } => {
+                self.by_number.remove(&number);
+                let msg = catch_unwind(AssertUnwindSafe(&mut fire));
+                if let Some(plan) = plan.next() {
+                    self.add(plan.due(), Entry::Reminder { name, plan, fire });
+                }
+                msg.unwrap_or_else(|panic| resume_unwind(panic))
             }
             Entry::Every { period, missed, mut make } => {
                 // This runs the user's code. If it panics, the timer still continues, because the actor may continue too.

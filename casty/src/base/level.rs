@@ -32,6 +32,9 @@ impl Level {
     /// The level from which a record may delete its entity.
     pub(crate) const DELETES: u16 = 1;
 
+    /// The level from which a table may have reminders, keys and posts.
+    pub(crate) const OPERATIONS: u16 = 1;
+
     /// Returns the level with this number.
     pub(crate) fn of(number: u16) -> Self {
         let release = RELEASES.get(usize::from(number)).copied().unwrap_or(THIS);

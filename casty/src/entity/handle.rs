@@ -10,14 +10,18 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::call::{AskEntity, SendEntity};
+use super::keyed::{Key, Keyed};
 use super::listing::{Ids, ScanError, Scanner};
 use super::router::{NewRequest, Router, Submit};
+use super::scan::shard_for;
 use super::shard::{group_of, shard_of, slot_of};
+use super::stuck::{Stuck, stuck};
+use super::subscribe::Subscription;
 use crate::actor::entity::EFFECT_BYTES_MAX;
 use crate::actor::registration::Outbound;
 use crate::actor::{
     Actor, ByteTarget, Env, Handles, Message, Payload, Recipient, Refusal, Registered, Rejected, Request, Routed,
-    SendRequest, SentTo, scope,
+    SendRequest, SentTo, WireMessage, WireReply, scope,
 };
 use crate::base::{self, EntityId, GroupId};
 use crate::codec::tag;
@@ -43,7 +47,7 @@ pub struct Entities<A: Actor> {
 /// Only a node that knows the entity type can decode a reference. Elsewhere decoding fails with the reason
 /// ([`NoEntity`](crate::actor::remote::NoEntity)).
 pub struct EntityRef<A: Registered> {
-    handle: A::Handle<Routed<A>>,
+    pub(super) handle: A::Handle<Routed<A>>,
     /// There is no getter for this field, because a handler may have the same name.
     pub(super) entity_type: Arc<str>,
     id: EntityId,
@@ -63,8 +67,48 @@ impl<A: Registered> Entities<A> {
     /// [`TooLarge`](crate::AskError::TooLarge).
     pub fn entity(&self, id: impl Into<EntityId>) -> EntityRef<A> {
         let id = id.into();
-        let path = EntityPath::new(self.router.clone(), &self.name, self.shards, id.clone());
-        EntityRef::new(Arc::new(path), self.name.clone(), id)
+        EntityRef::new(Arc::new(self.path(id.clone())), self.name.clone(), id)
+    }
+
+    /// Returns a reference to the entity with this id, whose writes have a key. Use it for one write, and for its repetitions.
+    ///
+    /// While the key is kept, the write changes the entity once, and each repetition from any process gets the first reply, also if that
+    /// was an `Err`. So after any other error it is safe to repeat the write. After a panic or a refusal, nothing is kept, and a repetition
+    /// runs. An error of a repetition says nothing about earlier attempts. Reads ignore the key, and an encoded reference loses it.
+    ///
+    /// [The guide](crate::guide::durable#keys) has an example and the limits.
+    pub fn keyed(&self, id: impl Into<EntityId>, key: impl Into<Key>) -> EntityRef<A> {
+        let id = id.into();
+        EntityRef::new(Keyed::route(self.path(id.clone()), key.into()), self.name.clone(), id)
+    }
+
+    /// Returns a stream of the entity's replies to a message for a `&self` handler: the present one, and then each one that differs.
+    ///
+    /// The reply for the latest state always arrives, also through failovers. States in between may be skipped. After an error, the stream
+    /// tries again by itself. It ends when its node or client stops. [The guide](crate::guide::durable#subscriptions) has an example.
+    pub fn subscribe<M: WireMessage>(
+        &self,
+        id: impl Into<EntityId>,
+        msg: impl SentTo<A, Message = M>,
+    ) -> Subscription<A, M>
+    where
+        A: Handles<M, Reply: WireReply>,
+    {
+        Subscription::new(self.path(id.into()), msg.into())
+    }
+
+    /// Returns the reminders and posts of these entities that have failed, or are more than a minute late. It has the first 256 of each kind
+    /// from each group, and of the posts from one entity to another only the first. It starts no entity.
+    ///
+    /// # Errors
+    ///
+    /// Fails like [`exists`](Self::exists).
+    pub fn stuck(&self) -> impl Future<Output = Result<Vec<Stuck>, ScanError>> + Send + use<A> {
+        stuck(self.scanner())
+    }
+
+    fn path(&self, id: EntityId) -> EntityPath {
+        EntityPath::new(self.router.clone(), &self.name, self.shards, id)
     }
 
     /// Asks the entity with this id. Short for `entity(id).ask(msg)`, for a single call.
@@ -137,7 +181,7 @@ impl<A: Actor> fmt::Debug for Entities<A> {
 }
 
 impl<A: Registered> EntityRef<A> {
-    pub(super) fn new(route: Arc<dyn ByteTarget>, entity_type: Arc<str>, id: EntityId) -> Self {
+    pub(crate) fn new(route: Arc<dyn ByteTarget>, entity_type: Arc<str>, id: EntityId) -> Self {
         Self { handle: Routed::new(route).into(), entity_type, id }
     }
 
@@ -204,11 +248,11 @@ const ID_BYTES_MAX: usize = EFFECT_BYTES_MAX;
 
 /// The untyped address of an entity.
 pub(super) struct EntityPath {
-    router: Arc<Router>,
-    group: GroupId,
-    entity_type: u32,
+    pub(super) router: Arc<Router>,
+    pub(super) group: GroupId,
+    pub(super) entity_type: u32,
     shard: u32,
-    id: EntityId,
+    pub(super) id: EntityId,
 }
 
 /// Returns the consensus group that holds a shard.
@@ -227,6 +271,11 @@ impl EntityPath {
     /// Creates the address of an entity whose group and shard are already known.
     pub(super) fn of(router: Arc<Router>, group: GroupId, entity_type: u32, shard: u32, id: EntityId) -> Self {
         Self { router, group, entity_type, shard, id }
+    }
+
+    /// Returns the address for [orders](super::orders) about the entity.
+    pub(super) fn of_region(&self) -> Self {
+        Self::of(self.router.clone(), self.group, self.entity_type, shard_for(self.group), self.id.clone())
     }
 
     /// Refuses a message that is too large, or that goes to an entity whose id is too long.
@@ -258,6 +307,7 @@ impl EntityPath {
             deadline,
             timeout: to_ms(deadline.duration_since(Instant::now())),
             nested: scope::is_nested(),
+            is_suspect: false,
             callers: scope::callers(),
         }
     }

@@ -7,31 +7,26 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use futures_util::future::{BoxFuture, poll_fn};
+use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream};
 use futures_util::{FutureExt, Stream, StreamExt, TryFutureExt, TryStreamExt};
-use parking_lot::Mutex;
-use tokio::sync::oneshot;
-use tokio::time::{Instant, timeout_at};
 
 use super::Router;
 use super::handle::{EntityPath, group_in};
 use super::scan::{Found, Query, Wanted, shard_for};
 use super::shard::shard_of;
 use super::table::{IdPage, IdRange};
-use crate::actor::registration::Outbound;
-use crate::actor::reply::ReplySlot;
-use crate::actor::{Access, AskError, AskFailure, ByteTarget, Rejected};
-use crate::base::{EntityId, GroupId, deadline, label};
-use crate::codec::{decode, encode, tag};
+use crate::actor::{AskError, AskFailure};
+use crate::base::{EntityId, GroupId, label};
+use crate::codec::tag;
 
 /// The number of ids that each group is asked for first. Many callers want only a few.
 const FIRST_PAGE: usize = 256;
 
 /// The number of groups that are asked for their first page at a time.
-const GROUPS_AT_ONCE: usize = 16;
+pub(super) const GROUPS_AT_ONCE: usize = 16;
 
-/// Why [`Entities::ids`](super::Entities::ids) or [`Entities::exists`](super::Entities::exists) has failed.
+/// Why [`ids`](super::Entities::ids), [`exists`](super::Entities::exists) or [`stuck`](super::Entities::stuck) has failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ScanError {
@@ -124,9 +119,9 @@ struct Merge {
 
 impl Merge {
     async fn begin(of: Scanner, prefix: String, from: Vec<u8>) -> Result<Self, ScanError> {
-        let groups: BTreeSet<_> = (0..of.shards).map(|shard| group_in(&of.router, &of.name, shard)).collect();
         let first = IdRange { prefix: prefix.clone(), from, limit: FIRST_PAGE };
-        let pages: Vec<_> = groups.into_iter().map(|group| of.clone().page(group, first.clone()).boxed()).collect();
+        let pages: Vec<_> =
+            of.groups().into_iter().map(|group| of.clone().page(group, first.clone()).boxed()).collect();
         let sources: Vec<_> = stream::iter(pages).buffered(GROUPS_AT_ONCE).boxed().try_collect().await?;
         Ok(Self { of, prefix, firsts: BinaryHeap::new(), behind: (0..sources.len()).collect(), sources })
     }
@@ -175,21 +170,24 @@ impl Scanner {
         }
     }
 
-    fn error(&self, group: GroupId, found: Found) -> ScanError {
+    pub(super) fn error(&self, group: GroupId, found: Found) -> ScanError {
         let entity_type = self.name.to_string();
         let reason = match found {
             Found::InDatabase(store) => return ScanError::InDatabase { entity_type, store },
             Found::Failed(reason) => reason,
-            Found::Exists(_) | Found::Ids(_) => "its leader has answered another question".to_owned(),
+            Found::Exists(_) | Found::Ids(_) | Found::Stuck(_) => "its leader has answered another question".to_owned(),
         };
         ScanError::Unavailable { entity_type, group, reason }
     }
 
-    async fn ask(&self, group: GroupId, wanted: Wanted) -> Found {
+    /// Returns the groups that have shards of the type.
+    pub(super) fn groups(&self) -> BTreeSet<GroupId> {
+        (0..self.shards).map(|shard| group_in(&self.router, &self.name, shard)).collect()
+    }
+
+    pub(super) async fn ask(&self, group: GroupId, wanted: Wanted) -> Found {
         let path = EntityPath::of(self.router.clone(), group, tag(&self.name), shard_for(group), "".into());
-        let (after, query) = (path.ask_timeout(), Query { shards: self.shards, wanted });
-        let until = deadline(after);
-        match timeout_at(until, submit(&path, &query, until)).await.unwrap_or(Err(AskFailure::Timeout { after })) {
+        match path.order(tag("casty.scan"), &Query { shards: self.shards, wanted }).await {
             Ok(found) => found,
             // A node of 0.1.0 takes the shard of a scan for a sign that the type has changed.
             Err(AskFailure::Unavailable { reason }) if reason.ends_with("look it up again") => {
@@ -197,64 +195,5 @@ impl Scanner {
             }
             Err(failure) => Found::Failed(AskError::<String>::from(failure).to_string()),
         }
-    }
-}
-
-/// Passes a scan to the router, and waits for its reply.
-async fn submit(path: &EntityPath, query: &Query, until: Instant) -> Result<Found, AskFailure> {
-    let body = encode(query).map_err(|error| AskFailure::Unavailable { reason: error.to_string() })?;
-    let (sender, found) = oneshot::channel();
-    let reply: Arc<dyn ReplySlot> = Arc::new(Slot { sender: Mutex::new(Some(sender)), until });
-    let mut scan =
-        Some(Outbound { tag: tag("casty.scan"), access: Access::Read, body, reply: Some(reply), sender: None });
-    let mut waiting = Waiting { path, ticket: None };
-    match poll_fn(|cx| path.poll_submit(cx, &mut scan, &mut waiting.ticket)).await {
-        Ok(()) => found.await.unwrap_or(Err(AskFailure::Stopped)),
-        Err(Rejected::Full(_)) => Err(AskFailure::MailboxFull),
-        Err(Rejected::Closed(_)) => Err(AskFailure::Stopped),
-        Err(Rejected::Unavailable { reason, .. }) => Err(AskFailure::Unavailable { reason }),
-    }
-}
-
-/// Takes a scan out of the router's queue when its caller gives up.
-struct Waiting<'a> {
-    path: &'a EntityPath,
-    ticket: Option<u64>,
-}
-
-impl Drop for Waiting<'_> {
-    fn drop(&mut self) {
-        self.ticket.into_iter().for_each(|ticket| _ = self.path.cancel(ticket));
-    }
-}
-
-/// Takes the reply to a scan.
-struct Slot {
-    sender: Mutex<Option<oneshot::Sender<Result<Found, AskFailure>>>>,
-    until: Instant,
-}
-
-impl Slot {
-    fn end(&self, end: Result<Found, AskFailure>) {
-        // This fails if the caller has given up.
-        let _ = self.sender.lock().take().map(|sender| sender.send(end));
-    }
-}
-
-impl ReplySlot for Slot {
-    fn complete(&self, bytes: &[u8]) {
-        self.end(decode(bytes).map_err(|error| AskFailure::Unknown { reason: error.to_string() }));
-    }
-
-    fn fail(&self, failure: AskFailure) {
-        self.end(Err(failure));
-    }
-
-    fn deadline(&self) -> Option<Instant> {
-        Some(self.until)
-    }
-
-    fn is_abandoned(&self) -> bool {
-        self.sender.lock().as_ref().is_none_or(oneshot::Sender::is_closed)
     }
 }

@@ -174,6 +174,8 @@ pub(crate) enum RouterMessage {
     /// This leader hands the group over, because handlers hold all its threads. This request is one of them. It has a frame of
     /// its own, because release 0.1.0 drops the whole frame, and a region does not know the release of a client.
     HoldsThread { session: SessionId, sequence: u64, leader: LeaderId },
+    /// The entity that this feed [watches](super::orders::Watch) has changed. Routers of release 0.1.0 watch nothing.
+    Changed { feed: u64 },
 }
 
 impl RouterMessage {
@@ -253,6 +255,9 @@ enum RouterItem<'a> {
         sequence: u64,
         leader: LeaderId,
     },
+    Changed {
+        feed: u64,
+    },
 }
 
 #[derive(Serialize, Deserialize)]
@@ -271,6 +276,7 @@ pub(crate) fn encode_to_router(group: GroupId, messages: &[RouterMessage], out: 
         let item = match message {
             &RouterMessage::Reopen { session, counter } => RouterItem::Reopen { session, counter },
             &RouterMessage::Closed { epoch } => RouterItem::Closed { epoch },
+            &RouterMessage::Changed { feed } => RouterItem::Changed { feed },
             &RouterMessage::Expired { origin } => RouterItem::Expired { origin },
             &RouterMessage::HoldsThread { session, sequence, leader } => {
                 RouterItem::HoldsThread { session, sequence, leader }
@@ -303,6 +309,7 @@ pub(crate) fn decode_to_router(bytes: &Bytes) -> Result<(GroupId, Vec<RouterMess
         messages.push(match item {
             RouterItem::Reopen { session, counter } => RouterMessage::Reopen { session, counter },
             RouterItem::Closed { epoch } => RouterMessage::Closed { epoch },
+            RouterItem::Changed { feed } => RouterMessage::Changed { feed },
             RouterItem::Expired { origin } => RouterMessage::Expired { origin },
             RouterItem::HoldsThread { session, sequence, leader } => {
                 RouterMessage::HoldsThread { session, sequence, leader }

@@ -1,12 +1,15 @@
-//! Scans: requests that ask a group which entities exist. They travel like reads, so routers and gateways have no case for them.
+//! Scans: requests that ask a group which entities exist, or which work is stuck. They travel like reads, so routers and gateways have no case for them.
 //!
 //! A scan has the session of a shard that no type has. So a node of 0.1.0 refuses it, and it does not wait for calls to entities.
+
+use std::time::SystemTime;
 
 use serde::{Deserialize, Serialize};
 
 use super::protocol::Outcome;
-use super::table::{IdPage, IdRange, SharedState};
+use super::table::{IdPage, IdRange, SharedState, StuckRow};
 use super::{EntityTypes, SLOTS};
+use crate::actor::stored::millis;
 use crate::base::{BoxError, GroupId, SessionId, label, line};
 use crate::codec::{decode, encode};
 
@@ -22,6 +25,7 @@ pub(crate) struct Query {
 pub(crate) enum Wanted {
     Exists(String),
     Ids(IdRange),
+    Stuck,
 }
 
 /// The reply to a scan.
@@ -33,6 +37,7 @@ pub(crate) enum Found {
     InDatabase(String),
     /// The scan has failed for this reason.
     Failed(String),
+    Stuck(Vec<StuckRow>),
 }
 
 /// Returns the shard in the session of scans of a group.
@@ -45,12 +50,25 @@ pub(super) fn is_scan(session: SessionId) -> bool {
 }
 
 /// Answers an encoded [`Query`] from the committed rows. This may take milliseconds.
-pub(super) fn answer(table: &SharedState, types: &EntityTypes, entity_type: u32, query: &[u8]) -> Outcome {
-    let found = find(table, types, entity_type, query).unwrap_or_else(|error| Found::Failed(line(&error).to_string()));
+pub(super) fn answer(
+    table: &SharedState,
+    types: &EntityTypes,
+    entity_type: u32,
+    query: &[u8],
+    now: SystemTime,
+) -> Outcome {
+    let found =
+        find(table, types, entity_type, query, now).unwrap_or_else(|error| Found::Failed(line(&error).to_string()));
     encode(&found).map_or(Outcome::Failed, |found| Outcome::Value(found.into()))
 }
 
-fn find(table: &SharedState, types: &EntityTypes, entity_type: u32, query: &[u8]) -> Result<Found, BoxError> {
+fn find(
+    table: &SharedState,
+    types: &EntityTypes,
+    entity_type: u32,
+    query: &[u8],
+    now: SystemTime,
+) -> Result<Found, BoxError> {
     let Query { shards, wanted } = decode(query)?;
     let declared = types.name(entity_type).and_then(|name| types.named(&name)).ok_or("the entity type is unknown")?;
     // A client may have found the type in an earlier cluster of the same nodes.
@@ -61,5 +79,6 @@ fn find(table: &SharedState, types: &EntityTypes, entity_type: u32, query: &[u8]
         (Some(store), _) => Found::InDatabase(store),
         (None, Wanted::Exists(id)) => Found::Exists(table.exists(entity_type, &id)?),
         (None, Wanted::Ids(range)) => Found::Ids(table.ids(entity_type, &range)?),
+        (None, Wanted::Stuck) => Found::Stuck(table.stuck(entity_type, millis(now))?),
     })
 }

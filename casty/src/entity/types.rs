@@ -288,6 +288,11 @@ impl EntityTypes {
         self.declared.read().get(&tag).is_some_and(|known| known.declaration.store.is_some())
     }
 
+    /// Returns the number of shards of the type with this tag, if it is declared.
+    pub(crate) fn shards(&self, tag: u32) -> Option<u32> {
+        self.declared.read().get(&tag).map(|known| known.declaration.shards)
+    }
+
     /// Returns the name of the entity type with this tag, if it is declared.
     pub(crate) fn name(&self, tag: u32) -> Option<String> {
         self.declared.read().get(&tag).map(|declared| declared.declaration.name.clone())

@@ -1,6 +1,7 @@
 //! The entity types and topics of a cluster, as a handler reaches them through its context.
 
 use std::sync::Arc;
+use std::task::{Context, Poll};
 use std::time::Duration;
 
 use futures_util::FutureExt;
@@ -9,8 +10,10 @@ use tokio::time::timeout;
 
 use super::ClusterTopic;
 use super::inner::Inner;
+use crate::actor::registration::Outbound;
 use crate::actor::remote::{ClusterTopicError, NoEntity};
-use crate::actor::{Actor, Ctx, FromId, Registered, WireMessage};
+use crate::actor::{Actor, ActorSystem, ByteTarget, Ctx, Env, FromId, Registered, Rejected, WireMessage};
+use crate::base::EntityId;
 use crate::entity::{Entities, EntityRef, Router};
 use crate::state::Persistent;
 
@@ -57,6 +60,16 @@ impl<A: Actor> Ctx<A> {
         found.map(|found| found.map(|(router, name, shards)| Entities::new(router, &name, shards)))
     }
 
+    /// Returns a reference to an entity at once, for example to [post](Self::post) to it.
+    ///
+    /// If this node knows no entity type with this name and actor, the reference refuses all messages with
+    /// [`Unavailable`](crate::AskError::Unavailable), and a handler that posts to it is undone. Both errors say why. A singleton has the
+    /// name of its type as its id.
+    pub fn entity<B: Registered>(&self, entity_type: &str, id: impl Into<EntityId>) -> EntityRef<B> {
+        let id = id.into();
+        EntityRef::new(route(self.system(), entity_type, B::NAME, &id), entity_type.into(), id)
+    }
+
     /// Returns a singleton that any node has [started](super::Node::singleton). It waits and fails like [`entities`](Self::entities).
     pub fn singleton<B: Registered + FromId>(
         &self,
@@ -95,4 +108,48 @@ fn find(
         }
     }
     .boxed()
+}
+
+fn route(system: ActorSystem, entity_type: &str, actor: &str, id: &EntityId) -> Arc<dyn ByteTarget> {
+    let routes = system.env().exchange().and_then(|exchange| exchange.entities()).ok_or(NoEntity::NoNode);
+    let route = routes.and_then(|routes| routes.route(entity_type, actor, id));
+    route.unwrap_or_else(|why| Arc::new(Unreachable { system, id: id.clone(), why }))
+}
+
+/// The route to an entity of a type that the node does not know.
+struct Unreachable {
+    system: ActorSystem,
+    id: EntityId,
+    why: NoEntity,
+}
+
+impl ByteTarget for Unreachable {
+    fn poll_submit(
+        &self,
+        _: &mut Context<'_>,
+        message: &mut Option<Outbound>,
+        _: &mut Option<u64>,
+    ) -> Poll<Result<(), Rejected<Outbound>>> {
+        Poll::Ready(message.take().map_or(Ok(()), |message| self.try_submit(message)))
+    }
+
+    fn try_submit(&self, message: Outbound) -> Result<(), Rejected<Outbound>> {
+        Err(Rejected::Unavailable { message: Some(message), reason: self.why.to_string() })
+    }
+
+    fn cancel(&self, _: u64) -> bool {
+        true
+    }
+
+    fn env(&self) -> &Env {
+        self.system.env()
+    }
+
+    fn name(&self) -> Option<&str> {
+        Some(self.id.as_str())
+    }
+
+    fn refusal(&self) -> Option<String> {
+        Some(self.why.to_string())
+    }
 }

@@ -61,6 +61,8 @@ pub(crate) enum ControlMessage {
     Purge { id: u64, through: Indexes },
     /// The answer to a [`Purge`](Self::Purge).
     Purged { id: u64, purged: Purged },
+    /// The sender's [clock](super::clock), in microseconds since 1970. Only nodes that can read level 1 get this message.
+    Clock { time: u64 },
 }
 
 /// The largest body of a control frame or an announcement, in bytes. The largest charter takes a third of it. A decoded frame

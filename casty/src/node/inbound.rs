@@ -134,7 +134,8 @@ impl Inner {
     }
 
     fn to_region(&self, from: NodeKey, body: &Bytes) -> Result<(), DecodeError> {
-        let frame = decode_to_region(body)?;
+        let mut frame = decode_to_region(body)?;
+        frame.restrict(|| self.links.is_client(from));
         match self.regions.get(frame.group) {
             // Their handlers would send messages without an end, and this node waits for its sends before it stops.
             Some(_) if self.router.is_closing() && self.links.is_client(from) => {}
@@ -171,6 +172,7 @@ impl Inner {
         if self.host.group(GroupId::META).is_some_and(|meta| meta.roster().voters.contains(&self.me)) {
             self.notify_removed();
         }
+        self.greet_clock(peer);
         self.report_needs(peer, self.entity_types.needs().own());
         if let Some(charter) = self.offered_charter() {
             self.control(peer, &ControlMessage::Founded(charter));
@@ -224,6 +226,7 @@ impl Inner {
             ControlMessage::Ping { sent } => {
                 self.control(from, &ControlMessage::Pong { sent });
             }
+            ControlMessage::Clock { time } => self.hear_clock(from, time),
             ControlMessage::Pong { sent } => self.record_round_trip(from, sent),
             ControlMessage::Needs(types) => {
                 for needs in &types {

@@ -13,6 +13,7 @@ use tokio::time::{Instant, MissedTickBehavior};
 
 use super::NotReady;
 use super::bootstrap::{Bootstrap, Charter, Founder, Step};
+use super::clock::Clocks;
 use super::compaction::Purged;
 use super::control::ControlMessage;
 use super::copies::Copies;
@@ -101,6 +102,8 @@ pub(super) struct Inner {
     pub(super) returned: Returned,
     /// The questions of group recoveries that wait for answers.
     pub(super) recoveries: Recoveries,
+    pub(super) clocks: Clocks,
+    pub(super) holds_reminders: bool,
     pub(super) purges: Questions<Purged>,
     /// Set when this node knows that the state of the cluster is lost.
     pub(super) state_lost: AtomicBool,

@@ -1,6 +1,7 @@
 //! Nodes of a cluster.
 
 mod bootstrap;
+mod clock;
 mod compaction;
 mod config;
 mod context;

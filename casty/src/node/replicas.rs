@@ -256,6 +256,7 @@ impl Inner {
             system: self.system.clone(),
             live: self.live.clone(),
             replies: self.replies.clone(),
+            holds_reminders: self.holds_reminders,
         }
     }
 

@@ -123,6 +123,7 @@ fn start_tasks(inner: &Arc<Inner>, founding_delay: Duration) {
     inner.spawn(inner.clone().run(founding_delay));
     inner.spawn(inner.clone().reconcile());
     inner.spawn(inner.clone().measure());
+    inner.spawn(inner.clone().share_clock());
     inner.spawn(inner.clone().end_on_store_failure());
     inner.spawn(inner.clone().complete_declarations());
     inner.spawn(inner.clone().tell_expectations());
@@ -196,6 +197,8 @@ fn assemble(
         tasks: Default::default(),
         returned: Default::default(),
         recoveries: Default::default(),
+        clocks: Default::default(),
+        holds_reminders: config.holds_reminders,
         purges: Default::default(),
         state_lost: Default::default(),
         ended: Default::default(),

@@ -1,6 +1,7 @@
 //! Counts the leaders that were lost while they handled a request.
 
 use super::LeaderId;
+use crate::base::NodeKey;
 
 /// The error text of a request that is not sent again because two leaders were lost while they handled it.
 pub(crate) const LOST_TWICE: &str =
@@ -15,6 +16,9 @@ pub(crate) const LOST_TWICE: &str =
 pub(crate) struct LostLeaders(Option<LeaderId>);
 
 impl LostLeaders {
+    /// One leader was lost during an earlier attempt. No leader has this id.
+    pub(crate) const EARLIER: Self = Self(Some(LeaderId { term: 0, node: NodeKey(0) }));
+
     /// Adds a lost leader and returns whether it is the second one. The same leader counts once, even if the connection
     /// to it breaks several times, because its process did not stop.
     pub(crate) fn add(&mut self, leader: LeaderId) -> bool {

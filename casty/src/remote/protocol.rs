@@ -101,9 +101,10 @@ pub(crate) fn encode_answer(ask: u64, end: &End, out: &mut Vec<u8>) {
                 EndHead::Unavailable(&refusal)
             }
             // Only the caller's own node reports these failures.
-            AskFailure::Timeout { .. } | AskFailure::Cycle { .. } | AskFailure::UnsupportedFormat { .. } => {
-                EndHead::Unknown("the request was not answered")
-            }
+            AskFailure::Timeout { .. }
+            | AskFailure::Cycle { .. }
+            | AskFailure::UnsupportedFormat { .. }
+            | AskFailure::KeyReused => EndHead::Unknown("the request was not answered"),
         },
     };
     append(&AnswerHead { ask, end: head }, out);

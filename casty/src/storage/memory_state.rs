@@ -7,6 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use parking_lot::RwLock;
 
+use super::ordered::{OrderedRows, is_ordered};
 use super::state::update_in_place;
 use super::{Change, Flushed, FrozenRows, KeyScan, RowBatch, RowReader, StagedRows, StateStore};
 use crate::base::{CollectTree, StableMap, stable_hash};
@@ -28,6 +29,7 @@ pub struct MemoryState {
 #[derive(Clone, Debug)]
 struct Table {
     parts: Vec<Arc<Part>>,
+    ordered: OrderedRows,
 }
 
 impl MemoryState {
@@ -45,14 +47,21 @@ impl Default for MemoryState {
 
 impl Table {
     fn new() -> Self {
-        Self { parts: (0..PARTS).map(|_| Arc::default()).collect() }
+        Self { parts: (0..PARTS).map(|_| Arc::default()).collect(), ordered: OrderedRows::default() }
     }
 
     fn part_mut(&mut self, key: &[u8]) -> &mut Part {
         Arc::make_mut(&mut self.parts[part_of(key)])
     }
 
+    fn get(&self, key: &[u8]) -> Option<&[u8]> {
+        if is_ordered(key) { self.ordered.get(key) } else { self.parts[part_of(key)].get(key).map(|value| &**value) }
+    }
+
     fn put(&mut self, key: &[u8], value: &[u8]) {
+        if is_ordered(key) {
+            return self.ordered.put(key, value);
+        }
         let part = self.part_mut(key);
         match part.get_mut(key) {
             // Most values keep their size, and then no allocation is needed.
@@ -63,13 +72,13 @@ impl Table {
     }
 
     fn delete(&mut self, key: &[u8]) {
-        self.part_mut(key).remove(key);
+        if is_ordered(key) { self.ordered.delete(key) } else { drop(self.part_mut(key).remove(key)) }
     }
 }
 
 impl StateStore for MemoryState {
     fn get(&self, key: &[u8]) -> io::Result<Option<Bytes>> {
-        Ok(self.table.read().parts[part_of(key)].get(key).map(|value| Bytes::copy_from_slice(value)))
+        Ok(self.table.read().get(key).map(Bytes::copy_from_slice))
     }
 
     fn write(&self, batch: &[Change<'_>]) -> io::Result<()> {
@@ -85,6 +94,13 @@ impl StateStore for MemoryState {
 
     fn update(&self, key: &[u8], change: &mut dyn FnMut(&mut Vec<u8>) -> bool) -> io::Result<()> {
         let mut table = self.table.write();
+        if is_ordered(key) {
+            let mut value = table.get(key).unwrap_or_default().to_vec();
+            if change(&mut value) {
+                table.put(key, &value);
+            }
+            return Ok(());
+        }
         let (part, mut new) = (table.part_mut(key), Box::default());
         if let Some(value) = part.get_mut(key) {
             update_in_place(value, change);
@@ -95,6 +111,10 @@ impl StateStore for MemoryState {
     }
 
     fn scan(&self, scan: &mut KeyScan) -> io::Result<()> {
+        if scan.is_ordered() {
+            self.table.read().ordered.scan(scan);
+            return Ok(());
+        }
         for part in 0..PARTS {
             self.table.read().parts[part].iter().for_each(|(key, value)| scan.offer(key, value));
         }
@@ -102,9 +122,9 @@ impl StateStore for MemoryState {
     }
 
     fn freeze(&self) -> io::Result<FrozenRows> {
-        let mut parts = self.table.read().parts.clone();
+        let Table { mut parts, ordered } = self.table.read().clone();
         parts.reverse();
-        Ok(FrozenRows::Here(Box::new(Reader { parts, keys: BTreeSet::new() })))
+        Ok(FrozenRows::Here(Box::new(Reader { parts, keys: BTreeSet::new(), ordered, next: Some(Vec::new()) })))
     }
 
     fn stage(&self) -> io::Result<Box<dyn StagedRows>> {
@@ -112,12 +132,15 @@ impl StateStore for MemoryState {
     }
 }
 
-/// Reads the parts one after the other, each in the order of its keys.
+/// Reads the parts one after the other, each in the order of its keys, and then the ordered rows.
 struct Reader {
     /// The parts that still have rows to read. The current part is the last one.
     parts: Vec<Arc<Part>>,
     /// The keys of the current part that are not read yet.
     keys: BTreeSet<Box<[u8]>>,
+    ordered: OrderedRows,
+    /// Where the ordered rows continue.
+    next: Option<Vec<u8>>,
 }
 
 impl RowReader for Reader {
@@ -139,9 +162,18 @@ impl RowReader for Reader {
                 self.parts.pop();
             }
             if batch.bytes() >= bytes_max {
+                return Ok(batch.build());
+            }
+        }
+        let Some(next) = self.next.take() else { return Ok(batch.build()) };
+        let mut rows = self.ordered.from(&next);
+        for (key, value) in rows.by_ref() {
+            batch.push(key, value)?;
+            if batch.bytes() >= bytes_max {
                 break;
             }
         }
+        self.next = rows.next().map(|(key, _)| key.to_vec());
         Ok(batch.build())
     }
 }

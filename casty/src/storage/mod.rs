@@ -9,6 +9,7 @@ mod entities;
 mod log;
 mod memory_log;
 mod memory_state;
+mod ordered;
 mod private;
 mod rows;
 mod scan;
@@ -28,6 +29,7 @@ pub use entities::PostgresStore;
 pub use entities::SqliteStore;
 pub use entities::{EntityKey, EntityStore, EntityStoreError, MemoryEntityStore, StoredEntity};
 pub(crate) use log::durably;
+pub(crate) use ordered::ORDERED;
 pub use stores::BackupError;
 
 // The modules above use these. They are public for tests and benches.

@@ -1,4 +1,4 @@
-//! Finds the first keys of a range in a table whose rows have no order.
+//! Finds the first keys of a range in a table whose rows need not have an order.
 
 use std::collections::BTreeSet;
 
@@ -33,6 +33,11 @@ impl KeyScan {
     /// Returns the first key of the range.
     pub fn start(&self) -> &[u8] {
         &self.from
+    }
+
+    /// Returns whether the range has only [ordered](super::ordered) keys. No other scan wants any of them.
+    pub(super) fn is_ordered(&self) -> bool {
+        super::ordered::is_ordered(&self.prefix)
     }
 
     /// Returns whether a key is in the range.

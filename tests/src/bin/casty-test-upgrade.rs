@@ -7,12 +7,14 @@ mod meter;
 use std::error::Error;
 use std::path::PathBuf;
 
+use casty::AskError;
 use casty::cluster::{Entities, Node};
 use casty_tests::cluster::{DEADLINE, config, eventually, node, ready};
 use casty_tests::load::Load;
 use casty_tests::meter::{Advance, Describe};
 use casty_tests::processes::{Network, Processes, Setup};
 use meter::Meter;
+use tokio::time::timeout;
 
 /// The number of clients that write all the time.
 const CLIENTS: usize = 8;
@@ -61,6 +63,20 @@ async fn replace_programs(founders: [&PathBuf; 3], next: &[&PathBuf]) -> Result<
         eventually(DEADLINE, "the cluster answers writes", || load.written() > before + WRITES).await;
     };
     wait_until_served().await;
+    let (mut shown, mut advances) = (meters.subscribe("watched", Describe), 0);
+    // Until the level rises, a key is refused. A subscription works under the leaders of all releases.
+    let mut use_later_features = async || {
+        let refused = meters.keyed("watched", "key").advance(Advance { by: 1 }).await;
+        assert!(
+            matches!(&refused, Err(AskError::Unavailable { reason }) if reason.contains("upgrade all nodes")),
+            "{refused:?}"
+        );
+        advances += 1;
+        assert_eq!(meters.entity("watched").advance(Advance { by: 1 }).await, Ok(advances));
+        let follow = async { while shown.next().await != Some(Ok(advances.to_string())) {} };
+        assert!(timeout(DEADLINE, follow).await.is_ok(), "the subscription does not show {advances}");
+    };
+    use_later_features().await;
     for program in next {
         processes.use_program(program);
         for node in 0..founders.len() {
@@ -68,6 +84,7 @@ async fn replace_programs(founders: [&PathBuf; 3], next: &[&PathBuf]) -> Result<
             wait_until_served().await;
             processes.restart(node).await?;
             wait_until_served().await;
+            use_later_features().await;
         }
     }
     let written = load.written();

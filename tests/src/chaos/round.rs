@@ -72,7 +72,7 @@ pub async fn round(wires: Wires, mut setup: Setup, plan: Plan) -> Result<RoundRe
     let network = network(wires, setup.founders)?;
     let mut report = RoundReport { seed: plan.seed, wires: describe(&network).to_owned(), ..RoundReport::default() };
     let mut round = Round::begin(network, setup, plan).await?;
-    let notes = match round.run().await {
+    let notes = match round.run(&mut report).await {
         Ok(notes) => notes,
         // The nodes caused the failure. The clients' history is checked nevertheless.
         Err(fault @ (HarnessError::Ended { .. } | HarnessError::Late { .. } | HarnessError::Refused { .. })) => {
@@ -138,13 +138,13 @@ impl Round {
         })
     }
 
-    async fn run(&mut self) -> Result<Notes, HarnessError> {
+    async fn run(&mut self, report: &mut RoundReport) -> Result<Notes, HarnessError> {
         self.load().await?;
         self.inject_faults().await?;
         self.recover().await?;
         self.become_whole().await?;
         self.write_all().await?;
-        self.finish().await
+        self.finish(report).await
     }
 
     /// Injects random faults and repairs until the time is over. Then ends all faults.
@@ -250,7 +250,7 @@ impl Round {
     }
 
     /// Waits until all clients finish, and reads every object once more. Returns the notes of the clients.
-    async fn finish(&mut self) -> Result<Notes, HarnessError> {
+    async fn finish(&mut self, report: &mut RoundReport) -> Result<Notes, HarnessError> {
         let nodes = self.processes.running();
         let finished = try_join_all(nodes.iter().map(|node| self.processes.tell(*node, Order::Finish))).await?;
         let mut all = Notes::default();
@@ -261,6 +261,11 @@ impl Round {
             }
         }
         self.processes.tell(nodes[0], Order::LastLook).await?;
+        if let Answer::Checked(Err(broken)) =
+            self.processes.tell_within(nodes[0], Order::CheckCouriers, RECOVERY_LIMIT).await?
+        {
+            report.violations.push(format!("each post and each reminder is handled once: {broken}"));
+        }
         Ok(all)
     }
 

@@ -17,15 +17,15 @@ const LEFT_OUT: &[(&str, &str)] = &[
     ),
     (
         "sizes of batches and packets: more work takes several",
-        "APPEND_BYTES_MAX, BATCH_BYTES_MAX, GOSSIP_BYTES_MAX, LOOKS_MAX, STATEMENT_BYTES_MAX, TOGETHER_MAX, WORDS_BYTES_MAX, \
-         WORDS_MAX",
+        "AGENDA_ROWS_MAX, APPEND_BYTES_MAX, BATCH_BYTES_MAX, GOSSIP_BYTES_MAX, LOOKS_MAX, STATEMENT_BYTES_MAX, TOGETHER_MAX, WORDS_BYTES_MAX, \
+         WORDS_MAX, REMOVALS_MAX",
     ),
     (
         "the pace of retries and background work",
         "ASK_AFTER, ATTEMPT_MAX in node/proposals.rs, ATTEMPT_MAX in node/machines/access.rs, CHOICE_MAX, CONFIRMED_AFTER, DAMAGED_MAX, \
          FOLLOWED_MAX, FREE_MAX, GOOD_AFTER in net/gateway/uplink.rs, GOOD_AFTER in net/transport/keep.rs, LAG_MAX, \
          LET_GO_MAX, LOOK_AGAIN_AFTER, OTHERS_AFTER, PAUSE_MAX in net/transport/coalescer.rs, PAUSE_MAX in storage/disk/lanes.rs, \
-         RESUME_MAX, RETRY_AFTER, RETURNED_MAX, STALL_MAX, STEP_MAX, UNSAVED_CHECKPOINTS_MAX, WARN_AFTER",
+         RESUME_MAX, RETRY_AFTER, RETURNED_MAX, SET_BACK_AFTER, STALL_MAX, STEP_MAX, UNSAVED_CHECKPOINTS_MAX, WARN_AFTER",
     ),
     (
         "checks of input that only a damaged or foreign program sends",

@@ -7,5 +7,6 @@ mod findings;
 mod losses;
 mod mixed;
 mod program;
+mod reminders;
 mod remote;
 mod restarts;

@@ -61,6 +61,10 @@ async fn the_folders_of_level_1_open_with_all_values() {
     assert_eq!(cluster.node(2).level(), 1);
     assert_eq!(program.read().await.unwrap(), text("cf606ee/values.txt"));
     assert_eq!(added::read(cluster.node(2)).await.unwrap(), text("level-1/added.txt"));
+    let readers = added::readers(cluster.node(0)).await.unwrap();
+    let planner = added::has_notes(&readers, "planner", &["reminded", "reminder idle", "reminder rare"]);
+    let friend = added::has_notes(&readers, "friend", &["handled", "waiting", "posted later"]);
+    tokio::time::timeout(casty_tests::cluster::DEADLINE, async { tokio::join!(planner, friend) }).await.unwrap();
 }
 
 #[test]

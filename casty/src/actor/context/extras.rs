@@ -9,6 +9,7 @@ use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::task::{AbortHandle, JoinSet};
 
+use super::reminders::Reminder;
 use crate::actor::Actor;
 use crate::actor::cell::{AnyCell, Cell, CellKey};
 use crate::actor::stash::Stash;
@@ -24,7 +25,7 @@ pub(super) struct Extras<A: Actor> {
     /// Created for the first timer or the first stashed message. It is behind a trait object, so the code for timers and
     /// stashes is not compiled for actor types that use neither.
     ///
-    /// The mutex is never locked. It only makes the field `Sync`, which an `async` handler that takes `&Ctx` requires.
+    /// The mutex never waits. It makes the field `Sync`, which an `async` handler that takes `&Ctx` requires.
     deferred: Mutex<Option<Box<dyn DeferredMessages<A>>>>,
 }
 
@@ -110,6 +111,11 @@ impl<A: Actor> Extras<A> {
     pub(super) fn deferred(&mut self) -> &mut Deferred<A> {
         let make = || Box::new(Deferred { timers: Timers::default(), stash: Stash::default() }) as _;
         self.deferred.get_mut().get_or_insert_with(make).concrete()
+    }
+
+    /// Returns the reminders of an actor that is no entity.
+    pub(super) fn reminders(&self) -> Vec<Reminder> {
+        self.deferred.lock().as_mut().map_or_else(Vec::new, |deferred| deferred.concrete().timers.reminders())
     }
 
     /// Returns the deferred messages, if the actor ever had any.

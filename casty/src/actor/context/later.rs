@@ -69,7 +69,7 @@ impl<A: Actor> Ctx<A> {
         A: Handles<M>,
     {
         if let Home::Entity(entity) = &self.home {
-            return warn_of_unsupported(A::NAME, &entity.id, "set_receive_timeout");
+            return warn_of_unsupported(A::NAME, entity.ledger.id(), "set_receive_timeout");
         }
         let msg: M = msg.into();
         let make = Box::new(move || A::wrap(msg.clone(), Port::none()));
@@ -114,7 +114,7 @@ impl<A: Actor> Ctx<A> {
                 self.extras().run(piped.boxed());
             }
             Home::Entity(entity) => {
-                let (myself, id) = (entity.myself.clone(), entity.id.clone());
+                let (myself, id) = (entity.myself.clone(), entity.ledger.id().clone());
                 let piped = async move {
                     match made.await {
                         Ok(msg) => send_to_self(&myself, msg).await,

@@ -5,6 +5,7 @@ mod deleting;
 mod emitting;
 mod extras;
 mod later;
+pub(crate) mod reminders;
 mod stashing;
 mod undo;
 mod watching;
@@ -18,6 +19,7 @@ use self::extras::Extras;
 pub use self::undo::Undo;
 pub use self::watching::WatchError;
 use super::cell::Cell;
+use super::entity::Ledger;
 use super::remote::Sender;
 use super::reply::Port;
 use super::supervision::Family;
@@ -42,7 +44,7 @@ enum Home<A: Actor> {
 }
 
 struct Entity<A: Actor> {
-    id: EntityId,
+    ledger: Ledger,
     myself: ActorRef<A>,
     system: ActorSystem,
     stop: bool,
@@ -58,10 +60,10 @@ impl<A: Actor> Ctx<A> {
         Self { home: Home::Local(cell), sender: None, extras: None }
     }
 
-    /// Creates the context of the entity `id`. `myself` is a reference that reaches the entity from any node.
-    pub(crate) fn for_entity(id: EntityId, myself: ActorRef<A>, system: ActorSystem) -> Self {
+    /// Creates the context of an entity. `myself` is a reference that reaches the entity from any node.
+    pub(super) fn for_entity(ledger: Ledger, myself: ActorRef<A>, system: ActorSystem) -> Self {
         let (stop, undo, existence, emitted) = Default::default();
-        let entity = Entity { id, myself, system, stop, undo, existence, emitted };
+        let entity = Entity { ledger, myself, system, stop, undo, existence, emitted };
         let home = Home::Entity(Box::new(entity));
         Self { home, sender: None, extras: None }
     }
@@ -98,7 +100,7 @@ impl<A: Actor> Ctx<A> {
                 Some(name) => EntityId::from(&**name),
                 None => EntityId::from(format!("#{}", cell.number)),
             },
-            Home::Entity(entity) => entity.id.clone(),
+            Home::Entity(entity) => entity.ledger.id().clone(),
         }
     }
 
@@ -106,7 +108,7 @@ impl<A: Actor> Ctx<A> {
     pub fn name(&self) -> Option<&str> {
         match &self.home {
             Home::Local(cell) => cell.name().map(|name| &**name),
-            Home::Entity(entity) => Some(entity.id.as_str()),
+            Home::Entity(entity) => Some(entity.ledger.id().as_str()),
         }
     }
 
@@ -152,7 +154,8 @@ impl<A: Actor> Ctx<A> {
     /// Returns the time of day. Unlike [`SystemTime::now`], it is simulated in a simulation, and follows tokio's paused clock in a
     /// `TestKit`.
     ///
-    /// The clocks of nodes can differ. So after an entity has moved, the time can be earlier than one that it has stored.
+    /// On a node it is the time of the cluster, which is the median of the clocks of its nodes. So one wrong clock does no harm. The time can
+    /// go back a little, for example after an entity has moved.
     pub fn now(&self) -> SystemTime {
         self.env().now()
     }
@@ -188,6 +191,7 @@ impl<A: Actor> Ctx<A> {
         if let Home::Entity(entity) = &mut self.home {
             (entity.stop, entity.undo, entity.existence.is_deleted) = (false, false, false);
             entity.emitted.clear();
+            entity.ledger.discard();
         }
     }
 
@@ -249,6 +253,10 @@ impl<A: Actor> Ctx<A> {
     /// Returns whether `instance` is the current instance.
     pub(super) fn is_current(&self, instance: u64) -> bool {
         self.extras.as_ref().is_some_and(|extras| extras.instance == instance)
+    }
+
+    pub(in crate::actor) fn ledger(&mut self) -> Option<&mut Ledger> {
+        if let Home::Entity(entity) = &mut self.home { Some(&mut entity.ledger) } else { None }
     }
 
     fn extras(&mut self) -> &mut Extras<A> {

@@ -16,7 +16,7 @@ impl<A: Actor> Ctx<A> {
     {
         match &self.home {
             Home::Local(_) => self.extras().deferred().stash.begin::<M>(),
-            Home::Entity(entity) => warn_of_unsupported(A::NAME, &entity.id, "stash"),
+            Home::Entity(entity) => warn_of_unsupported(A::NAME, entity.ledger.id(), "stash"),
         }
     }
 

@@ -139,6 +139,7 @@ pub(super) fn activate(actor: &dyn EntityType, spec: CellSpec) -> Result<Arc<dyn
         is_singleton,
         first_hook,
         callers,
+        begins_later: false,
         host,
         route,
         system,
@@ -151,7 +152,7 @@ struct JournalHost(Arc<dyn Journal>);
 impl Host for JournalHost {
     fn report(&self, report: Report) {
         let (request, what, held) = match report {
-            Report::Handled(Handled { cause, write, reply, sends }) => (cause.request(), what(write, reply), sends),
+            Report::Handled(Handled { cause, write, reply, sends, .. }) => (cause.request(), what(write, reply), sends),
             Report::Postponed(request) => return self.0.postpone(request),
             Report::Gone => (None, What::Gone, Vec::new()),
             Report::Stays => (None, What::Stays, Vec::new()),
@@ -187,11 +188,11 @@ impl Host for JournalHost {
 fn what(write: Option<Write>, reply: Reply) -> What {
     let reply = match reply {
         Reply::Value(bytes) => SinkReply::Value(bytes),
-        Reply::Failed | Reply::None => SinkReply::Failed,
+        Reply::Failed | Reply::None | Reply::Full | Reply::Unknown(_) => SinkReply::Failed,
         Reply::Refused(reason) => return What::Refused { reason },
     };
     match write {
-        Some(Write { version, change }) => What::Write { version, change, reply },
+        Some(Write { version, change, .. }) => What::Write { version, change, reply },
         None => What::Read { reply },
     }
 }
@@ -203,7 +204,8 @@ struct Adapter {
 
 impl EntityCell for Adapter {
     fn deliver(&self, request: RequestId, tag: u32, body: &[u8], writable: bool) -> Result<(), Undelivered> {
-        self.cell.deliver(Delivery { request, tag, body, callers: self.journal.callers(request) }, writable)
+        self.cell
+            .deliver(Delivery { request, tag, body, guard: None, callers: self.journal.callers(request) }, writable)
     }
 
     fn committed(&self, version: u64) {

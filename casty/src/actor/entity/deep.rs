@@ -29,7 +29,7 @@ impl Deep {
         Ok(coded)
     }
 
-    fn get(&self) -> bool {
+    pub(super) fn get(&self) -> bool {
         self.0.load(Ordering::Relaxed)
     }
 }

@@ -1,8 +1,9 @@
 //! Turns the effects of a handler or hook into a report to the region, or undoes them.
 
 use super::instance::AnyInstance;
+use super::ledger::Unsealed;
 use super::life::CellTask;
-use super::{Cause, EFFECT_BYTES_MAX, Handled, Reply, Report, SNAPSHOT_BYTES_MAX, Write};
+use super::{Cause, EFFECT_BYTES_MAX, Handled, Ledger, Reply, Report, SNAPSHOT_BYTES_MAX, Write};
 use crate::actor::reply::SinkReply;
 use crate::actor::scope::Held;
 use crate::actor::{Access, Failure, Payload, Refusal};
@@ -12,7 +13,14 @@ use crate::state::{Emitted, RecordError, RecordLimits};
 
 const DELETE_IN_READ: &str = "a handler that takes `&self` has called `ctx.delete()`; let it take `&mut self`";
 
+const OPERATION_IN_READ: &str =
+    "a handler that takes `&self` has changed reminders or has posted; let it take `&mut self`";
+
 impl CellTask {
+    pub(super) fn ledger(&mut self) -> &mut Ledger {
+        self.instance.ledger()
+    }
+
     /// Passes the effects of a handler that has ended to the region.
     pub(super) fn record_handler(
         &mut self,
@@ -24,8 +32,12 @@ impl CellTask {
         if access == Access::Read && ended.is_ok() && self.is_deleted() {
             return Err(HandlerError::Failed(Failure::from_text(DELETE_IN_READ.to_owned())));
         }
+        if access == Access::Read && ended.is_ok() && self.ledger().has_own() {
+            return Err(HandlerError::Failed(Failure::from_text(OPERATION_IN_READ.to_owned())));
+        }
         let reply = match (ended, reply) {
             (Err(panic), _) => return Err(HandlerError::Failed(Failure::from_panic(panic))),
+            (Ok(()), Some(_)) if self.is_of_runner() => Vec::new(),
             (Ok(()), Some(SinkReply::Value(reply))) => reply,
             (Ok(()), Some(SinkReply::TooDeep)) => {
                 return Err(HandlerError::Refused(Refusal::TooDeep { what: Payload::Reply }.to_string()));
@@ -51,9 +63,11 @@ impl CellTask {
         }
         let sends = self.scope.take();
         let write = match access {
-            Access::Read => None,
+            Access::Read if self.guard.is_none() => None,
+            Access::Read => Some(self.seal(&reply, false).map(|_| self.next_write(None))?),
             Access::Write => {
-                let change = self.next_change(reply.len(), has_value || !sends.is_empty())?;
+                let shows = has_value && !self.is_of_runner() || !sends.is_empty();
+                let change = self.next_change(&reply, shows)?;
                 Some(self.next_write(change))
             }
         };
@@ -64,12 +78,15 @@ impl CellTask {
     /// Discards the changes and the sends of a handler that has returned `Err`. The reply to a write gets a record, so that the request
     /// does not run again.
     fn undo(&mut self, cause: Cause, access: Access, reply: Reply) -> Result<(), HandlerError> {
-        if let (Reply::Value(reply), Access::Write) = (&reply, access) {
-            self.limits(reply.len()).check(0)?;
+        let has_record = access == Access::Write && cause != Cause::Timer || self.guard.is_some();
+        self.ledger().undo();
+        if let (Reply::Value(reply), true) = (&reply, has_record) {
+            let operations = self.seal(reply, false)?;
+            self.limits(reply.len() + operations).check(0)?;
         }
         drop(self.scope.take());
         self.must_restart = access == Access::Write && !self.restore_fields().map_err(HandlerError::Broken)?;
-        let write = (access == Access::Write && cause != Cause::Timer).then(|| self.next_write(None));
+        let write = has_record.then(|| self.next_write(None));
         self.report(cause, write, reply, Vec::new());
         Ok(())
     }
@@ -90,9 +107,9 @@ impl CellTask {
     }
 
     /// Passes the effects of a hook or a timer to the region. Without any, it gets no record, unless the state has to be stored.
-    pub(super) fn record_hook(&mut self, cause: Cause, sends: Vec<Held>, stores: bool) -> Result<(), RecordError> {
-        let change = self.next_change(0, stores || !sends.is_empty())?;
-        let write = (change.is_some() || !sends.is_empty()).then(|| self.next_write(change));
+    pub(super) fn record_hook(&mut self, cause: Cause, sends: Vec<Held>, stores: bool) -> Result<(), HandlerError> {
+        let change = self.next_change(&[], stores || !sends.is_empty())?;
+        let write = (change.is_some() || !sends.is_empty() || self.ledger().has_own()).then(|| self.next_write(change));
         if write.is_some() || cause == Cause::Timer {
             self.report(cause, write, Reply::None, sends);
         }
@@ -109,7 +126,8 @@ impl CellTask {
             change = Some(DELETE.into());
         }
         self.version += 1;
-        Write { version: self.version, change }
+        let version = self.version;
+        Write { version, change, operations: self.ledger().take(version) }
     }
 
     pub(super) fn set_has_state(&mut self, has_state: bool) {
@@ -125,35 +143,45 @@ impl CellTask {
     /// Passes the effects of a handler or a hook to the region.
     pub(super) fn report(&mut self, cause: Cause, write: Option<Write>, reply: Reply, sends: Vec<Held>) {
         self.sends += u64::from(!sends.is_empty());
-        self.host.report(Report::Handled(Handled { cause, write, reply, sends }));
+        let is_guarded = self.guard.take().is_some();
+        self.host.report(Report::Handled(Handled { cause, write, reply, sends, is_guarded }));
     }
 
     pub(super) fn refuse(&mut self, cause: Cause, reason: String) {
+        self.ledger().discard();
         self.report(cause, None, Reply::Refused(reason), Vec::new());
     }
 
-    /// Returns the change for a record that has a reply of `reply` bytes. If the handler `shows` the state, it is stored even if it is unchanged.
-    pub(super) fn next_change(&mut self, reply: usize, shows: bool) -> Result<Option<Vec<u8>>, RecordError> {
+    /// Returns the change for a record that has this reply. If the handler `shows` the state, it is stored even if it is unchanged.
+    pub(super) fn next_change(&mut self, reply: &[u8], shows: bool) -> Result<Option<Vec<u8>>, HandlerError> {
         let events = self.with_emitted(|emitted, instance| emitted.take(|saver| instance.save(saver)))?;
-        let limits = self.limits(reply);
+        let (is_deleted, shows) = (self.is_deleted(), shows || self.ledger().has_own());
+        // Recording the state cannot be undone, so all that may fail comes first.
+        let operations = self.seal(reply, is_deleted)?;
+        let limits = self.limits(reply.len() + operations);
         // A large reply can exceed the limit even if the state has not changed.
         limits.check(0)?;
-        if self.is_deleted() {
-            if !self.host.may_delete() {
-                return Err(RecordError::BelowLevel);
-            }
-            self.core.progress.delete();
-            self.host.deleted();
-            return Ok(Some(DELETE.into()));
+        if is_deleted {
+            return self.deletion().map(Some);
         }
         let Self { core, recorded, instance, .. } = self;
         let change = core.deep.watch(|| recorded.next_record(events, |saver| instance.save(saver), limits))?;
         Ok(change.or_else(|| shows.then(|| recorded.first_record(limits))?))
     }
 
-    /// Returns the limits of a record that has a reply of `reply` bytes.
-    fn limits(&self, reply: usize) -> RecordLimits {
-        let (overhead, may_patch) = (self.id.as_str().len() + reply, self.host.may_patch());
+    /// Returns the change that deletes the entity.
+    pub(super) fn deletion(&mut self) -> Result<Vec<u8>, HandlerError> {
+        if !self.host.may_delete() {
+            return Err(RecordError::BelowLevel.into());
+        }
+        self.core.progress.delete();
+        self.host.deleted();
+        Ok(DELETE.into())
+    }
+
+    /// Returns the limits of a record whose reply and operations take these bytes.
+    fn limits(&self, bytes: usize) -> RecordLimits {
+        let (overhead, may_patch) = (self.id.as_str().len() + bytes, self.host.may_patch());
         RecordLimits { overhead, record: EFFECT_BYTES_MAX, snapshot: SNAPSHOT_BYTES_MAX, may_patch }
     }
 
@@ -177,13 +205,28 @@ impl CellTask {
 }
 
 /// Why the effects of a handler cannot be recorded.
+#[derive(Debug, thiserror::Error)]
 pub(super) enum HandlerError {
     /// The handler failed.
+    #[error("{}", .0.reason)]
     Failed(Failure),
-    /// The changes can never be stored. The text is that of a [`Refusal`].
+    /// The changes cannot be stored. The text may be that of a [`Refusal`].
+    #[error("{0}")]
     Refused(String),
+    #[error("the outbox has no room for more posts; see `Entities::stuck`")]
+    OutboxFull,
     /// The actor cannot continue.
+    #[error("{0}")]
     Broken(BoxError),
+}
+
+impl From<Unsealed> for HandlerError {
+    fn from(why: Unsealed) -> Self {
+        match why {
+            Unsealed::Refused(why) => Self::Refused(why),
+            Unsealed::OutboxFull => Self::OutboxFull,
+        }
+    }
 }
 
 impl From<RecordError> for HandlerError {

@@ -24,6 +24,9 @@ impl CellTask {
     /// Runs `on_start`, whose record precedes every reply. With `stores`, the state is stored even if nothing changes it.
     pub(super) async fn run_on_start(&mut self, stores: bool) -> Result<(), BoxError> {
         let callers = self.callers.take();
+        let committed = self.core.progress.committed();
+        self.ledger().committed(committed);
+        self.ledger().is_starting = true;
         let has_hook = if let Some(started) = self.instance.on_start() {
             // If the cell stops while it waits for a thread, `on_stop` must not run.
             self.has_begun = false;
@@ -45,11 +48,15 @@ impl CellTask {
             self.record_hook(Cause::Start, self.scope.take(), stores)
                 .map_err(|why| format!("on_start failed: {why}"))?;
         }
+        self.ledger().is_starting = false;
         Ok(())
     }
 
     /// Stops the instance and then reports [`Report::Gone`]. Until then, new requests wait, and the entity is not loaded again.
     pub(super) async fn passivate(mut self) {
+        // The next leader gets a request whose guard was checked, and whose handler has not run.
+        self.guard = None;
+        self.ledger().discard();
         let (before, ran) = (self.version, timeout(STOP_MAX, self.run_on_stop()).await);
         let sends = self.last_sends();
         let recorded = match ran {
@@ -76,9 +83,11 @@ impl CellTask {
     pub(super) async fn run_on_stop_in_vain(&mut self) {
         // These belong to a handler that was cancelled. It runs again on the next leader.
         drop(self.scope.take());
+        self.ledger().discard();
+        self.guard = None;
         let ran = self.run_on_stop().await;
-        let has_sent = !self.last_sends().is_empty();
-        let mut has_changed = || caught(|| self.next_change(0, false).map_err(|why| why.to_string())) != Ok(None);
+        let has_sent = !self.last_sends().is_empty() || self.ledger().has_own();
+        let mut has_changed = || caught(|| self.next_change(&[], false).map_err(|why| why.to_string())) != Ok(None);
         match ran {
             Ok(true) if has_sent || has_changed() => {
                 warn_of_loss(self.actor, &self.id, "the entity has failed, or this node no longer leads its group")

@@ -8,10 +8,13 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 
-use super::{Cause, Cell, Keep};
+use super::guards::Guarded;
+use super::{Cause, Cell, Keep, Ledger, Undelivered};
 use crate::actor::context::Existence;
 use crate::actor::life::handle;
 use crate::actor::mailbox::Received;
+use crate::actor::registration::MessageOf;
+use crate::actor::stored::Guard;
 use crate::actor::{Access, ActorRef, ActorSystem, ByteTarget, Ctx, Failure, FromId, Registered, Routed};
 use crate::base::{BoxError, Callers, EntityId, RequestId};
 use crate::codec::EncodeError;
@@ -21,7 +24,13 @@ use crate::state::{Emitted, Saver};
 pub(super) struct Item<A: Registered> {
     pub(super) request: RequestId,
     pub(super) callers: Callers,
-    pub(super) msg: A::Msg,
+    pub(super) content: Content<A::Msg>,
+}
+
+pub(super) enum Content<M> {
+    Message(M),
+    /// Its message is decoded only if the guard holds.
+    Guard(Box<Guard>),
 }
 
 /// A message of the mailbox or of a timer, and its handler, which has not started yet.
@@ -43,9 +52,15 @@ pub(super) trait AnyInstance: Send {
     fn take_signal(&self);
     /// Ready when a timer is due.
     fn poll_timers(&mut self, cx: &mut Context<'_>) -> Poll<()>;
-    /// Returns the next message with its handler. Timers that are due and fetched messages take turns.
+    /// Returns the next message with its handler. Timers that are due and fetched messages take turns. It stops at a guard.
     fn next(&mut self, with_timers: bool) -> Option<Next<'_>>;
-    /// Returns the entities that wait for the next fetched message, if there is one.
+    /// Returns the request at which [`next`](Self::next) has stopped.
+    fn next_guarded(&mut self) -> Option<Guarded>;
+    /// Decodes a message, and puts it before all fetched ones.
+    fn push(&mut self, request: RequestId, callers: Callers, tag: u32, body: &[u8]) -> Result<(), Undelivered>;
+    /// Returns the messages that the actor handles.
+    fn messages(&self) -> &'static [MessageOf];
+    /// Returns the entities that wait for the next fetched message, if there is one and it has no guard.
     fn peek(&self) -> Option<Callers>;
     /// Closes the mailbox. Returns the requests that will not be handled.
     fn take_remaining(&mut self) -> Vec<RequestId>;
@@ -70,6 +85,7 @@ pub(super) trait AnyInstance: Send {
     fn take_undo(&mut self) -> bool;
     /// Returns what the context knows about the entity's state.
     fn existence(&mut self) -> Option<&mut Existence>;
+    fn ledger(&mut self) -> &mut Ledger;
     /// Returns whether a timer or a future of the actor is running.
     fn is_busy(&mut self) -> bool;
     /// Returns whether the actor has asked to be stopped.
@@ -88,14 +104,14 @@ pub(super) struct Instance<A: Registered, K> {
 impl<A: Registered + FromId, K: Keep<A>> Instance<A, K> {
     /// Creates the actor from its id, without its stored state.
     pub(super) fn new(
-        id: &EntityId,
+        ledger: Ledger,
         route: Arc<dyn ByteTarget>,
         system: ActorSystem,
         cell: Arc<Cell<A>>,
     ) -> Result<Self, BoxError> {
         let myself = ActorRef::remote(Arc::new(Routed::<A>::new(route)));
-        let ctx = Ctx::for_entity(id.clone(), myself, system);
-        Ok(Self { actor: create(id)?, ctx, keep: PhantomData, cell, batch: Vec::new() })
+        let (actor, ctx) = (create(ledger.id())?, Ctx::for_entity(ledger, myself, system));
+        Ok(Self { actor, ctx, keep: PhantomData, cell, batch: Vec::new() })
     }
 }
 
@@ -115,15 +131,34 @@ impl<A: Registered + FromId, K: Keep<A>> AnyInstance for Instance<A, K> {
     fn next(&mut self, with_timers: bool) -> Option<Next<'_>> {
         let (cause, callers, msg) = match if with_timers { self.ctx.next(&mut Vec::new()) } else { None } {
             Some(tick) => (Cause::Timer, None, tick),
-            None => self.batch.pop().map(|Item { request, callers, msg }| (Cause::Request(request), callers, msg))?,
+            None => match self.batch.pop_if(|item| matches!(item.content, Content::Message(_)))? {
+                Item { request, callers, content: Content::Message(msg) } => (Cause::Request(request), callers, msg),
+                Item { content: Content::Guard(_), .. } => return None,
+            },
         };
         let (access, message) = (A::access(&msg), A::message_name(&msg));
         // The handler must not run before its first poll, because its sent messages are held back only from then on.
         Some(Next { cause, callers, access, message, handler: handle(&mut self.actor, msg, &mut self.ctx).boxed() })
     }
 
+    fn next_guarded(&mut self) -> Option<Guarded> {
+        match self.batch.pop_if(|item| matches!(item.content, Content::Guard(_)))? {
+            Item { request, callers, content: Content::Guard(guard) } => Some(Guarded { request, callers, guard }),
+            Item { content: Content::Message(_), .. } => None,
+        }
+    }
+
+    fn push(&mut self, request: RequestId, callers: Callers, tag: u32, body: &[u8]) -> Result<(), Undelivered> {
+        self.batch.push(Item { request, callers, content: Content::Message(self.cell.decode(tag, body)?) });
+        Ok(())
+    }
+
+    fn messages(&self) -> &'static [MessageOf] {
+        A::MESSAGES
+    }
+
     fn peek(&self) -> Option<Callers> {
-        self.batch.last().map(|item| item.callers.clone())
+        self.batch.last().filter(|item| matches!(item.content, Content::Message(_))).map(|item| item.callers.clone())
     }
 
     fn take_remaining(&mut self) -> Vec<RequestId> {
@@ -174,6 +209,10 @@ impl<A: Registered + FromId, K: Keep<A>> AnyInstance for Instance<A, K> {
 
     fn existence(&mut self) -> Option<&mut Existence> {
         self.ctx.existence()
+    }
+
+    fn ledger(&mut self) -> &mut Ledger {
+        self.ctx.ledger().unwrap_or_else(|| unreachable!("the context is that of an entity"))
     }
 
     fn is_busy(&mut self) -> bool {

@@ -1,13 +1,16 @@
 //! The interface between a cell and its region. No user can name its items, so they may grow. Some are `pub`, because a
 //! method of the public trait `EntityType` has them in its signature.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 
 use super::{HandlerOutcome, HandlerTime, Progress, Undelivered};
 use crate::actor::scope::Held;
+use crate::actor::stored::{Guard, Number, Operation, Source, Space, StoredMessage};
 use crate::actor::{ActorSystem, ByteTarget};
 use crate::base::{Callers, EntityId, RequestId};
 
@@ -29,6 +32,8 @@ pub struct CellParts {
     pub(crate) first_hook: RequestId,
     /// The entities that wait for the requests which have started the cell.
     pub(crate) callers: Callers,
+    /// Whether `on_start` waits for the first handler, because the guard of the first request may not hold.
+    pub(crate) begins_later: bool,
     pub(crate) host: Arc<dyn Host>,
     /// The route to the entity itself.
     pub(crate) route: Arc<dyn ByteTarget>,
@@ -61,6 +66,8 @@ pub struct Delivery<'a> {
     pub(crate) request: RequestId,
     pub(crate) tag: u32,
     pub(crate) body: &'a [u8],
+    /// If there is one, it has the message.
+    pub(crate) guard: Option<Box<Guard>>,
     pub(crate) callers: Callers,
 }
 
@@ -100,6 +107,16 @@ pub(crate) trait Host: Send + Sync + 'static {
     /// Counts a handler that has deleted the entity.
     fn deleted(&self) {}
 
+    /// Returns the tag of the entity type.
+    fn entity_type(&self) -> u32 {
+        0
+    }
+
+    /// Returns the place of reminders, keys and posts, or why the entity cannot have any.
+    fn rows(&self) -> Result<Arc<dyn Rows>, &'static str> {
+        Err("the entity does not run on a node")
+    }
+
     /// Measures a handler that has ended.
     fn measure(&self, _message: &'static str, _outcome: HandlerOutcome, _took: HandlerTime) {}
 
@@ -111,6 +128,46 @@ pub(crate) trait Host: Send + Sync + 'static {
         false
     }
 }
+
+/// The committed reminders, keys and posts of a group. Errors are the reasons of refusals.
+pub(crate) trait Rows: Send + Sync {
+    fn row(&self, entity_type: u32, id: &EntityId, space: Space, name: &str) -> Result<Option<Seen>, String>;
+
+    /// Returns the names of an entity's reminders.
+    fn reminders(&self, entity_type: u32, id: &EntityId) -> Result<BTreeSet<String>, String>;
+
+    fn has_handled(&self, source: Source, number: Number) -> bool;
+
+    /// Returns the shard of an entity, if it can get posts.
+    fn shard_of(&self, entity_type: &str, id: &EntityId) -> Result<u32, String>;
+
+    /// Returns whether the outbox has room for posts with these targets and sizes. The handler of a post (`is_posted`) has more room.
+    fn has_room(&self, posts: &[(u64, usize)], is_posted: bool) -> bool;
+
+    /// Counts posts that are in a record.
+    fn add_posts(&self, posts: &[(u64, usize)]);
+
+    /// Takes the future that completes the firing of a reminder. It starts when the current handler is committed.
+    fn complete_later(
+        &self,
+        entity_type: u32,
+        id: &EntityId,
+        name: Bytes,
+        number: Number,
+        future: Completing,
+    ) -> Result<(), String>;
+}
+
+/// A row, as its cell sees it.
+pub(crate) struct Seen {
+    /// `None` until it is committed.
+    pub(crate) number: Option<Number>,
+    pub(crate) due: u64,
+    pub(crate) content: Bytes,
+}
+
+/// Returns the message that completes a firing.
+pub(crate) type Completing = BoxFuture<'static, Result<StoredMessage, String>>;
 
 /// News of a cell. Each delivery has one report, unless the cell is stopped or has to finish.
 pub(crate) enum Report {
@@ -130,6 +187,8 @@ pub(crate) struct Handled {
     pub(crate) write: Option<Write>,
     pub(crate) reply: Reply,
     pub(crate) sends: Vec<Held>,
+    /// Whether the request has a guard. Its answer then waits for a majority, whatever the type has set.
+    pub(crate) is_guarded: bool,
 }
 
 /// Why a handler or a hook runs.
@@ -153,6 +212,7 @@ pub(crate) struct Write {
     pub(crate) version: u64,
     /// The changed persistent fields or the emitted events, encoded.
     pub(crate) change: Option<Vec<u8>>,
+    pub(crate) operations: Vec<Operation>,
 }
 
 /// The reply to a request.
@@ -164,4 +224,8 @@ pub(crate) enum Reply {
     Failed,
     /// The handler did not run, or its effects were discarded, for this reason.
     Refused(String),
+    /// Its effects were discarded, because the outbox has no room for its posts.
+    Full,
+    /// The handler has run for an earlier request with the same key, and its reply cannot be given, for this reason.
+    Unknown(String),
 }

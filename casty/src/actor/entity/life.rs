@@ -12,10 +12,11 @@ use tokio::time::Instant;
 use super::blocking::CellFuture;
 use super::deep::WithStack;
 use super::effects::HandlerError;
+use super::guards::OpenGuard;
 use super::instance::{AnyInstance, Next};
 use super::measured::Measured;
 use super::progress::CellScope;
-use super::{Cause, CellCore, CellParts, GIVEN_UP, HandlerOutcome, Host, Reply, Report, TOO_MUCH_WORK};
+use super::{Cause, CellCore, CellParts, GIVEN_UP, HandlerOutcome, Host, Ledger, Reply, Report, TOO_MUCH_WORK};
 use crate::actor::mailbox::Received;
 use crate::actor::{Access, ActorSystem, ByteTarget, DeadReason, Failure, scope};
 use crate::base::{BoxError, Callers, EntityId, RequestId, ReusableTimeout, deadline, label, line};
@@ -58,14 +59,16 @@ pub(super) struct CellTask {
     /// The entities that wait for the next `on_start`.
     pub(super) callers: Callers,
     /// The request whose handler is running.
-    current: Option<RequestId>,
+    pub(super) current: Option<RequestId>,
+    /// The guard of the running or the next handler, until its report.
+    pub(super) guard: Option<Box<OpenGuard>>,
     /// The number of deliveries that were taken out of the mailbox.
-    taken: u64,
+    pub(super) taken: u64,
     /// The messages of timers since their effects were last known to be released.
     ticks: u32,
     /// The version and the sends after the last of them.
     last_tick: (u64, u64),
-    /// Whether the instance has begun to run. Otherwise it has nothing to stop. After a delete, it begins with the next message.
+    /// Whether the instance has begun to run. Otherwise it has nothing to stop. After a delete or for a guard, it begins with the next handler.
     pub(super) has_begun: bool,
     /// Whether no handler has run since the entity was woken.
     was_idle: bool,
@@ -77,9 +80,9 @@ pub(super) struct CellTask {
     finish_at: Option<Instant>,
 }
 
-/// Creates an instance from the entity's id, the route to the entity and the actor system of the node.
+/// Creates an instance from the entity's ledger, the route to the entity and the actor system of the node.
 pub(super) type CreateInstance<'a> =
-    &'a mut dyn FnMut(&EntityId, Arc<dyn ByteTarget>, ActorSystem) -> Result<Box<dyn AnyInstance>, BoxError>;
+    &'a mut dyn FnMut(Ledger, Arc<dyn ByteTarget>, ActorSystem) -> Result<Box<dyn AnyInstance>, BoxError>;
 
 impl CellTask {
     /// Creates an instance with its stored state, and spawns the task that runs it.
@@ -92,11 +95,12 @@ impl CellTask {
     ) -> Result<(), BoxError> {
         let _inside = core.env.clone().enter();
         // `new` and `Deserialize` are the user's code.
+        let begins_later = parts.begins_later && !parts.is_singleton;
         let task = std::panic::catch_unwind(AssertUnwindSafe(|| Self::new(parts, core, actor, layout, create)));
         let task = task.map_err(|panic| format!("the actor panicked: {}", Failure::from_panic(panic).reason))??;
         let (core, host) = (task.core.clone(), task.host.clone());
         let (may_block, threads) = (core.may_block.clone(), core.env.handler_threads());
-        let run = WithStack::new(task.run(), core).boxed();
+        let run = WithStack::new(task.run(begins_later), core).boxed();
         // This future fits into the padding of tokio's task, so a box would only take memory.
         tokio::spawn(CellFuture::new(run, may_block, host, threads));
         Ok(())
@@ -109,8 +113,9 @@ impl CellTask {
         layout: Option<&'static Layout>,
         create: CreateInstance<'_>,
     ) -> Result<Self, BoxError> {
-        let CellParts { id, version, state, events, is_singleton, first_hook, callers, host, route, system } = parts;
-        let mut instance = create(&id, route, system)?;
+        let CellParts { id, version, state, events, is_singleton, first_hook, callers, host, route, system, .. } =
+            parts;
+        let mut instance = create(Ledger::new(id.clone(), host.clone()), route, system)?;
         let is_current_version = match &state {
             Some(state) => core.deep.watch(|| instance.restore(state, &events))?,
             None => false,
@@ -134,6 +139,7 @@ impl CellTask {
             is_singleton,
             callers,
             current,
+            guard: None,
             taken: 0,
             ticks: 0,
             last_tick: (0, 0),
@@ -152,13 +158,13 @@ impl CellTask {
     ///
     /// Every idle entity has this future, so all work is in boxes that exist only while it is done.
     #[expect(clippy::manual_async_fn, reason = "an `async fn` keeps its arguments twice")]
-    fn run(mut self) -> impl Future<Output = ()> {
+    fn run(mut self, begins_later: bool) -> impl Future<Output = ()> {
         async move {
             let progress = self.core.progress.clone();
             let ended = tokio::select! {
                 biased;
                 () = progress.stopped() => Ok(Ok(End::Stopped)),
-                ended = AssertUnwindSafe(self.handle_messages()).catch_unwind() => ended,
+                ended = AssertUnwindSafe(self.handle_messages(begins_later)).catch_unwind() => ended,
             };
             Box::pin(self.end(ended)).await;
         }
@@ -177,15 +183,17 @@ impl CellTask {
     }
 
     /// Begins to run the instance.
-    async fn begin(&mut self) -> Result<(), BoxError> {
+    pub(super) async fn begin(&mut self) -> Result<(), BoxError> {
         self.has_begun = true;
         self.run_on_start(self.is_singleton).await?;
         self.core.may_block.end();
         Ok(())
     }
 
-    async fn handle_messages(&mut self) -> Result<End, BoxError> {
-        Box::pin(self.begin()).await?;
+    async fn handle_messages(&mut self, begins_later: bool) -> Result<End, BoxError> {
+        if !begins_later {
+            Box::pin(self.begin()).await?;
+        }
         loop {
             match poll_fn(|cx| self.poll_next(cx)).await {
                 Received::Batch => {
@@ -249,9 +257,12 @@ impl CellTask {
         if self.ticks > 0 && self.core.progress.has_come_to(self.last_tick.0, self.last_tick.1) {
             self.ticks = 0;
         }
-        let with_timers = self.ticks < TICKS_AHEAD_MAX;
+        let (with_timers, committed) =
+            (self.ticks < TICKS_AHEAD_MAX && self.guard.is_none(), self.core.progress.committed());
+        self.ledger().committed(committed);
         let Some(Next { cause, callers, access, message, handler }) = self.instance.next(with_timers) else {
-            return Ok(false);
+            let Some(guarded) = self.instance.next_guarded() else { return Ok(false) };
+            return Box::pin(self.check_guard(guarded)).await.map(|()| true);
         };
         let id = cause.request().unwrap_or_else(|| self.scope.next_hook());
         if !self.host.is_quick(message) {
@@ -261,7 +272,7 @@ impl CellTask {
         self.taken += u64::from(!is_tick);
         let is_wanted = is_tick || !self.core.progress.take_cancelled(self.taken) && self.host.is_wanted(id);
         let has_room = || match access {
-            Access::Read => is_tick || self.host.has_room(id),
+            Access::Read => is_tick || self.guard.is_some() || self.host.has_room(id),
             Access::Write => !is_tick || self.host.is_writable(),
         };
         if !is_wanted || !has_room() {
@@ -289,7 +300,7 @@ impl CellTask {
         }
         let outcome = match &recorded {
             Ok(()) => HandlerOutcome::Answered,
-            Err(HandlerError::Refused(_)) => HandlerOutcome::Refused,
+            Err(HandlerError::Refused(_) | HandlerError::OutboxFull) => HandlerOutcome::Refused,
             Err(HandlerError::Failed(_) | HandlerError::Broken(_)) => HandlerOutcome::Failed,
         };
         self.host.measure(message, outcome, took);
@@ -303,8 +314,8 @@ impl CellTask {
             }
             Ok(()) => {}
             Err(HandlerError::Failed(failure)) => Box::pin(self.handle_failure(cause, access, &failure)).await?,
-            Err(HandlerError::Refused(refusal)) => Box::pin(self.handle_refusal(cause, refusal)).await?,
             Err(HandlerError::Broken(error)) => return Err(error),
+            Err(refusal) => Box::pin(self.handle_refusal(cause, refusal)).await?,
         }
         Ok(true)
     }
@@ -313,17 +324,25 @@ impl CellTask {
     async fn handle_failure(&mut self, cause: Cause, access: Access, failure: &Failure) -> Result<(), BoxError> {
         tracing::error!(actor = %label(&self.actor), entity = %label(&self.id), panic = %line(&failure.reason), "a handler failed");
         drop(self.scope.take());
-        let write = (access == Access::Write && cause != Cause::Timer).then(|| self.next_write(None));
-        self.report(cause, write, Reply::Failed, Vec::new());
+        self.ledger().discard();
+        if self.is_of_runner() {
+            self.refuse(cause, format!("the handler has failed: {}", line(&failure.reason)));
+        } else {
+            let write = (access == Access::Write && cause != Cause::Timer).then(|| self.next_write(None));
+            self.report(cause, write, Reply::Failed, Vec::new());
+        }
         let _ = std::panic::catch_unwind(AssertUnwindSafe(|| self.instance.on_error(failure)));
         self.restart().await
     }
 
-    /// Handles changes that can never be stored: discards them, and restarts the actor from its last record.
-    async fn handle_refusal(&mut self, cause: Cause, refusal: String) -> Result<(), BoxError> {
+    /// Handles changes that cannot be stored: discards them, and restarts the actor from its last record.
+    async fn handle_refusal(&mut self, cause: Cause, refusal: HandlerError) -> Result<(), BoxError> {
         tracing::warn!(actor = %label(&self.actor), entity = %label(&self.id), refusal = %line(&refusal), "discarded the changes of a handler");
         drop(self.scope.take());
-        self.refuse(cause, refusal);
+        self.ledger().discard();
+        let reply =
+            if matches!(refusal, HandlerError::OutboxFull) { Reply::Full } else { Reply::Refused(refusal.to_string()) };
+        self.report(cause, None, reply, Vec::new());
         self.restart().await
     }
 
@@ -336,7 +355,7 @@ impl CellTask {
     }
 
     /// Replaces a deleted actor by a new one. Its `on_start` may store state, so it waits for the next message, except in a singleton.
-    async fn forget(&mut self) -> Result<(), BoxError> {
+    pub(super) async fn forget(&mut self) -> Result<(), BoxError> {
         self.has_begun = false;
         self.instance.restart(&self.id, None, &[])?;
         let layout = self.recorded.layout();

@@ -8,10 +8,12 @@ mod blocking;
 mod compat;
 mod deep;
 mod effects;
+mod guards;
 mod hooks;
 mod instance;
 mod interface;
 mod keep;
+mod ledger;
 mod life;
 mod measured;
 mod progress;
@@ -30,11 +32,12 @@ use bytes::Bytes;
 use self::blocking::MayBlock;
 pub use self::compat::{Effect, EntityCell, Journal, What};
 use self::deep::Deep;
-use self::instance::{Instance, Item};
+use self::instance::{Content, Instance, Item};
 pub(crate) use self::interface::{
-    Cause, CellHandle, CellParts, Delivery, HOOK_SHARD, Handled, Host, Reply, Report, Write,
+    Cause, CellHandle, CellParts, Completing, Delivery, HOOK_SHARD, Handled, Host, Reply, Report, Rows, Seen, Write,
 };
 pub use self::keep::{Fields, Keep, Nothing};
+pub(super) use self::ledger::Ledger;
 use self::life::CellTask;
 pub use self::measured::HandlerTime;
 pub(super) use self::measured::Measured;
@@ -163,8 +166,8 @@ impl<A: Registered + FromId, K: Keep<A>> EntityType for Of<A, K> {
         // Most entities never have two messages at once.
         let mailbox = Mailbox::with_buffer(ENTITY_MAILBOX_CAPACITY, Overflow::Fail, Vec::with_capacity(1));
         let cell = Arc::new(Cell { mailbox, core: core.clone() });
-        CellTask::start(parts, core, A::NAME, K::LAYOUT, &mut |id, route, system| {
-            Ok(Box::new(Instance::<A, K>::new(id, route, system, cell.clone())?))
+        CellTask::start(parts, core, A::NAME, K::LAYOUT, &mut |ledger, route, system| {
+            Ok(Box::new(Instance::<A, K>::new(ledger, route, system, cell.clone())?))
         })?;
         Ok(cell)
     }
@@ -201,19 +204,28 @@ impl CellCore {
     }
 }
 
-impl<A: Registered> CellHandle for Cell<A> {
-    fn deliver(&self, delivery: Delivery<'_>, writable: bool) -> Result<(), Undelivered> {
-        let Delivery { request, tag, body, callers } = delivery;
+impl<A: Registered> Cell<A> {
+    fn decode(&self, tag: u32, body: &[u8]) -> Result<A::Msg, Undelivered> {
         let _inside = self.core.env.enter();
         let origin = Origin::answered_to(self.core.clone());
         let decode = || self.core.deep.watch(|| A::decode(tag, body, origin));
         let decoded = catch_unwind(AssertUnwindSafe(decode));
         let msg = decoded.map_err(|panic| Undelivered::Panicked(Failure::from_panic(panic).reason))?;
-        let msg = msg.map_err(Undelivered::Malformed)?;
-        if !writable && A::access(&msg) == Access::Write {
+        msg.map_err(Undelivered::Malformed)
+    }
+}
+
+impl<A: Registered> CellHandle for Cell<A> {
+    fn deliver(&self, delivery: Delivery<'_>, writable: bool) -> Result<(), Undelivered> {
+        let Delivery { request, tag, body, guard, callers } = delivery;
+        let content = match guard {
+            Some(guard) => Content::Guard(guard),
+            None => Content::Message(self.decode(tag, body)?),
+        };
+        if !writable && !matches!(&content, Content::Message(msg) if A::access(msg) == Access::Read) {
             return Err(Undelivered::ReadOnly);
         }
-        self.mailbox.try_send(Item { request, callers, msg }).map_err(|refused| match refused {
+        self.mailbox.try_send(Item { request, callers, content }).map_err(|refused| match refused {
             Refused::Full(_) | Refused::Displaced(_) => Undelivered::Full,
             Refused::Closed(_) => Undelivered::Stopped,
         })

@@ -55,6 +55,11 @@ impl Progress {
         self.wake();
     }
 
+    /// Returns the version of the last committed record.
+    pub(super) fn committed(&self) -> u64 {
+        self.committed.load(Ordering::Acquire)
+    }
+
     /// Notes that the messages of the first `sends` sending handlers have left.
     pub(crate) fn release(&self, sends: u64) {
         self.released.fetch_max(sends, Ordering::AcqRel);

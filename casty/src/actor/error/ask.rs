@@ -4,15 +4,15 @@ use std::convert::Infallible;
 use std::fmt;
 use std::time::Duration;
 
-use crate::actor::refusal::{cause_of_unsupported, path_of_cycle};
+use crate::actor::refusal::{KEY_REUSED, cause_of_unsupported, path_of_cycle};
 use crate::actor::{Payload, Refusal};
 use crate::base::{BoxError, line};
 
 /// Why an ask returned no reply. `E` is the error type of the handler.
 ///
 /// [`Unavailable`](Self::Unavailable), [`Cycle`](Self::Cycle), [`MailboxFull`](Self::MailboxFull),
-/// [`StartFailed`](Self::StartFailed), [`TooLarge`](Self::TooLarge), [`TooDeep`](Self::TooDeep) and
-/// [`UnsupportedFormat`](Self::UnsupportedFormat) mean that the request was certainly not applied.
+/// [`StartFailed`](Self::StartFailed), [`TooLarge`](Self::TooLarge), [`TooDeep`](Self::TooDeep),
+/// [`UnsupportedFormat`](Self::UnsupportedFormat) and [`KeyReused`](Self::KeyReused) mean that the request was certainly not applied.
 /// [`Timeout`](Self::Timeout), [`Unknown`](Self::Unknown) and [`Stopped`](Self::Stopped) mean that it may have been applied.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
@@ -88,6 +88,9 @@ pub enum AskError<E = Infallible> {
         /// The field, the cause, and what to change.
         reason: String,
     },
+    /// The entity keeps the [key](crate::durable::Key) of this request for one with another message type or fingerprint. Nothing was applied.
+    #[error("the key belongs to another request, and nothing was applied; use a new key for each request")]
+    KeyReused,
 }
 
 impl<E> AskError<E> {
@@ -106,6 +109,7 @@ impl<E> AskError<E> {
             Self::TooLarge { what, bytes, max } => AskError::TooLarge { what, bytes, max },
             Self::TooDeep { what } => AskError::TooDeep { what },
             Self::UnsupportedFormat { reason } => AskError::UnsupportedFormat { reason },
+            Self::KeyReused => AskError::KeyReused,
         })
     }
 
@@ -115,7 +119,7 @@ impl<E> AskError<E> {
     /// With axum, this is one line: `StatusCode::from_u16(error.http_status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR)`.
     pub const fn http_status(&self) -> u16 {
         match self {
-            Self::Handler(_) => 422,
+            Self::Handler(_) | Self::KeyReused => 422,
             Self::Failed | Self::Cycle { .. } | Self::UnsupportedFormat { .. } => 500,
             Self::MailboxFull | Self::Stopped | Self::StartFailed { .. } | Self::Unavailable { .. } => 503,
             Self::Timeout { .. } | Self::Unknown { .. } => 504,
@@ -210,6 +214,8 @@ pub enum AskFailure {
         /// The field, the cause, and what to change.
         reason: String,
     },
+    /// [`AskError::KeyReused`].
+    KeyReused,
 }
 
 impl AskFailure {
@@ -227,6 +233,7 @@ impl AskFailure {
             Self::TooDeep { .. } => "too_deep",
             Self::UnsupportedFormat { .. } => "unsupported_format",
             Self::Unknown { .. } => "unknown",
+            Self::KeyReused => "key_reused",
         }
     }
 
@@ -242,6 +249,7 @@ impl AskFailure {
         match reason.parse() {
             Ok(Refusal::TooLarge { what, bytes, max }) => Self::TooLarge { what, bytes, max },
             Ok(Refusal::TooDeep { what }) => Self::TooDeep { what },
+            Err(_) if reason == KEY_REUSED => Self::KeyReused,
             Err(_) => Self::Unavailable { reason },
         }
     }
@@ -261,6 +269,7 @@ impl<E> From<AskFailure> for AskError<E> {
             AskFailure::TooDeep { what } => Self::TooDeep { what },
             AskFailure::UnsupportedFormat { reason } => Self::UnsupportedFormat { reason },
             AskFailure::Unknown { reason } => Self::Unknown { reason },
+            AskFailure::KeyReused => Self::KeyReused,
         }
     }
 }

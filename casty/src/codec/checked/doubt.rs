@@ -103,6 +103,8 @@ pub(crate) enum Use {
     Event,
     Message,
     Reply,
+    /// A message or a reply that a table keeps.
+    Stored,
     /// A value that no attribute can mark: a command or an output of a state machine, or the arguments of a remote spawn.
     Other,
 }
@@ -110,7 +112,7 @@ pub(crate) enum Use {
 impl Use {
     /// Returns whether the program that writes the value also has to read it. A sent value may be meant for another program.
     pub(crate) fn is_stored(self) -> bool {
-        matches!(self, Self::Field(_) | Self::Event)
+        matches!(self, Self::Field(_) | Self::Event | Self::Stored)
     }
 
     /// Returns what makes the value describe itself.
@@ -127,7 +129,7 @@ impl Use {
             Self::Reply => {
                 "write `#[message(self_describing)]` on the method, on its message, or on the type of the reply".into()
             }
-            Self::Other => "wrap the value in `casty::SelfDescribing`".into(),
+            Self::Stored | Self::Other => "wrap the value in `casty::SelfDescribing`".into(),
         }
     }
 }

@@ -16,8 +16,8 @@ mod tests;
 use std::any::type_name;
 use std::cell::RefCell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::LazyLock;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{LazyLock, OnceLock};
 
 use parking_lot::Mutex;
 use serde::Serialize;
@@ -32,7 +32,7 @@ use super::sandbox::{Purpose, Sandbox};
 use super::schema::Kind;
 use super::stack::{self, Floor};
 use super::write_error::WriteError;
-use super::{EncodeError, Shape};
+use super::{EncodeError, Fit, Shape};
 use crate::base::StableMap;
 
 /// Appends `value` to `out`, unless it would not read back.
@@ -77,6 +77,7 @@ pub(crate) struct Format {
     is_renamed: bool,
     /// The fault of some values of the type, as far as its schema and samples show.
     flaw: Option<String>,
+    schema: OnceLock<String>,
 }
 
 /// A value that was decoded, and encoded again if that was possible.
@@ -122,6 +123,7 @@ impl Format {
             is_suspect: AtomicBool::new(false),
             is_renamed: false,
             flaw: None,
+            schema: OnceLock::new(),
         };
         let schema = shape.schema();
         let plain = schema.walk(|node| node.kind != Kind::Described).into_iter().map(|slot| &schema.nodes[slot]);
@@ -145,6 +147,23 @@ impl Format {
     /// Returns the shape of the type.
     pub(crate) fn shape(&self) -> &Shape {
         self.shape
+    }
+
+    /// Returns the schema of the type as text.
+    pub(crate) fn schema(&self) -> &str {
+        self.schema.get_or_init(|| self.shape.schema().to_string())
+    }
+
+    /// Returns whether values that were stored with this schema can be read.
+    pub(crate) fn reads(&self, stored: &str) -> bool {
+        [Fit::Reads, Fit::Exchanges].iter().any(|fit| fit.holds(stored, self.schema()))
+    }
+
+    /// Checks that this program accepts the bytes of a message or a reply. That is not required of a value that is only sent.
+    pub(crate) fn verify_stored(&self, of: &'static str, bytes: &[u8]) -> Result<(), EncodeError> {
+        let remedy = "make the `Deserialize` of its types read what their `Serialize` writes";
+        self.fault(Use::Stored, bytes, None, false)
+            .map_or(Ok(()), |fault| Err(refusal(of, Use::Stored, &fault, remedy)))
     }
 
     /// Returns why some values of the type will be refused, and what to do. `None` does not prove that all values work.
@@ -294,7 +313,7 @@ fn refusal(of: &'static str, used: Use, cause: &str, remedy: &str) -> EncodeErro
         Use::Event => "the event",
         Use::Message => "the message",
         Use::Reply => "the reply",
-        Use::Other => "the value",
+        Use::Stored | Use::Other => "the value",
     };
     EncodeError { of, why: format!("{what} would not read back: {cause}; {remedy}"), is_unsupported: true }
 }

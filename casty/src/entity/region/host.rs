@@ -4,12 +4,14 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use super::open::{CellKey, Input, Started, Starting, Surroundings};
+use super::open::{CellKey, Input, Requests, Started, Starting, Surroundings};
 use super::{Region, RegionParts};
-use crate::actor::entity::{CellParts, HOOK_SHARD, HandlerOutcome, HandlerTime, Host, Report};
-use crate::base::{BoxError, Callers, Level, NodeKey, RequestId, SessionId, stable_hash_parts};
+use crate::actor::entity::{CellParts, HOOK_SHARD, HandlerOutcome, HandlerTime, Host, Report, Rows};
+use crate::actor::stored::millis;
+use crate::base::{BoxError, Level, NodeKey, RequestId, SessionId, stable_hash_parts};
 use crate::entity::handle::EntityPath;
 use crate::entity::meters::EntityMeters;
+use crate::entity::runner;
 use crate::entity::table::Row;
 use crate::entity::types::TypeStatus;
 use crate::entity::{EntityTypes, Router};
@@ -21,6 +23,14 @@ pub(super) struct OnNode {
     pub(super) parts: Arc<RegionParts>,
     pub(super) router: Arc<Router>,
     pub(super) epoch: u64,
+    pub(super) table: Arc<Table>,
+}
+
+/// What the cells of one epoch use of their group. They hold it weakly, because a handler can outlast its node.
+pub(super) struct Table {
+    pub(super) group: Arc<Group>,
+    /// `None` if the store cannot list its rows.
+    pub(super) rows: Option<Arc<runner::Shared>>,
 }
 
 impl Surroundings for OnNode {
@@ -51,7 +61,11 @@ impl Surroundings for OnNode {
             .collect()
     }
 
-    fn start(&self, starting: &Starting, row: Row, callers: Callers) -> Result<Started, BoxError> {
+    fn time_of_moves(&self) -> Option<u64> {
+        (self.region.level.load(Ordering::Relaxed) >= Level::OPERATIONS).then(|| millis(self.router.env().now()))
+    }
+
+    fn start(&self, starting: &Starting, row: Row, requests: Requests) -> Result<Started, BoxError> {
         let &Starting { key, entity_type, shard, ref id, ref name, run, is_singleton, .. } = starting;
         let (region, system, epoch) = (self.region.clone(), self.parts.system.clone(), self.epoch);
         let meters = self.types().meters(system.name(), name);
@@ -60,8 +74,16 @@ impl Surroundings for OnNode {
         let session = SessionId { origin: self.parts.me, entity_type, shard: HOOK_SHARD };
         // Other instances of the entity have other sequences, also on other nodes.
         let sequence = stable_hash_parts(&[&session.origin.0.to_le_bytes(), &epoch.to_le_bytes(), &key.to_le_bytes()]);
-        let log = starting.location.is_none().then(|| Arc::downgrade(&self.parts.group));
-        let host = Arc::new(CellHost { region, epoch, key, log, meters: meters.clone(), has_news: false.into() });
+        let table = starting.location.is_none().then(|| Arc::downgrade(&self.table));
+        let host = Arc::new(CellHost {
+            region,
+            epoch,
+            key,
+            entity_type,
+            table,
+            meters: meters.clone(),
+            has_news: false.into(),
+        });
         let (Row { version, state, events }, id, first_hook) = (row, id.clone(), RequestId { session, sequence });
         let handle = run.start(CellParts {
             id,
@@ -70,7 +92,8 @@ impl Surroundings for OnNode {
             events,
             is_singleton,
             first_hook,
-            callers,
+            callers: requests.callers,
+            begins_later: requests.begin_with_guard,
             host,
             route,
             system,
@@ -84,8 +107,9 @@ struct CellHost {
     region: Arc<Region>,
     epoch: u64,
     key: CellKey,
-    /// The group, if its log has the records of the cell.
-    log: Option<Weak<Group>>,
+    entity_type: u32,
+    /// `None` if a database keeps the entity.
+    table: Option<Weak<Table>>,
     meters: Arc<EntityMeters>,
     /// Whether the region has reports of the cell that it was not notified of.
     has_news: AtomicBool,
@@ -109,12 +133,12 @@ impl Host for CellHost {
     }
 
     fn is_writable(&self) -> bool {
-        self.log.as_ref().and_then(Weak::upgrade).is_none_or(|group| !group.is_full())
+        self.table.as_ref().and_then(Weak::upgrade).is_none_or(|table| !table.group.is_full())
     }
 
     fn may_patch(&self) -> bool {
         // A database gets the whole row anyway.
-        self.log.is_some() && self.region.level.load(Ordering::Relaxed) >= Level::PATCHES
+        self.table.is_some() && self.region.level.load(Ordering::Relaxed) >= Level::PATCHES
     }
 
     fn may_delete(&self) -> bool {
@@ -123,6 +147,24 @@ impl Host for CellHost {
 
     fn deleted(&self) {
         self.meters.deleted();
+    }
+
+    fn entity_type(&self) -> u32 {
+        self.entity_type
+    }
+
+    fn rows(&self) -> Result<Arc<dyn Rows>, &'static str> {
+        let table = self
+            .table
+            .as_ref()
+            .ok_or("a database keeps the entity, and only its group can store them with its state")?;
+        if self.region.level.load(Ordering::Relaxed) < Level::OPERATIONS {
+            return Err(
+                "the cluster has not risen to the level of casty 0.1.1; upgrade all nodes, and see `NodeConfig::level_after` and `level_max`",
+            );
+        }
+        let table = table.upgrade().ok_or("this node no longer leads the entity's group")?;
+        Ok(table.rows.clone().ok_or("the store of this node cannot list its rows")?)
     }
 
     fn measure(&self, message: &'static str, outcome: HandlerOutcome, took: HandlerTime) {

@@ -70,6 +70,7 @@ pub(crate) struct RegionParts {
     pub(crate) system: ActorSystem,
     pub(crate) live: Arc<LiveEntities>,
     pub(crate) replies: Arc<Replies>,
+    pub(crate) holds_reminders: bool,
 }
 
 /// The handle of a region. It passes frames and events to the region's task.
@@ -122,7 +123,7 @@ enum Signal {
     Learned,
     /// Look for idle entities.
     Passivate,
-    /// Look for sessions whose origins are gone.
+    /// Look for sessions and notes whose origins are gone.
     Expire,
     /// The group has stopped.
     Stopped,
@@ -266,10 +267,12 @@ impl Region {
     /// Queues the output of `work` as an input for the core of this epoch.
     fn input_after(self: &Arc<Self>, epoch: u64, work: impl Future<Output = Input> + Send + 'static) {
         let region = self.clone();
-        spawn_boxed(work.map(move |input| {
-            region.add(|events| events.inputs.push((epoch, input)));
-            region.notify.notify_one();
-        }));
+        spawn_boxed(work.map(move |input| region.input(epoch, input)));
+    }
+
+    fn input(&self, epoch: u64, input: Input) {
+        self.add(|events| events.inputs.push((epoch, input)));
+        self.notify.notify_one();
     }
 
     /// Adds events without waking the region's task.

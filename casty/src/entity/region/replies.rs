@@ -97,8 +97,9 @@ impl Replies {
     /// Counts the reply of a handler that has ended, if it is large. If too many bytes already wait, the handler has
     /// to run again.
     pub(super) fn record(self: &Arc<Self>, report: Report) -> (Report, Option<Charge>) {
-        let Report::Handled(Handled { cause: Cause::Request(request), write, reply: Reply::Value(reply), sends }) =
-            &report
+        let Report::Handled(Handled {
+            cause: Cause::Request(request), write, reply: Reply::Value(reply), sends, ..
+        }) = &report
         else {
             return (report, None);
         };
@@ -217,7 +218,7 @@ mod tests {
 
     fn read_that_sends(origin: NodeKey, bytes: usize, sends: Vec<crate::actor::scope::Held>) -> Report {
         let cause = Cause::Request(RequestId { session: SessionId { origin, entity_type: 1, shard: 0 }, sequence: 0 });
-        Report::Handled(Handled { cause, write: None, reply: Reply::Value(vec![0; bytes]), sends })
+        Report::Handled(Handled { cause, write: None, reply: Reply::Value(vec![0; bytes]), sends, is_guarded: false })
     }
 
     #[test]

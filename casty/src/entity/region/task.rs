@@ -13,7 +13,7 @@ use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{Instant, sleep};
 
 use super::expiry::Expiry;
-use super::host::OnNode;
+use super::host::{OnNode, Table};
 use super::open::{Batch, Input, Leaving, Loaded, OpenRegion, Opening, Ready, Save, Starting};
 use super::release::Releaser;
 use super::search::LeaderSearch;
@@ -23,6 +23,7 @@ use super::{Condition, Events, Region, RegionParts, Signal};
 use crate::base::{NodeKey, ReusableTimeout, label, line, spawn_boxed};
 use crate::entity::external::SaveError;
 use crate::entity::protocol::{Announcement, Leading, Outcome, RouterMessage, append};
+use crate::entity::runner::{Runner, RunnerParts};
 use crate::entity::table::{BatchOutcome, encode_expire};
 use crate::entity::{Router, scan};
 use crate::net::wire::Kind;
@@ -50,6 +51,10 @@ pub(super) struct Task {
     /// How many times the region has opened.
     epoch: u64,
     open: Option<OpenRegion>,
+    /// It runs while the region is open.
+    runner: Option<Runner>,
+    /// How many numbers the region has given to rows. It can open several times in one term.
+    numbered: u64,
     ready: Ready,
     /// The batch that is being committed. It stays here when the region closes, because the region must not reopen
     /// before the result is known.
@@ -82,6 +87,8 @@ impl Task {
             ended_leader,
             epoch,
             open,
+            runner: None,
+            numbered: 0,
             ready,
             proposed,
             lingering: None,
@@ -143,14 +150,36 @@ impl Task {
             groups: parts.groups,
             leader,
             epoch,
+            numbered: self.numbered,
             table: parts.state.clone(),
             live: parts.live.clone(),
             replies: parts.replies.clone(),
             open_sends: router.open_sends().clone(),
             has_room: Arc::downgrade(&region.notify),
         };
-        self.open = Some(OpenRegion::new(opening, self.search, Box::new(OnNode { region, parts, router, epoch })));
+        self.runner = self.start_runner(leader);
+        let rows = self.runner.as_ref().map(|runner| runner.shared().clone());
+        let table = Arc::new(Table { group: parts.group.clone(), rows });
+        self.open =
+            Some(OpenRegion::new(opening, self.search, Box::new(OnNode { region, parts, router, epoch, table })));
         self.announce(Leading { group, leader, epoch, open: true });
+    }
+
+    fn start_runner(&self, leader: LeaderId) -> Option<Runner> {
+        let (region, epoch) = (self.region.clone(), self.epoch);
+        let started = Runner::start(RunnerParts {
+            group: self.parts.group.clone(),
+            table: self.parts.state.clone(),
+            types: self.parts.entity_types.clone(),
+            router: self.router.clone(),
+            opening: (leader.term, epoch),
+            holds_reminders: self.parts.holds_reminders,
+            commit: Box::new(move |moves| region.input(epoch, Input::Moves(moves))),
+        });
+        if let Some(error) = started.as_ref().err().filter(|error| error.kind() != ErrorKind::Unsupported) {
+            tracing::error!(group = %self.region.group(), error = %line(&error), "cannot read the posts of a group; its reminders and posts wait");
+        }
+        started.ok()
     }
 
     fn close(&mut self) {
@@ -161,7 +190,8 @@ impl Task {
         } else if open.early_answers() > 0 {
             tracing::warn!(%group, requests = open.early_answers(), "the leadership ended before writes that were answered early were committed; they may be lost; check the load and the network of this node");
         }
-        self.search = open.close(&mut self.ready);
+        self.runner = None;
+        (self.search, self.numbered) = open.close(&mut self.ready);
         self.ready.sends.drain(..).for_each(|(sends, cell)| self.releaser.release(sends, cell));
         self.ready = Ready { answers: std::mem::take(&mut self.ready.answers), ..Ready::default() };
         tracing::debug!(%group, term = leader.term, epoch, "region closed");
@@ -259,6 +289,7 @@ impl Task {
             Signal::Passivate => {}
             Signal::Expire => {
                 self.expire();
+                self.input(now, Input::ExpireNotes);
                 // Singletons that have ended are restarted.
                 self.input(now, Input::StartSingletons);
             }
@@ -280,7 +311,8 @@ impl Task {
         }
         for (id, query) in self.ready.scans.drain(..) {
             let (parts, has_threads) = (self.parts.clone(), self.parts.system.env().handler_threads().is_some());
-            let answer = move || scan::answer(&parts.state, &parts.entity_types, id.session.entity_type, &query);
+            let now = parts.system.env().now();
+            let answer = move || scan::answer(&parts.state, &parts.entity_types, id.session.entity_type, &query, now);
             self.region.input_after(self.epoch, async move {
                 let outcome = if has_threads { spawn_blocking(answer).await } else { Ok(answer()) };
                 Input::Scanned(id, outcome.unwrap_or(Outcome::Failed))
@@ -348,10 +380,15 @@ impl Task {
 
     /// Handles the result of a proposal. After a failure, the region closes and drops all uncommitted state.
     fn settle(&mut self, now: Instant, leader: LeaderId, epoch: u64, result: Result<Bytes, ProposeError>) {
-        let Some(batch) = self.proposed.take() else { return };
+        let Some(mut batch) = self.proposed.take() else { return };
         let (group, is_open) = (self.region.group(), self.open.is_some() && self.epoch == epoch);
         match result.map(|output| BatchOutcome::decode(&output)) {
-            Ok(BatchOutcome::Applied) if is_open => return self.input(now, Input::Committed(batch)),
+            Ok(BatchOutcome::Applied) if is_open => {
+                if let Some(runner) = self.runner.as_ref().filter(|_| batch.has_steps()) {
+                    runner.committed(batch.command());
+                }
+                return self.input(now, Input::Committed(batch));
+            }
             Ok(outcome) => {
                 if is_open {
                     tracing::warn!(%group, "the table refused records of a batch; the region reopens");

@@ -89,7 +89,7 @@ fn shorten(messages: &mut Vec<RouterMessage>) -> Vec<RouterMessage> {
         return dropped;
     }
     // Dropped `Closed` and `Expired` messages are not replaced. A router without an answer asks again, and gets them
-    // then.
+    // then. A feed learns of a dropped `Changed` when it renews its note.
     let before = messages.extract_if(.., |message| matches!(message, RouterMessage::Reopen { .. }));
     let again: BTreeMap<SessionId, u64> =
         before.chain(dropped.iter().cloned()).filter_map(|message| session_of(&message)).collect_tree();
@@ -103,7 +103,10 @@ fn session_of(message: &RouterMessage) -> Option<(SessionId, u64)> {
         RouterMessage::Answer { session, counter, .. } | RouterMessage::Reopen { session, counter } => {
             Some((*session, *counter))
         }
-        RouterMessage::Closed { .. } | RouterMessage::Expired { .. } | RouterMessage::HoldsThread { .. } => None,
+        RouterMessage::Closed { .. }
+        | RouterMessage::Expired { .. }
+        | RouterMessage::HoldsThread { .. }
+        | RouterMessage::Changed { .. } => None,
     }
 }
 

@@ -11,6 +11,7 @@ use super::session::{Pending, Session};
 use super::window::Window;
 use super::{FrameSender, RouterSettings};
 use crate::actor::AskFailure;
+use crate::actor::stored::KEYED;
 use crate::base::{GroupId, NodeKey, SessionId, SmallBytes, StableMap, label};
 use crate::entity::protocol::{Call, Leading, Outcome, RegionMessage, Request, TOO_MUCH_WORK};
 use crate::raft::{LOST_TWICE, LeaderId, LostLeaders};
@@ -291,13 +292,25 @@ impl GroupQueue {
     /// Gives a request that was admitted its sequence, and sends it if the leader is known.
     fn start(&mut self, request: NewRequest, admitted_at: Instant, sender: &FrameSender) {
         let NewRequest {
-            entity_type, shard, entity, tag, access, body, reply, open, deadline, timeout, callers, ..
+            entity_type,
+            shard,
+            entity,
+            tag,
+            access,
+            body,
+            reply,
+            open,
+            deadline,
+            timeout,
+            is_suspect,
+            callers,
+            ..
         } = request;
         let id = SessionId { origin: self.origin, entity_type, shard };
         let (group, leader) = (self.group, self.leader);
         let session = self.session(id);
         let was_idle = session.is_idle();
-        let (sent_to, lost) = (None, LostLeaders::default());
+        let (sent_to, lost) = (None, if is_suspect { LostLeaders::EARLIER } else { LostLeaders::default() });
         let sequence = session.push(Pending {
             entity,
             tag,
@@ -339,6 +352,7 @@ impl GroupQueue {
     ) {
         let Some(pending) = self.sessions.get_mut(&id).and_then(|session| session.take(sequence)) else { return };
         self.window.leave(id.entity_type, &pending.entity);
+        let end = end.map_err(|failure| explain_refusal(pending.tag, failure));
         self.window.ended(now.duration_since(pending.admitted_at), end.is_ok());
         finished.push(Finished { entity_type: id.entity_type, entity: pending.entity, reply: pending.reply, end });
     }
@@ -457,6 +471,16 @@ fn send(
         sender.meters.repeated(session.entity_type);
     }
     sent
+}
+
+/// Says why a leader does not know the tag of a request with a key.
+fn explain_refusal(tag: u32, failure: AskFailure) -> AskFailure {
+    match failure {
+        AskFailure::Unavailable { reason } if tag == KEYED && reason.contains(&format!("{KEYED:#010x}")) => {
+            AskFailure::unavailable("cannot use a key: the leader runs casty 0.1.0; upgrade all nodes")
+        }
+        other => other,
+    }
 }
 
 /// Returns the result of a request that has waited for the window in vain.

@@ -24,6 +24,7 @@ pub(super) use self::request::{Finished, NewRequest, Submit};
 use super::meters::RequestMeters;
 use super::open_sends::{OpenSends, RELEASED};
 use super::protocol::{Announcement, Call, Leading, RegionMessage, RouterMessage};
+use super::subscribe::Feeds;
 use super::{FrameTransport, Regions};
 use crate::actor::{AskFailure, DeadReason, Env};
 use crate::base::{GroupId, NodeKey, stable_hash_parts};
@@ -81,6 +82,7 @@ pub(crate) struct Router {
     /// Notified when there is work for [`run`](Self::run).
     busy: Notify,
     sender: Arc<FrameSender>,
+    pub(super) feeds: Feeds,
 }
 
 /// Sends frames to regions on this node and on peers.
@@ -150,6 +152,7 @@ impl Router {
             leaders,
             busy,
             sender,
+            feeds: Feeds::default(),
         })
     }
 
@@ -239,6 +242,7 @@ impl Router {
                     RouterMessage::Reopen { session, counter } => queue.session_closed(session, counter),
                     RouterMessage::Closed { epoch } => queue.closed(from, epoch, now),
                     RouterMessage::Expired { origin } => expired = Some(origin),
+                    RouterMessage::Changed { feed } => self.feeds.wake(feed),
                     RouterMessage::HoldsThread { session, sequence, leader } => {
                         queue.held_thread(session, sequence, leader, &mut finished);
                     }
@@ -335,6 +339,8 @@ impl Router {
             queue.lock().fail_all(why, &mut finished);
         }
         self.deliver(finished);
+        // Subscriptions end.
+        self.leaders.send_replace(());
     }
 
     /// Returns whether the router no longer accepts requests.

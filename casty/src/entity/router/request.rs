@@ -27,6 +27,8 @@ pub(in crate::entity) struct NewRequest {
     pub(in crate::entity) timeout: Duration,
     /// Whether a handler of an entity sent it.
     pub(in crate::entity) nested: bool,
+    /// Whether it may have crashed a node before. If its leader is lost, it is not sent to the next one.
+    pub(in crate::entity) is_suspect: bool,
     pub(in crate::entity) callers: Callers,
 }
 

@@ -92,6 +92,7 @@ impl TestRouter {
             deadline,
             timeout: TIMEOUT,
             nested: false,
+            is_suspect: false,
         };
         assert!(matches!(self.router.submit(GROUP, request, None), Submit::Taken));
         end

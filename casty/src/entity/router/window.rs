@@ -317,6 +317,7 @@ mod tests {
             deadline: Instant::now(),
             timeout: std::time::Duration::ZERO,
             nested: false,
+            is_suspect: false,
         }
     }
 

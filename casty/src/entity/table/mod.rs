@@ -4,22 +4,27 @@
 //! the entry, so every replica has the same rows and the same replies.
 
 mod dedup;
+mod entity_rows;
 mod external;
+mod handled;
 mod ids;
 mod record;
 mod replay;
 mod row;
 mod snapshot;
 mod state;
+mod stuck;
 mod writer;
 
 pub(crate) use dedup::{Kept, Recorded, SessionTable};
+pub(crate) use entity_rows::{EntityRow, Move, RowName, Timing, due_of, order_prefix, post_name, rows_prefix};
 pub(crate) use external::ExternalRow;
 pub(crate) use ids::{IdPage, IdRange};
 #[cfg(feature = "sim")]
-pub(crate) use record::{Command, decode_command, is_known};
-pub(crate) use record::{Record, Reply, encode_batch_header, encode_expire};
+pub(crate) use record::is_known;
+pub(crate) use record::{Command, Record, Reply, Step, add_steps, decode_command, encode_batch_header, encode_expire};
 pub(crate) use replay::Replay;
 use row::describe_row;
 pub(crate) use row::{Row, RowInfo};
 pub(crate) use state::{BatchOutcome, GroupState, SharedState};
+pub(crate) use stuck::StuckRow;

@@ -1,11 +1,22 @@
 //! The format of log entries.
+//!
+//! ```text
+//! 0 record*                        a batch
+//! 1 origin                         an expiry
+//! 2 record*                        a batch with patches or deletes
+//! 3 record* step* length: u32      a batch with steps; the length is that of the steps
+//! ```
+//!
+//! A replica skips an entry that it cannot decode, unless its kind is unknown. So a new kind of change or step needs a new kind of entry.
 
 use serde::{Deserialize, Serialize};
 
+use super::Move;
+use crate::actor::stored::Operation;
 use crate::base::{NodeKey, RequestId, SessionId};
 use crate::codec::fields::needs_level;
 use crate::codec::plain::{Cursor, put_bytes, put_number};
-use crate::codec::{DecodeError, EncodeError, at_once, decode, encode_into};
+use crate::codec::{DecodeError, EncodeError, at_once, decode, decode_prefix, encode_into};
 
 /// The result of one handler: the change of its entity, and the answer to the request that caused it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -36,11 +47,19 @@ pub(crate) enum Reply<'a> {
     Failed,
 }
 
+/// A change of reminders, keys or posts. The steps of a batch are applied after its records.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Step {
+    /// An operation of the record at this position. It is refused with its record.
+    Of(u32, Operation),
+    Move(Move),
+}
+
 /// A decoded log entry.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Command<'a> {
-    /// Records, in the order in which their handlers ran.
-    Batch(Vec<Record<'a>>),
+    /// Records, in the order in which their handlers ran, and steps.
+    Batch(Vec<Record<'a>>, Vec<Step>),
     /// Drops the sessions of this origin, and refuses the origin from now on.
     Expire(NodeKey),
 }
@@ -49,10 +68,28 @@ const BATCH: u8 = 0;
 const EXPIRE: u8 = 1;
 /// A batch with patches or deletes. It has its own kind, because an earlier release would skip these records.
 const BATCH_OF_LEVEL_1: u8 = 2;
+const BATCH_WITH_STEPS: u8 = 3;
 
 /// Appends the header of a batch. The records [follow](Record::add_to) it.
 pub(crate) fn encode_batch_header(out: &mut Vec<u8>) {
     out.push(BATCH);
+}
+
+impl Step {
+    /// Appends the step to the encoded steps of a batch.
+    pub(crate) fn add_to(&self, steps: &mut Vec<u8>) {
+        // A step has only numbers, texts and bytes.
+        let _ = encode_into(self, steps);
+    }
+}
+
+/// Ends a batch with its encoded steps, if it has any.
+pub(crate) fn add_steps(batch: &mut Vec<u8>, steps: &[u8]) {
+    if !steps.is_empty() {
+        batch[0] = BATCH_WITH_STEPS;
+        batch.extend_from_slice(steps);
+        batch.extend_from_slice(&(steps.len() as u32).to_le_bytes());
+    }
 }
 
 impl<'a> Record<'a> {
@@ -105,7 +142,7 @@ pub(crate) fn encode_expire(origin: NodeKey) -> Result<Vec<u8>, EncodeError> {
 
 /// Returns whether this release knows the kind of an entry. An empty entry is damaged, not unknown.
 pub(crate) fn is_known(entry: &[u8]) -> bool {
-    matches!(entry.first(), None | Some(&(BATCH | EXPIRE | BATCH_OF_LEVEL_1)))
+    matches!(entry.first(), None | Some(&(BATCH | EXPIRE | BATCH_OF_LEVEL_1 | BATCH_WITH_STEPS)))
 }
 
 /// Decodes a log entry.
@@ -114,17 +151,32 @@ pub(crate) fn decode_command(bytes: &[u8]) -> Result<Command<'_>, DecodeError> {
     const SMALL: usize = 48;
     let malformed = |why| DecodeError::Malformed { of: "a log entry", bytes: bytes.len(), why };
     match bytes.split_first() {
-        Some((&(BATCH | BATCH_OF_LEVEL_1), rest)) => {
+        Some((&kind @ (BATCH | BATCH_OF_LEVEL_1 | BATCH_WITH_STEPS), rest)) => {
+            let parts = if kind == BATCH_WITH_STEPS { split_steps(rest) } else { Some((rest, &[][..])) };
+            let ((rest, mut encoded), mut steps) =
+                (parts.ok_or_else(|| malformed("it has no steps".to_owned()))?, Vec::new());
+            while !encoded.is_empty() {
+                let (step, used) = decode_prefix(encoded)?;
+                encoded = &encoded[used..];
+                steps.push(step);
+            }
             let (mut rest, mut records) = (Cursor(rest), Vec::with_capacity(rest.len().div_ceil(SMALL).min(512)));
             while !rest.0.is_empty() {
                 let record = Record::read(&mut rest);
                 records.push(record.ok_or_else(|| malformed(format!("record {} is malformed", records.len())))?);
             }
-            Ok(Command::Batch(records))
+            Ok(Command::Batch(records, steps))
         }
         Some((&EXPIRE, rest)) => Ok(Command::Expire(decode(rest)?)),
         other => Err(malformed(format!("unknown kind {:?}", other.map(|(kind, _)| kind)))),
     }
+}
+
+/// Returns the encoded records and steps of a batch.
+fn split_steps(batch: &[u8]) -> Option<(&[u8], &[u8])> {
+    let (both, length) = batch.split_last_chunk()?;
+    let length = usize::try_from(u32::from_le_bytes(*length)).ok().filter(|length| *length > 0)?;
+    both.split_at_checked(both.len().checked_sub(length)?)
 }
 
 #[cfg(test)]
@@ -153,7 +205,11 @@ mod tests {
         let patched = Record { change: Some(&[4]), ..record };
         patched.add_to(&mut bytes);
         assert_eq!(bytes[0], BATCH_OF_LEVEL_1, "earlier releases stop at this entry");
-        assert_eq!(decode_command(&bytes).unwrap(), Command::Batch(vec![record, second, patched]));
+        assert_eq!(decode_command(&bytes).unwrap(), Command::Batch(vec![record, second, patched], Vec::new()));
+        let (step, mut steps) = (Step::Of(1, Operation::forget("a")), Vec::new());
+        step.add_to(&mut steps);
+        add_steps(&mut bytes, &steps);
+        assert_eq!(decode_command(&bytes).unwrap(), Command::Batch(vec![record, second, patched], vec![step]));
     }
 
     #[test]

@@ -22,7 +22,7 @@ impl<'a> Replay<'a> {
     pub(crate) fn new(commands: &'a [(u64, Bytes)]) -> Self {
         let mut changed = BTreeSet::new();
         for (_, command) in commands {
-            if let Ok(Command::Batch(records)) = decode_command(command) {
+            if let Ok(Command::Batch(records, _)) = decode_command(command) {
                 changed.extend(records.iter().map(|record| (record.entity_type, record.entity)));
             }
         }

@@ -1,12 +1,19 @@
 //! The head of a group's snapshot: everything in the table except for the rows.
+//!
+//! Sections may follow the fixed part, each as its kind (`u8`), its length (`u32`) and its bytes. An empty section is left out, so a table
+//! that uses none of them has the head that all releases read.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::handled::HandledPosts;
 use super::{GroupState, SessionTable, dedup};
 use crate::base::BoxError;
-use crate::codec::{decode, encode};
+use crate::codec::{decode, decode_prefix, encode};
 use crate::storage::StagedRows;
+
+/// The kind of the section with the handled posts.
+const HANDLED_POSTS: u8 = 1;
 
 #[derive(Serialize, Deserialize)]
 struct Head {
@@ -16,16 +23,32 @@ struct Head {
 
 /// Encodes the recorded answers, and the index of the last applied command.
 pub(super) fn encode_head(state: &GroupState) -> Result<Bytes, BoxError> {
-    Ok(encode(&Head { applied: state.applied, sessions: state.sessions.to_parts() })?.into())
+    let mut head = encode(&Head { applied: state.applied, sessions: state.sessions.to_parts() })?;
+    if !state.handled.is_empty() {
+        let section = encode(&state.handled)?;
+        head.push(HANDLED_POSTS);
+        head.extend(u32::try_from(section.len())?.to_le_bytes().into_iter().chain(section));
+    }
+    Ok(head.into())
 }
 
 /// Replaces the table. The head is decoded completely before anything is replaced.
-pub(super) fn restore(state: &mut GroupState, head: &[u8], rows: Option<Box<dyn StagedRows>>) -> Result<(), BoxError> {
-    let head: Head = decode(head)?;
+pub(super) fn restore(state: &mut GroupState, bytes: &[u8], rows: Option<Box<dyn StagedRows>>) -> Result<(), BoxError> {
+    let (head, used): (Head, usize) = decode_prefix(bytes)?;
+    let (mut sections, mut handled) = (&bytes[used..], HandledPosts::default());
+    while let Some((kind, rest)) = sections.split_first() {
+        let section = rest
+            .split_first_chunk()
+            .and_then(|(length, rest)| rest.split_at_checked(u32::from_le_bytes(*length) as usize));
+        match (*kind, section) {
+            (HANDLED_POSTS, Some((section, rest))) => (handled, sections) = (decode(section)?, rest),
+            _ => return Err(format!("cannot read section {kind} of a snapshot; is it from a later release?").into()),
+        }
+    }
     if let Some(rows) = rows {
         rows.adopt()?;
     }
-    state.applied = head.applied;
+    (state.applied, state.handled) = (head.applied, handled);
     state.sessions = SessionTable::from_parts(head.sessions);
     Ok(())
 }

@@ -7,10 +7,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
 
-use super::record::{Command, Record, decode_command, is_known};
+use super::handled::HandledPosts;
+use super::record::{Command, Record, Step, decode_command, is_known};
 use super::row::{MergeError, Row, row_key};
 use super::writer::RowWriter;
 use super::{Recorded, SessionTable, snapshot};
+use crate::actor::stored::{Number, Source};
 use crate::base::{BoxError, LaterEntry, label, line};
 use crate::codec::fields::DELETE;
 use crate::raft::{Machine, MachineSnapshot};
@@ -22,6 +24,7 @@ use crate::storage::{StagedRows, StateStore};
 pub(crate) struct GroupState {
     pub(super) rows: Arc<dyn StateStore>,
     pub(super) sessions: SessionTable,
+    pub(super) handled: HandledPosts,
     /// The index of the last command that was applied.
     pub(super) applied: u64,
 }
@@ -36,7 +39,7 @@ pub(crate) struct Applied {
 impl GroupState {
     /// Creates an empty table that stores its rows in `rows`.
     pub(crate) fn new(rows: Box<dyn StateStore>) -> Self {
-        Self { rows: rows.into(), sessions: SessionTable::default(), applied: 0 }
+        Self { rows: rows.into(), sessions: SessionTable::default(), handled: HandledPosts::default(), applied: 0 }
     }
 
     /// Returns the row of an entity, or `None` if the entity has never changed.
@@ -61,10 +64,28 @@ impl GroupState {
         &self.sessions
     }
 
+    /// Returns whether an entity of the group has handled a post.
+    pub(crate) fn has_handled(&self, source: Source, number: Number) -> bool {
+        self.handled.has(source, number)
+    }
+
     /// Applies a log entry. If the store fails, a part of it may be applied, and the replica has to stop.
     fn apply_command(&mut self, command: &Command<'_>) -> io::Result<Applied> {
         match command {
-            Command::Batch(records) => self.apply_batch(records),
+            Command::Batch(records, steps) => {
+                let applied = self.apply_batch(records)?;
+                for step in steps {
+                    match step {
+                        Step::Of(position, _) if applied.rejected.binary_search(position).is_ok() => {}
+                        Step::Of(position, operation) => {
+                            let record = records.get(*position as usize);
+                            record.map(|it| self.operate(it.entity_type, it.entity, operation)).transpose()?;
+                        }
+                        Step::Move(step) => self.shift(step)?,
+                    }
+                }
+                Ok(applied)
+            }
             Command::Expire(origin) => {
                 self.sessions.expire(*origin);
                 Ok(Applied::default())
@@ -186,6 +207,7 @@ const UNREADABLE: &[u8] = b"unreadable";
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::actor::stored::{Operation, PostRange, Space};
     use crate::base::{NodeKey, RequestId, SessionId};
     use crate::codec::edits::whole_values;
     use crate::codec::fields::{ChangeBytes, Fields, StateBytes};
@@ -244,6 +266,23 @@ mod tests {
         let other = Record { entity: "b", ..write(1, 3, b"x") };
         assert_eq!(apply(&mut state, &[repeated, write(1, 1, b"new"), write(2, 2, b"newer"), other]), [0, 1, 2]);
         assert_eq!(state.row(7, "a").unwrap().unwrap().state, stored(b"old"));
+    }
+
+    #[test]
+    fn operations_are_applied_or_refused_with_their_record_and_reach_snapshots() {
+        let (mut state, source, number) = (state(), Source { family: 1, bucket: 2 }, |count| Number { term: 1, count });
+        let handled = |it: u64| Operation::Handled(PostRange { source, after: number(it - 1), number: number(it) });
+        let put = |name| Operation::put(Space::Keys, name, 5, Bytes::new());
+        let steps =
+            vec![Step::Of(0, handled(1)), Step::Of(0, put("a")), Step::Of(1, handled(2)), Step::Of(1, put("b"))];
+        let batch = Command::Batch(vec![write(1, 0, b"x"), write(7, 1, b"y")], steps);
+        assert_eq!(state.apply_command(&batch).unwrap().rejected, [1]);
+        let (head, rows) = state.whole().unwrap();
+        assert_eq!(rows.rows(), 3, "the entity, one key and its order");
+        let mut copy = SharedState::new(self::state());
+        copy.restore(&head, None).unwrap();
+        assert_eq!([1, 2].map(|it| copy.lock().has_handled(source, number(it))), [true, false]);
+        assert!(copy.restore(&[&head[..], &[9, 0, 0, 0, 0]].concat(), None).is_err(), "an unknown section");
     }
 
     #[test]

@@ -55,6 +55,7 @@ pub struct NodeConfig {
     pub(super) ask_timeout: Duration,
     pub(super) window: usize,
     pub(super) live_entities_max: usize,
+    pub(super) holds_reminders: bool,
     pub(super) tls: Option<Tls>,
     pub(super) secret: Option<Secret>,
     pub(super) client_secret: Option<Secret>,
@@ -106,6 +107,7 @@ impl NodeConfig {
             ask_timeout: Duration::from_secs(5),
             window: 2048,
             live_entities_max: 250_000,
+            holds_reminders: false,
             tls: None,
             secret: None,
             client_secret: None,
@@ -305,6 +307,13 @@ impl NodeConfig {
     /// 250,000, which take about 550 MB beside their state.
     pub fn live_entities_max(mut self, entities: usize) -> Self {
         self.live_entities_max = entities;
+        self
+    }
+
+    /// Lets no [reminder](crate::Ctx::remind) fire in the groups that this node leads. They stay stored. Set it on all nodes of a copy that
+    /// was restored from a backup, so that the copy does not repeat the calls of the original to other systems.
+    pub fn hold_reminders(mut self) -> Self {
+        self.holds_reminders = true;
         self
     }
 

@@ -1,9 +1,7 @@
 //! The table of one group on the disk.
 
 use std::cell::RefCell;
-#[cfg(any(test, feature = "sim-core"))]
-use std::collections::BTreeMap;
-use std::collections::{HashSet, VecDeque};
+use std::collections::{BTreeMap, HashSet, VecDeque};
 use std::io;
 use std::sync::{Arc, Weak};
 
@@ -14,11 +12,57 @@ use super::rows::{self, Generation};
 use super::work::Work;
 use super::writer::Writer;
 use crate::base::StableMap;
+use crate::storage::ordered::{self, is_ordered};
 use crate::storage::state::update_in_place;
 use crate::storage::{Change, Flushed, FrozenRows, KeyScan, RowBatch, StagedRows, StateStore};
 
-/// Rows that were put (`Some`) or deleted.
-pub(super) type Changes = StableMap<Box<[u8]>, Option<Box<[u8]>>>;
+/// A row that was put (`Some`) or deleted.
+type Changed = Option<Box<[u8]>>;
+
+/// The rows that have changed.
+#[derive(Default)]
+pub(super) struct Changes {
+    plain: StableMap<Box<[u8]>, Changed>,
+    ordered: BTreeMap<Box<[u8]>, Changed>,
+}
+
+impl Changes {
+    fn get(&self, key: &[u8]) -> Option<&Changed> {
+        if is_ordered(key) { self.ordered.get(key) } else { self.plain.get(key) }
+    }
+
+    fn get_mut(&mut self, key: &[u8]) -> Option<&mut Changed> {
+        if is_ordered(key) { self.ordered.get_mut(key) } else { self.plain.get_mut(key) }
+    }
+
+    fn insert(&mut self, key: &[u8], value: Changed) {
+        _ = if is_ordered(key) { self.ordered.insert(key.into(), value) } else { self.plain.insert(key.into(), value) };
+    }
+
+    fn is_empty(&self) -> bool {
+        self.plain.is_empty() && self.ordered.is_empty()
+    }
+
+    pub(super) fn iter(&self) -> impl Iterator<Item = (&[u8], &Changed)> {
+        self.plain.iter().chain(&self.ordered).map(|(key, value)| (&**key, value))
+    }
+
+    /// Offers `scan` the rows that it covers, except for those that are `known` from later changes. Adds their keys to `known`.
+    fn scan(&self, scan: &mut KeyScan, known: &mut HashSet<Box<[u8]>>) {
+        let (is_ordered, start) = (scan.is_ordered(), scan.start().to_vec());
+        let mut offer = |key: &[u8], value: &Changed| {
+            let is_covered = scan.covers(key);
+            if is_covered && known.insert(key.into()) {
+                value.iter().for_each(|value| scan.offer(key, value));
+            }
+            is_covered
+        };
+        match is_ordered {
+            true => _ = self.ordered.range::<[u8], _>(ordered::from(&start)).all(|(key, value)| offer(key, value)),
+            false => self.plain.iter().for_each(|(key, value)| _ = offer(key, value)),
+        }
+    }
+}
 
 /// A table whose rows are in the file as of the last snapshot. Memory holds the rows that have changed since then. So a row that
 /// changes often is written to the file only once for each snapshot.
@@ -84,7 +128,7 @@ impl DiskTable {
             self.bytes -= bytes(known);
             *known = value;
         } else {
-            self.changes.insert(key.into(), value);
+            self.changes.insert(key, value);
         }
     }
 }
@@ -133,18 +177,11 @@ impl StateStore for DiskState {
         self.writer.check()?;
         // Changes leave the memory only after the file has them, so the file is read last.
         let (table, mut changed) = (self.table.read(), HashSet::<Box<[u8]>>::new());
-        let mut offer = |changes: &Changes| {
-            for (key, value) in changes {
-                if scan.covers(key) && changed.insert(key.clone()) {
-                    value.iter().for_each(|value| scan.offer(key, value));
-                }
-            }
-        };
-        offer(&table.changes);
+        table.changes.scan(scan, &mut changed);
         let layers: Vec<_> = table.layers.iter().rev().map(|layer| layer.changes.clone()).collect();
         let generation = table.generation;
         drop(table);
-        layers.iter().for_each(|changes| offer(changes));
+        layers.iter().for_each(|changes| changes.scan(scan, &mut changed));
         let scan = RefCell::new(scan);
         self.writer.read(|read| rows::scan(read, generation, &mut scan.borrow_mut(), &|key| changed.contains(key)))
     }
@@ -179,10 +216,10 @@ impl StateStore for DiskState {
         })?;
         let mut all: BTreeMap<_, _> = saved.iter().map(|(key, value)| (&**key, &**value)).collect();
         let layers = table.layers.iter().map(|layer| &*layer.changes).chain([&table.changes]);
-        for (key, value) in layers.flatten() {
+        for (key, value) in layers.flat_map(Changes::iter) {
             match value {
                 Some(value) => all.insert(key, value),
-                None => all.remove(&**key),
+                None => all.remove(key),
             };
         }
         let mut batch = RowBatch::builder();

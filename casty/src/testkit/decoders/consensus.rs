@@ -3,11 +3,13 @@
 use bytes::Bytes;
 
 use super::whole::check_body;
+use crate::actor::stored::{Number, Operation, PostRange, Source, Space};
 use crate::base::{NodeKey, RequestId, SessionId};
 use crate::codec::edits::{Edit, encode_edits, whole_values};
 use crate::codec::fields::{ChangeBytes, Fields, StateBytes};
 use crate::entity::table::{
-    Command, GroupState, Record, Reply, SharedState, decode_command, encode_batch_header, encode_expire, is_known,
+    Command, GroupState, Move, Record, Reply, RowName, SharedState, Step, Timing, add_steps, decode_command,
+    encode_batch_header, encode_expire, is_known,
 };
 use crate::raft::{Envelope, Machine};
 use crate::storage::{MemoryState, RowBatch};
@@ -82,7 +84,7 @@ fn encoded_table(table: &SharedState) -> (Vec<u8>, Vec<u8>) {
 
 fn command_bytes(command: &Command<'_>) -> Vec<u8> {
     match command {
-        Command::Batch(records) => batch(records),
+        Command::Batch(records, steps) => with_steps(records, steps),
         Command::Expire(origin) => expire(*origin),
     }
 }
@@ -91,6 +93,13 @@ fn batch(records: &[Record<'_>]) -> Vec<u8> {
     let mut out = Vec::new();
     encode_batch_header(&mut out);
     records.iter().for_each(|record| record.add_to(&mut out));
+    out
+}
+
+fn with_steps(records: &[Record<'_>], steps: &[Step]) -> Vec<u8> {
+    let (mut out, mut encoded) = (batch(records), Vec::new());
+    steps.iter().for_each(|step| step.add_to(&mut encoded));
+    add_steps(&mut out, &encoded);
     out
 }
 
@@ -136,7 +145,34 @@ pub(super) fn entries() -> Vec<Vec<u8>> {
     let delete = change(&ChangeBytes::Delete);
     let deleted = [Record { version: 6, change: Some(&delete), ..second }];
     let batches = [&[first, second, third][..], &[fourth, fifth], &[sixth], &[]];
-    batches.into_iter().map(batch).chain([expire(NodeKey(300)), batch(&patched), batch(&deleted)]).collect()
+    let later = [
+        expire(NodeKey(300)),
+        batch(&patched),
+        batch(&deleted),
+        with_steps(&[Record { request: None, ..first }], &steps()),
+    ];
+    batches.into_iter().map(batch).chain(later).collect()
+}
+
+fn steps() -> Vec<Step> {
+    let (number, name) = (Number { term: 4, count: 300 }, Bytes::from_static(b"name"));
+    let put = |space| Operation::Put {
+        space,
+        name: name.clone(),
+        number,
+        due: 1 << 40,
+        content: Bytes::from_static(b"content"),
+    };
+    let handled =
+        Operation::Handled(PostRange { source: Source { family: 3, bucket: 7 }, after: Number::default(), number });
+    let operations = [put(Space::Reminders), put(Space::Keys), put(Space::Posts), Operation::forget("other"), handled];
+    let row = |space| RowName { space, entity_type: 1, entity: "alice".into(), name: name.clone() };
+    let later = (Timing { due: 1 << 41, failed: 1, lost: 2 }, "why".to_owned());
+    let moves = [
+        Move { row: row(Space::Reminders), number, to: Some(later) },
+        Move { row: row(Space::Posts), number, to: None },
+    ];
+    operations.into_iter().map(|operation| Step::Of(0, operation)).chain(moves.map(Step::Move)).collect()
 }
 
 pub(super) fn snapshots() -> Vec<Vec<u8>> {

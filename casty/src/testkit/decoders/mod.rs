@@ -18,7 +18,7 @@ pub use actors::{message, message_sample, state, state_sample};
 pub use clients::{client_word, relayed};
 pub use consensus::{consensus, log_entry, rows, snapshot};
 pub use links::{compressed, frame, gossip, handshake};
-pub use nodes::{announcement, control, machine, scan, scanned, to_region, to_router};
+pub use nodes::{announcement, control, guard, machine, scan, scanned, to_region, to_router};
 pub use remote::{actor_word, answer, call, published};
 
 /// A decoder of casty, with its name and valid inputs.
@@ -55,4 +55,5 @@ pub const ALL: &[Decoder] = &[
     Decoder { name: "published", run: published, samples: remote::publications },
     Decoder { name: "scan", run: scan, samples: nodes::queries },
     Decoder { name: "scanned", run: scanned, samples: nodes::findings },
+    Decoder { name: "guard", run: guard, samples: nodes::guards },
 ];

@@ -1,14 +1,23 @@
 //! The decoders of messages between routers, regions and nodes.
 
+use std::time::{Duration, UNIX_EPOCH};
+
 use bytes::Bytes;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 use super::whole::{check_body, check_round_trip, encoded};
 use crate::actor::Access;
 use crate::actor::remote::Address;
+use crate::actor::stored::{
+    Action, KeyGuard, Number, PostGuard, PostRange, ReminderGuard, Source, Space, StoredMessage, StoredPost,
+    StoredReminder, StoredReply, When,
+};
 use crate::base::{Caller, GroupId, Level, NodeKey, RequestId, SessionId, SmallBytes};
 use crate::codec::decode;
+use crate::entity::orders::{Repair, Watch};
 use crate::entity::scan::{Found, Query, Wanted};
-use crate::entity::table::{IdPage, IdRange};
+use crate::entity::table::{IdPage, IdRange, RowName, StuckRow, Timing};
 use crate::entity::{
     Announcement, Call, Declaration, Leading, Outcome, RegionMessage, Request, RouterMessage, TypeNeeds,
     decode_to_region, decode_to_router, encode_to_router,
@@ -50,6 +59,27 @@ pub fn scan(bytes: &[u8]) -> bool {
 /// Decodes the reply to a scan.
 pub fn scanned(bytes: &[u8]) -> bool {
     check_body(bytes, |bytes| decode::<Found>(bytes).ok(), encoded)
+}
+
+/// Decodes the body of a request that has a guard or an order, or the content of a row. The first byte selects which.
+pub fn guard(bytes: &[u8]) -> bool {
+    fn check<T: Serialize + DeserializeOwned>(bytes: &[u8]) -> bool {
+        check_body(bytes, |bytes| decode::<T>(bytes).ok(), encoded)
+    }
+    match bytes.split_first() {
+        Some((0, body)) => check::<KeyGuard>(body),
+        Some((1, body)) => check::<ReminderGuard>(body),
+        Some((2, body)) => check::<PostGuard>(body),
+        Some((3, body)) => check::<Watch>(body),
+        Some((4, body)) => check::<Repair>(body),
+        Some((5, body)) => {
+            // The leader computes with the times of a reminder.
+            decode(body).into_iter().for_each(|it: StoredReminder| _ = it.when.next(it.planned, 1 << 41));
+            check::<StoredReminder>(body)
+        }
+        Some((6, body)) => check::<StoredReply>(body),
+        _ => false,
+    }
 }
 
 /// Decodes a control message, which nodes exchange about the cluster itself.
@@ -122,19 +152,61 @@ pub(super) fn messages() -> Vec<Vec<u8>> {
     messages.push(RouterMessage::Expired { origin: NodeKey(8) });
     let leader = LeaderId { term: 4, node: NodeKey(9) };
     let blocked = [RouterMessage::HoldsThread { session: session(), sequence: 5, leader }];
-    vec![router_frame(GroupId(7), &messages), router_frame(GroupId(7), &[]), router_frame(GroupId(7), &blocked)]
+    vec![
+        router_frame(GroupId(7), &messages),
+        router_frame(GroupId(7), &[]),
+        router_frame(GroupId(7), &blocked),
+        router_frame(GroupId(7), &[RouterMessage::Changed { feed: 300 }]),
+    ]
 }
 
 pub(super) fn queries() -> Vec<Vec<u8>> {
     let range = IdRange { prefix: "a".to_owned(), from: b"al\0".to_vec(), limit: 300 };
-    [Wanted::Exists("alice".to_owned()), Wanted::Ids(range)].map(|wanted| encoded(&Query { shards: 7, wanted })).into()
+    [Wanted::Exists("alice".to_owned()), Wanted::Ids(range), Wanted::Stuck]
+        .map(|wanted| encoded(&Query { shards: 7, wanted }))
+        .into()
+}
+
+pub(super) fn guards() -> Vec<Vec<u8>> {
+    let (number, name, body) = (Number { term: 4, count: 300 }, "name".to_owned(), Bytes::from_static(b"body"));
+    let message = StoredMessage { name: name.clone(), version: 2, schema: "u8".to_owned(), body: body.clone() };
+    let range = PostRange { source: Source { family: 3, bucket: 7 }, after: Number::default(), number };
+    let post = StoredPost {
+        entity_type: name.clone(),
+        shard: 5,
+        entity: "bob".into(),
+        since: 1 << 40,
+        message: message.clone(),
+    };
+    let reminder = |when, action| encoded(&(5_u8, StoredReminder { when, planned: 1 << 40, action }));
+    vec![
+        encoded(&(0_u8, KeyGuard { key: name.clone(), fingerprint: 9, keep: 1_000, tag: 6, message: body.clone() })),
+        encoded(&(1_u8, ReminderGuard { opening: (4, 2), name, number, result: Some(message.clone()) })),
+        encoded(&(2_u8, PostGuard { range, behind: Some(number), message: message.clone() })),
+        encoded(&(3_u8, Watch { feed: 300, last: 1, next: 2 })),
+        encoded(&(4_u8, Repair { is_post: true, name: body.clone(), number, discards: false })),
+        reminder(When::at(UNIX_EPOCH), Action::Handle(message)),
+        reminder(When::now(), Action::Delete),
+        reminder(When::every(Duration::from_secs(1)), Action::Post(post)),
+        encoded(&(6_u8, StoredReply { tag: 6, fingerprint: 9, schema: "u8".to_owned(), reply: body })),
+    ]
 }
 
 pub(super) fn findings() -> Vec<Vec<u8>> {
     let page = IdPage { ids: vec!["alice".to_owned()], next: Some(b"bob".to_vec()) };
-    let all =
-        [Found::Exists(true), Found::Ids(page), Found::InDatabase("db".to_owned()), Found::Failed("why".to_owned())];
-    all.iter().map(encoded).collect()
+    let row =
+        RowName { space: Space::Posts, entity_type: 2, entity: "alice".into(), name: Bytes::from_static(b"name") };
+    let (target, message, why) =
+        (Some(("account".to_owned(), "bob".into(), 3)), Some("pay".to_owned()), "why".to_owned());
+    let stuck =
+        StuckRow { row, number: Number::default(), target, message, since: 1 << 40, timing: Timing::default(), why };
+    let failures = [Found::InDatabase("db".to_owned()), Found::Failed("why".to_owned())];
+    [Found::Exists(true), Found::Ids(page)]
+        .iter()
+        .chain(&failures)
+        .chain([&Found::Stuck(vec![stuck])])
+        .map(encoded)
+        .collect()
 }
 
 pub(super) fn controls() -> Vec<Vec<u8>> {
@@ -198,6 +270,7 @@ pub(super) fn controls() -> Vec<Vec<u8>> {
         ControlMessage::Purge { id: 4, through: [(group, 300)].into() },
         ControlMessage::Purged { id: 4, purged: Ok([(group, 300)].into()) },
         ControlMessage::Purged { id: 4, purged: Err("why".to_owned()) },
+        ControlMessage::Clock { time: 1 << 50 },
     ];
     controls.iter().chain(&proposals).chain(&answers).chain(&purges).map(encoded).collect()
 }

@@ -2,6 +2,7 @@
 
 use super::Invariant;
 use crate::base::{StableMap, stable_hash_parts};
+use crate::entity::table::GroupState;
 use crate::testkit::sim::{Cluster, ClusterGroup};
 
 /// Checks that replicas that have applied the same number of entries hold the same rows and the same stored replies.
@@ -26,6 +27,7 @@ impl Invariant for TablesAgree {
                 continue;
             }
             let (head, rows) = table.whole().map_err(|error| format!("cannot read a table: {error}"))?;
+            GroupState::check_order(&rows)?;
             let (group, node, hash) = (replica.group, replica.node, stable_hash_parts(&[&head, rows.bytes()]));
             if *self.hashes.entry((group, losses, applied)).or_insert(hash) != hash {
                 return Err(format!(

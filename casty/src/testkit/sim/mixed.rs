@@ -30,8 +30,8 @@ impl Sim {
 impl Scenario {
     /// Adds the clients of the mixed workload and the checks of their recorded history.
     ///
-    /// Each node runs three clients. Two send their requests through the node, and one of them only reads. The third connects to the
-    /// cluster as an external client.
+    /// Each node runs four clients. Three send their requests through the node: one of them only reads, and one subscribes. The fourth
+    /// connects to the cluster as an external client.
     pub fn mixed(&mut self) {
         self.mixed_of(None);
     }
@@ -74,6 +74,26 @@ impl Scenario {
                 if let Ok(objects) = Objects::start_in(client.node(), store.as_deref()).await {
                     workload::run_reader(&objects, &books, client).await;
                 }
+            }
+        });
+        let of_subscribers = (books.clone(), store.clone());
+        self.client(move |mut client| {
+            let (books, store) = of_subscribers.clone();
+            async move {
+                if let Ok(objects) = Objects::start_in(client.node(), store.as_deref()).await
+                    && let Err(why) = workload::run_subscriber(&objects, &books, &mut client).await
+                {
+                    client.violates("a subscription shows the latest state", why);
+                }
+            }
+        });
+        let of_couriers = (pace.clone(), store.clone());
+        self.finally("each post and each reminder is handled once", move |client| {
+            let (pace, store) = of_couriers.clone();
+            async move {
+                let objects =
+                    Objects::start_in(client.node(), store.as_deref()).await.map_err(|error| error.to_string())?;
+                if client.may_miss_writes() { Ok(()) } else { workload::check_couriers(&objects, &pace).await }
             }
         });
         self.finally("all entities answer and the recorded history is correct", move |client| {

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use tokio::time::{sleep, timeout};
 
 use super::asking::{AskParams, Outcome};
@@ -42,12 +43,14 @@ pub(super) struct Client<'a, S> {
 impl<S: Surroundings> Client<'_, S> {
     async fn step(&mut self) {
         let object = self.surroundings.random(0..self.pace.objects);
-        match self.surroundings.random(0..12) {
+        match self.surroundings.random(0..15) {
             0 | 1 => self.register(&format!("register-{object}")).await,
             2 | 3 => self.counter(&format!("counter-{object}")).await,
             4..=6 => self.list(&format!("list-{object}")).await,
             7 | 8 => self.account(&format!("account-{object}")).await,
             9 | 10 => self.list(&format!("{}-{object}", Objects::EARLY)).await,
+            11 | 12 => self.pay_by_post().await,
+            13 => self.set_alarm(object).await,
             _ => self.transfer(object).await,
         }
     }
@@ -110,7 +113,7 @@ impl<S: Surroundings> Client<'_, S> {
     async fn list(&mut self, id: &str) {
         let params @ AskParams { ask, time } = self.next_ask();
         let (list, history) = (self.objects.lists_of(id).entity(id), self.books.inner.lists.of(id));
-        let what = self.surroundings.random(0..4);
+        let what = self.surroundings.random(0..5);
         if what == 0 {
             self.read_list(id).await;
             return;
@@ -124,11 +127,41 @@ impl<S: Surroundings> Client<'_, S> {
                 Ok(()) | Err(SendError::Lost { .. }) => pending.unknown(),
                 Err(_) => pending.withdraw(),
             }
+        } else if what == 2 {
+            self.append_with_key(id, params, token).await;
         } else {
             let length = |(of, length)| (of, AppendListOutput::Length(length));
             let reply = async { list.append(Append { ask, token }).timeout(time).await.map(length) };
             self.ask(params, &history, AppendListInput::Append(token), reply).await;
         }
+    }
+
+    /// Makes three requests with one key, at random times. They count as one operation.
+    async fn append_with_key(&mut self, id: &str, params: AskParams, token: u64) {
+        let (AskParams { ask, time }, lists, books) = (params, self.objects.lists_of(id), self.books);
+        let delays = [1, 8, time.as_millis() as u64 / 8]
+            .map(|most| Duration::from_millis(self.surroundings.random(0..most.max(1))));
+        let attempt = async |delay| {
+            sleep(delay).await;
+            lists.keyed(id, token.to_string()).append(Append { ask, token }).timeout(time.saturating_sub(delay)).await
+        };
+        let reply = async {
+            let ends = join_all(delays.map(attempt)).await;
+            let mut replies = ends.iter().flatten();
+            let Some(&(of, length)) = replies.next() else {
+                let is_refused =
+                    |end: &Result<_, _>| matches!(end, Err(AskError::Unavailable { .. } | AskError::MailboxFull));
+                return Err(if ends.iter().all(is_refused) { AskError::<()>::MailboxFull } else { AskError::Stopped });
+            };
+            // No append returns 0, so replies that differ break the history.
+            Ok((
+                of,
+                AppendListOutput::Length(
+                    replies.fold(length, |first, (_, other)| if *other == first { first } else { 0 }),
+                ),
+            ))
+        };
+        self.ask(params, &books.inner.lists.of(id), AppendListInput::Append(token), reply).await;
     }
 
     async fn account(&mut self, id: &str) {

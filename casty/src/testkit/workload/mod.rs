@@ -7,6 +7,7 @@
 mod asking;
 mod books;
 mod client;
+mod couriers;
 mod entries;
 mod objects;
 mod pace;
@@ -16,11 +17,12 @@ mod surroundings;
 
 pub use books::{Books, Notes, Recording};
 pub use client::run;
+pub use couriers::check_couriers;
 pub use entries::{Change, Entry};
 pub use objects::{AccountInput, AccountModel, AccountOutput, Objects};
 pub use pace::Pace;
 pub use probe::read_all;
-pub(super) use reads::run_reader;
+pub(super) use reads::{run_reader, run_subscriber};
 pub use surroundings::Surroundings;
 
 /// The number of bits in a token for the client's own count. The upper bits hold the number of the client.

@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::asking::{AskParams, Outcome};
 use super::client::Client;
@@ -29,6 +29,48 @@ pub(in crate::testkit) async fn run_reader(objects: &Objects, books: &Books, sur
             _ => _ = client.read_account(&format!("account-{object}")).await,
         }
         sleep(Duration::from_millis(client.surroundings.random(pace.pause_ms.clone()))).await;
+    }
+}
+
+/// How long a subscription may take to show the last state. It is less than the time after which it would ask by itself.
+const CATCH_UP_MAX: Duration = Duration::from_secs(7);
+
+/// Subscribes to a counter until [`Surroundings::goes_on`] returns `false`. The items count as reads.
+///
+/// # Errors
+///
+/// Fails if the subscription does not reach the last state.
+pub(in crate::testkit) async fn run_subscriber(
+    objects: &Objects,
+    books: &Books,
+    surroundings: &mut impl Surroundings,
+) -> Result<(), String> {
+    let id = format!("counter-{}", surroundings.random(0..Pace::default().objects));
+    let (mut totals, history) = (objects.counters.subscribe(&*id, Total { ask: 0 }), books.inner.counters.of(&id));
+    let number = surroundings.number();
+    let begin = |now| history.call(number, now, CounterInput::Read);
+    let (mut last, mut read, mut behind_since) = (None, begin(surroundings.now()), None);
+    loop {
+        match timeout(Duration::from_millis(100), totals.next()).await {
+            Ok(None) => return Ok(()),
+            Ok(Some(item)) => {
+                (last, behind_since) = (item.ok().map(|(_, total)| total), None);
+                match last {
+                    Some(total) => read.returned(surroundings.now(), total),
+                    None => read.withdraw(),
+                }
+                read = begin(surroundings.now());
+            }
+            Err(_) if surroundings.goes_on() => {}
+            Err(_) => match objects.counters.entity(&*id).total(Total { ask: 0 }).await {
+                Ok((_, total)) if last != Some(total) => {
+                    if surroundings.ran() > *behind_since.get_or_insert(surroundings.ran()) + CATCH_UP_MAX {
+                        return Err(format!("{id} is {total}, and its subscription shows {last:?}"));
+                    }
+                }
+                _ => return Ok(()),
+            },
+        }
     }
 }
 

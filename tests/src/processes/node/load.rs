@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use casty::base::BoxError;
 use casty::prelude::*;
-use casty::testkit::workload::{Books, Entry, Notes, Objects, Pace, Surroundings, read_all, run};
+use casty::testkit::workload::{Books, Entry, Notes, Objects, Pace, Surroundings, check_couriers, read_all, run};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use tokio::sync::Mutex as AsyncMutex;
@@ -104,6 +104,10 @@ impl Load {
         let mut running = self.running.lock().await;
         while running.join_next().await.is_some() {}
         self.books.recording().notes
+    }
+
+    pub(super) async fn check_couriers(&self) -> Result<(), String> {
+        check_couriers(&self.objects, &self.pace).await
     }
 
     /// Reads every object, and returns the ids of the objects that did not answer.

@@ -81,6 +81,7 @@ impl OrderHandler {
             }
             Order::Finish => Answer::Finished(self.load()?.finish().await),
             Order::LastLook => Answer::Silent(self.load()?.last_look().await),
+            Order::CheckCouriers => Answer::Checked(self.load()?.check_couriers().await),
             Order::FailSyncs => {
                 fail_syncs()?;
                 Answer::Done

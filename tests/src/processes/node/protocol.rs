@@ -41,6 +41,8 @@ pub enum Order {
     Finish,
     /// Reads every object of the workload, and records this in the history. The answer is [`Answer::Silent`].
     LastLook,
+    /// Waits for the last posts and reminders of the workload. The answer is [`Answer::Checked`].
+    CheckCouriers,
     /// Makes every sync of a file fail from now on, as with a broken disk.
     FailSyncs,
     /// Makes the node leave the cluster. The process runs until it is stopped.
@@ -69,6 +71,8 @@ pub enum Answer {
     Finished(Notes),
     /// The ids of the objects that did not answer.
     Silent(Vec<String>),
+    /// The guarantees that posts and reminders have broken.
+    Checked(Result<(), String>),
     /// The order could not be carried out.
     Failed {
         /// The reason.

@@ -8,6 +8,7 @@ use super::sends::{HeldSends, Sends};
 use super::{Accepted, Started, Starting};
 use crate::actor::entity::{CellHandle, Delivery, Undelivered, Write};
 use crate::actor::scope::Held;
+use crate::actor::stored::Guard;
 use crate::codec::fields::DELETE;
 use crate::entity::meters::EntityMeters;
 use crate::entity::open_sends::OpenSends;
@@ -79,11 +80,12 @@ impl Cell {
     pub(super) fn deliver(
         &mut self,
         accepted: &mut Accepted,
+        guard: Option<Box<Guard>>,
         writable: bool,
         now: Instant,
     ) -> Result<u64, Undelivered> {
         let (request, callers) = (accepted.id(), accepted.request.callers.take());
-        let delivery = Delivery { request, tag: accepted.request.tag, body: &accepted.request.body, callers };
+        let delivery = Delivery { request, tag: accepted.request.tag, body: &accepted.request.body, guard, callers };
         self.handle.deliver(delivery, writable)?;
         self.meters.queued();
         (self.delivered, self.unhandled, self.last_used) = (self.delivered + 1, self.unhandled + 1, now);

@@ -10,8 +10,9 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::cell::Cell;
-use super::{Accepted, CellKey};
-use crate::base::{Callers, EntityId, StableMap};
+use super::{Accepted, CellKey, Requests};
+use crate::actor::stored::Guard;
+use crate::base::{EntityId, StableMap};
 use crate::entity::region::LiveEntities;
 
 /// The most requests that wait for one entity while it is loaded, leaves memory, or starts on the next leader.
@@ -106,6 +107,11 @@ impl Cells {
 
     pub(super) fn iter(&self) -> impl Iterator<Item = (CellKey, &Entity)> {
         self.entities.iter().map(|(key, entity)| (*key, &**entity))
+    }
+
+    /// Returns the key of the next entity that is added.
+    pub(super) fn next_key(&self) -> CellKey {
+        self.next + 1
     }
 
     /// Adds an entity without a cell.
@@ -243,11 +249,15 @@ impl Entity {
         has_room
     }
 
-    /// Returns the entities that wait for the first of the waiting requests.
-    pub(super) fn callers(&self) -> Callers {
+    /// Describes the waiting requests.
+    pub(super) fn requests(&self) -> Requests {
         let callers = self.waiting.iter().take(CALLING_REQUESTS).filter_map(|it| it.request.callers.as_deref());
         let callers: Vec<_> = callers.flatten().cloned().collect();
-        (!callers.is_empty()).then(|| callers.into())
+        Requests {
+            callers: (!callers.is_empty()).then(|| callers.into()),
+            begin_with_guard: self.waiting.first().is_some_and(|first| Guard::has_tag(first.request.tag)),
+            are_of_runner: !self.waiting.is_empty() && self.waiting.iter().all(Accepted::is_of_runner),
+        }
     }
 
     /// Ends the cell after the messages that it has, if it has an `on_stop`.

@@ -7,8 +7,9 @@ use bytes::Bytes;
 use super::sends::HeldSends;
 use super::{Change, Completion};
 use crate::actor::entity::{EFFECT_BYTES_MAX, SNAPSHOT_BYTES_MAX};
+use crate::actor::stored::{Number, Operation, Space};
 use crate::codec::EncodeError;
-use crate::entity::table::{BatchOutcome, encode_batch_header};
+use crate::entity::table::{BatchOutcome, Move, Step, add_steps, encode_batch_header, post_name};
 use crate::raft::COMMAND_BYTES_MAX;
 
 /// A batch of at least this many bytes takes no more records.
@@ -41,6 +42,8 @@ pub(super) struct Log {
     usual_bytes: usize,
     /// The empty list of a committed batch, for the next one.
     spare: Vec<Completion>,
+    /// The number of the last row that was put.
+    number: Number,
 }
 
 /// The records of one log entry.
@@ -48,25 +51,79 @@ pub(crate) struct Batch {
     /// The first batch after the region has opened is number 1.
     number: u64,
     bytes: Vec<u8>,
+    /// The encoded steps.
+    steps: Vec<u8>,
     command: Option<Bytes>,
     /// One for each record.
     completions: Vec<Completion>,
 }
 
 impl Log {
-    /// Adds a record, and returns the number of its batch. No record is added if this fails.
-    pub(super) fn push(&mut self, change: &Change<'_>, completion: Completion) -> Result<u64, EncodeError> {
+    /// Creates a log whose rows get the numbers after this one.
+    pub(super) fn after(number: Number) -> Self {
+        Self { number, ..Self::default() }
+    }
+
+    /// Returns the count in the last number.
+    pub(super) fn numbered(&self) -> u64 {
+        self.number.count
+    }
+
+    /// Adds a record with its operations, and returns the number of its batch. Nothing is added if this fails.
+    pub(super) fn push(
+        &mut self,
+        change: &Change<'_>,
+        operations: Vec<Operation>,
+        completion: Completion,
+    ) -> Result<u64, EncodeError> {
         // A large snapshot gets a batch of its own.
-        let is_small = change.change.is_none_or(|change| change.len() <= EFFECT_BYTES_MAX);
-        if let Some(batch) = self.batches.back_mut().filter(|batch| is_small && batch.bytes.len() < BATCH_BYTES_MAX) {
-            return batch.push(change, completion, RECORD_BYTES_MAX);
+        let bytes: usize = operations.iter().map(Operation::bytes).sum();
+        let is_small = change.change.map_or(0, <[u8]>::len) + bytes <= EFFECT_BYTES_MAX;
+        if let Some(batch) = self.batches.back_mut().filter(|batch| is_small && batch.has_room()) {
+            batch.push(change, completion, RECORD_BYTES_MAX.saturating_sub(bytes))?;
+        } else {
+            let mut batch = self.new_batch();
+            batch.push(change, completion, (COMMAND_BYTES_MAX - batch.bytes.len()).saturating_sub(bytes))?;
+            self.add(batch);
         }
-        let (bytes, completions) = (Vec::with_capacity(self.usual_bytes), std::mem::take(&mut self.spare));
-        let mut batch = Batch { number: self.begun + 1, bytes, command: None, completions };
-        encode_batch_header(&mut batch.bytes);
-        self.begun = batch.push(change, completion, COMMAND_BYTES_MAX - batch.bytes.len())?;
-        self.batches.push_back(batch);
+        for mut operation in operations {
+            if let Operation::Put { space, name, number, .. } = &mut operation {
+                self.number.count += 1;
+                *number = self.number;
+                if *space == Space::Posts {
+                    *name = post_name(self.number);
+                }
+            }
+            let Some(batch) = self.batches.back_mut() else { break };
+            Step::Of(batch.len() as u32 - 1, operation).add_to(&mut batch.steps);
+        }
         Ok(self.begun)
+    }
+
+    /// Adds a move, and returns the number of its batch.
+    pub(super) fn push_move(&mut self, step: Move) -> u64 {
+        if !self.batches.back().is_some_and(Batch::has_room) {
+            let batch = self.new_batch();
+            self.add(batch);
+        }
+        self.batches
+            .back_mut()
+            .into_iter()
+            .zip([step])
+            .for_each(|(batch, step)| Step::Move(step).add_to(&mut batch.steps));
+        self.begun
+    }
+
+    fn new_batch(&mut self) -> Batch {
+        let (bytes, completions) = (Vec::with_capacity(self.usual_bytes), std::mem::take(&mut self.spare));
+        let mut batch = Batch { number: self.begun + 1, bytes, steps: Vec::new(), command: None, completions };
+        encode_batch_header(&mut batch.bytes);
+        batch
+    }
+
+    fn add(&mut self, batch: Batch) {
+        self.begun = batch.number;
+        self.batches.push_back(batch);
     }
 
     pub(super) fn has_next(&self) -> bool {
@@ -108,7 +165,11 @@ impl Log {
 }
 
 impl Batch {
-    fn push(&mut self, change: &Change<'_>, completion: Completion, max: usize) -> Result<u64, EncodeError> {
+    fn has_room(&self) -> bool {
+        self.bytes.len() + self.steps.len() < BATCH_BYTES_MAX
+    }
+
+    fn push(&mut self, change: &Change<'_>, completion: Completion, max: usize) -> Result<(), EncodeError> {
         let before = self.bytes.len();
         completion.record(change).add_to(&mut self.bytes);
         let bytes = self.bytes.len() - before;
@@ -119,7 +180,7 @@ impl Batch {
             return Err(EncodeError::new("record of an entity", why));
         }
         self.completions.push(completion);
-        Ok(self.number)
+        Ok(())
     }
 
     /// Returns the number of records.
@@ -129,8 +190,16 @@ impl Batch {
 
     /// Returns the log entry.
     pub(crate) fn command(&mut self) -> Bytes {
-        // Logs keep the entry for a long time, and count only its length.
-        self.command.get_or_insert_with(|| std::mem::take(&mut self.bytes).into_boxed_slice().into()).clone()
+        let finish = || {
+            add_steps(&mut self.bytes, &self.steps);
+            // Logs keep the entry for a long time, and count only its length.
+            std::mem::take(&mut self.bytes).into_boxed_slice().into()
+        };
+        self.command.get_or_insert_with(finish).clone()
+    }
+
+    pub(crate) fn has_steps(&self) -> bool {
+        !self.steps.is_empty()
     }
 
     /// Returns the sends of the records that were applied.

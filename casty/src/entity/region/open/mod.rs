@@ -1,7 +1,7 @@
 //! The core of a region: its state in one epoch, without I/O and without a clock.
 //!
 //! A message takes one way: [`sessions`] → [`cells`] → handler → [`log`] or [`external`] → [`reads`], if needed → `complete`. A scan
-//! goes through [`scans`] instead of a cell. The parts return values and never call each other. Only this file moves requests between them.
+//! goes through [`scans`] instead of a cell, and [`starts`] decides whether there is one. The parts return values and never call each other. Only this file moves requests between them.
 
 mod cell;
 mod cells;
@@ -10,11 +10,13 @@ mod check;
 mod external;
 mod intake;
 mod log;
+mod notes;
 mod reads;
 mod reasons;
 mod scans;
 mod sends;
 mod sessions;
+mod starts;
 #[cfg(test)]
 mod tests;
 mod types;
@@ -23,46 +25,45 @@ use std::collections::BTreeSet;
 
 use tokio::time::Instant;
 
-use self::cell::Cell;
 use self::cells::{Cells, Entity, Phase};
 use self::external::{External, Step};
 pub(super) use self::log::Batch;
 use self::log::Log;
+use self::notes::Notes;
 use self::reads::Reads;
 use self::scans::Scans;
 pub(super) use self::sends::HeldSends;
 use self::sessions::{Admitted, Sessions};
+use self::starts::{NoCell, Starts, Wanted};
 pub(crate) use self::types::Leaving;
 use self::types::{Accepted, Answer, Change, Completion, Location, NO_CELL, Place};
-pub(super) use self::types::{CellKey, Input, Loaded, Opening, Outbox, Ready, Save, Started, Starting, Surroundings};
+pub(super) use self::types::{
+    CellKey, Input, Loaded, Opening, Outbox, Ready, Requests, Save, Started, Starting, Surroundings,
+};
 use super::replies::Charge;
 use super::search::LeaderSearch;
 use crate::actor::entity::{Cause, GIVEN_UP, Handled, Reply, Report};
-use crate::base::{BoxError, Caller, EntityId, NodeKey, label, line};
-use crate::codec::fields::version_of;
+use crate::actor::stored::Number;
+use crate::base::{BoxError, Caller, EntityId, NodeKey, RequestId, label, line};
 use crate::codec::tag;
 use crate::entity::external::SaveError;
+use crate::entity::orders::{FORBIDDEN, Order};
 use crate::entity::protocol::Outcome;
 use crate::entity::scan::is_scan;
-use crate::entity::shard::{group_of, shard_of, slot_of};
-use crate::entity::table::Row;
+use crate::entity::table::{Move, RowName, Timing};
 use crate::entity::types::TypeStatus;
 use crate::raft::LeaderId;
-use crate::storage::EntityKey;
 
 /// A region in one epoch. All of its state ends with it.
 pub(super) struct OpenRegion {
-    opening: Opening,
-    node: Box<dyn Surroundings>,
+    starts: Starts,
     sessions: Sessions,
     cells: Cells,
     log: Log,
     external: External,
     scans: Scans,
     reads: Reads,
-    /// The recent hand-overs because this node cannot run an entity.
-    search: LeaderSearch,
-    leaving: Option<Leaving>,
+    notes: Notes,
     /// The reports that wait until a [hold](Input::Hold) ends.
     held: Option<Vec<Input>>,
     /// Whether several results have shared the last batch or read index.
@@ -71,23 +72,17 @@ pub(super) struct OpenRegion {
     early: usize,
 }
 
-/// Why an entity gets no cell.
-enum NoCell {
-    /// Its requests are refused for this reason.
-    Refused(String),
-    /// The declaration of its type reaches this node soon, or another node will lead. Routers send the requests again.
-    Later,
-}
-
 impl OpenRegion {
     pub(super) fn new(opening: Opening, search: LeaderSearch, node: Box<dyn Surroundings>) -> Self {
         let (sessions, cells) = (Sessions::new(&opening), Cells::new(opening.live.clone()));
-        let (log, external, scans, reads, leaving, held, is_sharing, early) = Default::default();
-        Self { opening, node, sessions, cells, log, external, scans, reads, search, leaving, held, is_sharing, early }
+        let log = Log::after(Number { term: opening.leader.term, count: opening.numbered });
+        let (external, scans, reads, notes, held, is_sharing, early) = Default::default();
+        let starts = Starts { opening, node, search, leaving: None };
+        Self { starts, sessions, cells, log, external, scans, reads, notes, held, is_sharing, early }
     }
 
     pub(super) fn leader(&self) -> LeaderId {
-        self.opening.leader
+        self.starts.opening.leader
     }
 
     pub(super) fn has_entities(&self) -> bool {
@@ -96,7 +91,7 @@ impl OpenRegion {
 
     /// Returns whether the entities with an `on_stop` have ended after a pause.
     pub(super) fn is_paused(&self) -> bool {
-        self.leaving.is_some() && !self.cells.has_on_stop()
+        self.starts.leaving.is_some() && !self.cells.has_on_stop()
     }
 
     /// Returns whether all results are safe, and their answers and sends are released.
@@ -120,7 +115,7 @@ impl OpenRegion {
     pub(super) fn handle(&mut self, now: Instant, input: Input, ready: &mut Ready) {
         match input {
             Input::Frame(from, frame) => {
-                match self.sessions.frame(from, frame, self.node.types(), &mut ready.answers) {
+                match self.sessions.frame(from, frame, self.starts.node.types(), &mut ready.answers) {
                     Some(Admitted::Request(accepted)) => self.run(now, accepted, ready),
                     Some(Admitted::GivenUp(key, delivery)) => {
                         self.cells
@@ -131,8 +126,9 @@ impl OpenRegion {
                     None => {}
                 }
             }
-            Input::Cell(..) if self.held.is_some() => self.held.get_or_insert_default().push(input),
+            Input::Cell(..) | Input::Moves(_) if self.held.is_some() => self.held.get_or_insert_default().push(input),
             Input::Cell(key, report, charge) => self.report(now, key, report, charge, ready),
+            Input::Moves(moves) => moves.into_iter().for_each(|step| _ = self.log.push_move(step)),
             Input::Loaded(starting, loaded) => self.loaded(now, &starting, loaded, ready),
             Input::Committed(batch) => {
                 let mut completions = self.log.commit(batch);
@@ -144,9 +140,7 @@ impl OpenRegion {
             Input::Saved(key, Err(why)) => self.stop_unsaved(now, key, &why, ready),
             Input::Scanned(id, outcome) => {
                 self.scans.end(id);
-                self.sessions.place(id, Place::Completion);
-                let answer = Some(Answer { id, outcome, sent_in: None });
-                self.reads.push(Completion { cell: NO_CELL, version: None, answer, sends: None }, 0, 0);
+                self.confirm(id, outcome, 0);
             }
             Input::Confirmed(leads) => self.reads.ended(leads).into_iter().for_each(|it| self.complete(now, it, ready)),
             Input::PeerLost(peer) => self.sessions.peer_lost(peer),
@@ -157,13 +151,14 @@ impl OpenRegion {
             Input::Pause(leaving) => self.pause(leaving, ready),
             Input::Resume => self.resume(now, ready),
             Input::Passivate => self.cells.passivate(now),
+            Input::ExpireNotes => self.notes.expire(now),
             Input::StartSingletons => self.start_singletons(now, ready),
         }
     }
 
     /// Lists the work that the inputs of a turn share, except for that of [`begin`](Self::begin).
     pub(super) fn end_turn(&mut self, now: Instant, ready: &mut Ready) {
-        for accepted in self.sessions.admit(self.node.types(), &mut ready.answers) {
+        for accepted in self.sessions.admit(self.starts.node.types(), &mut ready.answers) {
             self.run(now, accepted, ready);
         }
         while let Some(accepted) = self.scans.next() {
@@ -189,27 +184,24 @@ impl OpenRegion {
 
     /// Lists the next proposal and the next read index.
     pub(super) fn begin(&mut self, can_propose: bool, ready: &mut Ready) {
-        ready.confirm = self.reads.begin().then_some(self.opening.leader);
+        ready.confirm = self.reads.begin().then_some(self.starts.opening.leader);
         ready.proposal = if can_propose { self.log.next() } else { None };
         let begun = ready.proposal.as_ref().map(Batch::len).max(ready.confirm.map(|_| self.reads.confirming()));
         self.is_sharing = begun.map_or(self.is_sharing, |results| results > 1);
     }
 
-    /// Stops all cells, and releases the sends that are safe. Returns the search for the next epoch.
-    pub(super) fn close(mut self, ready: &mut Ready) -> LeaderSearch {
+    /// Stops all cells, and releases the sends that are safe. Returns the search and the count of numbers for the next epoch.
+    pub(super) fn close(mut self, ready: &mut Ready) -> (LeaderSearch, u64) {
         let sends = self.cells.take_all().into_iter().flat_map(|mut cell| cell.take_safe_sends());
         ready.sends.extend(sends.map(|sends| (sends, None)));
-        self.search
+        (self.starts.search, self.log.numbered())
     }
 
     /// Passes a request to the cell of its entity, or lets it wait for one.
     fn run(&mut self, now: Instant, mut accepted: Accepted, ready: &mut Ready) {
         let (id, entity) = (accepted.id(), &accepted.request.entity);
-        if is_scan(id.session) {
-            return match self.scans.queue(accepted) {
-                true => _ = self.sessions.place(id, Place::Scans),
-                false => self.sessions.finish(id, Outcome::Full, &mut ready.answers),
-            };
+        if is_scan(id.session) || accepted.request.tag == FORBIDDEN {
+            return self.run_without_cell(now, accepted, ready);
         }
         let (entity_type, callers) = (id.session.entity_type, accepted.request.callers.as_deref().unwrap_or_default());
         let is_called = |it: &Caller| it.request.session.entity_type == entity_type && it.entity == *entity;
@@ -218,9 +210,15 @@ impl OpenRegion {
         let waits = |id| self.sessions.is_open(id) || cell.is_some_and(|cell| cell.handle().progress().runs_hook(id));
         // If a handler or hook of the entity waits for this answer, neither would ever continue.
         if let Some(first) = callers.iter().position(|it| is_called(it) && waits(it.request)) {
-            return self.sessions.finish(id, reasons::cycle(&callers[first..], self.node.types()), &mut ready.answers);
+            return self.sessions.finish(
+                id,
+                reasons::cycle(&callers[first..], self.starts.node.types()),
+                &mut ready.answers,
+            );
         }
-        let key = match found.map_or_else(|| self.activate(now, entity_type, id.session.shard, entity, ready), Ok) {
+        let (shard, is_of_runner) = (id.session.shard, accepted.is_of_runner());
+        let wanted = Wanted { key: self.cells.next_key(), entity_type, shard, id: entity, is_of_runner };
+        let key = match found.map_or_else(|| self.activate(now, wanted, ready), Ok) {
             Ok(key) => key,
             Err(why) => return self.refuse([accepted], &why, ready),
         };
@@ -236,7 +234,7 @@ impl OpenRegion {
         if let Some(outcome) = stored.as_ref().and_then(|stored| stored.recorded(id)) {
             // The answer reveals a saved change. So it waits for a read index, like the reply of a read.
             let (answer, sends) =
-                (Some(Answer { id, outcome, sent_in: None }), cell.expect(Vec::new(), &self.opening.open_sends));
+                (Some(Answer { id, outcome, sent_in: None }), cell.expect(Vec::new(), &self.starts.opening.open_sends));
             self.sessions.place(id, Place::Completion);
             return drop(self.external.push(None, Completion { cell: key, version: None, answer, sends }));
         }
@@ -246,15 +244,69 @@ impl OpenRegion {
                 return self.sessions.finish(id, Outcome::Full, &mut ready.answers);
             }
         }
-        match cell.deliver(&mut accepted, stored.is_some() || !self.node.is_full(), now) {
+        let guard = match accepted.guard(&self.starts.opening) {
+            Ok(guard) => guard,
+            Err(why) => return self.sessions.finish(id, Outcome::Unavailable(why), &mut ready.answers),
+        };
+        match cell.deliver(&mut accepted, guard, stored.is_some() || !self.starts.node.is_full(), now) {
             Ok(delivery) if self.sessions.place(id, Place::Cell(key, delivery)) => {
                 cell.handle().progress().cancel(delivery)
             }
             Ok(_) => {}
-            Err(why) => {
-                self.sessions.finish(id, reasons::undelivered(why, &accepted, &self.opening.node), &mut ready.answers)
-            }
+            Err(why) => self.sessions.finish(
+                id,
+                reasons::undelivered(why, &accepted, &self.starts.opening.node),
+                &mut ready.answers,
+            ),
         }
+    }
+
+    /// Queues a scan, or carries out an order.
+    fn run_without_cell(&mut self, now: Instant, accepted: Accepted, ready: &mut Ready) {
+        let (id, Accepted { session, request }) = (accepted.id(), &accepted);
+        let outcome = match Order::decode(request.tag, &request.body) {
+            None if request.tag == FORBIDDEN => reasons::forbidden(),
+            None => {
+                if self.scans.queue(accepted) {
+                    self.sessions.place(id, Place::Scans);
+                    return;
+                }
+                Outcome::Full
+            }
+            Some(Err(error)) => Outcome::Unavailable(error.to_string()),
+            Some(Ok(Order::Watch(watch))) => {
+                let (entity, peer) = ((session.entity_type, &request.entity), self.sessions.peer(*session));
+                match self.notes.watch(now, entity, session.origin, peer, watch) {
+                    // A deposed leader would not learn of changes.
+                    Some(true) => return self.confirm(id, reasons::flag(true), 0),
+                    Some(false) => reasons::flag(false),
+                    None => Outcome::Full,
+                }
+            }
+            Some(Ok(Order::Repair(repair))) => match self.starts.node.time_of_moves() {
+                Some(due) => {
+                    let (space, entity_type, entity) = (repair.space(), session.entity_type, request.entity.clone());
+                    let to = (!repair.discards).then(|| (Timing { due, ..Timing::default() }, String::new()));
+                    let batch = self.log.push_move(Move {
+                        row: RowName { space, entity_type, entity, name: repair.name },
+                        number: repair.number,
+                        to,
+                    });
+                    return self.confirm(id, reasons::flag(true), batch);
+                }
+                None => Outcome::Unavailable(
+                    "this node does not know yet that the cluster has reminders and posts".to_owned(),
+                ),
+            },
+        };
+        self.sessions.finish(id, outcome, &mut ready.answers);
+    }
+
+    /// Answers a request without a cell after the commit of a batch, and a read index.
+    fn confirm(&mut self, id: RequestId, outcome: Outcome, batch: u64) {
+        self.sessions.place(id, Place::Completion);
+        let answer = Some(Answer { id, outcome, sent_in: None });
+        self.reads.push(Completion { cell: NO_CELL, version: None, answer, sends: None }, batch, self.log.committed());
     }
 
     /// Lists a scan for the task, unless its caller has given up, or its type has not reached this node yet.
@@ -262,7 +314,7 @@ impl OpenRegion {
         let id = accepted.id();
         if self.sessions.place(id, Place::Scans) {
             self.sessions.finish(id, Outcome::Unavailable(GIVEN_UP.to_owned()), &mut ready.answers);
-        } else if matches!(self.node.status(id.session.entity_type), TypeStatus::Undeclared) {
+        } else if matches!(self.starts.node.status(id.session.entity_type), TypeStatus::Undeclared) {
             self.sessions.resend(id, &mut ready.answers);
         } else {
             return ready.scans.push((id, accepted.request.body.to_vec()));
@@ -291,50 +343,22 @@ impl OpenRegion {
     }
 
     /// Adds an entity, and begins to load it unless it starts on the next leader.
-    fn activate(
-        &mut self,
-        now: Instant,
-        entity_type: u32,
-        shard: u32,
-        id: &EntityId,
-        ready: &mut Ready,
-    ) -> Result<CellKey, NoCell> {
-        let (name, run, store, is_singleton, shards) = match self.node.status(entity_type) {
-            TypeStatus::Known { name, run, store, single, shards } => (name, run, store, single, shards),
-            TypeStatus::Undeclared => return Err(NoCell::Later),
-            TypeStatus::Missing { name, why } => {
-                let why = format!("node {} cannot run the entity type `{name}`: {why}", self.opening.node);
-                self.leave_to_another(now, why, ready)?;
-                return Ok(self.cells.add(entity_type, id.clone(), Phase::HeldForNextLeader));
-            }
-        };
-        // A client may have found the type in an earlier cluster of the same nodes.
-        if shard_of(id.as_str(), shards) != shard || !self.has_shard(&name, shard) {
-            return Err(NoCell::Refused(format!(
-                "the entity type `{}` now has {shards} shards; look it up again",
-                label(&name)
-            )));
-        }
-        if self.leaving == Some(Leaving::HandOver) && run.has_on_stop() {
-            return Ok(self.cells.add(entity_type, id.clone(), Phase::HeldForNextLeader));
-        }
-        let key = self.cells.add(entity_type, id.clone(), Phase::Loading);
-        let in_store =
-            |store| Location { store, key: EntityKey { entity_type: name.as_str().into(), id: id.clone() } }.into();
-        let (location, id) = (store.map(in_store), id.clone());
-        ready.loads.push(Box::new(Starting { key, entity_type, shard, id, name, run, is_singleton, location }));
-        Ok(key)
-    }
-
-    fn has_shard(&self, name: &str, shard: u32) -> bool {
-        group_of(slot_of(name, shard), self.opening.groups) == self.opening.group
+    fn activate(&mut self, now: Instant, wanted: Wanted<'_>, ready: &mut Ready) -> Result<CellKey, NoCell> {
+        let (entity_type, id) = (wanted.entity_type, wanted.id.clone());
+        let load = self.starts.plan(now, wanted, ready)?;
+        let phase = if load.is_some() { Phase::Loading } else { Phase::HeldForNextLeader };
+        ready.loads.extend(load);
+        Ok(self.cells.add(entity_type, id, phase))
     }
 
     fn loaded(&mut self, now: Instant, starting: &Starting, loaded: Loaded, ready: &mut Ready) {
         let (key, mut stored) = (starting.key, None);
+        let requests = self.cells.get(key).map(|entity| entity.requests()).unwrap_or_default();
         let started = match loaded {
-            Loaded::Row(row) => self.start_cell(now, starting, row, ready),
-            Loaded::External(loaded) => self.start_cell(now, starting, stored.insert(*loaded).1.row().clone(), ready),
+            Loaded::Row(row) => self.starts.start(now, starting, row, requests, ready),
+            Loaded::External(loaded) => {
+                self.starts.start(now, starting, stored.insert(*loaded).1.row().clone(), requests, ready)
+            }
             Loaded::Failed(reason) => Err(NoCell::Refused(reason)),
             Loaded::Unreadable => Err(NoCell::Later),
         };
@@ -348,7 +372,7 @@ impl OpenRegion {
                     .for_each(|(at, row)| self.external.insert(key, at, row));
                 let waiting = self.cells.start(key, cell, starting.is_singleton, now);
                 self.run_all(now, waiting, ready);
-                self.leaving.and_then(|_| self.cells.get(key)).into_iter().for_each(Entity::finish_with_on_stop);
+                self.starts.leaving.and_then(|_| self.cells.get(key)).into_iter().for_each(Entity::finish_with_on_stop);
             }
             Ok(None) => self.cells.get(key).into_iter().for_each(|entity| entity.hold()),
             Err(why) => {
@@ -365,47 +389,15 @@ impl OpenRegion {
         }
     }
 
-    /// Starts a cell from its row. Returns `None` if the entity starts on the next leader.
-    fn start_cell(
-        &mut self,
-        now: Instant,
-        starting: &Starting,
-        row: Row,
-        ready: &mut Ready,
-    ) -> Result<Option<Cell>, NoCell> {
-        let Starting { key, id, name, run, .. } = starting;
-        if row.state.as_deref().and_then(version_of) > Some(run.layout().map_or(u32::MAX, |layout| layout.version)) {
-            let node = &self.opening.node;
-            let why = format!(
-                "node {node} cannot run `{name}/{id}`: its program is older than the one that last changed the entity; update the node"
-            );
-            return self.leave_to_another(now, why, ready).map(|()| None);
-        }
-        if self.leaving == Some(Leaving::HandOver) && run.has_on_stop() {
-            return Ok(None);
-        }
-        let failed = |error| NoCell::Refused(format!("cannot start `{name}/{}`: {}", label(&id), line(&error)));
-        let callers = self.cells.get(*key).and_then(|entity| entity.callers());
-        self.node.start(starting, row, callers).map(|started| Some(Cell::new(starting, started, now))).map_err(failed)
-    }
-
-    /// Hands the group over, because this node cannot run an entity. Fails if no other node can lead, or the others have just had their turn.
-    fn leave_to_another(&mut self, now: Instant, why: String, ready: &mut Ready) -> Result<(), NoCell> {
-        if self.leaving.is_none() {
-            let next = self.search.attempt(self.opening.leader.node, &self.node.other_voters(), now);
-            (ready.hand_over, self.leaving) = (Some(next.ok_or(NoCell::Refused(why))?), Some(Leaving::HandOver));
-        }
-        Ok(())
-    }
-
     /// Starts the singletons of the group that are not running.
     fn start_singletons(&mut self, now: Instant, ready: &mut Ready) {
-        for name in self.node.types().singletons() {
+        for name in self.starts.node.types().singletons() {
             let (id, entity_type) = (EntityId::from(name.as_str()), tag(&name));
-            if self.leaving != Some(Leaving::Stop)
-                && self.has_shard(&name, 0)
+            let wanted = Wanted { key: self.cells.next_key(), entity_type, shard: 0, id: &id, is_of_runner: false };
+            if self.starts.leaving != Some(Leaving::Stop)
+                && self.starts.has_shard(&name, 0)
                 && self.cells.find(entity_type, &id).is_none()
-                && let Err(NoCell::Refused(reason)) = self.activate(now, entity_type, 0, &id, ready)
+                && let Err(NoCell::Refused(reason)) = self.activate(now, wanted, ready)
             {
                 warn_of_singleton(&name, &reason);
             }
@@ -440,18 +432,23 @@ impl OpenRegion {
     /// Passes the result of a handler or hook to the part in which it waits until it is safe.
     fn handled(&mut self, now: Instant, key: CellKey, handled: Handled, charge: Option<Charge>, ready: &mut Ready) {
         let Some((cell, entity_type, entity)) = self.cells.get(key).and_then(|entity| entity.live()) else { return };
-        let Handled { cause, write, reply, sends } = handled;
+        let Handled { cause, mut write, reply, sends, is_guarded } = handled;
         if cause == Cause::Timer {
             cell.ticked(now);
+            if write.is_none() {
+                // It may have changed a field that is not persistent.
+                self.notes.changed(entity_type, entity, &mut ready.answers);
+            }
             if write.is_none() && sends.is_empty() {
                 return;
             }
         }
         let (request, is_external) = (cause.request(), self.external.get(key).is_some());
         // Changes in an external store are always saved first.
-        let is_early = !is_external && cell.settings().answers_early();
+        let is_early = !is_external && !is_guarded && cell.settings().answers_early();
         let session = request.inspect(|_| cell.handled(now)).and_then(|id| self.sessions.handled(id, charge));
-        let is_safe = matches!(reply, Reply::Refused(_)) || is_early && write.is_none() && sends.is_empty();
+        let is_safe = matches!(reply, Reply::Refused(_) | Reply::Full | Reply::Unknown(_))
+            || is_early && write.is_none() && sends.is_empty();
         let outcome = reasons::outcome_of(reply);
         if let Some(id) = request.filter(|_| is_safe) {
             return self.sessions.finish(id, outcome, &mut ready.answers);
@@ -461,8 +458,10 @@ impl OpenRegion {
         let early = request.zip(sent_in).map(|(id, _)| (id, outcome.clone()));
         let (answer, version) =
             (request.map(|id| Answer { id, outcome, sent_in }), write.as_ref().map(|it| it.version));
-        let completion = Completion { cell: key, version, answer, sends: cell.expect(sends, &self.opening.open_sends) };
+        let completion =
+            Completion { cell: key, version, answer, sends: cell.expect(sends, &self.starts.opening.open_sends) };
         let (entity, floor) = (entity.as_str(), session.map_or(0, |(floor, _)| floor));
+        let operations = write.as_mut().map(|it| std::mem::take(&mut it.operations)).unwrap_or_default();
         let change = write.as_ref().map(|it| Change {
             entity_type,
             entity,
@@ -473,9 +472,11 @@ impl OpenRegion {
         });
         let pushed = match (is_external, &change) {
             (true, change) => self.external.push(change.as_ref(), completion),
-            (false, Some(change)) => {
-                self.log.push(change, completion).map(|batch| cell.recorded_in(batch)).map_err(BoxError::from)
-            }
+            (false, Some(change)) => self
+                .log
+                .push(change, operations, completion)
+                .map(|batch| cell.recorded_in(batch))
+                .map_err(BoxError::from),
             (false, None) => return self.reads.push(completion, cell.last_batch(), self.log.committed()),
         };
         if let Err(error) = pushed {
@@ -496,7 +497,8 @@ impl OpenRegion {
         self.early -= usize::from(answer.as_ref().is_some_and(|answer| answer.sent_in.is_some()));
         answer.into_iter().for_each(|answer| self.sessions.complete(answer, &mut ready.answers));
         let Some(entity) = self.cells.get(key) else { return ready.sends.extend(sends.map(|sends| (sends, None))) };
-        if let Some((cell, ..)) = entity.live() {
+        if let Some((cell, entity_type, id)) = entity.live() {
+            version.into_iter().for_each(|_| self.notes.changed(entity_type, id, &mut ready.answers));
             ready
                 .sends
                 .extend(cell.complete(version, sends).into_iter().map(|sends| (sends, Some(cell.handle().clone()))));
@@ -517,6 +519,8 @@ impl OpenRegion {
     fn stop_unsaved(&mut self, now: Instant, key: CellKey, why: &SaveError, ready: &mut Ready) {
         let Some((at, saving, later)) = self.external.remove(key) else { return };
         tracing::warn!(entity = %label(&at.key), store = %label(&at.store.name), why = %line(&format_args!("{why:?}")), "cannot save an entity; it restarts from its store");
+        // The save may have succeeded, or another writer has changed the row.
+        self.notes.changed(tag(&at.key.entity_type), &at.key.id, &mut ready.answers);
         let (waiting, cell) = self.cells.remove(key);
         ready.sends.extend(cell.into_iter().flat_map(|mut cell| cell.take_safe_sends()).map(|sends| (sends, None)));
         let unsaved = later.iter().filter_map(Completion::request).chain(self.sessions.in_cell(key));
@@ -542,20 +546,20 @@ impl OpenRegion {
     fn pause(&mut self, leaving: Leaving, ready: &mut Ready) {
         let blocking =
             self.cells.iter().filter_map(|(_, entity)| Some((entity.id(), entity.cell()?.handle().holds_thread()?)));
-        for (entity, request) in blocking.filter(|_| self.node.is_blocked()) {
+        for (entity, request) in blocking.filter(|_| self.starts.node.is_blocked()) {
             tracing::error!(
-                group = %self.opening.group,
+                group = %self.starts.opening.group,
                 entity = %label(&entity),
                 "a handler has held its thread for too long; this node hands its groups over, because it cannot serve other entities"
             );
             self.sessions.report_held_thread(request, &mut ready.answers);
         }
-        self.leaving = Some(leaving);
+        self.starts.leaving = Some(leaving);
         self.cells.finish_those_with_on_stop();
     }
 
     fn resume(&mut self, now: Instant, ready: &mut Ready) {
-        self.leaving = None;
+        self.starts.leaving = None;
         let held = self.cells.iter().filter(|(_, entity)| entity.phase() == Phase::HeldForNextLeader);
         held.map(|(key, _)| key).collect::<BTreeSet<_>>().into_iter().for_each(|key| self.replace(now, key, ready));
         self.start_singletons(now, ready);

@@ -19,7 +19,18 @@ pub(super) fn outcome_of(reply: Reply) -> Outcome {
         Reply::Value(bytes) => Outcome::Value(bytes.into()),
         Reply::Failed | Reply::None => Outcome::Failed,
         Reply::Refused(reason) => Outcome::Unavailable(reason),
+        Reply::Full => Outcome::Full,
+        Reply::Unknown(reason) => Outcome::Unknown(reason),
     }
+}
+
+/// Returns the answer to an order.
+pub(super) fn flag(flag: bool) -> Outcome {
+    Outcome::Value(vec![flag.into()].into())
+}
+
+pub(super) fn forbidden() -> Outcome {
+    Outcome::Unavailable("a client may not make this request; make it on a node".to_owned())
 }
 
 /// Returns the answer to a request that its cell on this node has not taken.

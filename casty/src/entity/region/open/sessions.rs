@@ -338,6 +338,11 @@ impl Sessions {
         self.intakes.get(&session).map(Intake::floor)
     }
 
+    /// Returns the peer that gets the answers of a session.
+    pub(super) fn peer(&self, session: SessionId) -> NodeKey {
+        self.intakes.get(&session).map_or(session.origin, |intake| intake.peer)
+    }
+
     pub(super) fn is_open(&self, id: RequestId) -> bool {
         self.intakes.get(&id.session).is_some_and(|intake| intake.entries().get(id.sequence).is_some())
     }

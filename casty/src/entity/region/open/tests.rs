@@ -11,11 +11,12 @@ use crate::actor::Access;
 use crate::actor::entity::{
     Cause, CellHandle, CellSpec, Delivery, EntityCell, EntityType, Progress, Undelivered, Write,
 };
+use crate::actor::stored::{Operation, Space};
 use crate::base::{GroupId, RequestId, SessionId};
 use crate::entity::meters::EntityMeters;
 use crate::entity::protocol::{ARRIVED, Call, RegionMessage, Request, RouterMessage};
 use crate::entity::settings::EntityTypeSettings;
-use crate::entity::table::{GroupState, SharedState};
+use crate::entity::table::{GroupState, Row, SharedState};
 use crate::entity::{Acknowledge, EntityTypes, ExternalStore, LiveEntities};
 use crate::state::Layout;
 use crate::storage::{MemoryEntityStore, MemoryState};
@@ -120,7 +121,11 @@ impl Surroundings for Node {
         vec![ROUTER]
     }
 
-    fn start(&self, starting: &Starting, row: Row, _: crate::base::Callers) -> Result<Started, BoxError> {
+    fn time_of_moves(&self) -> Option<u64> {
+        Some(0)
+    }
+
+    fn start(&self, starting: &Starting, row: Row, _: Requests) -> Result<Started, BoxError> {
         let handle = Arc::new(Played { calls: Mutex::default(), progress: Progress::new(row.version) });
         self.2.lock().insert(starting.key, handle.clone());
         let acknowledge = if self.0 == Kind::Early { Acknowledge::Leader } else { Acknowledge::Quorum };
@@ -154,6 +159,7 @@ impl Test {
             groups: 1,
             leader: LEADER,
             epoch: 1,
+            numbered: 0,
             table: SharedState::new(GroupState::new(Box::new(MemoryState::default()))),
             live: Arc::new(LiveEntities::new(100)),
             replies: Arc::default(),
@@ -221,9 +227,15 @@ impl Test {
 
     /// Ends a handler of cell 1 that has sent a message. It has a record if there is a `version`.
     fn handled(&mut self, sequence: u64, version: Option<u64>) -> Vec<String> {
-        let (cause, write) = (Cause::Request(id(sequence)), version.map(|version| Write { version, change: None }));
+        let (cause, write) = (
+            Cause::Request(id(sequence)),
+            version.map(|version| Write { version, change: None, operations: Vec::new() }),
+        );
         let sends: Vec<crate::actor::scope::Held> = vec![Box::new(|| Box::pin(async {}))];
-        self.report(1, Report::Handled(Handled { cause, write, reply: Reply::Value(Vec::new()), sends }))
+        self.report(
+            1,
+            Report::Handled(Handled { cause, write, reply: Reply::Value(Vec::new()), sends, is_guarded: false }),
+        )
     }
 
     fn commit(&mut self) -> Vec<String> {
@@ -517,4 +529,22 @@ fn the_requests_that_a_finished_cell_leaves_are_sent_again() {
     test.request();
     assert_eq!(test.report(1, Report::Gone), ["reopen"]);
     assert!(test.core.is_paused() && test.open_requests() == 0);
+}
+
+#[test]
+fn a_guarded_request_and_its_repetition_wait_for_a_majority_although_the_type_answers_early() {
+    let mut test = Test::running(Kind::Early);
+    test.request();
+    let guarded = |sequence, write| {
+        let (cause, reply) = (Cause::Request(id(sequence)), Reply::Value(Vec::new()));
+        Report::Handled(Handled { cause, write, reply, sends: Vec::new(), is_guarded: true })
+    };
+    let write =
+        Write { version: 1, change: None, operations: vec![Operation::put(Space::Keys, "key", 0, "reply".into())] };
+    assert_eq!(
+        [test.report(1, guarded(0, Some(write))), test.report(1, guarded(1, None)), test.confirm(true)].concat(),
+        [""; 0]
+    );
+    assert_eq!((test.commit(), test.confirm(true)), (vec!["0".to_owned()], vec!["1".to_owned()]));
+    assert_eq!(test.core.close(&mut test.ready).1, 1, "the next epoch continues the numbers");
 }

@@ -8,6 +8,7 @@ use tokio::sync::Notify;
 use super::log::Batch;
 use super::sends::HeldSends;
 use crate::actor::entity::{CellHandle, EntityType, Report};
+use crate::actor::stored::{Guard, POST, REMINDER};
 use crate::base::{BoxError, Callers, EntityId, GroupId, NodeId, NodeKey, RequestId, SessionId, StableMap};
 use crate::entity::external::{self, SaveError};
 use crate::entity::meters::EntityMeters;
@@ -16,7 +17,7 @@ use crate::entity::protocol::{Outcome, RegionMessage, Request, RouterMessage};
 use crate::entity::region::replies::Charge;
 use crate::entity::region::{LiveEntities, Replies};
 use crate::entity::settings::EntityTypeSettings;
-use crate::entity::table::{Record, Reply, Row, SharedState};
+use crate::entity::table::{Move, Record, Reply, Row, SharedState};
 use crate::entity::types::TypeStatus;
 use crate::entity::{EntityTypes, ExternalStore};
 use crate::raft::LeaderId;
@@ -40,6 +41,8 @@ pub(crate) struct Opening {
     pub(crate) groups: u16,
     pub(crate) leader: LeaderId,
     pub(crate) epoch: u64,
+    /// How many numbers earlier epochs have given to rows.
+    pub(crate) numbered: u64,
     /// The core reads only the recorded replies of the table.
     pub(crate) table: SharedState,
     pub(crate) live: Arc<LiveEntities>,
@@ -65,8 +68,21 @@ pub(crate) trait Surroundings: Send {
     /// Returns the other voters that this node is connected with, in order.
     fn other_voters(&self) -> Vec<NodeKey>;
 
-    /// Starts a cell. `callers` wait for that.
-    fn start(&self, starting: &Starting, row: Row, callers: Callers) -> Result<Started, BoxError>;
+    /// Returns the time of the cluster in milliseconds, if the log may have moves.
+    fn time_of_moves(&self) -> Option<u64>;
+
+    /// Starts a cell for these requests.
+    fn start(&self, starting: &Starting, row: Row, requests: Requests) -> Result<Started, BoxError>;
+}
+
+/// The requests that wait for the start of an entity.
+#[derive(Default)]
+pub(crate) struct Requests {
+    /// The entities that wait for the first of them.
+    pub(crate) callers: Callers,
+    pub(crate) begin_with_guard: bool,
+    /// Whether there are only reminders and posts.
+    pub(crate) are_of_runner: bool,
 }
 
 /// An event for the core.
@@ -74,6 +90,8 @@ pub(crate) enum Input {
     Frame(NodeKey, RegionMessage),
     /// A report, with the charge of its reply if that is large.
     Cell(CellKey, Report, Option<Charge>),
+    /// The runner changes these rows.
+    Moves(Vec<Move>),
     Loaded(Box<Starting>, Loaded),
     Committed(Batch),
     Saved(CellKey, Result<(), SaveError>),
@@ -93,6 +111,7 @@ pub(crate) enum Input {
     Hold(bool),
     /// Ask idle entities to leave memory.
     Passivate,
+    ExpireNotes,
     StartSingletons,
 }
 
@@ -185,6 +204,24 @@ pub(super) struct Accepted {
 impl Accepted {
     pub(super) fn id(&self) -> RequestId {
         RequestId { session: self.session, sequence: self.request.sequence }
+    }
+
+    pub(super) fn is_of_runner(&self) -> bool {
+        matches!(self.request.tag, REMINDER | POST)
+    }
+
+    /// Returns the guard of the request, or why it is refused.
+    #[inline]
+    pub(super) fn guard(&self, opening: &Opening) -> Result<Option<Box<Guard>>, String> {
+        if !Guard::has_tag(self.request.tag) {
+            return Ok(None);
+        }
+        match Guard::decode(self.request.tag, &self.request.body).map_err(|error| error.to_string())? {
+            Guard::Reminder(guard) if guard.opening != (opening.leader.term, opening.epoch) => {
+                Err("an earlier leader has fired it".to_owned())
+            }
+            guard => Ok(Some(Box::new(guard))),
+        }
     }
 }
 

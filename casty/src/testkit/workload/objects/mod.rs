@@ -2,6 +2,7 @@
 
 mod account;
 mod counter;
+mod courier;
 mod list;
 mod register;
 
@@ -10,6 +11,8 @@ use std::sync::Arc;
 pub(super) use account::{Account, Balance, Deposit, Overdrawn, Withdraw};
 pub use account::{AccountInput, AccountModel, AccountOutput};
 pub(super) use counter::{Add, Counter, Total};
+pub(super) use courier::Kind;
+use courier::{COURIERS, Courier};
 pub(super) use list::{Append, List, Tokens};
 pub(super) use register::{CompareAndSet, Read, Register, Write};
 
@@ -28,6 +31,8 @@ pub struct Objects {
     /// Lists with [`Acknowledge::Leader`]. Their ids begin with [`EARLY`](Self::EARLY).
     early_lists: Entities<List>,
     pub(super) accounts: Entities<Account>,
+    /// They are answered early, which must not concern their posts and reminders. A database cannot keep them.
+    pub(super) couriers: Entities<Courier>,
 }
 
 impl Objects {
@@ -50,6 +55,7 @@ impl Objects {
             lists: client.entities("lists").await?,
             early_lists: client.entities("early-lists").await?,
             accounts: client.entities("accounts").await?,
+            couriers: client.entities(COURIERS).await?,
         }))
     }
 
@@ -67,6 +73,7 @@ impl Objects {
             lists: start_type(node, "lists", store).await?,
             early_lists: node.entities("early-lists").shards(8).acknowledge(Acknowledge::Leader).start().await?,
             accounts: start_type(node, "accounts", store).await?,
+            couriers: node.entities(COURIERS).shards(8).acknowledge(Acknowledge::Leader).start().await?,
         }))
     }
 }

@@ -1,0 +1,217 @@
+//! Reminders and posts. An entity stores them with its state. Other actors, such as those of a unit test, get timers and sends instead.
+
+use std::future::Future;
+use std::sync::Arc;
+use std::time::SystemTime;
+
+use futures_util::FutureExt;
+use tokio::time::Instant;
+
+use super::{Ctx, Home};
+use crate::actor::entity::Ledger;
+use crate::actor::registration::Outbound;
+use crate::actor::stored::{Action, Space, StoredMessage, StoredPost, When, millis, time_of};
+use crate::actor::{Access, Actor, ByteTarget, DeadReason, Handles, Port, SentTo, WireMessage};
+use crate::base::{EntityId, label, line, saturating_add};
+use crate::codec::tag_of_version;
+
+/// A reminder of an entity, as [`Ctx::reminders`] lists it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Reminder {
+    /// Its name.
+    pub name: String,
+    /// When it fires next, or is tried again after a failure.
+    pub next: SystemTime,
+}
+
+/// The entity that gets a post.
+pub(crate) struct Addressee {
+    pub(crate) entity_type: Arc<str>,
+    pub(crate) id: EntityId,
+    pub(crate) route: Arc<dyn ByteTarget>,
+}
+
+impl Addressee {
+    fn post(&self, message: StoredMessage) -> Result<StoredPost, String> {
+        self.route.refusal().map_or(Ok(()), Err)?;
+        Ok(StoredPost {
+            entity_type: self.entity_type.to_string(),
+            shard: 0,
+            entity: self.id.clone(),
+            since: 0,
+            message,
+        })
+    }
+
+    /// Sends the message of an actor that is no entity.
+    fn send(&self, StoredMessage { name, version, body, .. }: &StoredMessage) {
+        let message = Outbound {
+            tag: tag_of_version(name, *version),
+            access: Access::Write,
+            body: body.to_vec(),
+            reply: None,
+            sender: None,
+        };
+        if self.route.try_submit(message).is_err() {
+            self.route.env().dead_letters().record(DeadReason::Unavailable, "a post", || self.id.to_string());
+        }
+    }
+}
+
+impl<A: Actor> Ctx<A> {
+    /// Sets a reminder: the entity gets `msg` at the times of `when`, also after it has left memory, has moved, or all nodes have restarted.
+    ///
+    /// The reminder is stored with the changes of the current handler. Each firing changes the entity once, and not before its time. An
+    /// `Err` of its handler ends the firing too. After a panic it is tried again, and [`stuck`](crate::cluster::Entities::stuck) lists it.
+    ///
+    /// A reminder replaces the one with the same name. It keeps the time of that one if both have the same `every` or `cron`, and in
+    /// `on_start` if both have the same `when`. So `on_start` can set reminders each time.
+    ///
+    /// If the reminder cannot be stored, the handler is undone, and its caller gets an error. A `&self` handler that calls this fails as if
+    /// it had panicked. An actor that is no entity gets a timer. [The guide](crate::guide::durable#reminders) has examples and limits.
+    pub fn remind<M: WireMessage>(&mut self, name: impl AsRef<str>, when: When, msg: impl SentTo<A, Message = M>)
+    where
+        A: Handles<M>,
+    {
+        let message = StoredMessage::of::<M>(msg.into());
+        let body = message.as_ref().map(|message| message.body.clone()).unwrap_or_default();
+        let fire = move || M::decode(&body).ok().map(|msg| A::wrap(msg, Port::none()));
+        self.set_reminder(name.as_ref(), when, message.map(Action::Handle), Box::new(fire));
+    }
+
+    /// Sets a [reminder](Self::remind) that [deletes](Self::delete) the entity. With [`When::after`], each call starts the time again.
+    pub fn delete_later(&mut self, name: impl AsRef<str>, when: When) {
+        let cell = if let Home::Local(cell) = &self.home { Some(Arc::downgrade(cell)) } else { None };
+        let fire = move || {
+            cell.as_ref()?.upgrade()?.mailbox.stop();
+            None
+        };
+        self.set_reminder(name.as_ref(), when, Ok(Action::Delete), Box::new(fire));
+    }
+
+    /// Removes a reminder, and cancels the future of its [`complete_later`](Self::complete_later). Returns whether it was set.
+    pub fn forget(&mut self, name: impl AsRef<str>) -> bool {
+        match self.ledger() {
+            Some(ledger) => forget(ledger, name.as_ref()),
+            None => self.extras().deferred().timers.forget(name.as_ref()),
+        }
+    }
+
+    /// Returns the reminders of the entity, in the order of their names. The handler of a reminder sees it with its next time, or not at all.
+    pub fn reminders(&self) -> Vec<Reminder> {
+        match &self.home {
+            Home::Entity(entity) => list(&entity.ledger),
+            Home::Local(_) => self.extras.as_ref().map_or_else(Vec::new, |extras| extras.reminders()),
+        }
+    }
+
+    /// Leaves the current firing of a reminder open until `future` has ended, for a slow call to another system.
+    ///
+    /// The future starts after the current handler is committed, and the entity handles other messages meanwhile. It then gets the message
+    /// that `then` creates, and this ends the firing. If the node fails before, or if the future panics, the reminder fires again. So the
+    /// call is made at least once, and its result is handled once. Give the other system the same idempotency key each time.
+    ///
+    /// Only the handler of a reminder may call this, and only once. Any other handler is undone, and so is one that also sets its own reminder
+    /// again. In an actor that is no entity, this is
+    /// [`pipe_to_self`](Self::pipe_to_self). [The guide](crate::guide::durable#slow-calls-to-other-systems) has an example.
+    pub fn complete_later<F, M>(&mut self, future: F, then: impl FnOnce(F::Output) -> M + Send + 'static)
+    where
+        F: Future + Send + 'static,
+        M: WireMessage,
+        A: Handles<M>,
+    {
+        let Some(ledger) = self.ledger() else { return self.pipe_to_self(future, then) };
+        let completing = future.map(|output| StoredMessage::of(then(output))).boxed();
+        ledger.attempt(|ledger| ledger.complete_later(completing));
+    }
+
+    /// Posts now, or else sets a reminder with this name and time that posts.
+    pub(crate) fn post_stored(
+        &mut self,
+        later: Option<(&str, When)>,
+        to: Addressee,
+        message: Result<StoredMessage, String>,
+    ) {
+        let (now, post) = (self.now(), message.clone().and_then(|message| to.post(message)));
+        match (later, self.ledger()) {
+            (Some((name, when)), _) => {
+                let fire = move || {
+                    to.send(message.as_ref().ok()?);
+                    None
+                };
+                self.set_reminder(name, when, post.map(Action::Post), Box::new(fire));
+            }
+            (None, Some(ledger)) => _ = ledger.attempt(|ledger| ledger.post(post?, now)),
+            (None, None) => message.map_or_else(|why| warn_of_refusal(A::NAME, &why), |message| to.send(&message)),
+        }
+    }
+
+    /// `fire` does the action in an actor that is no entity.
+    fn set_reminder(
+        &mut self,
+        name: &str,
+        when: When,
+        action: Result<Action, String>,
+        fire: Box<dyn FnMut() -> Option<A::Msg> + Send>,
+    ) {
+        let now = self.now();
+        if let Some(ledger) = self.ledger() {
+            ledger.attempt(|ledger| ledger.remind(name, when, action?, now));
+            return;
+        }
+        match action.and_then(|_| Plan::new(when, now)) {
+            Ok(plan) => self.extras().deferred().timers.remind(name, plan, fire),
+            Err(why) => warn_of_refusal(A::NAME, &why),
+        }
+    }
+}
+
+fn forget(ledger: &mut Ledger, name: &str) -> bool {
+    ledger.attempt(|ledger| ledger.forget(name)).unwrap_or(false)
+}
+
+/// If the table cannot be read, its node stops, and nothing that the handler does is committed.
+fn list(ledger: &Ledger) -> Vec<Reminder> {
+    let with_time =
+        |name: String| Some(Reminder { next: time_of(ledger.row(Space::Reminders, &name).ok()??.due), name });
+    ledger.names().into_iter().flatten().filter_map(with_time).collect()
+}
+
+#[cold]
+fn warn_of_refusal(actor: &'static str, why: &str) {
+    tracing::error!(actor = %label(&actor), why = %line(&why), "dropped a reminder or a post; an entity would undo its handler");
+}
+
+/// The times of a reminder on tokio's clock.
+pub(in crate::actor) struct Plan {
+    when: When,
+    planned: u64,
+    /// A time of day, and its instant.
+    clock: (SystemTime, Instant),
+}
+
+impl Plan {
+    fn new(when: When, now: SystemTime) -> Result<Self, String> {
+        Ok(Self { planned: when.first(now)?, when, clock: (now, Instant::now()) })
+    }
+
+    pub(in crate::actor) fn time(&self) -> SystemTime {
+        time_of(self.planned)
+    }
+
+    pub(in crate::actor) fn due(&self) -> Instant {
+        saturating_add(self.clock.1, self.time().duration_since(self.clock.0).unwrap_or_default())
+    }
+
+    /// Returns whether a reminder with this plan keeps its time when it is replaced by one with the other.
+    pub(in crate::actor) fn outlasts(&self, other: &Self) -> bool {
+        self.when.repeats() && self.when == other.when
+    }
+
+    /// Returns the plan after a firing.
+    pub(in crate::actor) fn next(self) -> Option<Self> {
+        let planned = self.when.next(self.planned, millis(self.clock.0 + self.clock.1.elapsed())).ok()??;
+        Some(Self { planned, ..self })
+    }
+}

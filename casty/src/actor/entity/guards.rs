@@ -1,0 +1,228 @@
+//! Checks the guard of a request directly before its handler, and closes it in the handler's record.
+
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use super::effects::HandlerError;
+use super::life::CellTask;
+use super::{Cause, Reply, Undelivered};
+use crate::actor::env::CLOCK_TOLERANCE;
+use crate::actor::refusal::KEY_REUSED;
+use crate::actor::stored::{
+    Action, Guard, KeyGuard, Number, Operation, PostGuard, ReminderGuard, Space, StoredMessage, StoredPost,
+    StoredReminder, StoredReply, millis, pack, unpack,
+};
+use crate::actor::{Payload, Refusal};
+use crate::base::{BoxError, Callers, RequestId, label};
+use crate::codec::{DecodeError, Format};
+
+/// The longest key of a request, in bytes.
+const KEY_BYTES_MAX: usize = 256;
+
+/// The largest reply to a request with a key, in bytes.
+const KEYED_REPLY_BYTES_MAX: usize = 64 << 10;
+
+/// The longest time for which a key is kept.
+const KEEP_MAX: Duration = Duration::from_secs(30 * 86_400);
+
+/// A request whose guard is not checked yet.
+pub(super) struct Guarded {
+    pub(super) request: RequestId,
+    pub(super) callers: Callers,
+    pub(super) guard: Box<Guard>,
+}
+
+/// The guard of the request whose handler runs.
+pub(super) enum OpenGuard {
+    Key(KeyGuard),
+    /// That of a reminder or a post. The ledger has the operation that closes it.
+    OfRunner,
+}
+
+/// What follows from a guard.
+enum Verdict {
+    /// The guard does not hold, and this is the reply.
+    Closed(Reply),
+    /// The handler of this message runs. A runner's request has the operation that closes its guard, and the number of its reminder.
+    Run { tag: u32, body: Bytes, closing: Option<(Operation, Option<Number>)> },
+    /// The reminder posts, or else deletes the entity. That needs no handler.
+    Act { closing: Operation, post: Option<StoredPost> },
+}
+
+impl CellTask {
+    /// Answers a request whose guard does not hold. Otherwise its message becomes the next one.
+    pub(super) async fn check_guard(&mut self, Guarded { request, callers, guard }: Guarded) -> Result<(), BoxError> {
+        let (cause, mut verdict) = (Cause::Request(request), self.judge(&guard));
+        // `on_start` may store state. It has waited, so that a late duplicate does not bring a deleted entity back.
+        if !self.has_begun && matches!(verdict, Ok(Verdict::Run { .. })) {
+            (self.current, self.callers) = (Some(request), callers.clone());
+            self.begin().await?;
+            (self.current, verdict) = (None, self.judge(&guard));
+        }
+        let reply = match verdict {
+            Ok(Verdict::Run { tag, body, closing }) => match self.instance.push(request, callers, tag, &body) {
+                Ok(()) => {
+                    closing.into_iter().for_each(|(closing, firing)| self.ledger().close_with(closing, firing));
+                    self.guard = Some(Box::new(if let Guard::Key(key) = *guard {
+                        OpenGuard::Key(key)
+                    } else {
+                        OpenGuard::OfRunner
+                    }));
+                    // The next poll has a large stack, if the message needs one.
+                    if self.core.deep.get() {
+                        tokio::task::yield_now().await;
+                    }
+                    return Ok(());
+                }
+                Err(Undelivered::Malformed(error)) => {
+                    Reply::Refused(Refusal::reason_to_decode(Payload::Message, &error))
+                }
+                Err(Undelivered::Panicked(panic)) => {
+                    Reply::Refused(format!("cannot decode the message: its `Deserialize` panicked: {panic}"))
+                }
+                Err(_) => Reply::Full,
+            },
+            Ok(Verdict::Act { closing, post }) => {
+                self.taken += 1;
+                return self.act(cause, closing, post).await;
+            }
+            Ok(Verdict::Closed(reply)) => reply,
+            Err(why) => Reply::Refused(why),
+        };
+        self.taken += 1;
+        self.guard = Some(Box::new(OpenGuard::OfRunner));
+        self.report(cause, None, reply, Vec::new());
+        Ok(())
+    }
+
+    /// Fires a reminder that has no handler.
+    async fn act(&mut self, cause: Cause, closing: Operation, post: Option<StoredPost>) -> Result<(), BoxError> {
+        let (now, is_deleted) = (self.core.env.now(), post.is_none());
+        self.guard = Some(Box::new(OpenGuard::OfRunner));
+        self.ledger().close_with(closing, None);
+        post.into_iter().for_each(|post| _ = self.ledger().attempt(|ledger| ledger.post(post, now)));
+        match self.seal(&[], is_deleted).and_then(|_| is_deleted.then(|| self.deletion()).transpose()) {
+            Ok(change) => {
+                let write = self.next_write(change);
+                self.report(cause, Some(write), Reply::Value(Vec::new()), Vec::new());
+                if is_deleted { self.forget().await } else { Ok(()) }
+            }
+            Err(error) => {
+                self.refuse(cause, error.to_string());
+                Ok(())
+            }
+        }
+    }
+
+    fn judge(&mut self, guard: &Guard) -> Result<Verdict, String> {
+        let committed = self.core.progress.committed();
+        self.ledger().committed(committed);
+        match guard {
+            Guard::Key(guard) => self.judge_key(guard),
+            Guard::Reminder(guard) => self.judge_reminder(guard),
+            Guard::Post(guard) => self.judge_post(guard),
+        }
+    }
+
+    fn judge_key(&mut self, KeyGuard { key, fingerprint, keep, tag, message }: &KeyGuard) -> Result<Verdict, String> {
+        Refusal::check_size(Payload::Key, key.len(), KEY_BYTES_MAX)?;
+        if u128::from(*keep) > KEEP_MAX.as_millis() {
+            return Err(format!(
+                "cannot keep a key for more than {} days; choose a shorter time",
+                KEEP_MAX.as_secs() / 86_400
+            ));
+        }
+        let Some(row) = self.ledger().row(Space::Keys, key)? else {
+            return Ok(Verdict::Run { tag: *tag, body: message.clone(), closing: None });
+        };
+        let kept: StoredReply = unpack(&row.content).map_err(|error| error.to_string())?;
+        Ok(Verdict::Closed(if (kept.tag, kept.fingerprint) != (*tag, *fingerprint) {
+            Reply::Refused(KEY_REUSED.to_owned())
+        } else if self.reply_format(*tag).is_ok_and(|(_, format)| format.reads(&kept.schema)) {
+            Reply::Value(kept.reply.into())
+        } else {
+            Reply::Unknown(format!(
+                "the request with the key `{}` was applied, and this program cannot read its reply, which is a `{}`",
+                label(key),
+                kept.schema
+            ))
+        }))
+    }
+
+    fn judge_reminder(
+        &mut self,
+        ReminderGuard { name, number, result, .. }: &ReminderGuard,
+    ) -> Result<Verdict, String> {
+        let Some(row) = self.ledger().row(Space::Reminders, name)?.filter(|row| row.number == Some(*number)) else {
+            return Ok(Verdict::Closed(Reply::Value(Vec::new())));
+        };
+        let mut reminder: StoredReminder = unpack(&row.content).map_err(|error| error.to_string())?;
+        let now = self.core.env.now();
+        if result.is_none() && millis(now + 2 * CLOCK_TOLERANCE) < reminder.planned {
+            return Err("it is not due, because the time of the cluster has gone back".to_owned());
+        }
+        let closing = match reminder.when.next(reminder.planned, millis(now))? {
+            Some(next) => {
+                reminder.planned = next;
+                Operation::put(Space::Reminders, name, next, pack(&reminder))
+            }
+            None => Operation::forget(name),
+        };
+        match result.clone().map_or(reminder.action, Action::Handle) {
+            Action::Handle(message) => self.runs(&message, closing, Some(*number).filter(|_| result.is_none())),
+            Action::Delete => Ok(Verdict::Act { closing, post: None }),
+            Action::Post(post) => Ok(Verdict::Act { closing, post: Some(post) }),
+        }
+    }
+
+    fn judge_post(&mut self, PostGuard { range, behind, message }: &PostGuard) -> Result<Verdict, String> {
+        if self.ledger().has_handled(range.source, range.number)? {
+            return Ok(Verdict::Closed(Reply::Value(Vec::new())));
+        }
+        match behind {
+            Some(behind) if !self.ledger().has_handled(range.source, *behind)? => {
+                Err("an earlier post is not handled".to_owned())
+            }
+            _ => self.runs(message, Operation::Handled(*range), None),
+        }
+    }
+
+    fn runs(&self, message: &StoredMessage, closing: Operation, firing: Option<Number>) -> Result<Verdict, String> {
+        let tag = message.tag_in(self.actor, self.instance.messages())?;
+        Ok(Verdict::Run { tag, body: message.body.clone(), closing: Some((closing, firing)) })
+    }
+
+    /// Returns the name of a message, and the format of its reply.
+    fn reply_format(&self, tag: u32) -> Result<(&'static str, &'static Format), String> {
+        let message = self.instance.messages().iter().find(|message| message.tag == tag);
+        let unknown = || DecodeError::UnknownTag { actor: self.actor, tag }.to_string();
+        message.map(|message| (message.name, Format::of(message.reply))).ok_or_else(unknown)
+    }
+
+    /// Completes the operations of the record that has this reply, and returns their size.
+    #[inline]
+    pub(super) fn seal(&mut self, reply: &[u8], is_deleted: bool) -> Result<usize, HandlerError> {
+        if let Some(OpenGuard::Key(guard)) = self.guard.as_deref() {
+            let closing = self.keep_reply(guard, reply).map_err(HandlerError::Refused)?;
+            self.ledger().close_with(closing, None);
+        }
+        Ok(self.ledger().seal(is_deleted)?)
+    }
+
+    fn keep_reply(&self, guard: &KeyGuard, reply: &[u8]) -> Result<Operation, String> {
+        Refusal::check_size(Payload::Reply, reply.len(), KEYED_REPLY_BYTES_MAX)?;
+        let (name, format) = self.reply_format(guard.tag)?;
+        format.verify_stored(name, reply).map_err(|error| Refusal::reason_to_encode(Payload::Reply, &error))?;
+        let (schema, reply) = (format.schema().to_owned(), Bytes::copy_from_slice(reply));
+        let kept = StoredReply { tag: guard.tag, fingerprint: guard.fingerprint, schema, reply };
+        // The keys of one second expire together, in one log entry.
+        let due = (millis(self.core.env.now()) + guard.keep + 1).next_multiple_of(1_000);
+        Ok(Operation::put(Space::Keys, &guard.key, due, pack(&kept)))
+    }
+
+    /// Returns whether a runner has sent the request whose handler runs. It wants no reply, but the cause of a failure.
+    pub(super) fn is_of_runner(&self) -> bool {
+        matches!(self.guard.as_deref(), Some(OpenGuard::OfRunner))
+    }
+}

@@ -1,0 +1,66 @@
+//! The conditions of requests that must change their entity once. Such a request has a reserved tag, and its guard as the body.
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use super::{Number, PostRange, StoredMessage};
+use crate::codec::{DecodeError, decode, tag};
+
+pub(crate) const KEYED: u32 = tag("casty.keyed");
+pub(crate) const REMINDER: u32 = tag("casty.reminder");
+pub(crate) const POST: u32 = tag("casty.post");
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Guard {
+    Key(KeyGuard),
+    Reminder(ReminderGuard),
+    Post(PostGuard),
+}
+
+/// Holds while the entity has no row for the key.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct KeyGuard {
+    pub(crate) key: String,
+    pub(crate) fingerprint: u64,
+    /// How long the reply is kept, in milliseconds.
+    pub(crate) keep: u64,
+    pub(crate) tag: u32,
+    pub(crate) message: Bytes,
+}
+
+/// Holds while the row of the reminder has this number.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ReminderGuard {
+    /// The term and the epoch of the region that fires. Routers repeat requests, and no other region may take this one.
+    pub(crate) opening: (u64, u64),
+    pub(crate) name: String,
+    pub(crate) number: Number,
+    /// The message that completes a firing which its handler has left open.
+    pub(crate) result: Option<StoredMessage>,
+}
+
+/// Holds while the group has not handled the post.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct PostGuard {
+    pub(crate) range: PostRange,
+    /// The post of the same source that has to be handled first.
+    pub(crate) behind: Option<Number>,
+    pub(crate) message: StoredMessage,
+}
+
+impl Guard {
+    /// Returns whether requests with this tag have a guard.
+    #[inline]
+    pub(crate) fn has_tag(tag: u32) -> bool {
+        matches!(tag, KEYED | REMINDER | POST)
+    }
+
+    /// Decodes the body of a request that [has a guard](Self::has_tag).
+    pub(crate) fn decode(tag: u32, body: &[u8]) -> Result<Self, DecodeError> {
+        match tag {
+            KEYED => decode(body).map(Self::Key),
+            REMINDER => decode(body).map(Self::Reminder),
+            _ => decode(body).map(Self::Post),
+        }
+    }
+}

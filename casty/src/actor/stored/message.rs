@@ -1,0 +1,60 @@
+//! Messages in tables. They outlive the program that has written them, so each has the schema that it was written with.
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::actor::registration::MessageOf;
+use crate::actor::{Payload, Refusal, WireMessage};
+use crate::base::{label, line};
+use crate::codec::{EncodeError, Format, Shape, buffer, stack, tag_of_version};
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct StoredMessage {
+    /// The wire name.
+    pub(crate) name: String,
+    pub(crate) version: u32,
+    pub(crate) schema: String,
+    pub(crate) body: Bytes,
+}
+
+impl StoredMessage {
+    /// Encodes a message. The error is the reason of a refusal.
+    pub(crate) fn of<M: WireMessage>(message: M) -> Result<Self, String> {
+        let mut body = buffer();
+        let encoded = message.encode(&mut body);
+        stack::discard(message);
+        Self::checked(M::NAME, M::VERSION, M::shape, encoded.map(|()| body))
+    }
+
+    fn checked(
+        name: &'static str,
+        version: u32,
+        shape: fn() -> Shape,
+        body: Result<Vec<u8>, EncodeError>,
+    ) -> Result<Self, String> {
+        let format = Format::of(shape);
+        let body = body.and_then(|body| format.verify_stored(name, &body).map(|()| body.into()));
+        let body = body.map_err(|error| Refusal::reason_to_encode(Payload::StoredMessage, &error))?;
+        Ok(Self { name: name.to_owned(), version, schema: format.schema().to_owned(), body })
+    }
+
+    /// Returns the tag of the message, if an actor with these messages can read it. The error says what its program lacks.
+    pub(crate) fn tag_in(&self, actor: &str, messages: &[MessageOf]) -> Result<u32, String> {
+        let (name, version, tag) = (label(&self.name), self.version, tag_of_version(&self.name, self.version));
+        let Some(message) = messages.iter().find(|message| message.tag == tag) else {
+            return Err(format!(
+                "`{actor}` has no handler for `{name}` of version {version}; keep the handler until no stored message needs it"
+            ));
+        };
+        let format = Format::of(message.shape);
+        if format.reads(&self.schema) {
+            return Ok(tag);
+        }
+        Err(format!(
+            "`{name}` of version {version} has changed; restore it, and give the new type another version; it was stored as `{}`, and \
+             is `{}`",
+            line(&self.schema),
+            format.schema()
+        ))
+    }
+}

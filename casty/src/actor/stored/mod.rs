@@ -1,0 +1,176 @@
+//! What an entity stores beside its state: reminders, keys and posts.
+//!
+//! Each of them is a row of the entity. [Operations](Operation) change these rows, and are committed with the record of their handler.
+//! A request with a [guard](Guard) runs only while the guard holds, and its record closes the guard. So it changes its entity once.
+//!
+//! Logs and tables have the encoding of these types. Variants and fields must keep their order.
+
+#[cfg(feature = "cron")]
+mod cron;
+mod guard;
+mod message;
+mod when;
+
+use bytes::Bytes;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+#[cfg(feature = "cron")]
+pub use self::cron::CronError;
+pub(crate) use self::guard::{Guard, KEYED, KeyGuard, POST, PostGuard, REMINDER, ReminderGuard};
+pub(crate) use self::message::StoredMessage;
+pub use self::when::When;
+pub(crate) use self::when::{millis, time_of};
+use crate::base::{EntityId, stable_hash_parts};
+use crate::codec::plain::Cursor;
+use crate::codec::{DecodeError, decode, encode_into};
+
+/// The kind of a row.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) enum Space {
+    Reminders,
+    Keys,
+    Posts,
+}
+
+/// Tells a row from all earlier ones of its name. The numbers of a group only grow, in the order of its log.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Number {
+    /// The term of the leader that has written the row.
+    pub(crate) term: u64,
+    pub(crate) count: u64,
+}
+
+/// The entities whose posts are numbered together. They stay in one group, also if groups split.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Source {
+    /// The group that the entities have in a cluster without splits.
+    pub(crate) family: u16,
+    pub(crate) bucket: u8,
+}
+
+/// The post with this `number`, and the numbers above `after` that precede it. These are handled, unused, or meant for another group.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct PostRange {
+    pub(crate) source: Source,
+    pub(crate) after: Number,
+    pub(crate) number: Number,
+}
+
+/// A change beside that of the state, in the record of an entity.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Operation {
+    /// Adds or replaces a row. The region sets its `number`, which also becomes the name of a post. `due` is in [`millis`].
+    Put {
+        space: Space,
+        name: Bytes,
+        number: Number,
+        due: u64,
+        content: Bytes,
+    },
+    Remove {
+        space: Space,
+        name: Bytes,
+    },
+    /// Records in the group that the entity has handled a post.
+    Handled(PostRange),
+}
+
+impl Operation {
+    pub(crate) fn put(space: Space, name: &str, due: u64, content: Bytes) -> Self {
+        Self::Put { space, name: name.to_owned().into(), number: Number::default(), due, content }
+    }
+
+    pub(crate) fn forget(name: impl AsRef<[u8]>) -> Self {
+        Self::Remove { space: Space::Reminders, name: Bytes::copy_from_slice(name.as_ref()) }
+    }
+
+    /// Returns the row that this changes, with its new content.
+    pub(crate) fn row(&self) -> Option<(Space, &Bytes, Option<&Bytes>)> {
+        match self {
+            Self::Put { space, name, content, .. } => Some((*space, name, Some(content))),
+            Self::Remove { space, name } => Some((*space, name, None)),
+            Self::Handled(_) => None,
+        }
+    }
+
+    /// Returns the most bytes that this takes in a log entry.
+    pub(crate) fn bytes(&self) -> usize {
+        const HEADER: usize = 64;
+        HEADER + self.row().map_or(0, |(_, name, content)| name.len() + content.map_or(0, Bytes::len))
+    }
+}
+
+/// The content of a reminder's row.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct StoredReminder {
+    /// The time of the next firing, in [`millis`]. The row is due later if attempts have failed.
+    pub(crate) planned: u64,
+    pub(crate) when: When,
+    pub(crate) action: Action,
+}
+
+impl StoredReminder {
+    /// Reads only the planned time of a content.
+    pub(crate) fn planned_in(content: &[u8]) -> Option<u64> {
+        Cursor(content.strip_prefix(&[FORMAT])?).number()
+    }
+}
+
+/// What a reminder does.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Action {
+    Handle(StoredMessage),
+    Delete,
+    Post(StoredPost),
+}
+
+/// The content of a post's row.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct StoredPost {
+    /// The name of the target's entity type.
+    pub(crate) entity_type: String,
+    /// With the shard, a node finds the target's group even before it knows the type.
+    pub(crate) shard: u32,
+    pub(crate) entity: EntityId,
+    /// When the post was made, in [`millis`].
+    pub(crate) since: u64,
+    pub(crate) message: StoredMessage,
+}
+
+impl StoredPost {
+    /// Returns the hash of the target.
+    pub(crate) fn target(&self) -> u64 {
+        stable_hash_parts(&[self.entity_type.as_bytes(), self.entity.as_str().as_bytes()])
+    }
+}
+
+/// The content of a key's row.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct StoredReply {
+    /// The tag of the message.
+    pub(crate) tag: u32,
+    pub(crate) fingerprint: u64,
+    /// The schema of the reply.
+    pub(crate) schema: String,
+    pub(crate) reply: Bytes,
+}
+
+/// The first byte of each content.
+const FORMAT: u8 = 0;
+
+/// Encodes the content of a row.
+pub(crate) fn pack(content: &impl Serialize) -> Bytes {
+    let mut out = vec![FORMAT];
+    // These types have only numbers, texts and bytes.
+    let _ = encode_into(content, &mut out);
+    out.into()
+}
+
+/// Decodes the content of a row.
+pub(crate) fn unpack<T: DeserializeOwned>(content: &[u8]) -> Result<T, DecodeError> {
+    match content.split_first() {
+        Some((&FORMAT, rest)) => decode(rest),
+        _ => Err(DecodeError::Malformed { of: "a row", bytes: content.len(), why: "its format is unknown".to_owned() }),
+    }
+}

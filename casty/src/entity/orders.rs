@@ -1,0 +1,67 @@
+//! Requests that a region handles itself, at once. They travel in the session of [scans](super::scan), with tags of their own.
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use super::protocol::{Call, RegionMessage};
+use crate::actor::stored::{Number, POST, REMINDER, Space};
+use crate::codec::{DecodeError, decode, tag};
+
+pub(super) const WATCH: u32 = tag("casty.watch");
+pub(super) const REPAIR: u32 = tag("casty.repair");
+
+/// Replaces the tag of a request that its sender may not make.
+pub(super) const FORBIDDEN: u32 = tag("casty.forbidden");
+
+/// Asks for one [`Changed`](super::protocol::RouterMessage::Changed) after the next record of the request's entity. The reply says whether
+/// the region still has the note of the `last` round, so that nothing has changed since. Otherwise it makes a note of the `next` one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Watch {
+    pub(crate) feed: u64,
+    pub(crate) last: u64,
+    pub(crate) next: u64,
+}
+
+/// Makes a reminder or a post of the request's entity due now, or else discards it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Repair {
+    pub(crate) is_post: bool,
+    pub(crate) name: Bytes,
+    pub(crate) number: Number,
+    pub(crate) discards: bool,
+}
+
+impl Repair {
+    pub(super) fn space(&self) -> Space {
+        if self.is_post { Space::Posts } else { Space::Reminders }
+    }
+}
+
+pub(super) enum Order {
+    Watch(Watch),
+    Repair(Repair),
+}
+
+impl Order {
+    /// Decodes a request in the session of scans, unless it is a scan.
+    pub(super) fn decode(tag: u32, body: &[u8]) -> Option<Result<Self, DecodeError>> {
+        match tag {
+            WATCH => Some(decode(body).map(Self::Watch)),
+            REPAIR => Some(decode(body).map(Self::Repair)),
+            _ => None,
+        }
+    }
+}
+
+impl RegionMessage {
+    /// Has the region refuse a request that only nodes may make.
+    #[inline]
+    pub(crate) fn restrict(&mut self, is_client: impl FnOnce() -> bool) {
+        if let Call::Request(request) = &mut self.what
+            && matches!(request.tag, POST | REMINDER | REPAIR)
+            && is_client()
+        {
+            request.tag = FORBIDDEN;
+        }
+    }
+}

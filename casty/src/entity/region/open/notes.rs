@@ -1,0 +1,91 @@
+//! The [subscriptions](crate::entity::subscribe) that wait for the next record of an entity.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::Outbox;
+use crate::base::{EntityId, NodeKey, StableMap, stable_hash_parts};
+use crate::entity::orders::Watch;
+use crate::entity::protocol::RouterMessage;
+
+/// The most notes in a group.
+const NOTES_MAX: usize = 65_536;
+
+/// How long a note lasts unless its feed renews it.
+const NOTE_LIFETIME: Duration = Duration::from_secs(30);
+
+#[derive(Default)]
+pub(super) struct Notes {
+    /// By the hash of the entity, and then by origin and feed. If two entities have the same hash, their feeds read once too often.
+    notes: StableMap<u64, StableMap<(NodeKey, u64), Note>>,
+    count: usize,
+}
+
+struct Note {
+    round: u64,
+    peer: NodeKey,
+    until: Instant,
+}
+
+fn hash_of(entity_type: u32, entity: &EntityId) -> u64 {
+    stable_hash_parts(&[&entity_type.to_le_bytes(), entity.as_str().as_bytes()])
+}
+
+impl Notes {
+    /// Makes or renews the note of a feed that `peer` reaches. Returns whether it is renewed, or `None` if there is no room.
+    pub(super) fn watch(
+        &mut self,
+        now: Instant,
+        entity: (u32, &EntityId),
+        origin: NodeKey,
+        peer: NodeKey,
+        watch: Watch,
+    ) -> Option<bool> {
+        let (entity, key) = (hash_of(entity.0, entity.1), (origin, watch.feed));
+        let known = self.notes.get(&entity).and_then(|notes| notes.get(&key)).map(|note| note.round);
+        if known.is_none() && self.count == NOTES_MAX {
+            return None;
+        }
+        self.count += usize::from(known.is_none());
+        let round = known.filter(|round| *round == watch.last).unwrap_or(watch.next);
+        self.notes.entry(entity).or_default().insert(key, Note { round, peer, until: now + NOTE_LIFETIME });
+        Some(known == Some(watch.last))
+    }
+
+    /// Notifies the feeds of an entity, and removes their notes.
+    #[inline]
+    pub(super) fn changed(&mut self, entity_type: u32, entity: &EntityId, out: &mut Outbox) {
+        let notes = (self.count > 0).then(|| self.notes.remove(&hash_of(entity_type, entity))).flatten();
+        for ((_, feed), note) in notes.into_iter().flatten() {
+            self.count -= 1;
+            out.entry(note.peer).or_default().push(RouterMessage::Changed { feed });
+        }
+    }
+
+    /// Removes the notes that were not renewed.
+    pub(super) fn expire(&mut self, now: Instant) {
+        self.notes.values_mut().for_each(|notes| notes.retain(|_, note| note.until > now));
+        self.notes.retain(|_, notes| !notes.is_empty());
+        self.count = self.notes.values().map(StableMap::len).sum();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_the_note_of_the_last_round_is_renewed_and_it_ends_with_a_change_or_its_time() {
+        let (mut notes, mut out, now, id, node) =
+            (Notes::default(), Outbox::default(), Instant::now(), "a".into(), NodeKey(1));
+        let watch =
+            |notes: &mut Notes, last| notes.watch(now, (7, &id), node, node, Watch { feed: 3, last, next: last + 1 });
+        // The second one is a repetition whose first answer was lost, so its feed has not read yet.
+        assert_eq!([0, 0, 1, 1].map(|last| watch(&mut notes, last)), [false, false, true, true].map(Some));
+        [8, 7, 7].into_iter().for_each(|entity_type| notes.changed(entity_type, &id, &mut out));
+        assert_eq!((&out[&node][..], watch(&mut notes, 1)), (&[RouterMessage::Changed { feed: 3 }][..], Some(false)));
+        notes.expire(now + NOTE_LIFETIME);
+        assert_eq!((notes.count, notes.notes.len()), (0, 0));
+    }
+}

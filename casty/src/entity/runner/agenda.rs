@@ -1,0 +1,120 @@
+//! The next rows of a space by their time. It holds only the first ones, however many the table has.
+
+use std::collections::BTreeSet;
+use std::io;
+
+use crate::actor::stored::Space;
+use crate::entity::table::{EntityRow, RowName, SharedState, Timing, due_of, order_prefix};
+
+/// The most rows that an agenda holds.
+const AGENDA_ROWS_MAX: usize = 4_096;
+
+/// The keys of the first order rows. Some of them may be outdated, which shows when they are due.
+pub(super) struct Agenda {
+    space: Space,
+    keys: BTreeSet<Vec<u8>>,
+    /// The keys from here on are only in the table. `None` if there are none.
+    until: Option<Vec<u8>>,
+}
+
+/// A row that was due with this timing.
+pub(super) struct Due {
+    pub(super) row: RowName,
+    pub(super) timing: Timing,
+}
+
+impl Due {
+    /// Reads the row, unless it has changed since.
+    pub(super) fn read(&self, table: &SharedState) -> io::Result<Option<EntityRow>> {
+        Ok(table.entity_row(&self.row)?.filter(|row| row.timing == self.timing))
+    }
+}
+
+impl Agenda {
+    pub(super) fn new(space: Space) -> Self {
+        Self { space, keys: BTreeSet::new(), until: Some(Vec::new()) }
+    }
+
+    /// Takes the timing that a commit has given a row.
+    pub(super) fn add(&mut self, row: &RowName, timing: Timing) {
+        self.keys.extend(row.order_key(timing).filter(|key| self.until.as_ref().is_none_or(|until| key < until)));
+        if self.keys.len() > AGENDA_ROWS_MAX {
+            self.until = self.keys.pop_last();
+        }
+    }
+
+    /// Returns when [`pop`](Self::pop) has work.
+    pub(super) fn next_time(&self) -> Option<u64> {
+        self.keys.first().or(self.until.as_ref()).map(|key| due_of(key))
+    }
+
+    /// Removes the first row if it is due. It reads one page of the table at most.
+    pub(super) fn pop(&mut self, now: u64, table: &SharedState) -> io::Result<Option<Due>> {
+        if let Some(from) = self.until.as_ref().filter(|until| self.keys.is_empty() && due_of(until) <= now) {
+            let (keys, until) = table.keys(&order_prefix(self.space), from)?;
+            self.keys.extend(keys);
+            self.until = until;
+        }
+        let key = self.keys.first().is_some_and(|key| due_of(key) <= now).then(|| self.keys.pop_first()).flatten();
+        Ok(key.and_then(|key| RowName::of_order_key(self.space, &key)).map(|(row, timing)| Due { row, timing }))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+    use std::sync::atomic::{AtomicUsize, Ordering};
+
+    use bytes::Bytes;
+
+    use super::*;
+    use crate::entity::table::GroupState;
+    use crate::storage::{Change, FrozenRows, KeyScan, MemoryState, StagedRows, StateStore};
+
+    /// Counts its reads.
+    struct Counted(MemoryState, Arc<AtomicUsize>);
+
+    impl StateStore for Counted {
+        fn get(&self, key: &[u8]) -> io::Result<Option<Bytes>> {
+            self.1.fetch_add(1, Ordering::Relaxed);
+            self.0.get(key)
+        }
+
+        fn scan(&self, scan: &mut KeyScan) -> io::Result<()> {
+            self.1.fetch_add(1, Ordering::Relaxed);
+            self.0.scan(scan)
+        }
+
+        fn write(&self, batch: &[Change<'_>]) -> io::Result<()> {
+            self.0.write(batch)
+        }
+
+        fn freeze(&self) -> io::Result<FrozenRows> {
+            self.0.freeze()
+        }
+
+        fn stage(&self) -> io::Result<Box<dyn StagedRows>> {
+            self.0.stage()
+        }
+    }
+
+    #[test]
+    fn all_rows_come_in_order_and_nothing_is_read_before_the_next_one_is_due() {
+        let (rows, reads, mut agenda) =
+            (MemoryState::new(), Arc::new(AtomicUsize::new(0)), Agenda::new(Space::Reminders));
+        let row = RowName { space: Space::Reminders, entity_type: 1, entity: "a".into(), name: Bytes::new() };
+        let timing = |due| Timing { due, ..Timing::default() };
+        (1_000..20_000).for_each(|due| rows.write(&[Change::Put(&row.order_key(timing(due)).unwrap(), &[])]).unwrap());
+        let table = SharedState::new(GroupState::new(Box::new(Counted(rows, reads.clone()))));
+        assert!(agenda.pop(0, &table).unwrap().is_none());
+        // The commits arrive after the table has the rows.
+        (1_000..20_000).rev().for_each(|due| agenda.add(&row, timing(due)));
+        assert!((1..1_000).all(|now| agenda.pop(now, &table).unwrap().is_none()));
+        assert_eq!((agenda.next_time(), reads.load(Ordering::Relaxed)), (Some(1_000), 1));
+        assert!(agenda.keys.len() <= AGENDA_ROWS_MAX);
+        assert!(
+            std::iter::from_fn(|| agenda.pop(u64::MAX, &table).unwrap()).map(|due| due.timing.due).eq(1_000..20_000)
+        );
+        assert_eq!(agenda.next_time(), None);
+    }
+}

@@ -1,0 +1,93 @@
+//! The metrics and the log of a runner.
+
+use std::borrow::Cow;
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use super::turn::Turn;
+use crate::actor::stored::Space;
+use crate::base::meters::{Counter, Gauge, Histogram, describe_counter, describe_gauge, describe_seconds};
+use crate::base::{GroupId, label, line};
+use crate::entity::EntityTypes;
+
+const ATTEMPTS: &str = "casty_runner_attempts_total";
+const FAILURES: &str = "casty_runner_failures_total";
+const DELAY: &str = "casty_reminder_delay_seconds";
+const OUTBOX: &str = "casty_outbox_posts";
+const EXPIRED: &str = "casty_keys_expired_total";
+
+/// A runner logs one failure in this time at most.
+const FAILURE_LOG_PERIOD: Duration = Duration::from_secs(10);
+
+pub(super) struct RunnerMeters {
+    group: GroupId,
+    /// Of reminders, and of posts.
+    attempts: [Counter; 2],
+    failures: [Counter; 2],
+    delay: Histogram,
+    expired: Counter,
+    outbox: Gauge,
+    /// The share of this runner in `outbox`.
+    posts: usize,
+    silent_until: Option<Instant>,
+}
+
+impl RunnerMeters {
+    pub(super) fn new(system: &str, group: GroupId) -> Self {
+        describe_counter(ATTEMPTS, "Requests with which this node has fired a reminder or delivered a post.");
+        describe_counter(FAILURES, "Attempts that have failed. Their reminders and posts wait, and are tried again.");
+        describe_seconds(DELAY, "How long after its time a reminder is first tried.");
+        describe_gauge(OUTBOX, "Posts that wait in the groups which this node leads.");
+        describe_counter(EXPIRED, "Keys of requests that were removed after their time.");
+        let labels = [("system", Cow::from(system.to_owned()))];
+        let by_kind =
+            |name| ["reminder", "post"].map(|kind| Counter::new(name, &[labels[0].clone(), ("kind", kind.into())]));
+        let (delay, expired, outbox) =
+            (Histogram::new(DELAY, &labels), Counter::new(EXPIRED, &labels), Gauge::new(OUTBOX, &labels));
+        Self {
+            group,
+            attempts: by_kind(ATTEMPTS),
+            failures: by_kind(FAILURES),
+            delay,
+            expired,
+            outbox,
+            posts: 0,
+            silent_until: None,
+        }
+    }
+
+    /// Records a turn after which the outbox has this many posts.
+    pub(super) fn record(&mut self, turn: &Turn<'_>, posts: usize, types: &EntityTypes) {
+        let kind = |space| usize::from(space == Space::Posts);
+        turn.requests.iter().for_each(|request| self.attempts[kind(request.row.space)].increment(1));
+        turn.failures.iter().for_each(|(row, _)| self.failures[kind(row.space)].increment(1));
+        turn.delays.iter().for_each(|millis| self.delay.record(*millis as f64 / 1e3));
+        self.expired.increment(turn.moves.iter().filter(|it| it.row.space == Space::Keys).count() as u64);
+        self.outbox.increment(posts as f64 - std::mem::replace(&mut self.posts, posts) as f64);
+        if let Some((row, why)) =
+            turn.failures.first().filter(|_| self.silent_until.is_none_or(|until| until <= Instant::now()))
+        {
+            self.silent_until = Some(Instant::now() + FAILURE_LOG_PERIOD);
+            let entity_type = types.name(row.entity_type).unwrap_or_default();
+            let what = match row.space {
+                Space::Posts => "a post".to_owned(),
+                _ => format!("the reminder `{}`", String::from_utf8_lossy(&row.name)),
+            };
+            tracing::warn!(
+                group = %self.group,
+                entity_type = %label(&entity_type),
+                entity = %label(&row.entity),
+                work = %label(&what),
+                why = %line(&why),
+                "a reminder or a post has failed, and is tried again later; `Entities::stuck` lists all of them"
+            );
+        }
+    }
+}
+
+impl Drop for RunnerMeters {
+    fn drop(&mut self) {
+        self.outbox.decrement(self.posts as f64);
+    }
+}

@@ -1,0 +1,175 @@
+//! Fires the reminders of a group, delivers its posts, and removes its expired keys.
+//!
+//! A runner lives while its region is open. It reads only committed rows, and sends ordinary requests, each with a
+//! [guard](crate::actor::stored::Guard). So it may repeat whatever it is in doubt about, and needs no state that outlives it.
+//!
+//! Its [task](task) passes events to [`reminders`], [`posts`] and [`keys`]. These have no I/O besides reading the table, and list their
+//! requests and moves in a [`Turn`](turn::Turn).
+
+mod agenda;
+mod keys;
+mod meters;
+mod outbox;
+mod posts;
+mod reminders;
+mod task;
+mod turn;
+
+use std::collections::BTreeSet;
+use std::io;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use tokio::sync::{Semaphore, mpsc};
+use tokio::task::JoinHandle;
+
+use self::outbox::Outbox;
+use self::task::{Event, Task};
+use super::shard::shard_of;
+use super::table::{Move, RowName, SharedState, rows_prefix};
+use super::{EntityTypes, Router};
+use crate::actor::entity::{Completing, Rows, Seen};
+use crate::actor::stored::{Number, Source, Space};
+use crate::base::{EntityId, label, spawn_boxed};
+use crate::codec::tag;
+use crate::raft::Group;
+
+/// The most futures of `complete_later` in a group.
+const COMPLETING_MAX: usize = 4_096;
+
+/// The parts of its region that a runner uses.
+pub(super) struct RunnerParts {
+    pub(super) group: Arc<Group>,
+    pub(super) table: SharedState,
+    pub(super) types: EntityTypes,
+    pub(super) router: Arc<Router>,
+    /// The term and the epoch of the region.
+    pub(super) opening: (u64, u64),
+    pub(super) holds_reminders: bool,
+    /// Adds moves to the log.
+    pub(super) commit: Box<dyn Fn(Vec<Move>) + Send>,
+}
+
+/// A runner. It stops when this is dropped.
+pub(super) struct Runner {
+    shared: Arc<Shared>,
+    task: JoinHandle<()>,
+}
+
+/// The part of a runner that cells use.
+pub(super) struct Shared {
+    table: SharedState,
+    types: EntityTypes,
+    outbox: Mutex<Outbox>,
+    futures: Arc<Semaphore>,
+    events: mpsc::UnboundedSender<Event>,
+}
+
+impl Runner {
+    /// Reads the outbox, and starts the task. No handler may run before.
+    pub(super) fn start(parts: RunnerParts) -> io::Result<Self> {
+        let (events, received) = mpsc::unbounded_channel();
+        let (table, types, futures) =
+            (parts.table.clone(), parts.types.clone(), Arc::new(Semaphore::new(COMPLETING_MAX)));
+        let shared = Arc::new(Shared { table, types, outbox: Mutex::default(), futures, events });
+        Ok(Self { task: spawn_boxed(Task::new(parts, shared.clone())?.run(received)), shared })
+    }
+
+    pub(super) fn shared(&self) -> &Arc<Shared> {
+        &self.shared
+    }
+
+    /// Takes a log entry with steps, all of which were applied.
+    pub(super) fn committed(&self, entry: Bytes) {
+        self.shared.send(Event::Committed(entry));
+    }
+}
+
+impl Drop for Runner {
+    fn drop(&mut self) {
+        self.task.abort();
+    }
+}
+
+impl Shared {
+    fn send(&self, event: Event) {
+        // This fails if the runner has stopped. The next one begins with the table.
+        let _ = self.events.send(event);
+    }
+}
+
+impl Rows for Shared {
+    fn row(&self, entity_type: u32, id: &EntityId, space: Space, name: &str) -> Result<Option<Seen>, String> {
+        let row =
+            self.table.entity_row(&RowName { space, entity_type, entity: id.clone(), name: name.to_owned().into() });
+        Ok(row.map_err(unreadable)?.map(|row| Seen {
+            number: Some(row.number),
+            due: row.timing.due,
+            content: row.content,
+        }))
+    }
+
+    fn reminders(&self, entity_type: u32, id: &EntityId) -> Result<BTreeSet<String>, String> {
+        let (prefix, mut names) =
+            (rows_prefix(Space::Reminders, Some((entity_type, Some(id.as_str())))), BTreeSet::new());
+        let mut add = |key: &[u8]| {
+            names.extend(key.get(prefix.len()..key.len() - 1).map(|name| String::from_utf8_lossy(name).into_owned()));
+            Ok(true)
+        };
+        self.table.visit_keys(&prefix, &mut add).map_err(unreadable)?;
+        Ok(names)
+    }
+
+    fn has_handled(&self, source: Source, number: Number) -> bool {
+        self.table.lock().has_handled(source, number)
+    }
+
+    fn shard_of(&self, entity_type: &str, id: &EntityId) -> Result<u32, String> {
+        let name = label(&entity_type);
+        match self.types.shards(tag(entity_type)) {
+            None => Err(format!("cannot post to `{name}`: this node does not know the entity type")),
+            Some(_) if self.types.is_external(tag(entity_type)) => Err(format!(
+                "cannot post to `{name}`: a database keeps its entities; use `send`, or ask from a reminder"
+            )),
+            Some(shards) => Ok(shard_of(id.as_str(), shards)),
+        }
+    }
+
+    fn has_room(&self, posts: &[(u64, usize)], is_posted: bool) -> bool {
+        self.outbox.lock().has_room(posts, is_posted)
+    }
+
+    fn add_posts(&self, posts: &[(u64, usize)]) {
+        let mut outbox = self.outbox.lock();
+        posts.iter().for_each(|(target, bytes)| outbox.add(*target, *bytes));
+    }
+
+    fn complete_later(
+        &self,
+        entity_type: u32,
+        id: &EntityId,
+        name: Bytes,
+        number: Number,
+        future: Completing,
+    ) -> Result<(), String> {
+        let full = |_| {
+            format!("cannot call `complete_later`: the group has {COMPLETING_MAX} such futures; give them a timeout")
+        };
+        let permit = self.futures.clone().try_acquire_owned().map_err(full)?;
+        let future = Box::pin(async move {
+            let _permit = permit;
+            future.await
+        });
+        self.send(Event::LeftOpen(
+            RowName { space: Space::Reminders, entity_type, entity: id.clone(), name },
+            number,
+            future,
+        ));
+        Ok(())
+    }
+}
+
+fn unreadable(error: io::Error) -> String {
+    format!("cannot read the table: {error}")
+}

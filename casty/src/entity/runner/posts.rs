@@ -1,0 +1,329 @@
+//! Delivers the posts of a group.
+//!
+//! The posts of one sender to one target are a queue. A queue sends its first posts together, as a flight, and the next ones when all of
+//! them are answered. Targets take turns, and one that does not answer soon has no more than one place in its group's lane.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::io;
+
+use super::turn::{Request, Setback, Target, Turn};
+use crate::actor::stored::{Number, PostGuard, PostRange, Source, StoredPost, unpack};
+use crate::base::{EntityId, GroupId, StableMap};
+use crate::codec::{encode, tag};
+use crate::entity::shard::{group_of, slot_of};
+use crate::entity::table::{EntityRow, Move, RowName, Timing};
+
+/// The most posts of a group that are under way to one entity.
+const FLIGHT_POSTS_MAX: usize = 32;
+
+/// A flight takes no more posts when it has this many bytes.
+const FLIGHT_BYTES: usize = 1 << 20;
+
+/// The number of the post that has begun a queue.
+type QueueId = Number;
+
+pub(super) struct Posts {
+    family: u16,
+    /// The number of data groups in the cluster.
+    groups: u16,
+    /// The most posts under way to one group.
+    lane_max: usize,
+    /// The posts of the table.
+    posts: StableMap<Number, Post>,
+    /// The same by the bucket of the sender, and the group of the target.
+    order: BTreeSet<(u8, GroupId, Number)>,
+    ids: StableMap<(u32, EntityId, Target), QueueId>,
+    queues: StableMap<QueueId, Queue>,
+    targets: StableMap<Target, Turns<QueueId>>,
+    lanes: BTreeMap<GroupId, Turns<Target>>,
+    /// By the [uptime](Turn::uptime) at which they are ready.
+    delayed: BTreeSet<(u64, QueueId)>,
+    /// The queue of each post that is under way, or that is the last one of a flight to be marked.
+    awaited: StableMap<Number, QueueId>,
+}
+
+struct Post {
+    row: RowName,
+    queue: QueueId,
+    group: GroupId,
+    /// The hash of its target, and its size.
+    size: (u64, usize),
+    timing: Timing,
+    /// Whether an earlier leader may have tried it.
+    is_inherited: bool,
+}
+
+struct Queue {
+    sender: (u32, EntityId),
+    target: Target,
+    /// Those that are no longer in the table are skipped.
+    posts: VecDeque<Number>,
+    phase: Phase,
+}
+
+enum Phase {
+    /// It waits for its turn.
+    Ready,
+    Delayed(u64),
+    /// The [marks](Turn::mark) of this flight are not committed yet.
+    Marking(Vec<Number>),
+    /// The flight has `places` in its lane until all of it is answered.
+    Flying {
+        places: usize,
+        unanswered: usize,
+        setbacks: BTreeMap<Number, Setback>,
+    },
+}
+
+/// Those that wait for a target or a lane, and the number of posts that are under way to it.
+struct Turns<T> {
+    waiting: VecDeque<T>,
+    under_way: usize,
+    /// Whether a target waits in its lane.
+    is_listed: bool,
+}
+
+impl<T> Default for Turns<T> {
+    fn default() -> Self {
+        Self { waiting: VecDeque::new(), under_way: 0, is_listed: false }
+    }
+}
+
+impl Post {
+    /// Returns whether attempts have failed. The post then waits for its time, and flies alone.
+    fn has_failed(&self) -> bool {
+        self.timing.failed > 0 || self.timing.lost > 0
+    }
+}
+
+impl Posts {
+    pub(super) fn new(group: GroupId, groups: u16, lane_max: usize) -> Self {
+        let (posts, order, ids, queues, targets, lanes, delayed, awaited) = Default::default();
+        Self { family: group.0, groups, lane_max, posts, order, ids, queues, targets, lanes, delayed, awaited }
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.posts.len()
+    }
+
+    /// Adds a committed post, after all earlier ones of its sender. Returns its target and its size.
+    pub(super) fn add(
+        &mut self,
+        row: RowName,
+        stored: &EntityRow,
+        is_inherited: bool,
+        turn: &Turn<'_>,
+    ) -> io::Result<(u64, usize)> {
+        let &EntityRow { number, timing, ref content, .. } = stored;
+        let post: StoredPost = unpack(content).map_err(io::Error::other)?;
+        let (size, group) =
+            ((post.target(), content.len()), group_of(slot_of(&post.entity_type, post.shard), self.groups));
+        let target = Target { group, entity_type: tag(&post.entity_type), shard: post.shard, entity: post.entity };
+        let sender = (row.entity_type, row.entity.clone());
+        let queue = *self.ids.entry((sender.0, sender.1.clone(), target.clone())).or_insert(number);
+        self.order.insert((row.bucket(), group, number));
+        self.posts.insert(number, Post { row, queue, group, size, timing, is_inherited });
+        let new = || Queue { sender, target, posts: VecDeque::new(), phase: Phase::Ready };
+        self.queues.entry(queue).or_insert_with(new).posts.push_back(number);
+        if queue == number {
+            self.schedule(queue, turn);
+        }
+        Ok(size)
+    }
+
+    /// Takes the commit of a move. Returns the target and the size of a post that has left the table.
+    pub(super) fn moved(
+        &mut self,
+        Move { number, to, .. }: &Move,
+        turn: &mut Turn<'_>,
+    ) -> io::Result<Option<(u64, usize)>> {
+        let queue = self.posts.get(number).map(|post| post.queue).or_else(|| self.awaited.get(number).copied());
+        let removed = match to {
+            None => self.posts.remove(number),
+            // Only a retry sets no count. The runner knows its own moves.
+            Some((timing, _)) => {
+                self.posts
+                    .get_mut(number)
+                    .filter(|_| timing.failed == 0 && timing.lost == 0)
+                    .into_iter()
+                    .for_each(|it| it.timing = *timing);
+                None
+            }
+        };
+        removed.iter().for_each(|post| _ = self.order.remove(&(post.row.bucket(), post.group, *number)));
+        match queue.and_then(|id| Some((id, &mut self.queues.get_mut(&id)?.phase))) {
+            Some((id, &mut Phase::Delayed(due))) => {
+                self.delayed.remove(&(due, id));
+                self.schedule(id, turn);
+            }
+            Some((id, Phase::Marking(flight)))
+                if to.as_ref().is_some_and(|(timing, _)| timing.lost > 0) && self.awaited.remove(number).is_some() =>
+            {
+                let flight = std::mem::take(flight);
+                self.fly(id, &flight, turn)?;
+            }
+            _ => {}
+        }
+        Ok(removed.map(|post| post.size))
+    }
+
+    /// Takes the answer to a post.
+    pub(super) fn answered(&mut self, row: RowName, number: Number, answer: Result<(), Setback>, turn: &mut Turn<'_>) {
+        let Some((id, queue)) = self.awaited.remove(&number).and_then(|id| Some((id, self.queues.get_mut(&id)?)))
+        else {
+            return;
+        };
+        let Phase::Flying { unanswered, setbacks, .. } = &mut queue.phase else { return };
+        *unanswered -= 1;
+        match answer {
+            Ok(()) => {
+                queue.posts.iter().position(|it| *it == number).map(|place| queue.posts.remove(place));
+                turn.moves.push(Move { row, number, to: None });
+            }
+            Err(setback) => _ = setbacks.insert(number, setback),
+        }
+        if *unanswered == 0 {
+            self.land(id, turn);
+        }
+    }
+
+    /// Ends a flight. Only its first setback counts as a failure, because the later posts were refused for it.
+    fn land(&mut self, id: QueueId, turn: &mut Turn<'_>) {
+        let Some(queue) = self.queues.get_mut(&id) else { return };
+        let Phase::Flying { places, setbacks, .. } = std::mem::replace(&mut queue.phase, Phase::Ready) else { return };
+        for (place, (number, setback)) in setbacks.into_iter().enumerate() {
+            let Some(post) = self.posts.get_mut(&number) else { continue };
+            post.timing = match place {
+                0 => turn.fail(post.row.clone(), number, post.timing, setback),
+                _ => Timing { due: 0, lost: setback.is_lost.into(), ..post.timing },
+            };
+        }
+        let target = queue.target.clone();
+        self.lanes.entry(target.group).or_default().under_way -= places;
+        self.targets.entry(target.clone()).or_default().under_way -= places;
+        self.schedule(id, turn);
+        self.list(target);
+    }
+
+    /// Lets a queue that has no flight wait for its time or its turn. Removes it if it is empty.
+    fn schedule(&mut self, id: QueueId, turn: &Turn<'_>) {
+        let Some(queue) = self.queues.get_mut(&id) else { return };
+        while queue.posts.pop_front_if(|number| !self.posts.contains_key(number)).is_some() {}
+        match queue.posts.front().and_then(|number| self.posts.get(number)) {
+            Some(first) if first.has_failed() => {
+                let until = turn.uptime_of(first.timing);
+                queue.phase = Phase::Delayed(until);
+                self.delayed.insert((until, id));
+            }
+            Some(_) => self.make_ready(id),
+            None => _ = self.queues.remove(&id).map(|it| self.ids.remove(&(it.sender.0, it.sender.1, it.target))),
+        }
+    }
+
+    fn make_ready(&mut self, id: QueueId) {
+        let Some(queue) = self.queues.get_mut(&id) else { return };
+        queue.phase = Phase::Ready;
+        let target = queue.target.clone();
+        self.targets.entry(target.clone()).or_default().waiting.push_back(id);
+        self.list(target);
+    }
+
+    /// Lets a target wait in its lane if queues wait for it. Removes it if it has nothing to do.
+    fn list(&mut self, target: Target) {
+        let Some(turns) = self.targets.get_mut(&target).filter(|turns| !turns.is_listed) else { return };
+        if !turns.waiting.is_empty() {
+            turns.is_listed = true;
+            self.lanes.entry(target.group).or_default().waiting.push_back(target);
+        } else if turns.under_way == 0 {
+            self.targets.remove(&target);
+        }
+    }
+
+    pub(super) fn next_time(&self, turn: &Turn<'_>) -> Option<u64> {
+        self.delayed.first().map(|(until, _)| turn.now + until.saturating_sub(turn.uptime))
+    }
+
+    /// Begins the flights for which there is room.
+    pub(super) fn run(&mut self, has_leader: &dyn Fn(GroupId) -> bool, turn: &mut Turn<'_>) -> io::Result<()> {
+        while let Some((_, id)) =
+            self.next_time(turn).filter(|due| *due <= turn.now).and_then(|_| self.delayed.pop_first())
+        {
+            self.make_ready(id);
+        }
+        let waiting = self.lanes.iter().filter(|(group, lane)| !lane.waiting.is_empty() && has_leader(**group));
+        for group in waiting.map(|(group, _)| *group).collect::<Vec<_>>() {
+            while let Some(lane) = self.lanes.get_mut(&group).filter(|lane| lane.under_way < self.lane_max)
+                && let Some(target) = lane.waiting.pop_front()
+            {
+                let turns = self.targets.entry(target.clone()).or_default();
+                turns.is_listed = false;
+                // Half of the lane is left for the first post to each target.
+                let shared = (self.lane_max / 2).saturating_sub(lane.under_way).min(FLIGHT_POSTS_MAX - turns.under_way);
+                let room = shared.max(usize::from(turns.under_way == 0));
+                // Without room, the target is listed again when one of its flights ends.
+                if let Some(id) = (room > 0).then(|| turns.waiting.pop_front()).flatten() {
+                    self.take_off(id, room, turn)?;
+                    self.list(target);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn take_off(&mut self, id: QueueId, room: usize, turn: &mut Turn<'_>) -> io::Result<()> {
+        let Some(queue) = self.queues.get_mut(&id) else { return Ok(()) };
+        let (mut flight, mut bytes, mut last_marked) = (Vec::new(), 0, None);
+        for number in &queue.posts {
+            let Some(post) = self.posts.get_mut(number) else { continue };
+            let is_alone = post.has_failed();
+            if flight.len() == room || bytes >= FLIGHT_BYTES || is_alone && !flight.is_empty() {
+                break;
+            }
+            flight.push(*number);
+            bytes += if is_alone { FLIGHT_BYTES } else { post.size.1 };
+            if std::mem::take(&mut post.is_inherited) || post.timing.lost > 0 {
+                (post.timing, last_marked) = (turn.mark(post.row.clone(), *number, post.timing), Some(*number));
+            }
+        }
+        self.lanes.entry(queue.target.group).or_default().under_way += flight.len();
+        self.targets.entry(queue.target.clone()).or_default().under_way += flight.len();
+        let Some(last) = last_marked else { return self.fly(id, &flight, turn) };
+        self.awaited.insert(last, id);
+        queue.phase = Phase::Marking(flight);
+        Ok(())
+    }
+
+    fn fly(&mut self, id: QueueId, flight: &[Number], turn: &mut Turn<'_>) -> io::Result<()> {
+        let Some(queue) = self.queues.get_mut(&id) else { return Ok(()) };
+        let (mut behind, mut unanswered) = (None, 0);
+        for (&number, post) in flight.iter().filter_map(|number| Some((number, self.posts.get(number)?))) {
+            let Some(stored) = turn.table.entity_row(&post.row)? else {
+                // It was discarded a moment ago.
+                queue.posts.retain(|it| *it != number);
+                continue;
+            };
+            let StoredPost { message, .. } = unpack(&stored.content).map_err(io::Error::other)?;
+            let (bucket, group) = (post.row.bucket(), post.group);
+            let earlier = self.order.range((bucket, group, Number::default())..(bucket, group, number)).next_back();
+            let (source, after) =
+                (Source { family: self.family, bucket }, earlier.map_or_else(Number::default, |it| it.2));
+            let guard =
+                PostGuard { range: PostRange { source, after, number }, behind: behind.replace(number), message };
+            let (body, is_suspect) = (encode(&guard).map_err(io::Error::other)?, post.timing.lost > 1);
+            turn.requests.push(Request {
+                row: post.row.clone(),
+                number,
+                to: Some(queue.target.clone()),
+                body,
+                is_suspect,
+            });
+            self.awaited.insert(number, id);
+            unanswered += 1;
+        }
+        queue.phase = Phase::Flying { places: flight.len(), unanswered, setbacks: BTreeMap::new() };
+        if unanswered == 0 {
+            self.land(id, turn);
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,144 @@
+//! What the parts of a runner know and do in one turn, and the delays between their attempts.
+
+use std::time::Duration;
+
+use crate::actor::AskFailure;
+use crate::actor::stored::Number;
+use crate::base::{EntityId, GroupId, stable_hash_parts};
+use crate::entity::table::{Move, RowName, SharedState, Timing};
+
+/// The delay after a failed attempt. It doubles with each further one.
+const FAILURE_DELAY_MIN: Duration = Duration::from_secs(1);
+
+/// The longest delay after a failed attempt.
+const FAILURE_DELAY_MAX: Duration = Duration::from_secs(600);
+
+/// The delay after an attempt that may have crashed a node. It is four times as long after each further one.
+const LOSS_DELAY_MIN: Duration = Duration::from_secs(4);
+
+/// The longest delay after such an attempt.
+const LOSS_DELAY_MAX: Duration = Duration::from_secs(3_600);
+
+/// The most bytes that a row keeps of the cause of a failure.
+const CAUSE_BYTES_MAX: usize = 1_024;
+
+pub(super) struct Turn<'a> {
+    /// The time of the cluster, in milliseconds.
+    pub(super) now: u64,
+    /// The milliseconds since the runner has started. Unlike `now`, they never jump.
+    pub(super) uptime: u64,
+    pub(super) table: &'a SharedState,
+    pub(super) moves: Vec<Move>,
+    pub(super) requests: Vec<Request>,
+    /// The attempts that have failed.
+    pub(super) failures: Vec<(RowName, String)>,
+    /// For each reminder that is tried for the first time: how many milliseconds it is late.
+    pub(super) delays: Vec<u64>,
+}
+
+/// A request for the router.
+pub(super) struct Request {
+    /// The row that the answer is about.
+    pub(super) row: RowName,
+    pub(super) number: Number,
+    /// `None` for the owner of the row.
+    pub(super) to: Option<Target>,
+    /// The encoded guard.
+    pub(super) body: Vec<u8>,
+    /// Whether an earlier attempt may have crashed a node. The router then does not repeat this one.
+    pub(super) is_suspect: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Target {
+    pub(super) group: GroupId,
+    pub(super) entity_type: u32,
+    pub(super) shard: u32,
+    pub(super) entity: EntityId,
+}
+
+/// An attempt that has not succeeded.
+#[derive(Clone, Debug)]
+pub(super) struct Setback {
+    pub(super) why: String,
+    /// Whether no answer has arrived.
+    pub(super) is_lost: bool,
+}
+
+impl Setback {
+    pub(super) fn answered(why: String) -> Self {
+        Self { why, is_lost: false }
+    }
+}
+
+impl From<AskFailure> for Setback {
+    fn from(failure: AskFailure) -> Self {
+        match failure {
+            AskFailure::Unknown { reason } => Self { why: reason, is_lost: true },
+            AskFailure::Timeout { .. } | AskFailure::Stopped => {
+                Self { why: "no answer has arrived".to_owned(), is_lost: true }
+            }
+            AskFailure::Unavailable { reason } => Self::answered(reason),
+            AskFailure::MailboxFull => {
+                Self::answered("there is no room for the request, or for the posts of its handler".to_owned())
+            }
+            other => Self::answered(other.to_string()),
+        }
+    }
+}
+
+impl<'a> Turn<'a> {
+    pub(super) fn new(now: u64, uptime: u64, table: &'a SharedState) -> Self {
+        let (moves, requests, failures, delays) = Default::default();
+        Self { now, uptime, table, moves, requests, failures, delays }
+    }
+
+    /// Returns the uptime at which a row is tried again. Its time may come from a clock that was ahead.
+    pub(super) fn uptime_of(&self, Timing { due, failed, lost }: Timing) -> u64 {
+        self.uptime + due.saturating_sub(self.now).min(failure_delay(failed).max(loss_delay(lost) * 3 / 2))
+    }
+
+    /// Counts an attempt as lost before it begins, and returns the new timing. A stored message that crashes its node would otherwise crash
+    /// each leader in turn, for good.
+    pub(super) fn mark(&mut self, row: RowName, number: Number, Timing { failed, lost, .. }: Timing) -> Timing {
+        let lost = lost.saturating_add(1);
+        // The rows that are tried together with such a message must get other times.
+        let spread = stable_hash_parts(&[&number.count.to_le_bytes(), &lost.to_le_bytes()]) % (loss_delay(lost) / 2);
+        let timing = Timing { due: self.now + loss_delay(lost) + spread, failed, lost };
+        let why = "the last attempt has not ended, or its node was lost".to_owned();
+        self.moves.push(Move { row, number, to: Some((timing, why)) });
+        timing
+    }
+
+    /// Delays a row after an attempt, and returns its new timing.
+    pub(super) fn fail(
+        &mut self,
+        row: RowName,
+        number: Number,
+        before: Timing,
+        Setback { mut why, is_lost }: Setback,
+    ) -> Timing {
+        let failed = before.failed.saturating_add(1);
+        let due = self.now + failure_delay(failed);
+        let timing = match is_lost {
+            true => Timing { due: due.max(before.due), failed, lost: before.lost.max(1) },
+            false => Timing { due, failed, lost: 0 },
+        };
+        why.truncate(why.floor_char_boundary(CAUSE_BYTES_MAX));
+        self.failures.push((row.clone(), why.clone()));
+        self.moves.push(Move { row, number, to: Some((timing, why)) });
+        timing
+    }
+}
+
+/// Returns the milliseconds after this number of failed attempts.
+fn failure_delay(failed: u16) -> u64 {
+    FAILURE_DELAY_MIN.saturating_mul(1 << (failed.clamp(1, 16) - 1)).min(FAILURE_DELAY_MAX).as_millis() as u64
+}
+
+/// Returns the milliseconds after this number of lost attempts.
+fn loss_delay(lost: u16) -> u64 {
+    lost.checked_sub(1).map_or(0, |earlier| {
+        LOSS_DELAY_MIN.saturating_mul(1 << (2 * earlier.min(8))).min(LOSS_DELAY_MAX).as_millis() as u64
+    })
+}

@@ -1,0 +1,156 @@
+//! Lists the reminders and posts that are stuck, and retries or discards them.
+
+use std::fmt;
+use std::time::SystemTime;
+
+use futures_util::future::BoxFuture;
+use futures_util::{FutureExt, StreamExt, TryStreamExt, stream};
+
+use super::handle::EntityPath;
+use super::listing::{GROUPS_AT_ONCE, ScanError, Scanner};
+use super::orders::{REPAIR, Repair};
+use super::scan::{Found, Wanted};
+use super::table::StuckRow;
+use crate::actor::AskError;
+use crate::actor::stored::time_of;
+use crate::base::{EntityId, GroupId, label, line};
+
+/// A reminder or a post that has failed or is late, as [`Entities::stuck`](super::Entities::stuck) lists it. `Display` gives one line.
+///
+/// casty keeps trying it: after a second at first, and at last every ten minutes. So it needs no repair once its cause is gone.
+#[derive(Clone)]
+pub struct Stuck {
+    of: Scanner,
+    kind: StuckKind,
+    row: StuckRow,
+}
+
+/// What is stuck.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum StuckKind {
+    /// A reminder.
+    #[non_exhaustive]
+    Reminder {
+        /// Its name.
+        name: String,
+    },
+    /// The first post from one entity to another.
+    #[non_exhaustive]
+    Post {
+        /// The name of the target's entity type.
+        entity_type: String,
+        /// The id of the target.
+        entity: EntityId,
+        /// The number of posts that wait, including this one.
+        posts: u32,
+    },
+}
+
+pub(super) fn stuck(of: Scanner) -> BoxFuture<'static, Result<Vec<Stuck>, ScanError>> {
+    let lists: Vec<_> = of.groups().into_iter().map(|group| stuck_in(of.clone(), group).boxed()).collect();
+    stream::iter(lists).buffered(GROUPS_AT_ONCE).boxed().try_concat().boxed()
+}
+
+async fn stuck_in(of: Scanner, group: GroupId) -> Result<Vec<Stuck>, ScanError> {
+    match of.ask(group, Wanted::Stuck).await {
+        Found::Stuck(rows) => Ok(rows.into_iter().map(|row| Stuck::new(of.clone(), row)).collect()),
+        other => Err(of.error(group, other)),
+    }
+}
+
+impl Stuck {
+    fn new(of: Scanner, mut row: StuckRow) -> Self {
+        let kind = match row.target.take() {
+            Some((entity_type, entity, posts)) => StuckKind::Post { entity_type, entity, posts },
+            None => StuckKind::Reminder { name: String::from_utf8_lossy(&row.row.name).into_owned() },
+        };
+        Self { of, kind, row }
+    }
+
+    /// Returns the id of the entity that has set the reminder, or has made the post.
+    pub fn entity(&self) -> &EntityId {
+        &self.row.row.entity
+    }
+
+    /// Returns whether it is a reminder or a post.
+    pub fn kind(&self) -> &StuckKind {
+        &self.kind
+    }
+
+    /// Returns the wire name of its message. A reminder that deletes has none.
+    pub fn message(&self) -> Option<&str> {
+        self.row.message.as_deref()
+    }
+
+    /// Returns when it should have been handled.
+    pub fn since(&self) -> SystemTime {
+        time_of(self.row.since)
+    }
+
+    /// Returns how many attempts have failed since it was stored or [retried](Self::retry).
+    pub fn failures(&self) -> u32 {
+        self.row.timing.failed.max(self.row.timing.lost.saturating_sub(1)).into()
+    }
+
+    /// Returns why the last attempt has failed, for example which handler the program lacks.
+    pub fn reason(&self) -> &str {
+        if self.row.why.is_empty() {
+            "it is late: its handler is slow, its group has no leader, or reminders are held"
+        } else {
+            &self.row.why
+        }
+    }
+
+    /// Has it tried again now. This does nothing if it has been handled or replaced since it was listed.
+    ///
+    /// # Errors
+    ///
+    /// Fails if its group does not answer, and on a client.
+    pub async fn retry(&self) -> Result<(), AskError> {
+        self.repair(false).await
+    }
+
+    /// Removes it for good, so that the next post of its queue can follow. A reminder that repeats ends too. An attempt that is under way
+    /// may still succeed. It fails like [`retry`](Self::retry).
+    pub async fn discard(&self) -> Result<(), AskError> {
+        self.repair(true).await
+    }
+
+    fn repair(&self, discards: bool) -> BoxFuture<'static, Result<(), AskError>> {
+        let (Scanner { router, name, shards }, StuckRow { row, number, .. }) = (&self.of, &self.row);
+        let path = EntityPath::new(router.clone(), name, *shards, row.entity.clone()).of_region();
+        let repair = Repair {
+            is_post: matches!(self.kind, StuckKind::Post { .. }),
+            name: row.name.clone(),
+            number: *number,
+            discards,
+        };
+        async move { Ok(path.order::<bool>(REPAIR, &repair).await.map(drop)?) }.boxed()
+    }
+}
+
+impl fmt::Display for Stuck {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}/{}: ", label(&self.of.name), label(self.entity()))?;
+        match &self.kind {
+            StuckKind::Reminder { name } => write!(f, "the reminder `{}`", label(name))?,
+            StuckKind::Post { entity_type, entity, posts } => {
+                write!(f, "post 1 of {posts} to {}/{}", label(entity_type), label(entity))?
+            }
+        }
+        write!(f, " is stuck (failures: {}): {}", self.failures(), line(&self.reason()))
+    }
+}
+
+impl fmt::Debug for Stuck {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut fields = f.debug_struct("Stuck");
+        fields.field("entity_type", &self.of.name).field("entity", self.entity()).field("kind", &self.kind);
+        fields
+            .field("message", &self.message())
+            .field("failures", &self.failures())
+            .field("reason", &self.reason())
+            .finish_non_exhaustive()
+    }
+}

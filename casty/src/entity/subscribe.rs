@@ -1,0 +1,274 @@
+//! Subscriptions: streams that repeat a read whenever its entity has changed.
+//!
+//! The streams of one process with the same entity and message share a feed. In each round, the feed has the region [note](Watch) it, and
+//! then reads. So a later record finds the note, and the read has seen all earlier ones. A note holds no place in a window, and does not
+//! keep its entity in memory.
+
+use std::fmt;
+use std::marker::PhantomData;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use bytes::Bytes;
+use futures_util::stream::{self, BoxStream};
+use futures_util::{Stream, StreamExt};
+use parking_lot::Mutex;
+use tokio::sync::{Notify, watch};
+use tokio::time::{Instant, sleep, sleep_until};
+
+use super::Router;
+use super::handle::EntityPath;
+use super::orders::{WATCH, Watch};
+use crate::actor::{
+    Access, AskError, AskFailure, Decode, Handles, Payload, Refusal, WireMessage, WireReply, reply_decoder,
+};
+use crate::base::meters::{Gauge, describe_gauge};
+use crate::base::{EntityId, StableMap, spawn_boxed};
+use crate::codec::{EncodeError, buffer, stack};
+
+/// The shortest time from one round of a feed to the next.
+const ROUND_PERIOD_MIN: Duration = Duration::from_millis(10);
+
+/// How often a feed renews its note. That also makes up for a lost notification.
+const RENEWAL_PERIOD: Duration = Duration::from_secs(10);
+
+/// How often a feed reads after an error, or if the region makes no note.
+const POLL_PERIOD: Duration = Duration::from_secs(1);
+
+const FEEDS: &str = "casty_subscription_feeds";
+
+type Answer = Result<Bytes, AskFailure>;
+
+/// The stream of [`Entities::subscribe`](super::Entities::subscribe). Its items are those of an ask.
+#[must_use = "nothing is read until it is polled"]
+pub struct Subscription<A: Handles<M>, M> {
+    answers: BoxStream<'static, Answer>,
+    router: Arc<Router>,
+    decode: Decode<A::Reply>,
+    message: PhantomData<fn(M)>,
+}
+
+impl<A: Handles<M, Reply: WireReply>, M: WireMessage> Subscription<A, M> {
+    pub(super) fn new(path: EntityPath, msg: M) -> Self {
+        const {
+            assert!(
+                matches!(A::ACCESS, Access::Read),
+                "a subscription repeats its message, so the handler has to take `&self`"
+            )
+        };
+        let (mut body, router) = (buffer(), path.router.clone());
+        let encoded = msg.encode(&mut body);
+        stack::discard(msg);
+        let answers = answers(path, M::TAG, encoded.map(|()| body));
+        Self { answers, router, decode: const { reply_decoder::<M, A::Reply>() }, message: PhantomData }
+    }
+}
+
+impl<A: Handles<M>, M> Subscription<A, M> {
+    /// Waits for the next reply or error. Returns `None` after the node or client has stopped.
+    ///
+    /// # Cancel safety
+    ///
+    /// No item is lost if this is dropped.
+    pub async fn next(&mut self) -> Option<Result<A::Ok, AskError<A::Error>>> {
+        StreamExt::next(self).await
+    }
+}
+
+impl<A: Handles<M>, M> Stream for Subscription<A, M> {
+    type Item = Result<A::Ok, AskError<A::Error>>;
+
+    fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
+        self.answers.poll_next_unpin(cx).map(|answer| {
+            answer.map(|answer| {
+                let (bytes, _inside) = (answer?, self.router.env().enter());
+                let reply = catch_unwind(AssertUnwindSafe(|| (self.decode)(&bytes).map_err(|error| error.to_string())));
+                let reply = reply.unwrap_or_else(|_| Err("the decoder panicked".to_owned()));
+                let reply =
+                    reply.map_err(|why| AskError::Unknown { reason: format!("cannot decode the reply: {why}") })?;
+                A::outcome(reply).map_err(AskError::Handler)
+            })
+        })
+    }
+}
+
+impl<A: Handles<M>, M> fmt::Debug for Subscription<A, M> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Subscription")
+            .field("actor", &A::NAME)
+            .field("message", &A::message_type())
+            .finish_non_exhaustive()
+    }
+}
+
+/// The feeds of a node or a client.
+#[derive(Default)]
+pub(super) struct Feeds(Mutex<Registry>);
+
+/// The entity type, the id, the tag and the message of a feed.
+type Read = (u32, EntityId, u32, Bytes);
+
+#[derive(Default)]
+struct Registry {
+    by_read: StableMap<Read, Arc<Feed>>,
+    by_number: StableMap<u64, Arc<Feed>>,
+    numbered: u64,
+}
+
+struct Feed {
+    /// The last round that has ended, and its answer. The streams have the receivers.
+    last: watch::Sender<(u64, Answer)>,
+    demand: watch::Sender<Demand>,
+    changed: Notify,
+}
+
+/// Rounds are numbered from 1.
+#[derive(Default)]
+struct Demand {
+    begun: u64,
+    /// A stream waits for this round.
+    wanted: u64,
+    /// A new stream waits for this round, whether or not the entity changes.
+    needed: u64,
+    has_ended: bool,
+}
+
+impl Feeds {
+    pub(super) fn wake(&self, feed: u64) {
+        self.0.lock().by_number.get(&feed).into_iter().for_each(|feed| feed.changed.notify_one());
+    }
+}
+
+/// A stream that has begun.
+struct Reader {
+    feed: Arc<Feed>,
+    rounds: watch::Receiver<(u64, Answer)>,
+    /// The first round that it has not seen.
+    next: u64,
+    last: Option<Answer>,
+}
+
+/// Returns the answers of a subscription. This is not generic, so that it is compiled with casty.
+fn answers(path: EntityPath, tag: u32, body: Result<Vec<u8>, EncodeError>) -> BoxStream<'static, Answer> {
+    match body {
+        Ok(body) => stream::once(async move { stream::unfold(Reader::join(path, tag, body.into()), Reader::next) })
+            .flatten()
+            .fuse()
+            .boxed(),
+        Err(error) => {
+            stream::iter([Err(AskFailure::unavailable(Refusal::reason_to_encode(Payload::Message, &error)))]).boxed()
+        }
+    }
+}
+
+impl Reader {
+    fn join(path: EntityPath, tag: u32, body: Bytes) -> Self {
+        let (router, read) = (path.router.clone(), (path.entity_type, path.id.clone(), tag, body));
+        let Registry { by_read, by_number, numbered } = &mut *router.feeds.0.lock();
+        let start = || {
+            let last = watch::Sender::new((0, Err(AskFailure::Stopped)));
+            let feed = Arc::new(Feed { last, demand: watch::Sender::default(), changed: Notify::new() });
+            *numbered += 1;
+            by_number.insert(*numbered, feed.clone());
+            spawn_boxed(feed.clone().run(path, read.clone(), *numbered));
+            feed
+        };
+        let (feed, mut next) = (by_read.entry(read.clone()).or_insert_with(start).clone(), 0);
+        // A round that has begun may miss a write that was answered before this stream began.
+        feed.demand.send_modify(|demand| (demand.needed, next) = (demand.begun + 1, demand.begun + 1));
+        Self { rounds: feed.last.subscribe(), feed, next, last: None }
+    }
+
+    async fn next(mut self) -> Option<(Answer, Self)> {
+        loop {
+            self.feed.demand.send_modify(|demand| demand.wanted = demand.wanted.max(self.next));
+            let has_ended = || self.feed.demand.borrow().has_ended;
+            let (round, answer) =
+                self.rounds.wait_for(|(round, _)| *round >= self.next || has_ended()).await.ok()?.clone();
+            if round < self.next {
+                return None;
+            }
+            self.next = round + 1;
+            let is_new = match (&answer, &self.last) {
+                (Err(failure), Some(Err(last))) => std::mem::discriminant(failure) != std::mem::discriminant(last),
+                (answer, last) => Some(answer) != last.as_ref(),
+            };
+            if is_new {
+                self.last = Some(answer.clone());
+                return Some((answer, self));
+            }
+        }
+    }
+}
+
+impl Feed {
+    /// Runs rounds until the last stream is dropped, or the router closes.
+    async fn run(self: Arc<Self>, path: EntityPath, read: Read, number: u64) {
+        describe_gauge(FEEDS, "Pairs of an entity and a message that this process has subscribed to.");
+        let gauge = Gauge::new(FEEDS, &[("system", path.router.env().system().to_owned().into())]);
+        gauge.increment(1.0);
+        let mut rounds = std::pin::pin!(self.rounds(&path, &read, number));
+        loop {
+            let is_closed = tokio::select! {
+                biased;
+                () = self.last.closed() => false,
+                () = &mut rounds => true,
+            };
+            // A stream joins under this lock.
+            let mut registry = path.router.feeds.0.lock();
+            if is_closed || self.last.is_closed() {
+                registry.by_read.remove(&read);
+                registry.by_number.remove(&number);
+                break;
+            }
+        }
+        gauge.decrement(1.0);
+        self.demand.send_modify(|demand| demand.has_ended = true);
+        self.last.send_modify(|_| {});
+    }
+
+    async fn rounds(&self, path: &EntityPath, (_, _, tag, body): &Read, feed: u64) {
+        let (router, region, mut demand) = (&path.router, path.of_region(), self.demand.subscribe());
+        let (mut leaders, mut leader, mut noted, mut look_at) = (router.watch_leaders(), None, 0, Instant::now());
+        while demand.wait_for(|demand| demand.wanted > demand.begun).await.map(drop).is_ok() {
+            let has_other_leader = async {
+                while router.leader(path.group) == leader && !router.is_closed() && leaders.changed().await.is_ok() {}
+            };
+            tokio::select! {
+                biased;
+                () = self.changed.notified() => {}
+                () = async { drop(demand.wait_for(|demand| demand.needed > demand.begun).await) } => {}
+                () = has_other_leader => {}
+                () = sleep_until(look_at) => {}
+            }
+            leader = router.leader(path.group);
+            let is_unchanged = region.order::<bool>(WATCH, &Watch { feed, last: noted, next: noted + 1 }).await;
+            // After an error, the region may make the note after the read. Then that note must not count.
+            noted += is_unchanged.as_ref().map_or(2, |is_unchanged| u64::from(!is_unchanged));
+            look_at = Instant::now() + if is_unchanged.is_ok() { RENEWAL_PERIOD } else { POLL_PERIOD };
+            let mut round = None;
+            self.demand.send_modify(|demand| {
+                if is_unchanged != Ok(true) || demand.needed > demand.begun {
+                    demand.begun += 1;
+                    round = Some(demand.begun);
+                }
+            });
+            let mut pause = ROUND_PERIOD_MIN;
+            if let Some(round) = round {
+                let answer = path.read(*tag, body.to_vec()).await.map(Bytes::from);
+                if answer.is_err() {
+                    // A read that panics restarts its entity, and that can be a change.
+                    (noted, look_at, pause) = (noted + 1, Instant::now(), POLL_PERIOD);
+                }
+                self.last.send_modify(|last| *last = (round, answer));
+            }
+            if router.is_closed() {
+                return;
+            }
+            sleep(pause).await;
+        }
+    }
+}

@@ -1,0 +1,93 @@
+//! Reads from a table which reminders and posts are stuck.
+
+use std::io;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::{EntityRow, RowName, SharedState, Timing, due_of, order_prefix, rows_prefix};
+use crate::actor::stored::{Action, Number, Space, StoredPost, StoredReminder, unpack};
+use crate::base::{EntityId, StableMap};
+
+/// The most reminders, and the most posts, that a group lists.
+const STUCK_ROWS_MAX: usize = 256;
+
+/// A row counts as stuck when it is this late.
+const STUCK_AFTER: Duration = Duration::from_secs(60);
+
+/// No failure delays a row for longer. Later rows need not be read.
+const HORIZON: Duration = Duration::from_secs(2 * 3_600);
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct StuckRow {
+    pub(crate) row: RowName,
+    pub(crate) number: Number,
+    /// For a post: the type and the id of its target, and the number of posts in its queue.
+    pub(crate) target: Option<(String, EntityId, u32)>,
+    /// The wire name of the message.
+    pub(crate) message: Option<String>,
+    /// When it was due first, in milliseconds.
+    pub(crate) since: u64,
+    pub(crate) timing: Timing,
+    pub(crate) why: String,
+}
+
+/// One lost attempt is normal after a failover.
+fn is_stuck(Timing { due, failed, lost }: Timing, now: u64) -> bool {
+    failed > 0 || lost > 1 || due.saturating_add(STUCK_AFTER.as_millis() as u64) < now
+}
+
+impl SharedState {
+    /// Returns the first stuck reminders and posts of an entity type. This may take long, and does not hold the table meanwhile.
+    pub(crate) fn stuck(&self, entity_type: u32, now: u64) -> io::Result<Vec<StuckRow>> {
+        Ok([self.stuck_reminders(entity_type, now)?, self.stuck_posts(entity_type, now)?].concat())
+    }
+
+    fn stuck_reminders(&self, entity_type: u32, now: u64) -> io::Result<Vec<StuckRow>> {
+        let mut stuck = Vec::new();
+        self.visit_keys(&order_prefix(Space::Reminders), &mut |key| {
+            if let Some((row, timing)) = RowName::of_order_key(Space::Reminders, key)
+                && row.entity_type == entity_type
+                && is_stuck(timing, now)
+                && let Some(EntityRow { number, why, content, .. }) =
+                    self.entity_row(&row)?.filter(|it| it.timing == timing)
+            {
+                let StoredReminder { planned, action, .. } = unpack(&content).map_err(io::Error::other)?;
+                let message = match action {
+                    Action::Handle(message) | Action::Post(StoredPost { message, .. }) => Some(message.name),
+                    Action::Delete => None,
+                };
+                stuck.push(StuckRow { row, number, target: None, message, since: planned, timing, why });
+            }
+            Ok(stuck.len() < STUCK_ROWS_MAX && due_of(key) < now + HORIZON.as_millis() as u64)
+        })?;
+        Ok(stuck)
+    }
+
+    fn stuck_posts(&self, entity_type: u32, now: u64) -> io::Result<Vec<StuckRow>> {
+        // The posts of a sender are in their order. Each queue has its place in `stuck`, if its first post is stuck.
+        let (mut stuck, mut queues) = (Vec::<StuckRow>::new(), StableMap::default());
+        self.visit_keys(&rows_prefix(Space::Posts, Some((entity_type, None))), &mut |key| {
+            let row = RowName::of_key(Space::Posts, key).ok_or(io::ErrorKind::InvalidData)?;
+            let Some(EntityRow { number, timing, why, content }) = self.entity_row(&row)? else { return Ok(true) };
+            let post: StoredPost = unpack(&content).map_err(io::Error::other)?;
+            let place = *queues.entry((row.entity.clone(), post.target())).or_insert_with(|| {
+                let (target, message) = (Some((post.entity_type, post.entity, 0)), Some(post.message.name));
+                let is_listed = is_stuck(timing, now) && stuck.len() < STUCK_ROWS_MAX;
+                stuck.extend(is_listed.then_some(StuckRow {
+                    row,
+                    number,
+                    target,
+                    message,
+                    since: post.since,
+                    timing,
+                    why,
+                }));
+                is_listed.then(|| stuck.len() - 1)
+            });
+            place.and_then(|place| stuck[place].target.as_mut()).into_iter().for_each(|(.., posts)| *posts += 1);
+            Ok(true)
+        })?;
+        Ok(stuck)
+    }
+}

@@ -1,0 +1,163 @@
+//! A courier pays other couriers by post, and sets alarms. It notes each post and each reminder that breaks a guarantee.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, SystemTime};
+
+use crate::actor::stored::When;
+use crate::prelude::*;
+
+/// The name of the entity type.
+pub(super) const COURIERS: &str = "couriers";
+
+/// How much a node's own clock may differ from the time of the cluster, and so from one reading to the next.
+const CLOCK_SLACK: Duration = Duration::from_millis(110);
+
+/// How a reminder works.
+#[message]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::testkit::workload) enum Kind {
+    Once,
+    /// It fires twice, and is then forgotten.
+    Twice,
+    /// A future completes its firing.
+    Slow,
+}
+
+#[message]
+#[derive(Clone, Debug)]
+pub(in crate::testkit::workload) struct Alarm {
+    number: u64,
+    kind: Kind,
+    not_before: SystemTime,
+}
+
+#[message]
+#[derive(Clone, Debug, Default)]
+pub(in crate::testkit::workload) struct Accounts {
+    /// Each payment has an amount of its own, so the sum shows one that is missing or doubled.
+    pub(in crate::testkit::workload) balance: i64,
+    /// The number of payments, by the other courier.
+    pub(in crate::testkit::workload) sent: BTreeMap<String, u64>,
+    pub(in crate::testkit::workload) received: BTreeMap<String, u64>,
+    /// By the name of the reminder.
+    alarms: BTreeMap<String, Alarm>,
+    pub(in crate::testkit::workload) faults: Vec<String>,
+}
+
+#[persistent]
+pub(in crate::testkit::workload) struct Courier {
+    accounts: Accounts,
+}
+
+#[actor(name = "casty.testkit.Courier", messages = "casty.testkit.courier")]
+impl Courier {
+    fn new(_: EntityId) -> Self {
+        Self { accounts: Accounts::default() }
+    }
+
+    /// Makes some payments. They are undone if the amount is a multiple of seven.
+    #[message(undo_on_err)]
+    pub(in crate::testkit::workload) fn pay(
+        &mut self,
+        to: String,
+        amount: i64,
+        times: u64,
+        ctx: &mut Ctx<Self>,
+    ) -> Result<(), ()> {
+        let (target, sent) = (ctx.entity::<Self>(COURIERS, &*to), self.accounts.sent.entry(to).or_default());
+        for _ in 0..times {
+            *sent += 1;
+            self.accounts.balance -= amount;
+            ctx.post(&target, Credit { from: ctx.id().into(), number: *sent, amount });
+        }
+        if amount % 7 == 0 { Err(()) } else { Ok(()) }
+    }
+
+    #[message]
+    fn credit(&mut self, from: String, number: u64, amount: i64) {
+        let last = self.accounts.received.insert(from.clone(), number).unwrap_or(0);
+        self.accounts.balance += amount;
+        self.check(number == last + 1, || format!("post {number} of {from} came after post {last}"));
+    }
+
+    /// Sets a reminder. `number` is unique in the run.
+    #[message]
+    pub(in crate::testkit::workload) fn arm(
+        &mut self,
+        name: String,
+        number: u64,
+        kind: Kind,
+        delay: Duration,
+        ctx: &mut Ctx<Self>,
+    ) {
+        let delay = if kind == Kind::Twice { Duration::from_secs(1) + delay } else { delay };
+        let when = if kind == Kind::Twice { When::every(delay) } else { When::after(delay) };
+        if kind == Kind::Twice {
+            // An equal period would keep its time.
+            ctx.forget(&name);
+        }
+        self.accounts.alarms.insert(name.clone(), Alarm { number, kind, not_before: ctx.now() + delay });
+        ctx.remind(&name, when, Ring { name: name.clone(), number });
+    }
+
+    #[message]
+    pub(in crate::testkit::workload) fn disarm(&mut self, name: String, ctx: &mut Ctx<Self>) {
+        let agrees = ctx.forget(&name) == self.accounts.alarms.remove(&name).is_some();
+        self.check(agrees, || format!("`forget` is wrong about {name}"));
+    }
+
+    #[message]
+    fn ring(&mut self, name: String, number: u64, ctx: &mut Ctx<Self>) {
+        let Some(alarm) = self.accounts.alarms.get(&name).filter(|alarm| alarm.number == number).cloned() else {
+            return self.check(false, || format!("{name} has fired for {number}, which is over"));
+        };
+        self.check(ctx.now() + CLOCK_SLACK >= alarm.not_before, || format!("{name} has fired early"));
+        match alarm.kind {
+            Kind::Once => {
+                self.accounts.alarms.remove(&name);
+                ctx.forget(&name);
+            }
+            Kind::Twice => {
+                let not_before = alarm.not_before + Duration::from_secs(1);
+                self.accounts.alarms.insert(name, Alarm { number, kind: Kind::Once, not_before });
+            }
+            Kind::Slow => {
+                let call = async move { tokio::time::sleep(Duration::from_millis(number % 300)).await };
+                ctx.complete_later(call, move |()| Rung { name, number });
+            }
+        }
+    }
+
+    #[message]
+    fn rung(&mut self, name: String, number: u64) {
+        let is_open = self.accounts.alarms.remove(&name).is_some_and(|alarm| alarm.number == number);
+        self.check(is_open, || format!("{name} was completed for {number}, which is over"));
+    }
+
+    /// Deletes a courier that has only alarms, and has seen no fault.
+    #[message]
+    pub(in crate::testkit::workload) fn retire(&mut self, ctx: &mut Ctx<Self>) {
+        if self.accounts.faults.is_empty() {
+            ctx.delete();
+        }
+    }
+
+    /// Returns the accounts, and the reminders that are due.
+    #[message]
+    pub(in crate::testkit::workload) fn report(&self, ctx: &Ctx<Self>) -> (Accounts, Vec<String>) {
+        let (mut accounts, reminders) = (self.accounts.clone(), ctx.reminders());
+        if !reminders.iter().map(|reminder| &reminder.name).eq(accounts.alarms.keys()) {
+            accounts.faults.push(format!("the reminders are {reminders:?}, and the alarms {:?}", accounts.alarms));
+        }
+        // The time of the cluster can have gone back, because all its clocks differ.
+        let soon = ctx.now() + Duration::from_secs(5);
+        (
+            accounts,
+            reminders.into_iter().filter(|reminder| reminder.next <= soon).map(|reminder| reminder.name).collect(),
+        )
+    }
+
+    fn check(&mut self, holds: bool, fault: impl FnOnce() -> String) {
+        self.accounts.faults.extend((!holds && self.accounts.faults.len() < 4).then(fault));
+    }
+}

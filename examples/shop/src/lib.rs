@@ -1,0 +1,113 @@
+//! A ticket shop. Customers charge their cards to fill their wallets, hold a seat for a while, and pay for it from their wallet.
+//!
+//! Entities never ask each other. They post, so each step is stored with the change that has caused it, and survives any crash:
+//!
+//! ```text
+//! Email  <- Claim --  Customer  -- Place ->  Order  -- Hold, Sell, Release ->  Show
+//!        -- Claimed ->          <- Debit --         <- Held --
+//!                               -- Debited ->
+//! ```
+#![expect(missing_docs, reason = "the fields of small types explain themselves")]
+
+pub mod customer;
+pub mod email;
+pub mod order;
+pub mod provider;
+pub mod show;
+
+use casty::cluster::Client;
+use casty::durable::Key;
+use casty::prelude::*;
+use futures_util::TryStreamExt;
+
+use crate::customer::{Customer, GetProfile, Profile};
+use crate::email::Email;
+use crate::order::{GetStatus, Order, Status};
+use crate::provider::Provider;
+use crate::show::Show;
+
+/// The names of the entity types.
+const CUSTOMERS: &str = "customer";
+const EMAILS: &str = "email";
+const ORDERS: &str = "order";
+const SHOWS: &str = "show";
+
+#[message]
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Refused {
+    #[error("not found")]
+    NotFound,
+    #[error("this id is taken, is too long, or has a `/`")]
+    BadId,
+    #[error("the address belongs to another customer")]
+    EmailTaken,
+    #[error("the seat is taken, or does not exist")]
+    SeatTaken,
+    #[error("no seat is held for the order")]
+    NotHeld,
+    #[error("the hold has expired")]
+    Expired,
+    #[error("the wallet has too little money")]
+    NoMoney,
+    #[error("too many orders, or a card payment is running")]
+    Busy,
+}
+
+/// The entities of the shop, on a node or a client.
+#[derive(Clone, Debug)]
+pub struct Shop {
+    pub customers: Entities<Customer>,
+    pub emails: Entities<Email>,
+    pub orders: Entities<Order>,
+    pub shows: Entities<Show>,
+}
+
+impl Shop {
+    /// Starts the shop on a node that [provides](NodeConfig::provide) a [`Provider`].
+    pub async fn start(node: &Node) -> Result<Self, BoxError> {
+        Ok(Self {
+            emails: node.entities(EMAILS).start().await?,
+            orders: node.entities(ORDERS).start().await?,
+            shows: node.entities(SHOWS).start().await?,
+            customers: node.entities(CUSTOMERS).needs::<Provider>().start().await?,
+        })
+    }
+
+    pub async fn find(client: &Client) -> Result<Self, BoxError> {
+        Ok(Self {
+            customers: client.entities(CUSTOMERS).await?,
+            emails: client.entities(EMAILS).await?,
+            orders: client.entities(ORDERS).await?,
+            shows: client.entities(SHOWS).await?,
+        })
+    }
+
+    /// Registers a customer under a new id, and waits until the address is theirs. It is safe to repeat this with the same `key`.
+    pub async fn register(&self, key: &str, customer: &str, email: &str) -> Result<Profile, AskError<Refused>> {
+        self.customers.keyed(customer, Key::new(key).fingerprint(email)).register(email.to_lowercase()).await?;
+        let mut profiles = self.customers.subscribe(customer, GetProfile);
+        loop {
+            match profiles.next().await.ok_or(AskError::Stopped)? {
+                Ok(profile) if !profile.is_active => {}
+                Err(AskError::Handler(Refused::NotFound)) => return Err(AskError::Handler(Refused::EmailTaken)),
+                decided => return decided,
+            }
+        }
+    }
+
+    /// Waits until an order is held, paid or refused.
+    pub async fn outcome(&self, order: &str) -> Result<Status, AskError> {
+        let mut statuses = self.orders.subscribe(order, GetStatus);
+        loop {
+            match statuses.next().await.ok_or(AskError::Stopped)?? {
+                Status::Placing | Status::Paying => {}
+                status => return Ok(status),
+            }
+        }
+    }
+
+    /// Lists the orders of a customer. Their ids begin with that of the customer.
+    pub async fn orders_of(&self, customer: &str) -> Result<Vec<EntityId>, BoxError> {
+        Ok(self.orders.ids(format!("{customer}/")).try_collect().await?)
+    }
+}

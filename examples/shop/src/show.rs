@@ -1,0 +1,77 @@
+//! A show and its seats.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use casty::prelude::*;
+
+use crate::order::{Held, Offer, Order};
+use crate::{ORDERS, Refused};
+
+#[message]
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Seats {
+    pub free: usize,
+    pub held: usize,
+    pub sold: usize,
+    pub revenue: u64,
+}
+
+#[persistent]
+#[derive(Debug, Default)]
+pub struct Show {
+    seats: u32,
+    offer: Option<Offer>,
+    /// The order of each seat that is held.
+    held: BTreeMap<u32, EntityId>,
+    /// A seat that is sold names nobody, so its buyer can be erased.
+    sold: BTreeSet<u32>,
+    revenue: u64,
+}
+
+#[actor(name = "shop.Show", messages = "shop.show")]
+impl Show {
+    fn new(_: EntityId) -> Self {
+        Self::default()
+    }
+
+    #[message]
+    pub fn create(&mut self, seats: u32, offer: Offer) -> Result<(), Refused> {
+        self.offer.is_none().then_some(()).ok_or(Refused::BadId)?;
+        (self.seats, self.offer) = (seats, Some(offer));
+        Ok(())
+    }
+
+    #[message]
+    pub(crate) fn hold(&mut self, seat: u32, order: EntityId, ctx: &mut Ctx<Self>) {
+        let is_free = seat < self.seats && !self.sold.contains(&seat) && !self.held.contains_key(&seat);
+        if is_free {
+            self.held.insert(seat, order.clone());
+        }
+        ctx.post(&ctx.entity::<Order>(ORDERS, order), Held { offer: self.offer.clone().filter(|_| is_free) });
+        if !ctx.exists() {
+            // The post would otherwise create a show that nobody has created.
+            ctx.delete();
+        }
+    }
+
+    #[message]
+    pub(crate) fn release(&mut self, seat: u32, order: EntityId) {
+        if self.held.get(&seat) == Some(&order) {
+            self.held.remove(&seat);
+        }
+    }
+
+    #[message]
+    pub(crate) fn sell(&mut self, seat: u32, cents: u32) {
+        self.held.remove(&seat);
+        self.sold.insert(seat);
+        self.revenue += u64::from(cents);
+    }
+
+    /// Subscribe to this for live counts.
+    #[message]
+    pub fn count_seats(&self) -> Seats {
+        let (held, sold) = (self.held.len(), self.sold.len());
+        Seats { free: self.seats as usize - held - sold, held, sold, revenue: self.revenue }
+    }
+}

@@ -1,0 +1,86 @@
+//! The shop on three processes, which are killed one after the other.
+
+use std::path::Path;
+use std::process::Stdio;
+use std::time::Duration;
+
+use casty::cluster::{Client, ClientConfig};
+use casty::prelude::*;
+use futures_util::future::join_all;
+use shop::Shop;
+use tokio::io::{AsyncBufReadExt, BufReader, Lines};
+use tokio::process::{Child, ChildStdout, Command};
+use tokio::sync::watch;
+use tokio::time::timeout;
+
+use crate::audit::{Transfers, audit};
+use crate::visitor::visit;
+
+const PATIENCE: Duration = Duration::from_secs(60);
+
+struct Process {
+    child: Child,
+    lines: Lines<BufReader<ChildStdout>>,
+    address: String,
+}
+
+impl Process {
+    async fn start(folder: &Path, number: usize, others: &[Self]) -> Self {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_shop"));
+        command.arg(folder).arg(format!("node-{number}")).arg("127.0.0.1:1").args(others.iter().map(|it| &it.address));
+        let mut child = command.env("RUST_LOG", "error").stdout(Stdio::piped()).kill_on_drop(true).spawn().unwrap();
+        let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
+        Self { address: lines.next_line().await.unwrap().unwrap(), child, lines }
+    }
+
+    async fn ready(&mut self) {
+        assert_eq!(timeout(PATIENCE, self.lines.next_line()).await.unwrap().unwrap().as_deref(), Some("ready"));
+    }
+}
+
+/// Reads the names of the provider's files: the key in hexadecimal, and the amount.
+fn transfers(folder: &Path) -> Transfers {
+    let transfer = |name: &str| {
+        let (key, cents) = name.split_once('.').unwrap();
+        let bytes = (0..key.len()).step_by(2).map(|at| u8::from_str_radix(&key[at..at + 2], 16).unwrap());
+        (String::from_utf8(bytes.collect()).unwrap(), cents.parse().unwrap())
+    };
+    let files = std::fs::read_dir(folder.join("provider")).unwrap();
+    let mut transfers: Transfers = files.map(|file| transfer(file.unwrap().file_name().to_str().unwrap())).collect();
+    transfers.sort();
+    transfers
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn money_and_seats_add_up_after_each_process_was_killed() {
+    let (folder, mut nodes) = (tempfile::tempdir().unwrap(), Vec::new());
+    for number in 0..3 {
+        nodes.push(Process::start(folder.path(), number, &nodes).await);
+    }
+    join_all(nodes.iter_mut().map(Process::ready)).await;
+    let config = ClientConfig::new(nodes.iter().map(|node| &node.address)).tls(Tls::insecure());
+    let client = Client::connect(config).await.unwrap();
+    let (shop, visits, ended) =
+        (Shop::find(&client).await.unwrap(), watch::Sender::new(0_u64), watch::Sender::new(false));
+
+    let visitors = join_all((0..4_u64).map(async |visitor| {
+        for number in (0..).take_while(|_| !*ended.borrow()) {
+            let dice = (4 * number + visitor + 1).wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 16;
+            visit(&shop, &format!("visitor-{visitor}-{number}"), dice).await;
+            visits.send_modify(|visits| *visits += 1);
+        }
+    }));
+    let kills = async {
+        for number in 0..3 {
+            let before = *visits.borrow();
+            drop(visits.subscribe().wait_for(|visits| *visits >= before + 8).await);
+            nodes.remove(0).child.kill().await.unwrap();
+            let mut again = Process::start(folder.path(), number, &nodes).await;
+            again.ready().await;
+            nodes.push(again);
+        }
+        ended.send_replace(true);
+    };
+    tokio::join!(visitors, kills);
+    assert!(audit(&shop, || transfers(folder.path()), PATIENCE).await.unwrap() > 0);
+}
