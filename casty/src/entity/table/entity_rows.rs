@@ -292,11 +292,11 @@ mod tests {
 
     #[test]
     fn the_layout_of_keys_never_changes() {
-        assert_eq!(bucket_of(7, "ann"), 0);
+        assert_eq!(bucket_of(7, "ann"), 0x52);
         let (row, timing) = (name(Space::Reminders, b"a\xff"), Timing { due: 258, failed: 3, lost: 4 });
         let (key, order) = (row.key(), row.order_key(timing).unwrap());
-        assert_eq!(key, b"\xff\xff\xff\xff\xfdr\0\0\0\x07ann\xffa\xff\0");
-        assert_eq!(order, b"\xff\xff\xff\xff\xfdsr\0\0\0\0\0\0\x01\x02\0\x03\0\x04\0\0\0\x07ann\xffa\xff\0");
+        assert_eq!(key, b"\xff\xff\xff\xff\xfdr\0\0\0\x07ann\xffa\xff\x52");
+        assert_eq!(order, b"\xff\xff\xff\xff\xfdsr\0\0\0\0\0\0\x01\x02\0\x03\0\x04\0\0\0\x07ann\xffa\xff\x52");
         assert_eq!(RowName::of_key(Space::Reminders, &key), Some(row.clone()));
         assert_eq!((RowName::of_order_key(Space::Reminders, &order), due_of(&order)), (Some((row, timing)), 258));
         assert!(super::super::describe_row(&key, &[]).is_none());

@@ -11,6 +11,6 @@ mod large;
 mod leaving;
 mod levels;
 mod opening;
-mod recovery;
+pub(crate) mod recovery;
 pub(crate) mod restarts;
 mod unsynced;

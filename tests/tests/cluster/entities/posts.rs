@@ -3,6 +3,7 @@
 use std::convert::Infallible;
 
 use casty::actor::{Access, Handles, Port};
+use casty::admin::recover;
 use casty::durable::{Stuck, StuckKind, When};
 use casty::prelude::*;
 use casty::storage::MemoryEntityStore;
@@ -11,6 +12,7 @@ use casty_tests::gates::Gate;
 
 use super::reminders::stuck_of;
 use super::watching::reaches;
+use crate::durable::recovery::alone;
 
 const BOXES: &str = "box";
 
@@ -172,6 +174,28 @@ async fn the_posts_of_a_deleted_sender_arrive_once_and_in_order_after_all_nodes_
     reaches(&mut boxes.subscribe("patient", Got), all.clone()).await;
     cluster.quiet().await;
     assert_eq!((boxes.entity("patient").got().await, boxes.exists("sender").await), (Ok(all), Ok(false)));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_restored_backup_delivers_its_posts_once_and_keeps_its_keys() {
+    let (folders, copies) = (Folders::new(1), Folders::new(2));
+    let mut cluster = Cluster::start_in(&folders).await;
+    let write = async |cluster: &Cluster, key: &str, texts| {
+        let boxes = cluster.entities::<Mailbox>(BOXES).await.remove(0);
+        boxes.keyed("sender", key).write(BOXES.into(), "restored".into(), texts, false).await.unwrap();
+        boxes
+    };
+    write(&cluster, "first", texts(["a", "slow", "b"])).await;
+    eventually(DEADLINE, "the first post is handled", || Gate::of("restored").entered() > 0).await;
+    cluster.node(0).backup(copies.path(0)).await.unwrap();
+    Gate::of("restored").open(100);
+    cluster.stop().await;
+    drop(cluster);
+    let recovery = recover([copies.path(0).to_owned()], copies.path(1)).await.unwrap();
+    let cluster = alone(recovery.node.as_str(), copies.path(1)).await;
+    write(&cluster, "first", texts(["a", "slow", "b"])).await;
+    let boxes = write(&cluster, "second", texts(["c"])).await;
+    reaches(&mut boxes.subscribe("restored", Got), texts(["a", "slow", "b", "c"])).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
