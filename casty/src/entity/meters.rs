@@ -22,6 +22,7 @@ const CALLS: &str = "casty_entity_calls_total";
 const HANDLER: &str = "casty_entity_handler_seconds";
 const REPEATED: &str = "casty_requests_repeated_total";
 const UNKNOWN: &str = "casty_requests_unknown_total";
+const FEEDS: &str = "casty_subscription_feeds";
 
 /// The metrics of the entities of one type on a node. They have the labels `system` and `type`.
 pub(crate) struct EntityMeters {
@@ -232,6 +233,12 @@ impl RequestMeters {
             counters.unknown.increment(1);
         }
     }
+}
+
+/// Returns the gauge of the feeds of subscriptions.
+pub(super) fn feeds_gauge(system: &str) -> Gauge {
+    describe_gauge(FEEDS, "Pairs of an entity and a message that this process has subscribed to.");
+    Gauge::new(FEEDS, &[("system", system.to_owned().into())])
 }
 
 fn describe() {

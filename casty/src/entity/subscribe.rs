@@ -21,11 +21,11 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::Router;
 use super::handle::EntityPath;
+use super::meters::feeds_gauge;
 use super::orders::{WATCH, Watch};
 use crate::actor::{
     Access, AskError, AskFailure, Decode, Handles, Payload, Refusal, WireMessage, WireReply, reply_decoder,
 };
-use crate::base::meters::{Gauge, describe_gauge};
 use crate::base::{EntityId, StableMap, spawn_boxed};
 use crate::codec::{EncodeError, buffer, stack};
 
@@ -37,8 +37,6 @@ const RENEWAL_PERIOD: Duration = Duration::from_secs(10);
 
 /// How often a feed reads after an error, or if the region makes no note.
 const POLL_PERIOD: Duration = Duration::from_secs(1);
-
-const FEEDS: &str = "casty_subscription_feeds";
 
 type Answer = Result<Bytes, AskFailure>;
 
@@ -207,8 +205,7 @@ impl Reader {
 impl Feed {
     /// Runs rounds until the last stream is dropped, or the router closes.
     async fn run(self: Arc<Self>, path: EntityPath, read: Read, number: u64) {
-        describe_gauge(FEEDS, "Pairs of an entity and a message that this process has subscribed to.");
-        let gauge = Gauge::new(FEEDS, &[("system", path.router.env().system().to_owned().into())]);
+        let gauge = feeds_gauge(path.router.env().system());
         gauge.increment(1.0);
         let mut rounds = std::pin::pin!(self.rounds(&path, &read, number));
         loop {

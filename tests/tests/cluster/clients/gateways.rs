@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use casty::prelude::*;
 use casty_tests::cluster::{Cluster, DEADLINE, eventually};
-use futures_util::future::join_all;
+use casty_tests::load::Load;
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
@@ -18,23 +18,18 @@ async fn each_request_counts_once_when_the_gateway_crashes() {
     let client = client(&cluster).await;
     let counters = client.entities::<Counter>("counter").await.unwrap();
     let first = gateway(&cluster, &client).unwrap();
-    let callers: Vec<_> = (0..16)
-        .map(|n| {
-            let counter = counters.entity(format!("c-{n}"));
-            tokio::spawn(async move {
-                for expected in 1..=400 {
-                    assert_eq!(counter.next().timeout(DEADLINE).await, Ok(expected));
-                }
-                counter
-            })
-        })
-        .collect();
-    let some = counters.entity("c-0");
-    while some.last().await.unwrap() < 40 {}
+    let next = counters.clone();
+    let load = Load::of(16, move |id| {
+        let counter = next.entity(id);
+        async move { counter.next().timeout(DEADLINE).await }
+    });
+    eventually(DEADLINE, "requests are answered", || load.written() > 300).await;
     cluster.crash(first);
     eventually(DEADLINE, "another node serves the client", || gateway(&cluster, &client).is_some()).await;
-    for counter in join_all(callers).await {
-        assert_eq!(counter.unwrap().last().await, Ok(400));
+    let before = load.written();
+    eventually(DEADLINE, "requests are answered again", || load.written() > before + 300).await;
+    for (id, count) in load.finish().await {
+        assert_eq!(counters.entity(id).last().await, Ok(count));
     }
 }
 
