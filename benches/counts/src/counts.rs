@@ -86,19 +86,19 @@ const ROWS: [Row; 11] = [
     },
     Row {
         name: "instructions of a write with a key",
-        known: None,
+        known: Some(80_800.0),
         load: Load { call: Call::Keyed, ..WRITES },
         ..WRITE
     },
     Row {
         name: "instructions of a write and its post",
-        known: None,
+        known: Some(148_400.0),
         load: Load { call: Call::Post, ..WRITES },
         ..WRITE
     },
     Row {
         name: "instructions of a write and its reminder",
-        known: None,
+        known: Some(142_000.0),
         load: Load { call: Call::Remind, ..WRITES },
         ..WRITE
     },
