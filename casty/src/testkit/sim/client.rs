@@ -110,6 +110,7 @@ impl Client {
     }
 
     /// Whether a fault has occurred.
+    #[cfg(feature = "sim")]
     pub(super) fn has_seen_failures(&self) -> bool {
         self.shared.has_failures.load(Ordering::Relaxed)
     }
