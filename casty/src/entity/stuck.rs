@@ -25,7 +25,7 @@ pub struct Stuck {
     row: StuckRow,
 }
 
-/// What is stuck.
+/// The kind of work that is stuck.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum StuckKind {

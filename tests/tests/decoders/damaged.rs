@@ -19,12 +19,19 @@ fn valid_samples_are_accepted() {
 fn a_truncated_body_is_refused() {
     for decoder in decoders() {
         for sample in (decoder.samples)() {
-            let accepted: Vec<_> = (0..sample.len()).filter(|end| (decoder.run)(&sample[..*end])).collect();
-            // The head of a snapshot is also whole without its one section.
-            let is_refused = accepted.len() <= usize::from(decoder.name == "snapshot");
-            assert!(is_refused || !is_closed(&decoder), "{}: the first {accepted:?} bytes of {sample:?}", decoder.name);
+            for end in 0..sample.len() {
+                // The head of a snapshot is also whole without its section.
+                let is_whole = decoder.name == "snapshot" && is_section(&sample[end..]);
+                let accepted = (decoder.run)(&sample[..end]) && !is_whole;
+                assert!(!accepted || !is_closed(&decoder), "{}: the first {end} bytes of {sample:?}", decoder.name);
+            }
         }
     }
+}
+
+/// Returns whether these bytes are the kind, the length and the content of the section with the handled posts.
+fn is_section(bytes: &[u8]) -> bool {
+    matches!(bytes, [1, a, b, c, d, content @ ..] if u32::from_le_bytes([*a, *b, *c, *d]) as usize == content.len())
 }
 
 #[test]

@@ -40,7 +40,7 @@ pub(super) enum OpenGuard {
     OfRunner,
 }
 
-/// What follows from a guard.
+/// The result of checking a guard.
 enum Verdict {
     /// The guard does not hold, and this is the reply.
     Closed(Reply),

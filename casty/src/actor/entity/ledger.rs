@@ -60,7 +60,7 @@ impl Work {
     }
 }
 
-/// What the running handler has asked for.
+/// The requests of the running handler.
 #[derive(Default)]
 struct Own {
     operations: Vec<Operation>,

@@ -1,4 +1,4 @@
-//! What an entity stores beside its state: reminders, keys and posts.
+//! Reminders, keys and posts, which an entity stores beside its state.
 //!
 //! Each of them is a row of the entity. [Operations](Operation) change these rows, and are committed with the record of their handler.
 //! A request with a [guard](Guard) runs only while the guard holds, and its record closes the guard. So it changes its entity once.
@@ -117,7 +117,7 @@ impl StoredReminder {
     }
 }
 
-/// What a reminder does.
+/// The effect of a reminder when it fires.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Action {
     Handle(StoredMessage),

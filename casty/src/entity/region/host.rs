@@ -26,7 +26,7 @@ pub(super) struct OnNode {
     pub(super) table: Arc<Table>,
 }
 
-/// What the cells of one epoch use of their group. They hold it weakly, because a handler can outlast its node.
+/// The table of a group, as the cells of one epoch use it. They hold it weakly, because a handler can outlast its node.
 pub(super) struct Table {
     pub(super) group: Arc<Group>,
     /// `None` if the store cannot list its rows.

@@ -1,4 +1,4 @@
-//! What the parts of a runner know and do in one turn, and the delays between their attempts.
+//! The inputs and outputs of the parts of a runner in one turn, and the delays between their attempts.
 
 use std::time::Duration;
 
