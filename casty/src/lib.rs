@@ -23,6 +23,8 @@ pub mod cluster;
 pub mod codec;
 #[cfg(feature = "cluster")]
 mod compat;
+#[cfg(feature = "config")]
+pub mod config;
 #[cfg(feature = "cluster")]
 pub mod contract;
 pub mod durable;

@@ -14,6 +14,7 @@ use tokio::time::{Instant, MissedTickBehavior};
 use super::NotReady;
 use super::bootstrap::{Bootstrap, Charter, Founder, Step};
 use super::clock::Clocks;
+use super::cluster_backup::Backups;
 use super::compaction::Purged;
 use super::control::ControlMessage;
 use super::copies::Copies;
@@ -105,6 +106,7 @@ pub(super) struct Inner {
     pub(super) clocks: Clocks,
     pub(super) holds_reminders: bool,
     pub(super) purges: Questions<Purged>,
+    pub(super) backups: Backups,
     /// Set when this node knows that the state of the cluster is lost.
     pub(super) state_lost: AtomicBool,
     /// Why the node stopped by itself. `None` while it runs, and after a shutdown.

@@ -2,6 +2,7 @@
 
 mod bootstrap;
 mod clock;
+pub(crate) mod cluster_backup;
 mod compaction;
 mod config;
 mod context;

@@ -200,6 +200,7 @@ fn assemble(
         clocks: Default::default(),
         holds_reminders: config.holds_reminders,
         purges: Default::default(),
+        backups: Default::default(),
         state_lost: Default::default(),
         ended: Default::default(),
     })

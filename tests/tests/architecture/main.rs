@@ -21,7 +21,7 @@ const RANKS: &[&[&str]] = &[
     &["entity"],
     &["node"],
     &["client"],
-    &["testkit"],
+    &["config", "testkit"],
     &["bin"],
 ];
 

@@ -41,6 +41,8 @@ impl Kind {
     pub const MACHINE: Self = Self(21);
     /// Between a client and its gateway, the node that it is connected to: requests that only a node can answer.
     pub const DESK: Self = Self(22);
+    /// Between nodes that can read level 1: an operator's question to a node, or its answer.
+    pub const QUERY: Self = Self(23);
     /// A message for an actor.
     pub const CALL: Self = Self(24);
     /// The result of an ask.
@@ -51,4 +53,6 @@ impl Kind {
     pub const ITEM: Self = Self(27);
     /// A message that was published on another node.
     pub const TOPIC: Self = Self(28);
+    /// Between nodes that can read level 1: a step of a backup of the cluster.
+    pub const BACKUP: Self = Self(29);
 }
