@@ -1,0 +1,132 @@
+// The answers of `Admin`. Times that end in `_ms` are of the nodes' clocks.
+
+type Role = 'view' | 'inspect' | 'operate';
+type Status = 'ok' | 'degraded' | 'unavailable' | 'unknown';
+
+/** Counts since the start of a node: one for each of `Cluster.bucket_bounds_us`, and one for all larger values. */
+interface Histogram {
+  counts: number[];
+}
+
+interface Cluster {
+  name: string;
+  served_by: string;
+  time_ms: number;
+  role: Role;
+  health: {
+    status: Status;
+    headline: string;
+    advice: string;
+    may_fail: number | null;
+    findings: { status: Status; text: string; remedy: string }[];
+  };
+  nodes: Member[];
+  groups: Group[];
+  types: { name: string; in_memory: number }[];
+  handlers: Handler[];
+  events: { time_ms: number; status: Status; text: string }[];
+  /** How many posts and reminders are stuck, if they have been counted. */
+  stuck: number | null;
+  bucket_bounds_us: number[];
+  backup: Backup | null;
+}
+
+interface Member {
+  id: string;
+  address: string | null;
+  zone: string | null;
+  state: 'up' | 'unreachable' | 'leaving';
+  unreachable_since_ms: number | null;
+  removal_ms: number | null;
+  stop: { allowed: boolean; groups: number[]; reason: string };
+  details: Details | null;
+}
+
+interface Details {
+  release: string;
+  started_ms: number;
+  waits_for: string | null;
+  entities: number;
+  disk: { used_bytes: number; total_bytes: number } | null;
+  calls: number;
+  unknown_outcomes: number;
+  repeated: number;
+  dead_letters: number;
+  commit_time: Histogram;
+  sync_time: Histogram;
+}
+
+type ReplicaState = 'leader' | 'current' | 'behind' | 'unreachable' | 'learner';
+
+interface Group {
+  id: number;
+  kind: 'meta' | 'entities' | 'machine';
+  leader: string | null;
+  /** How many replicas may fail. Below 0, the group has no majority. */
+  spare: number;
+  is_moving: boolean;
+  replicas: { node: string; state: ReplicaState }[];
+}
+
+interface Handler {
+  type: string;
+  message: string;
+  panics: number;
+  time: Histogram;
+}
+
+interface Backup {
+  state: 'running' | 'done' | 'failed';
+  name: string;
+  started_ms: number;
+  ended_ms: number | null;
+  groups_done: number;
+  groups: number;
+  bytes: number;
+  pause_ms: number | null;
+  error: string | null;
+}
+
+interface Ids {
+  ids: string[];
+  next: string | null;
+}
+
+interface Entity {
+  type: string;
+  id: string;
+  actor: string;
+  group: number;
+  node: string | null;
+  read_ms: number;
+  records: number;
+  bytes: number;
+  bytes_max: number;
+  version: number;
+  current_version: number;
+  fields: { name: string; bytes: number | null; is_shown: boolean; value?: unknown }[];
+  error: string | null;
+  live: { handler: { message: string; running_ms: number | null } | null; waiting: number } | null;
+  reminders: { name: string; due_ms: number; repeats: boolean }[];
+  stuck: Stuck[];
+}
+
+interface Stuck {
+  key: string;
+  type: string;
+  id: string;
+  kind: 'reminder' | 'post';
+  name: string | null;
+  target_type: string | null;
+  target_id: string | null;
+  posts: number | null;
+  message: string | null;
+  since_ms: number;
+  failures: number;
+  reason: string;
+}
+
+interface StuckList {
+  stuck: Stuck[];
+  errors: string[];
+}

@@ -1,0 +1,114 @@
+// One entity: its committed state, what it does now, its replicas and its reminders.
+
+import { bytes, clock, duration, latency, number, plural, quote, sentence, unqualified } from './format.js';
+import { print } from './json.js';
+import { html, nothing } from './lit-html.js';
+import { REPLICAS, copy, empty, failure, firstOf, head, icon, notice, swatch } from './parts.js';
+import { entitiesLink, route } from './route.js';
+import { changed, entity } from './store.js';
+import { stuckNotice } from './stuck.js';
+import { fields } from './values.js';
+
+/** @typedef {NonNullable<typeof entity.value>} Read */
+
+/** @param {Cluster} report @param {string} type @param {string} id */
+export function entityView(report, type, id) {
+  const { value, error, isPaused } = entity;
+  const { prefix, after } = route();
+  const pause = () => {
+    entity.pause(!isPaused);
+    changed();
+  };
+  return html`
+    <a class="back" href=${entitiesLink({ type, prefix, after })}>${icon('back')}All entities</a>
+    <div class="title">
+      <h1 class=${type.length + id.length > 60 ? 'long' : ''}><span class="dim">${type} /</span> <bdi>${id}</bdi></h1>
+      ${value && html`
+        <button class="button" @click=${pause}>${isPaused ? 'Resume' : 'Pause'} updates</button>
+        <button class="button" @click=${() => copyValues(value)}>Copy JSON</button>`}
+    </div>
+    ${error?.status === 404 ? empty('search', 'Not found', sentence(error.message))
+      : failure(value ? `This state is old. It was read at ${clock(value.read_ms)}.` : 'The read has failed.', error)}
+    ${value ? details(report, value) : error ? nothing : html`<p class="hint">Loading…</p>`}`;
+}
+
+/** @param {Read} read */
+function copyValues({ values, fields: all }) {
+  const hidden = all.length - (values.entries?.size ?? 0);
+  copy(print(values), `Copied the state${hidden ? `, without ${plural(hidden, 'hidden field')}` : ''}.`);
+}
+
+/** @param {Cluster} report @param {Read} read */
+function details(report, read) {
+  const { type, id, version, current_version: current } = read;
+  const words = `${quote(type)} ${quote(id)}`;
+  const command = type[0] === '-' || id[0] === '-' ? `casty entity --json -- ${words}` : `casty entity ${words} --json`;
+  const [stuck, more] = firstOf(read.stuck, 3, 'stuck items');
+  const isAllHidden = read.fields.length && !read.error && !read.fields.some((field) => field.is_shown);
+  /** @param {string} name @param {unknown} value @param {string} [note] */
+  const fact = (name, value, note) => html`<div><dt>${name}</dt><dd>${value} <span class="dim">${note}</span></dd></div>`;
+  return html`
+    <dl class="facts">
+      ${fact(read.live ? 'Runs on' : 'Read from', read.node ?? '–')}
+      ${fact('Committed records', number(read.records))}
+      ${fact('Size', bytes(read.bytes), `of ${bytes(read.bytes_max)}`)}
+      ${fact('State version', version, version === current ? '(current)' : `(this node has ${current})`)}
+      ${fact('Actor', read.actor)}
+    </dl>
+    ${stuck.map((item) => stuckNotice(item, report.time_ms))}${more}
+    ${read.error && notice('degraded', 'The values are missing.', sentence(read.error))}
+    <div class="columns">
+      <section class="card state">
+        ${head('Committed state', `${entity.isPaused ? 'Paused. ' : ''}Read at ${clock(read.read_ms)} without calling the entity`,
+          html`<p class="legend"><span><i class="cell changed"></i>Just changed</span></p>`)}
+        <div class="json">${fields(read)}</div>
+        ${isAllHidden ? html`<p class="none">Values are hidden until the program calls <code>show_state</code>.</p>` : nothing}
+        <p class="command">
+          <code>${command}</code>
+          <button class="plain" aria-label="Copy the command" @click=${() => copy(command, 'Copied the command.')}>Copy</button>
+        </p>
+      </section>
+      <div>${now(read)}${replicas(report.groups.find((group) => group.id === read.group))}${reminders(read)}</div>
+    </div>`;
+}
+
+/** @param {Entity} read */
+function now({ live }) {
+  const ms = live?.handler?.running_ms ?? null;
+  const time = ms === null ? '' : ` for ${ms < 60_000 ? latency(ms * 1000).replace('0 µs', '<1 ms') : duration(ms)}`;
+  return html`
+    <section class="card">
+      ${head('Now', live ? 'In memory' : 'Not in memory')}
+      <ul class="list">${live ? html`
+        <li>${live.handler ? html`<code class="cut" title=${live.handler.message}>${unqualified(live.handler.message)}</code>
+          <span class="end">running${time}</span>` : 'No handler runs'}</li>
+        <li>${live.waiting ? plural(live.waiting, 'request') : 'No request'} ${live.waiting > 1 ? 'wait' : 'waits'}</li>`
+        : html`<li class="dim">The next message starts it.</li>`}
+      </ul>
+    </section>`;
+}
+
+/** @param {Group} [group] */
+const replicas = (group) => group && html`
+  <section class="card">
+    ${head('Replicas', `Group ${group.id}`)}
+    <ul class="list">${group.replicas.map(({ node, state }) => html`
+      <li class=${state === 'unreachable' ? 'down' : ''}>
+        ${swatch(state)}<span class="cut" title=${node}>${node}</span> <span class="end">${REPLICAS[state].toLowerCase()}</span>
+      </li>`)}
+    </ul>
+  </section>`;
+
+/** @param {Entity} read */
+function reminders({ reminders: all, read_ms: time }) {
+  const [shown, more] = firstOf([...all].sort((a, b) => a.due_ms - b.due_ms), 5, 'reminders');
+  return html`
+    <section class="card">
+      ${head('Reminders', all.length ? '' : 'None')}
+      <ul class="list">${shown.map(({ name, due_ms: due, repeats }) => html`
+        <li><code class="cut" title=${name}>${name}</code> <span class="end" title=${new Date(due)}>
+          ${due > time ? `in ${duration(due - time)}` : `${duration(time - due)} late`}${repeats ? ', repeats' : ''}
+        </span></li>`)}
+      </ul>${more}
+    </section>`;
+}

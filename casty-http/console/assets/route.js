@@ -1,0 +1,32 @@
+// The screen and its arguments are in the fragment of the address: `#/entities?type=account&id=acme`.
+
+/** @typedef {Record<string, string | null | undefined>} Query */
+
+/** Encodes the entries that have a value. @param {Query} entries */
+export function query(entries) {
+  const params = new URLSearchParams();
+  for (const [key, value] of Object.entries(entries)) if (typeof value === 'string') params.set(key, value);
+  return params.size ? `?${params}` : '';
+}
+
+/** @param {Query} entries */
+export const entitiesLink = (entries) => `#/entities${query(entries)}`;
+
+export function route() {
+  const [, screen = 'overview', rest] = /^#\/(entities|stuck)(\?.*)?$/.exec(location.hash) ?? [];
+  const params = new URLSearchParams(rest);
+  const [type, id, prefix, after] = ['type', 'id', 'prefix', 'after'].map((name) => params.get(name));
+  return { screen, type, id, prefix, after };
+}
+
+/** Returns the token of a link `#token=…`, and removes it from the address. */
+export function takeToken() {
+  const text = /^#token=(.*)/.exec(location.hash)?.[1];
+  if (text === undefined) return null;
+  history.replaceState(null, '', '#/');
+  try {
+    return decodeURIComponent(text);
+  } catch {
+    return text;
+  }
+}

@@ -1,0 +1,113 @@
+// What the page knows. Each change ends in `changed`, which draws the page again.
+
+import { token } from './admin.js';
+import { History } from './history.js';
+import { shownFields } from './json.js';
+import { Poll } from './poll.js';
+import { query, route } from './route.js';
+/** @import { Problem } from './admin.js' */
+/** @import { Json } from './json.js' */
+
+const OLD_AFTER_MS = 3000;
+const TOAST_MS = 6000;
+
+const initial = () => ({
+  history: new History(),
+  isOld: false,
+  asksForToken: false,
+  refusal: '',
+  toast: '',
+  nodeFilter: '',
+  /** @type {string | null} */ selectedNode: null,
+  /** @type {Stuck | null} */ discarding: null,
+  /** @type {Map<string, number>} How many entries the reader has opened of a list or a value. */ opened: new Map(),
+});
+
+export const state = initial();
+export const changes = new EventTarget();
+let oldTimer = 0;
+let toastTimer = 0;
+
+/** @type {Poll<Cluster>} */
+export const cluster = new Poll({
+  everyMs: 1000,
+  timeoutMs: 5000,
+  done,
+  parse(text, before) {
+    const report = JSON.parse(text);
+    state.history.add(report, before);
+    state.isOld = state.asksForToken = false;
+    expectReport();
+    return report;
+  },
+});
+
+// The node logs each of the following reads, so they are rare.
+
+/** @type {Poll<Ids>} */
+export const ids = new Poll({ parse: (text) => JSON.parse(text), done });
+
+/** @type {Poll<StuckList>} */
+export const stuck = new Poll({ parse: (text) => JSON.parse(text), done, everyMs: 5000 });
+
+/** @type {Poll<Entity & { values: Json, before?: Json }>} */
+export const entity = new Poll({
+  parse: (text, last) => ({ ...JSON.parse(text), values: shownFields(text), before: last?.values }),
+  done,
+  everyMs: 3000,
+});
+
+/** @param {Role} role */
+export function hasRole(role) {
+  const roles = ['view', 'inspect', 'operate'];
+  return roles.indexOf(cluster.value?.role ?? '') >= roles.indexOf(role);
+}
+
+/** Returns the type that the screen of entities lists. */
+export const currentType = () => route().type ?? cluster.value?.types[0]?.name ?? null;
+
+/** Applies a change, reads what the current screen needs, and draws it. @param {Partial<typeof state>} [change] */
+export function changed(change) {
+  Object.assign(state, change);
+  // The first request goes out without a token too, because the program may have a login of its own.
+  cluster.watch(state.asksForToken && !token.get() ? null : 'cluster');
+  const { screen, id, prefix, after } = route();
+  const type = screen === 'entities' && hasRole('inspect') ? currentType() : null;
+  ids.watch(type === null ? null : `entities${query({ type, prefix, after, limit: '15' })}`);
+  entity.watch(type === null || id === null ? null : `entity${query({ type, id })}`);
+  stuck.watch(screen === 'stuck' && hasRole('inspect') ? 'stuck' : null);
+  changes.dispatchEvent(new Event('change'));
+}
+
+/** @param {string} secret */
+export function signIn(secret) {
+  token.set(secret);
+  cluster.watch(null);
+  changed({ refusal: '' });
+}
+
+/** Forgets the token and all that was read with it. */
+export function signOut(refusal = '') {
+  token.clear();
+  changed({ ...initial(), asksForToken: true, refusal });
+}
+
+/** Shows the result of an action for some seconds. @param {string} text */
+export function toast(text) {
+  clearTimeout(toastTimer);
+  toastTimer = window.setTimeout(() => changed({ toast: '' }), TOAST_MS);
+  changed({ toast: text });
+}
+
+/** @param {Problem | null} error */
+function done(error) {
+  if (error?.status === 401) signOut(token.get() ? error.message : '');
+  else changed();
+}
+
+function expectReport() {
+  clearTimeout(oldTimer);
+  if (!document.hidden) oldTimer = window.setTimeout(() => changed({ isOld: true }), OLD_AFTER_MS);
+}
+
+document.addEventListener('visibilitychange', expectReport);

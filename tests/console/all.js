@@ -1,0 +1,9 @@
+// Runs all tests in one process, so that they share one browser.
+
+import './files.test.js';
+import './figures.test.js';
+import './access.test.js';
+import './overview.test.js';
+import './entities.test.js';
+import './stuck.test.js';
+import './layout.test.js';

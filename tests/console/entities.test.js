@@ -1,0 +1,115 @@
+// The screen of entities.
+
+import assert from 'node:assert/strict';
+
+import { eventually, sees, textOf } from './browser.js';
+import { button, focus, open, page, tabTo, tick, withMock } from './fixture.js';
+import { problem } from './mock.js';
+
+const ACCOUNT = '#/entities?type=account&id=acme-042';
+const U128 = '340282366920938463463374607431768211455';
+
+/** @param {string} expected */
+const copied = (expected) => eventually(async () => assert.equal(await page.evaluate(() => navigator.clipboard.readText()), expected));
+
+withMock('numbers are shown and copied exactly', async (mock) => {
+  mock.fields = { id: '9007199254740993', pin: null, nested: `{"sum":[${U128},-0.10]}` };
+  await open(mock, 'inspect', ACCOUNT);
+  await sees(page, '.json', '"id": 9007199254740993,', '"pin": hidden', `[${U128}, -0.10]`);
+  await button('Copy JSON').click();
+  await copied(`{\n  "id": 9007199254740993,\n  "nested": {\n    "sum": [\n      ${U128},\n      -0.10\n    ]\n  }\n}`);
+  await sees(page, '.toast', 'without 1 hidden field');
+
+  // A page without TLS has no `navigator.clipboard`.
+  await page.evaluate(() => Object.assign(navigator.clipboard, { writeText: undefined }));
+  await button('Copy the command').click();
+  await copied('casty entity account acme-042 --json');
+});
+
+withMock('changes are marked, reads are rare, and a pause stops them', async (mock) => {
+  await open(mock, 'inspect', ACCOUNT);
+  await sees(page, '.json', '1284050');
+  assert.equal(await textOf(page, '.json .changed'), '');
+  mock.fields.customer = '9007199254740992';
+  mock.fields.card = '{"number":"hidden","expires":"2031-04"}';
+  await tick(3);
+  assert.equal(await textOf(page, '.json .changed code'), '"customer": 9007199254740992, "expires": "2031-04"');
+  await tick(3);
+  assert.equal(await textOf(page, '.json .changed'), '');
+  assert.deepEqual([mock.count('entity'), mock.count('entities')], [3, 1]);
+
+  await button('Pause updates').click();
+  mock.fields.balance = '7';
+  await tick(6);
+  assert.equal(mock.count('entity'), 3);
+  await button('Resume updates').click();
+  await sees(page, '.json .changed', '"balance": 7,');
+});
+
+withMock('large values fold, by keyboard and across updates', async (mock) => {
+  mock.fields.note = JSON.stringify(`${'a'.repeat(500)}end`);
+  await open(mock, 'inspect', ACCOUNT);
+  await sees(page, '.json', '"recent": [ 250 items ]', '503 characters');
+  assert.doesNotMatch(await textOf(page, '.json'), /5000|aend/);
+  await tabTo('fold "recent"');
+  await page.keyboard.press('Enter');
+  await sees(page, '.json', '5099, Show 100 more of 150');
+  mock.fields = { first: '1', ...mock.fields };
+  await tick(3);
+  await sees(page, '.json', '"first": 1', '5099,');
+  assert.equal(await focus(), 'fold "recent"');
+  await tabTo('rest "recent"');
+  await page.keyboard.press('Enter');
+  await page.keyboard.press('Enter');
+  await button('503 characters').click();
+  await sees(page, '.json', '5249 ]', 'aend"');
+});
+
+withMock('pages, the search and the back button lead to an entity', async (mock) => {
+  mock.ids.push('-a/../b c&d#+');
+  await open(mock, 'inspect', '#/entities');
+  await sees(page, 'main', 'Select an entity', 'acme-014');
+  await tabTo('next');
+  await page.keyboard.press('Enter');
+  await sees(page, '.side', 'acme-015');
+  await tabTo('id acme-016');
+  await page.keyboard.press('Enter');
+  await sees(page, 'h1', 'account / acme-016');
+  await page.reload();
+  await sees(page, 'main', 'account / acme-016', 'acme-029', '"balance"');
+  await page.goBack();
+  await page.goBack();
+  await sees(page, 'main', 'Select an entity', 'acme-000');
+
+  await page.getByLabel('Start of the id').fill('acme-04');
+  await tick();
+  assert.equal(await textOf(page, '.id'), 'acme-040 acme-041 acme-042 acme-043 acme-044');
+  await page.getByLabel('Start of the id').blur();
+  await page.keyboard.type('/account/-a/../b c&d#+\n');
+  await sees(page, '.command', "casty entity --json -- account '-a/../b c&d#+'");
+});
+
+withMock('empty lists and errors have their words', async (mock) => {
+  await open(mock, 'inspect', '#/entities?type=account&id=nobody&prefix=x');
+  await sees(page, 'main', 'Not found', 'it has no state', 'No id starts with this text.');
+
+  mock.faults.entities = problem(409, 'cannot list account: it is in a database');
+  mock.fields = { pin: null };
+  mock.entity = { live: null, reminders: [] };
+  await page.goto(mock.url + ACCOUNT);
+  await sees(page, 'main', 'it is in a database', 'Not in memory', 'Reminders None', 'until the program calls show_state');
+  mock.entity = { version: 4, error: 'cannot show the values: version 4 is newer' };
+  await tick(3);
+  await sees(page, 'main', 'Cannot show the values', '4 (this node has 3)');
+  mock.faults.entity = problem(503, 'cannot read it: group 12 does not answer');
+  await tick(3);
+  await sees(page, 'main', 'This state is old.', 'group 12 does not answer', '"pin"');
+  mock.faults.entity = problem(404, 'cannot read it: it has no state');
+  await tick(3);
+  assert.equal(await page.locator('.json').count(), 0);
+
+  mock.report.types = [];
+  await page.goto(`${mock.url}#/entities`);
+  await tick();
+  await sees(page, 'main', 'No entity types');
+});

@@ -1,0 +1,27 @@
+// The files that the crate serves.
+
+import assert from 'node:assert/strict';
+import { readFileSync, readdirSync } from 'node:fs';
+import { test } from 'node:test';
+
+import { FOLDER } from './mock.js';
+
+const read = (/** @type {string} */ path, base = FOLDER) => readFileSync(new URL(path, base), 'utf8');
+const assets = readdirSync(new URL('assets', FOLDER)).filter((name) => !name.endsWith('.d.ts')).sort();
+
+test('the page has at most 100 KB', () => {
+  const bytes = Buffer.byteLength(read('index.html') + assets.map((name) => read(`assets/${name}`)).join(''));
+  assert(bytes <= 100_000, `it has ${bytes} bytes`);
+});
+
+test('console.rs lists each asset with its content type', () => {
+  const listed = read('../src/console.rs').match(/asset!\(".*\)/g);
+  assert.deepEqual(listed, assets.map((name) => `asset!("${name}", ${name.endsWith('.css') ? 'STYLE' : 'SCRIPT'})`));
+});
+
+test('lit-html is unchanged, and has its licence and version', () => {
+  const original = new URL('node_modules/lit-html/', import.meta.url);
+  assert.equal(read('assets/lit-html.js'), read('lit-html.js', original));
+  assert.equal(read('LICENSE-lit-html'), read('LICENSE', original));
+  assert(read('README.md').includes(`lit-html ${JSON.parse(read('package.json', original)).version},`));
+});

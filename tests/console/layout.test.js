@@ -1,0 +1,84 @@
+// Accessibility, the width of the page, and users' text, on each screen. axe-core needs a clock that runs.
+
+import assert from 'node:assert/strict';
+
+import { DESKTOP, PHONE, fits, isAccessible, newTab, sees } from './browser.js';
+import { browser, open, withMock } from './fixture.js';
+import { problem } from './mock.js';
+import { report } from './reports.js';
+
+const tab = await newTab(browser);
+const { page } = tab;
+
+/** Checks all rules on a light desktop, and those that depend on colours and sizes on a dark phone. */
+async function check() {
+  await fits(page);
+  await isAccessible(page);
+  await page.setViewportSize(PHONE);
+  await page.emulateMedia({ colorScheme: 'dark' });
+  await fits(page);
+  await isAccessible(page, ['color-contrast', 'link-in-text-block', 'target-size', 'button-name', 'page-has-heading-one']);
+  await page.setViewportSize(DESKTOP);
+  await page.emulateMedia({ colorScheme: 'light' });
+}
+
+withMock('each screen is accessible and fits, light and dark, also on a phone', async (mock) => {
+  await page.goto(`${mock.url}#token=wrong`);
+  await sees(page, 'main', 'The token was refused.');
+  await check();
+
+  mock.report = report({ down: [4] });
+  mock.report.nodes[1].details = null;
+  await open(mock, 'operate', '#/', page);
+  await page.locator('[data-key="stop node-1"]').click();
+  await check();
+
+  mock.report = report({ nodes: 100, groups: 200, down: [41, 42], second: 1 });
+  await sees(page, 'main', 'Show all 100 nodes');
+  await check();
+
+  mock.report = report();
+  await page.goto(`${mock.url}#/entities?type=account&id=acme-042`);
+  await sees(page, 'main', '"balance"', 'acme-000');
+  await check();
+
+  await page.goto(`${mock.url}#/stuck`);
+  mock.faults.cluster = problem(503, 'cannot report');
+  await sees(page, 'main', 'release-hold', 'These figures are old.');
+  await check();
+  await page.getByRole('button', { name: 'Discard…' }).first().click();
+  await check();
+}, tab);
+
+withMock("users' text stays text, and long names fit", async (mock) => {
+  const markup = `<script>alert(1)</script><img src=x onerror=alert(2)>`;
+  const text = `'">${markup}${'W'.repeat(300)}`;
+  const quoted = JSON.stringify(text);
+  /** Puts the text into each name. @template T @param {T} value @returns {T} */
+  const spoil = (value) => JSON.parse(JSON.stringify(value).replace(/node-(?=\d)|bank|account|payout|acme|release-hold|po-/g, quoted.slice(1, -1)));
+  mock.stuck = spoil(mock.stuck);
+  mock.ids = spoil(mock.ids);
+  mock.fields = { [text]: JSON.stringify(markup), map: `{${quoted}:[${quoted}]}` };
+  mock.entity = spoil({ actor: 'bank', node: 'node-1', reminders: [{ name: 'release-hold', due_ms: 0, repeats: true }] });
+
+  /** @param {string[]} selectors */
+  async function showsText(...selectors) {
+    for (const selector of selectors) await sees(page, selector, markup);
+    assert.equal(await page.locator('body script, body img').count(), 0);
+    for (const size of [PHONE, { width: 900, height: 800 }, DESKTOP]) {
+      await page.setViewportSize(size);
+      await fits(page);
+    }
+  }
+  mock.report = spoil(report({ nodes: 20, down: [4] }));
+  await open(mock, 'operate', '#/', page);
+  await showsText('.groups', '.who');
+  mock.report = spoil(report({ down: [4], second: 1 }));
+  await page.locator('.matrix .stop button').first().click();
+  await showsText('.logo', 'h1', '.findings', '.tolerance', '.who', '.reason', '.handlers', '.events');
+  await page.goto(`${mock.url}#/entities?${new URLSearchParams({ type: text, id: `${text}-042` })}`);
+  await showsText('h1', '.side > a', '.id', '.facts', '.notice', '.key', '.string', '.command', '.list');
+  await page.goto(`${mock.url}#/stuck`);
+  await page.locator('.stuck').getByRole('button', { name: 'Discard…' }).first().click();
+  await showsText('.stuck h2', '.cause', 'dialog');
+}, tab);

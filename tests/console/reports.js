@@ -1,0 +1,158 @@
+// Made-up answers of `Admin` for the mock.
+
+export const BOUNDS = [10, 20, 50, 100, 200, 500, 1e3, 2e3, 5e3, 1e4, 2e4, 5e4, 1e5, 2e5, 5e5, 1e6];
+export const START_MS = Date.UTC(2026, 0, 15, 14, 0, 0);
+
+/** Returns a histogram with all values in the bucket of `us`. @param {number} us @param {number} count */
+export function histogram(us, count) {
+  const counts = Array(BOUNDS.length + 1).fill(0);
+  counts[BOUNDS.filter((bound) => bound < us).length] = Math.round(count);
+  return { counts };
+}
+
+/**
+ * Returns the report of a cluster at a second of its life. Each group has three replicas, on neighbouring nodes.
+ * @param {{ nodes?: number, groups?: number, down?: number[], second?: number }} options `down` has numbers of nodes.
+ * @returns {Cluster}
+ */
+export function report({ nodes = 5, groups: count = nodes * 4, down = [], second = 0 } = {}) {
+  const time = START_MS + second * 1000;
+  const ids = Array.from({ length: nodes }, (_, i) => `node-${i + 1}`);
+  const lost = down.map((number) => `node-${number}`);
+  const groups = Array.from({ length: count + 1 }, (_, id) => group(id, ids, lost));
+  const lacking = groups.filter((group) => group.replicas.some((replica) => replica.state === 'unreachable'));
+  const handlers = /** @type {const} */ ([
+    ['statement', 'Render', 190_000, 42], ['account', 'Transfer', 8000, 3910], ['payout', 'Submit', 4000, 118],
+    ['account', 'Deposit', 90, 6120], ['account', 'Balance', 30, 8230],
+  ]);
+  return {
+    name: 'bank',
+    served_by: 'node-1',
+    time_ms: time,
+    role: 'operate',
+    health: health(nodes, lost, groups, lacking),
+    nodes: ids.map((id, i) => {
+      const isDown = lost.includes(id);
+      const stops = lacking.filter((group) => group.spare === 0 && group.replicas.some(({ node }) => node === id));
+      const reason = stops.length ? `Stopping ${id} would stop ${stops.length} groups. Start ${lost[0]} first.` : `${id} may stop.`;
+      return {
+        id,
+        address: `10.0.1.${11 + i}:8001`,
+        zone: null,
+        state: isDown ? 'unreachable' : 'up',
+        unreachable_since_ms: isDown ? START_MS - 102_000 : null,
+        removal_ms: isDown ? START_MS + 498_000 : null,
+        stop: { allowed: !stops.length, groups: stops.map((group) => group.id), reason },
+        details: isDown ? null : details(i, second),
+      };
+    }),
+    groups,
+    types: [{ name: 'account', in_memory: 118_204 }, { name: 'payout', in_memory: 8652 }, { name: 'statement', in_memory: 511 }],
+    handlers: handlers.map(([type, message, us, rate]) => ({
+      type, message: `bank.${message}`, panics: type === 'payout' ? 3 : 0, time: histogram(us, rate * (second + 100)),
+    })),
+    events: [
+      ...lost.map((id) => ({ time_ms: START_MS - 102_000, status: /** @type {Status} */ ('unavailable'), text: `${id} became unreachable` })),
+      { time_ms: START_MS - 300_000, status: 'degraded', text: 'A post of account/acme-042 is stuck' },
+      { time_ms: START_MS - 900_000, status: 'ok', text: 'node-1 leads groups 9 and 19' },
+      { time_ms: START_MS - 200_000_000, status: 'ok', text: 'node-3 joined' },
+    ],
+    stuck: 2,
+    bucket_bounds_us: BOUNDS,
+    backup: null,
+  };
+}
+
+/** @param {number} id @param {string[]} ids @param {string[]} lost @returns {Group} */
+function group(id, ids, lost) {
+  const members = [...new Set([0, 1, 2].map((i) => ids[(id + i) % ids.length]))];
+  const up = members.filter((node) => !lost.includes(node));
+  const spare = up.length - Math.floor(members.length / 2) - 1;
+  const leader = spare < 0 ? null : up[0];
+  const state = (/** @type {string} */ node) => (node === leader ? 'leader' : up.includes(node) ? 'current' : 'unreachable');
+  const replicas = members.map((node) => ({ node, state: /** @type {ReplicaState} */ (state(node)) }));
+  return { id, kind: id ? 'entities' : 'meta', leader, spare, is_moving: false, replicas };
+}
+
+/** @param {number} nodes @param {string[]} lost @param {Group[]} groups @param {Group[]} lacking @returns {Cluster['health']} */
+function health(nodes, lost, groups, lacking) {
+  if (!lost.length) {
+    return { status: 'ok', headline: `All ${nodes} nodes are up.`, advice: 'Any 1 node may fail.', may_fail: 1, findings: [] };
+  }
+  const stopped = groups.filter((group) => group.spare < 0).length;
+  const text = `${lacking.length} of ${groups.length} groups lack a replica.`;
+  const remedy = `Start ${lost[0]} again with the same node_id, and stop no other node until it has caught up.`;
+  const findings = [{ status: /** @type {Status} */ ('degraded'), text, remedy }];
+  if (stopped) {
+    const headline = `${stopped} of ${groups.length} groups have no majority.`;
+    return { status: 'unavailable', headline, advice: `Start ${lost.join(' or ')}.`, may_fail: null, findings };
+  }
+  const headline = `${lost.join(' and ')} ${lost.length > 1 ? 'are' : 'is'} unreachable. All groups answer.`;
+  return { status: 'degraded', headline, advice: 'No other node may fail.', may_fail: 0, findings };
+}
+
+/** Each node has 1,000 calls a second. @param {number} i @param {number} second @returns {Details} */
+const details = (i, second) => ({
+  release: '0.1.1',
+  started_ms: START_MS - 86_400_000,
+  waits_for: null,
+  entities: 25_000 + ((i * 7919) % 13_000),
+  disk: { used_bytes: (58 + ((i * 3) % 7)) * 2 ** 30, total_bytes: 100 * 2 ** 30 },
+  calls: 1_000_000 + second * 1000,
+  unknown_outcomes: 0,
+  repeated: 0,
+  dead_letters: 0,
+  commit_time: histogram(4000, 1000 + second * 500),
+  sync_time: histogram(1500, 1000 + second * 500),
+});
+
+/** Returns the report of a node that waits for its cluster. @returns {Cluster} */
+export function waiting() {
+  const alone = report({ nodes: 1 });
+  const [node] = alone.nodes;
+  const headline = 'This node waits for its cluster.';
+  return {
+    ...alone,
+    health: { status: 'unknown', headline, advice: 'Start the other nodes.', may_fail: null, findings: [] },
+    nodes: [{ ...node, stop: { allowed: false, groups: [], reason: headline }, details: { ...details(1, 0), waits_for: '2 more founders' } }],
+    groups: [], types: [], handlers: [], events: [], stuck: null,
+  };
+}
+
+/** @returns {Stuck[]} */
+export const stuck = () => [
+  {
+    key: '9f3a61c07be2', type: 'account', id: 'acme-042', kind: 'post', name: null, target_type: 'payout', target_id: 'po-1187',
+    posts: 3, message: 'bank.Submit', since_ms: START_MS - 300_000, failures: 14, reason: 'the handler of bank.Submit panicked',
+  },
+  {
+    key: '07c1d2e94ab0', type: 'account', id: 'acme-007', kind: 'reminder', name: 'release-hold', target_type: null, target_id: null,
+    posts: null, message: null, since_ms: START_MS - 45_000, failures: 5, reason: 'this program has no handler for bank.Release',
+  },
+];
+
+/** The fields of an account as JSON text, since JavaScript's numbers cannot hold all of them. `null` is hidden. */
+export const fields = () => /** @type {Record<string, string | null>} */ ({
+  balance: '1284050',
+  currency: '"EUR"',
+  customer: '9007199254740993',
+  pin: null,
+  card: '{"number":"hidden","expires":"2029-04"}',
+  active: 'true',
+  holds: '[{"order":7731,"cents":12900},{"order":7738,"cents":4550}]',
+  recent: JSON.stringify(Array.from({ length: 250 }, (_, i) => 5000 + i)),
+});
+
+/** Returns the answer for an entity as text. @param {Record<string, string | null>} values @param {Partial<Entity>} rest */
+export function entity(values, rest) {
+  const list = Object.entries(values).map(([name, value]) =>
+    `{"name":${JSON.stringify(name)},"bytes":${value?.length ?? 3},"is_shown":${value === null ? 'false' : `true,"value":${value}`}}`);
+  const others = {
+    actor: 'bank.Account', group: 12, node: 'node-3', read_ms: START_MS, records: 48_113, bytes: 6348, bytes_max: 3_145_728,
+    version: 3, current_version: 3, error: null,
+    live: { handler: { message: 'bank.Transfer', running_ms: 6 }, waiting: 3 },
+    reminders: [{ name: 'release-hold', due_ms: START_MS + 660_000, repeats: false }, { name: 'interest', due_ms: START_MS + 35_760_000, repeats: true }],
+    ...rest,
+  };
+  return `{"fields":[${list.join(',')}],${JSON.stringify(others).slice(1)}`;
+}
