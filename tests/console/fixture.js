@@ -6,8 +6,11 @@ import { after, test } from 'node:test';
 import { eventually, launch, newTab } from './browser.js';
 import { Mock } from './mock.js';
 
-export const browser = await launch();
+const browser = await launch();
 after(() => browser.close());
+
+/** A second tab, in which time passes by itself. */
+export const liveTab = await newTab(browser);
 
 const tab = await newTab(browser, { permissions: ['clipboard-read', 'clipboard-write'] });
 export const { page } = tab;
@@ -53,7 +56,7 @@ export async function open(mock, role, fragment = '#/', target = page) {
 }
 
 /** Declares a test, which also fails on each error in the tab. @param {string} name @param {(mock: Mock) => Promise<void>} body */
-export function withMock(name, body, { page, errors } = tab) {
+export function withMock(name, body, { errors } = tab) {
   test(name, async () => {
     const mock = await new Mock().start();
     try {

@@ -2,13 +2,12 @@
 
 import assert from 'node:assert/strict';
 
-import { DESKTOP, PHONE, fits, isAccessible, newTab, sees } from './browser.js';
-import { browser, open, withMock } from './fixture.js';
+import { DESKTOP, PHONE, fits, isAccessible, sees } from './browser.js';
+import { liveTab, open, withMock } from './fixture.js';
 import { problem } from './mock.js';
 import { report } from './reports.js';
 
-const tab = await newTab(browser);
-const { page } = tab;
+const { page } = liveTab;
 
 /** Checks all rules on a light desktop, and those that depend on colours and sizes on a dark phone. */
 async function check() {
@@ -48,7 +47,7 @@ withMock('each screen is accessible and fits, light and dark, also on a phone', 
   await check();
   await page.getByRole('button', { name: 'Discard…' }).first().click();
   await check();
-}, tab);
+}, liveTab);
 
 withMock("users' text stays text, and long names fit", async (mock) => {
   const markup = `<script>alert(1)</script><img src=x onerror=alert(2)>`;
@@ -81,4 +80,4 @@ withMock("users' text stays text, and long names fit", async (mock) => {
   await page.goto(`${mock.url}#/stuck`);
   await page.locator('.stuck').getByRole('button', { name: 'Discard…' }).first().click();
   await showsText('.stuck h2', '.cause', 'dialog');
-}, tab);
+}, liveTab);
