@@ -16,10 +16,10 @@ use crate::node::ConfigError;
 /// ```
 #[derive(Clone)]
 pub struct ClientConfig {
-    pub(super) seeds: Vec<String>,
-    pub(super) discovery: Option<Arc<dyn Discovery>>,
+    pub(crate) seeds: Vec<String>,
+    pub(crate) discovery: Option<Arc<dyn Discovery>>,
     pub(super) name: String,
-    pub(super) tls: Option<Tls>,
+    pub(crate) tls: Option<Tls>,
     pub(super) secret: Option<Secret>,
     pub(super) connect_timeout: Duration,
     pub(super) ask_timeout: Duration,
@@ -116,20 +116,23 @@ impl ClientConfig {
 
     /// Checks the settings for contradictions.
     pub(super) fn check(&self) -> Result<(), ConfigError> {
-        let bad = |setting, why: String| Err(ConfigError { setting, why });
+        self.errors().into_iter().next().map_or(Ok(()), Err)
+    }
+
+    /// Returns all contradictions in the settings.
+    pub(crate) fn errors(&self) -> Vec<ConfigError> {
+        let mut errors = Vec::new();
+        let mut bad = |setting, why: String| errors.push(ConfigError { setting, why });
         if self.seeds.is_empty() && self.discovery.is_none() {
-            return bad(
-                "seeds",
-                "a client cannot find the cluster: set the address of a node, or a discovery".to_owned(),
-            );
+            bad("seeds", "a client cannot find the cluster: set the address of a node, or a discovery".to_owned());
         }
         if self.window < crate::node::WINDOW_MIN {
-            return bad("window", format!("{} is too small: set {} or more", self.window, crate::node::WINDOW_MIN));
+            bad("window", format!("{} is too small: set {} or more", self.window, crate::node::WINDOW_MIN));
         }
         if let Err(error) = check_trust(self.tls.as_ref(), self.secret.as_ref()) {
-            return bad(if self.secret.is_some() { "secret" } else { "tls" }, error.to_string());
+            bad(if self.secret.is_some() { "secret" } else { "tls" }, error.to_string());
         }
-        Ok(())
+        errors
     }
 }
 
@@ -137,9 +140,13 @@ impl fmt::Debug for ClientConfig {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("ClientConfig")
             .field("seeds", &self.seeds)
+            .field("discovery", &self.discovery)
             .field("cluster_name", &self.name)
             .field("tls", &self.tls)
             .field("secret", &self.secret)
+            .field("connect_timeout", &self.connect_timeout)
+            .field("ask_timeout", &self.ask_timeout)
+            .field("window", &self.window)
             .finish_non_exhaustive()
     }
 }

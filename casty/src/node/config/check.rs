@@ -36,58 +36,60 @@ impl NodeConfig {
 
     /// Checks the settings for contradictions.
     pub(in crate::node) fn check(&self) -> Result<(), ConfigError> {
-        let bad = |setting, why: String| Err(ConfigError { setting, why });
+        self.errors().into_iter().next().map_or(Ok(()), Err)
+    }
+
+    /// Returns all contradictions in the settings.
+    pub(crate) fn errors(&self) -> Vec<ConfigError> {
+        let mut errors = Vec::new();
+        let mut bad = |setting, why: String| errors.push(ConfigError { setting, why });
         if self.expected_size == 0 || self.expected_size > EXPECTED_SIZE_MAX {
             let size = self.expected_size;
-            return bad("expected_size", format!("{size} nodes cannot found a cluster: set 1 to {EXPECTED_SIZE_MAX}"));
+            bad("expected_size", format!("{size} nodes cannot found a cluster: set 1 to {EXPECTED_SIZE_MAX}"));
         }
         if self.observer && !self.finds_others() && self.bind.is_empty() {
-            return bad(
+            bad(
                 "seeds",
                 "an observer cannot find the cluster: set a seed, or an address at which other nodes find it"
                     .to_owned(),
             );
         }
-        self.effective_replication().check(self.data_dir.is_some())?;
+        if let Err(error) = self.effective_replication().check(self.data_dir.is_some()) {
+            bad(error.setting, error.why);
+        }
         if self.data_dir.is_some() && self.node_id.is_none() {
             let why = "a node with a folder needs a name: set it with `.node_id(\"node-1\")`";
-            return bad("data_dir", why.to_owned());
+            bad("data_dir", why.to_owned());
         }
         let mut names: Vec<_> = self.entity_stores.iter().map(|store| &store.name).collect();
         names.sort();
         if let Some(twice) = names.windows(2).find(|two| two[0] == two[1]) {
-            return bad(
-                "entity_store",
-                format!("two stores have the name `{}`: give each store its own name", twice[0]),
-            );
+            bad("entity_store", format!("two stores have the name `{}`: give each store its own name", twice[0]));
         }
         if let Err(error) = self.labels.check() {
-            return bad("role and metadata", error.to_string());
+            bad("role and metadata", error.to_string());
         }
         for (setting, time) in [("election_timeout", self.election_timeout), ("link_timeout", self.link_timeout)] {
             if let Some(time) = time.filter(|time| !TIMEOUTS.contains(time)) {
-                return bad(
-                    setting,
-                    format!("{time:?} is out of range: set {:?} to {:?}", TIMEOUTS.start(), TIMEOUTS.end()),
-                );
+                bad(setting, format!("{time:?} is out of range: set {:?} to {:?}", TIMEOUTS.start(), TIMEOUTS.end()));
             }
         }
         if self.window < WINDOW_MIN {
-            return bad("window", format!("{} is too small: set {WINDOW_MIN} or more", self.window));
+            bad("window", format!("{} is too small: set {WINDOW_MIN} or more", self.window));
         }
         if let Err(error) = check_trust(self.tls.as_ref(), self.secret.as_ref()) {
-            return bad(if self.secret.is_some() { "secret" } else { "tls" }, error.to_string());
+            bad(if self.secret.is_some() { "secret" } else { "tls" }, error.to_string());
         }
         if let Some(secret) = &self.client_secret {
             if let Err(error) = check_trust(None, Some(secret)) {
-                return bad("client_secret", error.to_string());
+                bad("client_secret", error.to_string());
             }
             if self.secret.as_ref().is_none_or(|of_nodes| of_nodes.is_same(secret)) {
                 let why = "clients could join as nodes: give the nodes another `secret`, which clients do not know";
-                return bad("client_secret", why.to_owned());
+                bad("client_secret", why.to_owned());
             }
         }
-        Ok(())
+        errors
     }
 }
 

@@ -38,25 +38,25 @@ pub(super) const DEFAULT_NAME: &str = "casty";
 /// ```
 #[derive(Clone)]
 pub struct NodeConfig {
-    pub(super) bind: String,
-    pub(super) advertise: Option<String>,
+    pub(crate) bind: String,
+    pub(crate) advertise: Option<String>,
     pub(super) name: String,
     pub(super) node_id: Option<NodeId>,
     pub(super) seeds: Vec<String>,
-    pub(super) discovery: Option<Arc<dyn Discovery>>,
+    pub(crate) discovery: Option<Arc<dyn Discovery>>,
     pub(super) expected_size: usize,
     /// Set for a simulated node that is known to have no earlier cluster.
     pub(crate) founds_at_once: bool,
     durability: Option<Durability>,
-    pub(super) observer: bool,
-    pub(super) labels: Labels,
+    pub(crate) observer: bool,
+    pub(crate) labels: Labels,
     remove_after: Option<Duration>,
     pub(super) leave_patience: Duration,
     pub(super) ask_timeout: Duration,
     pub(super) window: usize,
     pub(super) live_entities_max: usize,
-    pub(super) holds_reminders: bool,
-    pub(super) tls: Option<Tls>,
+    pub(crate) holds_reminders: bool,
+    pub(crate) tls: Option<Tls>,
     pub(super) secret: Option<Secret>,
     pub(super) client_secret: Option<Secret>,
     pub(super) compression: Compression,
@@ -66,7 +66,7 @@ pub struct NodeConfig {
     pub(super) clock: Option<(SystemTime, Instant)>,
     pub(super) incarnation: Option<u64>,
     pub(super) net: Arc<dyn Net>,
-    pub(super) data_dir: Option<PathBuf>,
+    pub(crate) data_dir: Option<PathBuf>,
     pub(super) stores: Arc<dyn Stores>,
     pub(super) entity_stores: Vec<ExternalStore>,
     pub(super) provided: Provided,
@@ -408,7 +408,7 @@ impl NodeConfig {
     }
 
     /// Returns the configured durability, or the default.
-    pub(super) fn effective_replication(&self) -> Durability {
+    pub(crate) fn effective_replication(&self) -> Durability {
         self.durability.clone().unwrap_or_else(|| match self.data_dir {
             Some(_) => Durability::high_durability(),
             None => Durability::balanced(),
@@ -436,6 +436,7 @@ impl fmt::Debug for NodeConfig {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("NodeConfig")
             .field("bind", &self.bind)
+            .field("advertise", &self.advertise)
             .field("cluster_name", &self.name)
             .field("node_id", &self.node_id)
             .field("seeds", &self.seeds)
@@ -446,6 +447,17 @@ impl fmt::Debug for NodeConfig {
             .field("data_dir", &self.data_dir)
             .field("tls", &self.tls)
             .field("secret", &self.secret)
+            .field("client_secret", &self.client_secret)
+            .field("labels", &self.labels)
+            .field("remove_after", &self.effective_remove_after())
+            .field("election_timeout", &self.election_timeout)
+            .field("link_timeout", &self.link_timeout)
+            .field("ask_timeout", &self.ask_timeout)
+            .field("window", &self.window)
+            .field("live_entities_max", &self.live_entities_max)
+            .field("compression", &self.compression)
+            .field("hold_reminders", &self.holds_reminders)
+            .field("levels", &self.levels)
             .finish_non_exhaustive()
     }
 }
