@@ -2,7 +2,9 @@
 
 #![cfg(test)]
 
+mod commands;
 mod keys;
+mod mock;
 mod sections;
 mod spellings;
 

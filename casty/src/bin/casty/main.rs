@@ -3,14 +3,20 @@
 #![expect(clippy::print_stdout, reason = "a command line tool prints its results")]
 
 mod certs;
+mod config;
 mod contract;
 mod inspect;
+mod live;
+mod output;
 mod recover;
 mod sim;
 
 use std::process::ExitCode;
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory, Parser, Subcommand};
+use clap_complete::Shell;
+
+use output::{Exit, Failure};
 
 /// Tools for casty clusters
 #[derive(Parser)]
@@ -22,6 +28,10 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
+    #[command(flatten)]
+    Live(live::Command),
+    /// Check the settings in a file and in the environment, and show each value with its source
+    Config(config::Options),
     /// Simulate clusters under faults, with a different seed for each run
     Sim(sim::Options),
     /// Create a development CA and certificates for nodes
@@ -32,14 +42,29 @@ enum Command {
     Inspect(inspect::Options),
     /// Create a new cluster from the remaining data of a lost one, or from backups
     Recover(recover::Options),
+    /// Print completions for a shell, as in `source <(casty completions bash)`
+    Completions {
+        /// The shell
+        shell: Shell,
+    },
 }
 
 fn main() -> ExitCode {
     match Arguments::parse().command {
+        Command::Live(command) => output::finish(live::run(&command)),
+        Command::Config(options) => output::finish(config::run(&options)),
         Command::Sim(options) => sim::run(&options),
         Command::Certs(options) => certs::run(&options),
         Command::Contract(options) => contract::run(&options),
         Command::Inspect(options) => inspect::run(&options),
         Command::Recover(options) => recover::run(&options),
+        Command::Completions { shell } => output::finish(completions(shell)),
     }
+}
+
+fn completions(shell: Shell) -> Result<Exit, Failure> {
+    // The library panics if it cannot write.
+    let mut script = Vec::new();
+    clap_complete::generate(shell, &mut Arguments::command(), "casty", &mut script);
+    output::print(String::from_utf8_lossy(&script)).map(|_| Exit::Ok)
 }

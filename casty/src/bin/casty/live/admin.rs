@@ -1,0 +1,257 @@
+//! The client of the admin service.
+
+use std::fs::File;
+use std::io::Read;
+use std::ops::ControlFlow;
+use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
+use std::{env, thread};
+
+use clap::Args;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use ureq::http::{Response, Uri};
+use ureq::tls::{PemItem, TlsConfig, parse_pem};
+use ureq::{Agent, Body};
+
+use super::progress::Progress;
+use crate::output::{self, Exit, Failure, Text, print};
+
+/// The largest answer of a node that the commands read.
+const ANSWER_BYTES_MAX: u64 = 64 * 1024 * 1024;
+
+/// The largest file with a token or with certificates that the commands read.
+const CREDENTIAL_BYTES_MAX: u64 = 1024 * 1024;
+
+/// The time between two requests of a command that waits.
+const POLL_EVERY: Duration = Duration::from_millis(500);
+
+/// How to reach the cluster, and how to print its answers.
+#[derive(Args, Clone, Debug)]
+#[command(next_help_heading = "Connection and output")]
+pub(super) struct Access {
+    /// The admin address of any node, such as http://127.0.0.1:9001 [env: CASTY_URL]
+    #[arg(long, global = true)]
+    url: Option<String>,
+    /// A file with a token [env: CASTY_TOKEN_FILE, or CASTY_TOKEN for the token itself]
+    #[arg(long, global = true, value_name = "FILE")]
+    token_file: Option<PathBuf>,
+    /// The CA of the node's certificate for HTTPS, instead of the public CAs [env: CASTY_CA_FILE]
+    #[arg(long, global = true, value_name = "FILE")]
+    ca_file: Option<PathBuf>,
+    /// How long one request may take
+    #[arg(long, global = true, value_name = "TIME", default_value = "15s", value_parser = duration)]
+    timeout: Duration,
+    /// Print JSON
+    #[arg(long, global = true)]
+    json: bool,
+}
+
+/// Parses the duration of an option. A number without a unit means seconds.
+pub(super) fn duration(text: &str) -> Result<Duration, humantime::DurationError> {
+    text.parse().map(Duration::from_secs).or_else(|_| humantime::parse_duration(text))
+}
+
+pub(super) struct Admin {
+    agent: Agent,
+    /// The URL without a slash at its end.
+    url: String,
+    token: String,
+    pub(super) prints_json: bool,
+}
+
+/// An answer, and the JSON from which it was read.
+pub(super) struct Answer<T> {
+    pub(super) value: T,
+    pub(super) json: String,
+}
+
+impl Access {
+    pub(super) fn admin(&self) -> Result<Admin, Failure> {
+        let variable = |name| env::var(name).ok().filter(|value| !value.is_empty());
+        let url = self.url.clone().or_else(|| variable("CASTY_URL")).ok_or_else(|| {
+            Exit::Usage.because("cannot find the cluster: set `--url` or `CASTY_URL` to the admin address of a node")
+        })?;
+        let url = base_url(&url)?;
+        let token = match self.token_file.clone().or_else(|| variable("CASTY_TOKEN_FILE").map(PathBuf::from)) {
+            Some(file) => read(&file, "token")?,
+            None => variable("CASTY_TOKEN").map(String::into_bytes).ok_or_else(|| {
+                Exit::Usage.because("cannot call the cluster without a token; set `--token-file` or `CASTY_TOKEN_FILE`")
+            })?,
+        };
+        let mut tls = TlsConfig::builder();
+        if let Some(file) = self.ca_file.clone().or_else(|| variable("CASTY_CA_FILE").map(PathBuf::from)) {
+            if !url.starts_with("https://") {
+                return Err(
+                    Exit::Usage.because(format_args!("cannot use a CA with {url}; start the URL with `https://`"))
+                );
+            }
+            tls = tls.root_certs(certificates(&file)?.into());
+        }
+        // The token goes only to the host of the URL, so neither a proxy nor a redirect is used.
+        let config = Agent::config_builder().proxy(None).max_redirects(0).http_status_as_error(false);
+        let timeout = self.timeout.min(Duration::from_secs(u32::MAX.into()));
+        let agent = config.tls_config(tls.build()).timeout_global(Some(timeout)).build().new_agent();
+        Ok(Admin { agent, url, token: token_in(&token)?, prints_json: self.json })
+    }
+}
+
+/// Returns the URL without its fragment, which has the token in a link to the console.
+fn base_url(text: &str) -> Result<String, Failure> {
+    let text = text.split('#').next().unwrap_or_default().trim().trim_end_matches('/');
+    let url = if text.contains("://") { text.to_owned() } else { format!("http://{text}") };
+    let is_usable = |uri: Uri| {
+        let has_host = uri.authority().is_some_and(|host| !host.as_str().contains('@'));
+        has_host && uri.query().is_none() && matches!(uri.scheme_str(), Some("http" | "https"))
+    };
+    let why = "cannot use the URL: expected `http://HOST:PORT` or `https://HOST:PORT`, without a password or a query";
+    if url.parse().is_ok_and(is_usable) { Ok(url) } else { Err(Exit::Usage.because(why)) }
+}
+
+fn read(file: &Path, what: &str) -> Result<Vec<u8>, Failure> {
+    let mut bytes = Vec::new();
+    // The error does not show the path, which may be the token by mistake.
+    let read = File::open(file).and_then(|file| file.take(CREDENTIAL_BYTES_MAX).read_to_end(&mut bytes));
+    read.map(|_| bytes)
+        .map_err(|error| Exit::Usage.because(format_args!("cannot read the file with the {what}: {error}")))
+}
+
+/// Returns the token of a file, whose only line is the token or `NAME ROLE TOKEN`.
+fn token_in(file: &[u8]) -> Result<String, Failure> {
+    let text = String::from_utf8_lossy(file);
+    let lines = text.trim_start_matches('\u{feff}').lines().filter(|line| !line.trim_start().starts_with('#'));
+    let lines: Vec<Vec<_>> =
+        lines.map(|line| line.split_whitespace().collect()).filter(|words: &Vec<_>| !words.is_empty()).collect();
+    let why = match (lines.len(), lines.first().map(Vec::as_slice)) {
+        (1, Some([token] | [_, _, token])) if token.bytes().all(|byte| byte.is_ascii_graphic()) => {
+            return Ok((*token).to_owned());
+        }
+        _ if text.contains('\0') => "the file has zero bytes, as UTF-16 has; save it as UTF-8",
+        (0, _) => "the file is empty",
+        (1, _) => "expected one word of ASCII characters",
+        _ => "the file has several lines; use a file with only one token",
+    };
+    Err(Exit::Usage.because(format_args!("cannot read the token: {why}")))
+}
+
+fn certificates(file: &Path) -> Result<Vec<ureq::tls::Certificate<'static>>, Failure> {
+    let pem = read(file, "CA")?;
+    let certificate = |item| if let PemItem::Certificate(certificate) = item { Some(certificate) } else { None };
+    let found: Vec<_> = parse_pem(pem.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&pem))
+        .map_while(Result::ok)
+        .filter_map(certificate)
+        .collect();
+    if found.is_empty() {
+        return Err(
+            Exit::Usage.because(format_args!("cannot use `{}`: it has no certificate in PEM form", file.display()))
+        );
+    }
+    Ok(found)
+}
+
+impl Admin {
+    /// Starts the lines that a slow command prints.
+    pub(super) fn progress(&self) -> Progress {
+        Progress::start(format!("waiting for an answer from {}", self.url))
+    }
+
+    /// Makes a request, and prints lines if it is slow.
+    pub(super) fn with_progress<T>(&self, request: impl FnOnce() -> T) -> T {
+        let _progress = self.progress();
+        request()
+    }
+
+    pub(super) fn get<T: DeserializeOwned>(&self, path: &str, query: &[(&str, &str)]) -> Result<Answer<T>, Failure> {
+        let request = self.agent.get(format!("{}/api/v1/{path}", self.url)).query_pairs(query.iter().copied());
+        self.answer(request.header("authorization", format!("Bearer {}", self.token)).call())
+    }
+
+    pub(super) fn post<T: DeserializeOwned>(&self, path: &str, body: &serde_json::Value) -> Result<Answer<T>, Failure> {
+        let request = self.agent.post(format!("{}/api/v1/{path}", self.url)).content_type("application/json");
+        self.answer(request.header("authorization", format!("Bearer {}", self.token)).send(body.to_string()))
+    }
+
+    /// Sends a GET request repeatedly. `judge` ends the wait, or says what the command waits for. Missing answers do not end the wait,
+    /// because a node may restart. Returns the last answer, or the last failure.
+    pub(super) fn watch<T: DeserializeOwned>(
+        &self,
+        progress: &Progress,
+        (path, query): (&str, &[(&str, &str)]),
+        wait: Duration,
+        mut judge: impl FnMut(&T) -> ControlFlow<(), String>,
+    ) -> Result<Answer<T>, Failure> {
+        let started = Instant::now();
+        loop {
+            let last = self.get(path, query);
+            match last.as_ref().map(|answer| judge(&answer.value)) {
+                _ if started.elapsed() >= wait => return last,
+                Ok(ControlFlow::Continue(text)) => progress.set(text),
+                Err(Failure { exit: Exit::Unknown | Exit::Unavailable, text }) => progress.set(text.clone()),
+                Ok(ControlFlow::Break(())) | Err(_) => return last,
+            }
+            thread::sleep(POLL_EVERY.min(wait.saturating_sub(started.elapsed())));
+        }
+    }
+
+    /// Prints `json` if the user asked for JSON, and otherwise `text`.
+    pub(super) fn print(&self, json: &str, text: String) -> Result<(), Failure> {
+        print(if self.prints_json { output::json(json, false) + "\n" } else { text }).map(drop)
+    }
+
+    fn answer<T: DeserializeOwned>(&self, response: Result<Response<Body>, ureq::Error>) -> Result<Answer<T>, Failure> {
+        #[derive(Deserialize)]
+        struct Problem {
+            detail: Text,
+        }
+
+        let mut response = response.map_err(|error| self.no_answer(&error))?;
+        let body = response.body_mut().with_config().limit(ANSWER_BYTES_MAX).lossy_utf8(true).read_to_string();
+        let (status, json, url) = (response.status(), body.map_err(|error| self.no_answer(&error))?, &self.url);
+        let strange = |why: String| Exit::Unknown.because(format_args!("cannot use the answer of {url}: {why}"));
+        if status.is_success() {
+            return match serde_json::from_str(&json) {
+                Ok(value) => Ok(Answer { value, json }),
+                Err(error) => Err(strange(format!("{error}; check that the URL is the admin address of a node"))),
+            };
+        }
+        if status.is_redirection() {
+            let target = response.headers().get("location").and_then(|target| target.to_str().ok()).unwrap_or_default();
+            return Err(strange(format!(
+                "it is a redirect to `{target}`; if you trust that address, use it as the URL"
+            )));
+        }
+        let Ok(Problem { detail }) = serde_json::from_str(&json) else {
+            return Err(strange(format!("its status is {status}; check that the URL is the admin address of a node")));
+        };
+        let exit = match status.as_u16() {
+            403 | 404 | 409 => Exit::Refused,
+            400..500 => Exit::Usage,
+            503 => Exit::Unavailable,
+            _ => Exit::Unknown,
+        };
+        Err(exit.because(detail))
+    }
+
+    fn no_answer(&self, error: &ureq::Error) -> Failure {
+        let tls_error = match error {
+            ureq::Error::Io(error) => error.get_ref().and_then(|inner| inner.downcast_ref()),
+            ureq::Error::Rustls(error) => Some(error),
+            _ => None,
+        };
+        let why = match (error, tls_error) {
+            (_, Some(error @ rustls::Error::InvalidCertificate(_))) => {
+                format!("{error}; check the host in the URL, and name the CA with `--ca-file`")
+            }
+            (_, Some(error)) => format!("{error}; check that the node serves HTTPS"),
+            (ureq::Error::Timeout(_), _) => "it took too long; try another node, or a longer `--timeout`".to_owned(),
+            (ureq::Error::Protocol(_), _) => {
+                "it is not HTTP; check the port, and whether the node needs `https://`".to_owned()
+            }
+            (ureq::Error::Io(error), _) => {
+                format!("{error}; check the URL and that the node runs, or try another node")
+            }
+            (error, _) => error.to_string(),
+        };
+        Exit::Unknown.because(format_args!("cannot get an answer from {}: {why}", self.url))
+    }
+}

@@ -1,0 +1,53 @@
+//! The commands for a running cluster. They call the admin service of one node over HTTP.
+
+mod admin;
+mod entities;
+mod operations;
+mod progress;
+mod report;
+mod status;
+mod stuck;
+
+use clap::Subcommand;
+
+use crate::output::{Exit, Failure};
+
+const EXIT_CODES: &str =
+    "Exit codes: 0 ok, 1 degraded or refused, 2 wrong usage, 3 unavailable, 4 unknown or no answer";
+
+#[derive(Subcommand)]
+pub(crate) enum Command {
+    /// Show the health and the nodes of a running cluster
+    #[command(after_help = EXIT_CODES)]
+    Status(status::Options),
+    /// Check whether a node may stop now without stopping a group
+    #[command(after_help = EXIT_CODES)]
+    CanStop(status::CanStop),
+    /// List the ids of the entities of a type
+    #[command(after_help = EXIT_CODES)]
+    Entities(entities::List),
+    /// Show the committed state of an entity
+    #[command(after_help = EXIT_CODES)]
+    Entity(entities::Show),
+    /// List, retry or discard reminders and posts that keep failing
+    #[command(after_help = EXIT_CODES)]
+    Stuck(stuck::Options),
+    /// Move the replicas of a node to other nodes, and remove it from the cluster
+    #[command(after_help = EXIT_CODES)]
+    Leave(operations::Leave),
+    /// Back up the whole cluster at one moment, into `http.backup_dir` of the node at the URL
+    #[command(after_help = EXIT_CODES)]
+    Backup(operations::Backup),
+}
+
+pub(crate) fn run(command: &Command) -> Result<Exit, Failure> {
+    match command {
+        Command::Status(options) => status::status(options),
+        Command::CanStop(options) => status::can_stop(options),
+        Command::Entities(options) => entities::list(options),
+        Command::Entity(options) => entities::show(options),
+        Command::Stuck(options) => stuck::run(options),
+        Command::Leave(options) => operations::leave(options),
+        Command::Backup(options) => operations::backup(options),
+    }
+}

@@ -1,0 +1,105 @@
+//! `casty leave` and `casty backup` start an operation, and follow it in the cluster report.
+
+use std::ops::ControlFlow::{Break, Continue};
+use std::time::Duration;
+
+use clap::Args;
+use serde::Deserialize;
+use serde::de::IgnoredAny;
+use serde_json::json;
+
+use super::admin::{Access, duration};
+use super::report::{CLUSTER, Cluster};
+use crate::output::{Exit, Failure, Text, count};
+
+#[derive(Args, Clone, Debug)]
+pub(crate) struct Leave {
+    /// The id of the node
+    node: String,
+    /// How long to wait for the end. The node continues to leave after that
+    #[arg(long, value_name = "TIME", default_value = "1h", value_parser = duration)]
+    wait: Duration,
+    #[command(flatten)]
+    access: Access,
+}
+
+#[derive(Args, Clone, Debug)]
+pub(crate) struct Backup {
+    /// How long to wait for the end. The backup continues after that
+    #[arg(long, value_name = "TIME", default_value = "1h", value_parser = duration)]
+    wait: Duration,
+    #[command(flatten)]
+    access: Access,
+}
+
+pub(super) fn leave(options: &Leave) -> Result<Exit, Failure> {
+    let (admin, id) = (options.access.admin()?, options.node.as_str());
+    let (progress, node) = (admin.progress(), Text(id.to_owned()));
+    admin.post::<IgnoredAny>("leave", &json!({ "node": id }))?;
+    // A node that waits for its cluster knows no groups, and only itself. A node that has left does not even list itself.
+    let has_left =
+        |cluster: &Cluster| cluster.node(id).is_none() && (cluster.served_by == node || !cluster.groups.is_empty());
+    let (mut was_leaving, mut gave_up) = (false, false);
+    let last = admin.watch(&progress, CLUSTER, options.wait, |cluster: &Cluster| {
+        let state = cluster.node(id).map_or("unknown", |node| &node.state.0);
+        was_leaving |= state == "leaving";
+        gave_up = was_leaving && state == "up";
+        if has_left(cluster) || gave_up {
+            return Break(());
+        }
+        Continue(format!("{node} is {}, and has {}", Text(state.to_owned()), count(cluster.replicas_on(id), "replica")))
+    });
+    drop(progress);
+    let cluster = last.map_err(lost_sight)?.value;
+    if gave_up {
+        return Err(Exit::Refused
+            .because(format_args!("cannot remove {node}: it has stopped leaving; see its log, and try again")));
+    }
+    if !has_left(&cluster) {
+        let replicas = count(cluster.replicas_on(id), "replica");
+        return Err(lost_sight(
+            Exit::Unknown.because(format_args!("`--wait` has passed, and {node} still has {replicas}")),
+        ));
+    }
+    let text =
+        format!("{node} has left the cluster. Stop its process now. If it starts again, it joins as a new node.\n");
+    admin.print(&json!({ "node": id, "state": "left" }).to_string(), text)?;
+    Ok(Exit::Ok)
+}
+
+pub(super) fn backup(options: &Backup) -> Result<Exit, Failure> {
+    #[derive(Deserialize)]
+    struct Started {
+        name: Text,
+    }
+
+    let admin = options.access.admin()?;
+    let progress = admin.progress();
+    let Started { name } = admin.post("backup", &json!({}))?.value;
+    let last = admin.watch(&progress, CLUSTER, options.wait, |cluster: &Cluster| match cluster.backup() {
+        Some((backup, _)) if backup.name == name && backup.state.0 == "running" => Continue(backup.sentence()),
+        _ => Break(()),
+    });
+    drop(progress);
+    let cluster = last.map_err(lost_sight)?.value;
+    let node = &cluster.served_by;
+    let Some((backup, json)) = cluster.backup().filter(|(backup, _)| backup.name == name) else {
+        return Err(Exit::Unknown.because(format_args!(
+            "cannot follow the backup {name}: {node} does not report it; the node may have restarted, or the URL leads to several nodes"
+        )));
+    };
+    match backup.state.0.as_str() {
+        "done" => admin
+            .print(json, format!("{}\nIt is in `http.backup_dir` of {node}.\n", backup.sentence()))
+            .map(|()| Exit::Ok),
+        "failed" => Err(Exit::Refused.because(backup.sentence())),
+        _ => Err(lost_sight(
+            Exit::Unknown.because(format_args!("`--wait` has passed, and the backup {name} is not complete")),
+        )),
+    }
+}
+
+/// Describes a failure after the cluster has accepted the operation.
+fn lost_sight(failure: Failure) -> Failure {
+    Exit::Unknown.because(format_args!("{}; the operation may continue, see `casty status`", failure.text))
+}

@@ -1,0 +1,148 @@
+//! The parts of the cluster report that the commands use. States are texts, so that those of a later release are shown too.
+
+use serde::Deserialize;
+
+use crate::output::{Exit, Text};
+
+/// The request for the report.
+pub(super) const CLUSTER: (&str, &[(&str, &str)]) = ("cluster", &[]);
+
+#[derive(Deserialize)]
+pub(super) struct Cluster {
+    pub(super) name: Text,
+    pub(super) served_by: Text,
+    pub(super) time_ms: u64,
+    pub(super) health: Health,
+    pub(super) nodes: Vec<Node>,
+    pub(super) groups: Vec<Group>,
+    pub(super) types: Vec<Type>,
+    pub(super) stuck: Option<u64>,
+    pub(super) backup: Option<Box<serde_json::value::RawValue>>,
+}
+
+impl Cluster {
+    pub(super) fn node(&self, id: &str) -> Option<&Node> {
+        self.nodes.iter().find(|node| node.id.0 == id)
+    }
+
+    /// Returns the number of groups with a replica on this node.
+    pub(super) fn replicas_on(&self, id: &str) -> u64 {
+        self.groups.iter().filter(|group| group.replicas.iter().any(|replica| replica.node.0 == id)).count() as u64
+    }
+
+    /// Returns the last backup of the serving node, and its JSON.
+    pub(super) fn backup(&self) -> Option<(Backup, &str)> {
+        let json = self.backup.as_ref()?.get();
+        Some((serde_json::from_str(json).ok()?, json))
+    }
+}
+
+#[derive(Deserialize)]
+pub(super) struct Health {
+    pub(super) status: Text,
+    headline: Text,
+    advice: Option<Text>,
+    pub(super) findings: Vec<Finding>,
+}
+
+impl Health {
+    pub(super) fn sentence(&self) -> String {
+        format!("{} {}", self.headline, self.advice.clone().unwrap_or_default()).trim_end().to_owned()
+    }
+
+    pub(super) fn exit(&self) -> Exit {
+        match self.status.0.as_str() {
+            "ok" => Exit::Ok,
+            "degraded" => Exit::Refused,
+            "unavailable" => Exit::Unavailable,
+            _ => Exit::Unknown,
+        }
+    }
+}
+
+#[derive(Deserialize)]
+pub(super) struct Finding {
+    pub(super) text: Text,
+    pub(super) remedy: Option<Text>,
+}
+
+#[derive(Deserialize)]
+pub(super) struct Node {
+    pub(super) id: Text,
+    pub(super) address: Option<Text>,
+    pub(super) zone: Option<Text>,
+    pub(super) state: Text,
+    pub(super) unreachable_since_ms: Option<u64>,
+    pub(super) removal_ms: Option<u64>,
+    pub(super) stop: Stop,
+    pub(super) details: Option<Details>,
+}
+
+#[derive(Deserialize)]
+pub(super) struct Stop {
+    pub(super) allowed: bool,
+    pub(super) reason: Option<Text>,
+}
+
+#[derive(Deserialize)]
+pub(super) struct Details {
+    pub(super) release: Text,
+    pub(super) started_ms: u64,
+    pub(super) waits_for: Option<Text>,
+    pub(super) entities: u64,
+    pub(super) disk: Option<Disk>,
+}
+
+#[derive(Deserialize)]
+pub(super) struct Disk {
+    pub(super) used_bytes: u64,
+    pub(super) total_bytes: u64,
+}
+
+#[derive(Deserialize)]
+pub(super) struct Group {
+    pub(super) id: u64,
+    pub(super) kind: Text,
+    pub(super) leader: Option<Text>,
+    pub(super) spare: Option<i64>,
+    pub(super) is_moving: bool,
+    pub(super) replicas: Vec<Replica>,
+}
+
+#[derive(Deserialize)]
+pub(super) struct Replica {
+    pub(super) node: Text,
+    pub(super) state: Text,
+}
+
+#[derive(Deserialize)]
+pub(super) struct Type {
+    pub(super) name: Text,
+    pub(super) in_memory: u64,
+}
+
+#[derive(Deserialize)]
+pub(super) struct Backup {
+    pub(super) state: Text,
+    pub(super) name: Text,
+    pub(super) groups_done: u64,
+    pub(super) groups: u64,
+    pub(super) bytes: u64,
+    pub(super) pause_ms: Option<f64>,
+    pub(super) error: Option<Text>,
+}
+
+impl Backup {
+    pub(super) fn sentence(&self) -> String {
+        let Self { name, groups_done, groups, .. } = self;
+        let bytes = indicatif::HumanBytes(self.bytes);
+        match self.state.0.as_str() {
+            "done" => {
+                let pause = self.pause_ms.map(|pause| format!(" Writes waited {pause:.1} ms.")).unwrap_or_default();
+                format!("Backup {name} is complete: {groups} groups, {bytes}.{pause}")
+            }
+            "failed" => format!("Backup {name} failed: {}", self.error.clone().unwrap_or_default()),
+            _ => format!("Backup {name} is {}: {groups_done} of {groups} groups, {bytes}.", self.state),
+        }
+    }
+}

@@ -1,0 +1,189 @@
+//! `casty status` and `casty can-stop`.
+
+use std::ops::ControlFlow::{Break, Continue};
+use std::time::Duration;
+
+use clap::Args;
+use indicatif::HumanCount;
+
+use super::admin::{Access, duration};
+use super::report::{CLUSTER, Cluster, Group, Node, Stop};
+use crate::output::{Exit, Failure, count, or_empty, span, table};
+
+/// The number of nodes, findings and types beyond which `status` shortens their lists.
+const ROWS: usize = 12;
+
+#[derive(Args, Clone, Debug)]
+pub(crate) struct Options {
+    /// Wait this long for the status `ok`, such as 60s
+    #[arg(long, value_name = "TIME", value_parser = duration)]
+    wait: Option<Duration>,
+    /// List all nodes, findings, types and groups
+    #[arg(long)]
+    all: bool,
+    #[command(flatten)]
+    access: Access,
+}
+
+#[derive(Args, Clone, Debug)]
+pub(crate) struct CanStop {
+    /// The id of the node
+    node: String,
+    /// Wait this long until the node may stop, such as 5m
+    #[arg(long, value_name = "TIME", value_parser = duration)]
+    wait: Option<Duration>,
+    #[command(flatten)]
+    access: Access,
+}
+
+pub(super) fn status(options: &Options) -> Result<Exit, Failure> {
+    let admin = options.access.admin()?;
+    let answer = admin.watch(&admin.progress(), CLUSTER, options.wait.unwrap_or_default(), |cluster: &Cluster| {
+        let health = &cluster.health;
+        if health.exit() == Exit::Ok {
+            Break(())
+        } else {
+            Continue(format!("{}: {}", health.status, health.sentence()))
+        }
+    })?;
+    let cluster = &answer.value;
+    let rows = if options.all { usize::MAX } else { ROWS };
+    let mut parts = vec![format!("{}: {}\n{}\n", cluster.name, cluster.health.status, cluster.health.sentence())];
+    parts.extend([findings(cluster, rows), nodes(cluster, rows)]);
+    parts.extend(options.all.then(|| groups(cluster)));
+    parts.push(totals(cluster, rows));
+    parts.retain(|part| !part.is_empty());
+    admin.print(&answer.json, parts.join("\n"))?;
+    Ok(cluster.health.exit())
+}
+
+pub(super) fn can_stop(options: &CanStop) -> Result<Exit, Failure> {
+    let admin = options.access.admin()?;
+    let sentence = |stop: &Stop| match &stop.reason {
+        Some(reason) => format!("{}: {reason}", if stop.allowed { "yes" } else { "no" }),
+        None => if stop.allowed { "yes" } else { "no" }.to_owned(),
+    };
+    let query = [("node", options.node.as_str())];
+    let answer =
+        admin.watch(&admin.progress(), ("can-stop", &query), options.wait.unwrap_or_default(), |stop: &Stop| {
+            if stop.allowed { Break(()) } else { Continue(sentence(stop)) }
+        })?;
+    admin.print(&answer.json, sentence(&answer.value) + "\n")?;
+    Ok(if answer.value.allowed { Exit::Ok } else { Exit::Refused })
+}
+
+fn findings(cluster: &Cluster, rows: usize) -> String {
+    let all = &cluster.health.findings;
+    let mut text = String::new();
+    for finding in all.iter().take(rows) {
+        text += &format!("- {}\n", finding.text);
+        text.extend(finding.remedy.iter().filter(|remedy| !remedy.0.is_empty()).map(|remedy| format!("  {remedy}\n")));
+    }
+    if all.len() > rows {
+        text += &format!("- and {} more; `--all` lists them\n", all.len() - rows);
+    }
+    text
+}
+
+/// Lists the nodes. If there are too many, those that need attention stay in the list.
+fn nodes(cluster: &Cluster, rows: usize) -> String {
+    let mut nodes: Vec<_> = cluster.nodes.iter().map(|node| (remark(node, cluster.time_ms), node)).collect();
+    let is_plain = |(remark, node): &(String, &Node)| remark.is_empty() && node.state.0 == "up";
+    // node-2 comes before node-10.
+    nodes.sort_by_key(|(_, Node { id, .. })| {
+        (id.0.trim_end_matches(|char: char| char.is_ascii_digit()), id.0.len(), &id.0)
+    });
+    if nodes.len() > rows {
+        nodes.sort_by_key(is_plain);
+    }
+    let others = nodes.split_off(rows.min(nodes.len()));
+    let row = |(remark, node): (String, &Node)| {
+        let details = node.details.as_ref();
+        let disk = details.and_then(|details| details.disk.as_ref()).filter(|disk| disk.total_bytes > 0);
+        [
+            node.id.to_string(),
+            node.state.to_string(),
+            or_empty(node.address.as_ref()),
+            or_empty(node.zone.as_ref()),
+            or_empty(details.map(|details| &details.release)),
+            or_empty(details.map(|details| span(cluster.time_ms.saturating_sub(details.started_ms)))),
+            cluster.groups.iter().filter(|group| group.leader.as_ref() == Some(&node.id)).count().to_string(),
+            cluster.replicas_on(&node.id.0).to_string(),
+            or_empty(details.map(|details| HumanCount(details.entities))),
+            or_empty(disk.map(|disk| format!("{:.0}%", disk.used_bytes as f64 * 100.0 / disk.total_bytes as f64))),
+            if node.stop.allowed { "yes" } else { "no" }.to_owned(),
+            remark,
+        ]
+    };
+    let headers = [
+        "NODE",
+        "STATE",
+        "ADDRESS",
+        "ZONE",
+        "RELEASE",
+        ">UPTIME",
+        ">LEADS",
+        ">GROUPS",
+        ">ENTITIES",
+        ">DISK",
+        "MAY STOP",
+        "",
+    ];
+    let mut text = table(headers, nodes.into_iter().map(row));
+    if !others.is_empty() {
+        let up = others.iter().filter(|(_, node)| node.state.0 == "up").count();
+        text += &format!("and {} more, of which {up} are up; `--all` lists them\n", others.len());
+    }
+    text
+}
+
+fn remark(node: &Node, now_ms: u64) -> String {
+    match (&node.details, node.unreachable_since_ms) {
+        (_, Some(since)) => {
+            let removal = node.removal_ms.map(|time| format!(", removal in {}", span(time.saturating_sub(now_ms))));
+            format!("silent for {}{}", span(now_ms.saturating_sub(since)), or_empty(removal))
+        }
+        (Some(details), None) => or_empty(details.waits_for.as_ref().map(|what| format!("waits for {what}"))),
+        (None, None) => "no details".to_owned(),
+    }
+}
+
+fn groups(cluster: &Cluster) -> String {
+    let row = |group: &Group| {
+        let replicas = group.replicas.iter().map(|replica| match replica.state.0.as_str() {
+            "leader" | "current" => replica.node.to_string(),
+            _ => format!("{} ({})", replica.node, replica.state),
+        });
+        [
+            group.id.to_string(),
+            group.kind.to_string(),
+            group.leader.as_ref().map_or("none".to_owned(), ToString::to_string),
+            or_empty(group.spare.map(|spare| if spare < 0 { "no majority".to_owned() } else { spare.to_string() })),
+            replicas.collect::<Vec<_>>().join(", "),
+            or_empty(group.is_moving.then_some("moving")),
+        ]
+    };
+    table([">GROUP", "KIND", "LEADER", ">MAY FAIL", "REPLICAS", ""], cluster.groups.iter().map(row))
+}
+
+fn totals(cluster: &Cluster, rows: usize) -> String {
+    let mut lines = Vec::new();
+    if !cluster.groups.is_empty() {
+        let number = |test: fn(&&Group) -> bool| cluster.groups.iter().filter(test).count();
+        let some =
+            [(number(|group| group.leader.is_none()), "without a leader"), (number(|group| group.is_moving), "moving")];
+        let some = some.iter().filter(|(number, _)| *number > 0).map(|(number, what)| format!(", {number} {what}"));
+        lines.push(format!("Groups: {}{}", cluster.groups.len(), some.collect::<String>()));
+    }
+    if !cluster.types.is_empty() {
+        let types = cluster.types.iter().take(rows).map(|it| format!("{} {}", it.name, HumanCount(it.in_memory)));
+        let more = cluster.types.len().checked_sub(rows).filter(|more| *more > 0);
+        let types: Vec<_> = types.chain(more.map(|more| format!("and {}", count(more as u64, "more type")))).collect();
+        lines.push(format!("Entities in memory: {}", types.join("; ")));
+    }
+    let stuck = cluster.stuck.filter(|stuck| *stuck > 0);
+    lines.extend(stuck.map(|stuck| format!("Stuck: {stuck}; `casty stuck` lists them")));
+    lines.extend(cluster.backup().map(|(backup, _)| backup.sentence()));
+    lines.push(format!("Answered by {}.\n", cluster.served_by));
+    lines.join("\n")
+}

@@ -1,0 +1,139 @@
+//! Exit codes, and output that is safe for a terminal and for a closed pipe.
+
+use std::fmt::{self, Display, Write as _};
+use std::io::{self, ErrorKind, Write as _};
+use std::process::ExitCode;
+use std::time::Duration;
+
+use casty::base::line;
+use serde::Deserialize;
+
+/// The exit codes of the commands for a running cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Exit {
+    Ok = 0,
+    /// The cluster is degraded, or has refused the request.
+    Refused = 1,
+    Usage = 2,
+    Unavailable = 3,
+    /// No answer has arrived, or the node cannot judge the cluster.
+    Unknown = 4,
+}
+
+/// Why a command could not do its work.
+#[derive(Debug)]
+pub(crate) struct Failure {
+    pub(crate) exit: Exit,
+    pub(crate) text: String,
+}
+
+impl Exit {
+    pub(crate) fn because(self, text: impl Display) -> Failure {
+        Failure { exit: self, text: line(&text).to_string() }
+    }
+}
+
+/// Prints a failure, and returns the exit code.
+pub(crate) fn finish(result: Result<Exit, Failure>) -> ExitCode {
+    ExitCode::from(result.inspect_err(|failure| note(&failure.text)).unwrap_or_else(|failure| failure.exit) as u8)
+}
+
+/// Writes to stdout, and returns whether it still has a reader.
+pub(crate) fn print(text: impl Display) -> Result<bool, Failure> {
+    let mut stdout = io::stdout().lock();
+    match stdout.write_all(text.to_string().as_bytes()).and_then(|()| stdout.flush()) {
+        Ok(()) => Ok(true),
+        Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(false),
+        Err(error) => Err(Exit::Usage.because(format_args!("cannot write the output: {error}"))),
+    }
+}
+
+/// Writes a line to stderr, if that is possible.
+pub(crate) fn note(text: impl Display) {
+    let _ = writeln!(io::stderr(), "{text}");
+}
+
+/// A text from the cluster. `Display` escapes its control characters.
+#[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
+pub(crate) struct Text(pub(crate) String);
+
+impl Display for Text {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        line(&self.0).fmt(f)
+    }
+}
+
+/// The width beyond which a cell no longer widens its column.
+const COLUMN_WIDTH: usize = 64;
+
+/// Returns aligned lines. Columns without content are left out. A header that starts with `>` aligns its column to the right.
+pub(crate) fn table<const N: usize>(headers: [&str; N], rows: impl IntoIterator<Item = [String; N]>) -> String {
+    let mut lines = vec![headers.map(|header| header.trim_start_matches('>').to_owned())];
+    lines.extend(rows);
+    let width = |column: usize| {
+        let widths = lines.iter().map(|cells| cells[column].chars().count());
+        widths.clone().skip(1).any(|width| width > 0).then(|| widths.max().unwrap_or(0).min(COLUMN_WIDTH))
+    };
+    let columns: Vec<_> = (0..N).filter_map(|column| Some((column, width(column)?))).collect();
+    let mut text = String::new();
+    for cells in &lines {
+        let cell = |&(column, width): &(usize, usize)| match headers[column].starts_with('>') {
+            true => format!("{:>width$}  ", cells[column]),
+            false => format!("{:width$}  ", cells[column]),
+        };
+        let row: String = columns.iter().map(cell).collect();
+        if !row.trim_end().is_empty() {
+            let _ = writeln!(text, "{}", row.trim_end());
+        }
+    }
+    text
+}
+
+/// Returns the text of a value, or an empty text.
+pub(crate) fn or_empty(value: Option<impl Display>) -> String {
+    value.map(|value| value.to_string()).unwrap_or_default()
+}
+
+/// Returns "1 group" or "1,200 groups".
+pub(crate) fn count(number: u64, noun: &str) -> String {
+    format!("{} {noun}{}", indicatif::HumanCount(number), if number == 1 { "" } else { "s" })
+}
+
+/// Returns a time in its two largest units, such as `3h 5m`.
+pub(crate) fn span(milliseconds: u64) -> String {
+    let rounded = if milliseconds < 1_000 { milliseconds } else { milliseconds - milliseconds % 1_000 };
+    let text = humantime::format_duration(Duration::from_millis(rounded)).to_string();
+    text.split(' ').take(2).collect::<Vec<_>>().join(" ")
+}
+
+/// Returns valid JSON on one line, or else indented. Numbers keep their digits, and strings get no control characters.
+pub(crate) fn json(source: &str, indent: bool) -> String {
+    let (mut text, mut depth, mut in_string, mut is_escaped) = (String::new(), 0_usize, false, false);
+    let new_line = |text: &mut String, depth: usize| {
+        if indent {
+            text.push('\n');
+            text.push_str(&"  ".repeat(depth.min(COLUMN_WIDTH)));
+        }
+    };
+    for char in source.chars() {
+        if in_string {
+            (in_string, is_escaped) = (char != '"' || is_escaped, char == '\\' && !is_escaped);
+            if char.is_control() || matches!(char, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}') {
+                let _ = write!(text, "\\u{:04x}", u32::from(char));
+            } else {
+                text.push(char);
+            }
+        } else if !char.is_whitespace() {
+            let (has_opened, closes) = (text.ends_with(['[', '{']), matches!(char, ']' | '}'));
+            depth = depth.saturating_sub(closes.into());
+            if has_opened != closes || text.ends_with(',') {
+                new_line(&mut text, depth);
+            }
+            text.push(char);
+            text.extend((indent && char == ':').then_some(' '));
+            depth += usize::from(matches!(char, '[' | '{'));
+            in_string = char == '"';
+        }
+    }
+    text
+}

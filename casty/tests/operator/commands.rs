@@ -1,0 +1,337 @@
+//! The commands for a running cluster, and `casty config`.
+
+use std::io::{BufRead, BufReader};
+use std::process::Stdio;
+use std::sync::mpsc;
+
+use serde_json::{Value, json};
+
+use super::Folder;
+use super::mock::{Mock, Ran, TOKEN, ok, problem, report, response, with};
+
+/// A text that would clear the screen, start a false line, and reverse the rest.
+const HOSTILE: &str = "a\u{1b}[2J\u{9b}\r\nb\u{202e}";
+
+fn with_status(status: &str) -> Value {
+    with(report(3), [("/health/status", json!(status))])
+}
+
+fn stuck(text: &str) -> Value {
+    json!({
+        "key": "9f3a", "type": "account", "id": text, "kind": "post", "name": null, "target_type": "payout",
+        "target_id": text, "posts": 3, "message": "bank.Submit", "since_ms": 0, "failures": 14, "reason": text,
+    })
+}
+
+fn entity(text: &str) -> String {
+    let entity = json!({
+        "type": "account", "id": text, "actor": "bank.Account", "group": 14, "node": "node-5", "read_ms": 90_000,
+        "records": 1, "bytes": 6_348, "bytes_max": 3_145_728, "version": 3, "current_version": 3, "error": null,
+        "fields": [
+            { "name": "balance", "is_shown": true, "value": "HUGE" },
+            { "name": "pin", "is_shown": false },
+            { "name": "owner", "is_shown": true, "value": null },
+            { "name": "holds", "is_shown": true, "value": [{ "for": text, "note": "a \"long\" note, {which} needs a line of its own: \\" }, {}, [1]] },
+        ],
+        "live": { "handler": { "message": "bank.Transfer", "running_ms": 6 }, "waiting": 3 },
+        "reminders": [{ "name": text, "due_ms": 150_000, "repeats": true }], "stuck": [stuck(text)],
+    });
+    entity.to_string().replace("\"HUGE\"", &u128::MAX.to_string())
+}
+
+#[test]
+fn status_shows_three_nodes() {
+    let ran = Mock::new([ok(report(3))]).run(&["status"]);
+    let expected = "\
+shop: ok
+All nodes are up. Any 1 node may fail.
+
+NODE    STATE  ADDRESS        RELEASE  UPTIME  LEADS  GROUPS  ENTITIES  DISK  MAY STOP
+node-1  up     10.0.0.1:8001  0.1.1     3h 5m      1       3    38,112   25%  yes
+node-2  up     10.0.0.2:8001  0.1.1     3h 5m      1       3    38,112   25%  yes
+node-3  up     10.0.0.3:8001  0.1.1     3h 5m      1       3    38,112   25%  yes
+
+Groups: 3
+Entities in memory: account 118,204
+Answered by node-1.
+";
+    assert_eq!((ran.code, &*ran.out), (0, expected));
+}
+
+#[test]
+fn status_of_a_hundred_nodes_fits_a_screen_and_starts_with_the_lost_one() {
+    let finding = json!([{ "status": "degraded", "text": "3 groups lack a replica.", "remedy": "Start node-77." }]);
+    let changes = [
+        ("/health/findings", finding),
+        ("/nodes/76/state", json!("unreachable")),
+        ("/nodes/76/details", json!(null)),
+        ("/nodes/76/unreachable_since_ms", json!(11_100_000)),
+    ];
+    let mock = Mock::new([ok(with(report(100), changes))]);
+    let short = mock.run(&["status"]).out;
+    let first = short.lines().find(|line| line.starts_with("node-")).unwrap();
+    assert!(first.starts_with("node-77  unreachable") && first.ends_with("silent for 12s"), "{short}");
+    assert!(short.lines().count() <= 24 && short.contains("Start node-77.") && short.contains("88 more"), "{short}");
+    let all = mock.run(&["status", "--all"]).out;
+    let ids = all.lines().filter_map(|line| line.strip_prefix("node-")?.split(' ').next()?.parse::<u32>().ok());
+    assert!(ids.eq(1..=100), "{all}");
+}
+
+#[test]
+fn the_exit_code_says_what_happened() {
+    for (answer, code) in [
+        (ok(with_status("degraded")), 1),
+        (ok(with_status("unavailable")), 3),
+        (ok(with_status("unknown")), 4),
+        (problem(400, "no"), 2),
+        (problem(403, "no"), 1),
+        (problem(409, "no"), 1),
+        (problem(503, "no"), 3),
+        (response(404, "<html>"), 4),
+        (ok("<html>"), 4),
+        (String::new(), 4),
+    ] {
+        let mock = Mock::new([answer.clone()]);
+        assert_eq!([mock.run(&["status"]).code, mock.run(&["status", "--json"]).code], [code; 2], "{answer}");
+    }
+}
+
+#[test]
+fn status_waits_through_a_restart_until_the_cluster_is_ok() {
+    let mock = Mock::new([String::new(), ok(with_status("degraded")), ok(report(3))]);
+    let ran = mock.run(&["status", "--wait", "60s", "--json"]);
+    assert_eq!((ran.code, serde_json::from_str::<Value>(&ran.out).unwrap()), (0, report(3)));
+    assert_eq!(Mock::new([ok(with_status("degraded"))]).run(&["status", "--wait", "10ms"]).code, 1);
+    let refusing = Mock::new([problem(403, "no"), ok(report(3))]);
+    assert_eq!(refusing.run(&["status", "--wait", "60s"]).code, 1);
+}
+
+#[test]
+fn a_slow_command_reports_progress_without_a_terminal() {
+    let (answer, may_answer) = mpsc::channel();
+    let mock = Mock::start(false, move |_| may_answer.recv().unwrap());
+    let mut program =
+        mock.command(&["stuck", "--timeout", "60s"]).stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
+    let line = BufReader::new(program.stderr.take().unwrap()).lines().next().unwrap().unwrap();
+    assert!(line.ends_with(&format!("s] waiting for an answer from {}", mock.url)), "{line}");
+    answer.send(ok(json!({ "stuck": [], "errors": [] }))).unwrap();
+    assert!(program.wait().unwrap().success());
+}
+
+#[test]
+fn can_stop_answers_with_its_exit_code() {
+    let stop = |allowed: bool| ok(json!({ "allowed": allowed, "groups": [], "reason": "Because." }));
+    let mock = Mock::new([stop(false), stop(false), stop(true)]);
+    let ran = mock.run(&["can-stop", "a b&c+"]);
+    assert_eq!((ran.code, &*ran.out), (1, "no: Because.\n"));
+    assert_eq!(mock.requests(), ["GET /api/v1/can-stop?node=a%20b%26c%2B"]);
+    assert_eq!(mock.run(&["can-stop", "a", "--wait", "1m"]).code, 0);
+}
+
+#[test]
+fn entities_follows_the_pages() {
+    let pages = || [ok(json!({ "ids": ["a", "b"], "next": "b" })), ok(json!({ "ids": ["c"], "next": null }))];
+    let mock = Mock::new(pages());
+    assert_eq!(mock.run(&["entities", "account", "--all", "--prefix", "é"]).out, "a\nb\nc\n");
+    assert_eq!(mock.requests()[1], "GET /api/v1/entities?type=account&limit=1000&prefix=%C3%A9&after=b");
+    assert_eq!(
+        Mock::new(pages()).run(&["entities", "a", "--json"]).out,
+        "{\"ids\":[\"a\",\"b\",\"c\"],\"next\":null}\n"
+    );
+    let ran = Mock::new(pages()).run(&["entities", "a", "--limit", "2"]);
+    assert!(ran.out == "a\nb\n" && ran.err.contains("--after"), "{ran:?}");
+}
+
+#[test]
+fn entity_shows_the_state_with_exact_numbers() {
+    let mock = Mock::new([ok(entity("acme"))]);
+    let expected = r#"account acme (bank.Account)
+In group 14, led by node-5. Version 3, 6.20 KiB of 3.00 MiB at most.
+Handling bank.Transfer for 6ms, with 3 waiting requests.
+
+balance  340282366920938463463374607431768211455
+pin      (hidden)
+owner    null
+holds    [
+           {
+             "for": "acme",
+             "note": "a \"long\" note, {which} needs a line of its own: \\"
+           },
+           {},
+           [
+             1
+           ]
+         ]
+
+REMINDER  DUE
+acme      in 1m  repeats
+
+STUCK
+9f3a  account acme: post bank.Submit to payout acme, and 2 more behind it
+    14 failures in 1m 30s: acme
+"#;
+    assert_eq!(mock.run(&["entity", "account", "acme"]).out, expected);
+    assert_eq!(mock.run(&["entity", "account", "..", "--json"]).out, entity("acme") + "\n");
+    assert_eq!(mock.requests()[1], "GET /api/v1/entity?type=account&id=..");
+}
+
+/// `Ran` checks the characters.
+#[test]
+fn text_of_users_cannot_control_the_terminal() {
+    let pointers = [
+        "/name",
+        "/served_by",
+        "/health/headline",
+        "/nodes/0/id",
+        "/nodes/0/zone",
+        "/types/0/name",
+        "/groups/0/leader",
+    ];
+    let cluster = with(report(3), pointers.map(|pointer| (pointer, json!(HOSTILE))));
+    for (arguments, body) in [
+        (&["status", "--all"][..], cluster.to_string()),
+        (&["entity", "a", "b"], entity(HOSTILE)),
+        (&["entities", "a"], json!({ "ids": [HOSTILE], "next": null }).to_string()),
+        (&["stuck"], json!({ "stuck": [stuck(HOSTILE)], "errors": [HOSTILE] }).to_string()),
+    ] {
+        let mock = Mock::new([ok(&body)]);
+        let ran = mock.run(arguments);
+        assert!(ran.out.contains(r"a\u{1b}[2J\u{9b}\r\nb\u{202e}"), "{ran:?}");
+        let printed = mock.run(&[arguments, &["--json"]].concat()).out;
+        assert_eq!(serde_json::from_str::<Value>(&printed).unwrap(), serde_json::from_str::<Value>(&body).unwrap());
+    }
+    assert_eq!(Mock::new([problem(404, HOSTILE)]).run(&["stuck"]).err.lines().count(), 1);
+}
+
+#[test]
+fn stuck_work_is_retried_and_discarded_by_its_key() {
+    let mock =
+        Mock::new([response(202, "{}"), response(202, "{}"), ok(json!({ "stuck": [], "errors": ["cannot list"] }))]);
+    assert_eq!(
+        [mock.run(&["stuck", "retry", "9f"]).code, mock.run(&["stuck", "discard", "9f", "--json"]).code],
+        [0, 0]
+    );
+    assert_eq!(mock.requests(), [r#"POST /api/v1/retry {"key":"9f"}"#, r#"POST /api/v1/discard {"key":"9f"}"#]);
+    let incomplete = mock.run(&["stuck"]);
+    assert_eq!((incomplete.code, &*incomplete.out), (3, ""));
+}
+
+#[test]
+fn leave_follows_the_report_until_the_node_is_gone() {
+    let accepted = || response(202, "{}");
+    let leaving = || ok(with(report(4), [("/nodes/3/state", json!("leaving"))]));
+    let restarted = ok(with(report(1), [("/groups", json!([]))]));
+    let mock = Mock::new([accepted(), leaving(), restarted, ok(report(3))]);
+    assert_eq!((mock.run(&["leave", "node-4"]).code, mock.requests().len()), (0, 4));
+    assert_eq!(mock.requests()[0], r#"POST /api/v1/leave {"node":"node-4"}"#);
+
+    let itself = ok(with(report(1), [("/nodes", json!([])), ("/groups", json!([]))]));
+    assert_eq!(Mock::new([accepted(), itself]).run(&["leave", "node-1"]).code, 0);
+    assert_eq!(Mock::new([accepted(), leaving(), ok(report(4))]).run(&["leave", "node-4"]).code, 1);
+    assert_eq!(Mock::new([accepted(), leaving()]).run(&["leave", "node-4", "--wait", "0"]).code, 4);
+}
+
+#[test]
+fn backup_succeeds_only_if_its_own_backup_is_complete() {
+    let backup = |name: &str, state: &str| {
+        let backup = json!({
+            "state": state, "name": name, "groups_done": 3, "groups": 3, "bytes": 2_048, "pause_ms": 4.21, "error": "disk full",
+        });
+        ok(with(report(3), [("/backup", backup)]))
+    };
+    let run = |reports: &[String]| Mock::new([&[response(202, r#"{"name":"b2"}"#)], reports].concat()).run(&["backup"]);
+    let done = run(&[backup("b2", "running"), backup("b2", "done")]);
+    assert!(
+        done.code == 0 && done.out.starts_with("Backup b2 is complete: 3 groups, 2.00 KiB. Writes waited 4.2 ms."),
+        "{done:?}"
+    );
+    let failed = run(&[backup("b2", "failed")]);
+    assert!(failed.code == 1 && failed.err.contains("disk full"), "{failed:?}");
+    assert_eq!([run(&[backup("b1", "done")]).code, run(&[ok(report(3))]).code], [4, 4]);
+}
+
+#[test]
+fn the_token_goes_only_to_the_url() {
+    let other = Mock::new([ok(report(3))]);
+    let redirect = format!("HTTP/1.1 307 X\r\nlocation: {}/api/v1/cluster\r\ncontent-length: 0\r\n\r\n", other.url);
+    let ran = Ran::from(Mock::new([redirect]).command(&["status"]).env("HTTP_PROXY", &other.url).output().unwrap());
+    assert!(ran.code == 4 && ran.err.contains("redirect"), "{ran:?}");
+    assert_eq!(other.requests(), [""; 0]);
+}
+
+#[test]
+fn tokens_and_urls_are_accepted_as_people_write_them() {
+    let mock = Mock::new([ok(report(3))]);
+    for (file, code) in [
+        (format!("\u{feff}{TOKEN}\r\n"), 0),
+        (format!("# admin\n\nnightly operate {TOKEN}"), 0),
+        (format!("a view {TOKEN}\nb operate other"), 2),
+        ("wrong".to_owned(), 2),
+        (String::new(), 2),
+    ] {
+        mock.folder.write("other", &file);
+        assert_eq!(mock.run(&["status", "--token-file", "other"]).code, code, "{file}");
+    }
+    assert_eq!(mock.run(&["status", "--token-file", TOKEN]).code, 2);
+    let host = mock.url.trim_start_matches("http://");
+    assert_eq!(mock.run(&["status", "--url", &format!("http://me:{TOKEN}@{host}")]).code, 2);
+    let by_variable = mock.command(&["status"]).env_remove("CASTY_TOKEN_FILE").env("CASTY_TOKEN", TOKEN).output();
+    assert_eq!(Ran::from(by_variable.unwrap()).code, 0);
+    assert_eq!(mock.run(&["status", "--url", &format!("{host}/nested/#token={TOKEN}")]).code, 0);
+    assert_eq!(mock.requests().last().unwrap(), "GET /nested/api/v1/cluster");
+}
+
+#[test]
+fn https_needs_the_ca() {
+    let mock = Mock::start(true, |_| ok(report(3)));
+    let ran = mock.run(&["status"]);
+    assert!(ran.code == 4 && ran.err.contains("--ca-file") && mock.requests().is_empty(), "{ran:?}");
+    assert_eq!(mock.run(&["status", "--ca-file", "ca.pem"]).code, 0);
+    assert_eq!(mock.run(&["status", "--ca-file", "token"]).code, 2);
+}
+
+#[test]
+fn a_closed_pipe_ends_the_output_and_keeps_the_exit_code() {
+    let endless = Mock::start(false, |number| ok(json!({ "ids": ["a"], "next": number.to_string() })));
+    let degraded = Mock::new([ok(with_status("degraded"))]);
+    for (mut program, code) in [
+        (endless.command(&["entities", "a", "--all"]), 0),
+        (degraded.command(&["status"]), 1),
+        (degraded.command(&["completions", "bash"]), 0),
+        (degraded.command(&["status", "--token-file", "none"]), 2),
+    ] {
+        let (_, closed) = std::io::pipe().unwrap();
+        assert_eq!(program.stdout(closed.try_clone().unwrap()).stderr(closed).status().unwrap().code(), Some(code));
+    }
+    assert!(degraded.run(&["completions", "fish"]).out.contains("can-stop"));
+}
+
+#[test]
+fn config_prints_values_with_their_sources_and_no_secret() {
+    let folder = Folder::new();
+    let config = |file: &str| {
+        folder.write("casty.toml", file);
+        let variables =
+            [("CASTY_SECRET", TOKEN), ("CASTY_APP_KEY", TOKEN), ("CASTY_WINDOW", "64"), ("CASTY_SEED", "a:1")];
+        Ran::from(folder.casty().args(["config", "casty.toml"]).envs(variables).output().unwrap())
+    };
+    let file = format!(
+        "window = 8\ndata_dir = 'data'\nremove_after = '90 sec'\n[http]\nadmin = 'a:1'\n[app]\npassword = '{TOKEN}'"
+    );
+    let ran = config(&file);
+    let expected = r#"KEY            VALUE     SOURCE
+CASTY_APP_KEY  (hidden)  CASTY_APP_KEY
+CASTY_SEED     (hidden)  CASTY_SEED
+app.password   (hidden)  casty.toml:7
+data_dir       "data"    casty.toml:2
+http.admin     "a:1"     casty.toml:5
+remove_after   "1m 30s"  casty.toml:3
+secret         (hidden)  CASTY_SECRET
+window         64        CASTY_WINDOW
+"#;
+    assert_eq!((ran.code, &*ran.out), (0, expected));
+    assert!(ran.err.contains("did you mean `CASTY_SEEDS`") && ran.err.contains("set `node_id`"), "{ran:?}");
+
+    let ran = config("replicas = 2\n[http]\nadmn = 'a:1'");
+    assert!(ran.code == 1 && ran.err.contains("casty.toml:1: ") && ran.err.contains("casty.toml:3: "), "{ran:?}");
+}
