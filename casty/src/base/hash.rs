@@ -14,6 +14,7 @@ pub fn stable_hash(bytes: &[u8]) -> u64 {
 
 /// Returns the XXH3 hash of several parts. Each part is preceded by its length, so that `["ab", "c"]` and `["a", "bc"]`
 /// differ.
+#[inline]
 pub fn stable_hash_parts(parts: &[&[u8]]) -> u64 {
     /// Up to this size, it is faster to join the parts than to create a hasher.
     const JOINED_BYTES: usize = 128;
@@ -24,6 +25,10 @@ pub fn stable_hash_parts(parts: &[&[u8]]) -> u64 {
         let length = JOINED_BYTES - rest.len();
         return xxh3_64(&joined[..length]);
     }
+    hash_long_parts(parts)
+}
+
+fn hash_long_parts(parts: &[&[u8]]) -> u64 {
     let mut hash = Xxh3::new();
     for part in parts {
         hash.update(&(part.len() as u64).to_le_bytes());

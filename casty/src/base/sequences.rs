@@ -31,6 +31,7 @@ impl<T> BySequence<T> {
     }
 
     /// Sets a value, and returns the one before.
+    #[inline]
     pub(crate) fn insert(&mut self, sequence: u64, value: T) -> Option<T> {
         match self.position(sequence) {
             Ok(at) => return Some(std::mem::replace(&mut self.0[at].1, value)),

@@ -204,6 +204,10 @@ impl<A: Actor> Ctx<A> {
         }
     }
 
+    pub(super) fn may_have_timers(&self) -> bool {
+        self.extras.is_some()
+    }
+
     fn next_with_timers(&mut self, batch: &mut Vec<A::Msg>) -> Option<A::Msg> {
         let Some(deferred) = self.extras.as_mut().and_then(|extras| extras.deferred_if_any()) else {
             return batch.pop();

@@ -181,7 +181,7 @@ impl CellTask {
 
     /// Returns the limits of a record whose reply and operations take these bytes.
     fn limits(&self, bytes: usize) -> RecordLimits {
-        let (overhead, may_patch) = (self.id.as_str().len() + bytes, self.host.may_patch());
+        let (overhead, may_patch) = (self.scope.id.as_str().len() + bytes, self.host.may_patch());
         RecordLimits { overhead, record: EFFECT_BYTES_MAX, snapshot: SNAPSHOT_BYTES_MAX, may_patch }
     }
 

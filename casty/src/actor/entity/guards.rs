@@ -189,14 +189,14 @@ impl CellTask {
     }
 
     fn runs(&self, message: &StoredMessage, closing: Operation, firing: Option<Number>) -> Result<Verdict, String> {
-        let tag = message.tag_in(self.actor, self.instance.messages())?;
+        let tag = message.tag_in(self.instance.name(), self.instance.messages())?;
         Ok(Verdict::Run { tag, body: message.body.clone(), closing: Some((closing, firing)) })
     }
 
     /// Returns the name of a message, and the format of its reply.
     fn reply_format(&self, tag: u32) -> Result<(&'static str, &'static Format), String> {
         let message = self.instance.messages().iter().find(|message| message.tag == tag);
-        let unknown = || DecodeError::UnknownTag { actor: self.actor, tag }.to_string();
+        let unknown = || DecodeError::UnknownTag { actor: self.instance.name(), tag }.to_string();
         message.map(|message| (message.name, Format::of(message.reply))).ok_or_else(unknown)
     }
 

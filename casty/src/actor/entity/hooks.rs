@@ -64,18 +64,19 @@ impl CellTask {
             Ok(Ok(true)) => caught(|| self.record_hook(Cause::Stop, sends, false).map_err(|why| why.to_string())),
             Ok(Err(panic)) => Err(panic),
             Err(_) => {
-                tracing::warn!(actor = %label(&self.actor), entity = %label(&self.id), after = ?STOP_MAX, "cancelled the on_stop of an entity, because it took too long");
+                tracing::warn!(actor = %label(&self.instance.name()), entity = %label(&self.scope.id), after = ?STOP_MAX, "cancelled the on_stop of an entity, because it took too long");
                 Ok(())
             }
         };
-        let Self { id, actor, instance, core, host, version, .. } = self;
+        let Self { scope, instance, core, host, version, .. } = self;
+        let (actor, id) = (instance.name(), &scope.id);
         // A `Drop` is the user's code, and may panic.
         let _ = std::panic::catch_unwind(AssertUnwindSafe(|| drop(instance)));
         host.report(Report::Gone);
         if let Err(why) = recorded {
-            warn_of_loss(actor, &id, &why);
+            warn_of_loss(actor, id, &why);
         } else if version > before && poll_fn(|cx| core.progress.poll(cx, version, 0)).await.is_err() {
-            warn_of_loss(actor, &id, NOT_LEADING);
+            warn_of_loss(actor, id, NOT_LEADING);
         }
     }
 
@@ -89,11 +90,13 @@ impl CellTask {
         let has_sent = !self.last_sends().is_empty() || self.ledger().has_own();
         let mut has_changed = || caught(|| self.next_change(&[], false).map_err(|why| why.to_string())) != Ok(None);
         match ran {
-            Ok(true) if has_sent || has_changed() => {
-                warn_of_loss(self.actor, &self.id, "the entity has failed, or this node no longer leads its group")
-            }
+            Ok(true) if has_sent || has_changed() => warn_of_loss(
+                self.instance.name(),
+                &self.scope.id,
+                "the entity has failed, or this node no longer leads its group",
+            ),
             Ok(_) => {}
-            Err(panic) => warn_of_loss(self.actor, &self.id, &panic),
+            Err(panic) => warn_of_loss(self.instance.name(), &self.scope.id, &panic),
         }
     }
 
@@ -109,7 +112,7 @@ impl CellTask {
     /// Takes the sends of `on_stop`. Unlike a handler, it does not run again, so a send that is dropped becomes a dead letter.
     fn last_sends(&self) -> Vec<Held> {
         let watched = |send: Held| -> Held {
-            let mut unsent = Unsent(Some((self.core.env.clone(), self.id.clone())));
+            let mut unsent = Unsent(Some((self.core.env.clone(), self.scope.id.clone())));
             Box::new(move || {
                 unsent.leaves();
                 send()

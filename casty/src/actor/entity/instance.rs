@@ -46,6 +46,8 @@ pub(super) struct Next<'a> {
 /// The actor, its context and its messages, as the [`CellTask`](super::life::CellTask) uses them. Because the type is
 /// erased, the loop of an entity is compiled only once, and not for each type of actor.
 pub(super) trait AnyInstance: Send {
+    /// Returns the wire name of the actor.
+    fn name(&self) -> &'static str;
     /// Fetches the waiting messages. [`next`](Self::next) returns them one by one.
     fn poll_recv(&mut self, cx: &mut Context<'_>) -> Poll<Received>;
     /// Clears the signal of the mailbox, before the cell reacts to it.
@@ -54,6 +56,8 @@ pub(super) trait AnyInstance: Send {
     fn poll_timers(&mut self, cx: &mut Context<'_>) -> Poll<()>;
     /// Returns the next message with its handler. Timers that are due and fetched messages take turns. It stops at a guard.
     fn next(&mut self, with_timers: bool) -> Option<Next<'_>>;
+    /// Returns whether a fetched message is left, or the actor may have timers.
+    fn may_have_next(&self) -> bool;
     /// Returns the request at which [`next`](Self::next) has stopped.
     fn next_guarded(&mut self) -> Option<Guarded>;
     /// Decodes a message, and puts it before all fetched ones.
@@ -116,6 +120,10 @@ impl<A: Registered + FromId, K: Keep<A>> Instance<A, K> {
 }
 
 impl<A: Registered + FromId, K: Keep<A>> AnyInstance for Instance<A, K> {
+    fn name(&self) -> &'static str {
+        A::NAME
+    }
+
     fn poll_recv(&mut self, cx: &mut Context<'_>) -> Poll<Received> {
         self.cell.mailbox.poll_recv(cx, &mut self.batch)
     }
@@ -139,6 +147,10 @@ impl<A: Registered + FromId, K: Keep<A>> AnyInstance for Instance<A, K> {
         let (access, message) = (A::access(&msg), A::message_name(&msg));
         // The handler must not run before its first poll, because its sent messages are held back only from then on.
         Some(Next { cause, callers, access, message, handler: handle(&mut self.actor, msg, &mut self.ctx).boxed() })
+    }
+
+    fn may_have_next(&self) -> bool {
+        !self.batch.is_empty() || self.ctx.may_have_timers()
     }
 
     fn next_guarded(&mut self) -> Option<Guarded> {

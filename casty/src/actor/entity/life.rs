@@ -19,7 +19,7 @@ use super::progress::CellScope;
 use super::{Cause, CellCore, CellParts, GIVEN_UP, HandlerOutcome, Host, Ledger, Reply, Report, TOO_MUCH_WORK};
 use crate::actor::mailbox::Received;
 use crate::actor::{Access, ActorSystem, ByteTarget, DeadReason, Failure, scope};
-use crate::base::{BoxError, Callers, EntityId, RequestId, ReusableTimeout, deadline, label, line};
+use crate::base::{BoxError, Callers, RequestId, ReusableTimeout, deadline, label, line};
 use crate::state::{Layout, RecordedState};
 
 /// How long a cell that has to finish continues with its mailbox. The next instance gets the rest, so that `on_stop` has time.
@@ -38,9 +38,6 @@ enum End {
 
 /// A running instance of an entity, and its last recorded state.
 pub(super) struct CellTask {
-    pub(super) id: EntityId,
-    /// The wire name of the actor.
-    pub(super) actor: &'static str,
     pub(super) instance: Box<dyn AnyInstance>,
     pub(super) core: Arc<CellCore>,
     pub(super) scope: Arc<CellScope>,
@@ -89,14 +86,13 @@ impl CellTask {
     pub(super) fn start(
         parts: CellParts,
         core: Arc<CellCore>,
-        actor: &'static str,
         layout: Option<&'static Layout>,
         create: CreateInstance<'_>,
     ) -> Result<(), BoxError> {
         let _inside = core.env.clone().enter();
         // `new` and `Deserialize` are the user's code.
         let begins_later = parts.begins_later && !parts.is_singleton;
-        let task = std::panic::catch_unwind(AssertUnwindSafe(|| Self::new(parts, core, actor, layout, create)));
+        let task = std::panic::catch_unwind(AssertUnwindSafe(|| Self::new(parts, core, layout, create)));
         let task = task.map_err(|panic| format!("the actor panicked: {}", Failure::from_panic(panic).reason))??;
         let (core, host) = (task.core.clone(), task.host.clone());
         let (may_block, threads) = (core.may_block.clone(), core.env.handler_threads());
@@ -109,7 +105,6 @@ impl CellTask {
     fn new(
         parts: CellParts,
         core: Arc<CellCore>,
-        actor: &'static str,
         layout: Option<&'static Layout>,
         create: CreateInstance<'_>,
     ) -> Result<Self, BoxError> {
@@ -122,11 +117,9 @@ impl CellTask {
         };
         let (layout, has_state) = (layout.unwrap_or(&Layout::NONE), state.is_some());
         let recorded = RecordedState::new(layout, (state, events), is_current_version, |saver| instance.save(saver))?;
-        let scope = Arc::new(CellScope::new(id.clone(), first_hook, core.progress.clone()));
+        let scope = Arc::new(CellScope::new(id, first_hook, core.progress.clone()));
         let (has_events, sends, current, has_begun) = (layout.events.is_some(), 0, None, false);
         let mut task = Self {
-            id,
-            actor,
             instance,
             core,
             scope,
@@ -229,6 +222,9 @@ impl CellTask {
             if self.handled == 0 {
                 ReusableTimeout::default().yield_now().boxed().await;
             }
+            if !self.instance.may_have_next() {
+                break;
+            }
         }
         Ok(None)
     }
@@ -281,7 +277,7 @@ impl CellTask {
             let _ = std::panic::catch_unwind(AssertUnwindSafe(|| drop(handler)));
             drop(self.core.take_reply());
             if is_tick {
-                self.core.env.dead_letters().record(DeadReason::NoRoom, message, || self.id.to_string());
+                self.core.env.dead_letters().record(DeadReason::NoRoom, message, || self.scope.id.to_string());
             } else if is_wanted {
                 self.host.report(Report::Postponed(id));
             } else {
@@ -322,7 +318,7 @@ impl CellTask {
 
     /// Handles a failed handler: discards its changes and its messages, and restarts the actor from its last record.
     async fn handle_failure(&mut self, cause: Cause, access: Access, failure: &Failure) -> Result<(), BoxError> {
-        tracing::error!(actor = %label(&self.actor), entity = %label(&self.id), panic = %line(&failure.reason), "a handler failed");
+        tracing::error!(actor = %label(&self.instance.name()), entity = %label(&self.scope.id), panic = %line(&failure.reason), "a handler failed");
         drop(self.scope.take());
         self.ledger().discard();
         if self.is_of_runner() {
@@ -337,7 +333,7 @@ impl CellTask {
 
     /// Handles changes that cannot be stored: discards them, and restarts the actor from its last record.
     async fn handle_refusal(&mut self, cause: Cause, refusal: HandlerError) -> Result<(), BoxError> {
-        tracing::warn!(actor = %label(&self.actor), entity = %label(&self.id), refusal = %line(&refusal), "discarded the changes of a handler");
+        tracing::warn!(actor = %label(&self.instance.name()), entity = %label(&self.scope.id), refusal = %line(&refusal), "discarded the changes of a handler");
         drop(self.scope.take());
         self.ledger().discard();
         let reply =
@@ -349,7 +345,7 @@ impl CellTask {
     /// Restarts the actor from its last record.
     async fn restart(&mut self) -> Result<(), BoxError> {
         let (state, records) = self.recorded.snapshot_and_events()?;
-        self.instance.restart(&self.id, state.as_ref(), records)?;
+        self.instance.restart(&self.scope.id, state.as_ref(), records)?;
         self.watch_state();
         self.run_on_start(false).await
     }
@@ -357,7 +353,7 @@ impl CellTask {
     /// Replaces a deleted actor by a new one. Its `on_start` may store state, so it waits for the next message, except in a singleton.
     pub(super) async fn forget(&mut self) -> Result<(), BoxError> {
         self.has_begun = false;
-        self.instance.restart(&self.id, None, &[])?;
+        self.instance.restart(&self.scope.id, None, &[])?;
         let layout = self.recorded.layout();
         self.recorded = RecordedState::new(layout, (None, Vec::new()), false, |saver| self.instance.save(saver))?;
         self.watch_state();
@@ -366,12 +362,12 @@ impl CellTask {
 
     /// Ends the cell after an error. Refuses all requests that still wait.
     fn end_after(&mut self, error: &BoxError) {
-        tracing::error!(actor = %label(&self.actor), entity = %label(&self.id), error = %line(&error), "stopped an entity, because it failed");
+        tracing::error!(actor = %label(&self.instance.name()), entity = %label(&self.scope.id), error = %line(&error), "stopped an entity, because it failed");
         let queued = self.instance.take_remaining();
         for request in self.current.take().into_iter().chain(queued) {
             self.refuse(
                 Cause::Request(request),
-                format!("cannot run the entity `{}`: {}", label(&self.id), line(error)),
+                format!("cannot run the entity `{}`: {}", label(&self.scope.id), line(error)),
             );
         }
         self.host.report(Report::Gone);

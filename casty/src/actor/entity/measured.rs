@@ -37,8 +37,10 @@ impl<F: Future + Unpin> Future for Measured<F> {
         let polled = Instant::now();
         let begun = *self.begun.get_or_insert(polled);
         let ended = self.handler.poll_unpin(cx);
-        let now = Instant::now();
-        self.blocked = self.blocked.max(now.duration_since(polled));
-        ended.map(|ended| (ended, HandlerTime { total: now.duration_since(begun), blocked: self.blocked }))
+        let blocked = polled.elapsed();
+        self.blocked = self.blocked.max(blocked);
+        // Most handlers end in their first poll.
+        let total = || if begun == polled { blocked } else { polled - begun + blocked };
+        ended.map(|ended| (ended, HandlerTime { total: total(), blocked: self.blocked }))
     }
 }

@@ -166,7 +166,7 @@ impl<A: Registered + FromId, K: Keep<A>> EntityType for Of<A, K> {
         // Most entities never have two messages at once.
         let mailbox = Mailbox::with_buffer(ENTITY_MAILBOX_CAPACITY, Overflow::Fail, Vec::with_capacity(1));
         let cell = Arc::new(Cell { mailbox, core: core.clone() });
-        CellTask::start(parts, core, A::NAME, K::LAYOUT, &mut |ledger, route, system| {
+        CellTask::start(parts, core, K::LAYOUT, &mut |ledger, route, system| {
             Ok(Box::new(Instance::<A, K>::new(ledger, route, system, cell.clone())?))
         })?;
         Ok(cell)

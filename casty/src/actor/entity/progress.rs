@@ -159,7 +159,7 @@ const CALLER_ID_BYTES_MAX: usize = 1 << 10;
 
 /// Holds back the messages of an entity's handlers, and delays their asks until earlier effects are released.
 pub(super) struct CellScope {
-    id: EntityId,
+    pub(super) id: EntityId,
     /// The id of the first hook or timer.
     first_hook: RequestId,
     /// The number of hooks and timers so far.

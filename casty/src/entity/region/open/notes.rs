@@ -56,8 +56,10 @@ impl Notes {
     /// Notifies the feeds of an entity, and removes their notes.
     #[inline]
     pub(super) fn changed(&mut self, entity_type: u32, entity: &EntityId, out: &mut Outbox) {
-        let notes = (self.count > 0).then(|| self.notes.remove(&hash_of(entity_type, entity))).flatten();
-        for ((_, feed), note) in notes.into_iter().flatten() {
+        if self.count == 0 {
+            return;
+        }
+        for ((_, feed), note) in self.notes.remove(&hash_of(entity_type, entity)).into_iter().flatten() {
             self.count -= 1;
             out.entry(note.peer).or_default().push(RouterMessage::Changed { feed });
         }

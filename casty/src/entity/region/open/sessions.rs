@@ -157,6 +157,9 @@ impl Sessions {
     /// Returns the waiting requests for whose replies there is room now.
     pub(super) fn admit(&mut self, types: &EntityTypes, out: &mut Outbox) -> Vec<Accepted> {
         let mut admitted = Vec::new();
+        if self.behind.is_empty() {
+            return admitted;
+        }
         for (origin, queue) in &mut self.behind {
             while let Some(Accepted { session, request }) = queue.front() {
                 match self.intakes.get_mut(session) {
