@@ -22,4 +22,6 @@ pub use crate::codec::described::SelfDescribing;
 pub use crate::codec::{DecodeError, EncodeError, Shape, decode, encode_into, tag_of_version};
 pub use crate::self_describing;
 pub use crate::state::read_event;
-pub use crate::state::{Emits, EventSourced, EventsOf, FieldOf, Layout, OldState, Persistent, Saver, StateError};
+pub use crate::state::{
+    Emits, EventSourced, EventsOf, FieldOf, Layout, OldState, Persistent, Saver, ShowFields, StateError,
+};

@@ -34,6 +34,8 @@ pub mod guide;
 #[cfg(feature = "cluster")]
 pub mod machine;
 #[cfg(feature = "cluster")]
+pub mod monitor;
+#[cfg(feature = "cluster")]
 mod net;
 #[cfg(feature = "cluster")]
 mod node;

@@ -25,6 +25,10 @@ pub(crate) fn persistent(model: &Model, fields: &[Field<'_>]) -> TokenStream {
         let value = as_stored(model, field, quote!(self.#member));
         quote!(saver.field(#name, #value)?;)
     });
+    let shows = fields.iter().map(|field| {
+        let (name, member) = (field.name(), &field.member);
+        quote!(show.field(#name, &self.#member);)
+    });
     let save_default = save_default(model, fields);
     quote! {
         #item
@@ -49,6 +53,11 @@ pub(crate) fn persistent(model: &Model, fields: &[Field<'_>]) -> TokenStream {
             fn load(&mut self, state: &mut #casty::OldState) -> ::core::result::Result<(), #casty::StateError> {
                 #load
                 ::core::result::Result::Ok(())
+            }
+
+            #[allow(unused_variables)]
+            fn __show(&self, show: &mut impl #casty::ShowFields) {
+                #(#shows)*
             }
 
             #save_default

@@ -20,6 +20,8 @@ mod rng;
 mod sequences;
 #[cfg(feature = "cluster")]
 mod small;
+#[cfg(feature = "cluster")]
+mod tally;
 mod task;
 mod text;
 #[cfg(all(test, feature = "cluster"))]
@@ -41,6 +43,8 @@ pub(crate) use rng::ThreadRng;
 pub(crate) use sequences::BySequence;
 #[cfg(feature = "cluster")]
 pub(crate) use small::SmallBytes;
+#[cfg(feature = "cluster")]
+pub(crate) use tally::Tally;
 pub(crate) use task::{spawn_boxed, spawn_boxed_on};
 pub use text::{Plain, label, line};
 #[cfg(all(test, feature = "cluster"))]

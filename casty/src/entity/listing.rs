@@ -175,7 +175,7 @@ impl Scanner {
         let reason = match found {
             Found::InDatabase(store) => return ScanError::InDatabase { entity_type, store },
             Found::Failed(reason) => reason,
-            Found::Exists(_) | Found::Ids(_) | Found::Stuck(_) => "its leader has answered another question".to_owned(),
+            _ => "its leader has answered another question".to_owned(),
         };
         ScanError::Unavailable { entity_type, group, reason }
     }

@@ -2,7 +2,7 @@
 
 use std::borrow::Cow;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
 use parking_lot::RwLock;
@@ -10,7 +10,7 @@ use parking_lot::RwLock;
 use crate::actor::blocking::{LONG_BLOCK, QUICK, QUICK_RUNS};
 use crate::actor::entity::{HandlerOutcome, HandlerTime};
 use crate::base::meters::{Counter, Gauge, Histogram, describe_counter, describe_gauge, describe_seconds};
-use crate::base::{StableMap, label};
+use crate::base::{StableMap, Tally, label};
 use crate::codec::tag;
 
 const LIVE: &str = "casty_entities_live";
@@ -30,6 +30,7 @@ pub(crate) struct EntityMeters {
     entity_type: String,
     /// Entities in memory.
     live: Gauge,
+    in_memory: AtomicU64,
     starts: Counter,
     deletes: Counter,
     idle: Counter,
@@ -43,10 +44,13 @@ pub(crate) struct EntityMeters {
 
 /// The metrics of one type of message. They have the label `message` too.
 struct MessageMeters {
+    name: &'static str,
     answered: Counter,
     failed: Counter,
     refused: Counter,
     seconds: Histogram,
+    times: Tally,
+    panics: AtomicU64,
     /// How many of the last handlers in a row were [quick](QUICK).
     quick: AtomicU32,
     /// Whether the log has named the message, because a handler blocked its thread.
@@ -66,6 +70,7 @@ impl EntityMeters {
             system: system.to_owned(),
             entity_type: entity_type.to_owned(),
             live: Gauge::new(LIVE, &labels),
+            in_memory: AtomicU64::new(0),
             starts: Counter::new(STARTS, &labels),
             deletes: Counter::new(DELETES, &labels),
             idle: passivations("idle"),
@@ -75,10 +80,25 @@ impl EntityMeters {
         }
     }
 
+    /// Returns the name of the type, and the number of its entities in memory.
+    pub(crate) fn in_memory(&self) -> (&str, u64) {
+        (&self.entity_type, self.in_memory.load(Ordering::Relaxed))
+    }
+
+    /// Returns the name of each message, how often its handler has failed, and the counts of its [`Tally`]. A name can occur twice.
+    pub(crate) fn handlers(&self) -> Vec<(&'static str, u64, Vec<u64>)> {
+        self.messages
+            .read()
+            .values()
+            .map(|it| (it.name, it.panics.load(Ordering::Relaxed), it.times.counts()))
+            .collect()
+    }
+
     /// Counts an entity that has started.
     pub(super) fn started(&self) {
         self.starts.increment(1);
         self.live.increment(1.0);
+        self.in_memory.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Counts a handler that has deleted its entity.
@@ -89,6 +109,7 @@ impl EntityMeters {
     /// Counts an entity that has left memory, with the messages that it has not handled.
     pub(super) fn ended(&self, unhandled: usize) {
         self.live.decrement(1.0);
+        self.in_memory.fetch_sub(1, Ordering::Relaxed);
         self.queued.decrement(unhandled as f64);
     }
 
@@ -163,10 +184,13 @@ impl EntityMeters {
             let (answered, failed, refused) = (calls("answered"), calls("failed"), calls("refused"));
             let seconds = Histogram::new(HANDLER, &labels);
             Arc::new(MessageMeters {
+                name: message,
                 answered,
                 failed,
                 refused,
                 seconds,
+                times: Tally::default(),
+                panics: AtomicU64::new(0),
                 quick: AtomicU32::new(0),
                 is_named: AtomicBool::new(false),
             })
@@ -179,11 +203,15 @@ impl MessageMeters {
     fn record(&self, outcome: HandlerOutcome, took: HandlerTime) {
         match outcome {
             HandlerOutcome::Answered => &self.answered,
-            HandlerOutcome::Failed => &self.failed,
+            HandlerOutcome::Failed => {
+                self.panics.fetch_add(1, Ordering::Relaxed);
+                &self.failed
+            }
             HandlerOutcome::Refused => &self.refused,
         }
         .increment(1);
         self.seconds.record(took.total.as_secs_f64());
+        self.times.record(took.total);
         let quick = if took.blocked < QUICK { self.quick.load(Ordering::Relaxed).saturating_add(1) } else { 0 };
         self.quick.store(quick, Ordering::Relaxed);
     }
@@ -194,6 +222,8 @@ pub(super) struct RequestMeters {
     system: String,
     /// The counters of each entity type, by its tag.
     types: RwLock<StableMap<u32, RequestCounters>>,
+    repeated: AtomicU64,
+    unknown: AtomicU64,
 }
 
 struct RequestCounters {
@@ -205,7 +235,13 @@ impl RequestMeters {
     pub(super) fn new(system: &str) -> Self {
         describe_counter(REPEATED, "Requests to entities that were sent once more, because a leader has not answered.");
         describe_counter(UNKNOWN, "Requests to entities that ended without an answer, and may have been applied.");
-        Self { system: system.to_owned(), types: RwLock::default() }
+        let (types, repeated, unknown) = Default::default();
+        Self { system: system.to_owned(), types, repeated, unknown }
+    }
+
+    /// Returns how many requests were [repeated](Self::repeated), and how many have an [unknown](Self::unknown) outcome.
+    pub(super) fn totals(&self) -> (u64, u64) {
+        (self.repeated.load(Ordering::Relaxed), self.unknown.load(Ordering::Relaxed))
     }
 
     /// Creates the counters of an entity type, unless they exist.
@@ -222,6 +258,7 @@ impl RequestMeters {
 
     /// Counts a request that was sent once more, because the first leader has not answered.
     pub(super) fn repeated(&self, entity_type: u32) {
+        self.repeated.fetch_add(1, Ordering::Relaxed);
         if let Some(counters) = self.types.read().get(&entity_type) {
             counters.repeated.increment(1);
         }
@@ -229,6 +266,7 @@ impl RequestMeters {
 
     /// Counts a request that may have been applied, but was not answered.
     pub(super) fn unknown(&self, entity_type: u32) {
+        self.unknown.fetch_add(1, Ordering::Relaxed);
         if let Some(counters) = self.types.read().get(&entity_type) {
             counters.unknown.increment(1);
         }

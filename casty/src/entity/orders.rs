@@ -4,10 +4,12 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::protocol::{Call, RegionMessage};
+use super::scan::{is_scan, reveals_state};
 use crate::actor::stored::{Number, POST, REMINDER, Space};
 use crate::codec::{DecodeError, decode, tag};
 
 pub(super) const WATCH: u32 = tag("casty.watch");
+pub(super) const ACTIVITY: u32 = tag("casty.activity");
 pub(super) const REPAIR: u32 = tag("casty.repair");
 
 /// Replaces the tag of a request that its sender may not make.
@@ -37,7 +39,17 @@ impl Repair {
     }
 }
 
+/// The work of an entity in memory. The reply to [`ACTIVITY`] is an `Option` of it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Activity {
+    /// The tag of the oldest request that the entity has, and for how many milliseconds the entity has not finished one.
+    pub(crate) running: Option<(u32, u64)>,
+    /// The number of its other requests.
+    pub(crate) waiting: u64,
+}
+
 pub(super) enum Order {
+    Activity,
     Watch(Watch),
     Repair(Repair),
 }
@@ -46,6 +58,7 @@ impl Order {
     /// Decodes a request in the session of scans, unless it is a scan.
     pub(super) fn decode(tag: u32, body: &[u8]) -> Option<Result<Self, DecodeError>> {
         match tag {
+            ACTIVITY => Some(Ok(Self::Activity)),
             WATCH => Some(decode(body).map(Self::Watch)),
             REPAIR => Some(decode(body).map(Self::Repair)),
             _ => None,
@@ -58,7 +71,8 @@ impl RegionMessage {
     #[inline]
     pub(crate) fn restrict(&mut self, is_client: impl FnOnce() -> bool) {
         if let Call::Request(request) = &mut self.what
-            && matches!(request.tag, POST | REMINDER | REPAIR)
+            && (matches!(request.tag, POST | REMINDER | REPAIR | ACTIVITY)
+                || is_scan(self.session) && reveals_state(&request.body))
             && is_client()
         {
             request.tag = FORBIDDEN;

@@ -1,4 +1,4 @@
-//! Scans: requests that ask a group which entities exist, or which work is stuck. They travel like reads, so routers and gateways have no case for them.
+//! Scans: requests that ask a group which entities exist, what one has stored, or which work is stuck. They travel like reads, so routers and gateways have no case for them.
 //!
 //! A scan has the session of a shard that no type has. So a node of 0.1.0 refuses it, and it does not wait for calls to entities.
 
@@ -7,7 +7,7 @@ use std::time::SystemTime;
 use serde::{Deserialize, Serialize};
 
 use super::protocol::Outcome;
-use super::table::{IdPage, IdRange, SharedState, StuckRow};
+use super::table::{Committed, IdPage, IdRange, SharedState, StuckRow};
 use super::{EntityTypes, SLOTS};
 use crate::actor::stored::millis;
 use crate::base::{BoxError, GroupId, SessionId, label, line};
@@ -26,6 +26,8 @@ pub(crate) enum Wanted {
     Exists(String),
     Ids(IdRange),
     Stuck,
+    /// Only nodes may ask for this.
+    Entity(String),
 }
 
 /// The reply to a scan.
@@ -38,6 +40,7 @@ pub(crate) enum Found {
     /// The scan has failed for this reason.
     Failed(String),
     Stuck(Vec<StuckRow>),
+    Entity(Option<Committed>),
 }
 
 /// Returns the shard in the session of scans of a group.
@@ -47,6 +50,11 @@ pub(super) fn shard_for(group: GroupId) -> u32 {
 
 pub(super) fn is_scan(session: SessionId) -> bool {
     session.shard >= SLOTS
+}
+
+/// Returns whether an encoded [`Query`] asks for the state of an entity.
+pub(super) fn reveals_state(query: &[u8]) -> bool {
+    matches!(decode(query), Ok(Query { wanted: Wanted::Entity(_), .. }))
 }
 
 /// Answers an encoded [`Query`] from the committed rows. This may take milliseconds.
@@ -80,5 +88,6 @@ fn find(
         (None, Wanted::Exists(id)) => Found::Exists(table.exists(entity_type, &id)?),
         (None, Wanted::Ids(range)) => Found::Ids(table.ids(entity_type, &range)?),
         (None, Wanted::Stuck) => Found::Stuck(table.stuck(entity_type, millis(now))?),
+        (None, Wanted::Entity(id)) => Found::Entity(table.look(entity_type, &id)?),
     })
 }

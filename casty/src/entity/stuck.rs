@@ -13,7 +13,7 @@ use super::scan::{Found, Wanted};
 use super::table::StuckRow;
 use crate::actor::AskError;
 use crate::actor::stored::time_of;
-use crate::base::{EntityId, GroupId, label, line};
+use crate::base::{EntityId, GroupId, label, line, stable_hash_parts};
 
 /// A reminder or a post that has failed or is late, as [`Entities::stuck`](super::Entities::stuck) lists it. `Display` gives one line.
 ///
@@ -66,6 +66,18 @@ impl Stuck {
             None => StuckKind::Reminder { name: String::from_utf8_lossy(&row.row.name).into_owned() },
         };
         Self { of, kind, row }
+    }
+
+    /// Returns the name of the type of its [entity](Self::entity).
+    pub fn entity_type(&self) -> &str {
+        &self.of.name
+    }
+
+    /// Returns a number that is the same in each listing, and on each node.
+    pub(crate) fn key(&self) -> u64 {
+        let StuckRow { row, number, .. } = &self.row;
+        let (term, count) = (number.term.to_le_bytes(), number.count.to_le_bytes());
+        stable_hash_parts(&[self.of.name.as_bytes(), row.entity.as_str().as_bytes(), &row.name, &term, &count])
     }
 
     /// Returns the id of the entity that has set the reminder, or has made the post.

@@ -187,6 +187,11 @@ impl EntityTypes {
         })
     }
 
+    /// Returns the metrics of all types that have run on this node.
+    pub(crate) fn all_meters(&self) -> Vec<Arc<EntityMeters>> {
+        self.meters.read().values().cloned().collect()
+    }
+
     /// Adds declarations. Declarations only grow, so an outdated list changes nothing.
     pub(crate) fn learn(&self, declarations: impl IntoIterator<Item = Declaration>) {
         let mut declared = self.declared.write();
@@ -263,7 +268,6 @@ impl EntityTypes {
     }
 
     /// Returns all declarations.
-    #[cfg(test)]
     pub(crate) fn declared(&self) -> Vec<Declaration> {
         let declared = self.declared.read();
         declared.values().map(|known| known.declaration.clone()).collect()
@@ -343,7 +347,7 @@ impl EntityTypes {
         }
     }
 
-    fn store(&self, name: &str) -> Option<&ExternalStore> {
+    pub(super) fn store(&self, name: &str) -> Option<&ExternalStore> {
         self.stores.iter().find(|store| *store.name == *name)
     }
 

@@ -27,6 +27,7 @@ use super::links::NodeLinks;
 use super::loss::Returned;
 use super::machines::Machines;
 use super::meta::Agreed;
+use super::monitor::Monitoring;
 use super::names::Names;
 use super::placement::Reconciler;
 use super::proposals::Proposals;
@@ -107,6 +108,7 @@ pub(super) struct Inner {
     pub(super) holds_reminders: bool,
     pub(super) purges: Questions<Purged>,
     pub(super) backups: Backups,
+    pub(super) monitoring: Monitoring,
     /// Set when this node knows that the state of the cluster is lost.
     pub(super) state_lost: AtomicBool,
     /// Why the node stopped by itself. `None` while it runs, and after a shutdown.

@@ -72,6 +72,7 @@ impl Inner {
         loop {
             period.tick().await;
             self.measure_once(&meters);
+            self.record_history();
         }
     }
 

@@ -26,6 +26,7 @@ mod loss;
 mod machines;
 mod meta;
 mod meters;
+pub(crate) mod monitor;
 mod names;
 mod placement;
 mod proposals;

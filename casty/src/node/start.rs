@@ -201,6 +201,7 @@ fn assemble(
         holds_reminders: config.holds_reminders,
         purges: Default::default(),
         backups: Default::default(),
+        monitoring: Default::default(),
         state_lost: Default::default(),
         ended: Default::default(),
     })

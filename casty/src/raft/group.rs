@@ -186,6 +186,12 @@ impl Group {
         self.engine.roster()
     }
 
+    /// Returns the members that have answered this leader within two leases, and the leader itself.
+    pub(crate) fn answering(&self) -> BTreeSet<NodeKey> {
+        let now = Instant::now();
+        self.engine.answered_since(now.checked_sub(2 * self.settings.election_max).unwrap_or(now))
+    }
+
     /// Returns whether a majority of `voters` answers messages that this leader sends from now on. Returns `false` if
     /// the answers do not arrive within a few heartbeats.
     ///

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::base::Tally;
 use crate::base::meters::{Counter, Gauge, Histogram, describe_counter, describe_gauge, describe_seconds};
 
 const LEADER_CHANGES: &str = "casty_leader_changes_total";
@@ -14,6 +15,7 @@ pub(super) struct Meters {
     /// New leaders of the groups.
     pub(super) leader_changes: Counter,
     commit: Histogram,
+    pub(super) commit_times: Tally,
     pending: Gauge,
     failed: Counter,
 }
@@ -28,6 +30,7 @@ impl Meters {
         Self {
             leader_changes: Counter::new(LEADER_CHANGES, &labels),
             commit: Histogram::new(COMMIT, &labels),
+            commit_times: Tally::default(),
             pending: Gauge::new(PENDING, &labels),
             failed: Counter::new(FAILED, &labels),
         }
@@ -43,6 +46,7 @@ impl Meters {
         self.pending.decrement(1.0);
         if committed {
             self.commit.record(took.as_secs_f64());
+            self.commit_times.record(took);
         } else {
             self.failed.increment(1);
         }

@@ -18,6 +18,7 @@ mod persistent;
 mod recorded;
 mod saver;
 mod shape;
+mod shown;
 
 use bytes::Bytes;
 
@@ -31,6 +32,8 @@ pub(crate) use recorded::{RecordError, RecordLimits, RecordedState};
 use saver::Captured;
 pub use shape::StateMismatch;
 pub(crate) use shape::{Reader, Schemas, Standing, StateSchema};
+pub(crate) use shown::show;
+pub use shown::{ShowFields, hidden};
 
 // Generated code and the modules above use these.
 #[doc(hidden)]
@@ -59,7 +62,7 @@ pub fn restore<A: Persistent>(actor: &mut A, bytes: impl Into<Bytes>) -> Result<
 
 /// Replaces the persistent fields of `actor` like [`restore`], and then applies the events of `records`, which follow the
 /// state. If an event cannot be applied, the actor has an incomplete state, and the caller must drop it.
-pub(super) fn rebuild<A: Persistent>(actor: &mut A, bytes: &Bytes, records: &[Bytes]) -> Result<bool, StateError> {
+pub(crate) fn rebuild<A: Persistent>(actor: &mut A, bytes: &Bytes, records: &[Bytes]) -> Result<bool, StateError> {
     let (mut state, stored) = open(bytes, std::any::type_name::<A>(), A::LAYOUT, A::save_default)?;
     actor.load(&mut state)?;
     events::replay(actor, stored, records)?;

@@ -1,6 +1,6 @@
 //! The trait that `#[persistent]` implements.
 
-use super::{Layout, OldState, Saver, StateError};
+use super::{Layout, OldState, Saver, ShowFields, StateError};
 use crate::codec::EncodeError;
 
 /// An actor with persistent state. The state is replicated, stored, and restored on another node.
@@ -28,6 +28,10 @@ pub trait Persistent: Sized {
     fn save_default(_field: &str, _saver: &mut Saver<'_>) -> Result<(), EncodeError> {
         Ok(())
     }
+
+    /// Passes each persistent field to `show`. The name avoids those of users' traits.
+    #[doc(hidden)]
+    fn __show(&self, _show: &mut impl ShowFields) {}
 
     /// Applies an encoded event. `stored` is the version of the layout that recorded it.
     fn replay(&mut self, _stored: u32, _event: &[u8]) -> Result<(), StateError> {

@@ -43,5 +43,5 @@ pub use self::{
     scan::KeyScan,
     snapshot::{SnapshotStore, StoredSnapshot},
     state::{Change, FrozenRows, RowReader, StagedRows, StateStore},
-    stores::{MemoryStores, Stores},
+    stores::{DiskVitals, MemoryStores, Stores},
 };

@@ -46,6 +46,11 @@ pub trait Stores: Send + Sync + 'static {
     /// Updates the metrics of the store that change by themselves.
     fn measure(&self) {}
 
+    /// Returns the figures of the store's disk, if it has one.
+    fn vitals(&self) -> Option<DiskVitals> {
+        None
+    }
+
     /// Waits until the store fails for good, and returns the reason. The store must then be opened again. If the store cannot
     /// fail, the future never completes.
     fn failure(&self) -> BoxFuture<'static, io::Error> {
@@ -97,6 +102,15 @@ pub trait Stores: Send + Sync + 'static {
     fn close(&self) -> BoxFuture<'static, ()> {
         ready(()).boxed()
     }
+}
+
+/// The figures of a disk, for the report of its node.
+#[derive(Debug)]
+pub struct DiskVitals {
+    /// The used and the total bytes, if the operating system reports them.
+    pub(crate) space: Option<(u64, u64)>,
+    /// The counts of a [`Tally`](crate::base::Tally).
+    pub(crate) sync_times: Vec<u64>,
 }
 
 /// The error of a backup.

@@ -26,7 +26,8 @@ const RANKS: &[&[&str]] = &[
 ];
 
 /// The crate's front: it re-exports, and nobody inside imports from it.
-const FRONT: &[&str] = &["lib", "prelude", "__private", "admin", "cluster", "compat", "durable", "guide", "machine"];
+const FRONT: &[&str] =
+    &["lib", "prelude", "__private", "admin", "cluster", "compat", "durable", "guide", "machine", "monitor"];
 
 /// The test kit's actors are written as users write theirs.
 const AS_USERS_DO: &[(&str, &str)] = &[("testkit", "prelude")];

@@ -161,6 +161,11 @@ impl Router {
         self.sender.meters.register(name);
     }
 
+    /// Returns how many requests were sent once more, and how many have ended with an unknown outcome.
+    pub(crate) fn troubles(&self) -> (u64, u64) {
+        self.sender.meters.totals()
+    }
+
     /// Sets the number of data groups. Until then, all requests are refused.
     pub(crate) fn set_groups(&self, groups: u16) {
         let queue = |group| Mutex::new(GroupQueue::new(GroupId(group), self.origin(), &self.settings, Instant::now()));

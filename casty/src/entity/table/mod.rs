@@ -8,6 +8,7 @@ mod entity_rows;
 mod external;
 mod handled;
 mod ids;
+mod look;
 mod record;
 mod replay;
 mod row;
@@ -20,6 +21,7 @@ pub(crate) use dedup::{Kept, Recorded, SessionTable};
 pub(crate) use entity_rows::{EntityRow, Move, RowName, Timing, due_of, order_prefix, post_name, rows_prefix};
 pub(crate) use external::ExternalRow;
 pub(crate) use ids::{IdPage, IdRange};
+pub(crate) use look::Committed;
 #[cfg(feature = "sim")]
 pub(crate) use record::is_known;
 pub(crate) use record::{Command, Record, Reply, Step, add_steps, decode_command, encode_batch_header, encode_expire};

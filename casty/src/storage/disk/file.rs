@@ -208,8 +208,8 @@ impl StoreFile {
         std::fs::metadata(&self.path).ok().map(|file| file.len())
     }
 
-    /// Returns the free space on the disk.
-    pub(super) fn free_bytes(&self) -> Option<u64> {
+    /// Returns the used and the free space on the disk.
+    pub(super) fn disk_bytes(&self) -> Option<(u64, u64)> {
         self.free_space.as_ref()?.bytes()
     }
 

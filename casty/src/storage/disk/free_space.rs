@@ -43,9 +43,9 @@ impl FreeSpace {
         Self { folder, measured: Mutex::default(), reported: Mutex::default() }
     }
 
-    /// Returns the free space, if the operating system reports it.
-    pub(super) fn bytes(&self) -> Option<u64> {
-        free_bytes(&self.folder)
+    /// Returns the used and the free space, if the operating system reports them.
+    pub(super) fn bytes(&self) -> Option<(u64, u64)> {
+        used_and_free(&self.folder)
     }
 
     /// Returns how much space is left. If the operating system does not report it, this returns [`Space::Enough`], and a full
@@ -55,7 +55,7 @@ impl FreeSpace {
         match *measured {
             Some((at, left)) if at.elapsed() < PERIOD => left,
             _ => {
-                let left = match free_bytes(&self.folder) {
+                let left = match self.bytes().map(|(_, free)| free) {
                     Some(..FULL) => Space::Full,
                     Some(FULL..RESERVE) => Space::Low,
                     _ => Space::Enough,
@@ -90,12 +90,13 @@ impl FreeSpace {
 }
 
 #[cfg(unix)]
-fn free_bytes(folder: &std::path::Path) -> Option<u64> {
+fn used_and_free(folder: &std::path::Path) -> Option<(u64, u64)> {
     let system = rustix::fs::statvfs(folder).ok()?;
-    Some(system.f_bavail.saturating_mul(system.f_frsize))
+    let bytes = |blocks: u64| blocks.saturating_mul(system.f_frsize);
+    Some((bytes(system.f_blocks.saturating_sub(system.f_bfree)), bytes(system.f_bavail)))
 }
 
 #[cfg(not(unix))]
-fn free_bytes(_folder: &std::path::Path) -> Option<u64> {
+fn used_and_free(_folder: &std::path::Path) -> Option<(u64, u64)> {
     None
 }

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use crate::base::Tally;
 use crate::base::meters::{Gauge, Histogram, describe_gauge, describe_seconds};
 
 const SYNC: &str = "casty_log_sync_seconds";
@@ -11,6 +12,7 @@ const FREE: &str = "casty_disk_free_bytes";
 /// The metrics of one store. They have the label `system`.
 pub(super) struct Meters {
     sync: Histogram,
+    pub(super) sync_times: Tally,
     stored: Gauge,
     free: Gauge,
 }
@@ -23,6 +25,7 @@ impl Meters {
         let labels = [("system", system.to_owned().into())];
         Self {
             sync: Histogram::new(SYNC, &labels),
+            sync_times: Tally::default(),
             stored: Gauge::new(STORED, &labels),
             free: Gauge::new(FREE, &labels),
         }
@@ -31,6 +34,7 @@ impl Meters {
     /// Records a transaction that is on the disk.
     pub(super) fn synced(&self, took: Duration) {
         self.sync.record(took.as_secs_f64());
+        self.sync_times.record(took);
     }
 
     /// Sets the size of the file and the free space, as far as the operating system reports them.

@@ -211,6 +211,10 @@ impl Stores for DiskStores {
         self.writer.measure();
     }
 
+    fn vitals(&self) -> Option<super::DiskVitals> {
+        Some(self.writer.vitals())
+    }
+
     fn failure(&self) -> BoxFuture<'static, io::Error> {
         self.writer.failure().boxed()
     }

@@ -23,6 +23,7 @@ use super::simulated::SimulatedDisk;
 use super::slow_disk::SlowDisk;
 use super::work::{Queued, Work};
 use crate::base::{GroupId, line};
+use crate::storage::DiskVitals;
 use crate::storage::Flushed;
 
 /// Collects the work of all groups and writes it in shared transactions, each with one fsync. A transaction takes only some of
@@ -173,8 +174,14 @@ impl Writer {
     /// Updates the metrics of the space on the disk.
     pub(super) fn measure(&self) {
         if let Some(open) = &*self.open.read() {
-            self.meters.set_space(open.file.bytes(), open.file.free_bytes());
+            self.meters.set_space(open.file.bytes(), open.file.disk_bytes().map(|(_, free)| free));
         }
+    }
+
+    pub(super) fn vitals(&self) -> DiskVitals {
+        let space = self.open.read().as_ref().and_then(|open| open.file.disk_bytes());
+        let space = space.map(|(used, free)| (used, used.saturating_add(free)));
+        DiskVitals { space, sync_times: self.meters.sync_times.counts() }
     }
 
     /// Returns an error if large work that can wait must not be queued, because it would take the space that entries and votes

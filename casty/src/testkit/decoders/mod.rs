@@ -18,7 +18,7 @@ pub use actors::{message, message_sample, state, state_sample};
 pub use clients::{client_word, relayed};
 pub use consensus::{consensus, log_entry, rows, snapshot};
 pub use links::{compressed, frame, gossip, handshake};
-pub use nodes::{announcement, control, guard, machine, scan, scanned, to_region, to_router};
+pub use nodes::{announcement, control, guard, machine, query, scan, scanned, to_region, to_router};
 pub use remote::{actor_word, answer, call, published};
 
 /// A decoder of casty, with its name and valid inputs.
@@ -45,6 +45,7 @@ pub const ALL: &[Decoder] = &[
     Decoder { name: "to_region", run: to_region, samples: nodes::calls },
     Decoder { name: "to_router", run: to_router, samples: nodes::messages },
     Decoder { name: "control", run: control, samples: nodes::controls },
+    Decoder { name: "query", run: query, samples: nodes::operators_queries },
     Decoder { name: "announcement", run: announcement, samples: nodes::announcements },
     Decoder { name: "machine", run: machine, samples: nodes::machine_messages },
     Decoder { name: "client_word", run: client_word, samples: clients::messages },

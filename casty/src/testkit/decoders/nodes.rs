@@ -15,9 +15,9 @@ use crate::actor::stored::{
 };
 use crate::base::{Caller, GroupId, Level, NodeKey, RequestId, SessionId, SmallBytes};
 use crate::codec::decode;
-use crate::entity::orders::{Repair, Watch};
+use crate::entity::orders::{Activity, Repair, Watch};
 use crate::entity::scan::{Found, Query, Wanted};
-use crate::entity::table::{IdPage, IdRange, RowName, StuckRow, Timing};
+use crate::entity::table::{Committed, IdPage, IdRange, RowName, StuckRow, Timing};
 use crate::entity::{
     Announcement, Call, Declaration, Leading, Outcome, RegionMessage, Request, RouterMessage, TypeNeeds,
     decode_to_region, decode_to_router, encode_to_router,
@@ -25,7 +25,7 @@ use crate::entity::{
 use crate::net::{Member, Role};
 use crate::node::{
     Applied, Charter, Command, ControlMessage, Expected, Founder, MachineMessage, RecoveryAnswer, ReplicaReport, Terms,
-    Verdict, decode_control,
+    Verdict, decode_control, monitor,
 };
 use crate::raft::LeaderId;
 use crate::state::{Schemas, StateSchema, StateShape};
@@ -78,6 +78,7 @@ pub fn guard(bytes: &[u8]) -> bool {
             check::<StoredReminder>(body)
         }
         Some((6, body)) => check::<StoredReply>(body),
+        Some((7, body)) => check::<Option<Activity>>(body),
         _ => false,
     }
 }
@@ -90,6 +91,15 @@ pub fn control(bytes: &[u8]) -> bool {
         assert_eq!(charter.has(NodeKey(7)), charter.keys().contains(&NodeKey(7)));
     }
     check_body(bytes, decode, encoded)
+}
+
+/// Decodes the question of an operator to a node, or its answer.
+pub fn query(bytes: &[u8]) -> bool {
+    check_body(bytes, |bytes| decode_control::<monitor::query::Query>(bytes).ok(), encoded)
+}
+
+pub(super) fn operators_queries() -> Vec<Vec<u8>> {
+    monitor::query::samples().iter().map(encoded).collect()
 }
 
 /// Decodes a message between the replicas of a state machine.
@@ -162,7 +172,7 @@ pub(super) fn messages() -> Vec<Vec<u8>> {
 
 pub(super) fn queries() -> Vec<Vec<u8>> {
     let range = IdRange { prefix: "a".to_owned(), from: b"al\0".to_vec(), limit: 300 };
-    [Wanted::Exists("alice".to_owned()), Wanted::Ids(range), Wanted::Stuck]
+    [Wanted::Exists("alice".to_owned()), Wanted::Ids(range), Wanted::Stuck, Wanted::Entity("alice".to_owned())]
         .map(|wanted| encoded(&Query { shards: 7, wanted }))
         .into()
 }
@@ -189,6 +199,7 @@ pub(super) fn guards() -> Vec<Vec<u8>> {
         reminder(When::now(), Action::Delete),
         reminder(When::every(Duration::from_secs(1)), Action::Post(post)),
         encoded(&(6_u8, StoredReply { tag: 6, fingerprint: 9, schema: "u8".to_owned(), reply: body })),
+        encoded(&(7_u8, Some(Activity { running: Some((6, 300)), waiting: 2 }))),
     ]
 }
 
@@ -200,11 +211,13 @@ pub(super) fn findings() -> Vec<Vec<u8>> {
         (Some(("account".to_owned(), "bob".into(), 3)), Some("pay".to_owned()), "why".to_owned());
     let stuck =
         StuckRow { row, number: Number::default(), target, message, since: 1 << 40, timing: Timing::default(), why };
+    let state = Some((Bytes::from_static(b"state"), vec![Bytes::from_static(b"events")]));
+    let committed = Committed { records: 300, bytes: 11, state, reminders: vec![("name".to_owned(), 1 << 40, true)] };
     let failures = [Found::InDatabase("db".to_owned()), Found::Failed("why".to_owned())];
     [Found::Exists(true), Found::Ids(page)]
         .iter()
         .chain(&failures)
-        .chain([&Found::Stuck(vec![stuck])])
+        .chain([&Found::Stuck(vec![stuck]), &Found::Entity(Some(committed))])
         .map(encoded)
         .collect()
 }

@@ -31,7 +31,7 @@ pub(super) struct Cell {
     last_batch: u64,
     /// The cell's version at its last delete. The table counts from there.
     deleted_at: u64,
-    /// When the cell last got or handled a message.
+    /// When the cell last handled a message, or got one while it had none.
     last_used: Instant,
 }
 
@@ -88,7 +88,10 @@ impl Cell {
         let delivery = Delivery { request, tag: accepted.request.tag, body: &accepted.request.body, guard, callers };
         self.handle.deliver(delivery, writable)?;
         self.meters.queued();
-        (self.delivered, self.unhandled, self.last_used) = (self.delivered + 1, self.unhandled + 1, now);
+        if self.unhandled == 0 {
+            self.last_used = now;
+        }
+        (self.delivered, self.unhandled) = (self.delivered + 1, self.unhandled + 1);
         Ok(self.delivered)
     }
 

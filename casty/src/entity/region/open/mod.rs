@@ -3,6 +3,7 @@
 //! A message takes one way: [`sessions`] → [`cells`] → handler → [`log`] or [`external`] → [`reads`], if needed → `complete`. A scan
 //! goes through [`scans`] instead of a cell, and [`starts`] decides whether there is one. The parts return values and never call each other. Only this file moves requests between them.
 
+mod activity;
 mod cell;
 mod cells;
 #[cfg(any(test, feature = "sim-core"))]
@@ -274,6 +275,9 @@ impl OpenRegion {
                 Outcome::Full
             }
             Some(Err(error)) => Outcome::Unavailable(error.to_string()),
+            Some(Ok(Order::Activity)) => {
+                activity::of(now, session.entity_type, &request.entity, &mut self.cells, &self.sessions)
+            }
             Some(Ok(Order::Watch(watch))) => {
                 let (entity, peer) = ((session.entity_type, &request.entity), self.sessions.peer(*session));
                 match self.notes.watch(now, entity, session.origin, peer, watch) {

@@ -357,6 +357,16 @@ impl Sessions {
             .map(|(id, ..)| id)
     }
 
+    /// Returns the tag of the oldest request that a cell has.
+    pub(super) fn first_in_cell(&self, key: CellKey) -> Option<u32> {
+        let entries = self.intakes.values().flat_map(|intake| intake.entries().iter());
+        let delivered = entries.filter_map(|(_, entry)| match entry.place {
+            Place::Cell(of, delivery) if of == key => Some((delivery, entry.tag)),
+            _ => None,
+        });
+        delivered.min().map(|(_, tag)| tag)
+    }
+
     /// Iterates over the open requests with their places, and whether their callers have given them up.
     pub(super) fn requests(&self) -> impl Iterator<Item = (RequestId, Place, bool)> {
         self.intakes.iter().flat_map(|(&session, intake)| {

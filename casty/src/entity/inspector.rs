@@ -1,0 +1,69 @@
+//! Reads the entities of a type by its name, for operators. It starts no entity, and waits in no mailbox.
+
+use std::sync::Arc;
+
+use futures_util::future::BoxFuture;
+
+use super::handle::EntityPath;
+use super::listing::{Ids, ScanError, Scanner};
+use super::orders::{ACTIVITY, Activity};
+use super::scan::{Found, Wanted};
+use super::stuck::{Stuck, stuck};
+use super::table::Committed;
+use super::{Declaration, EntityTypes, ExternalStore, Router};
+use crate::base::{EntityId, GroupId, label};
+use crate::storage::EntityKey;
+
+pub(crate) struct Inspector {
+    pub(crate) declaration: Declaration,
+    scanner: Scanner,
+    store: Option<ExternalStore>,
+}
+
+impl Inspector {
+    pub(crate) fn new(router: Arc<Router>, types: &EntityTypes, declaration: Declaration) -> Self {
+        let scanner = Scanner { router, name: declaration.name.as_str().into(), shards: declaration.shards };
+        let store = declaration.store.as_deref().and_then(|store| types.store(store)).cloned();
+        Self { declaration, scanner, store }
+    }
+
+    pub(crate) fn ids(&self, prefix: String) -> Ids {
+        Ids::new(self.scanner.clone(), prefix)
+    }
+
+    pub(crate) fn stuck(&self) -> BoxFuture<'static, Result<Vec<Stuck>, ScanError>> {
+        stuck(self.scanner.clone())
+    }
+
+    pub(crate) fn group_of(&self, id: &EntityId) -> GroupId {
+        self.path(id).group
+    }
+
+    /// Returns the committed rows of an entity, if it has state.
+    pub(crate) async fn committed(&self, id: &EntityId) -> Result<Option<Committed>, ScanError> {
+        let found = match (&self.declaration.store, &self.store) {
+            (None, _) => self.scanner.ask(self.group_of(id), Wanted::Entity(id.as_str().to_owned())).await,
+            (Some(name), None) => {
+                Found::Failed(format!("this node does not have the store `{}`; ask another node", label(name)))
+            }
+            (_, Some(store)) => {
+                let loaded = store.load(&EntityKey { entity_type: self.scanner.name.clone(), id: id.clone() }).await;
+                loaded.map_or_else(Found::Failed, |(_, stored)| Found::Entity(Committed::of(stored.row().clone())))
+            }
+        };
+        match found {
+            Found::Entity(committed) => Ok(committed),
+            other => Err(self.scanner.error(self.group_of(id), other)),
+        }
+    }
+
+    /// Returns the work of an entity. `None` if it is not in memory, or its leader does not say.
+    pub(crate) async fn activity(&self, id: &EntityId) -> Option<Activity> {
+        self.path(id).of_region().order(ACTIVITY, &()).await.ok().flatten()
+    }
+
+    fn path(&self, id: &EntityId) -> EntityPath {
+        let Scanner { router, name, shards } = &self.scanner;
+        EntityPath::new(router.clone(), name, *shards, id.clone())
+    }
+}

@@ -1,0 +1,13 @@
+//! The health of a cluster, its entities and its stuck work, as an operator sees them.
+//!
+//! [`Node::monitor`](crate::cluster::Node::monitor) returns a [`Monitor`]. The crate `casty-http` serves its reports as JSON and as a web
+//! page. Their fields have the same names there. Fields that end in `_ms` are times in milliseconds since 1970, or durations.
+
+pub use crate::node::monitor::entities::{
+    EntityReport, LiveEntity, ReminderReport, RunningHandler, StoredField, StuckList, StuckReport,
+};
+pub use crate::node::monitor::view::{
+    ClusterReport, Disk, Event, Finding, GroupKind, GroupReport, HandlerReport, Health, Histogram, NodeDetails,
+    NodeReport, NodeState, ReplicaReport, ReplicaState, Status, Stop, TypeReport,
+};
+pub use crate::node::monitor::{Monitor, MonitorError};

@@ -1,0 +1,270 @@
+//! The report of a cluster.
+
+use serde::{Deserialize, Serialize};
+
+use crate::base::{GroupId, NodeId};
+
+/// A cluster, as one of its nodes sees it.
+#[derive(Clone, Debug, Serialize)]
+#[non_exhaustive]
+pub struct ClusterReport {
+    /// The name of the cluster.
+    pub name: String,
+    /// The node that has made the report.
+    pub served_by: NodeId,
+    /// When it was made.
+    pub time_ms: u64,
+    /// The judgement.
+    pub health: Health,
+    /// The nodes, by name.
+    pub nodes: Vec<NodeReport>,
+    /// The consensus groups, by number.
+    pub groups: Vec<GroupReport>,
+    /// The entity types, by name.
+    pub types: Vec<TypeReport>,
+    /// The handlers of entities. The figures are sums over the nodes with [details](NodeReport::details).
+    pub handlers: Vec<HandlerReport>,
+    /// The number of stuck reminders and queues of posts. It is counted in the background, so it is `None` at first.
+    pub stuck: Option<usize>,
+    /// The last events, the newest first.
+    pub events: Vec<Event>,
+    /// The largest duration in each bucket of a [`Histogram`], in microseconds.
+    pub bucket_bounds_us: Vec<u64>,
+}
+
+/// The health of a cluster. `Display` gives the headline and the advice.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct Health {
+    /// The worst status of the findings.
+    pub status: Status,
+    /// The state, such as "node-4 is unreachable. All groups answer."
+    pub headline: String,
+    /// The consequence, such as "No other node may fail."
+    pub advice: String,
+    /// How many more nodes may fail, whichever they are, until a group stops. `None` if one has stopped, or this is unknown.
+    pub may_fail: Option<usize>,
+    /// The problems, the worst first. Those with the status [`Ok`](Status::Ok) are notes.
+    pub findings: Vec<Finding>,
+}
+
+impl std::fmt::Display for Health {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{} {}", self.headline, self.advice)
+    }
+}
+
+/// How well a cluster works, from best to worst.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Status {
+    /// All nodes are up, and all replicas are current.
+    Ok,
+    /// Each group has a majority, but something is missing.
+    Degraded,
+    /// Some groups have no majority, so their entities do not answer.
+    Unavailable,
+    /// The node cannot judge the cluster.
+    Unknown,
+}
+
+/// A problem and its remedy.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct Finding {
+    /// How bad it is.
+    pub status: Status,
+    /// The problem.
+    pub text: String,
+    /// What the operator can do.
+    pub remedy: String,
+}
+
+/// A node of the cluster.
+#[derive(Clone, Debug, Serialize)]
+#[non_exhaustive]
+pub struct NodeReport {
+    /// Its name.
+    pub id: NodeId,
+    /// Its last known address.
+    pub address: Option<String>,
+    /// Its last known zone.
+    pub zone: Option<String>,
+    /// Whether it is up.
+    pub state: NodeState,
+    /// When the reporting node has lost it.
+    pub unreachable_since_ms: Option<u64>,
+    /// About when the cluster will replace it, unless it returns.
+    pub removal_ms: Option<u64>,
+    /// Whether it can be stopped.
+    pub stop: Stop,
+    /// Its own figures. `None` if it is unreachable, runs casty 0.1.0, or has not answered in time.
+    pub details: Option<NodeDetails>,
+}
+
+/// Whether a node is up.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum NodeState {
+    /// The reporting node has a link to it.
+    Up,
+    /// The reporting node has no link to it.
+    Unreachable,
+    /// Other nodes take over its replicas.
+    Leaving,
+}
+
+/// Whether all groups continue if a node is stopped now.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct Stop {
+    /// The answer.
+    pub allowed: bool,
+    /// The groups that would stop.
+    pub groups: Vec<GroupId>,
+    /// The answer and its cause, as sentences.
+    pub reason: String,
+}
+
+/// The figures of one node. The counts begin at its start.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct NodeDetails {
+    /// Its version of casty.
+    pub release: String,
+    /// When it has started.
+    pub started_ms: u64,
+    /// What it waits for, until it is ready for the first time.
+    pub waits_for: Option<String>,
+    /// The entities in its memory.
+    pub entities: u64,
+    /// The disk of its `data_dir`.
+    pub disk: Option<Disk>,
+    /// The handlers of entities that it has run.
+    pub calls: u64,
+    /// Its requests that have ended without an answer, and may have been applied.
+    pub unknown_outcomes: u64,
+    /// Its requests that were sent once more, because a leader has not answered.
+    pub repeated: u64,
+    /// Its messages that were not handled.
+    pub dead_letters: u64,
+    /// How long its proposals took to commit.
+    pub commit_time: Histogram,
+    /// How long its disk took to sync.
+    pub sync_time: Histogram,
+}
+
+/// The space on a disk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Disk {
+    /// The bytes of all files on it.
+    pub used_bytes: u64,
+    /// The used and the free bytes.
+    pub total_bytes: u64,
+}
+
+/// A distribution of durations.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Histogram {
+    /// The number of durations in each [bucket](ClusterReport::bucket_bounds_us), and then the number of longer ones.
+    pub counts: Vec<u64>,
+}
+
+/// A consensus group.
+#[derive(Clone, Debug, Serialize)]
+#[non_exhaustive]
+pub struct GroupReport {
+    /// Its number.
+    pub id: GroupId,
+    /// What it stores.
+    pub kind: GroupKind,
+    /// Its leader.
+    pub leader: Option<NodeId>,
+    /// How many more of its replicas may fail. It is negative if the group has no majority.
+    pub spare: isize,
+    /// Whether replicas move to other nodes.
+    pub is_moving: bool,
+    /// Its replicas, by the name of their node.
+    pub replicas: Vec<ReplicaReport>,
+}
+
+/// What a group stores.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum GroupKind {
+    /// The nodes, the placements and the entity types of the cluster.
+    Meta,
+    /// Entities.
+    Entities,
+    /// A state machine of the program.
+    Machine,
+}
+
+/// A replica of a group.
+#[derive(Clone, Debug, Serialize)]
+#[non_exhaustive]
+pub struct ReplicaReport {
+    /// Its node.
+    pub node: NodeId,
+    /// Its state.
+    pub state: ReplicaState,
+}
+
+/// The state of a replica.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum ReplicaState {
+    /// It leads the group.
+    Leader,
+    /// It votes, and has the newest entries.
+    Current,
+    /// It votes, but lacks entries, or does not answer its leader.
+    Behind,
+    /// Its node is unreachable.
+    Unreachable,
+    /// It is being filled, and does not vote yet.
+    Learner,
+}
+
+/// An entity type.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct TypeReport {
+    /// Its name.
+    pub name: String,
+    /// Its entities in memory.
+    pub in_memory: u64,
+}
+
+/// The handler of one message in one entity type.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct HandlerReport {
+    /// The name of the entity type.
+    #[serde(rename = "type")]
+    pub entity_type: String,
+    /// The name of the message.
+    pub message: String,
+    /// How often it has panicked.
+    pub panics: u64,
+    /// How long it ran, without the commit.
+    pub time: Histogram,
+}
+
+/// A change that a node has seen.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Event {
+    /// When the node has seen it, within a second.
+    pub time_ms: u64,
+    /// How bad it is.
+    pub status: Status,
+    /// The change.
+    pub text: String,
+}
