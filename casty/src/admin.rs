@@ -1,9 +1,11 @@
 //! Tools for backups, for the data folders of stopped nodes, and for groups that have lost most of their nodes.
 //!
+//! [`Node::backup_cluster`](crate::cluster::Node::backup_cluster) writes a [`ClusterBackup`].
 //! [`inspect`] lists the contents of a data folder. [`recover`] builds a new cluster from backups or from the data folders that
 //! are left. [`recover_group`] continues a group of a running cluster after the majority of its replicas was lost.
 
 pub use crate::client::recover_group;
+pub use crate::node::cluster_backup::{BackupCluster, BackupProgress, ClusterBackup, ClusterBackupError, recover_as};
 pub use crate::node::{
     CompactError, GroupRecovery, InspectedEntity, InspectedGroup, Inspection, RecoverError, RecoverGroupError,
     RecoveredGroup, Recovery, inspect, recover,

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::cluster_backup::ClusterBackup;
 use super::life::NodeRecord;
 use super::meta::{Meta, Topology};
 use super::recovery::RecoverError;
@@ -32,6 +33,8 @@ pub struct Inspection {
     pub entity_types: BTreeMap<String, String>,
     /// The groups of which the node has a replica.
     pub groups: Vec<InspectedGroup>,
+    /// The manifest, if the file is that of a backup of the cluster. `node` is then the node that has written it.
+    pub backup: Option<ClusterBackup>,
 }
 
 /// The stored data of a group on one node.
@@ -64,10 +67,11 @@ pub struct InspectedEntity {
     pub bytes: usize,
 }
 
-/// Reads the data folder of a stopped node, or a [backup](super::Node::backup). It reads the whole file, and so finds any
-/// damage. It changes nothing. The command `casty inspect` calls this function.
+/// Reads the data folder of a stopped node, a [copy](super::Node::backup) of it, or a [backup of the cluster](super::Node::backup_cluster).
+/// It reads the whole file, and so finds any damage. It changes nothing. The command `casty inspect` calls this function.
 pub fn inspect(path: impl AsRef<Path>) -> Result<Inspection, RecoverError> {
-    let salvage = OfflineFile::open(path.as_ref())?;
+    let file = OfflineFile::find(path.as_ref())?;
+    let (backup, salvage) = (ClusterBackup::of_file(&file)?, OfflineFile::open(&file)?);
     let meta = salvage.group(GroupId::META)?;
     let known = known(&salvage, &meta).map_err(std::io::Error::other)?;
     let name = |tag: u32| known.types.get(&tag).map_or_else(|| format!("{tag:08x}"), |(name, _)| name.clone());
@@ -112,6 +116,7 @@ pub fn inspect(path: impl AsRef<Path>) -> Result<Inspection, RecoverError> {
         nodes: known.nodes,
         entity_types: known.types.into_values().collect(),
         groups,
+        backup,
     })
 }
 
@@ -158,8 +163,9 @@ fn known(salvage: &OfflineFile, stored: &StoredGroup) -> Result<Known, BoxError>
 
 impl fmt::Display for Inspection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { file, node, cluster, nodes, entity_types, groups } = self;
+        let Self { file, node, cluster, nodes, entity_types, groups, backup } = self;
         writeln!(f, "{}: {} of the cluster {cluster:?}", file.display(), label(node))?;
+        backup.iter().try_for_each(|backup| writeln!(f, "  {backup}"))?;
         let nodes: Vec<_> = nodes.iter().map(|node| label(node).to_string()).collect();
         writeln!(f, "  nodes: {}", nodes.join(", "))?;
         for (name, actor) in entity_types {

@@ -3,6 +3,7 @@
 use std::io;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
@@ -99,12 +100,11 @@ impl NodeRecord {
         })
     }
 
-    /// Stores the record of a new incarnation in an empty store, as a member of a cluster that exists.
-    pub(super) async fn write_recovered(stores: &dyn Stores, incarnation: u64, charter: Charter) -> io::Result<()> {
+    /// Encodes the record of an incarnation that is a member of a cluster that exists.
+    pub(super) fn of_member(incarnation: u64, charter: Charter) -> io::Result<Bytes> {
         let part = Part::Member(Membership { charter, founding: false });
         let record = Record { incarnation, restarts: 0, part, lost_storage: false };
-        let bytes = encode(&record).map_err(io::Error::other)?;
-        durably(|done| stores.save_record(bytes.into(), done)).await
+        Ok(encode(&record).map_err(io::Error::other)?.into())
     }
 
     /// Returns whether the store keeps the record, and with it the node's state, when the process ends.

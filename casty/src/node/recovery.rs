@@ -12,13 +12,17 @@ use rand::RngExt;
 use tokio::task::spawn_blocking;
 
 use super::bootstrap::Charter;
+use super::cluster_backup::ClusterBackup;
 use super::life::NodeRecord;
 use super::meta::Command;
 use super::start::incarnation;
-use crate::base::{CollectTree, GroupId, NodeId, NodeKey, ThreadRng};
+use crate::base::{CollectTree, GroupId, NodeId, NodeKey, ThreadRng, line};
 use crate::codec::encode;
+use crate::net::NAME_BYTES_MAX;
 use crate::raft::{stored_voters, take_over};
-use crate::storage::{DiskStores, Identity, LogPosition, OfflineFile, StoreError, StoredGroup, Stores, durably};
+use crate::storage::{
+    ClusterFile, DiskStores, Identity, LogPosition, OfflineFile, StoreError, StoredGroup, Stores, durably,
+};
 
 /// The result of [`recover`]: the data that it found and copied into the new cluster. Its `Display` is a report for people.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -39,12 +43,13 @@ pub struct RecoveredGroup {
     /// The file with the longest log, and the term and index of its last entry. `None` if no file contains the group, which
     /// then starts empty.
     pub from: Option<(PathBuf, u64, u64)>,
-    /// The number of replicas that were found.
+    /// The number of replicas that were found. A backup of the cluster counts as all of them.
     pub found: usize,
     /// The number of replicas that the group had, according to the longest log.
     pub replicas: usize,
     /// Whether nothing is missing: a majority of the replicas was found, and each of them was synced. The group then has every
-    /// change that was acknowledged before the nodes stopped, or before the first backup started.
+    /// change that was acknowledged before the nodes stopped, or before the first backup started. The groups of a backup of the
+    /// cluster are always complete.
     pub complete: bool,
 }
 
@@ -77,30 +82,77 @@ pub enum RecoverError {
     /// A file cannot be decoded, or the new folder cannot be written.
     #[error("cannot recover the cluster: {0}")]
     Io(#[from] io::Error),
+    /// A folder has no complete backup of the cluster. The backup was cut off or still runs, or a copy of it lacks a part.
+    #[error("cannot use {}: it is not a complete backup: {why}; use another backup", line(&.folder.display()))]
+    Incomplete {
+        /// The folder.
+        folder: PathBuf,
+        /// What is missing.
+        why: String,
+    },
+    /// A later release of casty wrote a backup of the cluster in a format that this release cannot read.
+    #[error("cannot use {}: a later release of casty wrote this backup; use that release", line(&.folder.display()))]
+    LaterBackup {
+        /// The folder.
+        folder: PathBuf,
+    },
+    /// A backup of the cluster was passed together with other files, whose groups would be of another moment.
+    #[error("cannot use {} with other files: it has the whole cluster at one moment; pass it alone", line(&.file.display()))]
+    NotAlone {
+        /// The data file of the backup.
+        file: PathBuf,
+    },
+    /// No node would accept the new name of the cluster.
+    #[error("cannot rename the cluster: the name has {bytes} bytes; use 1 to {NAME_BYTES_MAX}")]
+    Name {
+        /// The length of the name.
+        bytes: usize,
+    },
 }
 
-/// Builds a cluster of one node in the folder `into`. Its state comes from the data folders of another cluster's nodes, or from
-/// [backups](super::Node::backup) of them. Then start more nodes with empty folders, and they join the new cluster.
+/// Builds a cluster of one node in the folder `into`. Its state comes from one [backup of a cluster](super::Node::backup_cluster),
+/// or from the data folders of its nodes and [copies](super::Node::backup) of them. Then start more nodes with empty folders, and they
+/// join the new cluster. It has another id, so the nodes of the two clusters refuse each other.
 ///
-/// For each group, `recover` uses the longest log that it finds. If a majority of the group's replicas is there, this log has
+/// With folders of nodes, `recover` uses for each group the longest log that it finds. If a majority of the group's replicas is there, this log has
 /// every acknowledged change. Otherwise the last changes may be missing. Copies of different nodes are of different moments, so an
 /// effect in one group can be restored without its cause in another. The files in `from` are not changed.
 ///
-/// **The nodes of the other cluster must not run again.** Otherwise there are two clusters with different states.
+/// **The nodes of the other cluster must not run again.** Otherwise there are two clusters with different states. For a copy
+/// that runs beside the original, use [`recover_as`].
 ///
 /// The command `casty recover` calls this function.
 pub async fn recover(
     from: impl IntoIterator<Item = PathBuf>,
     into: impl AsRef<Path>,
 ) -> Result<Recovery, RecoverError> {
-    recover_into(from.into_iter().collect(), into.as_ref().to_owned()).await
+    recover_into(from.into_iter().collect(), into.as_ref().to_owned(), None).await
+}
+
+/// Builds a cluster like [`recover`], with another [name](super::NodeConfig::cluster_name), for a copy that runs beside the original.
+/// Start its nodes with [`hold_reminders`](super::NodeConfig::hold_reminders), so that they do not repeat the work of the original.
+///
+/// The command `casty recover --as NAME` calls this function.
+pub async fn recover_as(
+    from: impl IntoIterator<Item = PathBuf>,
+    into: impl AsRef<Path>,
+    cluster_name: impl Into<String>,
+) -> Result<Recovery, RecoverError> {
+    recover_into(from.into_iter().collect(), into.as_ref().to_owned(), Some(cluster_name.into())).await
 }
 
 /// Does the work of [`recover`]. This is not generic, so that it is compiled with casty.
-fn recover_into(from: Vec<PathBuf>, into: PathBuf) -> BoxFuture<'static, Result<Recovery, RecoverError>> {
+fn recover_into(
+    from: Vec<PathBuf>,
+    into: PathBuf,
+    name: Option<String>,
+) -> BoxFuture<'static, Result<Recovery, RecoverError>> {
     async move {
+        if let Some(bytes) = name.as_ref().map(String::len).filter(|bytes| !(1..=NAME_BYTES_MAX).contains(bytes)) {
+            return Err(RecoverError::Name { bytes });
+        }
         let to = into.clone();
-        let gathered = spawn_blocking(move || gather(&from, &to)).await.map_err(io::Error::other)??;
+        let gathered = spawn_blocking(move || gather(&from, &to, name)).await.map_err(io::Error::other)??;
         let Gathered { identity, last_incarnation, charter, level, recovery } = gathered;
         let opened = {
             let identity = identity.clone();
@@ -114,7 +166,8 @@ fn recover_into(from: Vec<PathBuf>, into: PathBuf) -> BoxFuture<'static, Result<
             let commands = if *group == GroupId::META { vec![recovered.clone().into()] } else { Vec::new() };
             take_over(&*stores.log(*group)?, NodeKey::new(&identity.node, incarnation), commands).await?;
         }
-        NodeRecord::write_recovered(&stores, incarnation, charter).await?;
+        let record = NodeRecord::of_member(incarnation, charter)?;
+        durably(|done| stores.save_record(record, done)).await?;
         if let Some((level, release)) = level {
             durably(|done| stores.rise(level, &release, done)).await?;
         }
@@ -160,12 +213,17 @@ struct Source {
     node: NodeIncarnation,
     charter: Charter,
     level: Option<(u16, String)>,
+    /// The manifest, if this is a backup of the cluster.
+    backup: Option<ClusterBackup>,
 }
 
 /// Reads all files, and copies the longest log of each group to the new folder.
-fn gather(from: &[PathBuf], into: &Path) -> Result<Gathered, RecoverError> {
+fn gather(from: &[PathBuf], into: &Path, name: Option<String>) -> Result<Gathered, RecoverError> {
     let sources = from.iter().map(|path| Source::open(path)).collect::<Result<Vec<_>, _>>()?;
     let first = sources.first().ok_or(RecoverError::NoMeta)?;
+    if let Some(backup) = sources.iter().find(|source| source.backup.is_some() && sources.len() > 1) {
+        return Err(RecoverError::NotAlone { file: backup.salvage.file().to_owned() });
+    }
     let different = |source: &&Source| source.charter != first.charter;
     if let Some(other) = sources.iter().find(different) {
         let (first, second) = (first.salvage.file().to_owned(), other.salvage.file().to_owned());
@@ -190,7 +248,8 @@ fn gather(from: &[PathBuf], into: &Path) -> Result<Gathered, RecoverError> {
     // The recovered cluster continues as the node whose file contributes the most groups: that node most likely had replicas.
     let holds = |source: &&Source| held.get(&source.node.key).copied().unwrap_or_default();
     let primary = sources.iter().max_by_key(holds).ok_or(RecoverError::NoMeta)?;
-    let identity = primary.salvage.identity().clone();
+    let Identity { node, cluster } = primary.salvage.identity().clone();
+    let identity = Identity { node, cluster: name.unwrap_or(cluster) };
     OfflineFile::gather(into, &identity, best)?;
     let recovery = Recovery { node: identity.node.clone(), cluster: identity.cluster.clone(), groups: recovered };
     let (last_incarnation, charter) = (primary.node.incarnation, primary.charter.clone());
@@ -222,22 +281,24 @@ fn recovered_group(group: GroupId, sources: &[Source]) -> Result<(Option<&Source
     let report = RecoveredGroup {
         group,
         from: Some((source.salvage.file().to_owned(), last.term, last.index)),
-        found: all.intersection(&found).count(),
+        found: if source.backup.is_some() { all.len() } else { all.intersection(&found).count() },
         replicas: all.len(),
         // A replica that deleted its log and came back later may have had entries after those of the longest log.
-        complete: !voters.is_empty() && voters.iter().all(majority) && Some(last) >= forgotten,
+        complete: source.backup.is_some()
+            || !voters.is_empty() && voters.iter().all(majority) && Some(last) >= forgotten,
     };
     Ok((Some(source), report))
 }
 
 impl Source {
     fn open(path: &Path) -> Result<Self, RecoverError> {
-        let salvage = OfflineFile::open(path)?;
+        let file = OfflineFile::find(path)?;
+        let (backup, salvage) = (ClusterBackup::of_file(&file)?, OfflineFile::open(&file)?);
         let none = || RecoverError::NoMember { file: salvage.file().to_owned() };
         let record = salvage.record()?.ok_or_else(none)?;
         let (incarnation, charter) = NodeRecord::parse(&record)?.ok_or_else(none)?;
         let key = NodeKey::new(&salvage.identity().node, incarnation);
-        Ok(Self { node: NodeIncarnation { key, incarnation }, charter, level: salvage.level()?, salvage })
+        Ok(Self { node: NodeIncarnation { key, incarnation }, charter, level: salvage.level()?, salvage, backup })
     }
 }
 
@@ -245,10 +306,19 @@ impl fmt::Display for Recovery {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "recovered the cluster {:?} with the node {}:", self.cluster, self.node)?;
         self.groups.iter().try_for_each(|group| writeln!(f, "  {group}"))?;
+        if self.groups.iter().all(RecoveredGroup::is_of_cluster_backup) {
+            return writeln!(f, "all groups are of the same moment");
+        }
         writeln!(
             f,
             "copies of different nodes are of different moments, so an effect may be restored without its cause"
         )
+    }
+}
+
+impl RecoveredGroup {
+    fn is_of_cluster_backup(&self) -> bool {
+        self.from.as_ref().is_some_and(|(file, ..)| file.ends_with(ClusterFile::NAME))
     }
 }
 
@@ -259,6 +329,9 @@ impl fmt::Display for RecoveredGroup {
             return write!(f, "group {group}: in no file; it starts empty, and ITS STATE IS LOST");
         };
         write!(f, "group {group}: up to entry {index} of term {term}, from {}; ", file.display())?;
+        if self.is_of_cluster_backup() {
+            return write!(f, "complete");
+        }
         write!(f, "{found} of {replicas} replicas found; ")?;
         match complete {
             true => write!(f, "every acknowledged change is there"),

@@ -14,6 +14,7 @@ use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
 use super::engine::Engine;
+use super::gate::{Gate, Pass};
 use super::meters::Meters;
 use super::{LeaderId, Leadership, NotLeader, ProposeError, RaftError, RaftSettings, Refusal, Roster, RosterChange};
 use crate::base::{GroupId, NodeKey, spawn_boxed};
@@ -68,6 +69,7 @@ pub struct Group {
     id: GroupId,
     settings: RaftSettings,
     meters: Arc<Meters>,
+    gate: Arc<Gate>,
     engine: Engine,
     log: Arc<dyn LogStore>,
     leadership: watch::Receiver<Leadership>,
@@ -93,7 +95,8 @@ impl Group {
         let sender = Arc::new(Mutex::new(Some(sender)));
         let ending = sender.clone();
         let publisher = spawn_boxed(publish.map(move |()| drop(ending.lock().take()))).abort_handle();
-        Self { id, settings, meters, engine, log, leadership, sender, publisher, electing: AtomicBool::new(false) }
+        let (gate, electing) = Default::default();
+        Self { id, settings, meters, gate, engine, log, leadership, sender, publisher, electing }
     }
 
     /// Returns the id of the group in the cluster.
@@ -116,11 +119,20 @@ impl Group {
     /// Proposes a command under a leadership of this node. The command enters the log in this term or not at all.
     /// Success means that this exact entry was committed, perhaps by a later leader that has the entry.
     ///
-    /// Commands enter the log in the order in which they are proposed.
+    /// Commands enter the log in the order in which they are proposed. While a backup stops the group, they are refused
+    /// with [`Refusal::Busy`].
     pub fn propose(&self, leader: LeaderId, command: Bytes, done: ProposalDone) {
+        match self.gate.try_pass() {
+            Some(pass) => self.propose_with(pass, leader, command, done),
+            None => done(Err(ProposeError::NotProposed { group: self.id, why: Refusal::Busy })),
+        }
+    }
+
+    fn propose_with(&self, pass: Pass, leader: LeaderId, command: Bytes, done: ProposalDone) {
         let (meters, begun) = (self.meters.clone(), Instant::now());
         meters.proposed();
         let done = move |result: Result<Proposed, ProposeError>| {
+            drop(pass);
             meters.ended(result.is_ok(), begun.elapsed());
             done(result);
         };
@@ -131,13 +143,14 @@ impl Group {
     /// longer be sure that it leads. After [`ProposeError::NotProposed`], the caller can send the command to the new leader.
     /// After [`ProposeError::Lost`], the command may still be committed.
     pub async fn write(&self, command: Bytes) -> Result<Bytes, ProposeError> {
+        let pass = self.gate.pass().await;
         let mut leadership = self.leadership.clone();
         let Leadership { leader, ours } = *leadership.borrow_and_update();
         let Some(ours) = ours else {
             return Err(ProposeError::NotProposed { group: self.id, why: Refusal::NotLeader { leader } });
         };
         let (sender, result) = oneshot::channel();
-        self.propose(ours, command, Box::new(move |result| drop(sender.send(result))));
+        self.propose_with(pass, ours, command, Box::new(move |result| drop(sender.send(result))));
         let lost = ProposeError::Lost { group: self.id };
         tokio::select! {
             biased;
@@ -321,6 +334,10 @@ impl Group {
 
     pub(super) fn log(&self) -> &dyn LogStore {
         &*self.log
+    }
+
+    pub(super) fn gate(&self) -> &Arc<Gate> {
+        &self.gate
     }
 
     pub(super) fn engine(&self) -> &Engine {

@@ -11,7 +11,7 @@ use tokio::sync::watch;
 
 use super::engine::{Engine, Mesh};
 use super::meters::Meters;
-use super::{Group, Leadership, Links, Machine, RaftError, RaftSettings, elections};
+use super::{Freezing, Group, Hold, Leadership, Links, Machine, RaftError, RaftSettings, elections};
 use crate::base::{GroupId, NodeKey, StableMap};
 use crate::storage::{LogPosition, LogStore, Vote, durably};
 
@@ -179,6 +179,13 @@ impl Host {
     /// Returns whether a follower applies what this leader has committed within a moment. It can then lead without a delay.
     pub(crate) async fn is_applied_on(&self, group: &Group, node: NodeKey) -> bool {
         group.engine().is_applied_on(&self.mesh, node).await
+    }
+
+    /// Stops the proposals of a group on this node, waits for the results of the earlier ones, and freezes the state after them.
+    /// Returns `None` if the group is closed.
+    pub(crate) async fn freeze(&self, group: &Group) -> Option<(Hold, Freezing)> {
+        let hold = group.gate().hold().await;
+        Some((hold, self.mesh.freeze(group.id()).await?))
     }
 
     /// Returns the settings of all groups.

@@ -7,6 +7,7 @@
 mod elections;
 mod engine;
 mod error;
+mod gate;
 mod group;
 mod host;
 mod leader;
@@ -22,8 +23,9 @@ mod tests;
 
 #[cfg(feature = "sim")]
 pub(crate) use engine::{Envelope, samples};
-pub(crate) use engine::{begin, stored_voters, take_over};
+pub(crate) use engine::{Freezing, Frozen, begin, stored_voters, take_over};
 pub use error::{NotLeader, ProposeError, RaftError, Refusal};
+pub(crate) use gate::Hold;
 pub use group::{Group, GroupStatus, ProposalDone, Proposed};
 pub use host::Host;
 pub use leader::{LeaderId, Leadership};

@@ -21,8 +21,8 @@ mod suite;
 
 #[cfg(feature = "sim-core")]
 pub(crate) use disk::SimulatedDisk;
+pub(crate) use disk::{ClusterFile, OfflineFile, StoredGroup};
 pub use disk::{Fsync, StoreError};
-pub(crate) use disk::{OfflineFile, StoredGroup};
 #[cfg(feature = "postgres")]
 pub use entities::PostgresStore;
 #[cfg(feature = "sqlite")]

@@ -76,6 +76,17 @@ pub enum FrozenRows {
     Unsaved(Box<dyn Any + Send>),
 }
 
+impl FrozenRows {
+    /// Returns a reader of the rows, without saving them. The table must not be frozen again before this returns. This may wait for a
+    /// write to the disk.
+    pub(crate) fn into_reader(self) -> io::Result<Box<dyn RowReader>> {
+        match self {
+            Self::Here(rows) => Ok(rows),
+            Self::Unsaved(rows) => super::disk::read_unsaved(rows),
+        }
+    }
+}
+
 /// Reads all rows of a table at one point in time, in batches. Each row is returned once.
 pub trait RowReader: Send + 'static {
     /// Returns the next rows. The batch ends with the row that reaches `bytes_max`, and it is empty after the last row.

@@ -20,6 +20,9 @@ pub(crate) fn run(options: &Options) -> ExitCode {
     match casty::admin::inspect(&options.path) {
         Ok(inspection) => {
             print!("{inspection}");
+            if let Some(backup) = &inspection.backup {
+                println!("  the state is that of {}", humantime::format_rfc3339_millis(backup.time));
+            }
             let listed = inspection.groups.iter().filter(|group| Some(group.group.0) == options.entities);
             listed.flat_map(|group| &group.entities).for_each(|entity| println!("    {entity}"));
             ExitCode::SUCCESS

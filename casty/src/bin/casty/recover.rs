@@ -4,12 +4,14 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use casty::admin::{RecoverGroupError, recover_group};
+use casty::admin::{RecoverGroupError, recover, recover_as, recover_group};
 use casty::cluster::{Client, ClientConfig, GroupId, Tls};
 use clap::Args;
 use tokio::runtime::Runtime;
 
-/// Without `--running`, the new cluster gets the longest log of each group. If the folders include a majority of the group's
+/// A backup of the cluster (`casty backup`) has all groups at one moment. Pass it alone.
+///
+/// With the folders of nodes, the new cluster gets the longest log of each group. If the folders include a majority of the group's
 /// replicas, that log has all acknowledged writes. Otherwise the last writes may be missing, and the command reports this. The
 /// command does not change the old folders. Do not start the old nodes with their old folders again. Give them empty folders, and
 /// they join the new cluster.
@@ -26,6 +28,9 @@ pub(crate) struct Options {
     /// The folder for the only node of the new cluster. The node gets the name of one of the old nodes
     #[arg(long, value_name = "FOLDER", required_unless_present = "running", conflicts_with = "running")]
     into: Option<PathBuf>,
+    /// Give the new cluster another name, for a copy that runs beside the original
+    #[arg(long = "as", value_name = "NAME", conflicts_with = "running")]
+    name: Option<String>,
     /// The address of a node of the running cluster
     #[arg(long, value_name = "HOST:PORT")]
     running: Option<String>,
@@ -63,7 +68,7 @@ struct Access {
 pub(crate) fn run(options: &Options) -> ExitCode {
     let done = match (&options.running, &options.into) {
         (Some(address), _) => continue_groups(address, options),
-        (None, Some(into)) => create(&options.from, into),
+        (None, Some(into)) => create(&options.from, into, options.name.as_deref()),
         (None, None) => Err("set the folder of the new cluster with `--into`".to_owned()),
     };
     match done {
@@ -75,11 +80,17 @@ pub(crate) fn run(options: &Options) -> ExitCode {
     }
 }
 
-fn create(from: &[PathBuf], into: &Path) -> Result<(), String> {
-    let recovery =
-        runtime()?.block_on(casty::admin::recover(from.to_vec(), into)).map_err(|error| error.to_string())?;
+fn create(from: &[PathBuf], into: &Path, name: Option<&str>) -> Result<(), String> {
+    let recovery = match name {
+        Some(name) => runtime()?.block_on(recover_as(from.to_vec(), into, name)),
+        None => runtime()?.block_on(recover(from.to_vec(), into)),
+    };
+    let recovery = recovery.map_err(|error| error.to_string())?;
     print!("{recovery}");
     println!("start {} with the folder {}; give all other nodes empty folders", recovery.node, into.display());
+    if name.is_some() {
+        println!("let its nodes hold their reminders, so that they do not repeat the work of the original");
+    }
     Ok(())
 }
 

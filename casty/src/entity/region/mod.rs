@@ -151,8 +151,7 @@ impl Pause {
     /// Waits until all results that the region has are safe, and their sends are released. It does not wait for running handlers,
     /// because one of them may wait for this group.
     pub(crate) async fn hold(&self) -> Hold {
-        let hold = Hold(self.0.clone());
-        self.0.signal(Signal::Hold(true));
+        let hold = self.0.hold();
         if !self.0.reaches(OpenRegion::is_settled, SETTLING_MAX).await {
             tracing::warn!(group = %self.0.group, after = ?SETTLING_MAX, "the last changes were not committed in time; early answers and the sends of handlers may be lost");
         }
@@ -238,6 +237,18 @@ impl Region {
         Pause(self.clone())
     }
 
+    /// Takes no more results from the entities, and waits until the records of the earlier ones are committed or the region closes.
+    pub(crate) async fn commit_and_hold(self: &Arc<Self>) -> Hold {
+        let hold = self.hold();
+        self.meets(OpenRegion::is_committed).await;
+        hold
+    }
+
+    fn hold(self: &Arc<Self>) -> Hold {
+        self.signal(Signal::Hold(true));
+        Hold(self.clone())
+    }
+
     /// Transfers the leadership of the group to another voter, after the region has settled.
     pub(crate) async fn hand_over(self: &Arc<Self>, group: &Group, to: NodeKey) -> Result<(), RaftError> {
         let pause = self.pause(Leaving::HandOver);
@@ -248,9 +259,15 @@ impl Region {
 
     /// Returns whether the core meets a condition, or the region closes, within this time.
     async fn reaches(&self, condition: Condition, within: Duration) -> bool {
+        timeout(within, self.meets(condition)).await.is_ok()
+    }
+
+    /// Waits until the core meets a condition, or the region closes.
+    async fn meets(&self, condition: Condition) {
         let (is_met, met) = oneshot::channel();
         self.signal(Signal::Watch(condition, is_met));
-        timeout(within, met).await.is_ok()
+        // The task drops the sender.
+        _ = met.await;
     }
 
     fn signal(&self, signal: Signal) {

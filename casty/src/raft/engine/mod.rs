@@ -5,6 +5,7 @@ mod assemblies;
 mod config;
 mod core;
 mod forgotten;
+mod freeze;
 mod history;
 mod layout;
 mod leadership;
@@ -49,6 +50,7 @@ use history::History;
 use quiet::quiet;
 use types::{EngineVote, Raft, TypeConfig};
 
+pub(crate) use freeze::{Freezing, Frozen};
 pub(super) use leadership::LeadershipWatch;
 pub(crate) use log::{begin, stored_voters, take_over};
 pub(super) use mesh::Mesh;

@@ -114,14 +114,25 @@ impl StoreFile {
         lock: Option<FolderLock>,
         backend: impl FnOnce() -> Result<B, redb::DatabaseError>,
     ) -> Result<Self, StoreError> {
-        let (path, full_disk) = (folder.join(FILE), Arc::<FullDisk>::default());
+        Self::open_path_on(folder.join(FILE), identity, settings, lock, backend)
+    }
+
+    /// Opens a file of any name through a custom storage backend.
+    pub(super) fn open_path_on<B: StorageBackend>(
+        path: PathBuf,
+        identity: &Identity,
+        settings: &DiskSettings,
+        lock: Option<FolderLock>,
+        backend: impl FnOnce() -> Result<B, redb::DatabaseError>,
+    ) -> Result<Self, StoreError> {
+        let full_disk = Arc::<FullDisk>::default();
         let (database, owner) = guarded(&path, || {
             let file = PatientFile::new(backend()?, full_disk.clone());
             let database = Database::builder().set_cache_size(settings.cache_bytes).create_with_backend(file)?;
             let owner = tables::read_owner(&database.begin_read()?)?;
             Ok((database, owner))
         })?;
-        let free_space = lock.is_some().then(|| FreeSpace::in_folder(folder.to_owned()));
+        let free_space = lock.as_ref().and(path.parent()).map(|folder| FreeSpace::in_folder(folder.to_owned()));
         let moments = Moments::default();
         let store = Self { path, database, full_disk, free_space, moments, journal: None, marker: None, lock };
         match owner {

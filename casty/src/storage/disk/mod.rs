@@ -2,6 +2,7 @@
 
 mod changes;
 mod checksum;
+mod cluster_file;
 mod copies;
 mod delayed_sync;
 mod error;
@@ -15,6 +16,7 @@ mod lock;
 mod log;
 mod meters;
 mod offline;
+mod overlay;
 mod point_in_time;
 mod read_only;
 mod rows;
@@ -52,12 +54,14 @@ use rows::Generation;
 use work::Work;
 use writer::Writer;
 
+pub(crate) use cluster_file::ClusterFile;
 pub use error::StoreError;
 pub use identity::Identity;
 pub(crate) use offline::{OfflineFile, StoredGroup};
 pub use settings::{DiskSettings, Fsync};
 #[cfg(feature = "sim-core")]
 pub(crate) use simulated::SimulatedDisk;
+pub(super) use state::read_unsaved;
 
 /// Keeps all data of a node in one file. The folder of the file belongs to one process at a time.
 ///

@@ -12,7 +12,7 @@ use super::file::{FILE, StoreFile, builder};
 use super::lock::FolderLock;
 use super::tables::{self, StoredLog};
 use super::unsynced::{self, GIVEN_UP, LastRun};
-use super::{DiskSettings, Identity, StoreError};
+use super::{ClusterFile, DiskSettings, Identity, StoreError};
 use crate::base::{GroupId, Level};
 use crate::storage::{LogPosition, StoredSnapshot, private};
 
@@ -40,12 +40,17 @@ impl StoredGroup {
 }
 
 impl OfflineFile {
-    /// Opens a file. If `path` is a folder, this opens the node's file in it, or else its backup, or else the file that was set
+    /// Returns the file that `path` stands for. In a folder, that is the node's file, or else a backup, or else the file that was set
     /// aside last.
+    pub(crate) fn find(path: &Path) -> Result<PathBuf, StoreError> {
+        let found = find(path).map_err(|why| StoreError::Io { file: path.to_owned(), why: why.into() })?;
+        found.ok_or_else(|| StoreError::Missing { path: path.to_owned() })
+    }
+
+    /// Opens the file that `path` [stands for](Self::find).
     pub(crate) fn open(path: &Path) -> Result<Self, StoreError> {
         let io = |why: io::Error| StoreError::Io { file: path.to_owned(), why: why.into() };
-        let missing = || StoreError::Missing { path: path.to_owned() };
-        let file = find(path).map_err(io)?.ok_or_else(missing)?;
+        let file = Self::find(path)?;
         let name = file.file_name().and_then(|name| name.to_str()).unwrap_or_default();
         let (folder, set_aside) = (file.parent().filter(|_| name == FILE), name.starts_with(GIVEN_UP));
         let folder = folder.map(Path::to_owned);
@@ -145,7 +150,7 @@ fn find(path: &Path) -> io::Result<Option<PathBuf>> {
     if !path.is_dir() {
         return Ok(path.try_exists()?.then(|| path.to_owned()));
     }
-    for name in [FILE, BACKUP] {
+    for name in [FILE, BACKUP, ClusterFile::NAME] {
         if path.join(name).try_exists()? {
             return Ok(Some(path.join(name)));
         }

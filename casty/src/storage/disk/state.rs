@@ -1,5 +1,6 @@
 //! The table of one group on the disk.
 
+use std::any::Any;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, HashSet, VecDeque};
 use std::io;
@@ -8,13 +9,15 @@ use std::sync::{Arc, Weak};
 use bytes::Bytes;
 use parking_lot::RwLock;
 
+use super::overlay::OverlayReader;
+use super::point_in_time::MomentReader;
 use super::rows::{self, Generation};
 use super::work::Work;
 use super::writer::Writer;
 use crate::base::StableMap;
 use crate::storage::ordered::{self, is_ordered};
 use crate::storage::state::update_in_place;
-use crate::storage::{Change, Flushed, FrozenRows, KeyScan, RowBatch, StagedRows, StateStore};
+use crate::storage::{Change, Flushed, FrozenRows, KeyScan, RowBatch, RowReader, StagedRows, StateStore};
 
 /// A row that was put (`Some`) or deleted.
 type Changed = Option<Box<[u8]>>;
@@ -27,7 +30,7 @@ pub(super) struct Changes {
 }
 
 impl Changes {
-    fn get(&self, key: &[u8]) -> Option<&Changed> {
+    pub(super) fn get(&self, key: &[u8]) -> Option<&Changed> {
         if is_ordered(key) { self.ordered.get(key) } else { self.plain.get(key) }
     }
 
@@ -91,9 +94,12 @@ struct Layer {
     queued: bool,
 }
 
-/// A frozen table that has to be saved. It has no handle to the writer: it waits in the writer's queue, and a handle there would
+/// A frozen table that has to be saved. It holds the writer weakly: it waits in the writer's queue, and a handle there would
 /// keep the file open.
 pub(super) struct Unsaved {
+    writer: Weak<Writer>,
+    /// The size of the changes since the freeze before this one.
+    bytes: u64,
     table: Arc<RwLock<DiskTable>>,
     generation: Generation,
     layer: u64,
@@ -190,13 +196,13 @@ impl StateStore for DiskState {
         self.writer.check()?;
         let mut table = self.table.write();
         let changes = std::mem::take(&mut table.changes);
-        table.bytes = 0;
+        let (writer, bytes) = (Arc::downgrade(&self.writer), std::mem::take(&mut table.bytes));
         table.frozen += 1;
         let layer = table.frozen;
         if !changes.is_empty() {
             table.layers.push_back(Layer { number: layer, changes: changes.into(), queued: false });
         }
-        let unsaved = Unsaved { table: self.table.clone(), generation: table.generation, layer };
+        let unsaved = Unsaved { writer, bytes, table: self.table.clone(), generation: table.generation, layer };
         Ok(FrozenRows::Unsaved(Box::new(unsaved)))
     }
 
@@ -261,6 +267,20 @@ impl Unsaved {
     pub(super) fn is_of(&self, table: &Weak<RwLock<DiskTable>>) -> bool {
         std::ptr::eq(Arc::as_ptr(&self.table), table.as_ptr())
     }
+}
+
+/// Returns a reader of the table that was frozen last. Its changes stay in memory until the next snapshot saves them.
+pub(in crate::storage) fn read_unsaved(rows: Box<dyn Any + Send>) -> io::Result<Box<dyn RowReader>> {
+    let unsaved = rows.downcast::<Unsaved>().map_err(|_| io::Error::other("the rows belong to another store"))?;
+    let writer = unsaved.writer.upgrade().ok_or_else(|| io::Error::other("the store is closed"))?;
+    // Changes leave the memory only after the file has them, so the file is opened last.
+    let mut table = unsaved.table.write();
+    table.bytes += unsaved.bytes;
+    let layers = table.layers.iter().rev().map(|layer| layer.changes.clone()).collect();
+    drop(table);
+    let file = writer.file()?;
+    let _writes = file.moments().lock_writes();
+    Ok(Box::new(OverlayReader::new(MomentReader::begin(unsaved.generation, file.moments(), writer), layers)))
 }
 
 impl DiskState {

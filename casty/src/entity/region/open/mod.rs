@@ -100,6 +100,11 @@ impl OpenRegion {
         self.log.is_committed() && self.reads.is_empty() && self.external.is_saved()
     }
 
+    /// Returns whether all records are committed, and with them everything that an early answer may have shown.
+    pub(super) fn is_committed(&self) -> bool {
+        self.log.is_committed()
+    }
+
     /// Returns the number of writes that are answered and not committed.
     pub(super) fn early_answers(&self) -> usize {
         self.early

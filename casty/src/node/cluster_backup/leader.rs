@@ -1,0 +1,239 @@
+//! The part of a leader in a backup: it stops its groups, freezes their states, continues, and sends the states.
+
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use futures_util::future::try_join_all;
+use parking_lot::Mutex;
+use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::HOLD_TIMEOUTS_MAX;
+use super::protocol::{Answer, BackupMessage, Part, Step};
+use crate::base::{GroupId, NodeKey, StableMap};
+use crate::entity::{FrameTransport, region};
+use crate::node::inner::Inner;
+use crate::raft::{self, Freezing, Frozen, Group, LeaderId};
+use crate::storage::StoredSnapshot;
+
+/// The number of nodes whose backups a leader serves at a time. Each backup keeps frozen states.
+const COORDINATORS_MAX: usize = 4;
+
+/// How long a leader keeps its frozen states without a question from the coordinator.
+const FROZEN_IDLE_MAX: Duration = Duration::from_secs(60);
+
+/// How many read indexes a leader tries for each group. On a busy machine, one can time out although the leader has a majority.
+const CONFIRM_TRIES: usize = 5;
+
+/// The steps of an attempt that follow the hold, each with the id of its question.
+type Steps = mpsc::Receiver<(u64, Step)>;
+
+/// The attempts in which this node takes part, by their coordinators. Removing one ends its task.
+#[derive(Default)]
+pub(super) struct Sessions(Mutex<StableMap<NodeKey, Session>>);
+
+struct Session {
+    attempt: u64,
+    steps: mpsc::Sender<(u64, Step)>,
+}
+
+impl Sessions {
+    /// Begins an attempt, and ends an earlier one of the same coordinator. Returns `None` if there are too many.
+    fn begin(&self, coordinator: NodeKey, attempt: u64) -> Option<Steps> {
+        let (mut sessions, (steps, receiver)) = (self.0.lock(), mpsc::channel(1));
+        sessions.retain(|node, session| *node != coordinator && !session.steps.is_closed());
+        (sessions.len() < COORDINATORS_MAX).then(|| {
+            sessions.insert(coordinator, Session { attempt, steps });
+            receiver
+        })
+    }
+
+    /// Passes a step to its attempt. Returns `false` if the attempt is over.
+    fn pass(&self, coordinator: NodeKey, attempt: u64, id: u64, step: Step) -> bool {
+        let sessions = self.0.lock();
+        sessions.get(&coordinator).is_some_and(|it| it.attempt == attempt && it.steps.try_send((id, step)).is_ok())
+    }
+
+    pub(super) fn end(&self, coordinator: NodeKey, attempt: u64) {
+        self.0.lock().retain(|node, session| (*node, session.attempt) != (coordinator, attempt));
+    }
+}
+
+impl Inner {
+    /// Handles a question of a coordinator.
+    pub(super) fn backup_step(self: &Arc<Self>, coordinator: NodeKey, attempt: u64, id: u64, step: Step) {
+        let answer = match step {
+            Step::Survey => {
+                let led = self.host.groups().into_iter().filter(|group| group.leadership().borrow().ours.is_some());
+                Answer::Leads(led.map(|group| group.id()).collect())
+            }
+            Step::Hold { groups, timeouts } => match self.backups.sessions.begin(coordinator, attempt) {
+                Some(steps) => {
+                    let task = Task { inner: self.clone(), coordinator, attempt, question: id, steps };
+                    return self.spawn(task.run(groups, timeouts.min(HOLD_TIMEOUTS_MAX)));
+                }
+                None => Answer::Failed(format!("it takes part in {COORDINATORS_MAX} other backups")),
+            },
+            step => match self.backups.sessions.pass(coordinator, attempt, id, step) {
+                true => return,
+                false => Answer::Failed("it has continued by itself, because the backup took too long".to_owned()),
+            },
+        };
+        self.send_backup_message(coordinator, &BackupMessage::Answer { attempt, id, answer });
+    }
+
+    /// Stops a group that this node leads, after the results that callers may know are committed.
+    async fn hold_group(&self, id: GroupId) -> Result<Held, String> {
+        let group = self.host.group(id).ok_or_else(|| deposed(id))?;
+        let leader = group.leadership().borrow().ours.ok_or_else(|| deposed(id))?;
+        let results = match self.regions.get(id) {
+            Some(region) => Some(region.commit_and_hold().await),
+            None => None,
+        };
+        let (proposals, freezing) = self.host.freeze(&group).await.ok_or_else(|| deposed(id))?;
+        Ok(Held { led: Led { group, leader, freezing }, _proposals: proposals, _results: results })
+    }
+}
+
+/// The part of this node in one attempt.
+struct Task {
+    inner: Arc<Inner>,
+    coordinator: NodeKey,
+    attempt: u64,
+    /// The id of the last question.
+    question: u64,
+    steps: Steps,
+}
+
+/// A stopped group. It continues when this is dropped.
+struct Held {
+    led: Led,
+    // Dropped first, so that the group takes the next batch of the region.
+    _proposals: raft::Hold,
+    _results: Option<region::Hold>,
+}
+
+/// The state of a group, and the leadership under which it was frozen.
+struct Led {
+    group: Arc<Group>,
+    leader: LeaderId,
+    freezing: Freezing,
+}
+
+/// The rest of a state that is being sent.
+struct Source {
+    frozen: Frozen,
+    hash: u64,
+}
+
+impl Task {
+    async fn run(mut self, groups: Vec<GroupId>, timeouts: u32) {
+        if let Err(reason) = self.serve(groups, timeouts).await {
+            self.answer(Answer::Failed(reason)).await;
+        }
+    }
+
+    async fn serve(&mut self, groups: Vec<GroupId>, timeouts: u32) -> Result<(), String> {
+        let (inner, begun) = (self.inner.clone(), Instant::now());
+        let (limit, chunk_bytes) =
+            (inner.host.settings().election_max * timeouts, inner.host.settings().snapshot_chunk_bytes);
+        let held = timeout(limit, self.hold(groups)).await;
+        let held = held.map_err(|_| format!("the groups have not stopped together within {limit:?}"))??;
+        let confirms: Vec<_> = held.into_iter().map(|held| held.continued().confirm().boxed()).collect();
+        let held_micros = begun.elapsed().as_micros() as u64;
+        let mut sources: StableMap<_, _> = try_join_all(confirms).await?.into_iter().collect();
+        let mut answer = Answer::Continued { held_micros };
+        loop {
+            self.answer(answer).await;
+            let Ok(Some(Step::Read(group))) = timeout(FROZEN_IDLE_MAX, self.next()).await else { return Ok(()) };
+            let mut source = sources.remove(&group).ok_or_else(|| deposed(group))?;
+            let read = inner.on_disk(move || Ok((source.next(chunk_bytes)?, source))).await;
+            let (part, source) = read.map_err(|error| format!("cannot read group {group}: {error}"))?;
+            if !matches!(part, Part::End { .. }) {
+                sources.insert(group, source);
+            }
+            answer = Answer::Part(part);
+        }
+    }
+
+    /// Stops the groups, and waits until the coordinator says that all others have stopped too.
+    async fn hold(&mut self, groups: Vec<GroupId>) -> Result<Vec<Held>, String> {
+        let (inner, over) = (self.inner.clone(), || "the coordinator has given up".to_owned());
+        let holds: Vec<_> = groups.into_iter().map(|group| inner.hold_group(group).boxed()).collect();
+        let held = tokio::select! {
+            biased;
+            _ = self.steps.recv() => return Err(over()),
+            held = try_join_all(holds) => held?,
+        };
+        self.answer(Answer::Held).await;
+        match self.next().await {
+            Some(Step::Continue) => Ok(held),
+            _ => Err(over()),
+        }
+    }
+
+    /// Waits for the next step. Returns `None` if the attempt is over.
+    async fn next(&mut self) -> Option<Step> {
+        let (question, step) = self.steps.recv().await?;
+        self.question = question;
+        Some(step)
+    }
+
+    /// Answers the last question. Waits while the link is full, until the attempt is over.
+    async fn answer(&self, answer: Answer) {
+        let Self { inner, coordinator, attempt, question, steps } = self;
+        let message = BackupMessage::Answer { attempt: *attempt, id: *question, answer };
+        let until = Instant::now() + FROZEN_IDLE_MAX;
+        while !inner.send_backup_message(*coordinator, &message)
+            && inner.links.is_linked(*coordinator)
+            && !steps.is_closed()
+            && Instant::now() < until
+        {
+            sleep(inner.host.settings().heartbeat).await;
+        }
+    }
+}
+
+impl Held {
+    fn continued(self) -> Led {
+        self.led
+    }
+}
+
+impl Led {
+    /// Returns the state if no other leader has committed anything so far. This leader has committed nothing during its hold, so the
+    /// state was then the newest one for the whole hold.
+    async fn confirm(self) -> Result<(GroupId, Source), String> {
+        let Self { group, leader, freezing } = self;
+        let frozen = freezing.await.map_err(|why| format!("cannot take a snapshot of group {}: {why}", group.id()))?;
+        for _ in 0..CONFIRM_TRIES {
+            if group.confirm(leader).await.is_ok() {
+                return Ok((group.id(), Source { frozen, hash: 0 }));
+            }
+        }
+        Err(deposed(group.id()))
+    }
+}
+
+impl Source {
+    /// Reads the next part. This may block.
+    fn next(&mut self, chunk_bytes: usize) -> io::Result<Part> {
+        let Frozen { snapshot: StoredSnapshot { through, meta, head }, rows } = &mut self.frozen;
+        let part = if !head.is_empty() {
+            Part::Head(head.split_to(chunk_bytes.min(head.len())))
+        } else if let Some(rows) = rows.as_mut().map(|it| it.read(chunk_bytes)).transpose()?.filter(|it| !it.is_empty())
+        {
+            Part::Rows(rows.bytes().clone())
+        } else {
+            Part::End { term: through.term, index: through.index, meta: meta.clone(), hash: self.hash }
+        };
+        self.hash = part.hash_after(self.hash);
+        Ok(part)
+    }
+}
+
+fn deposed(group: GroupId) -> String {
+    format!("it no longer leads group {group}")
+}

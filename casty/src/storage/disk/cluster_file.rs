@@ -1,0 +1,107 @@
+//! Writes the data file of a backup of the cluster. It has the format of a node's file, with a snapshot and an empty log for each group.
+
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+
+use bytes::Bytes;
+use redb::backends::FileBackend;
+
+use super::file::{FILE, StoreFile};
+use super::offline::BACKUP;
+use super::rows::Generation;
+use super::state::UnsavedRows;
+use super::work::{Checkpoint, Work};
+use super::{DiskSettings, Identity, StoreError};
+use crate::base::{GroupId, Level};
+use crate::storage::{RowBatch, StoredSnapshot, private};
+
+/// The data file of a backup that is being written. All methods block until their work is durable.
+pub(crate) struct ClusterFile {
+    // Closed before the file is removed.
+    store: StoreFile,
+    unfinished: Unfinished,
+}
+
+/// Removes a file when it is dropped.
+struct Unfinished(Option<PathBuf>);
+
+impl ClusterFile {
+    /// The name of the file. No node opens a file of this name.
+    pub(crate) const NAME: &str = "cluster.redb";
+
+    /// Creates the file, and its folder if that is missing. Returns `None` if the folder has a backup or the file of a node.
+    pub(crate) fn create(folder: &Path, identity: &Identity) -> io::Result<Option<Self>> {
+        private::create_folder(folder)?;
+        if [FILE, BACKUP].iter().any(|name| folder.join(name).exists()) {
+            return Ok(None);
+        }
+        let path = folder.join(Self::NAME);
+        let Some(file) = private::create_file(&path)? else { return Ok(None) };
+        let unfinished = Unfinished(Some(path.clone()));
+        let store = StoreFile::open_path_on(path, identity, &DiskSettings::default(), None, || FileBackend::new(file));
+        Ok(Some(Self { store: store.map_err(cause)?, unfinished }))
+    }
+
+    /// Adds rows to the table of a group.
+    pub(crate) fn add_rows(&self, group: GroupId, rows: RowBatch) -> io::Result<()> {
+        self.write(&[Work::Stage(generation(group), rows)])
+    }
+
+    /// Completes a group after its last rows.
+    pub(crate) fn add_snapshot(&self, group: GroupId, snapshot: StoredSnapshot) -> io::Result<()> {
+        let (through, rows) = (snapshot.through, UnsavedRows { generation: generation(group), layers: Vec::new() });
+        self.write(&[Work::Checkpoint(Checkpoint { group, snapshot, rows: Some(rows) }), Work::Purge(group, through)])
+    }
+
+    /// Adds the record of a node and the level, and closes the file. Then creates the file `name` beside it, with the bytes that
+    /// `manifest` returns for the size of the data file. If this fails, or is never called, both files are removed.
+    pub(crate) fn finish(
+        self,
+        record: Bytes,
+        level: Level,
+        name: &str,
+        manifest: &mut dyn FnMut(u64) -> io::Result<Vec<u8>>,
+    ) -> io::Result<()> {
+        let level = (level.number > 0).then_some(Work::SetLevel(level.number, level.release));
+        self.write(&level.into_iter().chain([Work::Record(record)]).collect::<Vec<_>>())?;
+        let Self { store, mut unfinished } = self;
+        let path = store.path().to_owned();
+        drop(store);
+        let (folder, data) = (path.parent().unwrap_or(Path::new(".")), private::open_file(&path)?);
+        data.sync_all()?;
+        private::sync_folder(folder)?;
+        let (bytes, mut file) = (manifest(data.metadata()?.len())?, private::open_file(&folder.join(name))?);
+        let mut unfinished_manifest = Unfinished(Some(folder.join(name)));
+        file.set_len(0)?;
+        io::Write::write_all(&mut file, &bytes)?;
+        file.sync_all()?;
+        private::sync_folder(folder)?;
+        (unfinished.0, unfinished_manifest.0) = (None, None);
+        Ok(())
+    }
+
+    fn write(&self, work: &[Work]) -> io::Result<()> {
+        // No group has an earlier generation, so there is no follow-up work.
+        self.store.write(work.iter()).map(drop).map_err(cause)
+    }
+}
+
+impl Drop for Unfinished {
+    fn drop(&mut self) {
+        // A file that remains is not taken for a backup, because it has no valid manifest.
+        self.0.iter().for_each(|path| _ = fs::remove_file(path));
+    }
+}
+
+fn generation(group: GroupId) -> Generation {
+    Generation { group, number: 1 }
+}
+
+/// Returns the error without its advice, which is meant for the file of a node.
+fn cause(error: StoreError) -> io::Error {
+    match error {
+        StoreError::Io { why, .. } => io::Error::new(why.kind(), why),
+        error => error.into(),
+    }
+}

@@ -1,0 +1,27 @@
+//! The decoder of the messages of a backup of the cluster.
+
+use bytes::Bytes;
+
+use super::whole::{check_body, encoded};
+use crate::base::GroupId;
+use crate::codec::decode;
+use crate::node::cluster_backup::protocol::{Answer, BackupMessage, Part, Step};
+
+/// Decodes a step of a backup of the cluster, or its answer.
+pub fn backup(bytes: &[u8]) -> bool {
+    check_body(bytes, |bytes| decode::<BackupMessage>(bytes).ok(), encoded)
+}
+
+/// Returns a message of each kind.
+pub(super) fn messages() -> Vec<Vec<u8>> {
+    let (groups, bytes) = (vec![GroupId::META, GroupId(300)], Bytes::from_static);
+    let hold = Step::Hold { groups: groups.clone(), timeouts: 2 };
+    let steps = [Step::Survey, hold, Step::Continue, Step::Read(GroupId(3))];
+    let end = Part::End { term: 4, index: 300, meta: bytes(b"meta"), hash: 5 };
+    let parts = [Part::Head(bytes(b"head")), Part::Rows(bytes(b"\x01k\x01v")), end].map(Answer::Part);
+    let answers =
+        [Answer::Leads(groups), Answer::Held, Answer::Continued { held_micros: 300 }, Answer::Failed("why".to_owned())];
+    let asks = steps.into_iter().map(|step| BackupMessage::Ask { attempt: 7, id: 9, step });
+    let answers = answers.into_iter().chain(parts).map(|answer| BackupMessage::Answer { attempt: 7, id: 9, answer });
+    asks.chain(answers).chain([BackupMessage::End { attempt: 7 }]).map(|message| encoded(&message)).collect()
+}
