@@ -57,7 +57,7 @@ impl Args {
             let is_name = meta.path.is_ident("name");
             if !is_name && !meta.path.is_ident("messages") {
                 let given = meta.path.to_token_stream();
-                let allowed = "`name = \"…\"`, `version = …` and `self_describing` of a message, `messages = \"…\"` of an actor, `undo_on_err` of an actor or a handler, `local` and `crate = path` are allowed";
+                let allowed = "`name = \"…\"`, `version = …` and `self_describing` of a message, `messages = \"…\"` of an actor, `undo_on_err` of an actor or a handler, `derive(…)` of a method, `local` and `crate = path` are allowed";
                 return Err(meta.error(format!("unknown argument `{given}`; {allowed}")));
             }
             let value: LitStr = meta.value()?.parse()?;
@@ -85,7 +85,6 @@ impl Args {
 /// Removes `undo_on_err` from the arguments of an attribute, and returns its place.
 pub(crate) fn take_undo(args: &mut TokenStream) -> Option<Span> {
     let tokens: Vec<_> = std::mem::take(args).into_iter().collect();
-    let is_comma = |token: &TokenTree| matches!(token, TokenTree::Punct(punct) if punct.as_char() == ',');
     let mut found = None;
     for arg in tokens.split_inclusive(is_comma) {
         match arg {
@@ -96,6 +95,27 @@ pub(crate) fn take_undo(args: &mut TokenStream) -> Option<Span> {
         }
     }
     found
+}
+
+/// Removes each `derive(…)` from the arguments of a method's `#[message]`, and returns them as attributes.
+pub(crate) fn take_derives(args: &mut TokenStream) -> Vec<Attribute> {
+    let tokens: Vec<_> = std::mem::take(args).into_iter().collect();
+    let mut derives = Vec::new();
+    for arg in tokens.split_inclusive(is_comma) {
+        match arg {
+            [TokenTree::Ident(name), TokenTree::Group(traits), rest @ ..]
+                if name == "derive" && rest.iter().all(is_comma) =>
+            {
+                derives.push(syn::parse_quote!(#[#name #traits]))
+            }
+            _ => args.extend(arg.iter().cloned()),
+        }
+    }
+    derives
+}
+
+fn is_comma(token: &TokenTree) -> bool {
+    matches!(token, TokenTree::Punct(punct) if punct.as_char() == ',')
 }
 
 /// Removes `undo_on_err` from the `#[handler]` or `#[message]` of a method, and returns its place.

@@ -73,6 +73,7 @@ pub fn message(args: TokenStream, item: TokenStream) -> TokenStream {
 ///   reply. If the last path segment of the return type is `Result`, the caller gets its error as a typed error.
 /// - Handlers whose arguments form the message: methods with `#[message]`. They take any number of owned arguments, each with a
 ///   name. The attribute takes the arguments of [`macro@message`], and an argument may have `#[self_describing]`.
+///   `#[message(derive(Debug, schemars::JsonSchema))]` derives traits for the message, which then has the documentation of the method.
 /// - `fn new(id: EntityId) -> Self`, which creates the actor from an ID. Entities need it.
 /// - `on_start(&mut self) -> Result<(), BoxError>` and `on_stop(&mut self)`, `fn` or `async fn`, optionally with `ctx`. They run
 ///   before the first message and after the last one. For an entity, they run for each of its instances: an entity gets a new

@@ -75,10 +75,10 @@ pub(crate) fn serde() -> String {
     private("serde")
 }
 
-/// Returns the attribute of serde that `#[self_describing]` stands for.
+/// Returns the attribute of serde that `#[self_describing]` stands for. It avoids `with`, whose module `JsonSchema` takes for a type.
 pub(crate) fn self_describing() -> Attribute {
-    let with = private("self_describing");
-    syn::parse_quote!(#[serde(with = #with)])
+    let (serialize, deserialize) = (private("self_describing::serialize"), private("self_describing::deserialize"));
+    syn::parse_quote!(#[serde(serialize_with = #serialize, deserialize_with = #deserialize)])
 }
 
 /// Returns the bounds of a field, for serde's `bound` argument.

@@ -14,8 +14,10 @@ pub(crate) struct OwnMessage {
     pub(crate) vis: Visibility,
     /// The fields, in the order of the arguments.
     pub(crate) fields: Vec<Field>,
-    /// The arguments of `#[message(…)]`.
+    /// The arguments of `#[message(…)]`, without `derive(…)`.
     pub(crate) args: TokenStream,
+    /// An attribute for each `derive(…)` among the arguments.
+    pub(crate) derives: Vec<Attribute>,
 }
 
 /// An argument, which becomes a field of the message.
@@ -55,7 +57,7 @@ impl OwnMessage {
             Visibility::Inherited => syn::parse_quote!(pub),
             vis => vis.clone(),
         };
-        let meta = match &attr.meta {
+        let mut meta = match &attr.meta {
             Meta::Path(_) => TokenStream::new(),
             Meta::List(list) => list.tokens.clone(),
             Meta::NameValue(pair) => {
@@ -63,7 +65,8 @@ impl OwnMessage {
                 return Err(syn::Error::new_spanned(pair, message));
             }
         };
-        Ok((Self { ident, vis, fields, args: meta }, args))
+        let derives = attr::take_derives(&mut meta);
+        Ok((Self { ident, vis, fields, args: meta, derives }, args))
     }
 }
 

@@ -96,6 +96,9 @@ pub trait Handles<M>: Actor {
     /// [`Deferred`](super::Deferred).
     const REPLIES_LATER: bool = false;
 
+    /// Whether the handler has `undo_on_err`, so that it changes nothing if it returns an `Err`.
+    const UNDOES_ON_ERR: bool = false;
+
     /// Returns the name of the message in logs, metrics and dead letters. It is the name of the type, without the module that `#[actor]`
     /// generates.
     fn message_type() -> &'static str {

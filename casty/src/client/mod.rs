@@ -152,8 +152,8 @@ impl Client {
     /// not exist yet.
     pub fn entities<A: Registered + Persistent + FromId>(&self, name: impl Into<String>) -> Find<Entities<A>> {
         Find::new(self.inner.clone(), LookupTarget::Type(name.into()), |inner, name, found| {
-            let shards = declared::<A>(name, found, false)?.shards;
-            Ok(Entities::new(inner.router.clone(), name, shards))
+            let Declaration { shards, store, .. } = declared::<A>(name, found, false)?;
+            Ok(Entities::new(inner.router.clone(), name, shards).in_database(store.is_some()))
         })
     }
 

@@ -33,6 +33,7 @@ pub struct Entities<A: Actor> {
     router: Arc<Router>,
     name: Arc<str>,
     shards: u32,
+    is_in_database: bool,
     actor: PhantomData<fn() -> A>,
 }
 
@@ -56,7 +57,11 @@ pub struct EntityRef<A: Registered> {
 impl<A: Actor> Entities<A> {
     pub(crate) fn new(router: Arc<Router>, name: &str, shards: u32) -> Self {
         router.register_type(name);
-        Self { router, name: name.into(), shards, actor: PhantomData }
+        Self { router, name: name.into(), shards, is_in_database: false, actor: PhantomData }
+    }
+
+    pub(crate) fn in_database(self, is_in_database: bool) -> Self {
+        Self { is_in_database, ..self }
     }
 }
 
@@ -162,6 +167,12 @@ impl<A: Registered> Entities<A> {
         self.shards
     }
 
+    /// Returns whether the entities are [stored in a database](crate::cluster::StartEntities::stored_in). Such entities have no keys,
+    /// reminders or posts, and cannot be listed.
+    pub fn is_in_database(&self) -> bool {
+        self.is_in_database
+    }
+
     /// Returns the consensus group that holds the entity with this id.
     pub fn group_of(&self, id: &str) -> GroupId {
         group_in(&self.router, &self.name, shard_of(id, self.shards))
@@ -170,7 +181,7 @@ impl<A: Registered> Entities<A> {
 
 impl<A: Actor> Clone for Entities<A> {
     fn clone(&self) -> Self {
-        Self { router: self.router.clone(), name: self.name.clone(), shards: self.shards, actor: PhantomData }
+        Self { router: self.router.clone(), name: self.name.clone(), ..*self }
     }
 }
 

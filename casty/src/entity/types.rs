@@ -72,6 +72,7 @@ impl Declaration {
 pub(crate) struct Found {
     pub(crate) shards: u32,
     pub(crate) single: bool,
+    pub(crate) is_in_database: bool,
 }
 
 /// A declaration, and whether this program can run its entities.
@@ -277,7 +278,9 @@ impl EntityTypes {
     pub(crate) fn find(&self, name: &str, actor: &str) -> Result<Found, NoEntity> {
         let (declared, entity_type) = (self.declared.read(), || name.to_owned());
         match declared.get(&tag(name)).map(|known| &known.declaration).filter(|found| found.name == name) {
-            Some(found) if found.actor == actor => Ok(Found { shards: found.shards, single: found.single }),
+            Some(found) if found.actor == actor => {
+                Ok(Found { shards: found.shards, single: found.single, is_in_database: found.store.is_some() })
+            }
             Some(found) => Err(NoEntity::OtherActor {
                 entity_type: entity_type(),
                 expected: actor.to_owned(),
@@ -489,7 +492,10 @@ mod tests {
         let unknown = NoEntity::Undeclared { entity_type: "account".to_owned() };
         assert_eq!(types.find("account", "bank.Account"), Err(unknown));
         types.learn([account.clone()]);
-        assert_eq!(types.find("account", "bank.Account"), Ok(Found { shards: account.shards, single: false }));
+        assert_eq!(
+            types.find("account", "bank.Account"),
+            Ok(Found { shards: account.shards, single: false, is_in_database: false })
+        );
         let error = types.find("account", "bank.Branch").unwrap_err();
         assert!(matches!(&error, NoEntity::OtherActor { found, .. } if found == "bank.Account"), "{error}");
     }

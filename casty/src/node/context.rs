@@ -57,7 +57,11 @@ impl<A: Actor> Ctx<A> {
         name: &str,
     ) -> impl Future<Output = Result<Entities<B>, NoEntity>> + Send + use<A, B> {
         let found = find(self.env().node(), name.to_owned(), B::NAME, false);
-        found.map(|found| found.map(|(router, name, shards)| Entities::new(router, &name, shards)))
+        found.map(|found| {
+            found.map(|(router, name, shards, is_in_database)| {
+                Entities::new(router, &name, shards).in_database(is_in_database)
+            })
+        })
     }
 
     /// Returns a reference to an entity at once, for example to [post](Self::post) to it.
@@ -76,7 +80,7 @@ impl<A: Actor> Ctx<A> {
         name: &str,
     ) -> impl Future<Output = Result<EntityRef<B>, NoEntity>> + Send + use<A, B> {
         let found = find(self.env().node(), name.to_owned(), B::NAME, true);
-        found.map(|found| found.map(|(router, name, shards)| Entities::new(router, &name, shards).entity(name)))
+        found.map(|found| found.map(|(router, name, shards, _)| Entities::new(router, &name, shards).entity(name)))
     }
 
     /// Returns a topic of the cluster, as [`Node::topic`](super::Node::topic) does. It also fails if the actor does not run on a node.
@@ -86,8 +90,8 @@ impl<A: Actor> Ctx<A> {
     }
 }
 
-/// The router of a node, and the name and the number of shards of an entity type.
-type Found = (Arc<Router>, String, u32);
+/// The router of a node, the name and the number of shards of an entity type, and whether a database keeps its entities.
+type Found = (Arc<Router>, String, u32, bool);
 
 /// Waits until a node knows an entity type. This is not generic, so that it is compiled with casty.
 fn find(
@@ -103,7 +107,7 @@ fn find(
         let is_unknown = || matches!(types.find(&name, actor), Err(NoEntity::Undeclared { .. }));
         let _ = timeout(TYPE_WAIT_MAX, async { while is_unknown() && learned.changed().await.is_ok() {} }).await;
         match types.find(&name, actor)? {
-            found if found.single == is_singleton => Ok((router, name, found.shards)),
+            found if found.single == is_singleton => Ok((router, name, found.shards, found.is_in_database)),
             found => Err(NoEntity::OtherKind { entity_type: name, is_singleton: found.single }),
         }
     }

@@ -147,9 +147,9 @@ impl<A: Actor> StartEntities<A> {
     ///
     /// If a type of the actor has values that [would not read back](crate::guide::state#types), `start` only logs a warning.
     pub async fn start(self) -> Result<Entities<A>, EntityTypeError> {
-        let shards = self.start.shards;
+        let (shards, is_in_database) = (self.start.shards, self.start.store.is_some());
         let (router, name) = self.start.run(A::NAME, false).await?;
-        Ok(Entities::new(router, &name, shards))
+        Ok(Entities::new(router, &name, shards).in_database(is_in_database))
     }
 }
 

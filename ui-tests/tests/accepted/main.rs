@@ -6,6 +6,7 @@
 pub mod actor {
     mod account;
     mod conditional;
+    mod derives;
     mod first_release;
     mod generic;
     pub mod lints;

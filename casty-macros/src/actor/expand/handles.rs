@@ -49,6 +49,11 @@ fn one(handler: &Handler, model: &Model, names: &Names<'_>) -> TokenStream {
         deferred => deferred.as_ref().map(|deferred| deferred.is_castys.clone()),
     };
     let replies_later = replies_later.map(|value| quote!(const REPLIES_LATER: bool = #value;));
+    let undoes = handler.undo_on_err.map(|_| {
+        quote!(
+            const UNDOES_ON_ERR: bool = true;
+        )
+    });
     let is_only = model.handlers.len() == 1 && !model.is_generic();
     let others = (!is_only).then(|| quote!(msg => ::core::result::Result::Err(msg),));
     quote! {
@@ -62,6 +67,7 @@ fn one(handler: &Handler, model: &Model, names: &Names<'_>) -> TokenStream {
             const ACCESS: #casty::Access = #access;
 
             #replies_later
+            #undoes
 
             #message_type
 

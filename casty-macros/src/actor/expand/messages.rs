@@ -21,6 +21,14 @@ pub(super) fn messages(model: &Model) -> TokenStream {
     if own.is_empty() {
         return TokenStream::new();
     }
+    // A derive macro that the user has imported has no name inside the module.
+    let has_derives = own.iter().any(|(_, own)| !own.derives.is_empty());
+    let imports = has_derives.then(|| {
+        quote!(
+            #[allow(unused_imports, clippy::wildcard_imports)]
+            use super::*;
+        )
+    });
     let (casty, module) = (Casty, namespace::definition(&model.ident, &model.block));
     let name = namespace::module(&model.ident);
     let mut fields = FieldTypes::default();
@@ -65,6 +73,7 @@ pub(super) fn messages(model: &Model) -> TokenStream {
         #[doc = #doc]
         #[allow(missing_docs, private_interfaces, unreachable_pub, rustdoc::broken_intra_doc_links)]
         pub mod #module {
+            #imports
             #(#definitions)*
 
             /// Stands for the types of the fields.
@@ -93,7 +102,7 @@ fn definition(
 ) -> TokenStream {
     let ident = &own.ident;
     let vis = namespace::deepen(&own.vis, 1);
-    let doc = format!(" The message of [`{0}::{1}`](super::{0}::{1}).", model.ident, handler.ident);
+    let (docs, wanted) = (docs(model, handler, own), &own.derives);
     let fields = own.fields.iter().map(|Field { ident, ty, self_describing }| {
         let ty = types.name(ty, &handler.cfgs);
         let with = (self_describing.is_some() && !derives.is_empty()).then(path::self_describing);
@@ -105,19 +114,31 @@ fn definition(
     let cfgs = &handler.cfgs;
     quote! {
         #(#cfgs)*
-        #[doc = #doc]
+        #docs
         #[allow(missing_debug_implementations, clippy::pub_underscore_fields)]
         #derives
+        #(#wanted)*
         #vis #keyword #ident #body
     }
 }
 
+/// Returns the documentation of the struct. A derive macro may publish it, as `JsonSchema` does. Such a macro sees the documentation of the
+/// method, without the link that only rustdoc can resolve.
+fn docs(model: &Model, handler: &Handler, own: &OwnMessage) -> TokenStream {
+    let link = format!(" The message of [`{0}::{1}`](super::{0}::{1}).", model.ident, handler.ident);
+    if own.derives.is_empty() {
+        return quote!(#[doc = #link]);
+    }
+    let docs = handler.attrs.iter().filter(|attr| attr.path().is_ident("doc"));
+    quote!(#(#docs)* #[cfg_attr(doc, doc = "", doc = #link)])
+}
+
 /// Returns the struct with the types as the user wrote them.
 fn item(own: &OwnMessage) -> DeriveInput {
-    let OwnMessage { ident, vis, fields, .. } = own;
+    let OwnMessage { ident, vis, fields, derives, .. } = own;
     let fields = fields.iter().map(|Field { ident, ty, self_describing }| quote!(#self_describing #vis #ident: #ty));
     let body = if fields.len() == 0 { quote!(;) } else { quote!({ #(#fields,)* }) };
-    parse_quote!(#vis struct #ident #body)
+    parse_quote!(#(#derives)* #vis struct #ident #body)
 }
 
 /// Returns the arguments of `#[message]`.
