@@ -1,0 +1,254 @@
+//! Calls to entities over HTTP and JSON.
+
+mod auth;
+mod events;
+mod key;
+mod openapi;
+mod route;
+mod routes;
+
+use std::borrow::Cow;
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::fmt;
+use std::sync::{Arc, OnceLock};
+use std::task::{Context, Poll};
+
+use axum::response::{IntoResponse, Response};
+use bytes::Bytes;
+use casty::BoxError;
+use casty::actor::Registered;
+use casty::base::label;
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use http::header::ALLOW;
+use http::request::Parts;
+use http::{Method, Request, StatusCode};
+use percent_encoding::percent_decode_str;
+use tokio_util::sync::CancellationToken;
+use tower_service::Service;
+use tracing::field::Empty;
+use tracing::{Instrument, Span};
+
+use self::auth::CallParts;
+pub use self::auth::{Auth, Call, Denied};
+use self::events::{EVENT_STREAMS_MAX, Streams};
+pub(crate) use self::key::IDEMPOTENCY_KEY;
+use self::route::{Action, Message, Route};
+pub use self::routes::{JsonReply, Routes};
+use crate::body::{Body, invalid, json_response, read_json};
+use crate::problem::{Kind, Problem};
+
+/// The longest id of an entity in a path, in bytes.
+const PATH_ID_BYTES_MAX: usize = 1 << 10;
+
+/// A service through which programs in any language call entities. `GET /openapi.json` describes its [`Routes`].
+///
+/// It is a `tower` service, and cheap to clone. Serve it with a [`Server`](crate::Server), or pass it to axum's `Router::nest_service`.
+/// [The manual](crate::manual) has examples.
+#[derive(Clone)]
+pub struct Api(Arc<Config>);
+
+#[derive(Clone)]
+struct Config {
+    auth: Auth,
+    /// The routes of each entity type.
+    routes: BTreeMap<String, Vec<Arc<Route>>>,
+    streams: Streams,
+    title: String,
+    version: String,
+    /// The OpenAPI document, once it was requested.
+    document: OnceLock<Bytes>,
+}
+
+impl Api {
+    /// Creates a service without routes.
+    pub fn new(auth: Auth) -> Self {
+        let streams = Streams::new(EVENT_STREAMS_MAX, CancellationToken::new());
+        let (title, version) = ("Entities".to_owned(), "1".to_owned());
+        Self(Arc::new(Config { auth, routes: BTreeMap::new(), streams, title, version, document: OnceLock::new() }))
+    }
+
+    /// Adds routes. A route replaces an earlier one with the same method and path, and the log has a warning.
+    #[must_use]
+    #[expect(clippy::should_implement_trait, reason = "this is a builder")]
+    pub fn add<A: Registered, Last>(self, routes: Routes<A, Last>) -> Self {
+        routes.routes.into_iter().fold(self, Self::add_route)
+    }
+
+    fn add_route(mut self, route: Route) -> Self {
+        if route.requires_key && route.is_in_database {
+            tracing::error!(
+                ?route,
+                "a route requires a key, but entities in a database have none; remove `require_key`"
+            );
+        }
+        let routes = self.change().routes.entry(route.entity_type.clone()).or_default();
+        if let Some(at) = routes.iter().position(|other| other.name == route.name && other.method() == route.method()) {
+            tracing::warn!(?route, "a route has replaced an earlier one; give each its own name");
+            routes.remove(at);
+        }
+        routes.push(Arc::new(route));
+        self
+    }
+
+    /// Sets the title and the version of the OpenAPI document.
+    #[must_use]
+    pub fn info(mut self, title: impl Into<String>, version: impl Into<String>) -> Self {
+        let config = self.change();
+        (config.title, config.version) = (title.into(), version.into());
+        self
+    }
+
+    /// Sets the most open streams. Further ones get 503. Each also takes one of the server's connections. Default: 256.
+    #[must_use]
+    pub fn streams_max(mut self, streams: usize) -> Self {
+        self.change().streams = Streams::new(streams, self.0.streams.closed.clone());
+        self
+    }
+
+    /// Ends all streams of this service and its clones, also later ones.
+    ///
+    /// A [`Server`](crate::Server) ends its streams by itself. Call this before the graceful shutdown of another server, which would wait
+    /// for them.
+    pub fn close_streams(&self) {
+        self.0.streams.closed.cancel();
+    }
+
+    fn change(&mut self) -> &mut Config {
+        let config = Arc::make_mut(&mut self.0);
+        config.document.take();
+        config
+    }
+}
+
+impl fmt::Debug for Api {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let routes: Vec<_> = self.0.routes.values().flatten().collect();
+        f.debug_struct("Api").field("auth", &self.0.auth).field("routes", &routes).finish_non_exhaustive()
+    }
+}
+
+impl<B> Service<Request<B>> for Api
+where
+    B: http_body::Body<Data = Bytes, Error: Into<BoxError>> + Send + 'static,
+{
+    type Response = http::Response<Body>;
+    type Error = Infallible;
+    type Future = BoxFuture<'static, Result<Self::Response, Infallible>>;
+
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+        Poll::Ready(Ok(()))
+    }
+
+    fn call(&mut self, request: Request<B>) -> Self::Future {
+        self.0.clone().respond(request.map(axum::body::Body::new))
+    }
+}
+
+/// What the method and the path of a request ask for.
+enum Target {
+    Entity {
+        route: Arc<Route>,
+        id: String,
+    },
+    Document,
+    /// The path exists, with these methods.
+    OtherMethod(Vec<Method>),
+}
+
+impl Config {
+    fn respond(
+        self: Arc<Self>,
+        request: Request<axum::body::Body>,
+    ) -> BoxFuture<'static, Result<http::Response<Body>, Infallible>> {
+        let (head, body) = request.into_parts();
+        let (target, has_key) = (self.find(&head), head.headers.contains_key(IDEMPOTENCY_KEY));
+        let span = span(&head, target.as_ref().ok());
+        let own_span = span.clone();
+        async move {
+            let response = match target {
+                Ok(Target::Entity { route, id }) => {
+                    self.call(Call(Arc::new(CallParts { head, route, id })), body).await
+                }
+                Ok(Target::Document) => self.auth.check_host(&head).map(|()| self.document()),
+                Ok(Target::OtherMethod(methods)) => Ok(method_not_allowed(&methods)),
+                Err(problem) => Err(problem),
+            };
+            let response = response.unwrap_or_else(|problem| problem.or_not_applied(has_key).into_response());
+            own_span.record("status", response.status().as_u16());
+            Ok(response.map(Body))
+        }
+        .instrument(span)
+        .boxed()
+    }
+
+    fn find(&self, head: &Parts) -> Result<Target, Problem> {
+        let not_found =
+            || Problem::new(Kind::NotFound, "cannot find the route: the path is unknown; see `openapi.json`");
+        let mut parts = head.uri.path().split('/').skip(1);
+        let (entity_type, id, name) = match [(); 4].map(|()| parts.next()) {
+            [Some("openapi.json"), None, ..] if head.method == Method::GET => return Ok(Target::Document),
+            [Some("openapi.json"), None, ..] => return Ok(Target::OtherMethod(vec![Method::GET])),
+            [Some(entity_type), Some(id), Some(name), None] if !id.is_empty() => (entity_type, id, name),
+            _ => return Err(not_found()),
+        };
+        let (entity_type, name) = decode(entity_type).zip(decode(name)).ok_or_else(not_found)?;
+        let routes = self.routes.get(&*entity_type).into_iter().flatten().filter(|route| route.name == name);
+        let Some(route) = routes.clone().find(|route| route.method() == head.method) else {
+            let methods: Vec<_> = routes.map(|route| route.method()).collect();
+            return if methods.is_empty() { Err(not_found()) } else { Ok(Target::OtherMethod(methods)) };
+        };
+        let id = decode(id).ok_or_else(|| invalid("the id", "it is not UTF-8", "percent-encode its UTF-8 bytes"))?;
+        if id.len() > PATH_ID_BYTES_MAX {
+            return Err(invalid("the id", format_args!("it has more than {PATH_ID_BYTES_MAX} bytes"), "shorten it"));
+        }
+        Ok(Target::Entity { route: route.clone(), id: id.into_owned() })
+    }
+
+    async fn call(&self, call: Call, body: axum::body::Body) -> Result<Response, Problem> {
+        let caller = self.auth.admit(&call).await?;
+        let CallParts { head, route, id } = &*call.0;
+        let query = route.form.query(head.uri.query());
+        let answer = match &route.action {
+            Action::Post(ask) => {
+                let body = read_json(&head.headers, body).await?;
+                let (header, json) = (key::header(route, &head.headers)?, route.form.json(&body)?);
+                ask(id, header.map(|header| key::key(&caller, header, json)), Message::Json(json))?
+            }
+            Action::Get(ask) => ask(id, None, query)?,
+            Action::Subscribe(subscribe) => return self.streams.open(&self.auth, call.clone(), subscribe(id, query)?),
+        };
+        let reply = route.reply(answer.await)?;
+        Ok(json_response(StatusCode::OK, Box::<str>::from(reply).into_boxed_bytes()))
+    }
+
+    fn document(&self) -> Response {
+        json_response(StatusCode::OK, self.document.get_or_init(|| openapi::document(self).to_string().into()).clone())
+    }
+}
+
+/// Returns the span of a request. It leaves out the id, which can be personal.
+fn span(head: &Parts, target: Option<&Target>) -> Span {
+    let route = match target {
+        Some(Target::Entity { route, .. }) => Some(route),
+        _ => None,
+    };
+    tracing::info_span!(
+        "request",
+        method = %label(&head.method),
+        entity_type = route.map(|route| tracing::field::display(label(&route.entity_type))),
+        message_type = route.map(|route| route.message_type),
+        status = Empty,
+    )
+}
+
+fn decode(part: &str) -> Option<Cow<'_, str>> {
+    percent_decode_str(part).decode_utf8().ok()
+}
+
+fn method_not_allowed(methods: &[Method]) -> Response {
+    let methods: Vec<_> = methods.iter().map(Method::as_str).collect();
+    let detail = format!("cannot find the route: its path has another method; use {}", methods.join(" or "));
+    ([(ALLOW, methods.join(", "))], Problem::new(Kind::MethodNotAllowed, detail).or_not_applied(false)).into_response()
+}

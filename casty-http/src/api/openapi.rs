@@ -1,0 +1,220 @@
+//! Describes the routes in OpenAPI 3.1.
+
+use std::collections::BTreeSet;
+
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use schemars::SchemaGenerator;
+use schemars::generate::SchemaSettings;
+use serde_json::{Map, Value, json};
+
+use super::events::EVENT_STREAM;
+use super::key::IDEMPOTENCY_KEY_BYTES_MAX;
+use super::route::{Action, Form, Route};
+use super::{Config, PATH_ID_BYTES_MAX};
+use crate::problem::PROBLEM_JSON;
+
+/// The bytes that are escaped in a part of a path.
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+
+/// The start of a reference to a named schema.
+const SCHEMAS: &str = "#/components/schemas/";
+
+/// The start of a reference to a written schema, until its name is known.
+const WRITTEN: &str = "#/written/";
+
+/// The name of the schema of a problem. No Rust type has a dot in its name.
+const PROBLEM: &str = "casty.Problem";
+
+/// Returns the document.
+pub(super) fn document(config: &Config) -> Value {
+    let mut schemas = Generators::new();
+    let (mut paths, mut ids) = (json!({}), BTreeSet::new());
+    for route in config.routes.values().flatten() {
+        let [entity_type, name] = [&route.entity_type, &route.name].map(|part| utf8_percent_encode(part, ESCAPED));
+        let method = route.method().as_str().to_lowercase();
+        let mut id = format!("{}_{}", route.entity_type, route.name);
+        while !ids.insert(id.clone()) {
+            id = format!("{id}_{method}");
+        }
+        paths[format!("/{entity_type}/{{id}}/{name}")][method] = operation(route, &id, &mut schemas);
+    }
+    let mut document = json!({
+        "openapi": "3.1.0",
+        "info": { "title": config.title, "version": config.version },
+        // The paths are relative to this document, because a router can nest the service.
+        "servers": [{ "url": "." }],
+        "paths": paths,
+    });
+    schemas.finish(&mut document);
+    if config.auth.needs_token() {
+        document["components"]["securitySchemes"] = json!({ "token": { "type": "http", "scheme": "bearer" } });
+        document["security"] = json!([{ "token": [] }]);
+    }
+    document
+}
+
+fn operation(route: &Route, id: &str, schemas: &mut Generators) -> Value {
+    let mut message = (route.schemas.message)(&mut schemas.reader).to_value();
+    let about_id = format!("The id of the entity, of at most {PATH_ID_BYTES_MAX} bytes.");
+    let id_schema = json!({ "type": "string", "minLength": 1, "maxLength": PATH_ID_BYTES_MAX });
+    let mut parameters =
+        vec![json!({ "name": "id", "in": "path", "required": true, "description": about_id, "schema": id_schema })];
+    let mut operation =
+        json!({ "operationId": id, "tags": [route.entity_type], "responses": responses(route, schemas) });
+    for (keyword, field) in [("title", "summary"), ("description", "description")] {
+        if let Some(text) = message.as_object_mut().and_then(|message| message.remove(keyword)) {
+            operation[field] = text;
+        }
+    }
+    match (&route.action, route.form) {
+        (Action::Post(_), Form::Empty(_)) => {
+            // Without a body, generated clients would send no content type.
+            operation["requestBody"] = request_body(json!({ "type": ["object", "null"], "default": {} }));
+        }
+        (Action::Post(_), _) => operation["requestBody"] = request_body(message),
+        (Action::Get(_) | Action::Subscribe(_), _) => parameters.extend(query(&message)),
+    }
+    if route.is_write && !route.is_in_database {
+        parameters.push(json!({
+            "name": "Idempotency-Key",
+            "in": "header",
+            "required": route.requires_key,
+            "description": "For 24 hours, a repetition with this key changes nothing, and gets the first reply.",
+            "schema": { "type": "string", "pattern": "^[!-~]+$", "minLength": 1, "maxLength": IDEMPOTENCY_KEY_BYTES_MAX },
+        }));
+    }
+    operation["parameters"] = parameters.into();
+    operation
+}
+
+fn request_body(schema: Value) -> Value {
+    json!({ "required": true, "content": { "application/json": { "schema": schema } } })
+}
+
+/// Returns a parameter for each field of a message.
+fn query(message: &Value) -> impl Iterator<Item = Value> {
+    message["properties"].as_object().into_iter().flatten().map(|(name, schema)| {
+        let is_required =
+            message["required"].as_array().is_some_and(|required| required.iter().any(|field| field == name));
+        let mut schema = schema.clone();
+        // A query has no `null`. It leaves the parameter out.
+        if let Some(Value::Array(types)) = schema.get_mut("type") {
+            types.retain(|name| name != "null");
+        }
+        if let Some(Value::Array(choices)) = schema.get_mut("anyOf") {
+            choices.retain(|choice| choice["type"] != "null");
+        }
+        json!({ "name": name, "in": "query", "required": is_required, "schema": schema })
+    })
+}
+
+fn responses(route: &Route, schemas: &mut Generators) -> Value {
+    let response = |about: &str, media_type: &str, schema: &Value| json!({ "description": about, "content": { media_type: { "schema": schema } } });
+    let reply = (route.schemas.reply)(&mut schemas.writer).to_value();
+    let problem = json!({ "$ref": format!("{SCHEMAS}{PROBLEM}") });
+    let mut responses = json!({ "default": response("A problem.", PROBLEM_JSON, &problem) });
+    if let Action::Subscribe(_) = route.action {
+        let about = "Server-sent events. The data of an event is the whole reply as JSON, or a problem if the event has that name.";
+        responses["200"] = response(about, EVENT_STREAM, &json!({ "type": "string", "x-event-data": reply }));
+        return responses;
+    }
+    responses["200"] = response("The reply of the handler.", "application/json", &reply);
+    if let Some(error) = route.schemas.error {
+        let schema =
+            json!({ "allOf": [problem, { "type": "object", "properties": { "error": error(&mut schemas.writer) } }] });
+        let status = if route.error_status.is_some() { "default" } else { "422" };
+        responses[status] =
+            response("A problem. If the handler returned an error, it is in `error`.", PROBLEM_JSON, &schema);
+    }
+    responses
+}
+
+/// Creates the schemas of a document. What serde reads can differ from what it writes: a field with a default is always written.
+struct Generators {
+    reader: SchemaGenerator,
+    writer: SchemaGenerator,
+}
+
+impl Generators {
+    fn new() -> Self {
+        let at = |path: &'static str| {
+            SchemaSettings::draft2020_12().with(|settings| settings.definitions_path = path.into())
+        };
+        Self {
+            reader: at(SCHEMAS).for_deserialize().into_generator(),
+            writer: at(WRITTEN).for_serialize().into_generator(),
+        }
+    }
+
+    /// Adds the named schemas to a document. A type whose two schemas differ gets a second name for the written one.
+    fn finish(mut self, document: &mut Value) {
+        let (mut schemas, written) = (self.reader.take_definitions(false), self.writer.take_definitions(false));
+        let mut differing = BTreeSet::new();
+        // A type also differs if it contains one that does.
+        while let Some((name, _)) = written.iter().find(|(name, schema)| {
+            let mut schema = (*schema).clone();
+            visit(&mut schema, &|object| resolve(object, &differing));
+            !differing.contains(name.as_str()) && schemas.get(*name).is_some_and(|read| *read != schema)
+        }) {
+            differing.insert(name.as_str());
+        }
+        schemas.extend(written.iter().map(|(name, schema)| (written_name(name, &differing), schema.clone())));
+        schemas.insert(PROBLEM.to_owned(), problem_schema());
+        document["components"]["schemas"] = schemas.into();
+        visit(document, &|object| resolve(object, &differing));
+        visit(document, &bound_integer);
+    }
+}
+
+fn written_name(name: &str, differing: &BTreeSet<&str>) -> String {
+    if differing.contains(name) { format!("{name}.Reply") } else { name.to_owned() }
+}
+
+/// Points a reference to a written schema at its place in the document.
+fn resolve(object: &mut Map<String, Value>, differing: &BTreeSet<&str>) {
+    if let Some(Value::String(target)) = object.get_mut("$ref")
+        && let Some(name) = target.strip_prefix(WRITTEN)
+    {
+        *target = format!("{SCHEMAS}{}", written_name(name, differing));
+    }
+}
+
+/// Adds the bounds of a large integer type, which schemars only names.
+fn bound_integer(object: &mut Map<String, Value>) {
+    let (minimum, maximum) = match object.get("format").and_then(Value::as_str) {
+        Some("int32") => (i32::MIN.into(), i32::MAX.unsigned_abs().into()),
+        Some("uint32") => (0, u32::MAX.into()),
+        Some("int64" | "int") => (i64::MIN, i64::MAX.unsigned_abs()),
+        Some("uint64" | "uint") => (0, u64::MAX),
+        _ => return,
+    };
+    object.entry("minimum").or_insert(minimum.into());
+    object.entry("maximum").or_insert(maximum.into());
+}
+
+/// Calls `change` for each object in a value.
+fn visit(value: &mut Value, change: &dyn Fn(&mut Map<String, Value>)) {
+    match value {
+        Value::Object(object) => {
+            change(object);
+            object.values_mut().for_each(|value| visit(value, change));
+        }
+        Value::Array(items) => items.iter_mut().for_each(|value| visit(value, change)),
+        _ => {}
+    }
+}
+
+fn problem_schema() -> Value {
+    json!({
+        "description": "Problem details (RFC 9457).",
+        "type": "object",
+        "required": ["type", "title", "status", "detail", "applied"],
+        "properties": {
+            "type": { "description": "The kind of the problem, as a link to its description.", "type": "string", "format": "uri" },
+            "title": { "type": "string" },
+            "status": { "type": "integer" },
+            "detail": { "type": "string" },
+            "applied": { "description": "Whether the entity has applied the request.", "type": "string", "enum": ["yes", "no", "unknown"] },
+        },
+    })
+}

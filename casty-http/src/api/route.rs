@@ -1,0 +1,240 @@
+//! One route, without the types of its message and its reply.
+
+use std::any::Any;
+use std::fmt;
+use std::time::Duration;
+
+use casty::AskError;
+use casty::base::{label, line};
+use casty::durable::Key;
+use futures_util::future::BoxFuture;
+use futures_util::stream::BoxStream;
+use http::{Method, StatusCode};
+use parking_lot::Mutex;
+use schemars::{Schema, SchemaGenerator};
+use serde::de::{DeserializeOwned, IgnoredAny};
+use serde_json::value::RawValue;
+use tokio::time::Instant;
+
+use crate::body::{invalid, parse_json, parse_query};
+use crate::problem::{Applied, Kind, Problem};
+
+/// How often a route logs a failure as a warning. During an outage, each request has one.
+const WARNING_PERIOD: Duration = Duration::from_secs(1);
+
+pub(super) struct Route {
+    pub(super) entity_type: String,
+    pub(super) name: String,
+    /// The wire name of the message.
+    pub(super) message_type: &'static str,
+    pub(super) is_write: bool,
+    pub(super) undoes_on_err: bool,
+    pub(super) is_in_database: bool,
+    pub(super) requires_key: bool,
+    pub(super) error_status: Option<Box<ErrorStatus>>,
+    pub(super) form: Form,
+    pub(super) schemas: Schemas,
+    pub(super) action: Action,
+    pub(super) logged_at: Mutex<Option<Instant>>,
+}
+
+/// Parses a message, and asks the entity with this id.
+pub(super) type Ask =
+    dyn Fn(&str, Option<Key>, Message<'_>) -> Result<BoxFuture<'static, Answer>, Problem> + Send + Sync;
+
+/// Parses a message, and subscribes to the entity with this id.
+type Subscribe = dyn Fn(&str, Message<'_>) -> Result<BoxStream<'static, Answer>, Problem> + Send + Sync;
+
+type ErrorStatus = dyn Fn(&dyn Any) -> Option<StatusCode> + Send + Sync;
+
+pub(super) enum Action {
+    Post(Box<Ask>),
+    Get(Box<Ask>),
+    Subscribe(Box<Subscribe>),
+}
+
+/// A message as it was sent.
+#[derive(Clone, Copy)]
+pub(super) enum Message<'a> {
+    Json(&'a [u8]),
+    Query(&'a str),
+}
+
+impl Message<'_> {
+    pub(super) fn parse<M: DeserializeOwned>(self) -> Result<M, Problem> {
+        match self {
+            Self::Json(json) => parse_json(json),
+            Self::Query(query) => parse_query(query),
+        }
+    }
+}
+
+/// The outcome of an ask, with its values as JSON.
+pub enum Answer {
+    Reply(serde_json::Result<Box<RawValue>>),
+    /// The `Err` of the handler, as JSON and as it was returned.
+    Error(serde_json::Result<Box<RawValue>>, Box<dyn Any + Send>),
+    Failure(AskError),
+}
+
+type MakeSchema = fn(&mut SchemaGenerator) -> Schema;
+
+pub struct Schemas {
+    /// Returns the definition itself, and no reference to it.
+    pub(super) message: MakeSchema,
+    pub(super) reply: MakeSchema,
+    pub(super) error: Option<MakeSchema>,
+}
+
+/// The JSON of a message, where serde differs from what callers expect.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Form {
+    /// The message has no fields, and serde reads it only from this text. Callers may send nothing, `null` or any object.
+    Empty(&'static str),
+    /// The message has named fields. serde would also read them from an array, and so make their order a part of the API.
+    Object,
+    Other,
+}
+
+impl Form {
+    pub(super) fn of(schemas: &Schemas) -> Self {
+        let schema = (schemas.message)(&mut SchemaGenerator::default());
+        let mut keywords = schema.as_object().into_iter().flat_map(|object| object.keys());
+        let is_bare = keywords.all(|keyword| ["type", "title", "description"].contains(&keyword.as_str()));
+        match schema.get("type").and_then(|name| name.as_str()) {
+            Some("null") => Self::Empty("null"),
+            Some("object") if is_bare => Self::Empty("{}"),
+            Some("object") => Self::Object,
+            _ => Self::Other,
+        }
+    }
+
+    /// Returns the JSON from which serde reads the message in a body.
+    pub(super) fn json(self, body: &[u8]) -> Result<&[u8], Problem> {
+        match (self, body.trim_ascii()) {
+            (Self::Empty(json), b"" | b"null") => Ok(json.as_bytes()),
+            (Self::Empty(json), [b'{', ..]) => parse_json(body).map(|IgnoredAny| json.as_bytes()),
+            (Self::Object, [b'{', ..]) | (Self::Other, _) => Ok(body),
+            _ => Err(invalid("the body", "it is not a JSON object", "send the fields of the message in `{…}`")),
+        }
+    }
+
+    pub(super) fn query(self, query: Option<&str>) -> Message<'_> {
+        match self {
+            Self::Empty(json) => Message::Json(json.as_bytes()),
+            Self::Object | Self::Other => Message::Query(query.unwrap_or_default()),
+        }
+    }
+}
+
+impl Route {
+    pub(super) fn method(&self) -> Method {
+        match self.action {
+            Action::Post(_) => Method::POST,
+            Action::Get(_) | Action::Subscribe(_) => Method::GET,
+        }
+    }
+
+    /// Returns the reply, or the problem that the caller gets instead.
+    pub(super) fn reply(&self, answer: Answer) -> Result<Box<RawValue>, Problem> {
+        match answer {
+            Answer::Reply(json) => json.map_err(|cause| self.unwritable(&cause, Applied::Yes)),
+            Answer::Error(json, error) => {
+                let applied = if self.undoes_on_err { Applied::No } else { Applied::Yes };
+                let json = json.map_err(|cause| self.unwritable(&cause, applied))?;
+                let problem = Problem::new(
+                    Kind::HandlerError,
+                    "cannot complete the call: the handler returned an error; see `error`",
+                );
+                let status = self.error_status.as_ref().and_then(|status| status(&*error));
+                let status = status.filter(|status| status.is_client_error() || status.is_server_error());
+                Err(Problem { status: status.unwrap_or(problem.status), error: Some(json), ..problem.applied(applied) })
+            }
+            Answer::Failure(failure) => {
+                let problem = problem_of(&failure);
+                if problem.status.is_server_error() {
+                    self.log(&failure);
+                }
+                Err(problem)
+            }
+        }
+    }
+
+    fn unwritable(&self, cause: &serde_json::Error, applied: Applied) -> Problem {
+        self.log(&format_args!("cannot write the reply as JSON: {cause}; change its type"));
+        Problem::new(Kind::Failed, "cannot send the reply: it has no JSON form; see the log of the server")
+            .applied(applied)
+    }
+
+    fn log(&self, error: &impl fmt::Display) {
+        let (entity_type, message_type, error) = (label(&self.entity_type), self.message_type, line(error));
+        let mut logged_at = self.logged_at.lock();
+        if logged_at.is_none_or(|logged_at| logged_at.elapsed() >= WARNING_PERIOD) {
+            *logged_at = Some(Instant::now());
+            tracing::warn!(%entity_type, message_type, %error, "a call over HTTP failed");
+        } else {
+            tracing::debug!(%entity_type, message_type, %error, "a call over HTTP failed");
+        }
+    }
+}
+
+impl fmt::Debug for Route {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} /{}/{{id}}/{}", self.method(), label(&self.entity_type), label(&self.name))
+    }
+}
+
+/// Returns the problem for an ask without a reply. It leaves out the reasons, which name nodes, stores and other entities.
+fn problem_of(failure: &AskError) -> Problem {
+    let problem = |kind, cause: &str| Problem::new(kind, format!("cannot complete the call: {cause}"));
+    const REPEAT: &str = "repeat the request with the same `Idempotency-Key`, or read the state first";
+    match failure {
+        AskError::KeyReused => {
+            problem(Kind::KeyReused, "its key belongs to another request; use a new key for each request")
+        }
+        AskError::TooLarge { .. } | AskError::TooDeep { .. } => problem(Kind::TooLarge, &failure.to_string()),
+        AskError::Failed | AskError::Cycle { .. } | AskError::UnsupportedFormat { .. } => {
+            problem(Kind::Failed, "the handler failed; see the log of the server")
+        }
+        AskError::MailboxFull => problem(Kind::Unavailable, "the entity has too many requests; try again later"),
+        AskError::Unavailable { .. } | AskError::StartFailed { .. } => {
+            problem(Kind::Unavailable, "the entity is unavailable; try again later")
+        }
+        AskError::Stopped => {
+            problem(Kind::Unavailable, &format!("the entity stopped; {REPEAT}")).applied(Applied::Unknown)
+        }
+        _ => problem(Kind::UnknownOutcome, &format!("no reply arrived; {REPEAT}")).applied(Applied::Unknown),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use casty::actor::Payload;
+
+    use super::*;
+
+    #[test]
+    fn each_failure_has_its_status_and_says_whether_it_was_applied() {
+        use Applied::{No, Unknown};
+        let reason = || "node-7".to_owned();
+        for (failure, without_key, with_key) in [
+            (AskError::KeyReused, No, No),
+            (AskError::TooLarge { what: Payload::Message, bytes: 2, max: 1 }, No, No),
+            (AskError::TooDeep { what: Payload::Message }, No, No),
+            (AskError::Failed, No, No),
+            (AskError::Cycle { path: reason() }, No, No),
+            (AskError::UnsupportedFormat { reason: reason() }, No, No),
+            (AskError::MailboxFull, No, Unknown),
+            (AskError::Unavailable { reason: reason() }, No, Unknown),
+            (AskError::StartFailed { reason: reason() }, No, Unknown),
+            (AskError::Stopped, Unknown, Unknown),
+            (AskError::Timeout { after: Duration::ZERO }, Unknown, Unknown),
+            (AskError::Unknown { reason: reason() }, Unknown, Unknown),
+        ] {
+            let applied = [false, true].map(|has_key| problem_of(&failure).or_not_applied(has_key).applied);
+            assert_eq!(applied, [Some(without_key), Some(with_key)], "{failure:?}");
+            assert_eq!(problem_of(&failure).status, failure.http_status(), "{failure:?}");
+            assert!(!problem_of(&failure).detail.contains("node-7"), "{failure:?}");
+        }
+    }
+}

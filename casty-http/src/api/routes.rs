@@ -1,0 +1,228 @@
+//! The list of the messages that can be called. This is the only generic part of the API, and so the only one that a user's crate compiles.
+
+use std::any::Any;
+use std::convert::Infallible;
+use std::fmt;
+use std::marker::PhantomData;
+
+use casty::AskError;
+use casty::actor::{Access, Handles, Registered, WireMessage, WireReply};
+use casty::cluster::Entities;
+use futures_util::StreamExt;
+use http::StatusCode;
+use schemars::JsonSchema;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use serde_json::value::to_raw_value;
+
+use super::route::{Action, Answer, Ask, Form, Message, Route, Schemas};
+
+/// The messages of one entity type that an [`Api`](super::Api) accepts. No other message can be reached.
+///
+/// Each route has the path `/{type}/{id}/{name}`. Its message and its reply must implement [`JsonSchema`]. For the message of a method,
+/// write `#[message(derive(JsonSchema))]`.
+///
+/// `Last` is the message of the last route, to which [`require_key`](Self::require_key) and [`error_status`](Self::error_status) apply.
+///
+/// ```
+/// # use casty::prelude::*;
+/// # use casty_http::Routes;
+/// # #[persistent] pub struct Account { cents: u64 }
+/// # #[actor] impl Account {
+/// #     fn new(_id: EntityId) -> Self { Self { cents: 0 } }
+/// #     #[message(derive(schemars::JsonSchema))] fn withdraw(&mut self, cents: u64) -> Result<u64, String> { Ok(cents) }
+/// #     #[message(derive(schemars::JsonSchema))] fn balance(&self) -> u64 { self.cents }
+/// # }
+/// # async fn example(accounts: Entities<Account>) {
+/// let routes = Routes::new(&accounts)
+///     .post::<Withdraw>("withdraw").require_key().error_status(|_| http::StatusCode::CONFLICT)
+///     .get::<Balance>("balance")
+///     .subscribe::<Balance>("balances");
+/// # }
+/// # fn main() {}
+/// ```
+#[must_use = "routes are served only after `Api::add`"]
+pub struct Routes<A: Registered, Last = ()> {
+    entities: Entities<A>,
+    pub(super) routes: Vec<Route>,
+    last: PhantomData<fn() -> Last>,
+}
+
+impl<A: Registered> Routes<A> {
+    /// Starts an empty list for the entities of a node or of a client.
+    pub fn new(entities: &Entities<A>) -> Self {
+        Self { entities: entities.clone(), routes: Vec::new(), last: PhantomData }
+    }
+}
+
+impl<A: Registered, Last> Routes<A, Last> {
+    /// Adds `POST /{type}/{id}/{name}`, which takes the message as JSON and returns the reply.
+    pub fn post<M>(self, name: &str) -> Routes<A, M>
+    where
+        M: WireMessage + DeserializeOwned + JsonSchema,
+        A: Handles<M, Reply: JsonReply<<A as Handles<M>>::Ok, <A as Handles<M>>::Error>>,
+    {
+        let action = Action::Post(self.ask::<M>());
+        self.with(name, action)
+    }
+
+    /// Adds `GET /{type}/{id}/{name}`, which takes the fields of the message as a query string and returns the reply.
+    ///
+    /// Browsers and proxies repeat a GET freely, so this compiles only for a handler that takes `&self`:
+    ///
+    /// ```compile_fail,E0080
+    /// # use casty::prelude::*;
+    /// # #[persistent] pub struct Account { cents: u64 }
+    /// #[actor]
+    /// impl Account {
+    /// #   fn new(_id: EntityId) -> Self { Self { cents: 0 } }
+    ///     #[message(derive(schemars::JsonSchema))]
+    ///     fn close(&mut self) {}
+    /// }
+    ///
+    /// # fn example(accounts: Entities<Account>) {
+    /// let routes = casty_http::Routes::new(&accounts).get::<Close>("close");
+    /// # }
+    /// # fn main() { std::hint::black_box(example as fn(_)); }
+    /// ```
+    pub fn get<M>(self, name: &str) -> Routes<A, M>
+    where
+        M: WireMessage + DeserializeOwned + JsonSchema,
+        A: Handles<M, Reply: JsonReply<<A as Handles<M>>::Ok, <A as Handles<M>>::Error>>,
+    {
+        const { assert!(matches!(A::ACCESS, Access::Read), "`get` needs a handler that takes `&self`; use `post`") };
+        let action = Action::Get(self.ask::<M>());
+        self.with(name, action)
+    }
+
+    /// Adds `GET /{type}/{id}/{name}`, which takes the fields of the message as a query string, and returns the items of
+    /// [`Entities::subscribe`] as server-sent events. The handler must take `&self`.
+    pub fn subscribe<M>(self, name: &str) -> Routes<A, M>
+    where
+        M: WireMessage + DeserializeOwned + JsonSchema,
+        A: Handles<M, Reply: JsonReply<<A as Handles<M>>::Ok, <A as Handles<M>>::Error>>,
+    {
+        let entities = self.entities.clone();
+        let subscribe = move |id: &str, message: Message<'_>| {
+            Ok(entities.subscribe::<M>(id, message.parse::<M>()?).map(<A::Reply as Json<_, _>>::answer).boxed())
+        };
+        self.with(name, Action::Subscribe(Box::new(subscribe)))
+    }
+
+    fn ask<M>(&self) -> Box<Ask>
+    where
+        M: WireMessage + DeserializeOwned,
+        A: Handles<M, Reply: JsonReply<<A as Handles<M>>::Ok, <A as Handles<M>>::Error>>,
+    {
+        let entities = self.entities.clone();
+        Box::new(move |id, key, message| {
+            let message = message.parse::<M>()?;
+            let entity = match key {
+                Some(key) => entities.keyed(id, key),
+                None => entities.entity(id),
+            };
+            Ok(Box::pin(async move { <A::Reply as Json<_, _>>::answer(entity.ask::<M>(message).await) }))
+        })
+    }
+
+    fn with<M>(self, name: &str, action: Action) -> Routes<A, M>
+    where
+        M: WireMessage + JsonSchema,
+        A: Handles<M, Reply: JsonReply<<A as Handles<M>>::Ok, <A as Handles<M>>::Error>>,
+    {
+        let Self { entities, mut routes, .. } = self;
+        let schemas = <A::Reply as Json<_, _>>::schemas::<M>();
+        routes.push(Route {
+            entity_type: entities.name().to_owned(),
+            name: name.to_owned(),
+            message_type: M::NAME,
+            is_write: A::ACCESS == Access::Write,
+            undoes_on_err: A::UNDOES_ON_ERR,
+            is_in_database: entities.is_in_database(),
+            requires_key: false,
+            error_status: None,
+            form: Form::of(&schemas),
+            schemas,
+            action,
+            logged_at: Default::default(),
+        });
+        Routes { entities, routes, last: PhantomData }
+    }
+}
+
+impl<A: Registered + Handles<M>, M> Routes<A, M> {
+    /// Makes the last route refuse a request without the header `Idempotency-Key`. Its handler must take `&mut self`.
+    pub fn require_key(mut self) -> Self {
+        const { assert!(matches!(A::ACCESS, Access::Write), "only a handler that takes `&mut self` uses a key") };
+        if let Some(route) = self.routes.last_mut() {
+            route.requires_key = true;
+        }
+        self
+    }
+
+    /// Sets the status for each `Err` of the last route's handler. The default is 422, which also replaces a status below 400.
+    pub fn error_status(mut self, status: fn(&A::Error) -> StatusCode) -> Self
+    where
+        A::Error: 'static,
+    {
+        if let Some(route) = self.routes.last_mut() {
+            route.error_status = Some(Box::new(move |error: &dyn Any| error.downcast_ref().map(status)));
+        }
+        self
+    }
+}
+
+impl<A: Registered, Last> fmt::Debug for Routes<A, Last> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_list().entries(&self.routes).finish()
+    }
+}
+
+/// The return type of a handler that can be called over HTTP: a `T` or a `Result<T, E>`, where both implement `Serialize` and
+/// [`JsonSchema`]. This trait is sealed.
+#[diagnostic::on_unimplemented(
+    message = "the reply type `{Self}` cannot be sent as JSON",
+    note = "derive `schemars::JsonSchema` for it, or for both types of a `Result`"
+)]
+pub trait JsonReply<T, E>: WireReply + Json<T, E> {}
+
+impl<T: Serialize + JsonSchema + WireReply> JsonReply<T, Infallible> for T {}
+
+impl<T: Serialize + JsonSchema, E: Serialize + JsonSchema + Send + 'static> JsonReply<T, E> for Result<T, E> where
+    Self: WireReply
+{
+}
+
+/// The private part of [`JsonReply`].
+pub trait Json<T, E> {
+    fn answer(outcome: Result<T, AskError<E>>) -> Answer;
+
+    fn schemas<M: JsonSchema>() -> Schemas;
+}
+
+impl<T: Serialize + JsonSchema> Json<T, Infallible> for T {
+    fn answer(outcome: Result<T, AskError>) -> Answer {
+        outcome.map_or_else(Answer::Failure, |reply| Answer::Reply(to_raw_value(&reply)))
+    }
+
+    fn schemas<M: JsonSchema>() -> Schemas {
+        Schemas { message: M::json_schema, reply: |generator| generator.subschema_for::<T>(), error: None }
+    }
+}
+
+impl<T: Serialize + JsonSchema, E: Serialize + JsonSchema + Send + 'static> Json<T, E> for Result<T, E> {
+    fn answer(outcome: Result<T, AskError<E>>) -> Answer {
+        match outcome.map_err(AskError::into_handler_error) {
+            Ok(reply) => Answer::Reply(to_raw_value(&reply)),
+            Err(Ok(error)) => Answer::Error(to_raw_value(&error), Box::new(error)),
+            Err(Err(failure)) => Answer::Failure(failure),
+        }
+    }
+
+    fn schemas<M: JsonSchema>() -> Schemas {
+        Schemas {
+            error: Some(|generator| generator.subschema_for::<E>()),
+            ..<T as Json<T, Infallible>>::schemas::<M>()
+        }
+    }
+}

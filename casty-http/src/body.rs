@@ -1,0 +1,113 @@
+//! Bodies: their public type, and JSON in requests and responses.
+
+use std::fmt::Display;
+use std::pin::Pin;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use axum::response::Response;
+use bytes::Bytes;
+use casty::BoxError;
+use casty::base::line;
+use http::header::{CACHE_CONTROL, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
+use http::{HeaderMap, HeaderValue, StatusCode};
+use http_body::{Body as HttpBody, Frame, SizeHint};
+use http_body_util::BodyExt;
+use serde::de::DeserializeOwned;
+
+use crate::problem::{Kind, Problem};
+
+/// The largest body of a request, in bytes.
+const BODY_BYTES_MAX: usize = 1 << 20;
+
+/// How long a client may take to send a body.
+const BODY_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// Some editors and shells of Windows put this before UTF-8.
+pub(crate) const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
+
+/// The body of a response of [`Api`](crate::Api), or of a request that [`Server`](crate::Server) passes on.
+#[derive(Debug, Default)]
+pub struct Body(pub(crate) axum::body::Body);
+
+impl HttpBody for Body {
+    type Data = Bytes;
+    type Error = BoxError;
+
+    fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, BoxError>>> {
+        Pin::new(&mut self.0).poll_frame(cx).map_err(axum::Error::into_inner)
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.0.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.0.size_hint()
+    }
+}
+
+/// Reads a body that is declared as JSON, within the limits of size and time.
+///
+/// An empty body needs the content type too, because browsers let any page post other types to any server.
+pub(crate) async fn read_json(headers: &HeaderMap, mut body: axum::body::Body) -> Result<Vec<u8>, Problem> {
+    if !is_json(headers) {
+        let detail = "cannot read the body: it is not declared as JSON; send `Content-Type: application/json`";
+        return Err(Problem::new(Kind::UnsupportedMediaType, detail));
+    }
+    let read = async {
+        let mut json = Vec::new();
+        // The size hint has the rest of a declared length, so a large body is refused before it is sent.
+        while (json.len() as u64).saturating_add(body.size_hint().lower()) <= BODY_BYTES_MAX as u64 {
+            let Some(frame) = body.frame().await else { return Ok(json) };
+            let frame = frame.map_err(|error| invalid("the body", error, "send it again"))?;
+            json.extend_from_slice(frame.data_ref().map_or(&[], |data| data));
+        }
+        let detail = format!("cannot read the body: it has more than {BODY_BYTES_MAX} bytes; send less");
+        Err(Problem::new(Kind::TooLarge, detail))
+    };
+    let mut json = tokio::time::timeout(BODY_TIMEOUT, read).await.map_err(|_| {
+        let detail = format!("cannot read the body: it did not arrive within {BODY_TIMEOUT:?}; send it again");
+        Problem::new(Kind::RequestTimeout, detail)
+    })??;
+    if json.starts_with(BYTE_ORDER_MARK) {
+        json.drain(..BYTE_ORDER_MARK.len());
+    }
+    Ok(json)
+}
+
+fn is_json(headers: &HeaderMap) -> bool {
+    let media_type = headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok()?.split(';').next());
+    media_type.is_some_and(|media_type| media_type.trim().eq_ignore_ascii_case("application/json"))
+}
+
+/// Parses a body. The problem names the path of the wrong value.
+pub(crate) fn parse_json<T: DeserializeOwned>(json: &[u8]) -> Result<T, Problem> {
+    let mut reader = serde_json::Deserializer::from_slice(json);
+    let value =
+        serde_path_to_error::deserialize(&mut reader).map_err(|error| invalid("the body", error, "correct it"))?;
+    reader.end().map_err(|error| invalid("the body", error, "send one JSON value"))?;
+    Ok(value)
+}
+
+/// Parses a query string. The problem names the wrong parameter.
+pub(crate) fn parse_query<T: DeserializeOwned>(query: &str) -> Result<T, Problem> {
+    serde_path_to_error::deserialize(serde_html_form::Deserializer::from_bytes(query.as_bytes()))
+        .map_err(|error| invalid("the query", error, "correct it"))
+}
+
+/// Returns the problem for a part of a request that cannot be read.
+pub(crate) fn invalid(part: &str, cause: impl Display, remedy: &str) -> Problem {
+    Problem::new(Kind::BadRequest, format!("cannot read {part}: {}; {remedy}", line(&cause)))
+}
+
+/// Returns a response with JSON, which no cache stores.
+pub(crate) fn json_response(status: StatusCode, json: impl Into<Bytes>) -> Response {
+    let mut response = Response::new(json.into().into());
+    *response.status_mut() = status;
+    let headers = response.headers_mut();
+    headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
+    headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
+    headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
+    response
+}

@@ -1,0 +1,178 @@
+//! What a connection is doing, and how long it may take for that.
+//!
+//! hyper has one timer, for the pause before a request and its headers together, and none for a client that does not read. Its graceful
+//! shutdown drops a request whose headers are on their way. So the server observes the bytes of each connection itself.
+
+use std::io;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use bytes::Bytes;
+use http_body::{Body as HttpBody, Frame, SizeHint};
+use parking_lot::Mutex;
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::time::Instant;
+
+/// The most bytes of a request line and its headers.
+pub(super) const HEAD_BYTES_MAX: usize = 32 << 10;
+
+/// How long a client may take for the TLS handshake, to begin its first request, and to send the headers of a request.
+pub(super) const HEAD_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// How long a connection stays open between requests. Load balancers usually reuse a connection for 60 seconds.
+const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(75);
+
+/// How long an idle connection stays open when the server stops. A request may be on its way.
+const LAST_REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// How long a client may read nothing of a response.
+const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The state of a connection.
+pub(super) struct Activity {
+    /// The requests whose responses are not complete.
+    open: usize,
+    /// The bytes that have arrived of the next request.
+    head_bytes: usize,
+    /// When the connection became idle, or when the next request began to arrive.
+    since: Instant,
+    idle_timeout: Duration,
+    /// Since when the socket accepts no more bytes.
+    stalled_since: Option<Instant>,
+    /// Whether the headers of a request have exceeded their limit.
+    pub(super) is_head_too_large: bool,
+}
+
+pub(super) type Shared = Arc<Mutex<Activity>>;
+
+impl Activity {
+    pub(super) fn new() -> Shared {
+        let (since, idle_timeout) = (Instant::now(), HEAD_TIMEOUT);
+        let new = Self { open: 0, head_bytes: 0, since, idle_timeout, stalled_since: None, is_head_too_large: false };
+        Arc::new(Mutex::new(new))
+    }
+
+    /// Returns when the connection is to be closed. A service limits the time of its requests itself.
+    pub(super) fn deadline(&self, stopped_at: Option<Instant>) -> Option<Instant> {
+        match (self.stalled_since, stopped_at) {
+            (Some(stalled_since), _) => Some(stalled_since + WRITE_TIMEOUT),
+            _ if self.open > 0 => None,
+            _ if self.head_bytes > 0 => Some(self.since + HEAD_TIMEOUT),
+            (None, Some(stopped_at)) => Some(self.since.max(stopped_at) + LAST_REQUEST_TIMEOUT),
+            (None, None) => Some(self.since + self.idle_timeout),
+        }
+    }
+
+    /// Returns whether the server waits for the rest of a request's headers.
+    pub(super) fn is_in_head(&self) -> bool {
+        self.head_bytes > 0 && self.stalled_since.is_none()
+    }
+
+    fn note_write<T>(&mut self, written: Poll<T>) -> Poll<T> {
+        if written.is_pending() {
+            self.stalled_since.get_or_insert_with(Instant::now);
+        } else if self.stalled_since.take().is_some() {
+            self.since = Instant::now();
+        }
+        written
+    }
+}
+
+/// Counts a request as open until it is dropped.
+pub(super) struct OpenRequest(Shared);
+
+impl OpenRequest {
+    pub(super) fn new(shared: Shared) -> Self {
+        let mut activity = shared.lock();
+        (activity.open, activity.head_bytes) = (activity.open + 1, 0);
+        drop(activity);
+        Self(shared)
+    }
+}
+
+impl Drop for OpenRequest {
+    fn drop(&mut self) {
+        let mut activity = self.0.lock();
+        activity.open -= 1;
+        (activity.since, activity.idle_timeout) = (Instant::now(), KEEP_ALIVE_TIMEOUT);
+    }
+}
+
+/// The body of a response, which keeps its request open.
+pub(super) struct ObservedBody {
+    pub(super) body: axum::body::Body,
+    pub(super) _request: OpenRequest,
+}
+
+impl HttpBody for ObservedBody {
+    type Data = Bytes;
+    type Error = axum::Error;
+
+    fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
+        Pin::new(&mut self.body).poll_frame(cx)
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.body.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        self.body.size_hint()
+    }
+}
+
+/// A connection, with or without TLS.
+pub(super) trait Io: AsyncRead + AsyncWrite + Send + Unpin {}
+
+impl<T: AsyncRead + AsyncWrite + Send + Unpin> Io for T {}
+
+/// A connection that notes its activity, and ends headers at their limit.
+pub(super) struct ObservedIo<'a> {
+    pub(super) io: &'a mut dyn Io,
+    pub(super) activity: &'a Mutex<Activity>,
+}
+
+impl AsyncRead for ObservedIo<'_> {
+    fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        let (mut activity, io) = (self.activity.lock(), Pin::new(&mut *self.io));
+        if activity.open > 0 {
+            return io.poll_read(cx, buf);
+        }
+        let (room, filled) = (HEAD_BYTES_MAX - activity.head_bytes, buf.filled().len());
+        if room == 0 {
+            activity.is_head_too_large = true;
+            return Poll::Ready(Err(io::ErrorKind::InvalidData.into()));
+        } else if room >= buf.remaining() {
+            ready!(io.poll_read(cx, buf))?;
+        } else {
+            let mut part = ReadBuf::new(buf.initialize_unfilled_to(room));
+            ready!(io.poll_read(cx, &mut part))?;
+            let read = part.filled().len();
+            buf.advance(read);
+        }
+        if activity.head_bytes == 0 {
+            activity.since = Instant::now();
+        }
+        activity.head_bytes += buf.filled().len() - filled;
+        Poll::Ready(Ok(()))
+    }
+}
+
+impl AsyncWrite for ObservedIo<'_> {
+    fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
+        let written = Pin::new(&mut *self.io).poll_write(cx, buf);
+        self.activity.lock().note_write(written)
+    }
+
+    fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let flushed = Pin::new(&mut *self.io).poll_flush(cx);
+        self.activity.lock().note_write(flushed)
+    }
+
+    fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let closed = Pin::new(&mut *self.io).poll_shutdown(cx);
+        self.activity.lock().note_write(closed)
+    }
+}

@@ -1,0 +1,12 @@
+//! `Api` and `Server`, through real sockets.
+
+#![allow(clippy::expect_used, clippy::panic, clippy::unwrap_used, missing_docs, unreachable_pub)]
+
+mod access;
+mod bank;
+mod calls;
+mod client;
+mod keys;
+mod openapi;
+mod server;
+mod streams;
