@@ -1,5 +1,6 @@
 //! Turns the file and the variables into values that know their source.
 
+use std::collections::BTreeMap;
 use std::ffi::OsStr;
 use std::fs::File;
 use std::io::{self, Read};
@@ -9,6 +10,7 @@ use std::sync::Arc;
 use toml::de::{DeTable, DeValue};
 
 use super::error::{Problem, SettingsError, Source};
+use crate::base::CollectTree;
 
 /// The largest file of settings, and the largest file with a secret.
 const SETTINGS_BYTES_MAX: usize = 1024 * 1024;
@@ -28,8 +30,10 @@ pub(super) enum Value {
     /// A variable that is not UTF-8.
     Bytes,
     List(Vec<Item>),
-    Table(Vec<(String, Item)>),
+    Table(Table),
 }
+
+pub(super) type Table = BTreeMap<String, Item>;
 
 impl Item {
     /// Returns the value of a variable, or `None` if it is empty. Files of variables often leave a line break at its end.
@@ -45,7 +49,7 @@ impl Item {
     /// Returns the item with this name, if this item is a table.
     pub(super) fn get(&self, name: &str) -> Option<&Self> {
         let Value::Table(entries) = &self.value else { return None };
-        entries.iter().find(|(other, _)| other == name).map(|(_, item)| item)
+        entries.get(name)
     }
 
     pub(super) fn text(&self) -> Option<&str> {
@@ -66,14 +70,14 @@ impl Item {
     pub(super) fn texts(&self) -> Vec<&str> {
         match &self.value {
             Value::List(items) => items.iter().flat_map(Self::texts).collect(),
-            Value::Table(entries) => entries.iter().flat_map(|(_, item)| item.texts()).collect(),
+            Value::Table(entries) => entries.values().flat_map(Self::texts).collect(),
             _ => self.text().into_iter().collect(),
         }
     }
 }
 
 /// Reads the file, and returns its top-level table.
-pub(super) fn read(path: &Path) -> Result<Vec<(String, Item)>, SettingsError> {
+pub(super) fn read(path: &Path) -> Result<Table, SettingsError> {
     let failed = |why: String| {
         let text = format!("cannot read the settings in `{}`: {why}", path.display());
         SettingsError::new(vec![Problem { source: Source::Program, text }])
@@ -138,6 +142,8 @@ fn hint(text: &str, at: usize) -> &'static str {
     } else if line.contains(|char: char| !char.is_ascii() && char.is_whitespace() || "\u{200b}\u{feff}".contains(char))
     {
         "; the line has an invisible character, such as a no-break space"
+    } else if line.starts_with("```") {
+        "; remove this line, which is Markdown"
     } else if line.contains('\\') {
         "; put a path with backslashes in single quotes"
     } else {
@@ -152,8 +158,8 @@ struct Document<'a> {
 }
 
 impl Document<'_> {
-    fn table(&self, table: &DeTable<'_>) -> Vec<(String, Item)> {
-        table.iter().map(|(key, value)| (key.get_ref().to_string(), self.item(key.span().start, value))).collect()
+    fn table(&self, table: &DeTable<'_>) -> Table {
+        table.iter().map(|(key, value)| (key.get_ref().to_string(), self.item(key.span().start, value))).collect_tree()
     }
 
     fn item(&self, at: usize, value: &toml::Spanned<DeValue<'_>>) -> Item {

@@ -85,6 +85,15 @@ struct Found {
     warnings: BTreeSet<Problem>,
 }
 
+impl Found {
+    /// Keeps a warning, and logs it if it is new.
+    fn warn(&mut self, warning: Problem) {
+        if self.warnings.insert(warning.clone()) {
+            tracing::warn!(warning = %line(&warning), "a setting may be wrong");
+        }
+    }
+}
+
 /// One value of the [`Settings`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
@@ -136,9 +145,14 @@ impl Settings {
                 variables.extend(Item::of_variable(&name, &value).map(|item| (name.into_owned(), item)));
             }
         }
-        let file = file.or(named.as_deref().map(Path::new)).map(file::read).transpose()?.unwrap_or_default();
-        let file = Item { value: Value::Table(file), source: Source::Program };
-        Ok(Self(Arc::new(Loaded { file, variables, found: Mutex::default() })))
+        let path = file.or(named.as_deref().map(Path::new));
+        let table = path.map(file::read).transpose()?.unwrap_or_default();
+        let mut found = Found::default();
+        if let Some(path) = path.filter(|_| table.is_empty()) {
+            found.warn(Problem { source: Source::Program, text: format!("`{}` has no settings", path.display()) });
+        }
+        let file = Item { value: Value::Table(table), source: Source::Program };
+        Ok(Self(Arc::new(Loaded { file, variables, found: Mutex::new(found) })))
     }
 
     /// Returns `config` with the values of the file and the environment.

@@ -9,7 +9,7 @@ use serde::de::{DeserializeSeed, Deserializer, IntoDeserializer, MapAccess, SeqA
 
 use super::error::Source;
 use super::fault::{Cause, Fault, without_values};
-use super::file::{Item, Value};
+use super::file::{Item, Table, Value};
 use super::spelling::{self, one_of};
 use super::units;
 use crate::base::CollectTree;
@@ -100,12 +100,12 @@ impl Reader<'_> {
     }
 
     /// Returns a reader for each key that the table or a variable sets. `fields` are the keys of a struct.
-    fn entries<'a>(&'a self, table: &'a [(String, Item)], fields: Option<&'static [&'static str]>) -> Entries<'a> {
+    fn entries<'a>(&'a self, table: &'a Table, fields: Option<&'static [&'static str]>) -> Entries<'a> {
         let mut seen = self.attempts.seen.borrow_mut();
         let variable_of = |name: &str| spelling::variable(&spelling::key(&self.key, name));
         let mut names: Vec<String> = match fields {
             Some(fields) => fields.iter().map(|&field| field.to_owned()).collect(),
-            None => table.iter().map(|(name, _)| name.clone()).collect(),
+            None => table.keys().cloned().collect(),
         };
         if let Some(known) = fields {
             for (name, item) in table.iter().filter(|(name, _)| !known.contains(&name.as_str())) {
@@ -113,7 +113,7 @@ impl Reader<'_> {
                 seen.unknown.insert(spelling::key(&self.key, name), unknown);
             }
         } else {
-            let sets_entry = |variable: &str, (name, item): &(String, Item)| {
+            let sets_entry = |variable: &str, (name, item): (&String, &Item)| {
                 let own = variable_of(name);
                 variable == own || matches!(item.value, Value::Table(_)) && is_below(variable, &own)
             };
@@ -126,7 +126,7 @@ impl Reader<'_> {
         for name in names {
             let (key, variable) = (spelling::key(&self.key, &name), variable_of(&name));
             let of_variable = self.below.iter().find(|(other, _)| *other == variable).map(|(_, item)| *item);
-            let item = of_variable.or(table.iter().find(|(other, _)| *other == name).map(|(_, item)| item));
+            let item = of_variable.or(table.get(&name));
             let mut below = self.below.clone();
             below.retain(|(other, _)| is_below(other, &variable) && !variables.contains(*other));
             let (item, below) = match self.attempts.patches.get(&key) {
@@ -145,10 +145,10 @@ impl Reader<'_> {
         fields: Option<&'static [&'static str]>,
         visit: impl FnOnce(Entries<'_>) -> Result<T, Fault>,
     ) -> Result<T, Fault> {
-        let inline = self.item.and_then(Item::inline);
+        let (inline, empty) = (self.item.and_then(Item::inline), Table::new());
         let entries = match (inline.as_ref().or(self.item.map(|item| &item.value)), fields) {
             (Some(Value::Table(table)), _) => self.entries(table, fields),
-            (None, _) => self.entries(&[], fields),
+            (None, _) => self.entries(&empty, fields),
             (Some(_), Some(fields)) => return Err(Fault::expected(format_args!("a section with {}", one_of(fields)))),
             (Some(_), None) => return Err(Fault::expected("a section")),
         };

@@ -14,7 +14,7 @@ use super::file::{Item, Value};
 use super::reader::{Attempts, Patch, Reader, Seen, Unknown, is_below};
 use super::spelling::{self, near_miss, nearest, one_of};
 use super::{FILE_VARIABLE, Loaded, PREFIX, keys};
-use crate::base::{label, line};
+use crate::base::label;
 
 /// The number of invalid values after which the rest of a section is not checked.
 const INVALID_VALUES_MAX: usize = 100;
@@ -122,11 +122,7 @@ impl<'a> Reading<'a> {
         }
         let mut found = self.loaded.found.lock();
         found.values.extend(seen.values);
-        self.warnings.retain(|warning| found.warnings.insert(warning.clone()));
-        drop(found);
-        for warning in &self.warnings {
-            tracing::warn!(warning = %line(warning), "a setting may be wrong");
-        }
+        self.warnings.into_iter().for_each(|warning| found.warn(warning));
         self.problems
     }
 }

@@ -319,15 +319,15 @@ fn config_prints_values_with_their_sources_and_no_secret() {
         "window = 8\ndata_dir = 'data'\nremove_after = '90 sec'\n[http]\nadmin = 'a:1'\n[app]\npassword = '{TOKEN}'"
     );
     let ran = config(&file);
-    let expected = r#"KEY            VALUE     SOURCE
-CASTY_APP_KEY  (hidden)  CASTY_APP_KEY
-CASTY_SEED     (hidden)  CASTY_SEED
-app.password   (hidden)  casty.toml:7
-data_dir       "data"    casty.toml:2
-http.admin     "a:1"     casty.toml:5
-remove_after   "1m 30s"  casty.toml:3
-secret         (hidden)  CASTY_SECRET
-window         64        CASTY_WINDOW
+    let expected = r#"KEY            SOURCE         VALUE
+CASTY_APP_KEY  CASTY_APP_KEY  (hidden)
+CASTY_SEED     CASTY_SEED     (hidden)
+app.password   casty.toml:7   (hidden)
+data_dir       casty.toml:2   "data"
+http.admin     casty.toml:5   "a:1"
+remove_after   casty.toml:3   "1m 30s"
+secret         CASTY_SECRET   (hidden)
+window         CASTY_WINDOW   64
 "#;
     assert_eq!((ran.code, &*ran.out), (0, expected));
     assert!(ran.err.contains("did you mean `CASTY_SEEDS`") && ran.err.contains("set `node_id`"), "{ran:?}");

@@ -49,6 +49,7 @@ fn a_file_that_cannot_be_read_gets_an_error_with_the_cause() {
         let refused = errors(file(bytes));
         assert!(refused.len() == 1 && refused[0].contains(cause), "{cause}: {refused:?}");
     }
+    assert!(file("").unwrap().warnings()[0].ends_with("casty.toml` has no settings"));
     let refused = errors(file("remove_after = 10s\nwindow = 8\nzone = a"));
     assert!(
         refused.len() == 2 && refused[1].starts_with("casty.toml:3: ") && refused[1].contains("quoted"),

@@ -53,8 +53,8 @@ pub(crate) fn run(options: &Options) -> Result<Exit, Failure> {
         if errors.is_empty() && values.is_empty() {
             note("no settings: name a file, or set variables such as `CASTY_SEEDS`");
         } else if errors.is_empty() {
-            let row = |setting: Setting| [setting.key, setting.value.unwrap_or("(hidden)".to_owned()), setting.source];
-            print(table(["KEY", "VALUE", "SOURCE"], values.into_iter().map(row)))?;
+            let row = |setting: Setting| [setting.key, setting.source, setting.value.unwrap_or("(hidden)".to_owned())];
+            print(table(["KEY", "SOURCE", "VALUE"], values.into_iter().map(row)))?;
         }
         warnings.iter().for_each(|warning| note(format_args!("warning: {warning}")));
         errors.iter().for_each(note);
