@@ -1,0 +1,52 @@
+# Three nodes of the shop on one machine. ../README.md says how to create the secrets.
+x-node: &node
+  image: shop
+  restart: unless-stopped
+  stop_grace_period: 60s
+  read_only: true
+  cap_drop: [ALL]
+  secrets: [secret, tokens, admin.token]
+  healthcheck:
+    test: [CMD, curl, --fail, --silent, "http://127.0.0.1:9001/readyz"]
+    interval: 2s
+    start_period: 60s
+
+x-settings: &settings
+  CASTY_CLUSTER_NAME: shop
+  CASTY_BIND: 0.0.0.0:8001
+  CASTY_SEEDS: node-1:8001,node-2:8001,node-3:8001
+  CASTY_EXPECTED_SIZE: "3"
+  CASTY_DATA_DIR: /var/lib/shop
+  CASTY_SECRET_FILE: /run/secrets/secret
+  CASTY_HTTP_API: 0.0.0.0:8080
+  CASTY_HTTP_ADMIN: 0.0.0.0:9001
+  CASTY_HTTP_TOKENS_FILE: /run/secrets/tokens
+  CASTY_HTTP_BACKUP_DIR: /var/backups/shop
+  CASTY_HTTP_BACKUP_KEEP: "7"
+  # For `docker compose exec node-1 casty status`.
+  CASTY_TOKEN_FILE: /run/secrets/admin.token
+
+# No node depends on another, because none is ready before all three have started.
+services:
+  node-1:
+    <<: *node
+    environment: { <<: *settings, CASTY_NODE_ID: node-1, CASTY_ADVERTISE: "node-1:8001" }
+    ports: ["127.0.0.1:8081:8080", "127.0.0.1:9001:9001"]
+    volumes: ["data-1:/var/lib/shop", "backups-1:/var/backups/shop"]
+  node-2:
+    <<: *node
+    environment: { <<: *settings, CASTY_NODE_ID: node-2, CASTY_ADVERTISE: "node-2:8001" }
+    ports: ["127.0.0.1:8082:8080", "127.0.0.1:9002:9001"]
+    volumes: ["data-2:/var/lib/shop", "backups-2:/var/backups/shop"]
+  node-3:
+    <<: *node
+    environment: { <<: *settings, CASTY_NODE_ID: node-3, CASTY_ADVERTISE: "node-3:8001" }
+    ports: ["127.0.0.1:8083:8080", "127.0.0.1:9003:9001"]
+    volumes: ["data-3:/var/lib/shop", "backups-3:/var/backups/shop"]
+
+volumes: { data-1: {}, data-2: {}, data-3: {}, backups-1: {}, backups-2: {}, backups-3: {} }
+
+secrets:
+  secret: { file: ../secrets/secret }
+  tokens: { file: ../secrets/tokens }
+  admin.token: { file: ../secrets/admin.token }

@@ -1,0 +1,113 @@
+# promtool test rules alerts.test.yml. Each test has a cluster with the fault, and one with a harmless event that looks like it.
+rule_files: [alerts.yml]
+evaluation_interval: 1m
+
+tests:
+  - name: a node is down, but a restart is no alert
+    interval: 1m
+    input_series:
+      - { series: 'up{job="casty-a", instance="1"}', values: "0x10" }
+      - { series: 'up{job="casty-a", instance="2"}', values: "1x10" }
+      - { series: 'up{job="casty-b", instance="1"}', values: "1x7 0 0 0" }
+      - { series: 'up{job="casty-b", instance="2"}', values: "1x10" }
+      - { series: 'up{job="other", instance="1"}', values: "0x10" }
+      - { series: 'casty_nodes{job="casty-a", instance="2", state="unreachable"}', values: "1x10" }
+      - { series: 'casty_nodes{job="casty-b", instance="2", state="unreachable"}', values: "0x7 1 1 1" }
+      - { series: 'casty_nodes{job="casty-b", instance="2", state="up"}', values: "2x10" }
+    promql_expr_test:
+      - expr: &firing count by (alertname, job, instance) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{alertname="CastyNodeDown", job="casty-a", instance="1"}', value: 1 }
+          - { labels: '{alertname="CastyNodeUnreachable", job="casty-a"}', value: 1 }
+
+  - name: all nodes are down, and then their targets disappear
+    interval: 1m
+    input_series:
+      - { series: 'up{job="casty-a", instance="1"}', values: "0 0 0 stale" }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 2m
+        exp_samples: [{ labels: '{alertname="CastyClusterDown", job="casty-a"}', value: 1 }]
+      - expr: *firing
+        eval_time: 5m
+        exp_samples: [{ labels: '{alertname="CastyClusterDown"}', value: 1 }]
+
+  - name: one node knows that no loss is tolerated, and a group has no leader for longer than an election
+    interval: 1m
+    input_series:
+      - &up { series: 'up{job="casty-a", instance="1"}', values: "1x1700" }
+      - { series: 'casty_losses_tolerated{job="casty-a", instance="1"}', values: "0x10" }
+      - { series: 'casty_losses_tolerated{job="casty-a", instance="2"}', values: "1x10" }
+      - { series: 'casty_losses_tolerated{job="casty-b", instance="1"}', values: "1x7 0 0 0" }
+      - { series: 'casty_groups_without_leader{job="casty-a", instance="1"}', values: "0x8 2 2" }
+      - { series: 'casty_groups_without_leader{job="casty-b", instance="1"}', values: "0x9 2" }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 10m
+        exp_samples:
+          - { labels: '{alertname="CastyNoLossTolerated", job="casty-a"}', value: 1 }
+          - { labels: '{alertname="CastyGroupWithoutLeader", job="casty-a", instance="1"}', value: 1 }
+
+  - name: a disk is slow, but a single slow sync in a thousand is no alert
+    interval: 1m
+    input_series:
+      - *up
+      - { series: 'casty_log_sync_seconds_bucket{job="casty-a", instance="1", le="0.1"}', values: "0+900x20" }
+      - { series: 'casty_log_sync_seconds_bucket{job="casty-a", instance="1", le="1"}', values: "0+1000x20" }
+      - { series: 'casty_log_sync_seconds_bucket{job="casty-a", instance="1", le="+Inf"}', values: "0+1000x20" }
+      - { series: 'casty_log_sync_seconds_bucket{job="casty-a", instance="2", le="0.1"}', values: "0+999x20" }
+      - { series: 'casty_log_sync_seconds_bucket{job="casty-a", instance="2", le="1"}', values: "0+1000x20" }
+      - { series: 'casty_log_sync_seconds_bucket{job="casty-a", instance="2", le="+Inf"}', values: "0+1000x20" }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 20m
+        exp_samples: [{ labels: '{alertname="CastySlowSync", job="casty-a", instance="1"}', value: 1 }]
+
+  - name: a disk fills up, and another one is almost full
+    interval: 1m
+    input_series:
+      - *up
+      - { series: 'casty_disk_free_bytes{job="casty-a", instance="1"}', values: "9000000000-10000000x90" }
+      - { series: 'casty_disk_free_bytes{job="casty-a", instance="2"}', values: "9000000000-1000000x90" }
+      - { series: 'casty_disk_free_bytes{job="casty-a", instance="3"}', values: "900000000x90" }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 90m
+        exp_samples:
+          - { labels: '{alertname="CastyDiskFillsUp", job="casty-a", instance="1"}', value: 1 }
+          - { labels: '{alertname="CastyDiskAlmostFull", job="casty-a", instance="3"}', value: 1 }
+
+  - name: calls and posts keep failing, but the failures of one crash are no alert
+    interval: 1m
+    input_series:
+      - *up
+      - { series: 'casty_requests_unknown_total{job="casty-a", type="order"}', values: "0+1x40" }
+      - { series: 'casty_requests_unknown_total{job="casty-b", type="order"}', values: "0x36 500x3" }
+      - { series: 'casty_runner_failures_total{job="casty-a", kind="post"}', values: "0x3 1x9 2x9 3x9 4x9" }
+      - { series: 'casty_runner_failures_total{job="casty-b", kind="post"}', values: "0x30 500x9" }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 40m
+        exp_samples:
+          - { labels: '{alertname="CastyUnknownOutcomes", job="casty-a"}', value: 1 }
+          - { labels: '{alertname="CastyStuckMessages", job="casty-a"}', value: 1 }
+
+  - name: a backup is old or impossible, but the loss of the node with a new backup is no alert
+    interval: 1m
+    input_series:
+      - *up
+      - { series: 'casty_backup_last_success_timestamp_seconds{job="casty-a", instance="1"}', values: "60x1700" }
+      - { series: 'casty_backup_last_success_timestamp_seconds{job="casty-b", instance="1"}', values: "60x1440 86400x60" }
+      - { series: 'casty_backup_last_success_timestamp_seconds{job="casty-b", instance="2"}', values: "0x1700" }
+      - { series: 'casty_ready{job="casty-b", instance="2"}', values: "1x1700" }
+      - { series: 'casty_ready{job="casty-c", instance="1"}', values: "1x1700" }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 25h
+        exp_samples: [{ labels: '{alertname="CastyBackupNotConfigured", job="casty-c"}', value: 1 }]
+      - expr: *firing
+        eval_time: 27h
+        exp_samples:
+          - { labels: '{alertname="CastyBackupTooOld", job="casty-a"}', value: 1 }
+          - { labels: '{alertname="CastyBackupNotConfigured", job="casty-c"}', value: 1 }

@@ -1,0 +1,101 @@
+# The `for` of each alert is longer than the effect of an ordinary restart of one node.
+groups:
+  - name: casty
+    rules:
+      - alert: CastyNodeDown
+        expr: up{job=~"casty.*"} == 0
+        for: 3m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} does not answer."
+          action: Start the node again. After `remove_after`, the cluster removes it.
+
+      - alert: CastyClusterDown
+        expr: max by (job) (up{job=~"casty.*"}) == 0 or absent(up{job=~"casty.*"})
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: No node answers.
+          action: Start the nodes again with their folders, or check the targets of Prometheus.
+
+      - alert: CastyNodeUnreachable
+        expr: max by (job) (casty_nodes{state="unreachable"}) > 0
+        for: 3m
+        labels: { severity: warning }
+        annotations:
+          summary: Some nodes cannot reach each other.
+          action: "`casty status` names them. If they run, check the network."
+
+      # A cluster of one or two nodes never tolerates a loss. Remove this alert for such a cluster.
+      - alert: CastyNoLossTolerated
+        expr: min by (job) (casty_losses_tolerated) < 1
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: The loss of one more node would stop a group.
+          action: Stop no node. `casty status` says which one to start.
+
+      - alert: CastyGroupWithoutLeader
+        expr: max by (job, instance) (casty_groups_without_leader) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $labels.instance }} knows no leader of some groups, so its calls to their entities fail."
+          action: "`casty status` says which nodes to start."
+
+      - alert: CastySlowSync
+        expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(casty_log_sync_seconds_bucket[5m]))) > 0.1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "More than 1% of the syncs of {{ $labels.instance }} take over 100 ms."
+          action: Writes and elections wait for the disk. Use a faster one.
+
+      - alert: CastyDiskFillsUp
+        expr: min by (job, instance) (predict_linear(casty_disk_free_bytes[6h], 24 * 3600)) < 0
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: "At this rate, the disk of {{ $labels.instance }} is full within a day."
+          action: Enlarge the disk.
+
+      - alert: CastyDiskAlmostFull
+        expr: min by (job, instance) (casty_disk_free_bytes) < 1024 * 1024 * 1024
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "The disk of {{ $labels.instance }} has less than 1 GiB of free space."
+          action: Free some space. Below 16 MiB, the node refuses writes.
+
+      - alert: CastyUnknownOutcomes
+        expr: sum by (job, type) (increase(casty_requests_unknown_total[5m])) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Calls to entities of the type {{ $labels.type }} keep ending without an answer."
+          action: Look for slow handlers or overload in the console. These calls may have been applied.
+
+      - alert: CastyStuckMessages
+        expr: sum by (job, kind) (increase(casty_runner_failures_total[15m])) > 0
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: "A {{ $labels.kind }} keeps failing."
+          action: "`casty stuck` shows the reason."
+
+      # The range remembers the last backup while the node that has it is down.
+      - alert: CastyBackupTooOld
+        expr: time() - max by (job) (max_over_time(casty_backup_last_success_timestamp_seconds[26h])) > 26 * 3600
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: The cluster has no backup of the last 26 hours.
+          action: Run `casty backup`, which shows the error. Check the timer or the CronJob.
+
+      - alert: CastyBackupNotConfigured
+        expr: max by (job) (casty_ready) unless on (job) max_over_time(casty_backup_last_success_timestamp_seconds[26h])
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: No node can take a backup.
+          action: Set `http.backup_dir` on a node.

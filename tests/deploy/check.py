@@ -1,0 +1,194 @@
+"""Checks the files in `deploy/` against the real programs. `.ci/deploy` runs it with the folder of the programs."""
+
+import json
+import os
+import re
+import shlex
+import socket
+import subprocess
+import sys
+import tempfile
+import time
+import tomllib
+import urllib.request
+from collections.abc import Iterator
+from contextlib import ExitStack, contextmanager
+from pathlib import Path
+from typing import Any
+
+import yaml
+
+DEPLOY = Path(__file__).resolve().parents[2] / "deploy"
+PROGRAMS = Path(sys.argv[1])
+TIMEOUT = 120
+HTTP = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+
+Variables = dict[str, str]
+
+
+def run(*command: str | Path, variables: Variables | None = None, stdin: str | None = None) -> str:
+    """Runs a command that must succeed, and returns all its output."""
+    done = subprocess.run(
+        command, env=variables, input=stdin, capture_output=True, text=True, timeout=TIMEOUT, check=False
+    )
+    assert done.returncode == 0, f"{command} exited with {done.returncode}:\n{done.stdout}{done.stderr}"
+    return done.stdout + done.stderr
+
+
+def manifest(file: str, kind: str) -> Any:
+    """Returns the `spec` of an object of Kubernetes."""
+    objects = yaml.safe_load_all((DEPLOY / "kubernetes" / file).read_text())
+    return next(item["spec"] for item in objects if item["kind"] == kind)
+
+
+def of_kubernetes() -> Variables:
+    """Returns the variables of the first pod."""
+    container = manifest("shop.yaml", "StatefulSet")["template"]["spec"]["containers"][0]
+    return {item["name"]: item["value"].replace("$(POD)", "shop-0") for item in container["env"] if "value" in item}
+
+
+def check_settings(work: Path) -> None:
+    """Each deployment has complete settings, and a node reads all of them."""
+    services = yaml.safe_load((DEPLOY / "docker/compose.yaml").read_text())["services"]
+    deployments: list[Variables] = [service["environment"] for service in services.values()]
+    deployments += [of_kubernetes(), {"CASTY_CONFIG": str(DEPLOY / "systemd/shop.toml")}]
+    for variables in deployments:
+        variables = variables | {"CASTY_SECRET_FILE": str(work / "secrets/secret")}
+        report = json.loads(run(PROGRAMS / "casty", "config", "--json", variables=variables))
+        unread = {setting["key"] for setting in report["values"] if setting["value"] is None} - {"CASTY_TOKEN_FILE"}
+        assert not unread and not report["warnings"], report
+
+
+def check_units(work: Path) -> None:
+    """systemd has no complaint. It only warns about an unknown key, so any output is an error."""
+    units = [*DEPLOY.glob("systemd/*.service"), *DEPLOY.glob("systemd/*.timer")]
+    for unit in units:
+        (work / unit.name).write_text(unit.read_text().replace("/usr/local/bin", str(PROGRAMS)))
+    complaints = run("systemd-analyze", "verify", *(work / unit.name for unit in units))
+    assert not complaints, complaints
+
+
+def check_dockerfile() -> None:
+    """The image has the compiler that the repository pins."""
+    channel = tomllib.loads((DEPLOY.parent / "rust-toolchain.toml").read_text())["toolchain"]["channel"]
+    assert f"FROM rust:{channel}-" in (DEPLOY / "docker/Dockerfile").read_text()
+
+
+def free_addresses(count: int) -> list[str]:
+    with ExitStack() as stack:
+        sockets = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(count)]
+        return [f"127.0.0.1:{listener.getsockname()[1]}" for listener in sockets]
+
+
+@contextmanager
+def cluster(work: Path) -> Iterator[tuple[str, str]]:
+    """Runs three nodes as systemd would, with other addresses and paths. Yields the admin and API URLs of the first."""
+    addresses = free_addresses(9)
+    nodes, admins, apis = addresses[:3], addresses[3:6], addresses[6:]
+    with ExitStack() as stack:
+        systemd = stack.enter_context(socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM))
+        systemd.bind(str(work / "notify"))
+        systemd.settimeout(TIMEOUT)
+        processes = []
+        for index in range(3):
+            variables = {
+                "NOTIFY_SOCKET": str(work / "notify"),
+                "CASTY_CONFIG": str(DEPLOY / "systemd/shop.toml"),
+                "CASTY_NODE_ID": f"node-{index}",
+                "CASTY_BIND": nodes[index],
+                "CASTY_ADVERTISE": nodes[index],
+                "CASTY_SEEDS": ",".join(nodes),
+                "CASTY_DATA_DIR": str(work / f"data-{index}"),
+                "CASTY_SECRET_FILE": str(work / "secrets/secret"),
+                "CASTY_HTTP_API": apis[index],
+                "CASTY_HTTP_ADMIN": admins[index],
+                "CASTY_HTTP_TOKENS_FILE": str(work / "secrets/tokens"),
+                "CASTY_HTTP_BACKUP_DIR": str(work / f"backups-{index}"),
+            }
+            processes.append(stack.enter_context(subprocess.Popen([PROGRAMS / "shop", "node"], env=variables)))
+            stack.callback(processes[-1].kill)
+        for _ in processes:
+            while b"READY=1" not in systemd.recv(4096):
+                pass
+        yield f"http://{admins[0]}", f"http://{apis[0]}"
+        for process in processes:
+            process.terminate()
+        assert [process.wait(TIMEOUT) for process in processes] == [0, 0, 0]
+
+
+def get(url: str) -> str:
+    with HTTP.open(url, timeout=TIMEOUT) as response:
+        return str(response.read().decode())
+
+
+def check_probes(admin: str) -> None:
+    container = manifest("shop.yaml", "StatefulSet")["template"]["spec"]["containers"][0]
+    for probe in ["startupProbe", "livenessProbe", "readinessProbe"]:
+        get(admin + container[probe]["httpGet"]["path"])
+
+
+def check_backups(work: Path, admin: str) -> None:
+    """The commands of the CronJob and of the timer work, and the last seven backups stay."""
+    pod = manifest("backup.yaml", "CronJob")["jobTemplate"]["spec"]["template"]["spec"]
+    unit = (DEPLOY / "systemd/shop-backup.service").read_text()
+    commands = [pod["containers"][0]["command"], shlex.split(re.findall("ExecStart=(.*)", unit)[0])]
+    names = []
+    for _, *arguments in commands * 4:
+        arguments[arguments.index("--url") + 1] = admin
+        arguments[arguments.index("--token-file") + 1] = str(work / "secrets/backup.token")
+        names.append(re.findall(r"Backup (\S+) is complete", run(PROGRAMS / "casty", *arguments))[0])
+    kept = sorted(os.listdir(work / "backups-0"))
+    assert kept == sorted(names[1:]), (kept, names)
+
+
+def queries() -> list[str]:
+    groups = yaml.safe_load((DEPLOY / "prometheus/alerts.yml").read_text())["groups"]
+    panels = json.loads((DEPLOY / "grafana/dashboard.json").read_text())["panels"]
+    found = [rule["expr"] for group in groups for rule in group["rules"]]
+    return found + [item["expr"].replace("$__rate_interval", "5m") for panel in panels for item in panel["targets"]]
+
+
+def missing_in(scrape: str) -> set[str]:
+    """Returns the metrics, labels and values of labels that a query names and the scrape lacks."""
+    samples = re.findall(r"^(\w+)(.*)", scrape, re.MULTILINE)
+    missing = set()
+    for query in queries():
+        labels = {label for names in re.findall(r"by \((.*?)\)", query) for label in names.split(", ")}
+        wanted = {f"{label}=" for label in labels - {"job", "instance"}}
+        wanted |= set(re.findall(r'\b(?!job)\w+="\w+"', query))
+        for metric in re.findall(r"casty_\w+", query):
+            text = "".join(rest for name, rest in samples if name == metric)
+            missing |= {f"{metric} {part}" for part in wanted | {" "} if part not in text}
+    return missing
+
+
+def check_metrics(work: Path, admin: str) -> None:
+    """The queries of the alerts and of the dashboard parse, and use only what a node exports."""
+    rules = [{"record": f"query:{index}", "expr": query} for index, query in enumerate(queries())]
+    (work / "queries.yml").write_text(json.dumps({"groups": [{"name": "queries", "rules": rules}]}))
+    run("promtool", "check", "rules", work / "queries.yml")
+    deadline = time.monotonic() + 30
+    while missing := missing_in(scrape := get(f"{admin}/metrics")):
+        assert time.monotonic() < deadline, f"the node does not export {sorted(missing)}"
+        time.sleep(0.5)
+    run("promtool", "check", "metrics", stdin=scrape)
+
+
+def main() -> None:
+    with tempfile.TemporaryDirectory() as folder:
+        work = Path(folder)
+        run(DEPLOY / "create-secrets", work / "secrets")
+        check_settings(work)
+        check_units(work)
+        check_dockerfile()
+        with cluster(work) as (admin, _api):
+            token = work / "secrets/admin.token"
+            print(run(PROGRAMS / "casty", "status", "--wait", "60s", "--url", admin, "--token-file", token))
+            check_probes(admin)
+            check_backups(work, admin)
+            check_metrics(work, admin)
+    print("the files in deploy/ fit the programs")
+
+
+if __name__ == "__main__":
+    main()
