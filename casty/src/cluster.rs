@@ -4,9 +4,9 @@
 //! [`Entities`], and call one entity through an [`EntityRef`]. A [`Client`] calls a cluster without being a node.
 
 pub use crate::actor::remote::NoEntity;
-pub use crate::base::{GroupId, NodeId};
+pub use crate::base::{GroupId, NodeId, TraceContext};
 pub use crate::client::{Client, ClientConfig, ClientEnded, ConnectError, Find, FindError};
-pub use crate::entity::{Acknowledge, AskEntity, Entities, EntityRef, EntityTypeError, SendEntity};
+pub use crate::entity::{Acknowledge, AskEntity, Entities, EntityRef, EntityTypeError, Propagator, SendEntity};
 pub use crate::net::{Compression, Discovery, DnsDiscovery, Member, Role, Tls, TlsError};
 #[cfg(feature = "dns-srv")]
 pub use crate::net::{SrvDiscovery, SrvError};

@@ -10,6 +10,7 @@ mod hash;
 mod ids;
 #[cfg(feature = "cluster")]
 mod level;
+mod lineage;
 pub(crate) mod meters;
 mod patience;
 #[cfg(feature = "cluster")]
@@ -34,6 +35,8 @@ pub use hash::{StableHasher, StableMap, stable_hash, stable_hash_parts};
 pub use ids::{EntityId, GroupId, NodeId, NodeKey};
 #[cfg(feature = "cluster")]
 pub(crate) use level::{LaterEntry, Level};
+pub(crate) use lineage::Lineage;
+pub use lineage::TraceContext;
 pub(crate) use patience::{Elapsed, ReusableTimeout};
 #[cfg(feature = "cluster")]
 pub(crate) use questions::Questions;

@@ -4,6 +4,7 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::entity::{Propagator, Tracer};
 use crate::net::{Discovery, Net, Secret, TcpNet, Tls, check_trust};
 use crate::node::ConfigError;
 
@@ -28,6 +29,7 @@ pub struct ClientConfig {
     /// Takes the challenges of the handshake and the client's incarnation from the seed, not from the operating system.
     pub(super) replayable: bool,
     pub(super) net: Arc<dyn Net>,
+    pub(super) tracer: Option<Tracer>,
 }
 
 impl ClientConfig {
@@ -46,12 +48,19 @@ impl ClientConfig {
             seed: None,
             replayable: false,
             net: Arc::new(TcpNet),
+            tracer: None,
         }
     }
 
     /// Adds a way to find the cluster beside the seeds.
     pub fn discovery(mut self, discovery: impl Discovery) -> Self {
         self.discovery = Some(Arc::new(discovery));
+        self
+    }
+
+    /// Lets distributed traces follow requests to entities. While a cluster is upgraded from casty 0.1.0, they end in the client.
+    pub fn propagator(mut self, propagator: impl Propagator) -> Self {
+        self.tracer = Some(Tracer::new(propagator));
         self
     }
 

@@ -100,6 +100,7 @@ impl Inner {
                 self.router.learn_all(&leading);
                 self.links.set_attached(true);
             }
+            GatewayMessage::Level(level) => self.links.level.store(level, Ordering::Release),
             GatewayMessage::LookupResult { id, found } => self.lookups.answered(id, found),
             GatewayMessage::GroupRecovered { id, recovered } => self.recoveries.answered(id, recovered),
         }
@@ -150,6 +151,7 @@ impl Inbound for Dispatch {
             PeerEvent::Detached => {
                 inner.cluster.lock().lost(Instant::now());
                 inner.links.set_attached(false);
+                inner.links.level.store(0, Ordering::Release);
                 inner.router.learn_all(&[]);
             }
             _ => {}

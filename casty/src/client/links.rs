@@ -1,6 +1,6 @@
 //! Gives the router and references to actors access to the client's connection.
 
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU16, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
 use futures_util::future::BoxFuture;
@@ -19,6 +19,8 @@ use crate::remote::{Links, Room};
 pub(super) struct ClientLinks {
     gateway: OnceLock<Weak<GatewayLink>>,
     attached: AtomicBool,
+    /// The level of the cluster, as the node of the current connection has reported it.
+    pub(super) level: AtomicU16,
     pub(super) catch_up: CatchUp,
 }
 
@@ -84,6 +86,10 @@ impl FrameTransport for ClientLinks {
 
     fn is_linked(&self, to: NodeKey) -> bool {
         Links::is_linked(self, to)
+    }
+
+    fn reads_traces(&self, _: NodeKey) -> bool {
+        self.level.load(Ordering::Acquire) >= 1
     }
 
     fn reconnect(&self) {

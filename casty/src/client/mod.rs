@@ -122,7 +122,8 @@ impl Client {
         let links = Arc::<ClientLinks>::default();
         links.connect(&gateway);
         let (window, ask_timeout) = (config.window, config.ask_timeout);
-        let router_settings = RouterSettings { window, ask_timeout, ..RouterSettings::default() };
+        let router_settings =
+            RouterSettings { window, ask_timeout, tracer: config.tracer.clone(), ..RouterSettings::default() };
         let router = Router::new(me, links.clone(), Arc::<Regions>::default(), router_settings, system.env().clone());
         let hub = Hub::new(me, links.clone(), &system);
         let inner = Arc::new(Inner {

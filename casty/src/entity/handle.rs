@@ -17,6 +17,7 @@ use super::scan::shard_for;
 use super::shard::{group_of, shard_of, slot_of};
 use super::stuck::{Stuck, stuck};
 use super::subscribe::Subscription;
+use super::tracer::Subject;
 use crate::actor::entity::EFFECT_BYTES_MAX;
 use crate::actor::registration::Outbound;
 use crate::actor::{
@@ -306,6 +307,11 @@ impl EntityPath {
         let Outbound { tag, access, body, reply, .. } = outbound;
         let deadline = reply.as_ref().and_then(|reply| reply.deadline());
         let deadline = deadline.unwrap_or_else(|| base::deadline(self.router.settings.ask_timeout));
+        let lineage = match &self.router.settings.tracer {
+            None => scope::callers().into(),
+            Some(tracer) => tracer
+                .ask(scope::callers(), &Subject { entity_type: self.entity_type, entity: &self.id, tag, body: &body }),
+        };
         NewRequest {
             entity_type: self.entity_type,
             shard: self.shard,
@@ -319,7 +325,7 @@ impl EntityPath {
             timeout: to_ms(deadline.duration_since(Instant::now())),
             nested: scope::is_nested(),
             is_suspect: false,
-            callers: scope::callers(),
+            lineage,
         }
     }
 }

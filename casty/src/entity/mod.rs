@@ -35,6 +35,7 @@ mod shard;
 mod stuck;
 mod subscribe;
 pub(crate) mod table;
+mod tracer;
 mod transport;
 mod types;
 
@@ -61,5 +62,7 @@ pub(crate) use shard::group_of;
 pub use shard::{GROUPS_PER_NODE, SLOTS, shard_of, slot_of};
 pub use stuck::{Stuck, StuckKind};
 pub use subscribe::Subscription;
+pub use tracer::Propagator;
+pub(crate) use tracer::Tracer;
 pub(crate) use transport::FrameTransport;
 pub(crate) use types::{Declaration, ENTITY_TYPES_MAX, EntityTypes};

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::table::Recorded;
 use crate::actor::Access;
-use crate::base::{Caller, Callers, EntityId, GroupId, NodeKey, SessionId, SmallBytes};
+use crate::base::{Caller, EntityId, GroupId, Lineage, NodeKey, SessionId, SmallBytes, TraceContext};
 use crate::codec::{DecodeError, at_once, decode_prefix, encode_into};
 use crate::raft::LeaderId;
 
@@ -55,7 +55,7 @@ pub(crate) struct Request {
     pub(crate) tag: u32,
     pub(crate) access: Access,
     pub(crate) body: SmallBytes,
-    pub(crate) callers: Callers,
+    pub(crate) lineage: Lineage,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -94,6 +94,17 @@ enum CallHeader<'a> {
         read: bool,
         callers: Vec<Caller>,
     },
+    /// A request that is part of a trace. Only peers that [read traces](super::FrameTransport::reads_traces) get it.
+    Traced {
+        sequence: u64,
+        floor: u64,
+        entity: &'a str,
+        tag: u32,
+        read: bool,
+        callers: Vec<Caller>,
+        traceparent: &'a str,
+        tracestate: &'a str,
+    },
 }
 
 impl RegionMessage {
@@ -103,13 +114,18 @@ impl RegionMessage {
         let (what, body) = match &self.what {
             &Call::Open { leader, epoch, first, fresh } => (CallHeader::Open { leader, epoch, first, fresh }, None),
             &Call::Skip { sequence } => (CallHeader::Skip { sequence }, None),
-            Call::Request(Request { sequence, floor, entity, tag, access, body, callers }) => {
+            Call::Request(Request { sequence, floor, entity, tag, access, body, lineage }) => {
                 let (sequence, floor, tag, read) = (*sequence, *floor, *tag, *access == Access::Read);
                 let entity = entity.as_str();
-                let header = match callers {
-                    None => CallHeader::Request { sequence, floor, entity, tag, read },
-                    Some(callers) => {
+                let header = match (lineage.callers(), lineage.context()) {
+                    ([], None) => CallHeader::Request { sequence, floor, entity, tag, read },
+                    (callers, None) => {
                         CallHeader::Nested { sequence, floor, entity, tag, read, callers: callers.to_vec() }
+                    }
+                    (callers, Some(context)) => {
+                        let (callers, traceparent, tracestate) =
+                            (callers.to_vec(), context.traceparent(), context.tracestate());
+                        CallHeader::Traced { sequence, floor, entity, tag, read, callers, traceparent, tracestate }
                     }
                 };
                 (header, Some(body))
@@ -124,10 +140,10 @@ impl RegionMessage {
 /// Decodes the output of [`RegionMessage::encode`].
 pub(crate) fn decode_to_region(bytes: &Bytes) -> Result<RegionMessage, DecodeError> {
     let (header, used): (RegionHeader<'_>, usize) = decode_prefix(bytes)?;
-    if used != bytes.len() && !matches!(header.what, CallHeader::Request { .. } | CallHeader::Nested { .. }) {
+    if used != bytes.len() && matches!(header.what, CallHeader::Open { .. } | CallHeader::Skip { .. }) {
         return Err(DecodeError::Trailing { of: "a message to a region", used, bytes: bytes.len() });
     }
-    let request = |sequence, floor, entity: &str, tag, read, callers| {
+    let request = |sequence, floor, entity: &str, tag, read, lineage| {
         let access = if read { Access::Read } else { Access::Write };
         Call::Request(Request {
             sequence,
@@ -136,15 +152,22 @@ pub(crate) fn decode_to_region(bytes: &Bytes) -> Result<RegionMessage, DecodeErr
             tag,
             access,
             body: SmallBytes::part_of(bytes, &bytes[used..]),
-            callers,
+            lineage,
         })
     };
     let what = match header.what {
         CallHeader::Open { leader, epoch, first, fresh } => Call::Open { leader, epoch, first, fresh },
         CallHeader::Skip { sequence } => Call::Skip { sequence },
-        CallHeader::Request { sequence, floor, entity, tag, read } => request(sequence, floor, entity, tag, read, None),
+        CallHeader::Request { sequence, floor, entity, tag, read } => {
+            request(sequence, floor, entity, tag, read, Lineage::default())
+        }
         CallHeader::Nested { sequence, floor, entity, tag, read, callers } => {
-            request(sequence, floor, entity, tag, read, Some(callers.into()))
+            request(sequence, floor, entity, tag, read, Some(callers.into()).into())
+        }
+        CallHeader::Traced { sequence, floor, entity, tag, read, callers, traceparent, tracestate } => {
+            let (callers, context) =
+                ((!callers.is_empty()).then(|| callers.into()), TraceContext::new(traceparent, tracestate));
+            request(sequence, floor, entity, tag, read, Lineage::new(callers, context, None))
         }
     };
     Ok(RegionMessage { group: header.group, session: header.session, counter: header.counter, what })
@@ -380,7 +403,7 @@ mod tests {
                 tag: 6,
                 access: Access::Write,
                 body: b"message".to_vec().into(),
-                callers: callers.clone(),
+                lineage: callers.clone().into(),
             };
             let what = Call::Request(request);
             let mut out = Vec::new();
@@ -389,7 +412,7 @@ mod tests {
             let Call::Request(request) = read.what else { panic!("not a request") };
             assert_eq!((read.group, read.session, read.counter), (GroupId(3), session(), 9));
             assert_eq!((request.entity.as_str(), &request.body[..]), ("alice", &b"message"[..]));
-            assert_eq!((request.access, request.callers), (Access::Write, callers));
+            assert_eq!((request.access, request.lineage.to_callers()), (Access::Write, callers));
         }
     }
 

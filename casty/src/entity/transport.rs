@@ -17,6 +17,11 @@ pub(crate) trait FrameTransport: Send + Sync + 'static {
         false
     }
 
+    /// Returns whether the peer can read level 1, and so takes requests with the context of a trace.
+    fn reads_traces(&self, _to: NodeKey) -> bool {
+        false
+    }
+
     /// Returns whether the peer is connected, so that frames can leave if its queue has room.
     fn is_linked(&self, to: NodeKey) -> bool;
 

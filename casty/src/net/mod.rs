@@ -153,6 +153,11 @@ impl Cluster {
         self.mesh.clients.may_manage(client)
     }
 
+    /// Returns the newest level that both this node and a client that is connected to it can read, or else 0.
+    pub(crate) fn level_of_client(&self, client: NodeKey) -> u16 {
+        self.mesh.clients.level_of(client)
+    }
+
     /// Closes the connection of a client to this node. The client then connects again, to any node.
     pub(crate) fn disconnect_client(&self, client: NodeKey) {
         self.mesh.clients.disconnect_client(client);

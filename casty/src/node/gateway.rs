@@ -57,6 +57,8 @@ pub(crate) enum GatewayMessage {
     LookupResult { id: u64, found: LookupResult },
     /// The answer to a [`ClientMessage::RecoverGroup`].
     GroupRecovered { id: u64, recovered: Result<GroupRecovery, RecoverGroupError> },
+    /// The cluster has risen to this level. Only clients that can read level 1 get this message.
+    Level(u16),
 }
 
 /// The result of a look-up.
@@ -166,8 +168,28 @@ impl Inner {
         }
     }
 
+    /// Tells the clients when the level of the cluster rises, until the node stops.
+    pub(super) async fn publish_level(self: Arc<Self>) {
+        let (mut agreed, mut level) = (self.watch_topology(), 0);
+        loop {
+            if std::mem::replace(&mut level, self.level()) != level {
+                self.gateway.all().into_iter().for_each(|client| self.send_level(client));
+            }
+            if agreed.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    fn send_level(&self, client: NodeKey) {
+        if self.level() > 0 && self.links.cluster().is_some_and(|cluster| cluster.level_of_client(client) > 0) {
+            self.send_to_client(client, &GatewayMessage::Level(self.level()));
+        }
+    }
+
     fn welcome(&self, client: NodeKey) {
         let (Some(cluster_id), Some(groups)) = (self.links.cluster_id(), self.router.groups()) else { return };
+        self.send_level(client);
         self.send_to_client(client, &GatewayMessage::Welcome { cluster_id, groups });
         let _held = self.gateway.sending.lock();
         self.send_to_client(client, &GatewayMessage::Leading(self.router.leaders()));

@@ -138,6 +138,7 @@ impl Inner {
     fn to_region(&self, from: NodeKey, body: &Bytes) -> Result<(), DecodeError> {
         let mut frame = decode_to_region(body)?;
         frame.restrict(|| self.links.is_client(from));
+        self.router.trace(&mut frame);
         match self.regions.get(frame.group) {
             // Their handlers would send messages without an end, and this node waits for its sends before it stops.
             Some(_) if self.router.is_closing() && self.links.is_client(from) => {}

@@ -136,6 +136,10 @@ impl FrameTransport for NodeLinks {
         self.cluster().is_some_and(|cluster| cluster.common_level(to).is_some())
     }
 
+    fn reads_traces(&self, to: NodeKey) -> bool {
+        self.cluster().is_some_and(|cluster| cluster.common_level(to) >= Some(1))
+    }
+
     fn room(&self, to: NodeKey) -> BoxFuture<'static, ()> {
         match self.cluster() {
             Some(cluster) => Box::pin(cluster.room(to)),

@@ -123,6 +123,7 @@ fn start_tasks(inner: &Arc<Inner>, founding_delay: Duration) {
     inner.spawn(inner.clone().run(founding_delay));
     inner.spawn(inner.clone().reconcile());
     inner.spawn(inner.clone().measure());
+    inner.spawn(inner.clone().publish_level());
     inner.spawn(inner.clone().share_clock());
     inner.spawn(inner.clone().end_on_store_failure());
     inner.spawn(inner.clone().complete_declarations());
@@ -147,6 +148,7 @@ fn assemble(
         window: config.window,
         ask_timeout: config.ask_timeout,
         first_number,
+        tracer: config.tracer.clone(),
         patience: RouterSettings::patience_with(config.effective_raft().election_max),
     };
     let regions = Arc::<Regions>::default();

@@ -204,8 +204,10 @@ struct Adapter {
 
 impl EntityCell for Adapter {
     fn deliver(&self, request: RequestId, tag: u32, body: &[u8], writable: bool) -> Result<(), Undelivered> {
-        self.cell
-            .deliver(Delivery { request, tag, body, guard: None, callers: self.journal.callers(request) }, writable)
+        self.cell.deliver(
+            Delivery { request, tag, body, guard: None, lineage: self.journal.callers(request).into() },
+            writable,
+        )
     }
 
     fn committed(&self, version: u64) {

@@ -14,7 +14,7 @@ use crate::actor::stored::{
     StoredReminder, StoredReply, millis, pack, unpack,
 };
 use crate::actor::{Payload, Refusal};
-use crate::base::{BoxError, Callers, RequestId, label};
+use crate::base::{BoxError, Lineage, RequestId, label};
 use crate::codec::{DecodeError, Format};
 
 /// The longest key of a request, in bytes.
@@ -29,7 +29,7 @@ const KEEP_MAX: Duration = Duration::from_secs(30 * 86_400);
 /// A request whose guard is not checked yet.
 pub(super) struct Guarded {
     pub(super) request: RequestId,
-    pub(super) callers: Callers,
+    pub(super) lineage: Lineage,
     pub(super) guard: Box<Guard>,
 }
 
@@ -52,16 +52,16 @@ enum Verdict {
 
 impl CellTask {
     /// Answers a request whose guard does not hold. Otherwise its message becomes the next one.
-    pub(super) async fn check_guard(&mut self, Guarded { request, callers, guard }: Guarded) -> Result<(), BoxError> {
+    pub(super) async fn check_guard(&mut self, Guarded { request, lineage, guard }: Guarded) -> Result<(), BoxError> {
         let (cause, mut verdict) = (Cause::Request(request), self.judge(&guard));
         // `on_start` may store state. It has waited, so that a late duplicate does not bring a deleted entity back.
         if !self.has_begun && matches!(verdict, Ok(Verdict::Run { .. })) {
-            (self.current, self.callers) = (Some(request), callers.clone());
+            (self.current, self.callers) = (Some(request), lineage.to_callers());
             self.begin().await?;
             (self.current, verdict) = (None, self.judge(&guard));
         }
         let reply = match verdict {
-            Ok(Verdict::Run { tag, body, closing }) => match self.instance.push(request, callers, tag, &body) {
+            Ok(Verdict::Run { tag, body, closing }) => match self.instance.push(request, lineage, tag, &body) {
                 Ok(()) => {
                     closing.into_iter().for_each(|(closing, firing)| self.ledger().close_with(closing, firing));
                     self.guard = Some(Box::new(if let Guard::Key(key) = *guard {

@@ -16,14 +16,14 @@ use crate::actor::mailbox::Received;
 use crate::actor::registration::MessageOf;
 use crate::actor::stored::Guard;
 use crate::actor::{Access, ActorRef, ActorSystem, ByteTarget, Ctx, Failure, FromId, Registered, Routed};
-use crate::base::{BoxError, Callers, EntityId, RequestId};
+use crate::base::{BoxError, Callers, EntityId, Lineage, RequestId};
 use crate::codec::EncodeError;
 use crate::state::{Emitted, Saver};
 
 /// A message in the mailbox of a cell.
 pub(super) struct Item<A: Registered> {
     pub(super) request: RequestId,
-    pub(super) callers: Callers,
+    pub(super) lineage: Lineage,
     pub(super) content: Content<A::Msg>,
 }
 
@@ -36,7 +36,7 @@ pub(super) enum Content<M> {
 /// A message of the mailbox or of a timer, and its handler, which has not started yet.
 pub(super) struct Next<'a> {
     pub(super) cause: Cause,
-    pub(super) callers: Callers,
+    pub(super) lineage: Lineage,
     pub(super) access: Access,
     /// The name of the message.
     pub(super) message: &'static str,
@@ -61,7 +61,7 @@ pub(super) trait AnyInstance: Send {
     /// Returns the request at which [`next`](Self::next) has stopped.
     fn next_guarded(&mut self) -> Option<Guarded>;
     /// Decodes a message, and puts it before all fetched ones.
-    fn push(&mut self, request: RequestId, callers: Callers, tag: u32, body: &[u8]) -> Result<(), Undelivered>;
+    fn push(&mut self, request: RequestId, lineage: Lineage, tag: u32, body: &[u8]) -> Result<(), Undelivered>;
     /// Returns the messages that the actor handles.
     fn messages(&self) -> &'static [MessageOf];
     /// Returns the entities that wait for the next fetched message, if there is one and it has no guard.
@@ -137,16 +137,16 @@ impl<A: Registered + FromId, K: Keep<A>> AnyInstance for Instance<A, K> {
     }
 
     fn next(&mut self, with_timers: bool) -> Option<Next<'_>> {
-        let (cause, callers, msg) = match if with_timers { self.ctx.next(&mut Vec::new()) } else { None } {
-            Some(tick) => (Cause::Timer, None, tick),
+        let (cause, lineage, msg) = match if with_timers { self.ctx.next(&mut Vec::new()) } else { None } {
+            Some(tick) => (Cause::Timer, Lineage::default(), tick),
             None => match self.batch.pop_if(|item| matches!(item.content, Content::Message(_)))? {
-                Item { request, callers, content: Content::Message(msg) } => (Cause::Request(request), callers, msg),
+                Item { request, lineage, content: Content::Message(msg) } => (Cause::Request(request), lineage, msg),
                 Item { content: Content::Guard(_), .. } => return None,
             },
         };
         let (access, message) = (A::access(&msg), A::message_name(&msg));
         // The handler must not run before its first poll, because its sent messages are held back only from then on.
-        Some(Next { cause, callers, access, message, handler: handle(&mut self.actor, msg, &mut self.ctx).boxed() })
+        Some(Next { cause, lineage, access, message, handler: handle(&mut self.actor, msg, &mut self.ctx).boxed() })
     }
 
     fn may_have_next(&self) -> bool {
@@ -155,13 +155,13 @@ impl<A: Registered + FromId, K: Keep<A>> AnyInstance for Instance<A, K> {
 
     fn next_guarded(&mut self) -> Option<Guarded> {
         match self.batch.pop_if(|item| matches!(item.content, Content::Guard(_)))? {
-            Item { request, callers, content: Content::Guard(guard) } => Some(Guarded { request, callers, guard }),
+            Item { request, lineage, content: Content::Guard(guard) } => Some(Guarded { request, lineage, guard }),
             Item { content: Content::Message(_), .. } => None,
         }
     }
 
-    fn push(&mut self, request: RequestId, callers: Callers, tag: u32, body: &[u8]) -> Result<(), Undelivered> {
-        self.batch.push(Item { request, callers, content: Content::Message(self.cell.decode(tag, body)?) });
+    fn push(&mut self, request: RequestId, lineage: Lineage, tag: u32, body: &[u8]) -> Result<(), Undelivered> {
+        self.batch.push(Item { request, lineage, content: Content::Message(self.cell.decode(tag, body)?) });
         Ok(())
     }
 
@@ -170,7 +170,10 @@ impl<A: Registered + FromId, K: Keep<A>> AnyInstance for Instance<A, K> {
     }
 
     fn peek(&self) -> Option<Callers> {
-        self.batch.last().filter(|item| matches!(item.content, Content::Message(_))).map(|item| item.callers.clone())
+        self.batch
+            .last()
+            .filter(|item| matches!(item.content, Content::Message(_)))
+            .map(|item| item.lineage.to_callers())
     }
 
     fn take_remaining(&mut self) -> Vec<RequestId> {

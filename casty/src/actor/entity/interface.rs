@@ -12,7 +12,7 @@ use super::{HandlerOutcome, HandlerTime, Progress, Undelivered};
 use crate::actor::scope::Held;
 use crate::actor::stored::{Guard, Number, Operation, Source, Space, StoredMessage};
 use crate::actor::{ActorSystem, ByteTarget};
-use crate::base::{Callers, EntityId, RequestId};
+use crate::base::{Callers, EntityId, Lineage, RequestId};
 
 /// The shard in the id of a hook or a timer. No session has it.
 pub(crate) const HOOK_SHARD: u32 = u32::MAX;
@@ -68,7 +68,7 @@ pub struct Delivery<'a> {
     pub(crate) body: &'a [u8],
     /// If there is one, it has the message.
     pub(crate) guard: Option<Box<Guard>>,
-    pub(crate) callers: Callers,
+    pub(crate) lineage: Lineage,
 }
 
 /// The region, as one of its cells sees it.

@@ -7,7 +7,9 @@ use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
 use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
 use tokio::time::Instant;
+use tracing::{Instrument, Span};
 
 use super::blocking::CellFuture;
 use super::deep::WithStack;
@@ -256,7 +258,7 @@ impl CellTask {
         let (with_timers, committed) =
             (self.ticks < TICKS_AHEAD_MAX && self.guard.is_none(), self.core.progress.committed());
         self.ledger().committed(committed);
-        let Some(Next { cause, callers, access, message, handler }) = self.instance.next(with_timers) else {
+        let Some(Next { cause, lineage, access, message, handler }) = self.instance.next(with_timers) else {
             let Some(guarded) = self.instance.next_guarded() else { return Ok(false) };
             return Box::pin(self.check_guard(guarded)).await.map(|()| true);
         };
@@ -287,7 +289,8 @@ impl CellTask {
             return Ok(true);
         }
         (self.current, self.was_idle) = (cause.request(), false);
-        self.scope.begin(self.version, self.sends, id, callers);
+        self.scope.begin(self.version, self.sends, id, lineage.to_callers());
+        let handler = if let Some(request) = lineage.span() { traced(handler, request) } else { handler };
         let handler = AssertUnwindSafe(scope::enter(self.scope.clone(), handler)).catch_unwind();
         let (ended, took) = Measured::new(handler).await;
         let recorded = self.record_handler(cause, access, ended);
@@ -372,4 +375,10 @@ impl CellTask {
         }
         self.host.report(Report::Gone);
     }
+}
+
+/// Runs a handler in a span below that of its request.
+#[cold]
+fn traced<'a>(handler: BoxFuture<'a, ()>, request: &Span) -> BoxFuture<'a, ()> {
+    handler.instrument(tracing::info_span!(target: "casty::request", parent: request, "handler")).boxed()
 }

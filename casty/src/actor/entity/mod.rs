@@ -217,7 +217,7 @@ impl<A: Registered> Cell<A> {
 
 impl<A: Registered> CellHandle for Cell<A> {
     fn deliver(&self, delivery: Delivery<'_>, writable: bool) -> Result<(), Undelivered> {
-        let Delivery { request, tag, body, guard, callers } = delivery;
+        let Delivery { request, tag, body, guard, lineage } = delivery;
         let content = match guard {
             Some(guard) => Content::Guard(guard),
             None => Content::Message(self.decode(tag, body)?),
@@ -225,7 +225,7 @@ impl<A: Registered> CellHandle for Cell<A> {
         if !writable && !matches!(&content, Content::Message(msg) if A::access(msg) == Access::Read) {
             return Err(Undelivered::ReadOnly);
         }
-        self.mailbox.try_send(Item { request, callers, content }).map_err(|refused| match refused {
+        self.mailbox.try_send(Item { request, lineage, content }).map_err(|refused| match refused {
             Refused::Full(_) | Refused::Displaced(_) => Undelivered::Full,
             Refused::Closed(_) => Undelivered::Stopped,
         })

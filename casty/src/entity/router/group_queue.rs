@@ -14,6 +14,7 @@ use crate::actor::AskFailure;
 use crate::actor::stored::KEYED;
 use crate::base::{GroupId, NodeKey, SessionId, SmallBytes, StableMap, label};
 use crate::entity::protocol::{Call, Leading, Outcome, RegionMessage, Request, TOO_MUCH_WORK};
+use crate::entity::tracer::record_failure;
 use crate::raft::{LOST_TWICE, LeaderId, LostLeaders};
 
 /// The requests of this node to one group.
@@ -303,7 +304,7 @@ impl GroupQueue {
             deadline,
             timeout,
             is_suspect,
-            callers,
+            lineage,
             ..
         } = request;
         let id = SessionId { origin: self.origin, entity_type, shard };
@@ -316,7 +317,7 @@ impl GroupQueue {
             tag,
             access,
             body,
-            callers,
+            lineage,
             reply,
             open,
             deadline,
@@ -354,6 +355,9 @@ impl GroupQueue {
         self.window.leave(id.entity_type, &pending.entity);
         let end = end.map_err(|failure| explain_refusal(pending.tag, failure));
         self.window.ended(now.duration_since(pending.admitted_at), end.is_ok());
+        if let (Some(span), Err(failure)) = (pending.lineage.span(), &end) {
+            record_failure(span, failure);
+        }
         finished.push(Finished { entity_type: id.entity_type, entity: pending.entity, reply: pending.reply, end });
     }
 
@@ -464,8 +468,8 @@ fn send(
     to: LeaderId,
     sender: &FrameSender,
 ) -> bool {
-    let (entity, body, callers) = (pending.entity.clone(), pending.body.clone(), pending.callers.clone());
-    let request = Request { sequence, floor, entity, tag: pending.tag, access: pending.access, body, callers };
+    let (entity, body, lineage) = (pending.entity.clone(), pending.body.clone(), pending.lineage.clone());
+    let request = Request { sequence, floor, entity, tag: pending.tag, access: pending.access, body, lineage };
     let sent = sender.send(to.node, RegionMessage { group, session, counter, what: Call::Request(request) });
     if sent && pending.sent_to.replace(to).is_some() {
         sender.meters.repeated(session.entity_type);

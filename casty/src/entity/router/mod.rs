@@ -23,11 +23,11 @@ use self::group_queue::GroupQueue;
 pub(super) use self::request::{Finished, NewRequest, Submit};
 use super::meters::RequestMeters;
 use super::open_sends::{OpenSends, RELEASED};
-use super::protocol::{Announcement, Call, Leading, RegionMessage, RouterMessage};
+use super::protocol::{Announcement, Call, Leading, RegionMessage, Request, RouterMessage};
 use super::subscribe::Feeds;
-use super::{FrameTransport, Regions};
+use super::{FrameTransport, Regions, Tracer};
 use crate::actor::{AskFailure, DeadReason, Env};
-use crate::base::{GroupId, NodeKey, stable_hash_parts};
+use crate::base::{GroupId, Lineage, NodeKey, stable_hash_parts};
 use crate::net::wire::Kind;
 
 /// How often the router checks deadlines and silent leaders while requests are in flight.
@@ -45,11 +45,18 @@ pub(crate) struct RouterSettings {
     /// The number of the first origin of this process. Earlier processes of the same incarnation of the node used
     /// lower numbers.
     pub(crate) first_number: u64,
+    pub(crate) tracer: Option<Tracer>,
 }
 
 impl Default for RouterSettings {
     fn default() -> Self {
-        Self { window: 2048, patience: Duration::from_secs(2), ask_timeout: Duration::from_secs(5), first_number: 0 }
+        Self {
+            window: 2048,
+            patience: Duration::from_secs(2),
+            ask_timeout: Duration::from_secs(5),
+            first_number: 0,
+            tracer: None,
+        }
     }
 }
 
@@ -92,6 +99,7 @@ pub(super) struct FrameSender {
     regions: Arc<Regions>,
     counter: AtomicU64,
     pub(super) meters: RequestMeters,
+    tracer: Option<Tracer>,
 }
 
 impl FrameSender {
@@ -99,13 +107,26 @@ impl FrameSender {
     pub(super) fn send(&self, to: NodeKey, mut frame: RegionMessage) -> bool {
         if to == self.me {
             let Some(region) = self.regions.get(frame.group) else { return false };
+            self.trace(&mut frame);
             region.deliver(self.me, frame);
             return true;
         }
-        if let Call::Request(request) = &mut frame.what {
-            request.callers.take_if(|_| !self.post.is_later(to));
+        if let Call::Request(Request { lineage, .. }) = &mut frame.what
+            && !lineage.is_empty()
+            && !self.post.reads_traces(to)
+        {
+            *lineage = Lineage::from(lineage.to_callers().filter(|_| self.post.is_later(to)));
         }
         self.post.post(to, Kind::ENTITY, &mut |out| frame.encode(out))
+    }
+
+    #[inline]
+    fn trace(&self, frame: &mut RegionMessage) {
+        if let (Some(tracer), Call::Request(request)) = (&self.tracer, &mut frame.what)
+            && request.lineage.context().is_some()
+        {
+            tracer.serve(frame.session.entity_type, request);
+        }
     }
 
     /// Returns a counter that is higher than all earlier ones.
@@ -131,8 +152,8 @@ impl Router {
         settings: RouterSettings,
         env: Arc<Env>,
     ) -> Arc<Self> {
-        let meters = RequestMeters::new(env.system());
-        let sender = Arc::new(FrameSender { me, post, regions, counter: AtomicU64::new(0), meters });
+        let (meters, tracer) = (RequestMeters::new(env.system()), settings.tracer.clone());
+        let sender = Arc::new(FrameSender { me, post, regions, counter: AtomicU64::new(0), meters, tracer });
         let (queues, busy) = (OnceLock::new(), Notify::new());
         let origin_number = settings.first_number;
         let (origin, origin_number, closed) =
@@ -156,9 +177,16 @@ impl Router {
         })
     }
 
-    /// Prepares the metrics of requests to an entity type. The requests themselves have only the tag of its name.
+    /// Prepares the metrics and the spans of requests to an entity type. The requests themselves have only the tag of its name.
     pub(super) fn register_type(&self, name: &str) {
         self.sender.meters.register(name);
+        self.settings.tracer.iter().for_each(|tracer| tracer.register_type(name));
+    }
+
+    /// Continues the trace of a request that has arrived for a region of this node.
+    #[inline]
+    pub(crate) fn trace(&self, frame: &mut RegionMessage) {
+        self.sender.trace(frame);
     }
 
     /// Returns how many requests were sent once more, and how many have ended with an unknown outcome.

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 
 use crate::actor::reply::ReplySlot;
 use crate::actor::{Access, AskFailure};
-use crate::base::{Callers, EntityId, SmallBytes};
+use crate::base::{EntityId, Lineage, SmallBytes};
 use crate::entity::open_sends::OpenSend;
 
 /// A request that does not have a sequence yet.
@@ -29,7 +29,7 @@ pub(in crate::entity) struct NewRequest {
     pub(in crate::entity) nested: bool,
     /// Whether it may have crashed a node before. If its leader is lost, it is not sent to the next one.
     pub(in crate::entity) is_suspect: bool,
-    pub(in crate::entity) callers: Callers,
+    pub(in crate::entity) lineage: Lineage,
 }
 
 impl NewRequest {

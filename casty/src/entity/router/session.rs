@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use crate::actor::Access;
 use crate::actor::reply::ReplySlot;
-use crate::base::{Callers, EntityId, SmallBytes};
+use crate::base::{EntityId, Lineage, SmallBytes};
 use crate::entity::open_sends::OpenSend;
 use crate::raft::{LeaderId, LostLeaders};
 
@@ -19,7 +19,7 @@ pub(super) struct Pending {
     pub(super) access: Access,
     /// Kept because the request may have to be sent again to another leader.
     pub(super) body: SmallBytes,
-    pub(super) callers: Callers,
+    pub(super) lineage: Lineage,
     pub(super) reply: Option<Arc<dyn ReplySlot>>,
     /// Set for a send.
     pub(super) open: Option<OpenSend>,
@@ -180,7 +180,7 @@ mod tests {
     fn request() -> Pending {
         let (entity, tag, access, body) = ("a".into(), 0, Access::Write, Vec::new().into());
         Pending {
-            callers: None,
+            lineage: Default::default(),
             entity,
             tag,
             access,

@@ -305,7 +305,7 @@ mod tests {
 
     fn request(entity: &str) -> NewRequest {
         NewRequest {
-            callers: None,
+            lineage: Default::default(),
             entity_type: 1,
             shard: 0,
             entity: entity.into(),

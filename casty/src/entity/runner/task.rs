@@ -260,7 +260,7 @@ impl Task {
             timeout,
             nested: false,
             is_suspect,
-            callers: None,
+            lineage: Default::default(),
         };
         match router.submit(group, request, Some(Waker::noop())) {
             Submit::Taken | Submit::Waiting(_) => {}

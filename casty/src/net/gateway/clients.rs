@@ -1,7 +1,7 @@
 //! The clients that this node can send to. Some are connected to this node, and the others have sent frames through
 //! another node.
 
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
@@ -58,6 +58,8 @@ enum Route {
 pub(in crate::net) struct ClientConnection {
     pub(super) nonce: u64,
     access: Access,
+    /// The newest level that both sides can read. It is set before the first frame.
+    pub(super) level: OnceLock<u16>,
     pub(super) outbox: Outbox,
     /// Ends the connection.
     pub(super) cut: CancellationToken,
@@ -85,7 +87,8 @@ pub(super) struct EventsLock<'a> {
 
 impl ClientConnection {
     fn new(nonce: u64, access: Access) -> Self {
-        Self { nonce, access, outbox: outbox(CLIENT_BYTES_MAX), cut: CancellationToken::new(), news: Mutex::default() }
+        let (level, cut, news) = Default::default();
+        Self { nonce, access, level, outbox: outbox(CLIENT_BYTES_MAX), cut, news }
     }
 
     /// Ends the connection.
@@ -125,6 +128,11 @@ impl Clients {
     /// Returns whether this client is connected to this node and has the rights of a node.
     pub(crate) fn may_manage(&self, client: NodeKey) -> bool {
         matches!(self.route(client), Some((Route::Local(connection), _)) if connection.access == Access::Node)
+    }
+
+    pub(crate) fn level_of(&self, client: NodeKey) -> u16 {
+        let Some((Route::Local(connection), _)) = self.route(client) else { return 0 };
+        connection.level.get().copied().unwrap_or(0)
     }
 
     /// Returns how many clients are connected to this node.

@@ -40,6 +40,7 @@ pub(in crate::net) async fn serve(
     if let Err(error) = within(mesh.timings.handshake_max, accepted.welcome(&mesh.me, mesh.cluster_id())).await {
         return mesh.failures.log("clients", "a handshake with a client failed", &error);
     }
+    connection.level.get_or_init(|| accepted.terms().features.level().unwrap_or(0));
     accepted.reader.set_bytes_max(FRAME_BYTES_MAX);
     let silence_max = timings(&mesh.timings).silence_max;
     let first = tokio::select! {

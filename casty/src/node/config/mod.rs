@@ -16,7 +16,7 @@ use super::Durability;
 use super::level::Levels;
 use crate::actor::Provided;
 use crate::base::NodeId;
-use crate::entity::{ExternalStore, GROUPS_PER_NODE};
+use crate::entity::{ExternalStore, GROUPS_PER_NODE, Propagator, Tracer};
 use crate::net::wire::ZONE_KEY;
 use crate::net::{Compression, Discovery, Labels, Net, Secret, TcpNet, Timings, Tls};
 use crate::raft::RaftSettings;
@@ -56,6 +56,7 @@ pub struct NodeConfig {
     pub(super) window: usize,
     pub(super) live_entities_max: usize,
     pub(crate) holds_reminders: bool,
+    pub(crate) tracer: Option<Tracer>,
     pub(crate) tls: Option<Tls>,
     pub(super) secret: Option<Secret>,
     pub(super) client_secret: Option<Secret>,
@@ -108,6 +109,7 @@ impl NodeConfig {
             window: 2048,
             live_entities_max: 250_000,
             holds_reminders: false,
+            tracer: None,
             tls: None,
             secret: None,
             client_secret: None,
@@ -396,6 +398,12 @@ impl NodeConfig {
     /// Entities that cannot work without it say so with [`needs`](crate::cluster::StartEntities::needs).
     pub fn provide<T: Send + Sync + 'static>(mut self, value: T) -> Self {
         self.provided.add(value);
+        self
+    }
+
+    /// Lets distributed traces follow requests to entities, from this node and on it. Default: requests have no spans.
+    pub fn propagator(mut self, propagator: impl Propagator) -> Self {
+        self.tracer = Some(Tracer::new(propagator));
         self
     }
 

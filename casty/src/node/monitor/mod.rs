@@ -13,6 +13,7 @@ pub(crate) mod view;
 mod words;
 
 use std::fmt;
+use std::path::PathBuf;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, SystemTime};
 
@@ -27,6 +28,7 @@ use self::history::History;
 use self::query::{Answer, Question};
 use self::view::{ClusterReport, Health, Stop};
 use super::Node;
+use super::cluster_backup::BackupCluster;
 use super::inner::Inner;
 use super::leave::has_replacement;
 use crate::actor::stored::millis;
@@ -233,6 +235,11 @@ impl Monitor {
             }
         }
         .boxed()
+    }
+
+    /// Returns the builder of [`Node::backup_cluster`].
+    pub fn backup_cluster(&self, folder: impl Into<PathBuf>) -> Result<BackupCluster, MonitorError> {
+        Ok(BackupCluster::new(self.running()?, folder.into()))
     }
 
     fn running(&self) -> Result<Arc<Inner>, MonitorError> {

@@ -13,7 +13,7 @@ use crate::actor::stored::{
     Action, KeyGuard, Number, PostGuard, PostRange, ReminderGuard, Source, Space, StoredMessage, StoredPost,
     StoredReminder, StoredReply, When,
 };
-use crate::base::{Caller, GroupId, Level, NodeKey, RequestId, SessionId, SmallBytes};
+use crate::base::{Caller, GroupId, Level, Lineage, NodeKey, RequestId, SessionId, SmallBytes, TraceContext};
 use crate::codec::decode;
 use crate::entity::orders::{Activity, Repair, Watch};
 use crate::entity::scan::{Found, Query, Wanted};
@@ -129,15 +129,24 @@ fn leader() -> LeaderId {
 pub(super) fn calls() -> Vec<Vec<u8>> {
     let body = SmallBytes::from(b"message".to_vec());
     let caller = Caller { entity: "bob".into(), request: RequestId { session: session(), sequence: 7 } };
-    let request = |callers| {
+    let request = |callers, context| {
         let (entity, access, body) = ("alice".into(), Access::Write, body.clone());
-        Call::Request(Request { sequence: 5, floor: 4, entity, tag: 6, access, body, callers })
+        Call::Request(Request {
+            sequence: 5,
+            floor: 4,
+            entity,
+            tag: 6,
+            access,
+            body,
+            lineage: Lineage::new(callers, context, None),
+        })
     };
     let calls = [
         Call::Open { leader: leader(), epoch: 2, first: 5, fresh: 6 },
-        request(None),
+        request(None, None),
         Call::Skip { sequence: 5 },
-        request(Some([caller].into())),
+        request(Some([caller.clone()].into()), None),
+        request(Some([caller].into()), TraceContext::new("00-trace-span-01", "a=b")),
     ];
     let encoded = |what| {
         let mut out = Vec::new();

@@ -84,8 +84,8 @@ impl Cell {
         writable: bool,
         now: Instant,
     ) -> Result<u64, Undelivered> {
-        let (request, callers) = (accepted.id(), accepted.request.callers.take());
-        let delivery = Delivery { request, tag: accepted.request.tag, body: &accepted.request.body, guard, callers };
+        let (request, lineage) = (accepted.id(), std::mem::take(&mut accepted.request.lineage));
+        let delivery = Delivery { request, tag: accepted.request.tag, body: &accepted.request.body, guard, lineage };
         self.handle.deliver(delivery, writable)?;
         self.meters.queued();
         if self.unhandled == 0 {

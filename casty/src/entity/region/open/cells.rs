@@ -251,8 +251,8 @@ impl Entity {
 
     /// Describes the waiting requests.
     pub(super) fn requests(&self) -> Requests {
-        let callers = self.waiting.iter().take(CALLING_REQUESTS).filter_map(|it| it.request.callers.as_deref());
-        let callers: Vec<_> = callers.flatten().cloned().collect();
+        let callers = self.waiting.iter().take(CALLING_REQUESTS).flat_map(|it| it.request.lineage.callers());
+        let callers: Vec<_> = callers.cloned().collect();
         Requests {
             callers: (!callers.is_empty()).then(|| callers.into()),
             begin_with_guard: self.waiting.first().is_some_and(|first| Guard::has_tag(first.request.tag)),

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use tracing::Span;
+
 use super::Place;
 use crate::base::{BySequence, NodeKey};
 use crate::entity::region::replies::Charge;
@@ -37,6 +39,8 @@ pub(super) struct Entry {
     pub(super) place: Place,
     /// Whether its caller no longer waits.
     pub(super) is_given_up: bool,
+    /// In a [trace](crate::entity::tracer): the span of the wait after the handler, and the span of the request.
+    pub(super) spans: Option<Box<(Span, Span)>>,
 }
 
 /// How to handle a sequence.
@@ -98,7 +102,7 @@ impl Intake {
 
     /// Opens the request with this sequence. `tag` is the tag of the message.
     pub(super) fn started(&mut self, sequence: u64, tag: u32) {
-        self.pending.insert(sequence, Entry { tag, place: Place::Admission, is_given_up: false });
+        self.pending.insert(sequence, Entry { tag, place: Place::Admission, is_given_up: false, spans: None });
     }
 
     /// Returns the entry of an open request.

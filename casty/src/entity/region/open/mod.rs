@@ -209,7 +209,7 @@ impl OpenRegion {
         if is_scan(id.session) || accepted.request.tag == FORBIDDEN {
             return self.run_without_cell(now, accepted, ready);
         }
-        let (entity_type, callers) = (id.session.entity_type, accepted.request.callers.as_deref().unwrap_or_default());
+        let (entity_type, callers) = (id.session.entity_type, accepted.request.lineage.callers());
         let is_called = |it: &Caller| it.request.session.entity_type == entity_type && it.entity == *entity;
         let found = self.cells.find(entity_type, entity);
         let cell = found.filter(|_| !callers.is_empty()).and_then(|key| self.cells.get(key)?.cell());

@@ -4,6 +4,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::{Arc, Weak};
 
 use tokio::sync::Notify;
+use tracing::Span;
 
 use super::intake::{Intake, Verdict};
 use super::{Accepted, Answer, CellKey, Opening, Outbox, Place};
@@ -81,6 +82,9 @@ impl Sessions {
         }
         let request = request.filter(|_| matches!(verdict, Verdict::Run | Verdict::Recall))?;
         intake.started(request.sequence, request.tag);
+        if let Some(span) = request.lineage.span() {
+            intake.entry(request.sequence)?.spans = Some(Box::new((Span::none(), span.clone())));
+        }
         let accepted = Accepted { session, request };
         if self.has_to_wait(&accepted) {
             self.behind.entry(session.origin).or_default().push_back(accepted);
@@ -216,6 +220,9 @@ impl Sessions {
         let intake = self.intakes.get_mut(&id.session)?;
         let entry = intake.entry(id.sequence)?;
         entry.place = Place::Completion;
+        if let Some((commit, request)) = entry.spans.as_deref_mut() {
+            *commit = tracing::info_span!(target: "casty::request", parent: &*request, "commit");
+        }
         let message = (id.session.entity_type, entry.tag);
         if reply.is_some() || intake.tracks_reply(id.sequence) {
             self.replies.learn(message, reply.as_ref().map_or(0, Charge::bytes));

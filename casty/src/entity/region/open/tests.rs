@@ -211,7 +211,10 @@ impl Test {
     fn request_of(&mut self, callers: crate::base::Callers) -> Vec<String> {
         let (sequence, entity, access, body) = (self.next, "alice".into(), Access::Write, Vec::new().into());
         self.next += 1;
-        self.frame(1, Call::Request(Request { sequence, floor: 0, entity, tag: 1, access, body, callers }))
+        self.frame(
+            1,
+            Call::Request(Request { sequence, floor: 0, entity, tag: 1, access, body, lineage: callers.into() }),
+        )
     }
 
     fn load(&mut self) -> Vec<String> {
@@ -319,7 +322,7 @@ fn four_scans_run_at_a_time_without_a_cell_and_their_answers_wait_for_a_read_ind
     let (mut test, session) = (Test::new(Kind::Plain), SessionId { shard: crate::entity::SLOTS, ..SESSION });
     let request = |sequence| {
         let (entity, access, body) = ("".into(), Access::Read, Vec::new().into());
-        Call::Request(Request { sequence, floor: 0, entity, tag: 1, access, body, callers: None })
+        Call::Request(Request { sequence, floor: 0, entity, tag: 1, access, body, lineage: Default::default() })
     };
     let open = Call::Open { leader: LEADER, epoch: 1, first: 0, fresh: 0 };
     for what in [open].into_iter().chain((0..5).map(request)) {
