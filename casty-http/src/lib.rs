@@ -1,21 +1,29 @@
 //! HTTP for casty.
 //!
-//! [`Api`] lets programs in any language call entities with JSON, and [`Server`] serves it. The [manual] has examples.
+//! - [`run`] is a whole `main` for a node: settings, probes, metrics, and an orderly end.
+//! - [`Admin`] serves operators: the console, the health of the cluster, entities, stuck work and backups.
+//! - [`Api`] lets programs in any language call entities with JSON. The [manual] has examples.
+//!
+//! Both services also work without `run`: on a [`Server`], or nested in an axum router.
 
+mod admin;
 mod api;
 mod body;
-#[allow(dead_code)]
+mod console;
+mod meters;
 mod problem;
+mod run;
 mod server;
-#[allow(dead_code)]
 mod tokens;
 mod watched;
 
 #[doc = include_str!("../manual.md")]
 pub mod manual {}
 
+pub use admin::{Admin, Operator, Show, ShowError};
 pub use api::*;
 pub use body::Body;
+pub use run::{App, run};
 pub use server::{BindError, Server};
 pub use tokens::Role;
 pub use watched::FileError;

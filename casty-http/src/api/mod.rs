@@ -19,11 +19,12 @@ use bytes::Bytes;
 use casty::BoxError;
 use casty::actor::Registered;
 use casty::base::label;
+use casty::cluster::{Propagator, TraceContext};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use http::header::ALLOW;
 use http::request::Parts;
-use http::{Method, Request, StatusCode};
+use http::{HeaderMap, Method, Request, StatusCode};
 use percent_encoding::percent_decode_str;
 use tokio_util::sync::CancellationToken;
 use tower_service::Service;
@@ -55,6 +56,7 @@ struct Config {
     /// The routes of each entity type.
     routes: BTreeMap<String, Vec<Arc<Route>>>,
     streams: Streams,
+    propagator: Option<Arc<dyn Propagator>>,
     title: String,
     version: String,
     /// The OpenAPI document, once it was requested.
@@ -66,7 +68,15 @@ impl Api {
     pub fn new(auth: Auth) -> Self {
         let streams = Streams::new(EVENT_STREAMS_MAX, CancellationToken::new());
         let (title, version) = ("Entities".to_owned(), "1".to_owned());
-        Self(Arc::new(Config { auth, routes: BTreeMap::new(), streams, title, version, document: OnceLock::new() }))
+        Self(Arc::new(Config {
+            auth,
+            routes: BTreeMap::new(),
+            streams,
+            propagator: None,
+            title,
+            version,
+            document: OnceLock::new(),
+        }))
     }
 
     /// Adds routes. A route replaces an earlier one with the same method and path, and the log has a warning.
@@ -104,6 +114,14 @@ impl Api {
     #[must_use]
     pub fn streams_max(mut self, streams: usize) -> Self {
         self.change().streams = Streams::new(streams, self.0.streams.closed.clone());
+        self
+    }
+
+    /// Continues the trace of a request that has the header `traceparent`. Default: each request begins a new trace, because the header
+    /// lets a caller decide what is sampled.
+    #[must_use]
+    pub fn propagator(mut self, propagator: impl Propagator) -> Self {
+        self.change().propagator = Some(Arc::new(propagator));
         self
     }
 
@@ -165,6 +183,11 @@ impl Config {
         let (head, body) = request.into_parts();
         let (target, has_key) = (self.find(&head), head.headers.contains_key(IDEMPOTENCY_KEY));
         let span = span(&head, target.as_ref().ok());
+        if let Some(propagator) = &self.propagator
+            && let Some(parent) = trace_context(&head.headers)
+        {
+            propagator.set_parent(&span, &parent);
+        }
         let own_span = span.clone();
         async move {
             let response = match target {
@@ -236,11 +259,19 @@ fn span(head: &Parts, target: Option<&Target>) -> Span {
     };
     tracing::info_span!(
         "request",
+        otel.kind = "server",
         method = %label(&head.method),
         entity_type = route.map(|route| tracing::field::display(label(&route.entity_type))),
         message_type = route.map(|route| route.message_type),
         status = Empty,
     )
+}
+
+fn trace_context(headers: &HeaderMap) -> Option<TraceContext> {
+    // Several headers of one name are one list. Two parents are therefore invalid.
+    let list =
+        |name| headers.get_all(name).iter().filter_map(|value| value.to_str().ok()).collect::<Vec<_>>().join(",");
+    TraceContext::new(&list("traceparent"), &list("tracestate"))
 }
 
 fn decode(part: &str) -> Option<Cow<'_, str>> {

@@ -1,0 +1,276 @@
+//! The paths of [`Admin`](super::Admin), the role that each needs, and their answers.
+
+use std::sync::Arc;
+
+use axum::extract::OriginalUri;
+use axum::response::{IntoResponse, Redirect, Response};
+use casty::base::label;
+use casty::monitor::{ClusterReport, MonitorError};
+use futures_util::{StreamExt, TryStreamExt};
+use http::header::{
+    ALLOW, CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS,
+};
+use http::request::Parts;
+use http::{Method, StatusCode};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use tokio::task::spawn_blocking;
+
+use super::Shared;
+use super::backups::Backup;
+use super::state::Entity;
+use crate::body::{invalid, json_response, parse_json, parse_query, read_json};
+use crate::console::{ASSETS, PAGE};
+use crate::problem::{Kind, Problem};
+use crate::tokens::Role;
+
+/// The most ids in one page.
+const PAGE_IDS_MAX: usize = 1_000;
+
+/// The page loads only its own files, and no other page may frame it.
+const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; \
+                      base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
+
+#[derive(Clone, Copy)]
+enum Route {
+    Live,
+    Ready,
+    Metrics,
+    Page,
+    Asset { content_type: &'static str, text: &'static str },
+    Cluster,
+    CanStop,
+    Ids,
+    Entity,
+    Stuck,
+    Retry,
+    Discard,
+    Leave,
+    Backup,
+}
+
+impl Route {
+    /// Returns the route of a path, and the role that it needs. Only the routes of [`Role::Operate`] take `POST`.
+    fn of(path: &str, metrics: Option<Role>) -> Option<(Self, Option<Role>)> {
+        Some(match path {
+            "/livez" => (Self::Live, None),
+            "/readyz" => (Self::Ready, None),
+            "/metrics" => (Self::Metrics, metrics),
+            "/" => (Self::Page, None),
+            "/api/v1/cluster" => (Self::Cluster, Some(Role::View)),
+            "/api/v1/can-stop" => (Self::CanStop, Some(Role::View)),
+            "/api/v1/entities" => (Self::Ids, Some(Role::Inspect)),
+            "/api/v1/entity" => (Self::Entity, Some(Role::Inspect)),
+            "/api/v1/stuck" => (Self::Stuck, Some(Role::Inspect)),
+            "/api/v1/retry" => (Self::Retry, Some(Role::Operate)),
+            "/api/v1/discard" => (Self::Discard, Some(Role::Operate)),
+            "/api/v1/leave" => (Self::Leave, Some(Role::Operate)),
+            "/api/v1/backup" => (Self::Backup, Some(Role::Operate)),
+            _ => {
+                let &(_, content_type, text) =
+                    ASSETS.iter().find(|(name, ..)| path.strip_prefix("/assets/") == Some(name))?;
+                (Self::Asset { content_type, text }, None)
+            }
+        })
+    }
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct OfNode {
+    node: String,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct OfStuck {
+    key: String,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct OfEntity {
+    r#type: String,
+    id: String,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Page {
+    r#type: String,
+    #[serde(default)]
+    prefix: String,
+    after: Option<String>,
+    limit: Option<usize>,
+}
+
+/// A request never names the folder of a backup.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct Nothing {}
+
+#[derive(Serialize)]
+struct Cluster<'a> {
+    #[serde(flatten)]
+    report: &'a ClusterReport,
+    role: Option<Role>,
+    backup: Option<Backup>,
+}
+
+impl From<MonitorError> for Problem {
+    fn from(error: MonitorError) -> Self {
+        let kind = match error {
+            MonitorError::NotFound(_) => Kind::NotFound,
+            MonitorError::Refused(_) => Kind::Refused,
+            _ => Kind::Unavailable,
+        };
+        Self::new(kind, error.to_string())
+    }
+}
+
+impl Shared {
+    pub(super) async fn respond(self: Arc<Self>, head: Parts, body: axum::body::Body) -> Result<Response, Problem> {
+        let config = self.config.read().clone();
+        let Some((route, needed)) = Route::of(head.uri.path(), config.metrics_need_token.then_some(Role::View)) else {
+            return Err(Problem::new(Kind::NotFound, "cannot find the path: it is unknown; `/` has the console"));
+        };
+        let method = if needed == Some(Role::Operate) { Method::POST } else { Method::GET };
+        if head.method != method && (&head.method, &method) != (&Method::HEAD, &Method::GET) {
+            let problem = Problem::new(
+                Kind::MethodNotAllowed,
+                format!("cannot use this method: the path has another; use {method}"),
+            );
+            return Ok(([(ALLOW, method.as_str())], problem).into_response());
+        }
+        let operator = match needed {
+            Some(needed) => Some(config.access.admit(&head, needed).await?),
+            None => None,
+        };
+        let body = if method == Method::POST { read_json(&head.headers, body).await? } else { Vec::new() };
+        let mut permit = None;
+        if let Some(operator) = operator.as_ref().filter(|_| needed > Some(Role::View)) {
+            let busy = |_| Problem::new(Kind::Unavailable, "cannot begin the request: too many others run; try again");
+            permit = Some(self.requests.clone().try_acquire_owned().map_err(busy)?);
+            let (request, body) =
+                (head.uri.path_and_query().map_or("", |it| it.as_str()), String::from_utf8_lossy(&body));
+            let body = (method == Method::POST).then(|| tracing::field::display(label(&body)));
+            tracing::info!(operator = %label(&operator.name), request = %label(&request), body, "an operator has made a request");
+        }
+        let (monitor, accepted) = (&self.monitor, |()| answer(StatusCode::ACCEPTED, &json!({})));
+        match route {
+            Route::Live => Ok(probe(monitor.is_alive(), "the node has ended; restart its process")),
+            Route::Ready => Ok(probe(config.is_ready && monitor.is_serving(), "the node starts, leaves or stops")),
+            Route::Metrics => {
+                let missing = || {
+                    Problem::new(
+                        Kind::NotFound,
+                        "cannot find metrics: the program has its own recorder; see `Admin::metrics`",
+                    )
+                };
+                let render = config.render.clone().ok_or_else(missing)?;
+                Ok(([(CONTENT_TYPE, "text/plain; version=0.0.4; charset=utf-8")], blocking(move || render()).await?)
+                    .into_response())
+            }
+            Route::Page => Ok(add_slash(&head).unwrap_or_else(|| file("text/html; charset=utf-8", PAGE))),
+            Route::Asset { content_type, text } => Ok(file(content_type, text)),
+            Route::Cluster => {
+                let (report, role) = (monitor.cluster().await, operator.map(|operator| operator.role));
+                ok(&Cluster {
+                    report: &report,
+                    role,
+                    backup: config.backups.as_ref().and_then(|backups| backups.last()),
+                })
+            }
+            Route::CanStop => ok(&monitor.can_stop(&query::<OfNode>(&head)?.node).await?),
+            Route::Ids => self.ids(query(&head)?).await,
+            Route::Entity => {
+                let OfEntity { r#type, id } = query(&head)?;
+                let report = monitor.entity(&r#type, &id).await?;
+                blocking(move || {
+                    // The work continues if the caller has gone.
+                    let _permit = permit;
+                    ok(&Entity::new(report, config.shown.get(&r#type).map(|shown| &**shown)))
+                })
+                .await?
+            }
+            Route::Stuck => ok(&monitor.stuck().await?),
+            Route::Retry => accepted(monitor.retry(&parse_json::<OfStuck>(&body)?.key).await?),
+            Route::Discard => accepted(monitor.discard(&parse_json::<OfStuck>(&body)?.key).await?),
+            Route::Leave => accepted(monitor.ask_to_leave(&parse_json::<OfNode>(&body)?.node).await?),
+            Route::Backup => {
+                let Nothing {} = parse_json(if body.is_empty() { b"{}" } else { &body })?;
+                let missing = || {
+                    Problem::new(
+                        Kind::Refused,
+                        "cannot begin a backup: this node has no folder for it; set `http.backup_dir`",
+                    )
+                };
+                answer(
+                    StatusCode::ACCEPTED,
+                    &json!({ "name": config.backups.clone().ok_or_else(missing)?.begin(monitor)? }),
+                )
+            }
+        }
+    }
+
+    async fn ids(&self, Page { r#type, prefix, after, limit }: Page) -> Result<Response, Problem> {
+        let limit = limit.unwrap_or(50);
+        if !(1..=PAGE_IDS_MAX).contains(&limit) {
+            return Err(invalid(
+                "the query",
+                format_args!("`limit` is not between 1 and {PAGE_IDS_MAX}"),
+                "correct it",
+            ));
+        }
+        let ids = self.monitor.ids(&r#type, &prefix)?;
+        let ids = if let Some(after) = after { ids.after(after) } else { ids };
+        let mut ids: Vec<_> = ids.take(limit + 1).try_collect().await.map_err(MonitorError::from)?;
+        let has_more = ids.len() > limit;
+        ids.truncate(limit);
+        ok(&json!({ "next": ids.last().filter(|_| has_more), "ids": ids }))
+    }
+}
+
+fn query<T: DeserializeOwned>(head: &Parts) -> Result<T, Problem> {
+    parse_query(head.uri.query().unwrap_or_default())
+}
+
+async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Problem> {
+    spawn_blocking(work)
+        .await
+        .map_err(|_| Problem::new(Kind::Failed, "cannot answer: the program has panicked; see its log"))
+}
+
+fn ok(value: &impl Serialize) -> Result<Response, Problem> {
+    answer(StatusCode::OK, value)
+}
+
+fn answer(status: StatusCode, value: &impl Serialize) -> Result<Response, Problem> {
+    let json = serde_json::to_vec(value)
+        .map_err(|error| Problem::new(Kind::Failed, format!("cannot write the answer: {error}")))?;
+    Ok(json_response(status, json))
+}
+
+fn probe(passes: bool, otherwise: &str) -> Response {
+    let (status, text) = if passes { (StatusCode::OK, "ok") } else { (StatusCode::SERVICE_UNAVAILABLE, otherwise) };
+    (status, [(CACHE_CONTROL, "no-store")], format!("{text}\n")).into_response()
+}
+
+fn file(content_type: &'static str, text: &'static str) -> Response {
+    let headers = [
+        (CONTENT_TYPE, content_type),
+        (CONTENT_SECURITY_POLICY, POLICY),
+        (CACHE_CONTROL, "no-cache"),
+        (REFERRER_POLICY, "no-referrer"),
+        (X_CONTENT_TYPE_OPTIONS, "nosniff"),
+    ];
+    (headers, text).into_response()
+}
+
+/// Redirects `/admin` to `/admin/` in a router that nests the service, because the page has relative links.
+fn add_slash(head: &Parts) -> Option<Response> {
+    let OriginalUri(uri) = head.extensions.get()?;
+    let last = uri.path().rsplit('/').next().filter(|last| !last.is_empty())?;
+    Some(Redirect::temporary(&format!("./{last}/")).into_response())
+}

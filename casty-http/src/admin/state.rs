@@ -1,0 +1,144 @@
+//! Decides which values of an entity's state an operator sees.
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+use casty::actor::{FromId, Registered};
+use casty::base::label;
+use casty::monitor::{EntityReport, MonitorError};
+use casty::state::{Persistent, ShowFields};
+use serde::Serialize;
+use serde_json::value::RawValue;
+
+use super::json::to_json;
+
+/// The most bytes of JSON for the fields of one entity. They share it equally.
+const SHOWN_BYTES_MAX: usize = 1 << 20;
+
+/// The persistent fields whose values [`Admin::show_state`](crate::Admin::show_state) shows.
+///
+/// To hide a part of a field, mark it with [`casty::state::hidden`].
+#[derive(Clone, Debug)]
+pub struct Show {
+    names: BTreeSet<String>,
+    shows_named: bool,
+}
+
+impl Show {
+    /// Shows all fields, also those that the program gets later.
+    pub fn all() -> Self {
+        Self { names: BTreeSet::new(), shows_named: false }
+    }
+
+    /// Shows all fields but these.
+    pub fn all_except<S: Into<String>>(fields: impl IntoIterator<Item = S>) -> Self {
+        Self { names: fields.into_iter().map(Into::into).collect(), shows_named: false }
+    }
+
+    /// Shows only these fields.
+    pub fn only<S: Into<String>>(fields: impl IntoIterator<Item = S>) -> Self {
+        Self { shows_named: true, ..Self::all_except(fields) }
+    }
+}
+
+/// A [`Show`] names a field that the actor does not have. It is an error, so that renaming a hidden field does not reveal it.
+#[derive(Clone, PartialEq, Eq, thiserror::Error)]
+#[error("cannot show the state of `{}`: it has no persistent field `{}`; name some of: {}", label(.entity_type), label(.field), .fields.join(", "))]
+pub struct ShowError {
+    entity_type: String,
+    field: String,
+    fields: Vec<&'static str>,
+}
+
+impl fmt::Debug for ShowError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}
+
+/// How the entities of one type are shown.
+pub(super) struct Shown {
+    fields: BTreeSet<&'static str>,
+    rebuild: Rebuild,
+}
+
+type Rebuild = fn(&EntityReport, &mut Values<'_>) -> Result<(), MonitorError>;
+
+impl Shown {
+    pub(super) fn of<A: Registered + Persistent + FromId>(entity_type: &str, show: Show) -> Result<Self, ShowError> {
+        let fields = A::LAYOUT.fields.iter().map(|field| field.name).collect();
+        Self::new(entity_type, show, fields, |report, values| report.show::<A>(values))
+    }
+
+    fn new(entity_type: &str, show: Show, fields: Vec<&'static str>, rebuild: Rebuild) -> Result<Self, ShowError> {
+        if let Some(field) = show.names.iter().find(|name| !fields.contains(&name.as_str())) {
+            return Err(ShowError { entity_type: entity_type.to_owned(), field: field.clone(), fields });
+        }
+        Ok(Self {
+            fields: fields.into_iter().filter(|name| show.names.contains(*name) == show.shows_named).collect(),
+            rebuild,
+        })
+    }
+}
+
+/// The answer about one entity.
+#[derive(Serialize)]
+pub(super) struct Entity {
+    #[serde(flatten)]
+    report: EntityReport,
+    fields: Vec<Field>,
+    error: Option<String>,
+}
+
+#[derive(Serialize)]
+struct Field {
+    name: String,
+    bytes: Option<usize>,
+    is_shown: bool,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    value: Option<Box<RawValue>>,
+}
+
+/// Collects the fields of an actor, with the JSON of those that are shown.
+struct Values<'a> {
+    shown: &'a BTreeSet<&'static str>,
+    fields: Vec<(&'static str, Option<String>)>,
+    is_cut: bool,
+}
+
+impl ShowFields for Values<'_> {
+    fn field<T: Serialize + ?Sized>(&mut self, name: &'static str, value: &T) {
+        let json = self.shown.contains(name).then(|| to_json(value, SHOWN_BYTES_MAX / self.shown.len()));
+        self.is_cut |= json.as_ref().is_some_and(|(_, is_cut)| *is_cut);
+        self.fields.push((name, json.map(|(json, _)| json)));
+    }
+}
+
+impl Entity {
+    /// Adds the values that are shown. Without them, the fields are the stored ones. This runs the user's code, and can take a while.
+    pub(super) fn new(report: EntityReport, shown: Option<&Shown>) -> Self {
+        let field = |name: &str, json: Option<String>| {
+            let bytes = report.fields.iter().find(|stored| stored.name == name).and_then(|stored| stored.bytes);
+            let value = json.and_then(|json| RawValue::from_string(json).ok());
+            Field { name: name.to_owned(), bytes, is_shown: value.is_some(), value }
+        };
+        let (mut fields, mut error): (Vec<_>, _) =
+            (report.fields.iter().map(|stored| field(&stored.name, None)).collect(), None);
+        if let Some(Shown { fields: shown, rebuild }) = shown {
+            let mut values = Values { shown, fields: Vec::new(), is_cut: false };
+            match rebuild(&report, &mut values) {
+                Ok(()) if values.fields.is_empty() && !fields.is_empty() => {
+                    error = Some("cannot show the values: only `#[persistent]` lists the fields of a state".to_owned());
+                }
+                Ok(()) => {
+                    fields = values.fields.into_iter().map(|(name, json)| field(name, json)).collect();
+                    error = values
+                        .is_cut
+                        .then(|| "cannot show all values: `…` marks the parts that are left out".to_owned());
+                }
+                Err(why) => error = Some(why.to_string()),
+            }
+        }
+        Self { report, fields, error }
+    }
+}

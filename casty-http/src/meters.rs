@@ -1,0 +1,37 @@
+//! The metrics of this crate, and the recorder that [`run`](crate::run) installs.
+
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use exporter::{Matcher, PrometheusBuilder, PrometheusHandle};
+
+const LAST_BACKUP: &str = "casty_backup_last_success_timestamp_seconds";
+
+/// The buckets of all histograms but one. Without buckets, the exporter writes summaries, which cannot be added across nodes.
+const SECONDS: [f64; 17] =
+    [1e-5, 5e-5, 1e-4, 2.5e-4, 5e-4, 1e-3, 2.5e-3, 5e-3, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1.0, 5.0, 30.0];
+const MESSAGES: [f64; 8] = [1.0, 2.0, 4.0, 16.0, 64.0, 256.0, 1_024.0, 16_384.0];
+
+/// How often the recorder sorts new values into their buckets. It keeps each value until then.
+const UPKEEP_PERIOD: Duration = Duration::from_secs(1);
+
+/// Records the time of the newest backup.
+pub(crate) fn backed_up(time: SystemTime) {
+    metrics::describe_gauge!(LAST_BACKUP, "The time of the newest complete backup in this node's `backup_dir`, or 0.");
+    metrics::gauge!(LAST_BACKUP).set(time.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs_f64());
+}
+
+/// Installs a Prometheus recorder for the rest of the process, unless the program has a recorder.
+pub(crate) fn install_recorder() -> Option<PrometheusHandle> {
+    let builder = PrometheusBuilder::new().set_buckets(&SECONDS).ok()?;
+    let builder = builder.set_buckets_for_metric(Matcher::Full("casty_mailbox_depth".to_owned()), &MESSAGES).ok()?;
+    let handle = builder.install_recorder().ok()?;
+    let upkeep = handle.clone();
+    tokio::spawn(async move {
+        loop {
+            tokio::time::sleep(UPKEEP_PERIOD).await;
+            let upkeep = upkeep.clone();
+            drop(tokio::task::spawn_blocking(move || upkeep.run_upkeep()).await);
+        }
+    });
+    Some(handle)
+}

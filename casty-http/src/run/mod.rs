@@ -1,0 +1,300 @@
+//! A whole `main` for a node in production.
+
+mod process;
+mod settings;
+
+use std::convert::Infallible;
+use std::fmt;
+use std::io::IsTerminal;
+use std::net::{Ipv4Addr, SocketAddr};
+use std::process::ExitCode;
+use std::rc::Rc;
+
+use bytes::Bytes;
+use casty::BoxError;
+use casty::base::line;
+use casty::cluster::{Node, NodeConfig};
+use casty::config::{Settings, SettingsError};
+use futures_util::FutureExt;
+use futures_util::future::{BoxFuture, LocalBoxFuture};
+use http::{Request, Response};
+use parking_lot::Mutex;
+use ring::rand::{SystemRandom, generate};
+use tokio::task::JoinHandle;
+use tokio_util::sync::CancellationToken;
+use tower_service::Service;
+
+use self::process::{Signals, install_log, notify_systemd, say};
+use self::settings::HttpSettings;
+use crate::{Admin, Body, FileError, Server, meters};
+
+/// The exit code for wrong settings: `EX_CONFIG` of `sysexits.h`. A supervisor need not start the process again.
+const WRONG_SETTINGS: u8 = 78;
+
+/// Runs a node as a service, and returns the exit code of the process.
+///
+/// 1. It writes the log to stderr and records metrics, unless the program has a subscriber or a recorder. `RUST_LOG` sets the filter.
+/// 2. It applies the [`Settings`] to `config`, and starts the node. [`Admin`] listens at the setting `http.admin`.
+/// 3. When the node is ready, it calls `setup`. Then the [service](App::serve) listens at `http.api`, `/readyz` passes, and systemd is
+///    notified.
+/// 4. On SIGTERM or Ctrl-C, `/readyz` fails. After `http.shutdown_delay`, it closes its ports, finishes all requests, and
+///    [shuts the node down](Node::shutdown). A second signal stops it at once.
+///
+/// If an operator makes the node leave, the process stays alive and is not ready. A restarted process would join again.
+///
+/// An error is printed as a sentence. The exit code is 78 for wrong settings, and 1 for other errors, such as a node that has
+/// [ended](Node::ended) by itself.
+///
+/// ```no_run
+/// # use casty::prelude::*;
+/// # #[persistent] pub struct Account { balance: u64 }
+/// # #[actor] impl Account {
+/// #     fn new(_: EntityId) -> Self { Self { balance: 0 } }
+/// #     #[message(derive(schemars::JsonSchema))] fn deposit(&mut self, amount: u64) { self.balance += amount }
+/// # }
+/// use casty_http::{Api, Auth, Routes, Show};
+///
+/// #[tokio::main]
+/// async fn main() -> std::process::ExitCode {
+///     casty_http::run(NodeConfig::new("0.0.0.0:8001"), async |app| {
+///         let accounts = app.node().entities::<Account>("account").start().await?;
+///         app.admin().show_state(&accounts, Show::all())?;
+///         app.serve(Api::new(Auth::token_file("api.tokens")?).add(Routes::new(&accounts).post::<Deposit>("deposit")));
+///         Ok(())
+///     })
+///     .await
+/// }
+/// ```
+pub fn run<'a>(
+    config: NodeConfig,
+    setup: impl AsyncFnOnce(&App) -> Result<(), BoxError> + 'a,
+) -> impl Future<Output = ExitCode> + 'a {
+    run_boxed(config, Box::new(|app| Box::pin(async move { setup(&app).await })))
+}
+
+type Setup<'a> = Box<dyn FnOnce(Rc<App>) -> LocalBoxFuture<'a, Result<(), BoxError>> + 'a>;
+
+/// Serves a service on a server until the token is cancelled.
+type Serve = Box<dyn FnOnce(Server, CancellationToken) -> BoxFuture<'static, ()> + Send>;
+
+/// The parts of a program that [`run`] passes to its setup.
+pub struct App {
+    node: Node,
+    admin: Admin,
+    settings: Settings,
+    service: Mutex<Option<Serve>>,
+}
+
+impl App {
+    /// Returns the node, which is ready.
+    pub fn node(&self) -> &Node {
+        &self.node
+    }
+
+    /// Returns the service for operators.
+    pub fn admin(&self) -> &Admin {
+        &self.admin
+    }
+
+    /// Returns the settings, for the program's own [sections](Settings::section).
+    pub fn settings(&self) -> &Settings {
+        &self.settings
+    }
+
+    /// Sets the service that listens at `http.api` after the setup: an [`Api`](crate::Api), or any axum router.
+    pub fn serve<S, B>(&self, service: S)
+    where
+        S: Service<Request<Body>, Response = Response<B>, Error = Infallible, Future: Send>
+            + Clone
+            + Send
+            + Sync
+            + 'static,
+        B: http_body::Body<Data = Bytes, Error: Into<BoxError>> + Send + 'static,
+    {
+        *self.service.lock() = Some(Box::new(|server, stop| server.serve(service, stop.cancelled_owned()).boxed()));
+    }
+}
+
+impl fmt::Debug for App {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("App").field("node", &self.node).finish_non_exhaustive()
+    }
+}
+
+fn run_boxed(config: NodeConfig, setup: Setup<'_>) -> LocalBoxFuture<'_, ExitCode> {
+    Box::pin(async move {
+        install_log();
+        let Err(error) = start(config, setup).await else { return ExitCode::SUCCESS };
+        let mut text = error.to_string();
+        // Most errors have their cause in their own text.
+        for cause in std::iter::successors(error.source(), |cause| cause.source()).map(ToString::to_string) {
+            if !text.contains(&cause) {
+                text = format!("{text}: {cause}");
+            }
+        }
+        text.lines().for_each(|text| say(format_args!("error: {}", line(&text))));
+        let is_of_settings = error.is::<SettingsError>() || error.is::<FileError>() || error.is::<Contradiction>();
+        if is_of_settings { ExitCode::from(WRONG_SETTINGS) } else { ExitCode::FAILURE }
+    })
+}
+
+/// Settings that do not fit together.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+struct Contradiction(&'static str);
+
+async fn start(config: NodeConfig, setup: Setup<'_>) -> Result<(), BoxError> {
+    // The start can wait for long.
+    let mut signals = Signals::listen()?;
+    let settings = Settings::load()?;
+    let (config, http) = SettingsError::join(settings.node(config), settings.section::<HttpSettings>("http"))?;
+    http.check().map_err(Contradiction)?;
+    let admin_server = match &http.admin {
+        Some(address) => Some(http.bind(address).await?),
+        None => None,
+    };
+    let recorder = admin_server.as_ref().and_then(|_| meters::install_recorder());
+    let node = tokio::select! {
+        node = Node::start(config) => node?,
+        () = signals.next() => return Ok(()),
+    };
+    let admin = Admin::new(&node);
+    admin.set_ready(false);
+    recorder.map(|recorder| admin.metrics(move || recorder.render()));
+    let app = Rc::new(App { node, admin, settings, service: Mutex::default() });
+    let mut process = Process { app: app.clone(), http, admin: None, api: None, is_ready: false };
+    let ended = tokio::select! {
+        biased;
+        why = app.node.ended() => Err(why.into()),
+        () = signals.next() => {
+            tracing::info!("shutting down; signal again to stop at once");
+            Ok(())
+        }
+        Err(error) = process.operate(admin_server, setup) => Err(error),
+    };
+    notify_systemd(false);
+    tokio::select! {
+        () = process.stop(ended.is_ok()) => ended,
+        () = signals.next() => ended.and(Err("stopped at once after a second signal; requests may have failed".into())),
+    }
+}
+
+/// A server that runs.
+struct Listening {
+    stop: CancellationToken,
+    task: JoinHandle<()>,
+}
+
+impl Listening {
+    fn start(server: Server, serve: Serve) -> Self {
+        let stop = CancellationToken::new();
+        Self { task: tokio::spawn(serve(server, stop.clone())), stop }
+    }
+
+    /// Closes the port, and waits for the requests. If the future is dropped, it can be called again.
+    async fn finish(listening: &mut Option<Self>) {
+        if let Some(Self { stop, task }) = listening {
+            stop.cancel();
+            drop(task.await);
+            *listening = None;
+        }
+    }
+}
+
+/// A process whose node has started.
+struct Process {
+    app: Rc<App>,
+    http: HttpSettings,
+    admin: Option<Listening>,
+    api: Option<Listening>,
+    /// Whether a load balancer may send requests here.
+    is_ready: bool,
+}
+
+impl Process {
+    /// Opens the services, and leaves the cluster if an operator asks for that.
+    async fn operate(&mut self, admin_server: Option<Server>, setup: Setup<'_>) -> Result<Infallible, BoxError> {
+        let app = self.app.clone();
+        self.http.apply(&app.admin)?;
+        match admin_server {
+            Some(server) => self.open_admin(server)?,
+            None => {
+                tracing::info!("there are no probes, metrics or console; set `http.admin` or CASTY_HTTP_ADMIN for them")
+            }
+        }
+        app.node.ready().await?;
+        setup(app.clone()).await?;
+        // The state machines that the setup has started count now.
+        app.node.ready().await?;
+        self.open_api().await?;
+        let monitor = app.node.monitor();
+        let (asked, _agrees_again) = (monitor.asked_to_leave(), monitor.asked_to_leave());
+        self.is_ready = true;
+        app.admin.set_ready(true);
+        notify_systemd(true);
+        tracing::info!("ready");
+        asked.await;
+        tracing::info!("an operator has asked this node to leave the cluster");
+        self.withdraw(true).await;
+        Listening::finish(&mut self.api).await;
+        while let Err(error) = app.node.leave().await {
+            tracing::error!(error = %line(&error), "cannot leave the cluster yet; trying again");
+        }
+        tracing::info!("this node has left the cluster; stop its process for good, because a restart would join again");
+        std::future::pending().await
+    }
+
+    fn open_admin(&mut self, server: Server) -> Result<(), BoxError> {
+        let (admin, address) = (self.app.admin.clone(), server.local_addr());
+        tracing::info!(%address, "listening for operators");
+        if self.http.tokens_file.is_none() && std::io::stderr().is_terminal() {
+            let random: [u8; 16] = generate(&SystemRandom::new())
+                .map_err(|_| "cannot create a token: there are no random numbers")?
+                .expose();
+            let token = format!("{:032x}", u128::from_le_bytes(random));
+            admin.admit_link(&token);
+            let local = SocketAddr::from((Ipv4Addr::LOCALHOST, address.port()));
+            let address = if address.ip().is_unspecified() { local } else { address };
+            say(format_args!("Console: {}://{address}/#token={token}", self.http.scheme()));
+        }
+        self.admin = Some(Listening::start(
+            server,
+            Box::new(|server, stop| server.serve(admin, stop.cancelled_owned()).boxed()),
+        ));
+        Ok(())
+    }
+
+    async fn open_api(&mut self) -> Result<(), BoxError> {
+        let service = self.app.service.lock().take();
+        match (&self.http.api, service) {
+            (Some(address), Some(serve)) => {
+                let server = self.http.bind(address).await?;
+                tracing::info!(address = %server.local_addr(), "listening for calls");
+                self.api = Some(Listening::start(server, serve));
+            }
+            (Some(_), None) => {
+                tracing::warn!("`http.api` is set, but the program has no service; call `App::serve` in its setup")
+            }
+            (None, Some(_)) => {
+                tracing::info!("this node takes no calls over HTTP; set `http.api` or CASTY_HTTP_API for them")
+            }
+            (None, None) => {}
+        }
+        Ok(())
+    }
+
+    /// Fails the readiness probe. If the node still works, it waits until load balancers have noticed that.
+    async fn withdraw(&mut self, works: bool) {
+        self.app.admin.set_ready(false);
+        if self.is_ready && works {
+            tokio::time::sleep(self.http.shutdown_delay).await;
+        }
+        self.is_ready = false;
+    }
+
+    async fn stop(&mut self, works: bool) {
+        self.withdraw(works).await;
+        tokio::join!(Listening::finish(&mut self.api), Listening::finish(&mut self.admin));
+        self.app.node.shutdown().await;
+    }
+}

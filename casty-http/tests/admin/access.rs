@@ -1,0 +1,102 @@
+//! Who may use which path.
+
+use casty_http::{Admin, Operator, Role, Server};
+
+use crate::bank::{alone, config, token};
+use crate::client::{JSON, call};
+
+#[tokio::test]
+async fn each_path_needs_its_role() {
+    let (node, accounts, desk) = alone(config(1)).await;
+    accounts.entity("ann").open(1).await.unwrap();
+    desk.admin.metrics(|| "up 1".to_owned());
+    // Each request, the number of roles that are too low, and its status with the others.
+    let requests = [
+        ("GET /api/v1/cluster", "", 0, 200),
+        ("GET /api/v1/can-stop?node=node-1", "", 0, 200),
+        ("GET /api/v1/entities?type=account", "", 1, 200),
+        ("GET /api/v1/entity?type=account&id=ann", "", 1, 200),
+        ("GET /api/v1/stuck", "", 1, 200),
+        ("POST /api/v1/retry", r#"{"key": "1"}"#, 2, 404),
+        ("POST /api/v1/discard", r#"{"key": "1"}"#, 2, 404),
+        ("POST /api/v1/leave", r#"{"node": "node-1"}"#, 2, 409),
+        ("POST /api/v1/backup", "{}", 2, 409),
+    ];
+    assert_eq!(
+        include_str!("../../src/admin/routes.rs").matches("\"/api/v1/").count(),
+        requests.len(),
+        "add the new path here"
+    );
+    let no_tokens = Server::bind("127.0.0.1:0").await.unwrap();
+    let locked = no_tokens.local_addr();
+    tokio::spawn(no_tokens.serve(Admin::new(&node), std::future::pending()));
+    for (target, body, too_low, status) in requests {
+        for headers in [&[JSON][..], &[JSON, &token("guess")], &[JSON, "authorization: Bearer "]] {
+            assert_eq!(call(desk.address, target, headers, body).await.status, 401, "{target} {headers:?}");
+        }
+        for (rank, role) in ["view", "inspect", "operate"].into_iter().enumerate() {
+            let response = call(desk.address, target, &[JSON, &token(role)], body).await;
+            assert_eq!(response.status, if rank < too_low { 403 } else { status }, "{target} {role}: {response:?}");
+            assert_eq!(call(locked, target, &[JSON, &token(role)], body).await.status, 401, "{target}");
+        }
+    }
+    for path in ["/livez", "/readyz", "/metrics", "/", "/assets/app.js"] {
+        let response = call(desk.address, &format!("GET {path}"), &[], "").await;
+        assert!(!response.ok().contains("node-1"), "{path} has data");
+    }
+    desk.admin.metrics_need_token(true);
+    assert_eq!(call(desk.address, "GET /metrics", &[], "").await.status, 401);
+    assert_eq!(call(desk.address, "GET /metrics", &[&token("view")], "").await.ok(), "up 1");
+}
+
+#[tokio::test]
+async fn a_wrong_request_is_refused_with_its_cause() {
+    let (node, _, desk) = alone(config(1)).await;
+    let (operate, large) = (token("operate"), format!("content-length: {}", 2 << 20));
+    for (target, header, body, status, cause) in [
+        ("GET /api/v1/leave", JSON, "", 405, "use POST"),
+        ("GET /api/v2/cluster", JSON, "", 404, "the path"),
+        ("GET /api/v1/can-stop", JSON, "", 400, "`node`"),
+        ("GET /api/v1/can-stop?node=node-9", JSON, "", 404, "`node-9`"),
+        ("GET /api/v1/entities?type=acount", JSON, "", 404, "`acount`"),
+        ("GET /api/v1/entities?type=account&limit=1001", JSON, "", 400, "1000"),
+        ("GET /api/v1/entity?type=account&id=nobody", JSON, "", 404, "`account/nobody`"),
+        ("POST /api/v1/backup", "content-type: text/plain", "{}", 415, "Content-Type"),
+        ("POST /api/v1/backup", JSON, r#"{"folder": "/etc"}"#, 400, "`folder`"),
+        ("POST /api/v1/backup", JSON, "{}", 409, "http.backup_dir"),
+        ("POST /api/v1/leave", JSON, r#"{"node": "node-1"}"#, 409, "no other node"),
+    ] {
+        let response = call(desk.address, target, &[&operate, header], body).await;
+        assert!(response.status == status && response.detail().contains(cause), "{target}: {response:?}");
+    }
+    let mut connection = crate::client::Connection::open(desk.address).await;
+    let too_large =
+        connection.call(&format!("POST /api/v1/retry HTTP/1.1\r\n{operate}\r\n{JSON}\r\n{large}\r\n\r\n")).await;
+    assert_eq!(too_large.status, 413);
+
+    drop(node);
+    assert_eq!(desk.get("cluster").await.json()["health"]["headline"], "node-1 has stopped.");
+    assert_eq!((desk.get("stuck").await.status, call(desk.address, "GET /readyz", &[], "").await.status), (503, 503));
+}
+
+#[tokio::test]
+async fn a_router_nests_it_behind_the_login_of_the_program() {
+    let (_node, _, desk) = alone(config(1)).await;
+    desk.admin.authorize(async |head| {
+        (head.headers.get("cookie")? == "session=ann").then(|| Operator::new("ann", Role::Inspect))
+    });
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap();
+    tokio::spawn(axum::serve(listener, axum::Router::new().nest_service("/ops", desk.admin.clone())).into_future());
+
+    assert_eq!(call(address, "GET /ops", &[], "").await.headers["location"], "./ops/");
+    let page = call(address, "GET /ops/", &[], "").await;
+    assert!(
+        page.ok().contains("assets/app.js")
+            && page.headers["content-security-policy"].to_str().unwrap().contains("script-src 'self';")
+    );
+    assert_eq!(call(address, "GET /ops/api/v1/cluster", &["cookie: session=ann"], "").await.json()["role"], "inspect");
+    assert_eq!(call(address, "GET /ops/api/v1/cluster", &["cookie: session=bob"], "").await.status, 401);
+    assert_eq!(call(address, "GET /ops/api/v1/cluster", &[&token("view")], "").await.json()["role"], "view");
+    assert_eq!(call(address, "POST /ops/api/v1/backup", &["cookie: session=ann", JSON], "{}").await.status, 403);
+}

@@ -1,0 +1,12 @@
+//! `Admin`, through real sockets.
+
+#![allow(clippy::expect_used, clippy::panic, clippy::unwrap_used, missing_docs, unreachable_pub)]
+
+mod access;
+mod backups;
+mod bank;
+#[allow(dead_code, reason = "the tests of `Api` use the rest")]
+#[path = "../api/client.rs"]
+mod client;
+mod entities;
+mod health;
