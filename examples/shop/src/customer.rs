@@ -4,6 +4,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use casty::durable::When;
 use casty::prelude::*;
+use schemars::JsonSchema;
 
 use crate::email::{Claim, Email, Unclaim};
 use crate::order::{Debited, Erase, Order, Place};
@@ -20,8 +21,10 @@ const ORDERS_MAX: u32 = 1_000;
 const TRANSFERS_MAX: u32 = 16;
 
 #[message]
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, JsonSchema)]
 pub struct Profile {
+    /// Operators do not see it.
+    #[serde(serialize_with = "casty::state::hidden")]
     pub email: String,
     /// False until the address is theirs, and again during their erasure.
     pub is_active: bool,
@@ -45,7 +48,7 @@ impl Customer {
         Self::default()
     }
 
-    #[message]
+    #[message(derive(JsonSchema))]
     pub fn register(&mut self, email: String, ctx: &mut Ctx<Self>) -> Result<(), Refused> {
         if ctx.exists() || ctx.id().as_str().contains('/') || ctx.id().as_str().len() > ID_BYTES_MAX {
             return Err(Refused::BadId);
@@ -61,13 +64,13 @@ impl Customer {
         if is_granted { self.profile.is_active = true } else { ctx.delete() }
     }
 
-    #[message]
+    #[message(derive(JsonSchema))]
     pub fn get_profile(&self, ctx: &Ctx<Self>) -> Result<Profile, Refused> {
         ctx.exists().then(|| self.profile.clone()).ok_or(Refused::NotFound)
     }
 
     /// Charges the card. The wallet gets the money when the provider has agreed.
-    #[message]
+    #[message(derive(JsonSchema))]
     pub fn top_up(&mut self, cents: u32, ctx: &mut Ctx<Self>) -> Result<(), Refused> {
         self.check_active(self.profile.open_transfers < TRANSFERS_MAX)?;
         self.begin_transfer(cents.into(), ctx);
@@ -75,7 +78,7 @@ impl Customer {
     }
 
     /// Orders a seat, and returns the id of the order.
-    #[message]
+    #[message(derive(JsonSchema))]
     pub fn order_seat(&mut self, show: String, seat: u32, ctx: &mut Ctx<Self>) -> Result<String, Refused> {
         self.check_active(self.orders < ORDERS_MAX)?;
         (show.len() <= ID_BYTES_MAX).then_some(()).ok_or(Refused::BadId)?;
@@ -96,7 +99,7 @@ impl Customer {
     }
 
     /// Pays the wallet back to the card, and erases the customer, their address and their orders.
-    #[message]
+    #[message(derive(JsonSchema))]
     pub fn erase_all(&mut self, ctx: &mut Ctx<Self>) -> Result<(), Refused> {
         self.check_active(self.profile.open_transfers == 0)?;
         self.profile.is_active = false;

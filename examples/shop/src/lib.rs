@@ -12,6 +12,7 @@
 pub mod customer;
 pub mod email;
 pub mod order;
+pub mod program;
 pub mod provider;
 pub mod show;
 
@@ -19,6 +20,7 @@ use casty::cluster::Client;
 use casty::durable::Key;
 use casty::prelude::*;
 use futures_util::TryStreamExt;
+use schemars::JsonSchema;
 
 use crate::customer::{Customer, GetProfile, Profile};
 use crate::email::Email;
@@ -33,7 +35,7 @@ const ORDERS: &str = "order";
 const SHOWS: &str = "show";
 
 #[message]
-#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, Eq, JsonSchema, thiserror::Error)]
 pub enum Refused {
     #[error("not found")]
     NotFound,

@@ -4,13 +4,14 @@ use std::time::Duration;
 
 use casty::durable::When;
 use casty::prelude::*;
+use schemars::JsonSchema;
 
 use crate::customer::{Customer, Debit};
 use crate::show::{Hold, Release, Sell, Show};
 use crate::{CUSTOMERS, Refused, SHOWS};
 
 #[message]
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, JsonSchema)]
 pub enum Status {
     /// The show has not answered yet. An unknown order has this status too.
     #[default]
@@ -23,7 +24,7 @@ pub enum Status {
 
 /// The conditions on which a show holds a seat.
 #[message]
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, JsonSchema)]
 pub struct Offer {
     pub cents: u32,
     pub lasts: Duration,
@@ -70,7 +71,7 @@ impl Order {
     }
 
     /// Begins to pay from the wallet.
-    #[message]
+    #[message(derive(JsonSchema))]
     pub fn pay(&mut self, ctx: &mut Ctx<Self>) -> Result<(), Refused> {
         (self.status == Status::Held).then_some(()).ok_or(Refused::NotHeld)?;
         self.status = Status::Paying;
@@ -95,7 +96,7 @@ impl Order {
         ctx.delete();
     }
 
-    #[message]
+    #[message(derive(JsonSchema))]
     pub fn get_status(&self) -> Status {
         self.status.clone()
     }

@@ -20,6 +20,11 @@ impl Provider {
         Self(Box::new(transfer))
     }
 
+    /// Returns a stand-in that accepts all transfers.
+    pub fn generous() -> Self {
+        Self::new(|_, _| async { Ok(true) }.boxed())
+    }
+
     /// Returns a stand-in that accepts all transfers, and writes each into a file of its own. Several processes can share the folder.
     pub fn in_folder(folder: PathBuf) -> Self {
         Self::new(move |key, cents| {

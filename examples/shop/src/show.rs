@@ -3,12 +3,13 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use casty::prelude::*;
+use schemars::JsonSchema;
 
 use crate::order::{Held, Offer, Order};
 use crate::{ORDERS, Refused};
 
 #[message]
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, JsonSchema)]
 pub struct Seats {
     pub free: usize,
     pub held: usize,
@@ -34,7 +35,7 @@ impl Show {
         Self::default()
     }
 
-    #[message]
+    #[message(derive(JsonSchema))]
     pub fn create(&mut self, seats: u32, offer: Offer) -> Result<(), Refused> {
         self.offer.is_none().then_some(()).ok_or(Refused::BadId)?;
         (self.seats, self.offer) = (seats, Some(offer));
@@ -69,7 +70,7 @@ impl Show {
     }
 
     /// Subscribe to this for live counts.
-    #[message]
+    #[message(derive(JsonSchema))]
     pub fn count_seats(&self) -> Seats {
         let (held, sold) = (self.held.len(), self.sold.len());
         Seats { free: self.seats as usize - held - sold, held, sold, revenue: self.revenue }

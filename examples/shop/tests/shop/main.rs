@@ -2,6 +2,11 @@
 #![cfg(test)]
 
 mod audit;
+#[allow(dead_code, unreachable_pub, reason = "the tests of casty-http use the rest")]
+#[path = "../../../../casty-http/tests/api/client.rs"]
+mod client;
+mod process;
 mod processes;
+mod service;
 mod simulated;
 mod visitor;

@@ -1,42 +1,19 @@
 //! The shop on three processes, which are killed one after the other.
 
 use std::path::Path;
-use std::process::Stdio;
 use std::time::Duration;
 
 use casty::cluster::{Client, ClientConfig};
 use casty::prelude::*;
 use futures_util::future::join_all;
 use shop::Shop;
-use tokio::io::{AsyncBufReadExt, BufReader, Lines};
-use tokio::process::{Child, ChildStdout, Command};
 use tokio::sync::watch;
-use tokio::time::timeout;
 
 use crate::audit::{Transfers, audit};
+use crate::process::Process;
 use crate::visitor::visit;
 
 const PATIENCE: Duration = Duration::from_secs(60);
-
-struct Process {
-    child: Child,
-    lines: Lines<BufReader<ChildStdout>>,
-    address: String,
-}
-
-impl Process {
-    async fn start(folder: &Path, number: usize, others: &[Self]) -> Self {
-        let mut command = Command::new(env!("CARGO_BIN_EXE_shop"));
-        command.arg(folder).arg(format!("node-{number}")).arg("127.0.0.1:1").args(others.iter().map(|it| &it.address));
-        let mut child = command.env("RUST_LOG", "error").stdout(Stdio::piped()).kill_on_drop(true).spawn().unwrap();
-        let mut lines = BufReader::new(child.stdout.take().unwrap()).lines();
-        Self { address: lines.next_line().await.unwrap().unwrap(), child, lines }
-    }
-
-    async fn ready(&mut self) {
-        assert_eq!(timeout(PATIENCE, self.lines.next_line()).await.unwrap().unwrap().as_deref(), Some("ready"));
-    }
-}
 
 /// Reads the names of the provider's files: the key in hexadecimal, and the amount.
 fn transfers(folder: &Path) -> Transfers {
@@ -53,12 +30,9 @@ fn transfers(folder: &Path) -> Transfers {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn money_and_seats_add_up_after_each_process_was_killed() {
-    let (folder, mut nodes) = (tempfile::tempdir().unwrap(), Vec::new());
-    for number in 0..3 {
-        nodes.push(Process::start(folder.path(), number, &nodes).await);
-    }
-    join_all(nodes.iter_mut().map(Process::ready)).await;
-    let config = ClientConfig::new(nodes.iter().map(|node| &node.address)).tls(Tls::insecure());
+    let folder = tempfile::tempdir().unwrap();
+    let mut nodes = Process::cluster(folder.path(), &[]).await;
+    let config = ClientConfig::new(nodes.iter().map(|node| &node.address)).cluster_name("shop").tls(Tls::insecure());
     let client = Client::connect(config).await.unwrap();
     let (shop, visits, ended) =
         (Shop::find(&client).await.unwrap(), watch::Sender::new(0_u64), watch::Sender::new(false));
@@ -75,7 +49,7 @@ async fn money_and_seats_add_up_after_each_process_was_killed() {
             let before = *visits.borrow();
             drop(visits.subscribe().wait_for(|visits| *visits >= before + 8).await);
             nodes.remove(0).child.kill().await.unwrap();
-            let mut again = Process::start(folder.path(), number, &nodes).await;
+            let again = Process::start(folder.path(), number, &nodes, &[]).await;
             again.ready().await;
             nodes.push(again);
         }

@@ -1,0 +1,5 @@
+//! The ticket shop on three processes, with traffic and a console: `cargo run --release --example shop`.
+
+fn main() -> std::process::ExitCode {
+    shop::program::main()
+}

@@ -1,0 +1,176 @@
+//! Runs three nodes of the shop as processes of this machine, and starts each again that the reader has killed.
+
+use std::convert::Infallible;
+use std::net::TcpListener;
+use std::path::Path;
+use std::process::{ExitCode, Stdio};
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+use std::{env, fs, io};
+
+use casty::cluster::{Client, ClientConfig};
+use casty::prelude::*;
+use futures_util::future::{join_all, try_join_all};
+use tokio::process::{Child, Command};
+use tokio::time::{Instant, interval_at, sleep};
+
+use super::traffic::{self, Counts, SHOW};
+use crate::Shop;
+
+/// The command of the three processes.
+pub(super) const CHILD: &str = "node-of-demo";
+
+/// How long a killed node stays down.
+const DOWNTIME: Duration = Duration::from_secs(20);
+
+const REPORT_PERIOD: Duration = Duration::from_secs(5);
+
+/// How long the three nodes may take to found their cluster.
+const START_MAX: Duration = Duration::from_secs(60);
+
+/// The name and the addresses of one node.
+struct Place {
+    name: String,
+    bind: String,
+    api: String,
+    admin: String,
+}
+
+/// Returns addresses with these ports, or with others if they are in use.
+fn addresses(ports: impl Iterator<Item = u16>) -> io::Result<Vec<String>> {
+    let bind = |port| TcpListener::bind(("127.0.0.1", port));
+    let listeners = ports.map(|port| bind(port).or_else(|_| bind(0))).collect::<io::Result<Vec<_>>>()?;
+    listeners.iter().map(|listener| Ok(listener.local_addr()?.to_string())).collect()
+}
+
+struct Demo<'a> {
+    folder: &'a Path,
+    places: Vec<Place>,
+    secret: String,
+    token: String,
+}
+
+pub(super) async fn run() -> Result<(), BoxError> {
+    let folder = tempfile::Builder::new().prefix("casty-shop-").tempdir()?;
+    let addresses = addresses((1..=3).flat_map(|node| [8000 + node, 8080 + node, 9000 + node]))?;
+    let place = |([bind, api, admin], number): (&[String; 3], u8)| Place {
+        name: format!("node-{number}"),
+        bind: bind.clone(),
+        api: api.clone(),
+        admin: admin.clone(),
+    };
+    let (places, random) =
+        (addresses.as_chunks().0.iter().zip(1..).map(place).collect(), || format!("{:032x}", rand::random::<u128>()));
+    let demo = Demo { folder: folder.path(), places, secret: random(), token: random() };
+    fs::write(demo.folder.join("tokens"), format!("reader operate {}\n", demo.token))?;
+    fs::write(demo.folder.join("token"), &demo.token)?;
+
+    println!("Starting three processes. Their data and logs are in {}.", demo.folder.display());
+    let mut children = demo.places.iter().map(|place| demo.spawn(place)).collect::<io::Result<Vec<_>>>()?;
+    let last = children[2].id().unwrap_or_default();
+    let restarts =
+        try_join_all(demo.places.iter().zip(&mut children).map(|(place, child)| demo.keep_running(place, child)));
+    let ended = tokio::select! {
+        biased;
+        interrupted = tokio::signal::ctrl_c() => interrupted.map_err(BoxError::from),
+        Err(error) = restarts => Err(error),
+        Err(error) = demo.serve_visitors(last) => Err(error),
+    };
+    join_all(children.iter_mut().map(Child::kill)).await;
+    ended
+}
+
+/// Runs one of the three processes. It ends with its parent, which holds its standard input.
+pub(super) async fn run_child() -> ExitCode {
+    std::thread::spawn(|| {
+        drop(io::copy(&mut io::stdin(), &mut io::sink()));
+        std::process::exit(1)
+    });
+    super::node::run().await
+}
+
+impl Demo<'_> {
+    fn spawn(&self, Place { name, bind, api, admin }: &Place) -> io::Result<Child> {
+        let mut command = Command::new(env::current_exe()?);
+        for (variable, _) in env::vars_os().filter(|(variable, _)| variable.to_string_lossy().starts_with("CASTY_")) {
+            command.env_remove(variable);
+        }
+        let seeds = self.places.iter().map(|place| &*place.bind).collect::<Vec<_>>().join(",");
+        let log = fs::File::options().create(true).append(true).open(self.log_of(name))?;
+        command
+            .envs([
+                ("CASTY_NODE_ID", name),
+                ("CASTY_BIND", bind),
+                ("CASTY_SEEDS", &seeds),
+                ("CASTY_SECRET", &self.secret),
+            ])
+            .envs([("CASTY_HTTP_API", api), ("CASTY_HTTP_ADMIN", admin)])
+            .env("CASTY_EXPECTED_SIZE", "3")
+            .env("CASTY_DATA_DIR", self.folder.join(name))
+            .env("CASTY_HTTP_TOKENS_FILE", self.folder.join("tokens"))
+            .env("CASTY_HTTP_BACKUP_DIR", self.folder.join("backups"));
+        command.arg(CHILD).stdin(Stdio::piped()).stderr(log).kill_on_drop(true).spawn()
+    }
+
+    fn log_of(&self, name: &str) -> std::path::PathBuf {
+        self.folder.join(format!("{name}.log"))
+    }
+
+    async fn keep_running(&self, place: &Place, child: &mut Child) -> Result<Infallible, BoxError> {
+        loop {
+            // `wait` would close it.
+            let _stdin = child.stdin.take();
+            let status = child.wait().await?;
+            let log = fs::read_to_string(self.log_of(&place.name))?;
+            if let Some(error) = log.lines().last().and_then(|line| line.strip_prefix("error: ")) {
+                return Err(format!("{} has failed: {error}", place.name).into());
+            }
+            println!("{} has ended ({status}). It starts again in {} seconds.", place.name, DOWNTIME.as_secs());
+            sleep(DOWNTIME).await;
+            *child = self.spawn(place)?;
+            println!("{} starts again, as process {}.", place.name, child.id().unwrap_or_default());
+        }
+    }
+
+    /// Says what the reader can do, and then how the visitors fare. `last` is the process of the last node.
+    async fn serve_visitors(&self, last: u32) -> Result<Infallible, BoxError> {
+        let config =
+            ClientConfig::new(self.places.iter().map(|place| &place.bind)).cluster_name("shop").secret(&self.secret);
+        let client = Client::connect(config.connect_timeout(START_MAX).ask_timeout(START_MAX)).await?;
+        let shop = Shop::find(&client).await?;
+        let (Place { api, admin, .. }, token, token_file) = (&self.places[0], &self.token, self.folder.join("token"));
+        let kill = if cfg!(windows) { "taskkill /F /PID" } else { "kill -9" };
+        println!(
+            "
+  Console   http://{admin}/#token={token}
+  Shop      http://{api}/show/{SHOW}/seats
+            http://{api}/openapi.json lists all calls
+  Commands  casty status --url http://{admin} --token-file {}
+
+Open the console. Then kill node-3 in another terminal, and watch:
+
+  {kill} {last}
+
+The other two nodes take over, and no ticket is lost. Ctrl-C ends the shop, and deletes its data.
+",
+            token_file.display()
+        );
+        let counts = Counts::default();
+        let report = async {
+            let mut period = interval_at(Instant::now() + REPORT_PERIOD, REPORT_PERIOD);
+            loop {
+                period.tick().await;
+                let [answered, repeated] =
+                    [&counts.answered, &counts.repeated].map(|count| count.load(Ordering::Relaxed));
+                println!(
+                    "{answered} requests answered, {repeated} repeated; nodes that are up: {}",
+                    client.members().len()
+                );
+            }
+        };
+        tokio::select! {
+            never = traffic::run(&shop, &counts) => Ok(never),
+            never = report => Ok(never),
+        }
+    }
+}

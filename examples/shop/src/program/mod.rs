@@ -1,0 +1,31 @@
+//! The commands of the shop.
+#![expect(clippy::print_stdout, reason = "an example shows what it does")]
+
+mod demo;
+mod node;
+mod traffic;
+mod visit;
+
+use std::process::ExitCode;
+
+const USAGE: &str = "\
+usage: shop          three processes with traffic, and a console
+       shop visit    one visit, step by step
+       shop node     one node, with the settings of docs/configuration.md";
+
+/// Runs the command that the arguments name.
+#[tokio::main]
+pub async fn main() -> ExitCode {
+    let arguments: Vec<_> = std::env::args_os().skip(1).map(|it| it.to_string_lossy().into_owned()).collect();
+    let ended = match arguments.iter().map(String::as_str).collect::<Vec<_>>()[..] {
+        [] => demo::run().await,
+        ["visit"] => visit::visit().await,
+        ["node"] => return node::run().await,
+        [demo::CHILD] => return demo::run_child().await,
+        _ => {
+            eprintln!("{USAGE}");
+            return ExitCode::from(2);
+        }
+    };
+    ended.inspect_err(|error| eprintln!("error: {error}")).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
+}
