@@ -2,6 +2,7 @@
 
 mod auth;
 mod events;
+mod integers;
 mod key;
 mod openapi;
 mod route;
@@ -81,7 +82,7 @@ impl Api {
 
     /// Adds routes. A route replaces an earlier one with the same method and path, and the log has a warning.
     #[must_use]
-    #[expect(clippy::should_implement_trait, reason = "this is a builder")]
+    #[allow(clippy::should_implement_trait, reason = "this is a builder")]
     pub fn add<A: Registered, Last>(self, routes: Routes<A, Last>) -> Self {
         routes.routes.into_iter().fold(self, Self::add_route)
     }

@@ -72,7 +72,13 @@ fn operation(route: &Route, id: &str, schemas: &mut Generators) -> Value {
             operation["requestBody"] = request_body(json!({ "type": ["object", "null"], "default": {} }));
         }
         (Action::Post(_), _) => operation["requestBody"] = request_body(message),
-        (Action::Get(_) | Action::Subscribe(_), _) => parameters.extend(query(&message)),
+        (Action::Get(_) | Action::Subscribe(_), _) => {
+            // The message may wrap the struct that has its fields.
+            let wrapped = message["$ref"]
+                .as_str()
+                .and_then(|target| schemas.reader.definitions().get(target.strip_prefix(SCHEMAS)?));
+            parameters.extend(query(wrapped.unwrap_or(&message)));
+        }
     }
     if route.is_write && !route.is_in_database {
         parameters.push(json!({

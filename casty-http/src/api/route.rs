@@ -16,6 +16,7 @@ use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::value::RawValue;
 use tokio::time::Instant;
 
+use super::integers;
 use crate::body::{invalid, parse_json, parse_query};
 use crate::problem::{Applied, Kind, Problem};
 
@@ -63,7 +64,9 @@ pub(super) enum Message<'a> {
 impl Message<'_> {
     pub(super) fn parse<M: DeserializeOwned>(self) -> Result<M, Problem> {
         match self {
-            Self::Json(json) => parse_json(json),
+            Self::Json(json) => {
+                parse_json(json).or_else(|problem| parse_json(&integers::respell(json).ok_or(problem)?))
+            }
             Self::Query(query) => parse_query(query),
         }
     }

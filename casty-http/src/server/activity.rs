@@ -36,6 +36,8 @@ pub(super) struct Activity {
     open: usize,
     /// The bytes that have arrived of the next request.
     head_bytes: usize,
+    /// Whether nothing was read since a response. hyper then reads once to discard a body that the service has ignored.
+    may_discard: bool,
     /// When the connection became idle, or when the next request began to arrive.
     since: Instant,
     idle_timeout: Duration,
@@ -49,9 +51,15 @@ pub(super) type Shared = Arc<Mutex<Activity>>;
 
 impl Activity {
     pub(super) fn new() -> Shared {
-        let (since, idle_timeout) = (Instant::now(), HEAD_TIMEOUT);
-        let new = Self { open: 0, head_bytes: 0, since, idle_timeout, stalled_since: None, is_head_too_large: false };
-        Arc::new(Mutex::new(new))
+        Arc::new(Mutex::new(Self {
+            open: 0,
+            head_bytes: 0,
+            may_discard: false,
+            since: Instant::now(),
+            idle_timeout: HEAD_TIMEOUT,
+            stalled_since: None,
+            is_head_too_large: false,
+        }))
     }
 
     /// Returns when the connection is to be closed. A service limits the time of its requests itself.
@@ -95,7 +103,7 @@ impl OpenRequest {
 impl Drop for OpenRequest {
     fn drop(&mut self) {
         let mut activity = self.0.lock();
-        activity.open -= 1;
+        (activity.open, activity.may_discard) = (activity.open - 1, true);
         (activity.since, activity.idle_timeout) = (Instant::now(), KEEP_ALIVE_TIMEOUT);
     }
 }
@@ -137,7 +145,7 @@ pub(super) struct ObservedIo<'a> {
 impl AsyncRead for ObservedIo<'_> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
         let (mut activity, io) = (self.activity.lock(), Pin::new(&mut *self.io));
-        if activity.open > 0 {
+        if activity.open > 0 || std::mem::take(&mut activity.may_discard) {
             return io.poll_read(cx, buf);
         }
         let (room, filled) = (HEAD_BYTES_MAX - activity.head_bytes, buf.filled().len());

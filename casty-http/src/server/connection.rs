@@ -136,13 +136,15 @@ mod tests {
 
     const GET: &str = "GET / HTTP/1.1\r\n\r\n";
 
-    /// Serves a connection in memory, so that the tests can use a paused clock. A POST is echoed, and a GET gets 4 KiB.
+    /// Serves a connection in memory, so that the tests can use a paused clock. A POST is echoed, the body of a PUT is ignored, and
+    /// a GET gets 4 KiB.
     fn connect(stop: &CancellationToken) -> DuplexStream {
         let handler: Handler = Arc::new(|request| {
             let (head, body) = request.into_parts();
             async move {
                 match head.method {
                     http::Method::POST => read_json(&head.headers, body.0).await.into_response(),
+                    http::Method::PUT => sleep(Duration::from_millis(1)).map(|()| Response::default()).await,
                     _ => "x".repeat(4_096).into_response(),
                 }
             }
@@ -163,9 +165,14 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn each_wait_for_a_client_has_its_limit() {
         let post = "POST / HTTP/1.1\r\ncontent-type: application/json\r\ncontent-length: 9\r\n\r\n{";
-        for (sent, answer, seconds) in
-            [("", "", 10), ("GET / HT", "#request-timeout", 10), (post, "#request-timeout", 10), (GET, "200 OK", 75)]
-        {
+        let put = format!("PUT / HTTP/1.1\r\ncontent-length: 1500\r\n\r\n{}", "x".repeat(1_500));
+        for (sent, answer, seconds) in [
+            ("", "", 10),
+            (&put, "200 OK", 75),
+            ("GET / HT", "#request-timeout", 10),
+            (post, "#request-timeout", 10),
+            (GET, "200 OK", 75),
+        ] {
             let mut client = connect(&CancellationToken::new());
             client.write_all(sent.as_bytes()).await.unwrap();
             let (text, took) = rest(client).await;

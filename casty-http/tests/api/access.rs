@@ -4,6 +4,7 @@ use casty_http::{Auth, Call, Denied};
 
 use crate::bank;
 use crate::client::{JSON, call, eventually};
+use crate::log::Log;
 
 const ROUTES: [&str; 3] = ["POST /account/ann/clear", "GET /account/ann/balance", "GET /account/ann/balances"];
 
@@ -28,6 +29,15 @@ async fn each_route_needs_a_token_of_the_file_as_it_is_now() {
     let deposit =
         async |token| bank.post("/account/ann/deposit", &[token, "idempotency-key: a"], r#"{"cents":5}"#).await;
     assert_eq!(deposit(old).await.ok(), "5");
+    let (log, error) = (Log::get(), format!("cannot use {}:2: ", file.path().display()));
+    std::fs::write(&file, "shop fedcba9876543210\nfedcba9876543210").unwrap();
+    eventually(async || {
+        assert_eq!((deposit(old).await.status, deposit(new).await.status), (200, 401));
+        log.text().lines().any(|line| line.contains("ERROR") && line.contains(&error)).then_some(())
+    })
+    .await;
+    assert!(!log.text().contains("fedcba"));
+
     std::fs::write(&file, "shop fedcba9876543210").unwrap();
     // The key belongs to the name, so it outlives the token.
     assert_eq!(eventually(async || Some(deposit(new).await).filter(|response| response.status != 401)).await.ok(), "5");

@@ -31,6 +31,10 @@ pub struct Label {
 #[derive(JsonSchema)]
 pub struct Labels(Vec<Label>);
 
+#[message]
+#[derive(JsonSchema)]
+pub struct Weigh(Label);
+
 #[message(self_describing)]
 #[derive(JsonSchema)]
 pub struct Echo(Value);
@@ -94,6 +98,11 @@ impl Account {
     }
 
     #[handler]
+    fn weigh(&self, Weigh(label): Weigh) -> i32 {
+        label.weight
+    }
+
+    #[handler]
     fn echo(&self, Echo(value): Echo) -> Value {
         value
     }
@@ -134,6 +143,7 @@ pub fn routes(accounts: &Entities<Account>) -> Routes<Account, Covers> {
         .post::<Grid>("grid")
         .post::<Hang>("hang")
         .get::<Balance>("balance")
+        .get::<Weigh>("weigh")
         .get::<Describe>("describe")
         .subscribe::<Balance>("balances")
         .subscribe::<Covers>("covers")

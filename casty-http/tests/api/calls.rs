@@ -1,18 +1,15 @@
 //! Messages, replies and problems.
 
-use std::io::Write;
-use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
 use casty::cluster::{Client, ClientConfig, Tls};
 use casty_http::{Api, Auth};
-use parking_lot::Mutex;
 use serde_json::json;
-use tracing_subscriber::fmt::format::FmtSpan;
 
 use crate::bank::{self, Account, Served, routes};
 use crate::client::{Connection, JSON, call, in_time, request};
+use crate::log::Log;
 
 #[tokio::test]
 async fn a_message_comes_from_a_body_or_a_query_and_its_reply_is_json() {
@@ -22,7 +19,7 @@ async fn a_message_comes_from_a_body_or_a_query_and_its_reply_is_json() {
         "18446744073709551614"
     );
     let windows = ["content-type: Application/JSON; charset=utf-8"];
-    let response = call(bank.address, "POST /account/ann/deposit", &windows, "\u{feff}{\"cents\": 1}\r\n").await;
+    let response = call(bank.address, "POST /account/ann/deposit", &windows, "\u{feff}{\"cents\": 1.0}\r\n").await;
     assert_eq!(response.ok(), "18446744073709551615");
     assert_eq!(response.headers["content-type"], "application/json");
     assert!(!response.headers.keys().any(|name| name.as_str().starts_with("access-control")));
@@ -51,6 +48,7 @@ async fn a_wrong_request_gets_a_problem_and_changes_nothing() {
             "400 bad-request no",
             "labels[0].text: invalid type",
         ),
+        ("POST /account/ann/deposit", r#"{"cents":5.5}"#, "400 bad-request no", "cents: invalid type"),
         ("POST /account/ann/deposit", "{}", "400 bad-request no", "missing field `cents`"),
         ("POST /account/ann/deposit", "", "400 bad-request no", "not a JSON object"),
         ("POST /account/ann/deposit", "[5]", "400 bad-request no", "not a JSON object"),
@@ -161,32 +159,15 @@ async fn a_client_serves_the_routes_inside_a_users_router() {
     in_time(bank.task).await.unwrap();
 }
 
-#[derive(Clone, Default)]
-struct Log(Arc<Mutex<Vec<u8>>>);
-
-impl Write for Log {
-    fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
-        self.0.lock().write(bytes)
-    }
-
-    fn flush(&mut self) -> std::io::Result<()> {
-        Ok(())
-    }
-}
-
 #[tokio::test]
 async fn a_request_has_one_span_without_the_id() {
-    let log = Log::default();
-    let subscriber = tracing_subscriber::fmt().with_span_events(FmtSpan::CLOSE).with_env_filter("casty_http=trace");
-    let writer = log.clone();
-    // With a default for this thread only, other tests could mark the span as unwanted while this one starts.
-    subscriber.with_ansi(false).with_writer(move || writer.clone()).init();
+    let log = Log::get();
     let (node, _) = bank::start(bank::config()).await;
     let accounts = node.entities::<Account>("traced").start().await.unwrap();
     let bank = bank::serve(Api::new(Auth::none()).add(routes(&accounts))).await;
     bank.post("/traced/private-id/crash", &[], "").await.problem();
 
-    let log = String::from_utf8(log.0.lock().clone()).unwrap();
+    let log = log.text();
     let span = r#"request{method=POST entity_type=traced message_type="bank::Crash" status=500}"#;
     assert_eq!(log.matches(span).count(), 1, "{log}");
     assert!(log.contains("a call over HTTP failed entity_type=traced") && !log.contains("private-id"), "{log}");

@@ -7,6 +7,7 @@ mod bank;
 mod calls;
 mod client;
 mod keys;
+mod log;
 mod openapi;
 mod server;
 mod streams;

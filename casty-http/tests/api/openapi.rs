@@ -14,7 +14,7 @@ async fn the_document_describes_the_routes() {
     let document = response.json();
     let operation = |name: &str, method: &str| &document["paths"][format!("/account/{{id}}/{name}")][method];
     assert_eq!(document["info"], json!({"title": "Bank", "version": "2"}));
-    assert_eq!(document["paths"].as_object().unwrap().len(), 15);
+    assert_eq!(document["paths"].as_object().unwrap().len(), 16);
     for reference in response.text.split("\"$ref\":\"#").skip(1) {
         assert!(document.pointer(reference.split('"').next().unwrap()).is_some(), "{reference}");
     }
@@ -41,6 +41,9 @@ async fn the_document_describes_the_routes() {
         ["tags", true, "array"]
     ]);
     assert_eq!(Value::from(parameters), expected);
+
+    assert_eq!(operation("weigh", "get")["parameters"][2]["name"], "weight");
+    assert_eq!(bank.get("/account/ann/weigh?text=&weight=-3").await.ok(), "-3");
 
     // A field with a default may be missing in a request, but not in a reply.
     let schemas = &document["components"]["schemas"];
