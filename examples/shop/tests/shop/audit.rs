@@ -50,7 +50,7 @@ async fn look(shop: &Shop, transfers: Transfers) -> Result<usize, BoxError> {
     let mut charged = BTreeMap::<_, i64>::new();
     for (key, cents) in &transfers {
         let customer = key.split('/').next().unwrap_or_default();
-        require(*cents <= 0 || !charged.contains_key(customer) && *cents == TOP_UP.into(), || {
+        require(*cents <= 0 || !charged.contains_key(customer) && *cents == i64::from(TOP_UP), || {
             format!("{customer} was charged twice")
         })?;
         *charged.entry(customer).or_default() += cents;
