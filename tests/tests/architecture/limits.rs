@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use super::{root, sources};
+use super::{root, sources_with_http};
 
 /// The endings of names that mark a constant as a limit.
 const ENDINGS: &[&str] = &["_MAX", "_MIN", "_LIMIT", "_CAPACITY", "WINDOW", "_TIMEOUT", "_AFTER"];
@@ -25,7 +25,8 @@ const LEFT_OUT: &[(&str, &str)] = &[
         "ASK_AFTER, ATTEMPT_MAX in node/proposals.rs, ATTEMPT_MAX in node/machines/access.rs, CHOICE_MAX, CONFIRMED_AFTER, DAMAGED_MAX, \
          FOLLOWED_MAX, FREE_MAX, GOOD_AFTER in net/gateway/uplink.rs, GOOD_AFTER in net/transport/keep.rs, LAG_MAX, \
          LET_GO_MAX, LOOK_AGAIN_AFTER, OTHERS_AFTER, PAUSE_MAX in net/transport/coalescer.rs, PAUSE_MAX in storage/disk/lanes.rs, \
-         RESUME_MAX, RETRY_AFTER, RETURNED_MAX, SET_BACK_AFTER, STALL_MAX, STEP_MAX, UNSAVED_CHECKPOINTS_MAX, WARN_AFTER",
+         RESUME_MAX, RETRY_AFTER, RETURNED_MAX, SET_BACK_AFTER, STALL_MAX, STEP_MAX, UNSAVED_CHECKPOINTS_MAX, WARN_AFTER, \
+         LINGER_TIMEOUT, REFUSAL_TIMEOUT",
     ),
     (
         "checks of input that only a damaged or foreign program sends",
@@ -96,8 +97,8 @@ fn check<'a>(constants: &'a [Constant], row: &str) -> Result<&'a Constant, Strin
 
 fn constants() -> Vec<Constant> {
     let mut found = Vec::new();
-    for (path, module) in sources() {
-        let file = path.strip_prefix(root()).unwrap().display().to_string();
+    for (path, module) in sources_with_http() {
+        let file = path.strip_prefix(root().ancestors().nth(2).unwrap()).unwrap().display().to_string();
         if !["testkit", "bin"].contains(&module.as_str()) && !file.contains("tests") {
             let source = fs::read_to_string(&path).unwrap();
             found.extend(constants_in(&file, source.split("#[cfg(test)]\nmod tests {").next().unwrap()));

@@ -2,16 +2,18 @@
 
 use std::fs;
 
-use super::sources;
+use super::sources_with_http;
 
 /// Fields that hold numbers, durations and names from casty's own code.
 const SAFE: &[&str] = &[
     "actors",
+    "address",
     "after",
     "allowed",
     "ask",
     "bytes",
     "cluster",
+    "connections",
     "directive",
     "epoch",
     "founders",
@@ -40,7 +42,7 @@ const SAFE: &[&str] = &[
 #[test]
 fn text_in_the_log_is_escaped_and_shortened() {
     let mut wrong = Vec::new();
-    for (file, module) in sources() {
+    for (file, module) in sources_with_http() {
         if module == "testkit" || file.components().any(|part| part.as_os_str() == "tests") {
             continue;
         }

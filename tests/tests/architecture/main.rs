@@ -141,7 +141,16 @@ fn root() -> PathBuf {
 
 /// Every source file of casty, with the top-level module it belongs to.
 fn sources() -> Vec<(PathBuf, String)> {
-    let (root, mut found, mut folders) = (root(), Vec::new(), vec![root()]);
+    sources_in(root())
+}
+
+/// Every source file of casty and of casty-http.
+fn sources_with_http() -> Vec<(PathBuf, String)> {
+    [sources(), sources_in(root().join("../../casty-http/src").canonicalize().unwrap())].concat()
+}
+
+fn sources_in(root: PathBuf) -> Vec<(PathBuf, String)> {
+    let (mut found, mut folders) = (Vec::new(), vec![root.clone()]);
     while let Some(folder) = folders.pop() {
         for entry in fs::read_dir(folder).unwrap() {
             let path = entry.unwrap().path();

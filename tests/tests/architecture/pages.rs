@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use super::{root, sources};
+use super::{root, sources_with_http};
 
 #[test]
 fn pages_name_settings_and_errors_that_exist() {
@@ -19,7 +19,9 @@ fn pages_name_settings_and_errors_that_exist() {
         }
     }
     let exists = |of: &str, name: &str| items.iter().any(|(header, item)| *item == name && header.contains(of));
-    for page in ["limits", "guarantees", "operations", "metrics", "upgrading"] {
+    for page in
+        ["limits", "guarantees", "operations", "metrics", "upgrading", "console", "configuration", "command-line"]
+    {
         let text = fs::read_to_string(repository().join(format!("docs/{page}.md"))).unwrap();
         let text = without_code_blocks(&text);
         let names = text.split('`').skip(1).step_by(2).filter_map(|code| code.split_once("::"));
@@ -37,7 +39,7 @@ fn the_page_lists_every_metric() {
         quoted.filter(|name| name.starts_with("casty_") && !name.contains(' ')).map(str::to_owned).collect()
     };
     let mut used = BTreeSet::new();
-    for (path, _) in sources().iter().filter(|(path, _)| path.ends_with("meters.rs")) {
+    for (path, _) in sources_with_http().iter().filter(|(path, _)| path.ends_with("meters.rs")) {
         used.extend(names(&fs::read_to_string(path).unwrap(), '"'));
     }
     let page = fs::read_to_string(repository().join("docs/metrics.md")).unwrap();
@@ -65,7 +67,7 @@ fn repository() -> PathBuf {
 }
 
 fn all_sources() -> String {
-    sources().into_iter().map(|(path, _)| fs::read_to_string(path).unwrap()).collect()
+    sources_with_http().into_iter().map(|(path, _)| fs::read_to_string(path).unwrap()).collect()
 }
 
 /// Code blocks contain backticks in threes, which would swap what is quoted and what is not.

@@ -253,6 +253,16 @@ mod tests {
     }
 
     #[test]
+    fn a_leader_that_hears_nobody_does_not_make_reachable_nodes_count_as_stopped() {
+        let topology = topology();
+        let health = survey(&topology, "abcde", "", |led| led.answering.retain(|_| led.group != GroupId(1))).health(0);
+        assert_eq!(
+            (health.status, &*health.headline),
+            (Status::Degraded, "1 of 6 groups has no leader. All groups have a majority.")
+        );
+    }
+
+    #[test]
     fn a_node_may_stop_only_if_each_of_its_leaders_confirms_it() {
         let topology = topology();
         let [first, second, third] = replicas(&topology);

@@ -67,6 +67,13 @@ pub(super) struct Led {
     pub(super) caught_up: BTreeSet<NodeKey>,
 }
 
+impl Led {
+    /// Returns whether a majority still answers. Otherwise the others may have elected another leader, or are about to.
+    pub(super) fn is_followed(&self) -> bool {
+        self.voters.iter().all(|set| 2 * set.intersection(&self.answering).count() > set.len())
+    }
+}
+
 impl Inner {
     /// Returns the answer of a node. `None` if it is unreachable, runs casty 0.1.0, or does not answer in time.
     pub(super) async fn query(&self, node: NodeKey, question: Question, patience: Duration) -> Option<Answer> {

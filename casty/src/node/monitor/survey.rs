@@ -72,7 +72,7 @@ impl<'a> Survey<'a> {
             let claims = vitals
                 .iter()
                 .filter_map(|(node, vitals)| Some((*node, vitals.led.iter().find(|led| led.group == id)?)));
-            let mut standing = match claims.max_by_key(|(_, led)| led.term) {
+            let mut standing = match claims.filter(|(_, led)| led.is_followed()).max_by_key(|(_, led)| led.term) {
                 Some((leader, led)) => Standing {
                     id,
                     leader: Some(leader),
