@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use axum::extract::OriginalUri;
 use axum::response::{IntoResponse, Redirect, Response};
-use casty::base::label;
+use casty::base::{label, line};
 use casty::monitor::{ClusterReport, MonitorError};
 use futures_util::{StreamExt, TryStreamExt};
 use http::header::{
@@ -26,7 +26,7 @@ use crate::problem::{Kind, Problem};
 use crate::tokens::Role;
 
 /// The most ids in one page.
-const PAGE_IDS_MAX: usize = 1_000;
+const LISTED_IDS_MAX: usize = 1_000;
 
 /// The page loads only its own files, and no other page may frame it.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; connect-src 'self'; \
@@ -152,10 +152,9 @@ impl Shared {
         if let Some(operator) = operator.as_ref().filter(|_| needed > Some(Role::View)) {
             let busy = |_| Problem::new(Kind::Unavailable, "cannot begin the request: too many others run; try again");
             permit = Some(self.requests.clone().try_acquire_owned().map_err(busy)?);
-            let (request, body) =
-                (head.uri.path_and_query().map_or("", |it| it.as_str()), String::from_utf8_lossy(&body));
-            let body = (method == Method::POST).then(|| tracing::field::display(label(&body)));
-            tracing::info!(operator = %label(&operator.name), request = %label(&request), body, "an operator has made a request");
+            let (path, query) = (head.uri.path(), head.uri.query().unwrap_or_default());
+            let arguments = if method == Method::POST { String::from_utf8_lossy(&body) } else { query.into() };
+            tracing::info!(operator = %label(&operator.name), path = %label(&path), arguments = %line(&arguments), "an operator has made a request");
         }
         let (monitor, accepted) = (&self.monitor, |()| answer(StatusCode::ACCEPTED, &json!({})));
         match route {
@@ -216,10 +215,10 @@ impl Shared {
 
     async fn ids(&self, Page { r#type, prefix, after, limit }: Page) -> Result<Response, Problem> {
         let limit = limit.unwrap_or(50);
-        if !(1..=PAGE_IDS_MAX).contains(&limit) {
+        if !(1..=LISTED_IDS_MAX).contains(&limit) {
             return Err(invalid(
                 "the query",
-                format_args!("`limit` is not between 1 and {PAGE_IDS_MAX}"),
+                format_args!("`limit` is not between 1 and {LISTED_IDS_MAX}"),
                 "correct it",
             ));
         }

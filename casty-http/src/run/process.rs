@@ -3,6 +3,8 @@
 use std::io::{self, IsTerminal, Write};
 
 #[cfg(unix)]
+use casty::base::line;
+#[cfg(unix)]
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tracing_subscriber::EnvFilter;
 use tracing_subscriber::filter::LevelFilter;
@@ -39,7 +41,7 @@ pub(super) fn notify_systemd(is_ready: bool) {
     if let Err(error) =
         sd_notify::notify(&[if is_ready { sd_notify::NotifyState::Ready } else { sd_notify::NotifyState::Stopping }])
     {
-        tracing::warn!(error = %casty::base::line(&error), "cannot notify systemd");
+        tracing::warn!(error = %line(&error), "cannot notify systemd");
     }
 }
 
@@ -51,6 +53,6 @@ pub(super) fn install_log() {
 }
 
 /// Prints a line for the operator. Unlike `eprintln!`, it does not panic if stderr is closed.
-pub(super) fn say(line: std::fmt::Arguments<'_>) {
-    drop(writeln!(io::stderr(), "{line}"));
+pub(super) fn say(text: std::fmt::Arguments<'_>) {
+    drop(writeln!(io::stderr(), "{text}"));
 }

@@ -59,7 +59,7 @@ async fn the_committed_state_is_read_while_a_handler_hangs() {
     let is_hanging =
         |entity: &Value| entity["live"]["waiting"] == 2 && entity["live"]["handler"]["running_ms"].as_u64() > Some(0);
     let entity = desk.until(ANN, is_hanging).await;
-    assert_eq!((&entity["live"]["handler"]["message"], &values(&entity)["cents"]), (&json!("bank.Hang"), &json!(5)));
+    assert_eq!((&entity["live"]["handler"]["message"], &values(&entity)["cents"]), (&json!("bank::Hang"), &json!(5)));
     assert_eq!(
         (&entity["reminders"][0]["name"], &entity["records"], &entity["node"]),
         (&json!("audit"), &json!(2), &json!("node-1"))

@@ -48,7 +48,7 @@ async fn the_report_follows_crashes_and_a_return() {
     let report = desk.until("cluster", is_whole).await;
     let sum = |counts: &Value| counts.as_array().unwrap().iter().map(|count| count.as_u64().unwrap()).sum::<u64>();
     assert!(
-        report["handlers"][0]["message"] == "bank.Open" && sum(&report["handlers"][0]["time"]["counts"]) >= 30,
+        report["handlers"][0]["message"] == "admin::bank::Open" && sum(&report["handlers"][0]["time"]["counts"]) >= 30,
         "{report}"
     );
     let details = &report["nodes"][2]["details"];

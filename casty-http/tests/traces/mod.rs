@@ -14,11 +14,11 @@ const PATIENCE: Duration = Duration::from_secs(60);
 
 const WHOLE: [&str; 9] = [
     "request",
-    "  ask account/bank.Equal",
-    "    serve account/bank.Equal",
+    "  ask account/bank::Equal",
+    "    serve account/bank::Equal",
     "      handler",
-    "        ask account/bank.Balance",
-    "          serve account/bank.Balance",
+    "        ask account/bank::Balance",
+    "          serve account/bank::Balance",
     "            handler",
     "            commit",
     "      commit",
@@ -88,7 +88,7 @@ async fn a_request_that_fails_marks_its_span() {
     traced(serve(&accounts).await.unwrap(), "bob", 200, 7).await;
     let is_refused = |span: &SpanData| span.span_context.trace_id() == 200.into() && span.status != Status::Unset;
     let refused: Vec<_> = SPANS.borrow().iter().filter(|span| is_refused(span)).map(|span| span.name.clone()).collect();
-    assert_eq!(refused, ["ask account/bank.Balance"]);
+    assert_eq!(refused, ["ask account/bank::Balance"]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -26,6 +26,7 @@ const SAFE: &[&str] = &[
     "level",
     "missing",
     "number",
+    "pause",
     "phase",
     "replicas",
     "requests",

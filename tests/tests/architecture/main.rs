@@ -37,7 +37,8 @@ fn modules_import_downward_only() {
     let ranks = ranks();
     let mut wrong = Vec::new();
     for (file, module) in sources() {
-        let Some(&rank) = ranks.get(module.as_str()) else { continue };
+        // In the command line tool, `crate` is the tool itself.
+        let Some(&rank) = ranks.get(module.as_str()).filter(|_| module != "bin") else { continue };
         for (line, import) in imports(&fs::read_to_string(&file).unwrap()) {
             let lower = ranks.get(import.as_str()).is_some_and(|other| *other < rank);
             let allowed = import == module || lower || AS_USERS_DO.contains(&(module.as_str(), import.as_str()));

@@ -11,7 +11,7 @@ fn pages_name_settings_and_errors_that_exist() {
     let sources = all_sources();
     let (mut items, mut of) = (Vec::new(), "");
     for line in sources.lines() {
-        if line.starts_with("impl") || line.starts_with("pub enum") {
+        if ["impl", "pub enum", "pub trait"].iter().any(|start| line.starts_with(start)) {
             of = line;
         } else if let Some(item) = line.strip_prefix("    ") {
             let name = item.split_once("fn ").map_or(item, |(_, function)| function);

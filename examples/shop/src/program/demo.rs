@@ -109,6 +109,9 @@ impl Demo<'_> {
             .env("CASTY_DATA_DIR", self.folder.join(name))
             .env("CASTY_HTTP_TOKENS_FILE", self.folder.join("tokens"))
             .env("CASTY_HTTP_BACKUP_DIR", self.folder.join("backups"));
+        if cfg!(debug_assertions) {
+            command.envs([("CASTY_ELECTION_TIMEOUT", "1s"), ("CASTY_LINK_TIMEOUT", "5s")]);
+        }
         command.arg(CHILD).stdin(Stdio::piped()).stderr(log).kill_on_drop(true).spawn()
     }
 

@@ -14,8 +14,8 @@ use crate::{Refused, Shop};
 /// The show whose seats the reader can watch.
 pub(super) const SHOW: &str = "hamlet";
 
-/// The number of visitors at a time.
-const VISITORS: u64 = 16;
+/// The number of visitors at a time. A debug build is ten times slower.
+const VISITORS: u64 = if cfg!(debug_assertions) { 2 } else { 16 };
 
 /// A visitor is erased after this many later visits, so that the shop does not grow.
 const CUSTOMERS: u64 = 500;
@@ -57,7 +57,7 @@ async fn visit(shop: &Shop, counts: &Counts, number: u64) -> Option<()> {
     if let Some(earlier) = number.checked_sub(CUSTOMERS).map(name_of) {
         counts.insist(|| async { shop.customers.keyed(&*earlier, "erase").erase_all().await }).await;
     }
-    let (name, show) = (name_of(number), [SHOW, "macbeth", "othello", "tempest"][number as usize % 4]);
+    let (name, show) = (name_of(number), [SHOW, "macbeth", "othello"][number as usize % 3]);
     let (seats, offer) = (5_000, Offer { cents: 2_500, lasts: Duration::from_secs(60) });
     counts.insist(|| async { shop.shows.keyed(show, "create").create(seats, offer.clone()).await }).await;
     let email = format!("{name}@example.org");

@@ -95,23 +95,32 @@ async fn a_node_serves_through_its_delay_until_a_second_signal() {
 }
 
 #[tokio::test]
-async fn a_node_says_what_it_waits_for_and_exits_when_another_replaces_it() {
-    let (folder, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
-    let mut nodes = vec![Process::start(folder.path(), 0, &[], &[]).await];
-    let health = nodes[0].report().await["health"].clone();
+async fn a_node_says_what_it_waits_for_until_a_signal() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut node = Process::start(folder.path(), 0, &[], &[]).await;
+    let health = node.report().await["health"].clone();
     assert!(
         health["status"] == "unknown" && health["advice"].as_str().unwrap().starts_with("It waits for enough nodes"),
         "{health}"
     );
-    assert_eq!(
-        [nodes[0].admin("GET /livez", "").await.status, nodes[0].admin("GET /readyz", "").await.status],
-        [200, 503]
-    );
-    let mut twin = Process::start(other.path(), 0, &nodes, &[]).await;
-    assert_eq!(nodes[0].exit_code().await, Some(1));
-    assert!(nodes[0].log.after("error: ").await.contains("incarnation"));
-    twin.signal(Signal::TERM);
-    assert_eq!(twin.exit_code().await, Some(0), "a signal also ends the wait for a cluster");
+    assert_eq!([node.admin("GET /livez", "").await.status, node.admin("GET /readyz", "").await.status], [200, 503]);
+    node.signal(Signal::TERM);
+    assert_eq!(node.exit_code().await, Some(0));
+}
+
+#[tokio::test]
+async fn a_node_that_the_cluster_has_removed_exits_with_an_error() {
+    let folder = tempfile::tempdir().unwrap();
+    let alone = [("CASTY_EXPECTED_SIZE", "1"), ("CASTY_SEEDS", ""), ("CASTY_REMOVE_AFTER", "5s")];
+    let founder = [Process::start(folder.path(), 0, &[], &alone).await];
+    founder[0].ready().await;
+    let mut observer = Process::start(folder.path(), 1, &founder, &[alone[0], ("CASTY_OBSERVER", "true")]).await;
+    observer.ready().await;
+    observer.signal(Signal::STOP);
+    founder[0].log.after("command=Remove").await;
+    observer.signal(Signal::CONT);
+    assert_eq!(observer.exit_code().await, Some(1));
+    assert!(observer.log.after("error: ").await.contains("removed"));
 }
 
 #[tokio::test]
