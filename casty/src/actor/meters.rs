@@ -54,6 +54,8 @@ impl Meters {
 
 /// Returns the counter of messages that were not handled for this reason.
 pub(super) fn dead_letters(system: &str, reason: &'static str) -> Counter {
+    // A system that runs only entities has this counter too, but no `Meters`.
+    describe_counter(DEAD_LETTERS, "Messages that were not handled, by reason.");
     Counter::new(DEAD_LETTERS, &[("system", system.to_owned().into()), ("reason", reason.into())])
 }
 
@@ -69,6 +71,5 @@ fn describe() {
     describe_histogram(DEPTH, "Messages that an actor found when it checked its mailbox.");
     describe_counter(FAILURES, "Failures of actors of this type, including those of their children.");
     describe_counter(RESTARTS, "Restarts of actors of this type.");
-    describe_counter(DEAD_LETTERS, "Messages that were not handled, by reason.");
     describe_seconds(ASK, "Duration of asks from the first poll to the end, by outcome.");
 }
