@@ -5,7 +5,7 @@ x-node: &node
   stop_grace_period: 60s
   read_only: true
   cap_drop: [ALL]
-  secrets: [secret, tokens, admin.token]
+  secrets: [secret, tokens, api.tokens, admin.token]
   healthcheck:
     test: [CMD, curl, --fail, --silent, "http://127.0.0.1:9001/readyz"]
     interval: 2s
@@ -23,6 +23,7 @@ x-settings: &settings
   CASTY_HTTP_TOKENS_FILE: /run/secrets/tokens
   CASTY_HTTP_BACKUP_DIR: /var/backups/shop
   CASTY_HTTP_BACKUP_KEEP: "7"
+  CASTY_SHOP_TOKENS_FILE: /run/secrets/api.tokens
   # For `docker compose exec node-1 casty status`.
   CASTY_TOKEN_FILE: /run/secrets/admin.token
 
@@ -49,4 +50,5 @@ volumes: { data-1: {}, data-2: {}, data-3: {}, backups-1: {}, backups-2: {}, bac
 secrets:
   secret: { file: ../secrets/secret }
   tokens: { file: ../secrets/tokens }
+  api.tokens: { file: ../secrets/api.tokens }
   admin.token: { file: ../secrets/admin.token }

@@ -111,6 +111,7 @@ spec:
             - { name: CASTY_HTTP_SHUTDOWN_DELAY, value: 5s }
             - { name: CASTY_HTTP_BACKUP_DIR, value: /var/backups/shop/cluster }
             - { name: CASTY_HTTP_BACKUP_KEEP, value: "7" }
+            - { name: CASTY_SHOP_TOKENS_FILE, value: /etc/shop/api.tokens }
           ports:
             - { name: node, containerPort: 8001 }
             - { name: api, containerPort: 8080 }

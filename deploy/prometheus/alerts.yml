@@ -75,6 +75,7 @@ groups:
           summary: "Calls to entities of the type {{ $labels.type }} keep ending without an answer."
           action: Look for slow handlers or overload in the console. These calls may have been applied.
 
+      # A failed message is tried at least every ten minutes. One that may have crashed a node waits longer, and this alert can miss it.
       - alert: CastyStuckMessages
         expr: sum by (job, kind) (increase(casty_runner_failures_total[15m])) > 0
         for: 30m

@@ -23,6 +23,9 @@ PROGRAMS = Path(sys.argv[1])
 TIMEOUT = 120
 HTTP = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
+# The settings that the shop and the command line read themselves.
+OF_OTHERS = {"shop.tokens_file", "CASTY_SHOP_TOKENS_FILE", "CASTY_TOKEN_FILE"}
+
 Variables = dict[str, str]
 
 
@@ -55,8 +58,8 @@ def check_settings(work: Path) -> None:
     for variables in deployments:
         variables = variables | {"CASTY_SECRET_FILE": str(work / "secrets/secret")}
         report = json.loads(run(PROGRAMS / "casty", "config", "--json", variables=variables))
-        unread = {setting["key"] for setting in report["values"] if setting["value"] is None} - {"CASTY_TOKEN_FILE"}
-        assert not unread and not report["warnings"], report
+        unread = {setting["key"] for setting in report["values"] if setting["value"] is None}
+        assert unread <= OF_OTHERS and not report["warnings"], report
 
 
 def check_units(work: Path) -> None:
@@ -104,6 +107,8 @@ def cluster(work: Path) -> Iterator[tuple[str, str]]:
                 "CASTY_HTTP_ADMIN": admins[index],
                 "CASTY_HTTP_TOKENS_FILE": str(work / "secrets/tokens"),
                 "CASTY_HTTP_BACKUP_DIR": str(work / f"backups-{index}"),
+                "CASTY_SHOP_TOKENS_FILE": str(work / "secrets/api.tokens"),
+                "RUST_LOG": "warn",
             }
             processes.append(stack.enter_context(subprocess.Popen([PROGRAMS / "shop", "node"], env=variables)))
             stack.callback(processes[-1].kill)
@@ -116,7 +121,7 @@ def cluster(work: Path) -> Iterator[tuple[str, str]]:
         assert [process.wait(TIMEOUT) for process in processes] == [0, 0, 0]
 
 
-def get(url: str) -> str:
+def get(url: str | urllib.request.Request) -> str:
     with HTTP.open(url, timeout=TIMEOUT) as response:
         return str(response.read().decode())
 
@@ -125,6 +130,14 @@ def check_probes(admin: str) -> None:
     container = manifest("shop.yaml", "StatefulSet")["template"]["spec"]["containers"][0]
     for probe in ["startupProbe", "livenessProbe", "readinessProbe"]:
         get(admin + container[probe]["httpGet"]["path"])
+
+
+def call_entities(work: Path, api: str) -> None:
+    """Calls entities of all groups, so that each node has their metrics. The host is the name of the service."""
+    token = (work / "secrets/api.token").read_text().strip()
+    headers = {"Host": "shop:8080", "Authorization": f"Bearer {token}", "Content-Type": "application/json"}
+    for index in range(50):
+        get(urllib.request.Request(f"{api}/customer/{index}/register", b'{"email": "a@example.org"}', headers))
 
 
 def check_backups(work: Path, admin: str) -> None:
@@ -137,6 +150,7 @@ def check_backups(work: Path, admin: str) -> None:
         arguments[arguments.index("--url") + 1] = admin
         arguments[arguments.index("--token-file") + 1] = str(work / "secrets/backup.token")
         names.append(re.findall(r"Backup (\S+) is complete", run(PROGRAMS / "casty", *arguments))[0])
+        time.sleep(1)  # The name of a backup is the second in which it began.
     kept = sorted(os.listdir(work / "backups-0"))
     assert kept == sorted(names[1:]), (kept, names)
 
@@ -181,10 +195,11 @@ def main() -> None:
         check_settings(work)
         check_units(work)
         check_dockerfile()
-        with cluster(work) as (admin, _api):
+        with cluster(work) as (admin, api):
             token = work / "secrets/admin.token"
             print(run(PROGRAMS / "casty", "status", "--wait", "60s", "--url", admin, "--token-file", token))
             check_probes(admin)
+            call_entities(work, api)
             check_backups(work, admin)
             check_metrics(work, admin)
     print("the files in deploy/ fit the programs")
