@@ -87,7 +87,8 @@ fn the_exit_code_says_what_happened() {
         (problem(403, "no"), 1),
         (problem(409, "no"), 1),
         (problem(503, "no"), 3),
-        (response(404, "<html>"), 4),
+        (problem(404, "no"), 4),
+        (response(502, "<html>"), 4),
         (ok("<html>"), 4),
         (String::new(), 4),
     ] {
@@ -173,6 +174,10 @@ STUCK
     assert_eq!(mock.run(&["entity", "account", "acme"]).out, expected);
     assert_eq!(mock.run(&["entity", "account", "..", "--json"]).out, entity("acme") + "\n");
     assert_eq!(mock.requests()[1], "GET /api/v1/entity?type=account&id=..");
+    let damaged =
+        entity("acme").replace("\"version\":3", "\"version\":null").replace("\"error\":null", "\"error\":\"no\"");
+    let ran = Mock::new([ok(damaged)]).run(&["entity", "account", "acme"]);
+    assert!(ran.code == 1 && ran.out.contains("Version unknown") && ran.err.ends_with("no\n"), "{ran:?}");
 }
 
 /// `Ran` checks the characters.
@@ -200,7 +205,7 @@ fn text_of_users_cannot_control_the_terminal() {
         let printed = mock.run(&[arguments, &["--json"]].concat()).out;
         assert_eq!(serde_json::from_str::<Value>(&printed).unwrap(), serde_json::from_str::<Value>(&body).unwrap());
     }
-    assert_eq!(Mock::new([problem(404, HOSTILE)]).run(&["stuck"]).err.lines().count(), 1);
+    assert_eq!(Mock::new([problem(409, HOSTILE)]).run(&["stuck"]).err.lines().count(), 1);
 }
 
 #[test]
@@ -334,4 +339,15 @@ window         CASTY_WINDOW   64
 
     let ran = config("replicas = 2\n[http]\nadmn = 'a:1'");
     assert!(ran.code == 1 && ran.err.contains("casty.toml:1: ") && ran.err.contains("casty.toml:3: "), "{ran:?}");
+    assert_eq!(config("http.key_file = 'a'").code, 1);
+}
+
+#[test]
+fn config_knows_the_keys_that_run_reads() {
+    let fields = |file: &str, name: &str| {
+        let source = std::fs::read_to_string(format!("{}/{file}", env!("CARGO_MANIFEST_DIR"))).unwrap();
+        let body = source.split(&format!("struct {name} {{")).nth(1).unwrap().split('}').next().unwrap();
+        body.split_whitespace().filter_map(|word| word.strip_suffix(':')).map(str::to_owned).collect::<Vec<_>>()
+    };
+    assert_eq!(fields("src/bin/casty/config.rs", "Http"), fields("../casty-http/src/run/settings.rs", "HttpSettings"));
 }

@@ -1,6 +1,7 @@
 //! `casty config` checks settings, and prints each value with its source.
 
 use std::env;
+use std::num::NonZeroUsize;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -35,7 +36,23 @@ struct Http {
     key_file: Option<PathBuf>,
     shutdown_delay: Option<Duration>,
     backup_dir: Option<PathBuf>,
-    backup_keep: Option<usize>,
+    backup_keep: Option<NonZeroUsize>,
+}
+
+impl Http {
+    fn contradictions(&self) -> Vec<String> {
+        let rules = [
+            (
+                self.cert_file.is_some() != self.key_file.is_some(),
+                "cannot use TLS for HTTP: only one of `http.cert_file` and `http.key_file` is set; set both",
+            ),
+            (
+                self.backup_keep.is_some() && self.backup_dir.is_none(),
+                "cannot keep backups: `http.backup_keep` is set without a folder; set `http.backup_dir`",
+            ),
+        ];
+        rules.iter().filter(|(is_broken, _)| *is_broken).map(|(_, text)| (*text).to_owned()).collect()
+    }
 }
 
 /// Runs the command. The exit code is 1 if the settings have a mistake.
@@ -73,5 +90,9 @@ fn check(settings: &Settings) -> (Vec<Setting>, Vec<String>, Vec<String>) {
     {
         warnings.extend(missing.messages().iter().map(|text| format!("{text} (unless the program does that)")));
     }
-    (settings.values(&["http"]), warnings, checked.err().map(|error| error.messages()).unwrap_or_default())
+    (
+        settings.values(&["http"]),
+        warnings,
+        checked.map_or_else(|error| error.messages(), |(_, http)| http.contradictions()),
+    )
 }

@@ -163,12 +163,12 @@ impl Admin {
 
     pub(super) fn get<T: DeserializeOwned>(&self, path: &str, query: &[(&str, &str)]) -> Result<Answer<T>, Failure> {
         let request = self.agent.get(format!("{}/api/v1/{path}", self.url)).query_pairs(query.iter().copied());
-        self.answer(request.header("authorization", format!("Bearer {}", self.token)).call())
+        self.answer(path, request.header("authorization", format!("Bearer {}", self.token)).call())
     }
 
     pub(super) fn post<T: DeserializeOwned>(&self, path: &str, body: &serde_json::Value) -> Result<Answer<T>, Failure> {
         let request = self.agent.post(format!("{}/api/v1/{path}", self.url)).content_type("application/json");
-        self.answer(request.header("authorization", format!("Bearer {}", self.token)).send(body.to_string()))
+        self.answer(path, request.header("authorization", format!("Bearer {}", self.token)).send(body.to_string()))
     }
 
     /// Sends a GET request repeatedly. `judge` ends the wait, or says what the command waits for. Missing answers do not end the wait,
@@ -198,7 +198,11 @@ impl Admin {
         print(if self.prints_json { output::json(json, false) + "\n" } else { text }).map(drop)
     }
 
-    fn answer<T: DeserializeOwned>(&self, response: Result<Response<Body>, ureq::Error>) -> Result<Answer<T>, Failure> {
+    fn answer<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        response: Result<Response<Body>, ureq::Error>,
+    ) -> Result<Answer<T>, Failure> {
         #[derive(Deserialize)]
         struct Problem {
             detail: Text,
@@ -220,7 +224,9 @@ impl Admin {
                 "it is a redirect to `{target}`; if you trust that address, use it as the URL"
             )));
         }
-        let Ok(Problem { detail }) = serde_json::from_str(&json) else {
+        // Each admin service has these paths. Exit code 1 would say that the cluster is degraded.
+        let is_other_service = status == 404 && matches!(path, "cluster" | "stuck");
+        let Some(Problem { detail }) = serde_json::from_str(&json).ok().filter(|_| !is_other_service) else {
             return Err(strange(format!("its status is {status}; check that the URL is the admin address of a node")));
         };
         let exit = match status.as_u16() {

@@ -106,7 +106,7 @@ struct Entity {
     read_ms: u64,
     bytes: u64,
     bytes_max: u64,
-    version: u64,
+    version: Option<u64>,
     current_version: u64,
     fields: Vec<Field>,
     error: Option<Text>,
@@ -159,7 +159,9 @@ pub(super) fn show(options: &Show) -> Result<Exit, Failure> {
 fn summary(entity: &Entity) -> String {
     let Entity { r#type, id, actor, group, version, current_version, .. } = entity;
     let leader = or_empty(entity.node.as_ref().map(|node| format!(", led by {node}")));
-    let program = or_empty((version != current_version).then(|| format!(" (the program has {current_version})")));
+    let program =
+        or_empty((*version != Some(*current_version)).then(|| format!(" (the program has {current_version})")));
+    let version = version.map_or("unknown".to_owned(), |version| version.to_string());
     let (bytes, bytes_max) = (HumanBytes(entity.bytes), HumanBytes(entity.bytes_max));
     let activity = match &entity.live {
         None => "Not in memory.".to_owned(),

@@ -16,7 +16,6 @@ pub(super) struct Cluster {
     pub(super) nodes: Vec<Node>,
     pub(super) groups: Vec<Group>,
     pub(super) types: Vec<Type>,
-    pub(super) stuck: Option<u64>,
     pub(super) backup: Option<Box<serde_json::value::RawValue>>,
 }
 
@@ -142,6 +141,7 @@ impl Backup {
                 format!("Backup {name} is complete: {groups} groups, {bytes}.{pause}")
             }
             "failed" => format!("Backup {name} failed: {}", self.error.clone().unwrap_or_default()),
+            "running" if *groups == 0 => format!("Backup {name} waits for the leaders of all groups."),
             _ => format!("Backup {name} is {}: {groups_done} of {groups} groups, {bytes}.", self.state),
         }
     }

@@ -181,8 +181,6 @@ fn totals(cluster: &Cluster, rows: usize) -> String {
         let types: Vec<_> = types.chain(more.map(|more| format!("and {}", count(more as u64, "more type")))).collect();
         lines.push(format!("Entities in memory: {}", types.join("; ")));
     }
-    let stuck = cluster.stuck.filter(|stuck| *stuck > 0);
-    lines.extend(stuck.map(|stuck| format!("Stuck: {stuck}; `casty stuck` lists them")));
     lines.extend(cluster.backup().map(|(backup, _)| backup.sentence()));
     lines.push(format!("Answered by {}.\n", cluster.served_by));
     lines.join("\n")
