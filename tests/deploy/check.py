@@ -108,6 +108,9 @@ def cluster(work: Path) -> Iterator[tuple[str, str]]:
                 "CASTY_HTTP_TOKENS_FILE": str(work / "secrets/tokens"),
                 "CASTY_HTTP_BACKUP_DIR": str(work / f"backups-{index}"),
                 "CASTY_SHOP_TOKENS_FILE": str(work / "secrets/api.tokens"),
+                # A busy machine delays the heartbeats of programs that are not optimised.
+                "CASTY_ELECTION_TIMEOUT": "2s",
+                "CASTY_LINK_TIMEOUT": "10s",
                 "RUST_LOG": "warn",
             }
             processes.append(stack.enter_context(subprocess.Popen([PROGRAMS / "shop", "node"], env=variables)))
