@@ -7,3 +7,4 @@ import './overview.test.js';
 import './entities.test.js';
 import './stuck.test.js';
 import './layout.test.js';
+import './shop.test.js';

@@ -46,9 +46,9 @@ export async function newTab(browser, options) {
   return { page, errors };
 }
 
-/** Repeats a check until it passes. @param {() => unknown} check */
-export async function eventually(check) {
-  for (const end = Date.now() + WAIT_MS; ; await setTimeout(20)) {
+/** Repeats a check until it passes. @template T @param {() => T} check */
+export async function eventually(check, limitMs = WAIT_MS) {
+  for (let end = Date.now() + limitMs, pause = 10; ; await setTimeout((pause = Math.min(2 * pause, 200)))) {
     try {
       return await check();
     } catch (error) {

@@ -16,7 +16,7 @@ withMock('a lost node shows without a reload, with the groups that depend on ano
 
   mock.report = report({ second: 2, down: [4] });
   await tick();
-  await sees(page, '.hero', 'Degraded', 'node-4 is unreachable.', 'Start node-4 again', '0 more nodes may fail', 'node-4 in 8 min 16 s');
+  await sees(page, '.hero', 'Degraded', 'node-4 is unreachable.', 'again with the same node_id,', '0 more nodes may fail', 'node-4 in 8 min 16 s');
   await sees(page, '.down', 'node-4', 'Unreachable since 13:58:18');
   await sees(page, '.charts', 'Calls 4,000/s', 'node-4 lost');
   assert.equal(await page.title(), 'Degraded · Overview · bank · casty');

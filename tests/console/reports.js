@@ -81,7 +81,7 @@ function health(nodes, lost, groups, lacking) {
   }
   const stopped = groups.filter((group) => group.spare < 0).length;
   const text = `${lacking.length} of ${groups.length} groups lack a replica.`;
-  const remedy = `Start ${lost[0]} again with the same node_id, and stop no other node until it has caught up.`;
+  const remedy = `Start ${lost[0]} again with the same \`node_id\`, and stop no other node until it has caught up.`;
   const findings = [{ status: /** @type {Status} */ ('degraded'), text, remedy }];
   if (stopped) {
     const headline = `${stopped} of ${groups.length} groups have no majority.`;

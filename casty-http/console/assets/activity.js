@@ -14,7 +14,7 @@ export function handlers(report) {
     const counts = seconds ? total(steps, handlerKey(handler)) : handler.time.counts;
     return { ...handler, slow: p99(counts, report.bucket_bounds_us) ?? 0, calls: sum(counts) };
   });
-  const [shown, more] = firstOf(rows.sort((a, b) => b.slow - a.slow || b.panics - a.panics), 6, 'handlers');
+  const [shown, more] = firstOf(rows.sort((a, b) => b.slow - a.slow || b.panics - a.panics), 7, 'handlers');
   const allPanics = sum(rows.map((row) => row.panics));
   const period = seconds >= 55 ? 'Last minute' : seconds ? `Last ${Math.round(seconds)} s` : 'Since the start';
   return html`
@@ -45,7 +45,7 @@ export function handlers(report) {
 /** @param {Cluster} report */
 export function events(report) {
   const dead = sum(report.nodes.map((node) => node.details?.dead_letters ?? 0));
-  const [shown, more] = firstOf(report.events, 6, 'events');
+  const [shown, more] = firstOf(report.events, 8, 'events');
   return html`
     <section class="card events">
       ${head('Events', dead ? plural(dead, 'dead letter') : 'No dead letters')}

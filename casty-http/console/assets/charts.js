@@ -41,11 +41,11 @@ function chart(series, title, figure, unit, note, status = '') {
   const span = samples[samples.length - 1].time - start || 1;
   const top = Math.max(...valuesOf(series)) * 1.25 || 1;
   const x = (/** @type {number} */ time) => ((time - start) / span) * WIDTH;
-  /** @type {string[][]} A sample without a value or without rates ends a line. */
+  /** @type {string[][]} A sample without rates follows a gap, and ends a line. */
   const lines = [[]];
   for (const { time, calls, [series]: value } of samples.slice(1)) {
-    if (value === null || calls === null) lines.push([]);
-    else lines[lines.length - 1].push(`${x(time).toFixed(1)} ${((1 - value / top) * (HEIGHT - 1)).toFixed(1)}`);
+    if (calls === null) lines.push([]);
+    else if (value !== null) lines[lines.length - 1].push(`${x(time).toFixed(1)} ${((1 - value / top) * (HEIGHT - 1)).toFixed(1)}`);
   }
   const drawn = lines.filter((points) => points.length);
   const area = drawn.map((points) => `M${points[0].split(' ')[0]} ${HEIGHT}L${points.join('L')}V${HEIGHT}Z`);

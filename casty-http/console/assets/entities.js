@@ -3,7 +3,7 @@
 import { entityView } from './entity.js';
 import { number, sentence } from './format.js';
 import { html, nothing } from './lit-html.js';
-import { empty, firstOf, icon, onSubmit, roleTooLow, typed } from './parts.js';
+import { empty, firstOf, icon, onSubmit, prose, roleTooLow, typed } from './parts.js';
 import { entitiesLink, route } from './route.js';
 import { changed, currentType, hasRole, ids } from './store.js';
 
@@ -62,7 +62,7 @@ function submit(type, id) {
 /** @param {string} type */
 function list(type) {
   const { id: current, prefix, after } = route();
-  if (ids.error) return html`<p class="hint" role="alert">${sentence(ids.error.message)} Enter a whole id to open it.</p>`;
+  if (ids.error) return html`<p class="hint" role="alert">${prose(sentence(ids.error.message))} Enter a whole id to open it.</p>`;
   if (!ids.value) return html`<p class="hint">Loading…</p>`;
   const { ids: page, next } = ids.value;
   const link = (/** @type {string | null} */ from) => entitiesLink({ type, id: current, prefix, after: from });

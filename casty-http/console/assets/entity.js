@@ -3,7 +3,7 @@
 import { bytes, clock, duration, latency, number, plural, quote, sentence, unqualified } from './format.js';
 import { print } from './json.js';
 import { html, nothing } from './lit-html.js';
-import { REPLICAS, copy, empty, failure, firstOf, head, icon, notice, swatch } from './parts.js';
+import { REPLICAS, copy, empty, failure, firstOf, head, icon, notice, prose, swatch } from './parts.js';
 import { entitiesLink, route } from './route.js';
 import { changed, entity } from './store.js';
 import { stuckNotice } from './stuck.js';
@@ -27,7 +27,7 @@ export function entityView(report, type, id) {
         <button class="button" @click=${pause}>${isPaused ? 'Resume' : 'Pause'} updates</button>
         <button class="button" @click=${() => copyValues(value)}>Copy JSON</button>`}
     </div>
-    ${error?.status === 404 ? empty('search', 'Not found', sentence(error.message))
+    ${error?.status === 404 ? empty('search', 'Not found', prose(sentence(error.message)))
       : failure(value ? `This state is old. It was read at ${clock(value.read_ms)}.` : 'The read has failed.', error)}
     ${value ? details(report, value) : error ? nothing : html`<p class="hint">Loading…</p>`}`;
 }
@@ -56,7 +56,7 @@ function details(report, read) {
       ${fact('Actor', read.actor)}
     </dl>
     ${stuck.map((item) => stuckNotice(item, report.time_ms))}${more}
-    ${read.error && notice('degraded', 'The values are missing.', sentence(read.error))}
+    ${read.error && notice('degraded', 'The values are missing.', prose(sentence(read.error)))}
     <div class="columns">
       <section class="card state">
         ${head('Committed state', `${entity.isPaused ? 'Paused. ' : ''}Read at ${clock(read.read_ms)} without calling the entity`,

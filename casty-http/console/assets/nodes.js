@@ -4,7 +4,7 @@ import { bytes, clock, duration, latency, number, plural } from './format.js';
 import { groupLabel, groupTitle, spare } from './groups.js';
 import { p99, total } from './history.js';
 import { html, nothing } from './lit-html.js';
-import { REPLICAS, firstOf, head, icon, meter, spoken, swatch, typed } from './parts.js';
+import { REPLICAS, firstOf, head, icon, meter, prose, spoken, swatch, typed } from './parts.js';
 import { changed, state } from './store.js';
 
 const MATRIX_NODES_MAX = 12;
@@ -104,7 +104,7 @@ function row(report, node, replicas, stopped) {
         </div>`}
     </div>
     ${isSelected && !isDown ? html`
-      <div class="reason" role="row"><p role="cell" aria-colspan="6"><b>${stop.reason}</b>
+      <div class="reason" role="row"><p role="cell" aria-colspan="6"><b>${prose(stop.reason)}</b>
         ${details && `Release ${details.release}, up for ${duration(report.time_ms - details.started_ms)}.`}</p></div>` : nothing}`;
 }
 
@@ -129,7 +129,7 @@ function cells(report, replicas, stopped) {
 function figures(report, node) {
   const { details } = node;
   if (!details || details.waits_for) {
-    const text = details ? `Waits for ${details.waits_for}` : 'No details: slow, or an older release';
+    const text = details ? prose(`Waits for ${details.waits_for}`) : 'No details: slow, or an older release';
     return html`<div role="cell" class="lack" aria-colspan="3">${text}</div>`;
   }
   const { syncs } = state.history;

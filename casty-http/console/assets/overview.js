@@ -6,7 +6,7 @@ import { bytes, clock, duration, plural, sentence } from './format.js';
 import { groups } from './groups.js';
 import { html, nothing } from './lit-html.js';
 import { fitsMatrix, nodes } from './nodes.js';
-import { firstOf, mark, meter, pill } from './parts.js';
+import { firstOf, mark, meter, pill, prose } from './parts.js';
 
 /** @param {Cluster} report */
 export function overview(report) {
@@ -18,10 +18,12 @@ export function overview(report) {
       <div>
         <div role="status">
           ${pill(status)}
-          <h1 class=${headline.length + advice.length > 110 ? 'long' : ''}>${headline} <span>${advice}</span></h1>
+          <h1 class=${headline.length + advice.length > 110 ? 'long' : ''}>
+            ${headline.split(/(?<=\.) /).map((part) => html`<b>${part}</b> `)}<span>${prose(advice)}</span>
+          </h1>
         </div>
         <ul class="findings">${findings.map((finding) => html`
-          <li>${mark(finding.status)}<p>${finding.text} <b>${finding.remedy}</b></p></li>`)}
+          <li>${mark(finding.status)}<p>${prose(finding.text)} <b>${prose(finding.remedy)}</b></p></li>`)}
         </ul>
         ${more}
       </div>

@@ -32,6 +32,9 @@ export const icon = (name) => html`<svg class="icon" viewBox="0 0 16 16" aria-hi
 /** Text that only screen readers get. @param {string} text */
 export const spoken = (text) => html`<span class="spoken">${text}</span>`;
 
+/** Shows the words in backticks of a node's sentence as code. @param {string} text */
+export const prose = (text) => text.split(/`([^`]+)`/).map((part, i) => (i % 2 ? html`<code>${part}</code>` : part));
+
 /** The sign of a finding or an event. With the status `ok`, it is only a note. @param {Status} status */
 export const mark = (status) => status === 'ok'
   ? html`<span class="mark unknown">${icon('note')}</span>`
@@ -58,7 +61,7 @@ export const notice = (status, title, text, actions) =>
 
 /** @param {string} title @param {Error | null} error */
 export const failure = (title, error) =>
-  error && html`<div role="alert">${notice('unavailable', title, sentence(error.message))}</div>`;
+  error && html`<div role="alert">${notice('unavailable', title, prose(sentence(error.message)))}</div>`;
 
 /** Stands in for content that is missing. @param {Icon} name @param {string} title @param {unknown} [text] */
 export const empty = (name, title, text) =>

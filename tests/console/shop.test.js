@@ -1,0 +1,120 @@
+// The page as three processes of the shop serve it. `SHOP_BINARY` is the path of the program.
+
+import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { createServer } from 'node:net';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { test } from 'node:test';
+
+import { eventually, fits, isAccessible, sees } from './browser.js';
+import { liveTab } from './fixture.js';
+
+const BINARY = process.env.SHOP_BINARY ?? '';
+const TOKEN = crypto.randomUUID();
+const START_MS = 120_000;
+
+/** Returns free addresses. Each node must know those of the others before it starts. @param {number} count */
+async function freeAddresses(count) {
+  const servers = Array.from({ length: count }, () => createServer().listen(0, '127.0.0.1'));
+  await Promise.all(servers.map((server) => once(server, 'listening')));
+  const ports = servers.map((server) => /** @type {import('node:net').AddressInfo} */ (server.address()).port);
+  await Promise.all(servers.map((server) => once(server.close(), 'close')));
+  return ports.map((port) => `127.0.0.1:${port}`);
+}
+
+/** @param {string} folder @param {string} name @param {string} bind @param {string[]} seeds */
+function startNode(folder, name, bind, seeds) {
+  const env = {
+    CASTY_NODE_ID: name,
+    CASTY_DATA_DIR: name,
+    CASTY_BIND: bind,
+    CASTY_SEEDS: seeds.join(','),
+    CASTY_EXPECTED_SIZE: '3',
+    CASTY_TLS_INSECURE: 'true',
+    // A busy machine must not cause elections.
+    CASTY_ELECTION_TIMEOUT: '2s',
+    CASTY_LINK_TIMEOUT: '10s',
+    CASTY_HTTP_API: '127.0.0.1:0',
+    CASTY_HTTP_ADMIN: '127.0.0.1:0',
+    CASTY_HTTP_TOKENS_FILE: 'tokens',
+  };
+  const child = spawn(BINARY, ['node'], { cwd: folder, env, stdio: ['ignore', 'ignore', 'pipe'] });
+  const ended = once(child, 'close');
+  let log = '';
+  child.stderr.on('data', (text) => (log += text));
+  return {
+    /** Waits until the node listens. @param {'operators' | 'calls'} service */
+    url: (service) => eventually(() => {
+      const address = new RegExp(`listening for ${service} address=(\\S+)\\s`).exec(log)?.[1];
+      assert(address, `${name} does not listen for ${service}:\n${log}`);
+      return `http://${address}/`;
+    }, START_MS),
+    kill() {
+      child.kill('SIGKILL');
+      return ended;
+    },
+  };
+}
+
+/** Repeats a call, with one key, until it succeeds. @param {string} url @param {object} message */
+function call(url, message) {
+  const headers = { 'Content-Type': 'application/json', 'Idempotency-Key': crypto.randomUUID() };
+  return eventually(async () => {
+    const response = await fetch(url, { method: 'POST', headers, body: JSON.stringify(message) });
+    assert(response.ok, await response.text());
+  });
+}
+
+test('real nodes serve the page', { skip: !BINARY && 'SHOP_BINARY is not set' }, async (t) => {
+  const { page, errors } = liveTab;
+  const folder = mkdtempSync(join(tmpdir(), 'casty-console-'));
+  writeFileSync(join(folder, 'tokens'), `test operate ${TOKEN}\n`);
+  const seeds = await freeAddresses(3);
+  const nodes = seeds.map((bind, i) => startNode(folder, `node-${i + 1}`, bind, seeds));
+  t.after(async () => {
+    await Promise.all(nodes.map((node) => node.kill()));
+    rmSync(folder, { recursive: true });
+  });
+  const [api] = await Promise.all(nodes.map((node) => node.url('calls')));
+  const admin = await nodes[0].url('operators');
+  await page.goto(`${admin}#token=${TOKEN}`);
+
+  await t.test('markup in an id and in a value stays text', async () => {
+    const [id, show] = ['<script>alert(1)<img src=x>', '<script>alert(2)</script><img src=x>'];
+    const customer = `${api}customer/${encodeURIComponent(id)}`;
+    await call(`${customer}/register`, { email: 'secret@example.org' });
+    await eventually(async () => assert.match(await (await fetch(`${customer}/profile`)).text(), /"is_active":true/));
+    await call(`${customer}/order-seat`, { show, seat: 1 });
+
+    await page.getByRole('link', { name: 'Entities' }).click();
+    await page.getByRole('link', { name: /^customer/ }).click();
+    await page.getByRole('link', { name: id }).click();
+    await sees(page, '.entity', `customer / ${id}`, '"email": "hidden"', `casty entity customer '${id}' --json`);
+    await page.keyboard.type(`/order/${id}/0001\n`);
+    await sees(page, '.json', `"${id}"`, `"${show}"`);
+    assert.equal(await page.locator('body script, body img').count(), 0);
+    await page.getByRole('link', { name: 'Stuck work' }).click();
+    await sees(page, 'main', 'Nothing is stuck');
+  });
+
+  await t.test('a killed node shows without a reload', async (t) => {
+    await page.getByRole('link', { name: 'Overview' }).click();
+    await sees(page, 'main', 'Healthy', 'All 3 nodes are up.', 'customer / Register');
+    await page.evaluate('window.isSameLoad = true');
+    const start = performance.now();
+    await nodes[2].kill();
+    await sees(page, '.down', 'node-3', 'Unreachable');
+    t.diagnostic(`the kill showed after ${Math.round(performance.now() - start)} ms`);
+    await sees(page, '.hero', 'Degraded', 'node-3 is unreachable.', 'No other node may fail.');
+    assert(await page.evaluate('window.isSameLoad'));
+    await fits(page);
+    await isAccessible(page);
+
+    await nodes[0].kill();
+    await sees(page, '.outage', 'These figures are old.');
+  });
+  assert.deepEqual(errors.splice(0), []);
+});
