@@ -5,7 +5,7 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use casty::base::{label, line};
+use casty::base::line;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
@@ -70,12 +70,11 @@ impl<T: Clone, const N: usize> Watched<T, N> {
                 match contents.as_ref().map_err(Clone::clone).and_then(|contents| (self.parse)(&self.paths, contents)) {
                     Ok(value) => {
                         last.value = value;
-                        tracing::info!(
-                            file = self.paths.first().map(|path| label(&path.display()).to_string()),
-                            "read a changed file"
-                        );
+                        tracing::info!(files = %line(&format_args!("{:?}", self.paths)), "read changed files");
                     }
-                    Err(error) => tracing::error!(%error, "ignored a changed file; its earlier content stays in use"),
+                    Err(error) => {
+                        tracing::error!(error = %line(&error), "ignored a changed file; its earlier content stays in use")
+                    }
                 }
                 last.contents = contents;
             }

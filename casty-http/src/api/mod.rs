@@ -19,7 +19,7 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use casty::BoxError;
 use casty::actor::Registered;
-use casty::base::label;
+use casty::base::{label, line};
 use casty::cluster::{Propagator, TraceContext};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
@@ -90,13 +90,13 @@ impl Api {
     fn add_route(mut self, route: Route) -> Self {
         if route.requires_key && route.is_in_database {
             tracing::error!(
-                ?route,
+                route = %line(&format_args!("{route:?}")),
                 "a route requires a key, but entities in a database have none; remove `require_key`"
             );
         }
         let routes = self.change().routes.entry(route.entity_type.clone()).or_default();
         if let Some(at) = routes.iter().position(|other| other.name == route.name && other.method() == route.method()) {
-            tracing::warn!(?route, "a route has replaced an earlier one; give each its own name");
+            tracing::warn!(route = %line(&format_args!("{route:?}")), "a route has replaced an earlier one; give each its own name");
             routes.remove(at);
         }
         routes.push(Arc::new(route));

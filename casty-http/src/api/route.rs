@@ -170,13 +170,12 @@ impl Route {
     }
 
     fn log(&self, error: &impl fmt::Display) {
-        let (entity_type, message_type, error) = (label(&self.entity_type), self.message_type, line(error));
         let mut logged_at = self.logged_at.lock();
         if logged_at.is_none_or(|logged_at| logged_at.elapsed() >= WARNING_PERIOD) {
             *logged_at = Some(Instant::now());
-            tracing::warn!(%entity_type, message_type, %error, "a call over HTTP failed");
+            tracing::warn!(route = %line(&format_args!("{self:?}")), error = %line(error), "a call over HTTP failed");
         } else {
-            tracing::debug!(%entity_type, message_type, %error, "a call over HTTP failed");
+            tracing::debug!(route = %line(&format_args!("{self:?}")), error = %line(error), "a call over HTTP failed");
         }
     }
 }

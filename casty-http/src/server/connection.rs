@@ -8,6 +8,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use axum::response::Response;
+use casty::base::line;
 use futures_util::future::BoxFuture;
 use http::header::CONNECTION;
 use http::{HeaderValue, Request};
@@ -43,7 +44,7 @@ pub(super) async fn serve(socket: TcpStream, tls: Option<TlsAcceptor>, handler: 
         None => Box::new(socket),
         Some(tls) => match timeout(HEAD_TIMEOUT, tls.accept(socket)).await.unwrap_or_else(|late| Err(late.into())) {
             Ok(stream) => Box::new(stream),
-            Err(error) => return tracing::debug!(%error, "a TLS handshake failed"),
+            Err(error) => return tracing::debug!(error = %line(&error), "a TLS handshake failed"),
         },
     };
     serve_io(&mut *io, handler, Stopping(Arc::new(stop))).await;
@@ -100,7 +101,7 @@ async fn exchange(io: &mut dyn Io, activity: &Shared, handler: Handler, stopping
     // The activity changes only while the connection is polled.
     poll_fn(|cx| {
         if let Poll::Ready(ended) = connection.as_mut().poll(cx) {
-            ended.unwrap_or_else(|error| tracing::debug!(%error, "an HTTP connection failed"));
+            ended.unwrap_or_else(|error| tracing::debug!(error = %line(&error), "an HTTP connection failed"));
             return Poll::Ready(true);
         }
         if stopped_at.is_none() && stopped.as_mut().poll(cx).is_ready() {

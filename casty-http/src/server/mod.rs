@@ -15,7 +15,7 @@ use std::{fmt, io};
 use axum::response::IntoResponse;
 use bytes::Bytes;
 use casty::BoxError;
-use casty::base::label;
+use casty::base::{label, line};
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, ready};
 use http::header::CONNECTION;
@@ -248,7 +248,7 @@ impl Connections {
     fn warn(&mut self, cause: fmt::Arguments<'_>) {
         if self.warned_at.is_none_or(|warned_at| warned_at.elapsed() >= WARNING_PERIOD) {
             self.warned_at = Some(Instant::now());
-            tracing::warn!(address = %self.address, %cause, "cannot accept HTTP connections");
+            tracing::warn!(address = %self.address, cause = %line(&cause), "cannot accept HTTP connections");
         }
     }
 }

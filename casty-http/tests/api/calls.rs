@@ -93,7 +93,7 @@ async fn a_body_beyond_the_limit_is_refused_before_its_end() {
         format!("{head}content-length: 1048577\r\n\r\n"),
         format!("{head}transfer-encoding: chunked\r\n\r\n200000\r\n{}", padded(1_048_577)),
         // This client reads only after it has sent everything.
-        request("POST /account/ann/deposit", &[JSON], &padded(16 << 20)),
+        request("POST /account/ann/deposit", &[JSON], &padded(6 << 20)),
     ] {
         assert_eq!(Connection::open(bank.address).await.call(&sent).await.problem(), "413 too-large no");
     }
@@ -168,7 +168,10 @@ async fn a_request_has_one_span_without_the_id() {
     bank.post("/traced/private-id/crash", &[], "").await.problem();
 
     let log = log.text();
-    let span = r#"request{method=POST entity_type=traced message_type="bank::Crash" status=500}"#;
+    let span = r#"request{otel.kind="server" method=POST entity_type=traced message_type="bank::Crash" status=500}"#;
     assert_eq!(log.matches(span).count(), 1, "{log}");
-    assert!(log.contains("a call over HTTP failed entity_type=traced") && !log.contains("private-id"), "{log}");
+    assert!(
+        log.contains("a call over HTTP failed route=POST /traced/{id}/crash error=") && !log.contains("private-id"),
+        "{log}"
+    );
 }
