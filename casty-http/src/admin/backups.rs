@@ -3,7 +3,7 @@
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{SystemTime, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use std::{fs, io};
 
 use casty::admin::ClusterBackup;
@@ -15,6 +15,12 @@ use tokio::task::spawn_blocking;
 
 use crate::meters;
 use crate::problem::{Kind, Problem};
+
+/// The file that a backup writes last.
+const MANIFEST: &str = "cluster.manifest";
+
+/// A backup without its manifest is no longer being written after this time.
+const ABANDONED_AGE: Duration = Duration::from_secs(86_400);
 
 /// The folder of the backups, and the last one that this process was asked for.
 pub(super) struct Backups {
@@ -109,7 +115,7 @@ impl Backups {
         match &backup {
             Ok(backup) => {
                 meters::backed_up(backup.time);
-                if let Err(error) = self.remove_old(path, &backup.cluster) {
+                if let Err(error) = self.remove_old(path, backup) {
                     tracing::error!(folder = %line(&self.folder.display()), error = %line(&error), "cannot remove old backups");
                 }
             }
@@ -131,17 +137,15 @@ impl Backups {
         });
     }
 
-    /// Removes what is older than the backups to keep, also the remains of those that a crash has cut off. The backups of other clusters
-    /// stay. So does the newest one, also if the clock was set back.
-    fn remove_old(&self, newest: &Path, cluster: &str) -> io::Result<()> {
+    /// Removes the backups of this cluster that are older than those to keep, and the remains of backups that a crash has cut off. Other
+    /// nodes and clusters may share the folder, so all else stays.
+    fn remove_old(&self, newest: &Path, backup: &ClusterBackup) -> io::Result<()> {
         let Some(keep) = self.keep else { return Ok(()) };
-        let mut kept = 1;
-        for (path, backup) in list(&self.folder)? {
-            if path == newest || backup.as_ref().is_some_and(|backup| backup.cluster != cluster) {
-                continue;
-            } else if kept < keep.get() {
-                kept += usize::from(backup.is_some());
-            } else if backup.is_some() || *path < *newest {
+        let (mut kept, abandoned) = (1, self.folder.join(name_at(backup.time - ABANDONED_AGE)));
+        for (path, older) in list(&self.folder)?.into_iter().filter(|(path, _)| **path < *newest) {
+            let is_ours = older.is_some_and(|older| older.cluster == backup.cluster);
+            kept += usize::from(is_ours);
+            if is_ours && kept > keep.get() || path < abandoned && !fs::exists(path.join(MANIFEST))? {
                 fs::remove_dir_all(&path)?;
                 tracing::info!(folder = %line(&path.display()), "removed an old backup");
             }

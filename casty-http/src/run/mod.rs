@@ -25,7 +25,7 @@ use tokio_util::sync::CancellationToken;
 use tower_service::Service;
 
 use self::process::{Signals, install_log, notify_systemd, say};
-use self::settings::HttpSettings;
+use self::settings::{HttpSettings, Mistake};
 use crate::{Admin, Body, FileError, Server, meters};
 
 /// The exit code for wrong settings: `EX_CONFIG` of `sysexits.h`. A supervisor need not start the process again.
@@ -133,22 +133,17 @@ fn run_boxed(config: NodeConfig, setup: Setup<'_>) -> LocalBoxFuture<'_, ExitCod
             }
         }
         text.lines().for_each(|text| say(format_args!("error: {}", line(&text))));
-        let is_of_settings = error.is::<SettingsError>() || error.is::<FileError>() || error.is::<Contradiction>();
+        let is_of_settings = error.is::<SettingsError>() || error.is::<FileError>() || error.is::<Mistake>();
         if is_of_settings { ExitCode::from(WRONG_SETTINGS) } else { ExitCode::FAILURE }
     })
 }
-
-/// Settings that do not fit together.
-#[derive(Debug, thiserror::Error)]
-#[error("{0}")]
-struct Contradiction(&'static str);
 
 async fn start(config: NodeConfig, setup: Setup<'_>) -> Result<(), BoxError> {
     // The start can wait for long.
     let mut signals = Signals::listen()?;
     let settings = Settings::load()?;
     let (config, http) = SettingsError::join(settings.node(config), settings.section::<HttpSettings>("http"))?;
-    http.check().map_err(Contradiction)?;
+    http.check()?;
     let admin_server = match &http.admin {
         Some(address) => Some(http.bind(address).await?),
         None => None,
@@ -172,6 +167,7 @@ async fn start(config: NodeConfig, setup: Setup<'_>) -> Result<(), BoxError> {
         }
         Err(error) = process.operate(admin_server, setup) => Err(error),
     };
+    app.node.monitor().announce_stop();
     notify_systemd(false);
     tokio::select! {
         () = process.stop(ended.is_ok()) => ended,

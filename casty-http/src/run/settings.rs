@@ -5,9 +5,16 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use casty::BoxError;
+use casty::base::label;
 use serde::Deserialize;
 
-use crate::{Admin, Server};
+use crate::tokens::Tokens;
+use crate::{Admin, Role, Server};
+
+/// Settings that have the right types, and cannot work.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub(super) struct Mistake(String);
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
@@ -24,14 +31,25 @@ pub(super) struct HttpSettings {
 }
 
 impl HttpSettings {
-    pub(super) fn check(&self) -> Result<(), &'static str> {
-        if self.cert_file.is_some() != self.key_file.is_some() {
-            return Err("cannot use TLS for HTTP: only one of `http.cert_file` and `http.key_file` is set; set both");
-        }
-        if self.backup_keep.is_some() && self.backup_dir.is_none() {
-            return Err("cannot keep backups: `http.backup_keep` is set without a folder; set `http.backup_dir`");
-        }
-        Ok(())
+    /// Finds the mistakes that would otherwise show after the node has started.
+    pub(super) fn check(&self) -> Result<(), BoxError> {
+        let is_address = |text: &&String| {
+            text.rsplit_once(':').is_some_and(|(host, port)| !host.is_empty() && port.parse::<u16>().is_ok())
+        };
+        let mistake = if let Some(text) = self.admin.iter().chain(&self.api).find(|text| !is_address(text)) {
+            format!(
+                "cannot listen on `{}`: it is no address; set `http.admin` and `http.api` like `0.0.0.0:8080`",
+                label(text)
+            )
+        } else if self.cert_file.is_some() != self.key_file.is_some() {
+            "cannot use TLS for HTTP: only one of `http.cert_file` and `http.key_file` is set; set both".to_owned()
+        } else if self.backup_keep.is_some() && self.backup_dir.is_none() {
+            "cannot keep backups: `http.backup_keep` is set without a folder; set `http.backup_dir`".to_owned()
+        } else {
+            self.tokens_file.clone().map(Tokens::<Role>::open).transpose()?;
+            return Ok(());
+        };
+        Err(Mistake(mistake).into())
     }
 
     pub(super) fn scheme(&self) -> &'static str {

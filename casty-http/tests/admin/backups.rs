@@ -26,8 +26,10 @@ async fn a_backup_removes_only_the_old_ones_of_its_cluster() {
     for name in [day(2), day(4), "before-the-upgrade".to_owned()] {
         node.backup_cluster(folder.join(name)).await.unwrap();
     }
-    // A crash has cut these two off.
+    // A crash has cut the first off. A later release has written the second.
     [3, 5].into_iter().for_each(|number| fs::create_dir(folder.join(day(number))).unwrap());
+    fs::write(folder.join(day(5)).join("cluster.manifest"), "unknown").unwrap();
+    other.backup_cluster(folder.join("2999-01-01T00-00-00Z")).await.unwrap();
 
     desk.admin.backups(&folder, NonZeroUsize::new(2));
     let name = desk.post("backup", json!({})).await.json()["name"].as_str().unwrap().to_owned();
@@ -37,7 +39,10 @@ async fn a_backup_removes_only_the_old_ones_of_its_cluster() {
         "{backup}"
     );
     assert_eq!(backup["bytes"], ClusterBackup::read(folder.join(&name)).unwrap().bytes);
-    assert_eq!(names(&folder), [day(1), day(4), day(5), name, "before-the-upgrade".to_owned()]);
+    assert_eq!(
+        names(&folder),
+        [day(1), day(4), day(5), name, "2999-01-01T00-00-00Z".to_owned(), "before-the-upgrade".to_owned()]
+    );
 }
 
 #[tokio::test]

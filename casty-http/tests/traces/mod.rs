@@ -27,7 +27,8 @@ const WHOLE: [&str; 9] = [
 async fn cluster(configure: impl Fn(usize, NodeConfig) -> NodeConfig) -> (Vec<Node>, Entities<Account>) {
     static SUBSCRIBER: Once = Once::new();
     SUBSCRIBER.call_once(install_subscriber);
-    let (nodes, accounts) = start_nodes(configure).await.unwrap();
+    let (nodes, accounts) =
+        start_nodes(|number, config| configure(number, config.election_timeout(Duration::from_secs(2)))).await.unwrap();
     for node in &nodes {
         node.entities::<Account>("account").start().await.unwrap();
     }
@@ -39,10 +40,19 @@ async fn traced(address: SocketAddr, account: &str, trace: u128, spans: usize) -
     timeout(PATIENCE, tree(trace, spans)).await.unwrap().unwrap()
 }
 
-/// Returns the id of an account whose group this node leads.
-fn led_by(node: &Node, accounts: &Entities<Account>) -> String {
+/// Waits until this node leads a group, and returns the id of an account in it.
+async fn led_by(node: &Node, accounts: &Entities<Account>) -> String {
     let leads = |id: &String| node.leaders().contains(&(accounts.group_of(id), Some(node.id())));
-    (0..10_000).map(|number| format!("ann-{number}")).find(leads).unwrap()
+    let mut attempts = tokio::time::interval(Duration::from_millis(20));
+    let found = async {
+        loop {
+            attempts.tick().await;
+            if let Some(id) = (0..200).map(|number| format!("ann-{number}")).find(leads) {
+                return id;
+            }
+        }
+    };
+    timeout(PATIENCE, found).await.unwrap()
 }
 
 async fn client_of(node: &Node) -> (Client, SocketAddr) {
@@ -64,7 +74,7 @@ async fn a_trace_follows_a_request_from_http_to_each_node_and_from_a_client() {
     let (nodes, accounts) = cluster(|_, config| config).await;
     let (address, (_client, through_client)) = (serve(&accounts).await.unwrap(), client_of(&nodes[1]).await);
     for (node, trace) in nodes.iter().zip([100, 110, 120]) {
-        let account = led_by(node, &accounts);
+        let account = led_by(node, &accounts).await;
         call(address, &account, trace + 2, false).await.unwrap();
         for (address, trace) in [(address, trace), (through_client, trace + 1)] {
             let lines = traced(address, &account, trace, WHOLE.len()).await;
@@ -95,7 +105,7 @@ async fn a_request_that_fails_marks_its_span() {
 async fn a_trace_ends_before_an_older_node_and_the_request_does_not() {
     let (nodes, accounts) = cluster(|number, config| if number == 2 { config.level_newest(0) } else { config }).await;
     let (address, (_client, through_client)) = (serve(&accounts).await.unwrap(), client_of(&nodes[1]).await);
-    let account = led_by(&nodes[2], &accounts);
+    let account = led_by(&nodes[2], &accounts).await;
     assert_eq!(traced(through_client, &account, 300, 2).await, WHOLE[..2]);
     let lines = traced(address, &account, 301, 2).await;
     // The group may have got another leader meanwhile.

@@ -26,7 +26,10 @@ use crate::codec::{decode, tag};
 /// With a propagator in [`NodeConfig`](crate::cluster::NodeConfig::propagator) and
 /// [`ClientConfig`](crate::cluster::ClientConfig::propagator), a trace follows requests to entities across nodes. casty starts no trace:
 /// a request has spans only if it is made inside a span with a context. The example `traces` of `casty-http` has an implementation for
-/// OpenTelemetry. The methods must be quick, and must not call entities.
+/// OpenTelemetry.
+///
+/// Spans begin and end in the tasks that serve all requests of a group. So the propagator and the subscriber must be quick, and must not
+/// call entities. Export spans in batches.
 pub trait Propagator: Send + Sync + 'static {
     /// Returns the context of a span, also if its trace is not sampled. `None` if the span belongs to no trace.
     fn context_of(&self, span: &Span) -> Option<TraceContext>;

@@ -214,8 +214,8 @@ impl Node {
     /// Copies the `data_dir` of this node, as it is at one moment, to a folder that has no copy yet. The node continues
     /// to run.
     ///
-    /// Copies from all nodes, or from a majority of the replicas of each group, are a backup of the cluster. The backup
-    /// contains every change that was acknowledged before the first copy started. [`recover`] builds a cluster from it.
+    /// Copies of different nodes are of different moments, so a cluster that [`recover`] builds from them can have an effect without its
+    /// cause. To back up a cluster, use [`backup_cluster`](Self::backup_cluster).
     pub async fn backup(&self, folder: impl Into<PathBuf>) -> Result<(), BackupError> {
         self.inner.stores.back_up(folder.into()).await
     }

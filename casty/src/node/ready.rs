@@ -84,7 +84,7 @@ impl Inner {
             let nodes = self.links.cluster().map_or(0, |cluster| cluster.members().len());
             if self.record.has_lost_storage() {
                 return Some(format!(
-                    "a cluster that admits this node; it lost its stored state and cannot found one ({nodes} nodes reachable). If \
+                    "a cluster that admits this node; it lost its stored state and cannot found one (reachable nodes: {nodes}). If \
                      a majority of the nodes lost their state, see `casty recover`"
                 ));
             }
@@ -95,12 +95,12 @@ impl Inner {
             }
             if self.bootstrap.lock().terms().size == 0 {
                 return Some(format!(
-                    "a node that belongs to a cluster ({nodes} nodes reachable); to found one, start a node without seeds, or set \
+                    "a node that belongs to a cluster (reachable nodes: {nodes}); to found one, start a node without seeds, or set \
                      `expected_size`"
                 ));
             }
             return Some(format!(
-                "enough nodes to found the cluster, or a node that belongs to one ({nodes} nodes reachable)"
+                "enough nodes to found the cluster, or a node that belongs to one (reachable nodes: {nodes})"
             ));
         };
         let Some(topology) = self.topology().filter(|now| now.nodes().contains_key(&self.me)) else {

@@ -188,12 +188,12 @@ impl Host {
         Some((hold, self.mesh.freeze(group.id()).await?))
     }
 
-    /// Returns the settings of all groups.
     /// Returns how long the proposals of this node took to commit, as the counts of a [`Tally`](crate::base::Tally).
     pub(crate) fn commit_times(&self) -> Vec<u64> {
         self.meters.commit_times.counts()
     }
 
+    /// Returns the settings of all groups.
     pub(crate) fn settings(&self) -> &RaftSettings {
         &self.settings
     }

@@ -14,7 +14,6 @@ use crate::actor::AskFailure;
 use crate::actor::stored::KEYED;
 use crate::base::{GroupId, NodeKey, SessionId, SmallBytes, StableMap, label};
 use crate::entity::protocol::{Call, Leading, Outcome, RegionMessage, Request, TOO_MUCH_WORK};
-use crate::entity::tracer::record_failure;
 use crate::raft::{LOST_TWICE, LeaderId, LostLeaders};
 
 /// The requests of this node to one group.
@@ -254,11 +253,11 @@ impl GroupQueue {
                     self.session(SessionId { origin, ..id }).push(pending);
                     continue;
                 }
-                let Pending { entity, reply, .. } = pending;
+                let Pending { entity, reply, lineage, .. } = pending;
                 self.window.leave(id.entity_type, &entity);
                 let end =
                     Err(AskFailure::Unknown { reason: "the nodes have lost the state of the cluster".to_owned() });
-                finished.push(Finished { entity_type: id.entity_type, entity, reply, end });
+                finished.push(Finished { entity_type: id.entity_type, entity, reply, lineage, end });
             }
         }
     }
@@ -268,14 +267,14 @@ impl GroupQueue {
         for (id, session) in &mut self.sessions {
             session.open = None;
             for sequence in session.find(|_| true) {
-                let Some(Pending { entity, reply, sent_to, .. }) = session.take(sequence) else { continue };
+                let Some(Pending { entity, reply, lineage, sent_to, .. }) = session.take(sequence) else { continue };
                 self.window.leave(id.entity_type, &entity);
                 let reason = reason.to_owned();
                 let end = match sent_to {
                     Some(_) => AskFailure::Unknown { reason },
                     None => AskFailure::Unavailable { reason },
                 };
-                finished.push(Finished { entity_type: id.entity_type, entity, reply, end: Err(end) });
+                finished.push(Finished { entity_type: id.entity_type, entity, reply, lineage, end: Err(end) });
             }
         }
         for (request, waker) in self.window.drain() {
@@ -284,6 +283,7 @@ impl GroupQueue {
                 entity_type: request.entity_type,
                 entity: request.entity,
                 reply: request.reply,
+                lineage: request.lineage,
                 end,
             });
             waker.wake();
@@ -355,10 +355,8 @@ impl GroupQueue {
         self.window.leave(id.entity_type, &pending.entity);
         let end = end.map_err(|failure| explain_refusal(pending.tag, failure));
         self.window.ended(now.duration_since(pending.admitted_at), end.is_ok());
-        if let (Some(span), Err(failure)) = (pending.lineage.span(), &end) {
-            record_failure(span, failure);
-        }
-        finished.push(Finished { entity_type: id.entity_type, entity: pending.entity, reply: pending.reply, end });
+        let Pending { entity, reply, lineage, .. } = pending;
+        finished.push(Finished { entity_type: id.entity_type, entity, reply, lineage, end });
     }
 
     /// Admits waiting requests to free places in the window. Those that would be too late fail.
@@ -415,7 +413,7 @@ impl GroupQueue {
         let since = self.leaderless_since?;
         (now.duration_since(since) >= self.patience).then(|| {
             let group = self.group;
-            format!("group {group} has had no leader for {:?}; check that a majority of its nodes runs", now - since)
+            format!("group {group} has had no leader for {:.1?}; check that a majority of its nodes runs", now - since)
         })
     }
 
@@ -497,6 +495,7 @@ fn full((request, waker): (NewRequest, Waker)) -> Finished {
         entity_type: request.entity_type,
         entity: request.entity,
         reply: request.reply,
+        lineage: request.lineage,
         end: Err(AskFailure::MailboxFull),
     }
 }

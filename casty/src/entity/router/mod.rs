@@ -25,6 +25,7 @@ use super::meters::RequestMeters;
 use super::open_sends::{OpenSends, RELEASED};
 use super::protocol::{Announcement, Call, Leading, RegionMessage, Request, RouterMessage};
 use super::subscribe::Feeds;
+use super::tracer::record_failure;
 use super::{FrameTransport, Regions, Tracer};
 use crate::actor::{AskFailure, DeadReason, Env};
 use crate::base::{GroupId, Lineage, NodeKey, stable_hash_parts};
@@ -450,7 +451,11 @@ impl Router {
     /// Delivers results to the callers. No lock may be held, because a caller may run immediately.
     fn deliver(&self, finished: Vec<Finished>) {
         let _inside = self.env.enter();
-        for Finished { reply, end, entity_type, entity } in finished {
+        for Finished { reply, end, entity_type, entity, lineage } in finished {
+            if let (Some(span), Err(failure)) = (lineage.span(), &end) {
+                record_failure(span, failure);
+            }
+            drop(lineage);
             if matches!(end, Err(AskFailure::Unknown { .. } | AskFailure::Timeout { .. })) {
                 self.sender.meters.unknown(entity_type);
             }

@@ -58,5 +58,7 @@ pub(in crate::entity) struct Finished {
     pub(in crate::entity) entity_type: u32,
     pub(in crate::entity) entity: EntityId,
     pub(in crate::entity) reply: Option<Arc<dyn ReplySlot>>,
+    /// Closing its span runs the program's subscriber.
+    pub(in crate::entity) lineage: Lineage,
     pub(in crate::entity) end: Result<SmallBytes, AskFailure>,
 }

@@ -81,7 +81,7 @@ impl TestRouter {
         let reply: Option<Arc<dyn ReplySlot>> = Some(end.clone());
         let request = NewRequest {
             open: None,
-            callers: None,
+            lineage: Default::default(),
             entity_type: 1,
             shard: 0,
             entity,

@@ -19,7 +19,7 @@ use crate::codec::fields::StateBytes;
 use crate::codec::stack;
 use crate::entity::orders::Activity;
 use crate::entity::table::Committed;
-use crate::entity::{Inspector, Stuck, StuckKind};
+use crate::entity::{Inspector, ScanError, Stuck, StuckKind};
 use crate::node::inner::Inner;
 use crate::state::{self, Persistent, ShowFields};
 
@@ -169,6 +169,8 @@ pub(super) struct LastListing {
     /// When the next count may begin, unless one is under way.
     next: Option<Instant>,
     is_counting: bool,
+    /// Whether an operator has changed stuck work since the last count began.
+    is_outdated: bool,
 }
 
 impl EntityReport {
@@ -242,6 +244,15 @@ fn live(actor: &str, Activity { running, waiting }: Activity) -> LiveEntity {
     LiveEntity { handler, waiting }
 }
 
+fn unread(error: ScanError) -> MonitorError {
+    match error {
+        ScanError::Unavailable { group, reason, .. } => {
+            MonitorError::Unavailable(format!("cannot read an entity of group {group}: {reason}"))
+        }
+        other => other.into(),
+    }
+}
+
 impl Inner {
     pub(super) fn inspector(&self, entity_type: &str) -> Result<Inspector, MonitorError> {
         let unknown = || MonitorError::NotFound(format!("the entity type `{}`", label(&entity_type)));
@@ -256,7 +267,8 @@ impl Inner {
     ) -> Result<EntityReport, MonitorError> {
         let inspector = self.inspector(entity_type)?;
         let stateless = || MonitorError::NotFound(format!("stored state of `{}/{}`", label(&entity_type), label(&id)));
-        let Committed { records, bytes, state, reminders } = inspector.committed(&id).await?.ok_or_else(stateless)?;
+        let Committed { records, bytes, state, reminders } =
+            inspector.committed(&id).await.map_err(unread)?.ok_or_else(stateless)?;
         let (read_ms, group, actor) =
             (millis(self.system.env().now()), inspector.group_of(&id), &inspector.declaration.actor);
         let live = inspector.activity(&id).await.map(|activity| live(actor, activity));
@@ -307,9 +319,7 @@ impl Inner {
         }
         stuck.sort_unstable_by_key(|stuck| (stuck.since(), stuck.key()));
         let stuck = Arc::<[Stuck]>::from(stuck);
-        if errors.is_empty() {
-            self.monitoring.listing.lock().stuck = Some(stuck.clone());
-        }
+        self.monitoring.listing.lock().stuck = errors.is_empty().then(|| stuck.clone());
         (stuck, errors)
     }
 
@@ -320,8 +330,11 @@ impl Inner {
     /// Returns the size of the last listing, and begins the next one if it is due.
     pub(super) fn count_stuck(self: &Arc<Self>) -> Option<usize> {
         let (mut listing, begun) = (self.monitoring.listing.lock(), Instant::now());
-        if !listing.is_counting && listing.next.is_none_or(|next| next <= begun) && !self.stops() {
-            listing.is_counting = true;
+        if !listing.is_counting
+            && (listing.is_outdated || listing.next.is_none_or(|next| next <= begun))
+            && !self.stops()
+        {
+            (listing.is_counting, listing.is_outdated) = (true, false);
             let inner = self.clone();
             self.spawn(async move {
                 let (_, errors) = inner.list_stuck().await;
@@ -336,6 +349,6 @@ impl Inner {
 
     /// Has the next report count again.
     pub(super) fn stuck_has_changed(&self) {
-        self.monitoring.listing.lock().next = None;
+        self.monitoring.listing.lock().is_outdated = true;
     }
 }

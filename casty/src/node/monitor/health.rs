@@ -22,7 +22,7 @@ impl Health {
 impl Survey<'_> {
     /// Returns the health of a cluster with this much stuck work.
     pub(super) fn health(&self, stuck: usize) -> Health {
-        let (nodes, down) = (self.topology.nodes().len(), self.nodes(|node| !self.reachable.contains(&node)));
+        let (nodes, down) = (self.topology.nodes().len(), self.nodes(|node| self.is_down(node)));
         if self.is_in_minority() {
             let headline =
                 format!("This node reaches {} of {nodes} nodes and cannot judge the cluster.", self.reachable.len());
@@ -35,7 +35,11 @@ impl Survey<'_> {
         let (status, worst) = findings.first().map_or((Status::Ok, ""), |worst| (worst.status, &*worst.text));
         let lost = self.groups_that(|group| !group.has_majority());
         if !lost.is_empty() {
-            let advice = format!("Start {}.", self.names(lost.iter().flat_map(|group| group.lacking()), "or"));
+            let stopped = lost.iter().flat_map(|group| group.lacking()).filter(|node| self.is_down(*node));
+            let advice = match self.names(stopped, "or") {
+                names if names.is_empty() => "Their replicas are gone; see `casty recover`.".to_owned(),
+                names => format!("Start {names}."),
+            };
             return Health { status, headline: worst.to_owned(), advice, may_fail: None, findings };
         }
         let headline = match status {
@@ -44,7 +48,9 @@ impl Survey<'_> {
             _ if self.groups.iter().all(|group| group.leader.is_some()) => format!("{worst} All groups answer."),
             _ => format!("{worst} All groups have a majority."),
         };
-        let may_fail = self.groups.iter().map(Standing::spare).min().unwrap_or(0).unsigned_abs();
+        // Without a leader, nobody knows which replicas are current.
+        let may_fail =
+            self.groups.iter().map(|group| group.leader.map_or(0, |_| group.spare())).min().unwrap_or(0).unsigned_abs();
         let other = if down.is_empty() { "" } else { "other " };
         let advice = match may_fail {
             0 => format!("No {other}node may fail."),
@@ -110,6 +116,12 @@ impl Survey<'_> {
                 &behind,
                 ["has replicas that are behind", "have replicas that are behind"],
                 "Stop no other node until they have caught up. If they stay behind, check the load, the disk and the network.",
+            ),
+            self.group_finding(
+                Degraded,
+                &|group| group.has_majority() && group.lacking().any(|node| !self.topology.nodes().contains_key(&node)),
+                ["lacks the replica of a restarted node", "lack the replicas of restarted nodes"],
+                "Stop no other node until the replicas are copied.",
             ),
             self.group_finding(
                 Degraded,
@@ -276,6 +288,11 @@ mod tests {
         let older = survey(&topology, "abcde", &first.to_string(), |_| {});
         assert_eq!((older.health(0).status, older.health(0).may_fail), (Status::Ok, Some(1)));
         assert!(!older.stop(key(second)).allowed && older.stop(key(second)).reason.contains("casty 0.1.0"));
+        let mut cut_off = survey(&topology, &without(&[third]), "", |_| {});
+        cut_off.vitals.remove(&key(first));
+        cut_off.reachable.remove(&key(first));
+        let cut_off = Survey::new(&topology, cut_off.reachable, cut_off.older, cut_off.vitals, &|_| None);
+        assert!(cut_off.stop(key(first)).groups.contains(&GroupId(1)), "it may lead the group for all other nodes");
         assert!(!survey(&topology, "ab", "", |_| {}).stop(key('e')).allowed, "a node in the minority cannot know");
     }
 }

@@ -14,6 +14,7 @@ mod words;
 
 use std::fmt;
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, SystemTime};
 
@@ -26,7 +27,7 @@ use tokio::time::Instant;
 use self::entities::{EntityReport, LastListing, StuckList, key_of, report_of};
 use self::history::History;
 use self::query::{Answer, Question};
-use self::view::{ClusterReport, Health, Stop};
+use self::view::{ClusterReport, Health, Status, Stop};
 use super::Node;
 use super::cluster_backup::BackupCluster;
 use super::inner::Inner;
@@ -52,6 +53,7 @@ pub(super) struct Monitoring {
     /// Its receivers wait for a request to leave.
     leave: watch::Sender<()>,
     started_ms: OnceLock<u64>,
+    will_stop: AtomicBool,
 }
 
 /// Reads the state of a node and its cluster, for operators. It does not keep the node alive.
@@ -114,6 +116,12 @@ impl Monitor {
         self.inner.upgrade().is_some_and(|inner| !inner.stops() && inner.has_been_ready())
     }
 
+    /// Has this node count as stopping in the reports of all nodes. Call it if the program still has work to finish before
+    /// [`Node::shutdown`], so that [`can_stop`](Self::can_stop) refuses a second node meanwhile.
+    pub fn announce_stop(&self) {
+        self.inner.upgrade().inspect(|inner| inner.monitoring.will_stop.store(true, Ordering::Release));
+    }
+
     /// Returns the report of the cluster. It waits half a second at most for other nodes, and needs no majority. Callers share a report
     /// for half a second.
     pub fn cluster(&self) -> BoxFuture<'_, Arc<ClusterReport>> {
@@ -138,21 +146,29 @@ impl Monitor {
     }
 
     /// Returns whether all groups continue if this node is stopped now. It asks all nodes again. It reserves nothing, so stop one node at
-    /// a time.
+    /// a time. It fails if this node cannot judge the cluster.
     pub fn can_stop<'a>(&'a self, node: &'a str) -> BoxFuture<'a, Result<Stop, MonitorError>> {
         async move {
-            self.running()?;
             let report = self.report(Some(Instant::now())).await;
-            // A node that is in no cluster lists only itself, and its answer holds for all others.
-            let listed = report.nodes.iter().find(|it| it.id.as_str() == node || report.groups.is_empty());
-            listed.map(|it| it.stop.clone()).ok_or_else(|| unknown_node(node))
+            if report.health.status == Status::Unknown {
+                return Err(MonitorError::Unavailable(format!(
+                    "cannot tell whether a node may stop: {}",
+                    report.health
+                )));
+            }
+            report
+                .nodes
+                .iter()
+                .find(|it| it.id.as_str() == node)
+                .map(|it| it.stop.clone())
+                .ok_or_else(|| unknown_node(node))
         }
         .boxed()
     }
 
     /// Lists the ids of an entity type that begin with `prefix`, like [`Entities::ids`](crate::cluster::Entities::ids).
     pub fn ids(&self, entity_type: &str, prefix: &str) -> Result<Ids, MonitorError> {
-        Ok(self.running()?.inspector(entity_type)?.ids(prefix.to_owned()))
+        Ok(self.admitted()?.inspector(entity_type)?.ids(prefix.to_owned()))
     }
 
     /// Reads the committed state of an entity, including all changes that were committed before the call. It does not start the entity,
@@ -162,13 +178,13 @@ impl Monitor {
         entity_type: &'a str,
         id: &'a str,
     ) -> BoxFuture<'a, Result<EntityReport, MonitorError>> {
-        async move { self.running()?.entity_report(entity_type, EntityId::from(id)).await }.boxed()
+        async move { self.admitted()?.entity_report(entity_type, EntityId::from(id)).await }.boxed()
     }
 
     /// Lists the stuck reminders and posts of all entity types, like [`Entities::stuck`](crate::cluster::Entities::stuck).
     pub fn stuck(&self) -> BoxFuture<'_, Result<StuckList, MonitorError>> {
         async move {
-            let (stuck, errors) = self.running()?.list_stuck().await;
+            let (stuck, errors) = self.admitted()?.list_stuck().await;
             Ok(StuckList { stuck: stuck.iter().map(report_of).collect(), errors })
         }
         .boxed()
@@ -185,7 +201,7 @@ impl Monitor {
     }
 
     async fn repair(&self, key: &str, discards: bool) -> Result<(), MonitorError> {
-        let inner = self.running()?;
+        let inner = self.admitted()?;
         let (listed, errors) = inner.list_stuck().await;
         let Some(stuck) = listed.iter().find(|stuck: &&Stuck| key_of(stuck) == key) else {
             let gone =
@@ -201,7 +217,7 @@ impl Monitor {
     /// [`asked_to_leave`](Self::asked_to_leave) agrees. The last node that can hold replicas is not asked.
     pub fn ask_to_leave<'a>(&'a self, node: &'a str) -> BoxFuture<'a, Result<(), MonitorError>> {
         async move {
-            let (inner, cannot) = (self.running()?, |why| format!("cannot make {} leave: {why}", label(&node)));
+            let (inner, cannot) = (self.admitted()?, |why| format!("cannot make {} leave: {why}", label(&node)));
             let topology = inner.topology().ok_or_else(|| unknown_node(node))?;
             let (&key, _) =
                 topology.nodes().iter().find(|(_, it)| it.id.as_str() == node).ok_or_else(|| unknown_node(node))?;
@@ -239,7 +255,17 @@ impl Monitor {
 
     /// Returns the builder of [`Node::backup_cluster`].
     pub fn backup_cluster(&self, folder: impl Into<PathBuf>) -> Result<BackupCluster, MonitorError> {
-        Ok(BackupCluster::new(self.running()?, folder.into()))
+        Ok(BackupCluster::new(self.admitted()?, folder.into()))
+    }
+
+    /// Returns the node if it belongs to a cluster.
+    fn admitted(&self) -> Result<Arc<Inner>, MonitorError> {
+        let inner = self.running()?;
+        if inner.topology().is_none_or(|topology| !topology.nodes().contains_key(&inner.me)) {
+            let why = format!("cannot answer: {} is in no cluster yet; wait, or ask another node", label(&self.id));
+            return Err(MonitorError::Unavailable(why));
+        }
+        Ok(inner)
     }
 
     fn running(&self) -> Result<Arc<Inner>, MonitorError> {

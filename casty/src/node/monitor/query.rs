@@ -141,7 +141,7 @@ impl Inner {
         };
         Vitals {
             details,
-            is_stopping: self.stops(),
+            is_stopping: self.stops() || self.monitoring.will_stop.load(Ordering::Acquire),
             is_full: self.stores.is_full(),
             is_blocked: env.entities_are_blocked(),
             led: self.host.groups().iter().filter_map(|group| self.led(group)).collect(),

@@ -111,6 +111,11 @@ impl<'a> Survey<'a> {
             && self.groups.iter().any(|group| group.id == GroupId::META && !group.has_majority())
     }
 
+    /// Returns whether a node of the cluster is unreachable. A voter can also be an earlier incarnation, which nobody can start again.
+    pub(super) fn is_down(&self, node: NodeKey) -> bool {
+        self.topology.nodes().contains_key(&node) && !self.reachable.contains(&node)
+    }
+
     /// Returns the names of nodes for a sentence, in their order.
     pub(super) fn names(&self, nodes: impl IntoIterator<Item = NodeKey>, last: &str) -> String {
         let ids: BTreeSet<_> =
@@ -125,17 +130,21 @@ impl<'a> Survey<'a> {
         if self.is_in_minority() {
             return refused(Vec::new(), "This node reaches too few others to know. Ask another node.".to_owned());
         }
-        let counts_on_it = |group: &&Standing| group.answering.contains(&node);
+        // A node that only this one cannot reach may lead a group.
+        let counts_on_it = |group: &&Standing| {
+            group.answering.contains(&node) || !group.is_confirmed && group.voters().contains(&node)
+        };
         let affected: Vec<_> = self.groups.iter().filter(counts_on_it).collect();
         let stopped: Vec<_> = affected.iter().filter(|group| group.surplus(&group.current, Some(node)) < 0).collect();
         if !stopped.is_empty() {
             let groups: Vec<_> = stopped.iter().map(|group| group.id).collect();
             let lacking = stopped.iter().flat_map(|group| group.lacking()).filter(|other| *other != node);
-            let (behind, down): (Vec<_>, Vec<_>) = lacking.partition(|other| self.reachable.contains(other));
-            let remedy = match (down.is_empty(), behind.is_empty()) {
-                (false, _) => format!("Start {} first.", self.names(down, "and")),
-                (true, false) => format!("Wait for {} to catch up.", self.names(behind, "and")),
-                (true, true) => "A group needs three replicas to continue without one.".to_owned(),
+            let (down, behind): (Vec<_>, Vec<_>) = lacking.partition(|other| self.is_down(*other));
+            let remedy = match (self.names(down, "and"), self.names(behind.iter().copied(), "and")) {
+                (down, _) if !down.is_empty() => format!("Start {down} first."),
+                (_, names) if !names.is_empty() => format!("Wait for {names} to catch up."),
+                _ if !behind.is_empty() => "Wait until the restarted nodes have their replicas.".to_owned(),
+                _ => "A group needs three replicas to continue without one.".to_owned(),
             };
             let (count, noun, ids) = (groups.len(), form(groups.len(), "group", "groups"), list(&groups, "and"));
             return refused(groups, format!("Stopping {name} would stop {count} {noun}: {ids}. {remedy}"));

@@ -24,7 +24,8 @@ pub struct ClusterReport {
     pub types: Vec<TypeReport>,
     /// The handlers of entities. The figures are sums over the nodes with [details](NodeReport::details).
     pub handlers: Vec<HandlerReport>,
-    /// The number of stuck reminders and queues of posts. It is counted in the background, so it is `None` at first.
+    /// The number of stuck reminders and queues of posts. It is counted in the background, so it is `None` at first, and while a
+    /// group does not answer.
     pub stuck: Option<usize>,
     /// The last events, the newest first.
     pub events: Vec<Event>,

@@ -7,6 +7,7 @@
 //! other. These functions cannot measure memory. `tests/tests/allocation.rs` does that.
 
 mod actors;
+mod backups;
 mod clients;
 mod consensus;
 mod links;
@@ -15,6 +16,7 @@ mod remote;
 mod whole;
 
 pub use actors::{message, message_sample, state, state_sample};
+pub use backups::backup;
 pub use clients::{client_word, relayed};
 pub use consensus::{consensus, log_entry, rows, snapshot};
 pub use links::{compressed, frame, gossip, handshake};
@@ -47,6 +49,7 @@ pub const ALL: &[Decoder] = &[
     Decoder { name: "control", run: control, samples: nodes::controls },
     Decoder { name: "query", run: query, samples: nodes::operators_queries },
     Decoder { name: "announcement", run: announcement, samples: nodes::announcements },
+    Decoder { name: "backup", run: backup, samples: backups::messages },
     Decoder { name: "machine", run: machine, samples: nodes::machine_messages },
     Decoder { name: "client_word", run: client_word, samples: clients::messages },
     Decoder { name: "relayed", run: relayed, samples: clients::frames },

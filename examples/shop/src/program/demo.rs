@@ -148,7 +148,9 @@ impl Demo<'_> {
   Console   http://{admin}/#token={token}
   Shop      http://{api}/show/{SHOW}/seats
             http://{api}/openapi.json lists all calls
-  Commands  casty status --url http://{admin} --token-file {}
+  Commands  cargo install --path casty --features cli
+            export CASTY_URL=http://{admin} CASTY_TOKEN_FILE={}
+            casty status
 
 Open the console. Then kill node-3 in another terminal, and watch:
 

@@ -89,6 +89,10 @@ async fn a_node_serves_through_its_delay_until_a_second_signal() {
     node.signal(Signal::TERM);
     eventually(async || (node.admin("GET /readyz", "").await.status == 503).then_some(())).await;
     call(api, "GET /show/hamlet/seats", &[], "").await.ok();
+    eventually(async || {
+        (node.report().await["health"]["findings"][0]["text"] == "node-0 is shutting down.").then_some(())
+    })
+    .await;
     node.signal(Signal::INT);
     assert_eq!(node.exit_code().await, Some(1));
     node.log.after("error: stopped at once").await;
@@ -104,6 +108,9 @@ async fn a_node_says_what_it_waits_for_until_a_signal() {
         "{health}"
     );
     assert_eq!([node.admin("GET /livez", "").await.status, node.admin("GET /readyz", "").await.status], [200, 503]);
+    for path in ["stuck", "can-stop?node=node-0", "entities?type=show"] {
+        assert_eq!(node.admin(&format!("GET /api/v1/{path}"), "").await.status, 503, "{path}");
+    }
     node.signal(Signal::TERM);
     assert_eq!(node.exit_code().await, Some(0));
 }
@@ -141,6 +148,7 @@ async fn wrong_settings_are_sentences_and_have_their_own_exit_code() {
             && both.contains("\nerror: CASTY_REMOVE_AFTER: cannot read `600`"),
         "{both}"
     );
+    assert!(refusal(&[("CASTY_HTTP_API", "8080")]).await.contains("`8080`: it is no address"));
     assert!(refusal(&[("CASTY_HTTP_CERT_FILE", "cert.pem")]).await.ends_with("set both\n"));
     assert!(refusal(&[("CASTY_HTTP_TOKENS_FILE", "missing")]).await.starts_with("error: cannot use missing: "));
 }

@@ -285,7 +285,6 @@ impl Entity {
         self.phase == Phase::Settling && self.cell.as_ref().is_some_and(Cell::is_settled)
     }
 
-    #[cfg(any(test, feature = "sim-core"))]
     pub(super) fn waiting(&self) -> &[Accepted] {
         &self.waiting
     }
