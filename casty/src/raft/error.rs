@@ -124,7 +124,7 @@ pub enum Refusal {
     /// The leadership is being transferred to another node.
     #[error("the leadership is being transferred to another node; try again in a moment")]
     Transferring,
-    /// The proposal queue is full.
+    /// The proposal queue is full, or a backup has stopped the group for a moment.
     #[error("the proposal queue is full; propose fewer commands at once")]
     Busy,
     /// The command is larger than [`COMMAND_BYTES_MAX`](super::COMMAND_BYTES_MAX).

@@ -1,19 +1,19 @@
 //! The node that writes a backup.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
-use futures_util::future::{BoxFuture, try_join_all};
+use futures_util::future::{BoxFuture, join, try_join_all};
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
 use super::manifest::{MANIFEST, rounded};
+use super::output::Output;
 use super::protocol::{Answer, BackupMessage, Part, Step};
 use super::{BackupCluster, BackupProgress, ClusterBackup, ClusterBackupError, HOLD_TIMEOUTS_MAX};
 use crate::base::{CollectTree, GroupId, NodeId, NodeKey, label, line};
@@ -22,7 +22,7 @@ use crate::node::inner::Inner;
 use crate::node::life::NodeRecord;
 use crate::node::meta::{Meta, Topology};
 use crate::raft::Machine;
-use crate::storage::{ClusterFile, Identity, LogPosition, RowBatch, StoredSnapshot};
+use crate::storage::{ClusterFile, LogPosition, RowBatch, StoredSnapshot};
 
 /// How often a backup is begun before it fails.
 const BACKUP_ATTEMPTS_MAX: u32 = 5;
@@ -61,27 +61,15 @@ impl BackupCluster {
     }
 
     async fn attempt(&self, timeouts: u32) -> Result<ClusterBackup, ClusterBackupError> {
-        let inner = &self.inner;
-        let (folder, identity) =
-            (self.folder.clone(), Identity { node: inner.id.clone(), cluster: inner.system.name().to_owned() });
-        let file =
-            inner.on_disk(move || ClusterFile::create(&folder, &identity)).await.map_err(|it| self.unwritten(it))?;
-        let file = Arc::new(file.ok_or_else(|| ClusterBackupError::Occupied { folder: self.folder.clone() })?);
+        let (inner, output) = (&self.inner, &Output::create(&self.inner, &self.folder).await?);
         let number = inner.record.first_number() + inner.backups.attempts.fetch_add(1, Ordering::Relaxed);
         let (leaders, progress, meta) = Default::default();
-        let mut attempt = Attempt { backup: self, inner, number, leaders, progress, meta };
-        attempt.leaders = attempt.find_leaders().await?;
-        attempt.report(|progress| progress.groups = attempt.leaders.values().map(Vec::len).sum());
-        let (time, pause) = attempt.freeze(timeouts).await?;
-        // All leaders are read at the same time, so that none of them gives up while it waits for its turn.
-        let copies = attempt.leaders.iter().map(|(node, groups)| attempt.copy(*node, groups, &file).boxed());
-        let copies = copies.collect::<Vec<_>>();
-        try_join_all(copies).await?;
-        attempt.finish(file, time, pause).await
-    }
-
-    fn unwritten(&self, source: io::Error) -> ClusterBackupError {
-        ClusterBackupError::Write { folder: self.folder.clone(), source }
+        let result = Attempt { backup: self, inner, output, number, leaders, progress, meta }.run(timeouts).await;
+        if result.is_err() {
+            // The next attempt needs an empty folder. This fails if the file is already removed.
+            _ = output.close(|_unfinished| Ok(())).await;
+        }
+        result
     }
 }
 
@@ -89,6 +77,7 @@ impl BackupCluster {
 struct Attempt<'a> {
     backup: &'a BackupCluster,
     inner: &'a Arc<Inner>,
+    output: &'a Output<'a>,
     number: u64,
     leaders: Leaders,
     progress: Mutex<BackupProgress>,
@@ -97,6 +86,16 @@ struct Attempt<'a> {
 }
 
 impl Attempt<'_> {
+    async fn run(mut self, timeouts: u32) -> Result<ClusterBackup, ClusterBackupError> {
+        self.leaders = self.find_leaders().await?;
+        self.report(|progress| progress.groups = self.leaders.values().map(Vec::len).sum());
+        let (time, pause) = self.freeze(timeouts).await?;
+        // All leaders are read at the same time, so that none of them gives up while it waits for its turn.
+        let copies: Vec<_> = self.leaders.iter().map(|(node, groups)| self.copy(*node, groups).boxed()).collect();
+        try_join_all(copies).await?;
+        self.finish(time, pause).await
+    }
+
     /// Waits until each group has a leader that answers. No group is stopped for a backup that cannot succeed.
     async fn find_leaders(&self) -> Result<Leaders, ClusterBackupError> {
         let (inner, settings) = (self.inner, self.inner.host.settings());
@@ -150,7 +149,7 @@ impl Attempt<'_> {
     }
 
     /// Copies the frozen states of one leader to the file. The leader reads the next part while the last one is written.
-    async fn copy(&self, node: NodeKey, groups: &[GroupId], file: &Arc<ClusterFile>) -> Result<(), ClusterBackupError> {
+    async fn copy(&self, node: NodeKey, groups: &[GroupId]) -> Result<(), ClusterBackupError> {
         let damaged = || self.interrupted(node, "its state has arrived damaged");
         for &group in groups {
             let (mut head, mut hashed) = (Vec::new(), 0);
@@ -170,8 +169,9 @@ impl Attempt<'_> {
                         read().await
                     }
                     Part::Rows(bytes) => {
-                        let (rows, file) = (RowBatch::parse(bytes).map_err(|_| damaged())?, file.clone());
-                        let (next, written) = tokio::join!(read(), self.write(move || file.add_rows(group, rows)));
+                        let rows = RowBatch::parse(bytes).map_err(|_| damaged())?;
+                        let (next, written) =
+                            join(read(), self.output.write(move |file| file.add_rows(group, rows))).await;
                         written.map(|()| next)?
                     }
                     Part::End { term, index, meta, hash } if hash == before => {
@@ -183,20 +183,14 @@ impl Attempt<'_> {
             if group == GroupId::META {
                 *self.meta.lock() = snapshot.head.clone();
             }
-            let file = file.clone();
-            self.write(move || file.add_snapshot(group, snapshot)).await?;
+            self.output.write(move |file| file.add_snapshot(group, snapshot)).await?;
             self.report(|progress| progress.groups_done += 1);
         }
         Ok(())
     }
 
     /// Checks that the file has all groups of its meta group, and completes the backup.
-    async fn finish(
-        &self,
-        file: Arc<ClusterFile>,
-        time: SystemTime,
-        pause: Duration,
-    ) -> Result<ClusterBackup, ClusterBackupError> {
+    async fn finish(&self, time: SystemTime, pause: Duration) -> Result<ClusterBackup, ClusterBackupError> {
         let (inner, charter) = (self.inner, self.inner.charter().ok_or(ClusterBackupError::NoCluster)?);
         let types = EntityTypes::new(Acknowledge::Quorum);
         let mut meta = Meta::new(Topology::founded(&charter), types, Arc::default(), Arc::default());
@@ -216,22 +210,14 @@ impl Attempt<'_> {
             types_in_databases: in_databases.map(|declared| declared.name.clone()).collect(),
         };
         let (incarnation, level) = (inner.record.incarnation(), meta.topology().level().clone());
-        self.write(move || {
-            let file = Arc::into_inner(file).ok_or_else(|| io::Error::other("the file is still being written"))?;
+        let finish = move |file: ClusterFile| {
             file.finish(NodeRecord::of_member(incarnation, charter)?, level, MANIFEST, &mut |bytes| {
                 backup.bytes = bytes;
                 backup.encode()
             })?;
             Ok(backup)
-        })
-        .await
-    }
-
-    async fn write<T: Send + 'static>(
-        &self,
-        work: impl FnOnce() -> io::Result<T> + Send + 'static,
-    ) -> Result<T, ClusterBackupError> {
-        self.inner.on_disk(work).await.map_err(|error| self.backup.unwritten(error))
+        };
+        self.output.close(finish).await
     }
 
     /// Asks all leaders at once. Returns their answers in their order, or the first failure.

@@ -7,6 +7,7 @@ mod coordinator;
 mod error;
 mod leader;
 mod manifest;
+mod output;
 pub(crate) mod protocol;
 
 use std::fmt;
@@ -89,7 +90,7 @@ impl Node {
     ///
     /// # Cancel safety
     ///
-    /// Dropping the future ends the backup, and removes its unfinished file.
+    /// Dropping the future ends the backup, and removes its unfinished file a moment later.
     pub fn backup_cluster(&self, folder: impl Into<PathBuf>) -> BackupCluster {
         BackupCluster::new(self.inner.clone(), folder.into())
     }

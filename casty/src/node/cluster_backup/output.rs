@@ -1,0 +1,72 @@
+//! The file that one attempt writes.
+
+use std::io;
+use std::path::Path;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+use tokio::runtime::Handle;
+
+use super::ClusterBackupError;
+use crate::node::inner::Inner;
+use crate::storage::{ClusterFile, Identity};
+
+/// The data file, which is only used on blocking threads. Dropping this removes an unfinished file in the background.
+pub(super) struct Output<'a> {
+    inner: &'a Inner,
+    folder: &'a Path,
+    /// `None` after the file was finished or removed.
+    file: Arc<Mutex<Option<ClusterFile>>>,
+}
+
+impl<'a> Output<'a> {
+    pub(super) async fn create(inner: &'a Inner, folder: &'a Path) -> Result<Self, ClusterBackupError> {
+        let output = Self { inner, folder, file: Arc::default() };
+        let (path, identity) =
+            (folder.to_owned(), Identity { node: inner.id.clone(), cluster: inner.system.name().to_owned() });
+        let create = move |file: &mut Option<ClusterFile>| {
+            *file = ClusterFile::create(&path, &identity)?;
+            Ok(file.is_some())
+        };
+        let is_created = output.with(create).await?;
+        is_created.then_some(output).ok_or_else(|| ClusterBackupError::Occupied { folder: folder.to_owned() })
+    }
+
+    pub(super) async fn write(
+        &self,
+        write: impl FnOnce(&ClusterFile) -> io::Result<()> + Send + 'static,
+    ) -> Result<(), ClusterBackupError> {
+        self.with(|file| write(file.as_ref().ok_or_else(closed)?)).await
+    }
+
+    /// Passes the file to `finish`, after the writes that are running.
+    pub(super) async fn close<T: Send + 'static>(
+        &self,
+        finish: impl FnOnce(ClusterFile) -> io::Result<T> + Send + 'static,
+    ) -> Result<T, ClusterBackupError> {
+        self.with(|file| finish(file.take().ok_or_else(closed)?)).await
+    }
+
+    async fn with<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&mut Option<ClusterFile>) -> io::Result<T> + Send + 'static,
+    ) -> Result<T, ClusterBackupError> {
+        let file = self.file.clone();
+        let done = self.inner.on_disk(move || work(&mut file.lock())).await;
+        done.map_err(|source| ClusterBackupError::Write { folder: self.folder.to_owned(), source })
+    }
+}
+
+impl Drop for Output<'_> {
+    fn drop(&mut self) {
+        // Removing a large file takes long.
+        if Handle::try_current().is_ok() {
+            let file = std::mem::take(&mut self.file);
+            drop(self.inner.on_disk(move || Ok(file.lock().take().is_some())));
+        }
+    }
+}
+
+fn closed() -> io::Error {
+    io::Error::other("the file is closed")
+}
