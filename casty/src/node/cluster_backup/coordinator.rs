@@ -17,11 +17,9 @@ use super::output::Output;
 use super::protocol::{Answer, BackupMessage, Part, Step};
 use super::{BackupCluster, BackupProgress, ClusterBackup, ClusterBackupError, HOLD_TIMEOUTS_MAX};
 use crate::base::{CollectTree, GroupId, NodeId, NodeKey, label, line};
-use crate::entity::{Acknowledge, EntityTypes};
 use crate::node::inner::Inner;
 use crate::node::life::NodeRecord;
-use crate::node::meta::{Meta, Topology};
-use crate::raft::Machine;
+use crate::node::meta::{Decisions, Topology};
 use crate::storage::{ClusterFile, LogPosition, RowBatch, StoredSnapshot};
 
 /// How often a backup is begun before it fails.
@@ -192,15 +190,13 @@ impl Attempt<'_> {
     /// Checks that the file has all groups of its meta group, and completes the backup.
     async fn finish(&self, time: SystemTime, pause: Duration) -> Result<ClusterBackup, ClusterBackupError> {
         let (inner, charter) = (self.inner, self.inner.charter().ok_or(ClusterBackupError::NoCluster)?);
-        let types = EntityTypes::new(Acknowledge::Quorum);
-        let mut meta = Meta::new(Topology::founded(&charter), types, Arc::default(), Arc::default());
-        let restored = meta.restore(&self.meta.lock(), None);
-        restored.map_err(|why| self.interrupted(inner.me, &format!("cannot read the meta group: {why}")))?;
-        let groups = groups_of(meta.topology());
+        let meta = Decisions::decode(&self.meta.lock());
+        let meta = meta.map_err(|why| self.interrupted(inner.me, &format!("cannot read the meta group: {why}")))?;
+        let groups = groups_of(&meta.topology);
         if groups != self.leaders.values().flatten().copied().collect_tree() {
             return Err(self.interrupted(inner.me, "a state machine has begun meanwhile"));
         }
-        let in_databases = meta.declared().filter(|declared| declared.store.is_some());
+        let in_databases = meta.declared.values().filter(|declared| declared.store.is_some());
         let mut backup = ClusterBackup {
             cluster: inner.system.name().to_owned(),
             time,
@@ -209,7 +205,7 @@ impl Attempt<'_> {
             pause,
             types_in_databases: in_databases.map(|declared| declared.name.clone()).collect(),
         };
-        let (incarnation, level) = (inner.record.incarnation(), meta.topology().level().clone());
+        let (incarnation, level) = (inner.record.incarnation(), meta.topology.level().clone());
         let finish = move |file: ClusterFile| {
             file.finish(NodeRecord::of_member(incarnation, charter)?, level, MANIFEST, &mut |bytes| {
                 backup.bytes = bytes;

@@ -163,6 +163,30 @@ impl Meta {
     }
 }
 
+/// The content of a snapshot of the meta group.
+pub(super) struct Decisions {
+    pub(super) declared: BTreeMap<u32, Declaration>,
+    pub(super) topology: Topology,
+    names: BTreeMap<Arc<str>, Address>,
+}
+
+impl Decisions {
+    pub(super) fn decode(head: &[u8]) -> Result<Self, BoxError> {
+        let ((mut declared, mut topology, names), used): ((BTreeMap<u32, Declaration>, Topology, _), _) =
+            decode_prefix(head)?;
+        let (level, more) = if used == head.len() { (Level::default(), 0) } else { decode_prefix(&head[used..])? };
+        let mut rest = &head[used + more..];
+        while !rest.is_empty() {
+            let ((tag, schemas), used) = decode_prefix(rest)?;
+            declared.get_mut::<u32>(&tag).ok_or("the snapshot has schemas of an undeclared entity type")?.schemas =
+                schemas;
+            rest = &rest[used..];
+        }
+        topology.set_level(level);
+        Ok(Self { declared, topology, names })
+    }
+}
+
 impl Machine for Meta {
     /// Every replica reads the same bytes, so all of them skip a damaged entry.
     fn apply(&mut self, index: u64, command: &Bytes) -> Result<Bytes, BoxError> {
@@ -190,17 +214,7 @@ impl Machine for Meta {
     }
 
     fn restore(&mut self, head: &[u8], _: Option<Box<dyn StagedRows>>) -> Result<(), BoxError> {
-        let ((mut declared, topology, names), used): ((BTreeMap<u32, Declaration>, _, _), _) = decode_prefix(head)?;
-        let (level, more) = if used == head.len() { (Level::default(), 0) } else { decode_prefix(&head[used..])? };
-        let mut rest = &head[used + more..];
-        while !rest.is_empty() {
-            let ((tag, schemas), used) = decode_prefix(rest)?;
-            declared.get_mut::<u32>(&tag).ok_or("the snapshot has schemas of an undeclared entity type")?.schemas =
-                schemas;
-            rest = &rest[used..];
-        }
-        (self.declared, self.topology, self.names) = (declared, topology, names);
-        self.topology.set_level(level);
+        Decisions { declared: self.declared, topology: self.topology, names: self.names } = Decisions::decode(head)?;
         self.published_names.replace(self.names.iter().map(|(name, address)| (name.clone(), address.clone())));
         self.entity_types.learn(self.declared.values().cloned());
         self.publish();
