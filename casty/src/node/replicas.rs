@@ -30,6 +30,10 @@ impl Inner {
     /// groups.
     pub(super) fn follow(self: &Arc<Self>, membership: Membership) {
         self.links.set_cluster_id(membership.charter.cluster_id());
+        // A cluster and its restored copy have removed each other's nodes, and must not tell them so while one of them has no leader yet.
+        if self.has_stored_a_leader() {
+            self.links.close_to_other_clusters();
+        }
         self.router.set_groups(membership.charter.groups);
         self.spawn(self.clone().publish_leaders());
         let inner = self.clone();
@@ -44,6 +48,12 @@ impl Inner {
                 }
             }
         });
+    }
+
+    /// Returns whether an earlier process has stored entries of a leader of the meta group. Each founder writes entry 0 itself.
+    fn has_stored_a_leader(&self) -> bool {
+        let last = || self.stores.log(GroupId::META).and_then(|log| log.bounds()).ok()?.last;
+        self.record.restarts() > 0 && last().is_some_and(|last| last.index > 0)
     }
 
     /// Opens the groups that are stored here or, for a founder, placed here.
