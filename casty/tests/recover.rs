@@ -1,4 +1,4 @@
-//! Tests the command `casty recover --running`. The tests of `casty::admin` cover recovery from folders.
+//! Tests the command `casty recover`. The tests of `casty::admin` cover the details of recovery from folders.
 
 #![cfg(test)]
 
@@ -53,6 +53,22 @@ async fn the_last_node_of_three_continues_all_groups() {
     assert!(again.status.success(), "{again:?}");
     let said = String::from_utf8_lossy(&again.stdout).into_owned();
     assert!(said.lines().all(|line| line.contains("needs no recovery")), "{said}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_backup_of_the_cluster_is_restored_under_another_name() {
+    let node = Node::start(NodeConfig::new("127.0.0.1:0").node_id("node-1").secret(SECRET)).await.unwrap();
+    timeout(Duration::from_secs(20), node.ready()).await.unwrap().unwrap();
+    let folder = tempfile::tempdir().unwrap();
+    let [backup, into] = ["backup", "new"].map(|name| folder.path().join(name).to_str().unwrap().to_owned());
+    node.backup_cluster(&backup).await.unwrap();
+    let done = casty(&["--into", &into, "--as", "copy", &backup]).await;
+    let said = String::from_utf8_lossy(&done.stdout).into_owned();
+    assert!(
+        done.status.success() && said.starts_with("recovered the cluster \"copy\" with the node node-1"),
+        "{done:?}"
+    );
+    assert_eq!(said.lines().filter(|line| line.ends_with("; complete")).count(), 5, "{said}");
 }
 
 #[tokio::test]

@@ -2,6 +2,7 @@
 
 #![cfg(test)]
 
+mod backups;
 mod clients;
 mod consensus;
 mod durable;

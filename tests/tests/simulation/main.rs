@@ -2,6 +2,7 @@
 
 #![cfg(test)]
 
+mod backups;
 mod determinism;
 mod findings;
 mod losses;

@@ -2,6 +2,7 @@
 #![cfg(test)]
 
 mod audit;
+mod backups;
 #[allow(dead_code, unreachable_pub, reason = "the tests of casty-http use the rest")]
 #[path = "../../../../casty-http/tests/api/client.rs"]
 mod client;
