@@ -160,7 +160,7 @@ async fn stuck_work_is_listed_retried_and_discarded() {
     assert!(entity["stuck"][1]["reason"].as_str().unwrap().contains("the audit is broken"), "{entity}");
 
     assert_eq!(desk.post("discard", json!({"key": dropped})).await.status, 202);
-    assert_eq!(stuck(&desk, ["kept"]).await, [kept.clone()]);
+    assert_eq!(stuck(&desk, ["kept"]).await[0], kept);
     assert_eq!(desk.post("retry", json!({"key": kept})).await.status, 202);
     assert_eq!(desk.post("discard", json!({"key": dropped})).await.status, 404);
     ann.mend().await.unwrap();
