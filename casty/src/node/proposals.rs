@@ -118,7 +118,15 @@ impl Inner {
 
     /// Decides on the proposal of another node.
     pub(super) fn proposed(self: &Arc<Self>, from: NodeKey, id: u64, command: Command) {
-        let Ok(permit) = self.proposals.decisions.clone().try_acquire_owned() else {
+        // Only `recover` writes this command, into a folder. It removes all other nodes.
+        if matches!(command, Command::Recovered { .. }) {
+            self.control(from, &ControlMessage::Decided { id, verdict: Verdict::Overtaken });
+            return;
+        }
+        // A link alone makes no member. A new node asks again after gossip has reported it.
+        let is_known = self.topology().is_some_and(|topology| topology.nodes().contains_key(&from))
+            || self.links.cluster().is_some_and(|cluster| cluster.is_member(from));
+        let Some(permit) = self.proposals.decisions.clone().try_acquire_owned().ok().filter(|_| is_known) else {
             self.control(from, &ControlMessage::Decided { id, verdict: Verdict::Again });
             return;
         };

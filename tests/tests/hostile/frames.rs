@@ -49,6 +49,19 @@ async fn frames_of_every_kind_with_bodies_of_every_kind_do_no_harm() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_leader_of_the_meta_group_decides_nothing_for_a_stranger() {
+    let mut siege = Siege::begin().await;
+    let mut stranger = Stranger::link(&siege.address_of_leader().await, CLUSTER, "stranger").await.unwrap();
+    let controls = decoders::ALL.iter().find(|decoder| decoder.name == "control").unwrap();
+    // One of these proposals would remove all nodes.
+    for sample in (controls.samples)() {
+        stranger.frame(Kind::NODE, &sample).await.expect("the connection is open");
+    }
+    siege.join_node().await;
+    siege.end().await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn memory_for_a_large_frame_is_allocated_only_as_its_bytes_arrive() {
     const ANNOUNCED: u32 = 60 << 20;
     const STRANGERS: usize = 16;

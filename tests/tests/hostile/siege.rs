@@ -56,6 +56,11 @@ impl Siege {
         self.cluster.node(ATTACKED).address()
     }
 
+    /// Returns the address of the node that leads the meta group.
+    pub(crate) async fn address_of_leader(&self) -> String {
+        self.cluster.node(self.cluster.leader_of(casty::GroupId::META, SERVING).await).address()
+    }
+
     /// Runs an attack to its end. Meanwhile, a client sends requests all the time, and each must be answered.
     pub(crate) async fn during<T>(&mut self, attack: impl Future<Output = T>) -> T {
         let over = AtomicBool::new(false);
