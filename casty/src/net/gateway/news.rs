@@ -11,7 +11,7 @@ use crate::net::wire::Member;
 pub(crate) enum News {
     /// All members, and the nodes that the client can reach. Each new connection gets this notification once.
     All { members: Vec<Member>, linked: Vec<NodeKey> },
-    /// A node became a member.
+    /// A node became a member, or a member has a new address.
     Up(Member),
     /// A node is no longer a member.
     Down(NodeKey),

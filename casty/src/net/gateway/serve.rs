@@ -190,6 +190,11 @@ pub(in crate::net) fn relayed(mesh: &Arc<Mesh>, from: NodeKey, frame: Bytes) {
 }
 
 impl Mesh {
+    /// Tells the clients the new address of a member. They may need it when their own node is gone.
+    pub(in crate::net) fn notify_of_address(&self, member: &crate::net::Member) {
+        self.clients.notify(&News::Up(member.clone()));
+    }
+
     /// Reports an event to the layers above and to the clients. If the link to a node ended, also records that the
     /// clients behind that node are disconnected.
     pub(in crate::net) fn notify(self: &Arc<Self>, event: PeerEvent) {

@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep_until};
 use super::codec::{GossipCodec, Observed};
 use super::config::{ANNOUNCE_TO, config};
 use super::timers::Timers;
-use super::view::{gone, joined, sorted};
+use super::view::{gone, joined, moved, sorted};
 use crate::base::{label, line};
 use crate::net::mesh::Mesh;
 use crate::net::wire::{Kind, Member};
@@ -196,6 +196,7 @@ impl Membership {
             tracing::info!(member = %label(&member), "member up");
             self.mesh.notify(PeerEvent::MemberUp(member.clone()));
         }
+        moved(&before, &after).for_each(|member| self.mesh.notify_of_address(member));
     }
 
     /// Returns whether the peer is a member with this bump or a higher one. The bump matters because another process

@@ -14,6 +14,11 @@ pub(super) fn joined<'a>(before: &'a [Member], after: &'a [Member]) -> impl Iter
     after.iter().filter(|member| !before.iter().any(|known| known.key == member.key))
 }
 
+/// Returns the members of `after` that have another address in `before`, because they have restarted before anybody missed them.
+pub(super) fn moved<'a>(before: &'a [Member], after: &'a [Member]) -> impl Iterator<Item = &'a Member> {
+    after.iter().filter(|member| before.iter().any(|known| known.key == member.key && known.addr != member.addr))
+}
+
 /// Returns the members that are in `before` but not in `after`.
 pub(super) fn gone<'a>(before: &'a [Member], after: &'a [Member]) -> impl Iterator<Item = &'a Member> {
     joined(after, before)

@@ -10,6 +10,7 @@ use shop::Shop;
 use tokio::sync::watch;
 
 use crate::audit::{Transfers, audit};
+use crate::client::eventually;
 use crate::process::Process;
 use crate::visitor::visit;
 
@@ -51,6 +52,8 @@ async fn money_and_seats_add_up_after_each_process_was_killed() {
             nodes.remove(0).child.kill().await.unwrap();
             let again = Process::start(folder.path(), number, &nodes, &[]).await;
             again.ready().await;
+            // After three restarts, none of the client's seeds exists.
+            eventually(async || client.members().iter().any(|node| node.addr == again.address).then_some(())).await;
             nodes.push(again);
         }
         ended.send_replace(true);
