@@ -1,4 +1,4 @@
-//! Calls the database stores, `spawn_on`, a client, a backup and a recovery. This program is only compiled.
+//! Calls the database stores, `spawn_on`, a client, backups, a monitor and a recovery. This program is only compiled.
 
 use casty::admin::recover;
 use casty::cluster::{Client, ClientConfig};
@@ -26,6 +26,8 @@ async fn main() -> Result<(), BoxError> {
     let client = Client::connect(ClientConfig::new([node.address()]).tls(Tls::insecure())).await?;
     client.shutdown().await;
     node.backup("next-backup").await?;
+    node.backup_cluster("whole-backup").await?;
+    node.monitor().cluster().await;
     node.leave().await?;
     Ok(())
 }

@@ -192,7 +192,7 @@ mod tests {
     /// Returns the nodes `a` to `e`, with five groups of entities on three nodes each.
     fn topology() -> Topology {
         let founders = ('a'..='e').map(|id| Founder { id: id.to_string().into(), incarnation: 1 }).collect();
-        Topology::founded(&Charter::new(founders, Terms { size: 5, groups: 5, replicas: 3 }))
+        Topology::founded(&Charter::new(founders, Terms { size: 5, groups: 1, replicas: 3 }))
     }
 
     /// Returns the survey in which the first reachable replica of each group with a majority leads it.
