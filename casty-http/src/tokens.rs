@@ -17,7 +17,7 @@ use crate::watched::{FileError, Watched};
 /// The shortest token, in bytes.
 const TOKEN_BYTES_MIN: usize = 16;
 
-/// What an operator may do. Each role includes the ones before it.
+/// The rights of an operator. Each role includes the ones before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize)]
 #[serde(rename_all = "lowercase")]
 #[non_exhaustive]

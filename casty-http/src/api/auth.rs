@@ -1,4 +1,4 @@
-//! Who may call.
+//! Identifies the callers of an `Api`, and admits or refuses them.
 
 use std::fmt;
 use std::net::IpAddr;

@@ -165,7 +165,7 @@ where
     }
 }
 
-/// What the method and the path of a request ask for.
+/// The target that the method and the path of a request name.
 enum Target {
     Entity {
         route: Arc<Route>,

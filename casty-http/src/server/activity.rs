@@ -1,4 +1,4 @@
-//! What a connection is doing, and how long it may take for that.
+//! The phases of a connection, and their time limits.
 //!
 //! hyper has one timer, for the pause before a request and its headers together, and none for a client that does not read. Its graceful
 //! shutdown drops a request whose headers are on their way. So the server observes the bytes of each connection itself.

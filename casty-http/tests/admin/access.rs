@@ -1,4 +1,4 @@
-//! Who may use which path.
+//! The role that each path needs.
 
 use casty_http::{Admin, Operator, Role, Server};
 

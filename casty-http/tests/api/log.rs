@@ -1,4 +1,4 @@
-//! What casty-http logs in all tests of this process.
+//! The log of casty-http in all tests of this process.
 
 use std::io::{self, Write};
 use std::sync::Once;

@@ -1,4 +1,4 @@
-//! What a request to an entity carries besides its message: the entities that wait for it, and its place in a trace.
+//! The entities that wait for a request, and its place in a trace.
 
 use std::sync::Arc;
 

@@ -77,7 +77,7 @@ struct Loaded {
     found: Mutex<Found>,
 }
 
-/// What all readings have found so far.
+/// The values and warnings of all readings so far.
 #[derive(Default)]
 struct Found {
     /// The values by their keys, as they were understood.

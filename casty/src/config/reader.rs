@@ -14,7 +14,7 @@ use super::spelling::{self, one_of};
 use super::units;
 use crate::base::CollectTree;
 
-/// What an attempt reads instead of a value that has failed before.
+/// The stand-in that an attempt reads instead of a value that has failed before.
 pub(super) enum Patch {
     /// Nothing, because the key has no value.
     Absent,
@@ -24,7 +24,7 @@ pub(super) enum Patch {
     Placeholder(Item),
 }
 
-/// What the attempts to read a section share.
+/// The state that the attempts to read a section share.
 pub(super) struct Attempts<'a> {
     pub(super) section: &'a str,
     pub(super) patches: BTreeMap<String, Patch>,

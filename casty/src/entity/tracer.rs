@@ -53,7 +53,7 @@ struct Shared<P: ?Sized> {
     propagator: P,
 }
 
-/// What the spans say about a request.
+/// The parts of a request that its spans name.
 pub(super) struct Subject<'a> {
     pub(super) entity_type: u32,
     pub(super) entity: &'a EntityId,

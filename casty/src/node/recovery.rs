@@ -87,7 +87,7 @@ pub enum RecoverError {
     Incomplete {
         /// The folder.
         folder: PathBuf,
-        /// What is missing.
+        /// The part that is missing or damaged.
         why: String,
     },
     /// A later release of casty wrote a backup of the cluster in a format that this release cannot read.

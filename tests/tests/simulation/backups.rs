@@ -78,7 +78,7 @@ async fn all_books(purses: &Entities<Purse>) -> Result<Books, String> {
     Ok(all)
 }
 
-/// What the clients of a run have seen.
+/// The observations of the clients of a run.
 #[derive(Default)]
 struct Seen {
     /// The payments that were answered.

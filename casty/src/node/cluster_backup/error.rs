@@ -58,7 +58,7 @@ pub enum ClusterBackupError {
     Interrupted {
         /// The node on which the last attempt has failed.
         node: NodeId,
-        /// What has happened there.
+        /// The cause.
         reason: String,
     },
 }

@@ -24,7 +24,7 @@ pub(crate) enum BackupMessage {
     },
 }
 
-/// What the coordinator asks of a node, in this order.
+/// The steps that the coordinator asks of a node, in this order.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) enum Step {
     /// Name the groups that you lead.

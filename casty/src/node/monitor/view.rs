@@ -78,7 +78,7 @@ pub struct Finding {
     pub status: Status,
     /// The problem.
     pub text: String,
-    /// What the operator can do.
+    /// The action that the operator can take.
     pub remedy: String,
 }
 
@@ -137,7 +137,7 @@ pub struct NodeDetails {
     pub release: String,
     /// When it has started.
     pub started_ms: u64,
-    /// What it waits for, until it is ready for the first time.
+    /// The condition that it waits for, until it is ready for the first time.
     pub waits_for: Option<String>,
     /// The entities in its memory.
     pub entities: u64,
@@ -181,7 +181,7 @@ pub struct Histogram {
 pub struct GroupReport {
     /// Its number.
     pub id: GroupId,
-    /// What it stores.
+    /// The kind of its content.
     pub kind: GroupKind,
     /// Its leader.
     pub leader: Option<NodeId>,
@@ -193,7 +193,7 @@ pub struct GroupReport {
     pub replicas: Vec<ReplicaReport>,
 }
 
-/// What a group stores.
+/// The content of a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]

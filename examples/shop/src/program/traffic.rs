@@ -20,7 +20,7 @@ const VISITORS: u64 = if cfg!(debug_assertions) { 2 } else { 16 };
 /// A visitor is erased after this many later visits, so that the shop does not grow.
 const CUSTOMERS: u64 = 500;
 
-/// What the visitors have done so far.
+/// The requests and visits so far.
 #[derive(Default)]
 pub(super) struct Counts {
     pub(super) answered: AtomicU64,

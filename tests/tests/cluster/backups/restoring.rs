@@ -1,4 +1,4 @@
-//! What a backup contains, and how its copy relates to the original.
+//! The content of a backup, and how its copy relates to the original.
 
 use std::sync::Arc;
 
