@@ -71,9 +71,9 @@ impl Inner {
     }
 
     fn tell_clock(&self, node: NodeKey) {
-        if self.common_level(node) >= Some(Level::OPERATIONS) {
+        if self.links.common_level(node) >= Some(Level::OPERATIONS) {
             let time = self.system.env().own_time().duration_since(UNIX_EPOCH).unwrap_or_default();
-            self.control(node, &ControlMessage::Clock { time: time.as_micros() as u64 });
+            self.links.control(node, &ControlMessage::Clock { time: time.as_micros() as u64 });
         }
     }
 

@@ -105,12 +105,13 @@ impl Inner {
         if node == self.me {
             return self.purge(through).await;
         }
-        if self.common_level(node).is_none_or(|level| level == 0) {
+        if self.links.common_level(node).is_none_or(|level| level == 0) {
             return Err(
                 if self.links.reaches(node) { "it runs casty 0.1.0; upgrade it" } else { UNREACHABLE }.to_owned()
             );
         }
-        let asked = self.purges.ask(|id| self.control(node, &ControlMessage::Purge { id, through: through.clone() }));
+        let asked =
+            self.purges.ask(|id| self.links.control(node, &ControlMessage::Purge { id, through: through.clone() }));
         let lost = async {
             while self.links.reaches(node) {
                 sleep(PERIOD).await;
@@ -129,9 +130,9 @@ impl Inner {
     /// Purges the logs of this node for another one.
     pub(super) fn purge_for(self: &Arc<Self>, node: NodeKey, id: u64, through: Indexes) {
         let inner = self.clone();
-        self.spawn(async move {
+        self.tasks.spawn(async move {
             let purged = inner.purge(&through).await;
-            inner.control(node, &ControlMessage::Purged { id, purged });
+            inner.links.control(node, &ControlMessage::Purged { id, purged });
         });
     }
 

@@ -5,11 +5,11 @@ use std::collections::BTreeSet;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use super::admission::Expected;
 use super::bootstrap::Charter;
 use super::compaction::{Indexes, Purged};
 use super::group_recovery::RecoveryAnswer;
 use super::meta::{Command, Verdict};
-use super::waiting::Expected;
 use crate::base::{GroupId, Level, NodeKey};
 use crate::codec::{DecodeError, decode};
 use crate::entity::TypeNeeds;

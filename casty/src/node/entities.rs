@@ -190,7 +190,7 @@ impl StartType {
             };
             let needs = TypeNeeds { entity_type: declaration.tag(), values: needs };
             let needs = inner.entity_types.needs().start(needs, inner.system.env().provided());
-            for member in inner.links.cluster().map(|cluster| cluster.members()).unwrap_or_default() {
+            for member in inner.links.members() {
                 inner.report_needs(member.key, vec![needs.clone()]);
             }
             inner.declare(&declaration, options).await?;
@@ -205,7 +205,7 @@ impl Inner {
     /// Sends a peer the needs with which this node has started entity types.
     pub(super) fn report_needs(&self, peer: NodeKey, needs: Vec<TypeNeeds>) {
         if peer != self.me && !needs.is_empty() && self.links.is_later(peer) {
-            self.control(peer, &ControlMessage::Needs(needs));
+            self.links.control(peer, &ControlMessage::Needs(needs));
         }
     }
 
@@ -236,7 +236,7 @@ impl Inner {
                     true => Command::DeclareSchemas(proposed.clone(), proposed.schemas.clone()),
                     false => Command::Declare(proposed.clone()),
                 };
-                stored = match self.agree(&command, until).await {
+                stored = match self.proposals.agree(&command, until).await {
                     Some(Verdict::Agreed) => {
                         self.entity_types.learn([proposed]);
                         return Ok(());

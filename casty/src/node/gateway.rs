@@ -140,7 +140,7 @@ impl Inner {
                 // A client that asks more often than it may has not waited for the answers.
                 let Some((place, _)) = self.gateway.start_lookup(client) else { return };
                 let (inner, may_manage) = (self.clone(), self.links.may_manage(client));
-                self.spawn(async move {
+                self.tasks.spawn(async move {
                     let recovered = match may_manage {
                         true => inner.recover_group(group).await,
                         false => Err(RecoverGroupError::OnlyClient),
@@ -204,7 +204,7 @@ impl Inner {
             return self.send_to_client(client, &GatewayMessage::LookupResult { id, found: LookupResult::Nothing });
         }
         let inner = self.clone();
-        self.spawn(async move {
+        self.tasks.spawn(async move {
             let deadline = Instant::now() + Duration::from_millis(within_ms).min(QUESTION_MAX);
             tokio::select! {
                 found = inner.find(&target, deadline) => inner.send_to_client(client, &GatewayMessage::LookupResult { id, found }),

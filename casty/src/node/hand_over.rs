@@ -2,7 +2,6 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -13,8 +12,8 @@ use super::leave::has_replacement;
 use super::meta::{Command, Topology};
 use crate::base::{GroupId, NodeKey, line};
 use crate::entity::allocation::Placement;
-use crate::entity::region::{ENDINGS_MAX, Hold, Leaving, Pause, SETTLING_MAX};
-use crate::raft::{Group, RaftError};
+use crate::entity::region::{Hold, Leaving, Pause};
+use crate::raft::Group;
 
 /// How long other nodes may take to become the leaders, after the regions have settled.
 const SUCCESSION_MAX: Duration = Duration::from_secs(2);
@@ -35,36 +34,18 @@ const ABSENT_MAX: Duration = Duration::from_secs(2);
 const RESCUE_PERIOD: Duration = Duration::from_millis(20);
 
 impl Inner {
-    /// Returns how long a [`transfer`](Self::transfer) can take. One that is cancelled would let the region answer early again.
-    pub(super) fn transfer_max(&self) -> Duration {
-        // The successor may take two election timeouts to apply the log, and two more to win.
-        ENDINGS_MAX + SETTLING_MAX + 4 * self.host.settings().election_max
-    }
-
-    /// Transfers the leadership of a group to another voter, after it has applied the log and the region has settled.
-    pub(super) async fn transfer(&self, group: &Group, to: NodeKey) -> Result<(), RaftError> {
-        if !self.host.is_applied_on(group, to).await {
-            let why = "it has not applied the log yet".to_owned();
-            return Err(RaftError::NotTransferred { group: group.id(), to, why });
-        }
-        match self.regions.get(group.id()) {
-            Some(region) => region.hand_over(group, to).await,
-            None => group.transfer(to).await,
-        }
-    }
-
     /// Transfers every leadership of this stopping node to another voter of its group. Groups without a reachable successor stay
     /// here.
     pub(super) async fn hand_over_leaderships(self: &Arc<Self>) {
         // Other nodes do not transfer leaderships back to a node that announces that it stops.
         self.announce(None);
-        if self.ended.borrow().is_some() {
+        if self.readiness.why_ended().is_some() {
             return;
         }
-        let deadline = Instant::now() + self.transfer_max() + SUCCESSION_MAX;
+        let deadline = Instant::now() + self.replicas.transfer_max() + SUCCESSION_MAX;
         let groups = self.host.groups();
         join_all(groups.iter().map(|group| timeout_at(deadline, self.hand_over_group(group)))).await;
-        if !self.record.outlives_process() {
+        if !self.admission.record.outlives_process() {
             self.give_up_replicas().await;
         }
     }
@@ -74,7 +55,7 @@ impl Inner {
     pub(super) async fn end_entities(&self, deadline: Instant) -> (Vec<Hold>, Vec<Pause>) {
         let sends = self.router.open_sends();
         sends.all_ended(deadline).await;
-        let regions = self.regions.all();
+        let regions = self.replicas.regions.all();
         let led = regions.iter().filter(|region| region.leading().is_some_and(|leading| leading.open));
         let pauses: Vec<_> = led.map(|region| region.pause(Leaving::Stop)).collect();
         // No region is held before all entities have ended, because an `on_stop` may ask entities of other groups.
@@ -98,7 +79,7 @@ impl Inner {
         while group.leadership().borrow().ours.is_some() {
             let Some(to) = self.successor(group, &tried) else { return };
             tried.insert(to);
-            if let Err(error) = self.transfer(group, to).await {
+            if let Err(error) = self.replicas.transfer(group, to).await {
                 tracing::debug!(group = %group.id(), error = %line(&error), "cannot hand a leadership over; trying another node");
             }
         }
@@ -126,10 +107,7 @@ impl Inner {
         let reaches = |node| self.links.reaches(node);
         let has_heir = self.topology().is_some_and(|topology| has_replacement(&topology, self.me, reaches));
         // With this mark, the removal does not end the node while its actors still drain.
-        if has_heir
-            && !self.leaving.swap(true, Ordering::AcqRel)
-            && timeout(RESCUE_MAX, self.rescue_groups()).await.is_err()
-        {
+        if has_heir && !self.readiness.set_leaving(true) && timeout(RESCUE_MAX, self.rescue_groups()).await.is_err() {
             tracing::error!(
                 "other nodes have not taken over in time, so groups end with this node; `Node::leave` waits longer"
             );
@@ -149,21 +127,20 @@ impl Inner {
         };
         let leave = Command::Leave { node: self.me };
         // Without a verdict, the cluster removes the node after a while.
-        let mut verdict = self.agree(&leave, Instant::now() + FAREWELL_MAX).await;
+        let mut verdict = self.proposals.agree(&leave, Instant::now() + FAREWELL_MAX).await;
         let (mut period, mut possible_at) = (interval(RESCUE_PERIOD), Instant::now());
-        while self.ended.borrow().is_none() && self.topology().is_some_and(waits) {
+        while self.readiness.why_ended().is_none() && self.topology().is_some_and(waits) {
             if !self.topology().is_some_and(|topology| is_blocked_by_absence(&topology, self.me, reaches)) {
                 possible_at = Instant::now();
             } else if possible_at.elapsed() >= ABSENT_MAX {
                 return tracing::warn!("groups lose their majority with this node, because another one is unreachable");
             }
-            self.reconciler.rescues.store(true, Ordering::Release);
-            self.reconciler.wake();
+            self.reconciler.set_rescues(true);
             if verdict.is_none() {
-                verdict = self.agree(&leave, Instant::now() + FAREWELL_MAX).await;
+                verdict = self.proposals.agree(&leave, Instant::now() + FAREWELL_MAX).await;
             }
             tokio::select! {
-                () = self.leave_done.notified() => return,
+                () = self.readiness.has_left.notified() => return,
                 _ = period.tick() => {}
             }
         }

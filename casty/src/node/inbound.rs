@@ -1,6 +1,5 @@
 //! Passes frames and events from other nodes to the parts of this node.
 
-use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock, Weak};
 
 use bytes::Bytes;
@@ -73,7 +72,7 @@ impl Inbound for Dispatch {
             PeerEvent::LinkUp(peer) => inner.greet(peer),
             PeerEvent::LinkDown(peer) => {
                 inner.router.peer_lost(peer);
-                inner.regions.all().iter().for_each(|region| region.peer_lost(peer));
+                inner.replicas.regions.all().iter().for_each(|region| region.peer_lost(peer));
                 inner.machines.peer_lost(peer);
                 inner.host.link_down(peer);
                 inner.gateway.left(peer);
@@ -105,9 +104,9 @@ impl Inner {
         let Some(id) = body.first_chunk().map(|id| u64::from_le_bytes(*id)) else { return };
         let mut ours = self.links.is_ours(id);
         if !ours {
-            let step;
-            (ours, step) = self.bootstrap.lock().accept_raft(id);
-            self.run_bootstrap_step(step);
+            let outcome;
+            (ours, outcome) = self.admission.accept_raft(id);
+            self.carry_out(outcome);
         }
         if ours && !self.has_removed(from) {
             self.host.receive(from, body.split_off(size_of::<u64>()));
@@ -116,14 +115,15 @@ impl Inner {
 
     /// Returns whether the cluster has removed this incarnation of a node, as far as this node knows.
     fn has_removed(&self, node: NodeKey) -> bool {
-        let belongs = self.agreed.borrow().as_ref().is_some_and(|topology| topology.nodes().contains_key(&node));
+        let belongs =
+            self.proposals.agreed.borrow().as_ref().is_some_and(|topology| topology.nodes().contains_key(&node));
         !belongs && self.removed_members().iter().any(|member| member.key == node)
     }
 
     /// Returns the reachable nodes whose incarnation the cluster has removed, as far as this node knows.
     fn removed_members(&self) -> Vec<Member> {
         let Some(topology) = self.topology() else { return Vec::new() };
-        let mut members = self.links.cluster().map(|cluster| cluster.members()).unwrap_or_default();
+        let mut members = self.links.members();
         members.retain(|member| topology.is_over(&member.id, member.incarnation));
         members
     }
@@ -131,7 +131,7 @@ impl Inner {
     /// Notifies members whose incarnation was removed. They no longer follow the meta group, and would not find out.
     pub(super) fn notify_removed(&self) {
         for Member { key, incarnation, .. } in self.removed_members() {
-            self.control(key, &ControlMessage::Over { incarnation });
+            self.links.control(key, &ControlMessage::Over { incarnation });
         }
     }
 
@@ -139,7 +139,7 @@ impl Inner {
         let mut frame = decode_to_region(body)?;
         frame.restrict(|| self.links.is_client(from));
         self.router.trace(&mut frame);
-        match self.regions.get(frame.group) {
+        match self.replicas.regions.get(frame.group) {
             // Their handlers would send messages without an end, and this node waits for its sends before it stops.
             Some(_) if self.router.is_closing() && self.links.is_client(from) => {}
             Some(region) => region.deliver(from, frame),
@@ -177,57 +177,47 @@ impl Inner {
         }
         self.greet_clock(peer);
         self.report_needs(peer, self.entity_types.needs().own());
-        if let Some(charter) = self.offered_charter() {
-            self.control(peer, &ControlMessage::Founded(charter));
+        if let Some(charter) = self.admission.offered_charter() {
+            self.links.control(peer, &ControlMessage::Founded(charter));
         }
         self.announce(Some(peer));
     }
 
     fn control_received(self: &Arc<Self>, from: NodeKey, control: ControlMessage) {
         match control {
-            ControlMessage::Promise(charter) => {
-                if let Some(ours) = self.offered_charter() {
-                    self.control(from, &ControlMessage::Founded(ours));
-                    return;
-                }
-                if self.bootstrap.lock().refuses(&charter) {
-                    self.control(from, &ControlMessage::Refused { cluster_id: charter.cluster_id() });
-                    return;
-                }
-                let step = self.bootstrap.lock().promised(from, &charter);
-                self.run_bootstrap_step(step);
-            }
-            ControlMessage::Refused { cluster_id } => self.refused(from, cluster_id),
+            ControlMessage::Promise(charter) => self.carry_out(self.admission.promised(from, &charter)),
+            ControlMessage::Refused { cluster_id } => self.admission.refused(from, cluster_id),
             ControlMessage::Founded(charter) => self.founded(from, charter),
-            ControlMessage::Abandoned { cluster_id } => {
-                let step = self.bootstrap.lock().abandoned(cluster_id);
-                self.run_bootstrap_step(step);
-            }
-            ControlMessage::Propose { id, command } => self.proposed(from, id, command),
-            ControlMessage::Decided { id, verdict } => self.decided(id, verdict),
+            ControlMessage::Abandoned { cluster_id } => self.carry_out(self.admission.abandoned(cluster_id)),
+            ControlMessage::Propose { id, command } => self.proposals.proposed(from, id, command),
+            ControlMessage::Decided { id, verdict } => self.proposals.decided(id, verdict),
             ControlMessage::Over { incarnation } => self.over(incarnation),
             ControlMessage::Prepare(level) => self.prepare(from, level),
             ControlMessage::Prepared { level } => self.reconciler.prepared(from, level),
-            ControlMessage::Returned { cluster_id } => self.has_returned(from, cluster_id),
-            ControlMessage::StateLost { cluster_id } => self.hear_of_loss(cluster_id),
+            ControlMessage::Returned { cluster_id } => {
+                self.admission.has_returned(from, cluster_id, self.topology().as_deref())
+            }
+            ControlMessage::StateLost { cluster_id } => {
+                self.carry_out(self.admission.hear_of_loss(cluster_id, self.topology().as_deref()))
+            }
             ControlMessage::DescribeReplica { id, group } => {
                 let answer = RecoveryAnswer::Replica(self.replica_report(group));
-                self.control(from, &ControlMessage::RecoveryAnswer { id, answer });
+                self.links.control(from, &ControlMessage::RecoveryAnswer { id, answer });
             }
             ControlMessage::TakeOver { id, group, epoch, gone } => {
                 let inner = self.clone();
-                self.spawn(async move {
+                self.tasks.spawn(async move {
                     let answer = RecoveryAnswer::TookOver(inner.take_over(group, epoch, &gone).await);
-                    inner.control(from, &ControlMessage::RecoveryAnswer { id, answer });
+                    inner.links.control(from, &ControlMessage::RecoveryAnswer { id, answer });
                 });
             }
             ControlMessage::RecoveryAnswer { id, answer } => self.recoveries.answered(from, id, answer),
             ControlMessage::Purge { id, through } => self.purge_for(from, id, through),
             ControlMessage::Purged { id, purged } => self.purges.answered(id, purged),
-            ControlMessage::Expects(expected) => self.learn_expectation(from, expected),
-            ControlMessage::Copying { .. } => self.copies.grow(),
+            ControlMessage::Expects(expected) => self.admission.learn_expectation(from, expected),
+            ControlMessage::Copying { .. } => self.reconciler.copies.grow(),
             ControlMessage::Ping { sent } => {
-                self.control(from, &ControlMessage::Pong { sent });
+                self.links.control(from, &ControlMessage::Pong { sent });
             }
             ControlMessage::Clock { time } => self.hear_clock(from, time),
             ControlMessage::Pong { sent } => self.record_round_trip(from, sent),
@@ -239,21 +229,10 @@ impl Inner {
         }
     }
 
-    /// Handles the message that a node belongs to a cluster. If this node refuses the cluster or knows that it is abandoned, it
-    /// notifies the sender.
+    /// Handles the message that a node belongs to a cluster.
     fn founded(self: &Arc<Self>, from: NodeKey, charter: Charter) {
         let cluster_id = charter.cluster_id();
-        let (abandoned, refused) = {
-            let bootstrap = self.bootstrap.lock();
-            (bootstrap.is_abandoned(&charter), bootstrap.refuses(&charter))
-        };
-        if abandoned {
-            self.control(from, &ControlMessage::Abandoned { cluster_id });
-        } else if refused {
-            self.control(from, &ControlMessage::Refused { cluster_id });
-        }
-        let step = self.bootstrap.lock().learn_charter(from, charter);
-        self.run_bootstrap_step(step);
+        self.carry_out(self.admission.founded(from, charter));
         if self.links.is_ours(cluster_id) {
             // The sender may have dropped earlier announcements, because it did not know this node as a member. The cluster admits
             // a node only after an announcement.
@@ -261,21 +240,13 @@ impl Inner {
         }
     }
 
-    /// Handles the refusal of a cluster by one of its founders. If it is this node's cluster, the operator should know.
-    fn refused(&self, from: NodeKey, cluster_id: u64) {
-        self.bootstrap.lock().withdrawn(from, cluster_id);
-        if self.links.is_ours(cluster_id) {
-            tracing::warn!(founder = %label(&from), "a founder of this cluster withdrew before the founding, and has no replicas");
-        }
-    }
-
     /// Handles the message that the cluster has removed an incarnation of this node. If this is the current incarnation, the node
     /// stops.
     fn over(self: &Arc<Self>, incarnation: u64) {
         if self.links.cluster().is_some_and(|cluster| cluster.me().incarnation == incarnation) {
-            if self.leaving.load(Ordering::Acquire) {
+            if self.readiness.is_leaving() {
                 // The node has asked to leave, and `leave` or `shutdown` stops it in order.
-                self.leave_done.notify_one();
+                self.readiness.has_left.notify_one();
             } else {
                 self.end(NotReady::Removed);
             }

@@ -1,42 +1,37 @@
 //! The parts of a running node.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use bytes::Bytes;
 use futures_util::FutureExt;
 use parking_lot::Mutex;
-use tokio::sync::{Notify, OnceCell, watch};
-use tokio::task::JoinSet;
+use tokio::sync::{OnceCell, watch};
 use tokio::time::{Instant, MissedTickBehavior};
 
 use super::NotReady;
-use super::bootstrap::{Bootstrap, Charter, Founder, Step};
+use super::admission::{Admission, Outcome};
 use super::clock::Clocks;
 use super::cluster_backup::Backups;
 use super::compaction::Purged;
-use super::control::ControlMessage;
-use super::copies::Copies;
 use super::events::ClusterEvent;
 use super::gateway::Gateway;
 use super::group_recovery::Recoveries;
 use super::level::Levels;
-use super::life::{Membership, NodeRecord};
 use super::links::NodeLinks;
-use super::loss::Returned;
 use super::machines::Machines;
-use super::meta::Agreed;
+use super::meta::Topology;
 use super::monitor::Monitoring;
 use super::names::Names;
 use super::placement::Reconciler;
 use super::proposals::Proposals;
-use super::waiting::Expectations;
+use super::readiness::Readiness;
+use super::replicas::Replicas;
+use super::tasks::Tasks;
 use crate::actor::{ActorSystem, Topic};
 use crate::base::{GroupId, NodeId, NodeKey, Questions, line};
-use crate::entity::{Announcement, EntityTypes, Leading, LiveEntities, Origins, Regions, Replies, Router};
+use crate::entity::{Announcement, EntityTypes, Leading, Origins, Router};
+use crate::net::Lane;
 use crate::net::wire::Kind;
-use crate::net::{Lane, Role};
 use crate::raft::{Host, Leadership};
 use crate::remote::Hub;
 use crate::storage::Stores;
@@ -47,80 +42,59 @@ const FOUNDING_PERIOD: Duration = Duration::from_millis(100);
 /// How often a node repeats which groups it leads. It announces changes at once. The repetition replaces lost announcements.
 const ANNOUNCE_PERIOD: Duration = Duration::from_secs(1);
 
-/// The parts of a node.
+/// The parts of a node. Each part owns its state, and none of them knows this type. Its methods pass events between them.
 pub(super) struct Inner {
     pub(super) me: NodeKey,
     pub(super) id: NodeId,
     /// When this run of the node began.
     pub(super) started: Instant,
+    pub(super) levels: Levels,
+    /// How long this node waits for progress when it leaves.
+    pub(super) leave_patience: Duration,
+
+    // The lower layers.
     pub(super) system: ActorSystem,
     pub(super) links: Arc<NodeLinks>,
+    pub(super) stores: Arc<dyn Stores>,
     pub(super) host: Arc<Host>,
     pub(super) router: Arc<Router>,
     pub(super) hub: Arc<Hub>,
-    /// The clients that are connected to this node.
-    pub(super) gateway: Gateway,
     pub(super) entity_types: EntityTypes,
     pub(super) origins: Arc<Origins>,
-    pub(super) live: Arc<LiveEntities>,
-    pub(super) replies: Arc<Replies>,
-    pub(super) stores: Arc<dyn Stores>,
-    pub(super) record: NodeRecord,
-    /// Locked while data groups are opened or closed.
-    pub(super) placing: tokio::sync::Mutex<()>,
-    /// Set when the cluster has released the names and machines of the node's earlier runs.
-    pub(super) released: OnceCell<()>,
-    pub(super) bootstrap: Mutex<Bootstrap>,
-    pub(super) regions: Arc<Regions>,
-    pub(super) proposals: Proposals,
-    /// The cluster's nodes and placements, as the meta group has decided them.
-    pub(super) agreed: Arc<Agreed>,
-    pub(super) names: Arc<Names>,
-    pub(super) reconciler: Reconciler,
-    pub(super) machines: Machines,
-    /// Publishes changes of the cluster to the actors of this node.
-    pub(super) events: Topic<ClusterEvent>,
-    /// How long a node may be unreachable before the cluster removes it.
-    pub(super) remove_after: Duration,
-    pub(super) levels: Levels,
+    pub(super) tasks: Tasks,
+
+    // The part of the node in its cluster.
+    pub(super) admission: Admission,
+    pub(super) readiness: Arc<Readiness>,
+    pub(super) proposals: Arc<Proposals>,
+    pub(super) replicas: Arc<Replicas>,
+    pub(super) reconciler: Arc<Reconciler>,
     /// The last announcement of this node's leadership of the meta group.
     pub(super) meta: Mutex<Option<Leading>>,
-    pub(super) tasks: Mutex<JoinSet<()>>,
-    /// Set when the node has asked to leave the cluster.
-    pub(super) leaving: AtomicBool,
-    /// How long this node waits for progress when it leaves.
-    pub(super) leave_patience: Duration,
-    /// The reports on groups whose state is being copied.
-    pub(super) copies: Copies,
-    /// The settings that other nodes without a cluster expect.
-    pub(super) expectations: Expectations,
-    /// Set when the node has been ready once.
-    pub(super) has_been_ready: AtomicBool,
-    /// Set when the node begins to stop. It then takes no leaderships.
-    pub(super) stopping: AtomicBool,
-    /// Notified when the cluster has removed this node after it asked to leave.
-    pub(super) leave_done: Notify,
-    /// The nodes that have returned without their state.
-    pub(super) returned: Returned,
-    /// The questions of group recoveries that wait for answers.
-    pub(super) recoveries: Recoveries,
+    /// Set when the cluster has released the names and machines of the node's earlier runs.
+    pub(super) released: OnceCell<()>,
+
+    // Services for programs, clients and operators.
+    pub(super) gateway: Gateway,
+    pub(super) names: Arc<Names>,
+    pub(super) machines: Machines,
+    pub(super) events: Topic<ClusterEvent>,
     pub(super) clocks: Clocks,
-    pub(super) holds_reminders: bool,
+    pub(super) recoveries: Recoveries,
     pub(super) purges: Questions<Purged>,
     pub(super) backups: Backups,
     pub(super) monitoring: Monitoring,
-    /// Set when this node knows that the state of the cluster is lost.
-    pub(super) state_lost: AtomicBool,
-    /// Why the node stopped by itself. `None` while it runs, and after a shutdown.
-    pub(super) ended: watch::Sender<Option<NotReady>>,
 }
 
 impl Inner {
-    /// Runs `task` until the node is shut down.
-    pub(super) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        let mut tasks = self.tasks.lock();
-        while tasks.try_join_next().is_some() {}
-        tasks.spawn(task.boxed());
+    /// Returns the decisions of the meta group, as far as this node knows.
+    pub(super) fn topology(&self) -> Option<Arc<Topology>> {
+        self.proposals.topology()
+    }
+
+    /// Returns a receiver that is notified when the decisions change.
+    pub(super) fn watch_topology(&self) -> watch::Receiver<Option<Arc<Topology>>> {
+        self.proposals.agreed.subscribe()
     }
 
     /// Looks for the other founders after a delay, until the node has a cluster. At the same time, repeats the announcements and checks
@@ -131,73 +105,33 @@ impl Inner {
         founding.set_missed_tick_behavior(MissedTickBehavior::Delay);
         announce.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
-            let founded = self.charter().is_some();
+            let founded = self.admission.charter().is_some();
             tokio::select! {
-                _ = founding.tick(), if !founded => {
-                    let step = self.bootstrap.lock().check(self.candidates());
-                    self.run_bootstrap_step(step);
-                }
+                _ = founding.tick(), if !founded => self.carry_out(self.admission.search()),
                 _ = announce.tick() => {
                     self.announce(None);
-                    let step = self.bootstrap.lock().check_viability(&self.candidates(), self.is_untouched());
-                    self.run_bootstrap_step(step);
-                    self.check_loss();
+                    self.carry_out(self.admission.check_viability());
+                    let has_leader = self.router.leader(GroupId::META).is_some();
+                    self.carry_out(self.topology().and_then(|now| self.admission.check_loss(&now, has_leader)));
                 }
             }
         }
     }
 
-    /// Returns the charter of the cluster, if this node knows one.
-    pub(super) fn charter(&self) -> Option<Charter> {
-        self.bootstrap.lock().charter().cloned()
-    }
-
-    /// Returns the charter of the cluster for nodes that look for one. `None` if the state of the cluster is lost.
-    pub(super) fn offered_charter(&self) -> Option<Charter> {
-        self.charter().filter(|_| !self.state_lost.load(Ordering::Acquire))
-    }
-
-    /// Carries out a step of the bootstrap.
-    pub(super) fn run_bootstrap_step(self: &Arc<Self>, step: Option<Step>) {
-        match step {
+    /// Carries out a change of the node's relation to its cluster.
+    pub(super) fn carry_out(self: &Arc<Self>, outcome: Option<Outcome>) {
+        match outcome {
             None => {}
-            Some(Step::Promise(charter)) => {
-                let promise = ControlMessage::Promise(charter.clone());
-                for key in charter.keys().into_iter().filter(|key| *key != self.me) {
-                    self.control(key, &promise);
-                }
+            Some(Outcome::Follow(membership)) => self.follow(membership),
+            Some(Outcome::End(why)) => self.end(why),
+            Some(Outcome::StateLost) => {
+                let inner = self.clone();
+                self.tasks.spawn(async move {
+                    inner.admission.say_farewell().await;
+                    inner.end(NotReady::StateLost);
+                });
             }
-            Some(Step::Join(charter)) => {
-                tracing::info!(cluster = format!("{:016x}", charter.cluster_id()), "joining an existing cluster");
-                self.follow(Membership { charter, founding: false });
-            }
-            Some(Step::Withdraw(charter)) => {
-                let cluster_id = charter.cluster_id();
-                for key in charter.keys().into_iter().filter(|key| *key != self.me) {
-                    self.control(key, &ControlMessage::Refused { cluster_id });
-                }
-            }
-            Some(Step::Found(charter)) => self.start_as_founder(charter),
-            Some(Step::Abandon(charter)) => self.abandon(&charter),
         }
-    }
-
-    /// Stops the node because its cluster can never commit anything. Notifies all other nodes.
-    fn abandon(self: &Arc<Self>, charter: &Charter) {
-        let cluster_id = charter.cluster_id();
-        tracing::error!(
-            cluster = format!("{cluster_id:016x}"),
-            "this cluster is abandoned, because its other founders withdrew; restart the node, and it founds another with them"
-        );
-        self.control_all(&ControlMessage::Abandoned { cluster_id });
-        self.end(NotReady::Abandoned);
-    }
-
-    /// Returns whether the groups of this node have no entry from any leader. Then this node has not helped to commit anything.
-    fn is_untouched(&self) -> bool {
-        // A node that continues with stored state has taken part before. Index 0 is the entry that every founder writes itself.
-        self.record.first_number() == 0
-            && self.host.groups().iter().all(|group| group.status().last_index.unwrap_or(0) == 0)
     }
 
     /// Stops the node's part in the cluster: it takes no more requests, leads no groups, and closes its links. Otherwise the
@@ -206,29 +140,19 @@ impl Inner {
         // A group may notice the failure of the store before the store reports it.
         let store_failed = || self.stores.failure().now_or_never().is_some();
         let why = if why == NotReady::GroupFailed && store_failed() { NotReady::StoreFailed } else { why };
-        let first = self.ended.send_if_modified(|ended| {
-            let first = ended.is_none();
-            ended.get_or_insert(why);
-            first
-        });
-        if !first {
+        if !self.readiness.end(why) {
             return;
         }
         self.router.close(&why.to_string());
         self.hub.close(&why.to_string());
         let inner = self.clone();
-        self.spawn(async move {
+        self.tasks.spawn(async move {
             inner.host.shutdown().await;
             inner.record_end().await;
             if let Some(cluster) = inner.links.cluster() {
                 cluster.shutdown().await;
             }
         });
-    }
-
-    /// Returns whether the node has begun to shut down, or has [ended](Self::end).
-    pub(super) fn stops(&self) -> bool {
-        self.stopping.load(Ordering::Acquire) || self.ended.borrow().is_some()
     }
 
     /// Stops the node when its store fails. A group notices the failure only at its next write, and a leader may have no more
@@ -242,33 +166,11 @@ impl Inner {
     /// Records that the incarnation has ended, if the cluster no longer counts on it. The next start then begins a new one.
     pub(super) async fn record_end(&self) {
         let over = [NotReady::Removed, NotReady::Superseded, NotReady::Abandoned];
-        if self.ended.borrow().is_some_and(|why| over.contains(&why))
-            && let Err(error) = self.record.end().await
+        if self.readiness.why_ended().is_some_and(|why| over.contains(&why))
+            && let Err(error) = self.admission.record.end().await
         {
             tracing::error!(error = %line(&error), "cannot store that this incarnation has ended; the next start will find out from the cluster");
         }
-    }
-
-    /// Waits for [`end`](Self::end), and returns its reason.
-    pub(super) async fn ended(&self) -> NotReady {
-        let mut ended = self.ended.subscribe();
-        // `self` keeps the sender, so the wait cannot fail.
-        let why = ended.wait_for(Option::is_some).await.ok().and_then(|why| *why);
-        why.unwrap_or(NotReady::ShutDown)
-    }
-
-    /// Starts the groups of a new cluster that this node has founded with others.
-    fn start_as_founder(self: &Arc<Self>, charter: Charter) {
-        // `greet` notifies nodes whose links come up later.
-        self.control_all(&ControlMessage::Founded(charter.clone()));
-        tracing::info!(
-            cluster = format!("{:016x}", charter.cluster_id()),
-            founders = charter.founders.len(),
-            groups = charter.groups,
-            replicas = charter.replicas,
-            "the cluster is founded"
-        );
-        self.follow(Membership { charter, founding: true });
     }
 
     /// Announces when this node starts or stops leading the meta group.
@@ -324,36 +226,10 @@ impl Inner {
     fn announcement(&self) -> Announcement {
         let clients = self.gateway.origins();
         self.origins.announce(self.me, self.router.origin(), clients.clone());
-        let leading = self.regions.all().iter().filter_map(|region| region.leading()).collect();
-        let unfit = self.entity_types.prefers_other_leader()
-            || self.stores.is_full()
-            || self.system.env().entities_are_blocked()
-            || self.stopping.load(Ordering::Acquire);
+        let leading = self.replicas.regions.all().iter().filter_map(|region| region.leading()).collect();
+        let unfit =
+            self.entity_types.prefers_other_leader() || self.replicas.cannot_serve() || self.readiness.is_stopping();
         let cluster_id = self.links.cluster_id();
         Announcement { cluster_id, leading, unfit, clients, ..self.router.announcement() }
-    }
-
-    /// Returns the reachable nodes that could found a cluster.
-    fn candidates(&self) -> Vec<Founder> {
-        let members = self.links.cluster().map(|cluster| cluster.members()).unwrap_or_default();
-        let may_found = members
-            .into_iter()
-            .filter(|member| member.role == Role::Replica && !self.expectations.only_joins(member.key));
-        may_found.map(|member| Founder { id: member.id, incarnation: member.incarnation }).collect()
-    }
-
-    /// Sends a control frame. Returns whether it was queued.
-    pub(super) fn control(&self, to: NodeKey, control: &ControlMessage) -> bool {
-        let encoded: Bytes = crate::codec::encode(control).unwrap_or_default().into();
-        self.links.send(to, Lane::Control, Kind::NODE, &mut |out| out.extend_from_slice(&encoded))
-    }
-
-    /// Sends a control frame to every other member.
-    fn control_all(&self, control: &ControlMessage) {
-        for member in self.links.cluster().map(|cluster| cluster.members()).unwrap_or_default() {
-            if member.key != self.me {
-                self.control(member.key, control);
-            }
-        }
     }
 }

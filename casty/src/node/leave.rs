@@ -1,6 +1,5 @@
 //! Leaves the cluster. Other nodes take over the replicas first.
 
-use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::FutureExt;
@@ -9,6 +8,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
 use super::inner::Inner;
 use super::meta::{Command, Stay, Topology, Verdict};
+use super::readiness::Readiness;
 use super::{LeaveError, Node, NotReady};
 use crate::actor::ShutdownReport;
 use crate::base::{NodeKey, line};
@@ -44,7 +44,7 @@ impl Node {
     pub fn leave(&self) -> BoxFuture<'_, Result<ShutdownReport, LeaveError>> {
         async move {
             let handed_over = self.inner.hand_over().await?;
-            if handed_over && let Err(error) = self.inner.record.end().await {
+            if handed_over && let Err(error) = self.inner.admission.record.end().await {
                 tracing::error!(error = %line(&error), "cannot store that this incarnation has ended; the next start will find out from the cluster");
             }
             Ok(self.shutdown().await)
@@ -55,20 +55,20 @@ impl Node {
 
 /// Marks the node as leaving until the attempt has failed or its caller stops waiting. After a success, the mark stays.
 struct Leaving<'a> {
-    mark: &'a AtomicBool,
+    readiness: &'a Readiness,
     succeeded: bool,
 }
 
 impl<'a> Leaving<'a> {
-    fn begin(mark: &'a AtomicBool) -> Self {
-        mark.store(true, Ordering::Release);
-        Self { mark, succeeded: false }
+    fn begin(readiness: &'a Readiness) -> Self {
+        readiness.set_leaving(true);
+        Self { readiness, succeeded: false }
     }
 }
 
 impl Drop for Leaving<'_> {
     fn drop(&mut self) {
-        self.mark.store(self.succeeded, Ordering::Release);
+        self.readiness.set_leaving(self.succeeded);
     }
 }
 
@@ -100,7 +100,7 @@ impl Patience {
         let topology = inner.topology();
         let placements = topology.iter().flat_map(|topology| topology.placements().values());
         let ours: Vec<_> = placements.filter(|placement| placement.has(inner.me)).collect();
-        (ours.len(), ours.iter().map(|placement| placement.epoch).sum(), inner.copies.reports())
+        (ours.len(), ours.iter().map(|placement| placement.epoch).sum(), inner.reconciler.copies.reports())
     }
 
     /// Returns whether there was progress recently, and logs it from time to time.
@@ -121,7 +121,7 @@ impl Inner {
     /// Waits until the node can stop without a loss. Returns whether other nodes have taken over, so that the cluster no longer
     /// needs the data of this node.
     async fn hand_over(&self) -> Result<bool, LeaveError> {
-        let mut leaving = Leaving::begin(&self.leaving);
+        let mut leaving = Leaving::begin(&self.readiness);
         let mut patience = Patience::begin(self);
         let answer = self.ask_to_leave(&mut patience).await?;
         if matches!(answer, Answer::Leaves) {
@@ -139,13 +139,13 @@ impl Inner {
         let mut period = interval(ASK_PERIOD);
         period.set_missed_tick_behavior(MissedTickBehavior::Delay);
         // A node that has just started may know its cluster, but not yet the topology.
-        while self.charter().is_some() {
+        while self.admission.charter().is_some() {
             period.tick().await;
             let leads = self.leads_meta();
-            match timeout(self.leave_patience, self.propose(&leave)).await {
+            match timeout(self.leave_patience, self.proposals.propose(&leave)).await {
                 Ok(Verdict::Agreed) => return Ok(Answer::Leaves),
                 Ok(Verdict::Overtaken) => return Ok(Answer::Gone),
-                _ if *self.ended.borrow() == Some(NotReady::Removed) => return Ok(Answer::Gone),
+                _ if self.readiness.why_ended() == Some(NotReady::Removed) => return Ok(Answer::Gone),
                 _ => {}
             }
             // Only the leader knows that it has the latest topology. The last node becomes the leader.
@@ -172,7 +172,7 @@ impl Inner {
         // meantime, or even the node itself.
         let is_replaced = |topology: &Topology| match topology.nodes().get(&self.me) {
             Some(me) => me.stay == Stay::Leaves && !topology.needs(self.me),
-            None => topology.is_over(&self.id, self.record.incarnation()),
+            None => topology.is_over(&self.id, self.admission.record.incarnation()),
         };
         let mut period = interval(LOOK_PERIOD);
         while patience.lasts(self) {
@@ -181,7 +181,7 @@ impl Inner {
                     drop(replaced);
                     return Ok(());
                 }
-                () = self.leave_done.notified() => return Ok(()),
+                () = self.readiness.has_left.notified() => return Ok(()),
                 _ = period.tick() => {}
             }
         }
@@ -194,7 +194,7 @@ impl Inner {
             Some(entry) => entry.stay == Stay::Leaves,
             None => topology.is_over(&member.id, member.incarnation),
         };
-        let members = self.links.cluster().map(|cluster| cluster.members()).unwrap_or_default();
+        let members = self.links.members();
         members.iter().any(|member| member.key != self.me && leaves(member))
     }
 }

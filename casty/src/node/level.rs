@@ -87,7 +87,7 @@ impl Inner {
         // This node does not learn that another one has set `level_max`.
         let until = *self.reconciler.first_rise_by.get_or_init(|| Instant::now() + FIRST_RISE_MAX);
         let is_older =
-            |node: &NodeKey| self.links.reaches(*node) && self.common_level(*node).is_none_or(|level| level == 0);
+            |node: &NodeKey| self.links.reaches(*node) && self.links.common_level(*node).is_none_or(|level| level == 0);
         let may_rise = self.levels.newest.min(self.levels.max) > 0 && self.rise_after().is_zero();
         let is_over = |it: &Arc<Topology>| it.level().number > 0 || it.nodes().keys().any(is_older);
         if may_rise {
@@ -96,17 +96,10 @@ impl Inner {
         self.level()
     }
 
-    /// Returns the newest level that both this node and `node` can read. `None` if there is no link to `node`, or its release has
-    /// no levels.
-    pub(super) fn common_level(&self, node: NodeKey) -> Option<u16> {
-        if node == self.me { Some(self.levels.newest) } else { self.links.cluster()?.common_level(node) }
-    }
-
     /// Returns how long all nodes must have been able to read a level before the cluster rises to it. If this process has
     /// founded the cluster, there is no earlier program to return to, and the cluster rises at once.
     pub(super) fn rise_after(&self) -> Duration {
-        let founder = self.charter().is_some_and(|charter| charter.has(self.me));
-        if founder && self.record.first_number() == 0 { Duration::ZERO } else { self.levels.after }
+        if self.admission.has_founded() { Duration::ZERO } else { self.levels.after }
     }
 
     /// Asks a node to [prepare](Self::prepare) for a level.
@@ -114,7 +107,7 @@ impl Inner {
         if node == self.me {
             self.prepare(node, level);
         } else {
-            self.control(node, &ControlMessage::Prepare(level));
+            self.links.control(node, &ControlMessage::Prepare(level));
         }
     }
 
@@ -126,7 +119,7 @@ impl Inner {
             return;
         }
         let inner = self.clone();
-        self.spawn(async move {
+        self.tasks.spawn(async move {
             let Level { number, release } = &level;
             if inner.stores.level().is_none_or(|(stored, _)| stored < *number) {
                 tracing::info!(level = number, release = %label(release), "closing the files of this node to earlier releases of casty");
@@ -138,7 +131,7 @@ impl Inner {
             if leader == inner.me {
                 inner.reconciler.prepared(leader, *number);
             } else {
-                inner.control(leader, &ControlMessage::Prepared { level: *number });
+                inner.links.control(leader, &ControlMessage::Prepared { level: *number });
             }
         });
     }

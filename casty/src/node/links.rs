@@ -6,10 +6,11 @@ use std::sync::{Arc, OnceLock, Weak};
 use futures_util::future::BoxFuture;
 use parking_lot::RwLock;
 
+use super::control::ControlMessage;
 use crate::base::{NodeKey, label, line};
 use crate::entity::FrameTransport;
 use crate::net::wire::Kind;
-use crate::net::{Cluster, Lane};
+use crate::net::{Cluster, Lane, Member};
 use crate::raft::Links;
 
 /// Sends frames over the links of the cluster.
@@ -17,6 +18,9 @@ use crate::raft::Links;
 /// It is created before the other parts of the node, which use it to reach the cluster. It holds the cluster weakly, because
 /// the cluster holds the node.
 pub(super) struct NodeLinks {
+    pub(super) me: NodeKey,
+    /// The newest level that this node can read.
+    level: u16,
     cluster: Weak<Cluster>,
     cluster_id: OnceLock<u64>,
     /// The nodes of the cluster that have returned without their state, with the keys that they had before.
@@ -25,8 +29,9 @@ pub(super) struct NodeLinks {
 
 impl NodeLinks {
     /// Creates the links of a node that belongs to no cluster yet.
-    pub(super) fn new(cluster: &Arc<Cluster>) -> Arc<Self> {
-        Arc::new(Self { cluster: Arc::downgrade(cluster), cluster_id: OnceLock::new(), lost: RwLock::default() })
+    pub(super) fn new(cluster: &Arc<Cluster>, level: u16) -> Arc<Self> {
+        let (cluster_id, lost) = Default::default();
+        Arc::new(Self { me: cluster.me().key, level, cluster: Arc::downgrade(cluster), cluster_id, lost })
     }
 
     /// Sets the id of the cluster, which all consensus messages carry.
@@ -66,6 +71,37 @@ impl NodeLinks {
                 false
             }
         }
+    }
+
+    /// Sends a control frame. Returns whether it was queued.
+    pub(super) fn control(&self, to: NodeKey, control: &ControlMessage) -> bool {
+        let encoded = crate::codec::encode(control).unwrap_or_default();
+        self.send(to, Lane::Control, Kind::NODE, &mut |out| out.extend_from_slice(&encoded))
+    }
+
+    /// Sends a control frame to every other member.
+    pub(super) fn control_all(&self, control: &ControlMessage) {
+        for member in self.members().into_iter().filter(|member| member.key != self.me) {
+            self.control(member.key, control);
+        }
+    }
+
+    /// Sends a control frame to every other member whose release has levels.
+    pub(super) fn control_all_newer(&self, control: &ControlMessage) {
+        for member in self.members().into_iter().filter(|member| member.key != self.me && self.is_later(member.key)) {
+            self.control(member.key, control);
+        }
+    }
+
+    /// Returns the reachable nodes, including this one.
+    pub(super) fn members(&self) -> Vec<Member> {
+        self.cluster().map(|cluster| cluster.members()).unwrap_or_default()
+    }
+
+    /// Returns the newest level that both this node and `node` can read. `None` if there is no link to `node`, or its release has
+    /// no levels.
+    pub(super) fn common_level(&self, node: NodeKey) -> Option<u16> {
+        if node == self.me { Some(self.level) } else { self.cluster()?.common_level(node) }
     }
 
     /// Returns whether this is the key of a client, not of a node.

@@ -105,7 +105,7 @@ impl Inner {
         meters.transfers.set(self.host.transfers() as f64);
         meters.clients.set(self.links.cluster().map_or(0, |cluster| cluster.clients()) as f64);
         self.stores.measure();
-        self.control_all_newer(&ControlMessage::Ping { sent: self.started.elapsed().as_micros() as u64 });
+        self.links.control_all_newer(&ControlMessage::Ping { sent: self.started.elapsed().as_micros() as u64 });
     }
 
     /// Records the answer of a peer to the ping that was `sent` this many microseconds after the start of this node.

@@ -1,5 +1,6 @@
 //! Nodes of a cluster.
 
+mod admission;
 mod bootstrap;
 mod clock;
 pub(crate) mod cluster_backup;
@@ -7,11 +8,11 @@ mod compaction;
 mod config;
 mod context;
 mod control;
-mod copies;
 mod durability;
 mod entities;
 mod error;
 mod events;
+mod following;
 mod gateway;
 mod group_recovery;
 mod hand_over;
@@ -22,7 +23,6 @@ mod leave;
 mod level;
 mod life;
 mod links;
-mod loss;
 mod machines;
 mod meta;
 mod meters;
@@ -30,6 +30,7 @@ pub(crate) mod monitor;
 mod names;
 mod placement;
 mod proposals;
+mod readiness;
 mod ready;
 mod recovery;
 mod references;
@@ -41,14 +42,17 @@ mod sight;
 mod singleton;
 mod spawn_on;
 mod start;
+mod tasks;
 mod topic;
-mod waiting;
+mod upkeep;
 
 use std::fmt;
 use std::ops::Deref;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+#[cfg(feature = "sim")]
+pub(crate) use admission::Expected;
 #[cfg(feature = "sim")]
 pub(crate) use bootstrap::{Charter, Founder, Terms};
 pub use compaction::CompactError;
@@ -77,8 +81,6 @@ pub use singleton::StartSingleton;
 pub use spawn_on::SpawnOnError;
 pub(crate) use start::incarnation;
 pub use topic::{ClusterTopic, Reached};
-#[cfg(feature = "sim")]
-pub(crate) use waiting::Expected;
 
 use self::inner::Inner;
 use crate::actor::remote::Addressed;

@@ -5,7 +5,6 @@ use std::fmt;
 use std::future::{Future, IntoFuture};
 use std::marker::PhantomData;
 use std::pin::Pin;
-use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -79,12 +78,12 @@ impl Naming for NodeNaming {
         let (answer, answered) = oneshot::channel();
         let (claimed, after) = (name.clone(), inner.system.env().ask_timeout());
         // The proposal runs in its own task, because the cluster may accept it after the caller has stopped waiting.
-        inner.clone().spawn(async move {
+        inner.clone().tasks.spawn(async move {
             let register = Command::Register { name: name.clone(), address: address.clone() };
             let deadline = deadline(after);
             // The name may belong to an actor from an earlier run of this node.
             let _ = timeout_at(deadline, inner.release_earlier_runs()).await;
-            let verdict = match inner.agree(&register, deadline).await {
+            let verdict = match inner.proposals.agree(&register, deadline).await {
                 Some(Verdict::Agreed) => Ok(()),
                 Some(Verdict::Taken { node }) => {
                     Err(SpawnError::NameTakenElsewhere { name: name.to_string(), node: node.to_string() })
@@ -104,17 +103,17 @@ impl Naming for NodeNaming {
         if let Some(inner) = self.0.upgrade() {
             let name = name.clone();
             let node = inner.clone();
-            inner.spawn(async move { node.release_name(&name, number).await });
+            inner.tasks.spawn(async move { node.release_name(&name, number).await });
         }
     }
 
     fn released(&self, name: Arc<str>, node: Option<NodeKey>, number: u64) -> BoxFuture<'static, ()> {
-        let inner = self.0.upgrade().filter(|inner| !inner.stopping.load(Ordering::Acquire));
+        let inner = self.0.upgrade().filter(|inner| !inner.readiness.is_stopping());
         async move {
             let Some(inner) = inner else { return };
             // The release is under way. This node may learn of it late, but the cluster decides in order.
             let release = Command::Unregister { name, node: node.unwrap_or(inner.me), number };
-            inner.agree(&release, deadline(inner.system.env().ask_timeout())).await;
+            inner.proposals.agree(&release, deadline(inner.system.env().ask_timeout())).await;
         }
         .boxed()
     }
@@ -123,7 +122,7 @@ impl Naming for NodeNaming {
 impl Inner {
     async fn release_name(&self, name: &Arc<str>, number: u64) {
         let release = Command::Unregister { name: name.clone(), node: self.me, number };
-        if self.agree(&release, Instant::now() + RELEASE_MAX).await.is_none() {
+        if self.proposals.agree(&release, Instant::now() + RELEASE_MAX).await.is_none() {
             tracing::warn!(name = %label(&name), "cannot release the name of a stopped actor; it stays taken until this node leaves or restarts");
         }
     }

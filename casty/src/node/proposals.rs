@@ -13,12 +13,14 @@ use tokio::sync::{Semaphore, oneshot};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::control::ControlMessage;
-use super::inner::Inner;
 use super::leave::has_replacement;
-use super::meta::{Command, Stay, Verdict};
+use super::links::NodeLinks;
+use super::meta::{Agreed, Command, Stay, Topology, Verdict};
+use super::tasks::Tasks;
 use crate::base::{Backoff, GroupId, NodeKey, StableMap};
+use crate::entity::Router;
 use crate::net::Role;
-use crate::raft::Group;
+use crate::raft::{Group, Host};
 
 /// How long one attempt may take.
 const ATTEMPT_MAX: Duration = Duration::from_secs(1);
@@ -26,22 +28,20 @@ const ATTEMPT_MAX: Duration = Duration::from_secs(1);
 /// How many proposals of other nodes are decided at one time. Further ones get [`Verdict::Again`].
 const DECISIONS_MAX: usize = 64;
 
-/// The proposals of a node that wait for a verdict.
+/// A node's access to the meta group: its proposals, and the decisions that it knows.
 pub(super) struct Proposals {
+    links: Arc<NodeLinks>,
+    host: Arc<Host>,
+    router: Arc<Router>,
+    tasks: Tasks,
+    /// The cluster's nodes and placements, as the meta group has decided them.
+    pub(super) agreed: Arc<Agreed>,
     waiting: Mutex<StableMap<u64, oneshot::Sender<Verdict>>>,
     next: AtomicU64,
     /// Limits the proposals of other nodes that this node decides at one time.
     decisions: Arc<Semaphore>,
     /// Locked while the cluster decides whether a node may leave.
     leaving: tokio::sync::Mutex<()>,
-}
-
-impl Proposals {
-    /// Creates an empty set, whose numbers start at `first`.
-    pub(super) fn counting_from(first: u64) -> Self {
-        let decisions = Arc::new(Semaphore::new(DECISIONS_MAX));
-        Self { waiting: Mutex::default(), next: AtomicU64::new(first), decisions, leaving: Default::default() }
-    }
 }
 
 /// Removes a waiting proposal when it is dropped, however the wait ends.
@@ -56,11 +56,22 @@ impl Drop for Forget<'_> {
     }
 }
 
-impl Inner {
+impl Proposals {
+    /// Creates the part of a node whose numbers start at `first`.
+    pub(super) fn new(links: Arc<NodeLinks>, host: Arc<Host>, router: Arc<Router>, tasks: Tasks, first: u64) -> Self {
+        let ((agreed, waiting, leaving), decisions) = (Default::default(), Arc::new(Semaphore::new(DECISIONS_MAX)));
+        Self { links, host, router, tasks, agreed, waiting, next: first.into(), decisions, leaving }
+    }
+
+    /// Returns the decisions of the meta group, as far as this node knows.
+    pub(super) fn topology(&self) -> Option<Arc<Topology>> {
+        self.agreed.borrow().clone()
+    }
+
     /// Asks the meta group to decide, and repeats the proposal until there is a verdict. `None` after the deadline.
     pub(super) fn agree<'a>(&'a self, command: &'a Command, deadline: Instant) -> BoxFuture<'a, Option<Verdict>> {
         async move {
-            let mut rng = StdRng::seed_from_u64(self.me.0);
+            let mut rng = StdRng::seed_from_u64(self.links.me.0);
             let mut backoff = Backoff::new(Duration::from_millis(5), Duration::from_millis(200));
             while Instant::now() < deadline {
                 match timeout_at(deadline, self.propose(command)).await.ok()? {
@@ -76,14 +87,13 @@ impl Inner {
     /// Asks the leader of the meta group once. A proposal without an answer may still be accepted.
     pub(super) async fn propose(&self, command: &Command) -> Verdict {
         let Some(leader) = self.router.leader(GroupId::META) else { return Verdict::Again };
-        if leader.leader.node == self.me {
+        if leader.leader.node == self.links.me {
             return self.decide(command).await;
         }
-        let proposals = &self.proposals;
-        let (id, (answer, verdict)) = (proposals.next.fetch_add(1, Ordering::Relaxed), oneshot::channel());
-        proposals.waiting.lock().insert(id, answer);
-        let _forgotten = Forget { proposals, id };
-        let sent = self.control(leader.leader.node, &ControlMessage::Propose { id, command: command.clone() });
+        let (id, (answer, verdict)) = (self.next.fetch_add(1, Ordering::Relaxed), oneshot::channel());
+        self.waiting.lock().insert(id, answer);
+        let _forgotten = Forget { proposals: self, id };
+        let sent = self.links.control(leader.leader.node, &ControlMessage::Propose { id, command: command.clone() });
         let verdict = if sent { timeout(ATTEMPT_MAX, verdict).await.ok().and_then(Result::ok) } else { None };
         verdict.unwrap_or(Verdict::Again)
     }
@@ -92,7 +102,7 @@ impl Inner {
     async fn decide(&self, command: &Command) -> Verdict {
         let Some(group) = self.host.group(GroupId::META) else { return Verdict::Again };
         let Command::Leave { node } = command else { return write(&group, command).await.unwrap_or(Verdict::Again) };
-        let _one_at_a_time = self.proposals.leaving.lock().await;
+        let _one_at_a_time = self.leaving.lock().await;
         match self.can_spare(&group, *node).await {
             true => write(&group, command).await.unwrap_or(Verdict::Again),
             false => Verdict::Again,
@@ -120,27 +130,27 @@ impl Inner {
     pub(super) fn proposed(self: &Arc<Self>, from: NodeKey, id: u64, command: Command) {
         // Only `recover` writes this command, into a folder. It removes all other nodes.
         if matches!(command, Command::Recovered { .. }) {
-            self.control(from, &ControlMessage::Decided { id, verdict: Verdict::Overtaken });
+            self.links.control(from, &ControlMessage::Decided { id, verdict: Verdict::Overtaken });
             return;
         }
         // A link alone makes no member. A new node asks again after gossip has reported it.
         let is_known = self.topology().is_some_and(|topology| topology.nodes().contains_key(&from))
             || self.links.cluster().is_some_and(|cluster| cluster.is_member(from));
-        let Some(permit) = self.proposals.decisions.clone().try_acquire_owned().ok().filter(|_| is_known) else {
-            self.control(from, &ControlMessage::Decided { id, verdict: Verdict::Again });
+        let Some(permit) = self.decisions.clone().try_acquire_owned().ok().filter(|_| is_known) else {
+            self.links.control(from, &ControlMessage::Decided { id, verdict: Verdict::Again });
             return;
         };
-        let inner = self.clone();
-        self.spawn(async move {
-            let verdict = inner.decide(&command).await;
-            inner.control(from, &ControlMessage::Decided { id, verdict });
+        let proposals = self.clone();
+        self.tasks.spawn(async move {
+            let verdict = proposals.decide(&command).await;
+            proposals.links.control(from, &ControlMessage::Decided { id, verdict });
             drop(permit);
         });
     }
 
     /// Handles the verdict on a proposal of this node.
     pub(super) fn decided(&self, id: u64, verdict: Verdict) {
-        if let Some(waiting) = self.proposals.waiting.lock().remove(&id) {
+        if let Some(waiting) = self.waiting.lock().remove(&id) {
             // The caller may have stopped waiting.
             let _ = waiting.send(verdict);
         }

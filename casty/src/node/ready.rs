@@ -1,16 +1,17 @@
 //! Tells when a node takes part in its cluster.
 
 use std::collections::BTreeSet;
-use std::sync::atomic::Ordering;
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
+use tokio::time::{Instant, sleep};
 
 use super::inner::Inner;
 use super::placement::groups_that_grow;
 use super::{Node, NotReady};
-use crate::base::{CollectTree, GroupId, NodeKey};
+use crate::base::{CollectTree, GroupId, NodeKey, line};
 use crate::entity::allocation::Placement;
 use crate::raft::GroupStatus;
 
@@ -19,6 +20,12 @@ const READY_PERIOD: Duration = Duration::from_millis(10);
 
 /// How many checks [`Node::ready`] makes between two log messages.
 const READY_LOG_PERIOD: u32 = 500;
+
+/// How long a node may wait for its cluster without a warning.
+const WARN_AFTER: Duration = Duration::from_secs(10);
+
+/// How often a waiting node tells the others what it expects.
+const TELL_PERIOD: Duration = Duration::from_secs(2);
 
 impl Node {
     /// Waits until the node can take its full part in the cluster: the cluster has admitted it, no group lacks a replica
@@ -37,11 +44,11 @@ impl Node {
                 period.tick().await;
                 checks = checks.wrapping_add(1);
                 if self.inner.router.is_closed() {
-                    return Err(self.inner.ended.borrow().unwrap_or(NotReady::ShutDown));
+                    return Err(self.inner.readiness.why_ended().unwrap_or(NotReady::ShutDown));
                 }
                 match self.missing() {
                     None => {
-                        self.inner.has_been_ready.store(true, Ordering::Release);
+                        self.inner.readiness.has_been_ready(|| true);
                         return Ok(());
                     }
                     Some(missing) if checks.is_multiple_of(READY_LOG_PERIOD) => {
@@ -60,7 +67,7 @@ impl Node {
     /// down or [ends](Self::ended) by itself. It does not depend on other nodes in between, so the failure of one node does not
     /// take the others out of service.
     pub fn is_serving(&self) -> bool {
-        !self.inner.stops() && self.inner.has_been_ready()
+        !self.inner.readiness.stops() && self.inner.has_been_ready()
     }
 
     /// Returns what [`ready`](Self::ready) still waits for.
@@ -72,37 +79,47 @@ impl Node {
 impl Inner {
     /// Returns whether the node is ready, or has been at an earlier check.
     pub(super) fn has_been_ready(&self) -> bool {
-        if !self.has_been_ready.load(Ordering::Acquire) && self.missing().is_none() {
-            self.has_been_ready.store(true, Ordering::Release);
+        self.readiness.has_been_ready(|| self.missing().is_none())
+    }
+
+    /// Tells the other nodes what this one expects, until it has a cluster.
+    pub(super) async fn tell_expectations(self: Arc<Self>) {
+        loop {
+            sleep(TELL_PERIOD).await;
+            if self.admission.charter().is_some() {
+                return;
+            }
+            self.admission.tell_expectation();
         }
-        self.has_been_ready.load(Ordering::Acquire)
+    }
+
+    /// Logs one warning if the node is not ready in time.
+    pub(super) async fn warn_if_waiting(self: Arc<Self>) {
+        let begun = Instant::now();
+        while begun.elapsed() < WARN_AFTER {
+            sleep(TELL_PERIOD).await;
+            // Later, the node may miss others that have failed. That is not a wait for its cluster.
+            if self.has_been_ready() {
+                return;
+            }
+        }
+        let Some(missing) = self.missing().filter(|_| !self.readiness.is_stopping()) else { return };
+        let after = begun.elapsed().as_secs();
+        if self.admission.charter().is_some() {
+            return tracing::warn!(missing, after, "this node still waits for its cluster");
+        }
+        tracing::warn!(
+            missing,
+            after,
+            expects = %line(&self.admission.describe_expectations()),
+            "this node still waits for its cluster; nodes that found a cluster together need the same `expected_size` and the same \
+             number of replicas"
+        );
     }
 
     /// Returns what the node still waits for until it is [ready](Node::ready).
     pub(super) fn missing(&self) -> Option<String> {
-        let Some(charter) = self.charter() else {
-            let nodes = self.links.cluster().map_or(0, |cluster| cluster.members().len());
-            if self.record.has_lost_storage() {
-                return Some(format!(
-                    "a cluster that admits this node; it lost its stored state and cannot found one (reachable nodes: {nodes}). If \
-                     a majority of the nodes lost their state, see `casty recover`"
-                ));
-            }
-            if self.bootstrap.lock().terms().size == 1 && self.record.had_peers() {
-                return Some(
-                    "a member of its cluster to connect; give this node seeds, or empty its folder to found another cluster".to_owned(),
-                );
-            }
-            if self.bootstrap.lock().terms().size == 0 {
-                return Some(format!(
-                    "a node that belongs to a cluster (reachable nodes: {nodes}); to found one, start a node without seeds, or set \
-                     `expected_size`"
-                ));
-            }
-            return Some(format!(
-                "enough nodes to found the cluster, or a node that belongs to one (reachable nodes: {nodes})"
-            ));
-        };
+        let Some(charter) = self.admission.charter() else { return Some(self.admission.missing()) };
         let Some(topology) = self.topology().filter(|now| now.nodes().contains_key(&self.me)) else {
             return Some("the cluster to admit this node".to_owned());
         };
@@ -137,7 +154,7 @@ impl Inner {
         if let Some(behind) = groups.iter().find(|group| behind(&group.status()) || group.has_diverged()) {
             return Some(format!("the replica of group {} to catch up", behind.id()));
         }
-        if self.record.outlives_process() {
+        if self.admission.record.outlives_process() {
             return None;
         }
         let is_whole = |at: &Placement| at.is_settled() && at.replicas.iter().all(reaches);

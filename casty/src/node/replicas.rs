@@ -3,115 +3,68 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::try_join_all;
-use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::NotReady;
-use super::inner::Inner;
-use super::life::Membership;
-use super::meta::{Command, Meta, Topology, Verdict};
-use crate::base::{BoxError, GroupId, NodeKey, line};
-use crate::entity::Region;
-use crate::entity::region::RegionParts;
+use super::links::NodeLinks;
+use super::meta::{Command, Topology, Verdict};
+use super::proposals::Proposals;
+use super::readiness::Readiness;
+use super::tasks::Tasks;
+use crate::actor::ActorSystem;
+use crate::base::{BoxError, GroupId, NodeId, NodeKey, line};
+use crate::entity::region::{ENDINGS_MAX, RegionParts, SETTLING_MAX};
 use crate::entity::table::{GroupState, SharedState};
-use crate::raft::{self, Group, RaftError};
-use crate::storage::{LogStore, durably};
+use crate::entity::{EntityTypes, LiveEntities, Origins, Region, Regions, Replies, Router};
+use crate::raft::{self, Group, Host, Machine, RaftError};
+use crate::storage::{LogStore, Stores, durably};
 
 /// How long a node tries to report a deleted replica. After the next change of the topology, it tries again.
 const LET_GO_MAX: Duration = Duration::from_secs(30);
 
-/// How long a node tries to report its restart. A later caller tries again.
-const FREE_MAX: Duration = Duration::from_secs(60);
+/// The replicas of a node, and their regions.
+pub(super) struct Replicas {
+    pub(super) me: NodeKey,
+    pub(super) id: NodeId,
+    pub(super) system: ActorSystem,
+    pub(super) links: Arc<NodeLinks>,
+    pub(super) stores: Arc<dyn Stores>,
+    pub(super) host: Arc<Host>,
+    pub(super) router: Arc<Router>,
+    pub(super) entity_types: EntityTypes,
+    pub(super) origins: Arc<Origins>,
+    pub(super) tasks: Tasks,
+    pub(super) readiness: Arc<Readiness>,
+    pub(super) proposals: Arc<Proposals>,
+    pub(super) regions: Arc<Regions>,
+    pub(super) live: Arc<LiveEntities>,
+    pub(super) replies: Arc<Replies>,
+    pub(super) holds_reminders: bool,
+    /// Locked while data groups are opened or closed.
+    pub(super) placing: tokio::sync::Mutex<()>,
+}
 
-impl Inner {
-    /// Starts to follow the cluster of this charter. A founder starts the groups that are placed on it, with the same first
-    /// entry as the other founders. A node that joins later waits for entries. A restarted node continues with its stored
-    /// groups.
-    pub(super) fn follow(self: &Arc<Self>, membership: Membership) {
-        self.links.set_cluster_id(membership.charter.cluster_id());
-        // A cluster and its restored copy have removed each other's nodes, and must not tell them so while one of them has no leader yet.
-        if self.has_stored_a_leader() {
-            self.links.close_to_other_clusters();
-        }
-        self.router.set_groups(membership.charter.groups);
-        self.spawn(self.clone().publish_leaders());
-        let inner = self.clone();
-        self.spawn(async move {
-            match inner.open_groups(membership).await {
-                Ok(()) => _ = tokio::join!(inner.follow_topology(), inner.release_earlier_runs()),
-                // The node causes this error itself when it stops, so it is not a failure.
-                Err(_) if inner.stops() => {}
-                Err(error) => {
-                    tracing::error!(error = %line(&error), "this node cannot take part in the cluster");
-                    inner.end(NotReady::GroupFailed);
-                }
-            }
-        });
+impl Replicas {
+    /// Returns whether other nodes should lead, because the disk is full or handlers hold all threads.
+    pub(super) fn cannot_serve(&self) -> bool {
+        self.stores.is_full() || self.system.env().entities_are_blocked()
     }
 
-    /// Returns whether an earlier process has stored entries of a leader of the meta group. Each founder writes entry 0 itself.
-    fn has_stored_a_leader(&self) -> bool {
-        let last = || self.stores.log(GroupId::META).and_then(|log| log.bounds()).ok()?.last;
-        self.record.restarts() > 0 && last().is_some_and(|last| last.index > 0)
-    }
-
-    /// Opens the groups that are stored here or, for a founder, placed here.
-    async fn open_groups(self: &Arc<Self>, membership: Membership) -> Result<(), BoxError> {
-        // The membership must be stored before any data of its groups.
-        self.record.join(&membership).await?;
-        let Membership { charter, founding } = membership;
-        let topology = Topology::founded(&charter);
-        if founding {
-            // All groups begin together, so that their first entries share a sync.
-            let placed = topology.placements().iter().filter(|(_, placement)| placement.has(self.me));
-            try_join_all(placed.map(|(group, placement)| self.begin_group(*group, &placement.replicas))).await?;
-        }
-        self.open_meta(&topology, founding).await?;
-        if !founding {
-            let data = |group: &GroupId| *group != GroupId::META && group.0 <= charter.groups;
-            for group in self.stores.groups()?.into_iter().filter(data) {
-                self.try_open(group, &[]).await?;
-            }
-            return Ok(());
-        }
-        for (group, placement) in topology.placements() {
-            if *group != GroupId::META && placement.has(self.me) {
-                self.try_open(*group, &placement.replicas).await?;
-            }
-        }
-        // From now on, a group without a log is one whose replica this node has deleted.
-        self.record.join(&Membership { charter, founding: false }).await?;
-        Ok(())
-    }
-
-    async fn begin_group(&self, group: GroupId, voters: &[NodeKey]) -> Result<(), RaftError> {
+    /// Writes the first entry of a group at the founding.
+    pub(super) async fn begin_group(&self, group: GroupId, voters: &[NodeKey]) -> Result<(), RaftError> {
         let log = self.log(group)?;
         raft::begin(&*log, voters).await.map_err(|source| RaftError::Store { group, source })
     }
 
-    async fn open_meta(self: &Arc<Self>, topology: &Topology, founder: bool) -> Result<(), RaftError> {
-        let votes = topology.placements().get(&GroupId::META).map_or(&[][..], |placement| &placement.replicas);
-        let voters = if founder && votes.contains(&self.me) { votes } else { &[] };
-        let group =
-            self.host.open(GroupId::META, self.log(GroupId::META)?, self.meta_machine(topology), voters).await?;
-        self.spawn(self.clone().watch_meta(group.leadership()));
-        self.spawn(self.clone().publish_events(group.leadership()));
-        self.campaign_if_first(group, voters);
-        Ok(())
-    }
-
-    fn meta_machine(&self, topology: &Topology) -> Box<Meta> {
-        Box::new(Meta::new(topology.clone(), self.entity_types.clone(), self.agreed.clone(), self.names.clone()))
-    }
-
     /// Drops a replica that has committed entries that its leader lacks, and opens the group again. The leader then sends a snapshot.
-    pub(super) async fn start_over(self: &Arc<Self>, group: &Arc<Group>) -> Result<(), BoxError> {
+    /// A group without entities gets the result of `machine`, and is returned.
+    pub(super) async fn start_over(
+        self: &Arc<Self>,
+        group: &Arc<Group>,
+        machine: impl FnOnce(&Topology) -> Option<Box<dyn Machine>>,
+    ) -> Result<Option<Arc<Group>>, BoxError> {
         let (_held, id) = (self.placing.lock().await, group.id());
-        let Some(topology) = self.topology() else { return Ok(()) };
-        if !self.host.group(id).is_some_and(|open| Arc::ptr_eq(&open, group)) {
-            return Ok(());
-        }
+        let is_open = self.host.group(id).is_some_and(|open| Arc::ptr_eq(&open, group));
+        let Some(topology) = self.proposals.topology().filter(|_| is_open) else { return Ok(None) };
         tracing::warn!(group = %id, "the group has lost changes that this node has applied; the node drops its copy and gets another one");
         let has_entities = topology.followers(id).is_none();
         self.regions.remove(id);
@@ -119,30 +72,14 @@ impl Inner {
         durably(|done| self.stores.forget(id, done)).await?;
         if has_entities {
             self.try_open(id, &[]).await?;
-        } else if id == GroupId::META {
-            self.host.open(id, self.log(id)?, self.meta_machine(&topology), &[]).await?;
-        } else if let Some(machine) = self.machines.adapter(id) {
-            self.machines.replace_group(self.host.open(id, self.log(id)?, machine, &[]).await?);
+            return Ok(None);
         }
-        Ok(())
+        let Some(machine) = machine(&topology) else { return Ok(None) };
+        Ok(Some(self.host.open(id, self.log(id)?, machine, &[]).await?))
     }
 
-    /// Opens and closes groups until the node stops.
-    async fn follow_topology(self: &Arc<Self>) {
-        let mut agreed = self.agreed.subscribe();
-        loop {
-            let topology = agreed.borrow_and_update().clone();
-            if let Some(topology) = topology {
-                self.apply_topology(&topology).await;
-            }
-            if agreed.changed().await.is_err() {
-                return;
-            }
-        }
-    }
-
-    async fn apply_topology(self: &Arc<Self>, topology: &Topology) {
-        self.update_lost(topology);
+    /// Opens the data groups that are placed here, and drops those that have moved.
+    pub(super) async fn apply_topology(self: &Arc<Self>, topology: &Topology) {
         // Every node follows the meta group, and every node with a state machine follows the group of that machine.
         let data = topology.placements().iter().filter(|(group, _)| topology.followers(**group).is_none());
         for (group, placement) in data {
@@ -167,10 +104,9 @@ impl Inner {
             // Only a placement that names this node as leaving allows the node to delete its replica. If the placement does not
             // mention the node at all, the topology may be outdated, and others may count on the replica.
             if placement.leaving.contains(&self.me) {
-                self.spawn(self.clone().drop_replica(group, placement.epoch));
+                self.tasks.spawn(self.clone().drop_replica(group, placement.epoch));
             }
         }
-        self.close_moved_machines(topology).await;
     }
 
     /// Deletes the replica of a group that has moved to other nodes in this epoch, and reports it.
@@ -178,13 +114,13 @@ impl Inner {
         let deadline = Instant::now() + LET_GO_MAX;
         // This node may have an outdated topology, and others may count on the replica again. The check confirms the epoch. The
         // meta group then does not place the group here again before this node has reported the deletion.
-        if self.agree(&Command::Check { group, epoch }, deadline).await != Some(Verdict::Agreed) {
+        if self.proposals.agree(&Command::Check { group, epoch }, deadline).await != Some(Verdict::Agreed) {
             return;
         }
         {
             let _held = self.placing.lock().await;
             let leaves = |now: &Topology| now.placements().get(&group).is_some_and(|at| at.leaving.contains(&self.me));
-            if !self.topology().is_some_and(|now| leaves(&now)) {
+            if !self.proposals.topology().is_some_and(|now| leaves(&now)) {
                 return;
             }
             if self.host.group(group).is_some() {
@@ -195,7 +131,7 @@ impl Inner {
                 return tracing::error!(%group, error = %line(&error), "cannot delete a replica that is no longer needed");
             }
         }
-        self.agree(&Command::LetGo { group, node: self.me }, deadline).await;
+        self.proposals.agree(&Command::LetGo { group, node: self.me }, deadline).await;
     }
 
     async fn close_data_group(&self, group: GroupId) {
@@ -203,32 +139,17 @@ impl Inner {
         self.host.close(group).await;
     }
 
-    /// Asks the cluster to release what earlier runs of this incarnation had: names of actors, and state machines that have not
-    /// begun. Returns whether the cluster has done so. After the first success, this method returns at once.
-    pub(super) async fn release_earlier_runs(&self) -> bool {
-        let below = self.record.first_number();
-        if below == 0 {
-            return true;
-        }
-        let restarted = Command::Restarted { node: self.me, below };
-        let free = async || match self.agree(&restarted, Instant::now() + FREE_MAX).await {
-            Some(_) => Ok(()),
-            None => Err(()),
-        };
-        self.released.get_or_try_init(free).await.is_ok()
-    }
-
     /// Opens a data group. It starts with these voters, or waits for a leader if there are none.
     async fn open(self: &Arc<Self>, id: GroupId, voters: &[NodeKey]) {
         // A node that stops opens no groups any more.
         if let Err(error) = self.try_open(id, voters).await
-            && !self.stops()
+            && !self.readiness.stops()
         {
             tracing::error!(group = %id, error = %line(&error), "cannot start a group; the node tries again when the cluster changes");
         }
     }
 
-    async fn try_open(self: &Arc<Self>, id: GroupId, voters: &[NodeKey]) -> Result<(), RaftError> {
+    pub(super) async fn try_open(self: &Arc<Self>, id: GroupId, voters: &[NodeKey]) -> Result<(), RaftError> {
         let rows = self.stores.state(id).map_err(|source| RaftError::Store { group: id, source })?;
         let state = SharedState::new(GroupState::new(rows));
         let group = self.host.open(id, self.log(id)?, Box::new(state.clone()), voters).await?;
@@ -236,19 +157,37 @@ impl Inner {
         let (region, task) = Region::new(self.region_parts(group, state), self.router.clone());
         self.regions.insert(region);
         // The region announces itself to the router when it opens.
-        self.spawn(task);
+        self.tasks.spawn(task);
         Ok(())
+    }
+
+    /// Returns how long a [`transfer`](Self::transfer) can take. One that is cancelled would let the region answer early again.
+    pub(super) fn transfer_max(&self) -> Duration {
+        // The successor may take two election timeouts to apply the log, and two more to win.
+        ENDINGS_MAX + SETTLING_MAX + 4 * self.host.settings().election_max
+    }
+
+    /// Transfers the leadership of a group to another voter, after it has applied the log and the region has settled.
+    pub(super) async fn transfer(&self, group: &Group, to: NodeKey) -> Result<(), RaftError> {
+        if !self.host.is_applied_on(group, to).await {
+            let why = "it has not applied the log yet".to_owned();
+            return Err(RaftError::NotTransferred { group: group.id(), to, why });
+        }
+        match self.regions.get(group.id()) {
+            Some(region) => region.hand_over(group, to).await,
+            None => group.transfer(to).await,
+        }
     }
 
     /// Campaigns for the leadership of a new group if this node is its first voter. So the leaderships are spread from the
     /// start.
     pub(super) fn campaign_if_first(&self, group: Arc<Group>, voters: &[NodeKey]) {
         if voters.first() == Some(&self.me) {
-            self.spawn(async move { group.campaign().await });
+            self.tasks.spawn(async move { group.campaign().await });
         }
     }
 
-    fn log(&self, group: GroupId) -> Result<Arc<dyn LogStore>, RaftError> {
+    pub(super) fn log(&self, group: GroupId) -> Result<Arc<dyn LogStore>, RaftError> {
         self.stores.log(group).map_err(|source| RaftError::Store { group, source })
     }
 
@@ -268,15 +207,5 @@ impl Inner {
             replies: self.replies.clone(),
             holds_reminders: self.holds_reminders,
         }
-    }
-
-    /// Returns the decisions of the meta group, as far as this node knows.
-    pub(super) fn topology(&self) -> Option<Arc<Topology>> {
-        self.agreed.borrow().clone()
-    }
-
-    /// Returns a receiver that is notified when the decisions change.
-    pub(super) fn watch_topology(&self) -> watch::Receiver<Option<Arc<Topology>>> {
-        self.agreed.subscribe()
     }
 }

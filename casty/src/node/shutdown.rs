@@ -1,7 +1,6 @@
 //! Stops a node: in order, on a signal, or as a crash does.
 
 use std::io;
-use std::sync::atomic::Ordering;
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
@@ -18,7 +17,7 @@ impl Node {
     /// Other nodes then no longer see this node, but its process and its actors continue to run. Shut the node down, and start
     /// it again or exit.
     pub fn ended(&self) -> BoxFuture<'_, NotReady> {
-        async move { self.inner.ended().await }.boxed()
+        async move { self.inner.readiness.ended().await }.boxed()
     }
 
     /// Stops the node. First, other nodes take over the groups that it leads, so that requests continue to be answered. Then the
@@ -57,7 +56,7 @@ impl Node {
             tokio::select! {
                 // A node that has already ended installs no signal handlers.
                 biased;
-                why = self.inner.ended() => {
+                why = self.inner.readiness.ended() => {
                     self.shutdown().await;
                     Err(io::Error::other(why))
                 }
@@ -69,11 +68,11 @@ impl Node {
 
     /// Stops the node. `actors` stops its actors. If it should stop at once, other nodes elect their leaders afterwards.
     async fn stop(&self, actors: BoxFuture<'_, ShutdownReport>, at_once: bool) -> ShutdownReport {
-        self.inner.stopping.store(true, Ordering::Release);
+        self.inner.readiness.begin_to_stop();
         if !at_once {
             self.inner.hand_over_leaderships().await;
         }
-        self.inner.reconciler.rescues.store(false, Ordering::Release);
+        self.inner.reconciler.set_rescues(false);
         let deadline = Instant::now() + LAST_SENDS_MAX;
         if !at_once {
             // Their handlers may need the actors of this node.
@@ -87,7 +86,7 @@ impl Node {
         self.inner.router.close(&NotReady::ShutDown.to_string());
         self.inner.host.shutdown().await;
         self.cluster.shutdown().await;
-        self.inner.tasks.lock().abort_all();
+        self.inner.tasks.abort_all();
         // The task that records the end of the incarnation may have been aborted a line above.
         self.inner.record_end().await;
         self.inner.stores.close().await;
@@ -99,10 +98,10 @@ impl Node {
 /// moment later.
 impl Drop for Node {
     fn drop(&mut self) {
-        self.inner.stopping.store(true, Ordering::Release);
+        self.inner.readiness.begin_to_stop();
         // The links close first. Otherwise the actors, which stop with their system, would notify other nodes.
         self.cluster.cut();
-        self.inner.tasks.lock().abort_all();
+        self.inner.tasks.abort_all();
         let (host, stores) = (self.inner.host.clone(), self.inner.stores.clone());
         if let Ok(runtime) = tokio::runtime::Handle::try_current() {
             runtime.spawn(async move {

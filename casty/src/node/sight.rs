@@ -55,11 +55,11 @@ impl Node {
 
     /// Returns the table of a data group, if this node has a replica of it.
     pub(crate) fn table(&self, group: GroupId) -> Option<SharedState> {
-        self.inner.regions.get(group).map(|region| region.table().clone())
+        self.inner.replicas.regions.get(group).map(|region| region.table().clone())
     }
 
     /// Returns how many notes about requests this node keeps for its entities. Without requests there are none.
     pub(crate) fn notes(&self) -> usize {
-        self.inner.regions.all().iter().map(|region| region.notes()).sum()
+        self.inner.replicas.regions.all().iter().map(|region| region.notes()).sum()
     }
 }

@@ -11,6 +11,7 @@ use tokio::runtime::Handle;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout};
 
+use super::admission::Admission;
 use super::bootstrap::{Bootstrap, Terms};
 use super::config::DEFAULT_NAME;
 use super::inbound::Dispatch;
@@ -21,12 +22,15 @@ use super::machines::Machines;
 use super::names::NodeNaming;
 use super::placement::Reconciler;
 use super::proposals::Proposals;
+use super::readiness::Readiness;
+use super::replicas::Replicas;
+use super::tasks::Tasks;
 use super::{Node, NodeConfig, StartError};
 use crate::actor::ActorSystem;
 use crate::actor::entity::HandlerThreads;
 use crate::actor::registration::Registry;
 use crate::base::{label, line};
-use crate::entity::{EntityTypes, ExternalStore, LiveEntities, Regions, Router, RouterRoutes, RouterSettings};
+use crate::entity::{EntityTypes, ExternalStore, LiveEntities, Origins, Regions, Router, RouterRoutes, RouterSettings};
 use crate::net::{Cluster, Listening, Role, Settings, Tls};
 use crate::raft::{Host, RaftSettings};
 use crate::remote::Hub;
@@ -106,7 +110,7 @@ impl Node {
 /// Continues with the stored state of the node, if it has any, and starts its tasks.
 fn start_tasks(inner: &Arc<Inner>, founding_delay: Duration) {
     inner.system.env().set_naming(Box::new(NodeNaming(Arc::downgrade(inner))));
-    if inner.record.has_lost_storage() {
+    if inner.admission.record.has_lost_storage() {
         tracing::warn!(
             node = %label(&inner.id),
             "the machine stopped before this node's data was synced, so the data cannot be used; the node waits until a \
@@ -114,22 +118,21 @@ fn start_tasks(inner: &Arc<Inner>, founding_delay: Duration) {
              cluster again from what is left"
         );
     }
-    if let Some(membership) = inner.record.membership() {
-        tracing::info!(node = %label(&inner.id), restarts = inner.record.restarts(), "the node continues with its stored state");
-        inner.bootstrap.lock().restore(membership.charter.clone());
+    if let Some(membership) = inner.admission.record.membership() {
+        tracing::info!(node = %label(&inner.id), restarts = inner.admission.record.restarts(), "the node continues with its stored state");
         inner.follow(membership);
     }
-    inner.spawn(inner.router.clone().run());
-    inner.spawn(inner.clone().run(founding_delay));
-    inner.spawn(inner.clone().reconcile());
-    inner.spawn(inner.clone().measure());
-    inner.spawn(inner.clone().publish_level());
-    inner.spawn(inner.clone().share_clock());
-    inner.spawn(inner.clone().end_on_store_failure());
-    inner.spawn(inner.clone().complete_declarations());
-    inner.spawn(inner.clone().tell_expectations());
-    inner.spawn(inner.clone().warn_if_waiting());
-    inner.spawn(inner.clone().expire_machine_senders());
+    inner.tasks.spawn(inner.router.clone().run());
+    inner.tasks.spawn(inner.clone().run(founding_delay));
+    inner.tasks.spawn(inner.clone().reconcile());
+    inner.tasks.spawn(inner.clone().measure());
+    inner.tasks.spawn(inner.clone().publish_level());
+    inner.tasks.spawn(inner.clone().share_clock());
+    inner.tasks.spawn(inner.clone().end_on_store_failure());
+    inner.tasks.spawn(inner.clone().complete_declarations());
+    inner.tasks.spawn(inner.clone().tell_expectations());
+    inner.tasks.spawn(inner.clone().warn_if_waiting());
+    inner.tasks.spawn(inner.clone().expire_machine_senders());
 }
 
 fn assemble(
@@ -140,7 +143,7 @@ fn assemble(
     stores: Arc<dyn Stores>,
     record: NodeRecord,
 ) -> Arc<Inner> {
-    let links = NodeLinks::new(cluster);
+    let links = NodeLinks::new(cluster, config.levels.newest);
     let entity_types = EntityTypes::new(config.effective_replication().acknowledge);
     let entity_types = entity_types.with_stores(config.entity_stores.iter().cloned());
     let (me, first_number) = (cluster.me().key, record.first_number());
@@ -159,53 +162,60 @@ fn assemble(
     let replication = config.effective_replication();
     let terms = Terms { size: config.founders(), groups: config.groups, replicas: replication.replicas as u8 };
     let may_found = !(config.observer || record.has_lost_storage() || terms.size == 1 && record.had_peers());
-    let bootstrap = Bootstrap::new(me, terms, may_found);
+    let admission = Admission::new(links.clone(), host.clone(), record, Bootstrap::new(me, terms, may_found));
+    let (id, (tasks, readiness, origins)) =
+        (cluster.me().id.clone(), <(Tasks, Arc<Readiness>, Arc<Origins>)>::default());
+    let proposals = Arc::new(Proposals::new(links.clone(), host.clone(), router.clone(), tasks.clone(), first_number));
+    let replicas = Arc::new(Replicas {
+        me,
+        id: id.clone(),
+        system: system.clone(),
+        links: links.clone(),
+        stores: stores.clone(),
+        host: host.clone(),
+        router: router.clone(),
+        entity_types: entity_types.clone(),
+        origins: origins.clone(),
+        tasks: tasks.clone(),
+        readiness: readiness.clone(),
+        proposals: proposals.clone(),
+        regions,
+        live: Arc::new(LiveEntities::new(config.live_entities_max)),
+        replies: Arc::default(),
+        holds_reminders: config.holds_reminders,
+        placing: Default::default(),
+    });
     Arc::new(Inner {
         me,
-        id: cluster.me().id.clone(),
+        id,
         started: Instant::now(),
+        levels: config.levels,
+        leave_patience: config.leave_patience,
         system,
         links,
+        stores,
         host,
         router,
         hub,
-        gateway: Default::default(),
         entity_types,
-        origins: Arc::default(),
-        live: Arc::new(LiveEntities::new(config.live_entities_max)),
-        replies: Arc::default(),
-        stores,
-        record,
-        placing: Default::default(),
+        origins,
+        tasks,
+        admission,
+        readiness,
+        proposals,
+        reconciler: Arc::new(Reconciler::new(replicas.clone(), config.effective_remove_after())),
+        replicas,
+        meta: Default::default(),
         released: Default::default(),
-        bootstrap: bootstrap.into(),
-        regions,
-        proposals: Proposals::counting_from(first_number),
-        agreed: Arc::default(),
+        gateway: Default::default(),
         names: Arc::default(),
-        leaving: Default::default(),
-        expectations: Default::default(),
-        has_been_ready: Default::default(),
-        stopping: Default::default(),
-        leave_done: Default::default(),
-        reconciler: Reconciler::default(),
         machines: Machines::counting_from(first_number),
         events: super::events::topic(),
-        remove_after: config.effective_remove_after(),
-        leave_patience: config.leave_patience,
-        copies: Default::default(),
-        levels: config.levels,
-        meta: Default::default(),
-        tasks: Default::default(),
-        returned: Default::default(),
-        recoveries: Default::default(),
         clocks: Default::default(),
-        holds_reminders: config.holds_reminders,
+        recoveries: Default::default(),
         purges: Default::default(),
         backups: Default::default(),
         monitoring: Default::default(),
-        state_lost: Default::default(),
-        ended: Default::default(),
     })
 }
 

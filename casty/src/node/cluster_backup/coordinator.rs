@@ -60,7 +60,7 @@ impl BackupCluster {
 
     async fn attempt(&self, timeouts: u32) -> Result<ClusterBackup, ClusterBackupError> {
         let (inner, output) = (&self.inner, &Output::create(&self.inner, &self.folder).await?);
-        let number = inner.record.first_number() + inner.backups.attempts.fetch_add(1, Ordering::Relaxed);
+        let number = inner.admission.record.first_number() + inner.backups.attempts.fetch_add(1, Ordering::Relaxed);
         let (leaders, progress, meta) = Default::default();
         let result = Attempt { backup: self, inner, output, number, leaders, progress, meta }.run(timeouts).await;
         if result.is_err() {
@@ -98,13 +98,14 @@ impl Attempt<'_> {
     async fn find_leaders(&self) -> Result<Leaders, ClusterBackupError> {
         let (inner, settings) = (self.inner, self.inner.host.settings());
         let until = Instant::now() + settings.election_max * LEADERLESS_TIMEOUTS_MAX;
-        let is_older =
-            |node: &NodeKey| inner.links.reaches(*node) && inner.common_level(*node).is_none_or(|level| level == 0);
-        while !inner.stops() {
+        let is_older = |node: &NodeKey| {
+            inner.links.reaches(*node) && inner.links.common_level(*node).is_none_or(|level| level == 0)
+        };
+        while !inner.readiness.stops() {
             let topology = inner.topology().filter(|it| !it.nodes().is_empty()).ok_or(ClusterBackupError::NoCluster)?;
             let (mut missing, mut leaders) = (groups_of(&topology), Leaders::new());
             let patience = settings.election_max * HOLD_TIMEOUTS_MAX;
-            let asked = topology.nodes().keys().filter(|node| inner.common_level(**node) >= Some(1));
+            let asked = topology.nodes().keys().filter(|node| inner.links.common_level(**node) >= Some(1));
             let ask = |node: &NodeKey| self.ask(*node, Step::Survey, patience);
             let mut answers: FuturesUnordered<_> = asked.map(|node| ask(node).map(|it| (*node, it))).collect();
             while !missing.is_empty()
@@ -189,7 +190,7 @@ impl Attempt<'_> {
 
     /// Checks that the file has all groups of its meta group, and completes the backup.
     async fn finish(&self, time: SystemTime, pause: Duration) -> Result<ClusterBackup, ClusterBackupError> {
-        let (inner, charter) = (self.inner, self.inner.charter().ok_or(ClusterBackupError::NoCluster)?);
+        let (inner, charter) = (self.inner, self.inner.admission.charter().ok_or(ClusterBackupError::NoCluster)?);
         let meta = Decisions::decode(&self.meta.lock());
         let meta = meta.map_err(|why| self.interrupted(inner.me, &format!("cannot read the meta group: {why}")))?;
         let groups = groups_of(&meta.topology);
@@ -205,7 +206,7 @@ impl Attempt<'_> {
             pause,
             types_in_databases: in_databases.map(|declared| declared.name.clone()).collect(),
         };
-        let (incarnation, level) = (inner.record.incarnation(), meta.topology.level().clone());
+        let (incarnation, level) = (inner.admission.record.incarnation(), meta.topology.level().clone());
         let finish = move |file: ClusterFile| {
             file.finish(NodeRecord::of_member(incarnation, charter)?, level, MANIFEST, &mut |bytes| {
                 backup.bytes = bytes;
@@ -232,7 +233,7 @@ impl Attempt<'_> {
         async move {
             let send = |id| inner.send_backup_message(node, &BackupMessage::Ask { attempt, id, step });
             let lost = async {
-                while !inner.stops() && (node == inner.me || inner.links.reaches(node)) {
+                while !inner.readiness.stops() && (node == inner.me || inner.links.reaches(node)) {
                     sleep(inner.host.settings().heartbeat).await;
                 }
             };
@@ -243,7 +244,7 @@ impl Attempt<'_> {
                 () = sleep(within) => return Err(self.interrupted(node, &format!("it has not answered within {within:?}"))),
             };
             match answer {
-                _ if inner.stops() => Err(ClusterBackupError::Stopped),
+                _ if inner.readiness.stops() => Err(ClusterBackupError::Stopped),
                 None => Err(self.interrupted(node, "it is unreachable")),
                 // An earlier process of this node has used the same ids.
                 Some((from, of, _)) if (from, of) != (node, attempt) => Err(self.unexpected(node)),

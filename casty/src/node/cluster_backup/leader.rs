@@ -72,7 +72,7 @@ impl Inner {
             Step::Hold { groups, timeouts } => match self.backups.sessions.begin(coordinator, attempt) {
                 Some(steps) => {
                     let task = Task { inner: self.clone(), coordinator, attempt, question: id, steps };
-                    return self.spawn(task.run(groups, timeouts.min(HOLD_TIMEOUTS_MAX)));
+                    return self.tasks.spawn(task.run(groups, timeouts.min(HOLD_TIMEOUTS_MAX)));
                 }
                 None => Answer::Failed(format!("it takes part in {COORDINATORS_MAX} other backups")),
             },
@@ -88,7 +88,7 @@ impl Inner {
     async fn hold_group(&self, id: GroupId) -> Result<Held, String> {
         let group = self.host.group(id).ok_or_else(|| deposed(id))?;
         let leader = group.leadership().borrow().ours.ok_or_else(|| deposed(id))?;
-        let results = match self.regions.get(id) {
+        let results = match self.replicas.regions.get(id) {
             Some(region) => Some(region.commit_and_hold().await),
             None => None,
         };

@@ -104,7 +104,7 @@ impl Inner {
                 changed = agreed.changed() => changed,
                 changed = nodes.changed() => changed,
                 changed = leadership.changed() => changed,
-                _ = self.ended() => return,
+                _ = self.readiness.ended() => return,
             };
             if changed.is_err() {
                 return;

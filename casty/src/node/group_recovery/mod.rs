@@ -145,15 +145,15 @@ impl Inner {
         topology: &Topology,
     ) -> Result<BTreeMap<NodeKey, ReplicaReport>, RecoverGroupError> {
         let others = || {
-            let mut members = self.links.cluster().map(|cluster| cluster.members()).unwrap_or_default();
+            let mut members = self.links.members();
             members.retain(|member| member.key != self.me && topology.nodes().contains_key(&member.key));
             members
         };
         let asked = others();
         let mut answers = self.recoveries.ask(asked.len());
         // A node of an earlier release would not understand the question.
-        for node in asked.iter().filter(|member| self.common_level(member.key).is_some()) {
-            self.control(node.key, &ControlMessage::DescribeReplica { id: answers.id, group });
+        for node in asked.iter().filter(|member| self.links.common_level(member.key).is_some()) {
+            self.links.control(node.key, &ControlMessage::DescribeReplica { id: answers.id, group });
         }
         let mut replicas = BTreeMap::from([(self.me, self.replica_report(group))]);
         let deadline = Instant::now() + SURVEY_MAX;
@@ -192,13 +192,13 @@ impl Inner {
         let undecided = || interrupted(group, "the meta group has not decided in time");
         let evicted = self.topology().map(|now| evict(&now, self.prepared_level(), &plan.gone)).unwrap_or_default();
         for command in evicted {
-            self.agree(&command, deadline).await.ok_or_else(undecided)?;
+            self.proposals.agree(&command, deadline).await.ok_or_else(undecided)?;
         }
         while Instant::now() < deadline {
             // The leader of the meta group may have planned other replicas in the meantime.
             let place = self.topology().and_then(|now| plan.place(group, &now));
             if let Some(place @ Command::Place { epoch, .. }) = place
-                && self.agree(&place, deadline).await.ok_or_else(undecided)? == Verdict::Agreed
+                && self.proposals.agree(&place, deadline).await.ok_or_else(undecided)? == Verdict::Agreed
             {
                 return Ok(epoch + 1);
             }
@@ -220,7 +220,7 @@ impl Inner {
         }
         let mut answers = self.recoveries.ask(1);
         let gone = plan.gone.iter().copied().collect();
-        self.control(plan.node, &ControlMessage::TakeOver { id: answers.id, group, epoch, gone });
+        self.links.control(plan.node, &ControlMessage::TakeOver { id: answers.id, group, epoch, gone });
         match timeout_at(deadline, answers.answers.recv()).await {
             Ok(Some((_, RecoveryAnswer::TookOver(done)))) => done.map_err(failed),
             _ => Err(interrupted(group, "the node with the most recent replica has not answered")),
@@ -232,7 +232,7 @@ impl Inner {
         let deadline = Instant::now() + RECOVERY_MAX / 2;
         let commands = match group {
             GroupId::META => self.topology().map(|now| self.first_decisions(&now, gone)).unwrap_or_default(),
-            _ => match self.agree(&Command::Check { group, epoch }, deadline).await {
+            _ => match self.proposals.agree(&Command::Check { group, epoch }, deadline).await {
                 Some(Verdict::Agreed) => Vec::new(),
                 _ => return Err("the cluster has planned other replicas in the meantime".to_owned()),
             },

@@ -200,7 +200,7 @@ impl Inner {
     fn serve(self: &Arc<Self>, from: NodeKey, answer: impl Future<Output = MachineMessage> + Send + 'static) {
         let Ok(permit) = self.machines.served.clone().try_acquire_owned() else { return };
         let inner = self.clone();
-        self.spawn(async move {
+        self.tasks.spawn(async move {
             let message = answer.await;
             inner.send_machine_message(from, &message);
             drop(permit);

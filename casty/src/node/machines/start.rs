@@ -97,7 +97,7 @@ impl Starting {
         let (inner, name, deadline) = (&self.inner, self.name.as_str(), deadline(within));
         let unavailable = || ReplicateError::Unavailable { name: name.to_owned(), after: within };
         let offer = Command::Offer { name: name.to_owned(), node: inner.me, attempt: self.attempt };
-        match inner.agree(&offer, deadline).await {
+        match inner.proposals.agree(&offer, deadline).await {
             Some(Verdict::Agreed) => {}
             Some(_) => return Err(ReplicateError::TooMany { name: name.to_owned(), max: MACHINES_MAX }),
             None => return Err(unavailable()),
@@ -135,11 +135,11 @@ impl Drop for Starting {
         inner.machines.end_start(&name);
         if !self.succeeded {
             let (node, attempt) = (inner.clone(), self.attempt);
-            inner.spawn(async move {
+            inner.tasks.spawn(async move {
                 // This has no effect after the machine has begun. The copy of this node then stays, and a later call returns
                 // it.
                 let withdraw = Command::Withdraw { name, node: node.me, attempt };
-                node.agree(&withdraw, Instant::now() + START_MAX).await;
+                node.proposals.agree(&withdraw, Instant::now() + START_MAX).await;
             });
         }
     }
@@ -174,7 +174,7 @@ async fn open(
     let log = inner.stores.log(id).map_err(|error| failed(error.to_string()))?;
     let group = inner.host.open(id, log, Box::new(Adapter(copy.encoded.clone())), voters).await;
     let group = group.map_err(|error| failed(error.to_string()))?;
-    inner.campaign_if_first(group.clone(), voters);
+    inner.replicas.campaign_if_first(group.clone(), voters);
     inner.machines.insert(AnyMachine { group: group.clone(), copy: copy.encoded.clone() });
     inner.reconciler.wake();
     Ok(Access::new(name.into(), inner.clone(), group, copy.clone()))

@@ -332,11 +332,11 @@ impl Inner {
         let (mut listing, begun) = (self.monitoring.listing.lock(), Instant::now());
         if !listing.is_counting
             && (listing.is_outdated || listing.next.is_none_or(|next| next <= begun))
-            && !self.stops()
+            && !self.readiness.stops()
         {
             (listing.is_counting, listing.is_outdated) = (true, false);
             let inner = self.clone();
-            self.spawn(async move {
+            self.tasks.spawn(async move {
                 let (_, errors) = inner.list_stuck().await;
                 // A count that has waited for a group in vain was no work.
                 let pause = if errors.is_empty() { PAUSE_FACTOR * begun.elapsed() } else { Duration::ZERO };

@@ -108,12 +108,12 @@ impl Node {
 impl Monitor {
     /// Returns whether the node has not [ended](Node::ended) by itself, and was not dropped. It does not depend on other nodes.
     pub fn is_alive(&self) -> bool {
-        self.inner.upgrade().is_some_and(|inner| inner.ended.borrow().is_none())
+        self.inner.upgrade().is_some_and(|inner| inner.readiness.why_ended().is_none())
     }
 
     /// Returns [`Node::is_serving`].
     pub fn is_serving(&self) -> bool {
-        self.inner.upgrade().is_some_and(|inner| !inner.stops() && inner.has_been_ready())
+        self.inner.upgrade().is_some_and(|inner| !inner.readiness.stops() && inner.has_been_ready())
     }
 
     /// Has this node count as stopping in the reports of all nodes. Call it if the program still has work to finish before
@@ -229,7 +229,7 @@ impl Monitor {
             } else {
                 match inner.query(key, Question::Leave, LEAVE_ANSWER_MAX).await {
                     Some(Answer::Leaves(true)) => return Ok(()),
-                    None if inner.common_level(key).is_some_and(|level| level > 0) => {
+                    None if inner.links.common_level(key).is_some_and(|level| level > 0) => {
                         return Err(MonitorError::Unavailable(cannot("it has not answered; look whether it leaves")));
                     }
                     _ => "its program does not take this request; use `casty_http::run`, or call `Node::leave` there",
@@ -271,7 +271,7 @@ impl Monitor {
     fn running(&self) -> Result<Arc<Inner>, MonitorError> {
         let stopped =
             || MonitorError::Unavailable(format!("cannot answer: {} has stopped; ask another node", label(&self.id)));
-        self.inner.upgrade().filter(|inner| !inner.stops()).ok_or_else(stopped)
+        self.inner.upgrade().filter(|inner| !inner.readiness.stops()).ok_or_else(stopped)
     }
 }
 

@@ -80,7 +80,7 @@ impl Inner {
         if node == self.me {
             return Some(self.answer(question));
         }
-        self.common_level(node).filter(|level| *level > 0)?;
+        self.links.common_level(node).filter(|level| *level > 0)?;
         let asked = self.monitoring.questions.ask(|id| self.send_query(node, &Query::Ask { id, question }));
         timeout(patience, asked).await.ok()?
     }
@@ -102,9 +102,7 @@ impl Inner {
     fn answer(&self, question: Question) -> Answer {
         match question {
             Question::Vitals => Answer::Vitals(Box::new(self.vitals())),
-            Question::Leave => {
-                Answer::Leaves(self.leaving.load(Ordering::Acquire) || self.monitoring.leave.send(()).is_ok())
-            }
+            Question::Leave => Answer::Leaves(self.readiness.is_leaving() || self.monitoring.leave.send(()).is_ok()),
         }
     }
 
@@ -141,7 +139,7 @@ impl Inner {
         };
         Vitals {
             details,
-            is_stopping: self.stops() || self.monitoring.will_stop.load(Ordering::Acquire),
+            is_stopping: self.readiness.stops() || self.monitoring.will_stop.load(Ordering::Acquire),
             is_full: self.stores.is_full(),
             is_blocked: env.entities_are_blocked(),
             led: self.host.groups().iter().filter_map(|group| self.led(group)).collect(),

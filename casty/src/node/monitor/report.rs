@@ -89,7 +89,8 @@ impl Inner {
             Answer::Leaves(_) => None,
         });
         let reachable: BTreeSet<_> = topology.nodes().keys().copied().filter(reaches).collect_tree();
-        let is_older = |node: &NodeKey| *node != self.me && self.common_level(*node).is_none_or(|level| level == 0);
+        let is_older =
+            |node: &NodeKey| *node != self.me && self.links.common_level(*node).is_none_or(|level| level == 0);
         let older = reachable.iter().copied().filter(is_older).collect_tree();
         Survey::new(topology, reachable, older, vitals.collect_tree(), &|group| self.known_leader(group))
     }
@@ -110,7 +111,7 @@ impl Inner {
             Stay::Stays | Stay::Away => NodeState::Up,
         };
         let since = since.filter(|_| state == NodeState::Unreachable);
-        let removal = |since: u64| since.checked_add(self.remove_after.as_millis().try_into().ok()?);
+        let removal = |since: u64| since.checked_add(self.reconciler.remove_after.as_millis().try_into().ok()?);
         NodeReport {
             id: entry.id.clone(),
             address: member.map(|member| member.addr.clone()),

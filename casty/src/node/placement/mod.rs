@@ -4,9 +4,10 @@
 //! placements.
 //!
 //! Pure functions choose the next step: [`next`] for one group, [`plan`](self::plan) for the cluster, and
-//! [`rebalance`](crate::entity::allocation::rebalance) for the placements. This module runs the task that carries out the
+//! [`rebalance`](crate::entity::allocation::rebalance) for the placements. The [`Reconciler`] carries out the
 //! steps.
 
+mod copies;
 mod next;
 mod plan;
 mod rise;
@@ -16,18 +17,23 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
+use self::copies::Copies;
 use self::next::{Step, Wanted, next};
 pub(super) use self::plan::groups_that_grow;
 use self::plan::{View, plan};
 use self::rise::Rise;
-use super::NotReady;
-use super::inner::Inner;
+use super::links::NodeLinks;
 use super::meta::{Command, Topology, Verdict};
-use crate::base::{CollectTree, GroupId, NodeKey, StableMap, label, line};
+use super::proposals::Proposals;
+use super::replicas::Replicas;
+use super::tasks::Tasks;
+use crate::base::{CollectTree, GroupId, Level, NodeKey, StableMap, line};
 use crate::entity::allocation::Zones;
 use crate::net::Member;
 use crate::raft::{Group, RosterChange};
@@ -53,16 +59,21 @@ const SILENT_AFTER: Duration = Duration::from_secs(5);
 const HAND_OVER_PAUSE: Duration = Duration::from_secs(1);
 
 /// The state of a node's reconciler.
-#[derive(Default)]
 pub(super) struct Reconciler {
+    links: Arc<NodeLinks>,
+    proposals: Arc<Proposals>,
+    replicas: Arc<Replicas>,
+    tasks: Tasks,
+    /// How long a node may be unreachable before the cluster removes it.
+    pub(super) remove_after: Duration,
+    pub(super) copies: Copies,
     wake: Notify,
     under_way: Mutex<UnderWay>,
     /// The nodes that should not lead, because their program lacks an entity type of the cluster or their disk is full.
     unfit: Mutex<BTreeSet<NodeKey>>,
     /// Until when this node expects a new cluster to rise above level 0.
     pub(super) first_rise_by: OnceLock<Instant>,
-    /// Whether the reconciler works although the node stops, because groups would end with it.
-    pub(super) rescues: AtomicBool,
+    rescues: AtomicBool,
 }
 
 #[derive(Default)]
@@ -86,6 +97,12 @@ struct UnderWay {
 }
 
 impl Reconciler {
+    pub(super) fn new(replicas: Arc<Replicas>, remove_after: Duration) -> Self {
+        let (links, proposals, tasks) = (replicas.links.clone(), replicas.proposals.clone(), replicas.tasks.clone());
+        let (copies, wake, under_way, unfit, first_rise_by, rescues) = Default::default();
+        Self { links, proposals, replicas, tasks, remove_after, copies, wake, under_way, unfit, first_rise_by, rescues }
+    }
+
     /// Records whether a node is unfit to lead.
     pub(super) fn learn(&self, node: NodeKey, is_unfit: bool) {
         let mut unfit = self.unfit.lock();
@@ -122,34 +139,32 @@ impl Reconciler {
     pub(super) fn wake(&self) {
         self.wake.notify_one();
     }
-}
 
-impl Inner {
-    /// Runs the reconciler until the node stops.
-    pub(super) async fn reconcile(self: Arc<Self>) {
-        let mut agreed = self.watch_topology();
-        loop {
-            let topology = agreed.borrow_and_update().clone();
-            let busy = topology.is_some_and(|topology| self.reconcile_all(&topology));
-            tokio::select! {
-                _ = agreed.changed() => {}
-                () = self.reconciler.wake.notified() => {}
-                () = sleep(if busy { BUSY_PERIOD } else { CALM_PERIOD }) => {}
-            }
+    /// Sets whether the reconciler works although the node stops, because groups would end with it.
+    pub(super) fn set_rescues(&self, rescues: bool) {
+        self.rescues.store(rescues, Ordering::Release);
+        if rescues {
+            self.wake();
         }
     }
 
-    /// Takes the next step of every group that this node leads. Returns whether there is more to do.
-    fn reconcile_all(self: &Arc<Self>, topology: &Arc<Topology>) -> bool {
-        if self.stopping.load(Ordering::Acquire) && !self.reconciler.rescues.load(Ordering::Acquire) {
-            return false;
+    pub(super) fn rescues(&self) -> bool {
+        self.rescues.load(Ordering::Acquire)
+    }
+
+    /// Waits until the next check is due. That is earlier if something `is_under_way`.
+    pub(super) async fn next_check(&self, is_under_way: bool) {
+        tokio::select! {
+            () = self.wake.notified() => {}
+            () = sleep(if is_under_way { BUSY_PERIOD } else { CALM_PERIOD }) => {}
         }
-        let mut busy = false;
-        let is_unfit = self.stores.is_full() || self.system.env().entities_are_blocked();
-        let now = Instant::now();
-        let mut under_way = self.reconciler.under_way.lock();
+    }
+
+    /// Records which nodes are reachable at the start of a check, and whether this one is fit to lead.
+    pub(super) fn observe(&self, topology: &Topology, members: &[Member]) {
+        let (is_unfit, now) = (self.replicas.cannot_serve(), Instant::now());
+        let mut under_way = self.under_way.lock();
         under_way.unfit_since = is_unfit.then(|| under_way.unfit_since.unwrap_or(now));
-        let members = self.links.cluster().map(|cluster| cluster.members()).unwrap_or_default();
         let reachable: BTreeSet<NodeKey> = members.iter().map(|member| member.key).collect_tree();
         under_way.absent.retain(|node, _| topology.nodes().contains_key(node) && !reachable.contains(node));
         for node in topology.nodes().keys().filter(|node| !reachable.contains(node)) {
@@ -159,101 +174,55 @@ impl Inner {
         for member in members.iter().filter(|member| topology.nodes().contains_key(&member.key)) {
             under_way.zones.learn(member.key, member.zone().unwrap_or_default());
         }
-        drop(under_way);
-        for group in self.host.groups() {
-            // A group that was closed in the meantime is no longer in the host.
-            let is_open = || self.host.group(group.id()).is_some_and(|open| Arc::ptr_eq(&open, &group));
-            let failure = group.failure().filter(|_| is_open());
-            if let Some(error) = failure {
-                // The other nodes cannot see the failure, and the replica falls behind. The node stops, so that others replace
-                // the replica.
-                let level = topology.level();
-                tracing::error!(
-                    group = %group.id(),
-                    error = %line(&error),
-                    level = level.number,
-                    since = %label(&level.release),
-                    "a group has stopped; this node stops its part in the cluster"
-                );
-                self.end(NotReady::GroupFailed);
-                return false;
-            }
-            if group.has_diverged() {
-                self.begin_to_start_over(group);
-                continue;
-            }
-            let ours = group.leadership().borrow().ours.is_some();
-            if !ours {
-                continue;
-            }
-            busy |= self.reconcile_group(topology, &group);
-        }
-        if self.leads_meta() {
-            busy |= self.reconcile_cluster(topology, members);
-        } else {
-            let mut under_way = self.reconciler.under_way.lock();
-            under_way.leads_since = None;
-            under_way.rise = Rise::default();
-        }
-        busy
     }
 
-    fn begin_to_start_over(self: &Arc<Self>, group: Arc<Group>) {
-        if !self.reconciler.under_way.lock().groups.insert(group.id()) {
-            return;
+    /// Runs `work` in another task, unless the group has a step in progress. Returns whether it does.
+    pub(super) fn begin_step(self: &Arc<Self>, group: GroupId, work: BoxFuture<'static, ()>) -> bool {
+        let (is_free, reconciler) = (self.under_way.lock().groups.insert(group), self.clone());
+        if is_free {
+            self.tasks.spawn(async move {
+                work.await;
+                reconciler.under_way.lock().groups.remove(&group);
+                reconciler.wake();
+            });
         }
-        let inner = self.clone();
-        self.spawn(async move {
-            if let Err(error) = inner.start_over(&group).await
-                && !inner.stops()
-            {
-                tracing::error!(group = %group.id(), error = %line(&error), "cannot start a group again; this node stops its part in the cluster");
-                inner.end(NotReady::GroupFailed);
-            }
-            inner.reconciler.under_way.lock().groups.remove(&group.id());
-        });
+        is_free
     }
 
-    fn reconcile_group(self: &Arc<Self>, topology: &Topology, group: &Arc<Group>) -> bool {
+    /// Takes the next step of a group that this node leads. Returns whether there is more to do.
+    pub(super) fn reconcile_group(self: &Arc<Self>, topology: &Topology, group: &Arc<Group>) -> bool {
         let id = group.id();
         let Some(placement) = topology.placements().get(&id) else { return false };
-        self.report_copies(id, placement);
+        self.copies.report(&self.links, &self.replicas.host, id, placement);
         let voters = placement.replicas.clone();
         let followers = topology.followers(id).unwrap_or_default();
         let learners = followers.into_iter().filter(|node| !voters.contains(node)).collect_tree();
         let wanted = Wanted { learners, settled: placement.is_settled() && topology.has_begun(id), voters };
-        let unfit = self.reconciler.unfit();
+        let unfit = self.unfit();
         let reaches = |node| self.links.reaches(node);
         let (unfit_since, absent) = {
-            let under_way = self.reconciler.under_way.lock();
+            let under_way = self.under_way.lock();
             (under_way.unfit_since, under_way.absent.clone())
         };
         let silent_after = SILENT_AFTER.min(self.remove_after / 4);
         let is_silent = |node| absent.get(&node).is_some_and(|since| since.elapsed() >= silent_after);
         let is_unfit = unfit_since.is_some_and(|since| since.elapsed() >= UNFIT_PATIENCE);
-        let may_lead = |node| if node == self.me { !is_unfit } else { !unfit.contains(&node) };
-        let view = next::View { me: self.me, reaches: &reaches, is_silent: &is_silent, may_lead: &may_lead };
+        let may_lead = |node| if node == self.links.me { !is_unfit } else { !unfit.contains(&node) };
+        let view = next::View { me: self.links.me, reaches: &reaches, is_silent: &is_silent, may_lead: &may_lead };
         let Some(step) = next(&view, &group.roster(), &wanted) else { return !wanted.settled };
-        let epoch = placement.epoch;
-        let mut under_way = self.reconciler.under_way.lock();
-        let now = Instant::now();
-        let paused = under_way.paused.get(&id).is_some_and(|until| now < *until);
-        if paused && matches!(step, Step::HandOver(_)) {
+        let (epoch, now, hands_over) = (placement.epoch, Instant::now(), matches!(step, Step::HandOver(_)));
+        if hands_over && self.under_way.lock().paused.get(&id).is_some_and(|until| now < *until) {
             return !wanted.settled;
         }
-        if under_way.groups.insert(id) {
-            if matches!(step, Step::HandOver(_)) {
-                under_way.paused.insert(id, now + HAND_OVER_PAUSE);
+        let (reconciler, group) = (self.clone(), group.clone());
+        let max = STEP_MAX + if hands_over { self.replicas.transfer_max() } else { Duration::ZERO };
+        let work = async move {
+            if timeout(max, reconciler.take_step(&group, epoch, step.clone())).await.is_err() {
+                tracing::debug!(group = %id, step = %line(&format_args!("{step:?}")), "a membership change of a group timed out");
             }
-            let (inner, group) = (self.clone(), group.clone());
-            self.spawn(async move {
-                let max = STEP_MAX + if matches!(step, Step::HandOver(_)) { inner.transfer_max() } else { Duration::ZERO };
-                if timeout(max, inner.take_step(&group, epoch, step.clone())).await.is_err() {
-                    tracing::debug!(group = %id, step = %line(&format_args!("{step:?}")), "a membership change of a group timed out");
-                }
-                inner.reconciler.under_way.lock().groups.remove(&id);
-                inner.reconciler.wake();
-            });
+        };
+        if self.begin_step(id, work.boxed()) && hands_over {
+            self.under_way.lock().paused.insert(id, now + HAND_OVER_PAUSE);
         }
         true
     }
@@ -266,18 +235,18 @@ impl Inner {
             // leader.
             Step::Change(change) => {
                 let check = Command::Check { group: id, epoch };
-                match self.agree(&check, Instant::now() + STEP_MAX).await {
+                match self.proposals.agree(&check, Instant::now() + STEP_MAX).await {
                     Some(Verdict::Agreed) if can_complete(group, &change).await => group.change(change).await,
                     _ => Ok(()),
                 }
             }
             Step::Plan(replicas) => {
-                self.agree(&Command::Place { group: id, epoch, replicas }, Instant::now() + STEP_MAX).await;
+                self.proposals.agree(&Command::Place { group: id, epoch, replicas }, Instant::now() + STEP_MAX).await;
                 Ok(())
             }
-            Step::HandOver(to) => self.transfer(group, to).await,
+            Step::HandOver(to) => self.replicas.transfer(group, to).await,
             Step::Settle => {
-                self.agree(&Command::Settle { group: id, epoch }, Instant::now() + STEP_MAX).await;
+                self.proposals.agree(&Command::Settle { group: id, epoch }, Instant::now() + STEP_MAX).await;
                 Ok(())
             }
         };
@@ -288,40 +257,48 @@ impl Inner {
         sleep(BUSY_PERIOD).await;
     }
 
-    /// At the leader of the meta group, proposes the next decisions for the cluster. Returns whether there is more to do.
-    fn reconcile_cluster(self: &Arc<Self>, topology: &Arc<Topology>, members: Vec<Member>) -> bool {
+    /// Forgets what only the leader of the meta group keeps.
+    pub(super) fn follow_meta(&self) {
+        let mut under_way = self.under_way.lock();
+        (under_way.leads_since, under_way.rise) = Default::default();
+    }
+
+    /// At the leader of the meta group, proposes the next decisions for the cluster. Returns whether there is more to do, and the nodes
+    /// that have to prepare for a level.
+    pub(super) fn reconcile_cluster(
+        self: &Arc<Self>,
+        topology: &Topology,
+        members: Vec<Member>,
+        rise_after: Duration,
+    ) -> (bool, Vec<(NodeKey, Level)>) {
         let now = Instant::now();
-        self.notify_removed();
-        let mut under_way = self.reconciler.under_way.lock();
+        let mut under_way = self.under_way.lock();
         let leads_since = *under_way.leads_since.get_or_insert(now);
         let absent = under_way.absent.iter().map(|(node, since)| (*node, (*since).max(leads_since))).collect_tree();
         let reachable = members.iter().map(|member| member.key).collect_tree();
-        let belongs = |member: &Member| self.origins.is_known(member.key);
-        let joined = members.into_iter().filter(|member| belongs(member) || member.key == self.me).collect();
+        let belongs = |member: &Member| self.replicas.origins.is_known(member.key);
+        let joined = members.into_iter().filter(|member| belongs(member) || member.key == self.links.me).collect();
         let zones = under_way.zones.clone();
         let view = View { members: joined, reachable, absent, zones, now };
         let commands = plan(topology, &view, self.remove_after);
-        let common_level = |node| self.common_level(node);
+        let common_level = |node| self.links.common_level(node);
         let reaches = |node| self.links.reaches(node);
-        let view = rise::View { common_level: &common_level, reaches: &reaches, now, after: self.rise_after() };
+        let view = rise::View { common_level: &common_level, reaches: &reaches, now, after: rise_after };
         let (commands, ask) = under_way.rise.plan(topology, commands, &view);
-        for (node, level) in ask {
-            self.ask_to_prepare(node, level);
-        }
         if commands.is_empty() || std::mem::replace(&mut under_way.plan, true) {
-            return !commands.is_empty();
+            return (!commands.is_empty(), ask);
         }
-        let inner = self.clone();
-        self.spawn(async move {
+        let reconciler = self.clone();
+        self.tasks.spawn(async move {
             for command in commands {
                 tracing::info!(command = %line(&format_args!("{command:?}")), "proposing a decision for the cluster");
-                inner.propose(&command).await;
+                reconciler.proposals.propose(&command).await;
             }
             sleep(BUSY_PERIOD).await;
-            inner.reconciler.under_way.lock().plan = false;
-            inner.reconciler.wake();
+            reconciler.under_way.lock().plan = false;
+            reconciler.wake();
         });
-        true
+        (true, ask)
     }
 }
 

@@ -6,17 +6,18 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 
-use super::control::ControlMessage;
-use super::inner::Inner;
 use crate::base::{GroupId, NodeKey, StableMap};
 use crate::entity::allocation::Placement;
+use crate::node::control::ControlMessage;
+use crate::node::links::NodeLinks;
+use crate::raft::Host;
 
 /// How often the leader of a group reports that a copy has grown.
 const REPORT_PERIOD: Duration = Duration::from_millis(250);
 
 /// The copies of groups whose replicas move to other nodes.
 #[derive(Default)]
-pub(super) struct Copies {
+pub(in crate::node) struct Copies {
     /// The number of reports so far.
     reports: AtomicU64,
     /// For each group that this node leads and that moves: how many chunks were copied, and when this was reported.
@@ -25,12 +26,12 @@ pub(super) struct Copies {
 
 impl Copies {
     /// Returns the number of reports so far.
-    pub(super) fn reports(&self) -> u64 {
+    pub(in crate::node) fn reports(&self) -> u64 {
         self.reports.load(Ordering::Relaxed)
     }
 
     /// Records a report.
-    pub(super) fn grow(&self) {
+    pub(in crate::node) fn grow(&self) {
         self.reports.fetch_add(1, Ordering::Relaxed);
     }
 
@@ -44,24 +45,22 @@ impl Copies {
         }
         due
     }
-}
 
-impl Inner {
     /// At the leader of a group, tells the nodes of the group that its state is being copied to new replicas.
-    pub(super) fn report_copies(&self, group: GroupId, placement: &Placement) {
+    pub(super) fn report(&self, links: &NodeLinks, host: &Host, group: GroupId, placement: &Placement) {
         if placement.is_settled() {
-            self.copies.reported.lock().remove(&group);
+            self.reported.lock().remove(&group);
             return;
         }
-        if !self.copies.is_due(group, self.host.chunks_sent(group)) {
+        if !self.is_due(group, host.chunks_sent(group)) {
             return;
         }
-        self.copies.grow();
+        self.grow();
         let nodes = placement.replicas.iter().chain(&placement.before).copied();
         // Release 0.1.0 does not know the message.
-        let informed = |node: &NodeKey| *node != self.me && self.common_level(*node).is_some();
+        let informed = |node: &NodeKey| *node != links.me && links.common_level(*node).is_some();
         for node in nodes.filter(informed) {
-            self.control(node, &ControlMessage::Copying { group });
+            links.control(node, &ControlMessage::Copying { group });
         }
     }
 }

@@ -1,0 +1,133 @@
+//! Opens the groups of a node when it has a cluster, and passes the decisions of the meta group to its parts.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::try_join_all;
+use tokio::time::Instant;
+
+use super::NotReady;
+use super::inner::Inner;
+use super::life::Membership;
+use super::meta::{Command, Meta, Topology};
+use crate::base::{BoxError, GroupId, line};
+use crate::raft::RaftError;
+
+/// How long a node tries to report its restart. A later caller tries again.
+const FREE_MAX: Duration = Duration::from_secs(60);
+
+impl Inner {
+    /// Starts to follow the cluster of this charter. A founder starts the groups that are placed on it, with the same first
+    /// entry as the other founders. A node that joins later waits for entries. A restarted node continues with its stored
+    /// groups.
+    pub(super) fn follow(self: &Arc<Self>, membership: Membership) {
+        self.links.set_cluster_id(membership.charter.cluster_id());
+        // A cluster and its restored copy have removed each other's nodes, and must not tell them so while one of them has no leader yet.
+        if self.has_stored_a_leader() {
+            self.links.close_to_other_clusters();
+        }
+        self.router.set_groups(membership.charter.groups);
+        self.tasks.spawn(self.clone().publish_leaders());
+        let inner = self.clone();
+        self.tasks.spawn(async move {
+            match inner.open_groups(membership).await {
+                Ok(()) => _ = tokio::join!(inner.follow_topology(), inner.release_earlier_runs()),
+                // The node causes this error itself when it stops, so it is not a failure.
+                Err(_) if inner.readiness.stops() => {}
+                Err(error) => {
+                    tracing::error!(error = %line(&error), "this node cannot take part in the cluster");
+                    inner.end(NotReady::GroupFailed);
+                }
+            }
+        });
+    }
+
+    /// Returns whether an earlier process has stored entries of a leader of the meta group. Each founder writes entry 0 itself.
+    fn has_stored_a_leader(&self) -> bool {
+        let last = || self.stores.log(GroupId::META).and_then(|log| log.bounds()).ok()?.last;
+        self.admission.record.restarts() > 0 && last().is_some_and(|last| last.index > 0)
+    }
+
+    /// Opens the groups that are stored here or, for a founder, placed here.
+    async fn open_groups(self: &Arc<Self>, membership: Membership) -> Result<(), BoxError> {
+        // The membership must be stored before any data of its groups.
+        self.admission.record.join(&membership).await?;
+        let Membership { charter, founding } = membership;
+        let topology = Topology::founded(&charter);
+        if founding {
+            // All groups begin together, so that their first entries share a sync.
+            let placed = topology.placements().iter().filter(|(_, placement)| placement.has(self.me));
+            try_join_all(placed.map(|(group, placement)| self.replicas.begin_group(*group, &placement.replicas)))
+                .await?;
+        }
+        self.open_meta(&topology, founding).await?;
+        if !founding {
+            let data = |group: &GroupId| *group != GroupId::META && group.0 <= charter.groups;
+            for group in self.stores.groups()?.into_iter().filter(data) {
+                self.replicas.try_open(group, &[]).await?;
+            }
+            return Ok(());
+        }
+        for (group, placement) in topology.placements() {
+            if *group != GroupId::META && placement.has(self.me) {
+                self.replicas.try_open(*group, &placement.replicas).await?;
+            }
+        }
+        // From now on, a group without a log is one whose replica this node has deleted.
+        self.admission.record.join(&Membership { charter, founding: false }).await?;
+        Ok(())
+    }
+
+    async fn open_meta(self: &Arc<Self>, topology: &Topology, founder: bool) -> Result<(), RaftError> {
+        let votes = topology.placements().get(&GroupId::META).map_or(&[][..], |placement| &placement.replicas);
+        let voters = if founder && votes.contains(&self.me) { votes } else { &[] };
+        let group = self
+            .host
+            .open(GroupId::META, self.replicas.log(GroupId::META)?, self.meta_machine(topology), voters)
+            .await?;
+        self.tasks.spawn(self.clone().watch_meta(group.leadership()));
+        self.tasks.spawn(self.clone().publish_events(group.leadership()));
+        self.replicas.campaign_if_first(group, voters);
+        Ok(())
+    }
+
+    pub(super) fn meta_machine(&self, topology: &Topology) -> Box<Meta> {
+        Box::new(Meta::new(
+            topology.clone(),
+            self.entity_types.clone(),
+            self.proposals.agreed.clone(),
+            self.names.clone(),
+        ))
+    }
+
+    /// Opens and closes groups until the node stops.
+    async fn follow_topology(self: &Arc<Self>) {
+        let mut agreed = self.watch_topology();
+        loop {
+            let topology = agreed.borrow_and_update().clone();
+            if let Some(topology) = topology {
+                self.admission.update_lost(&topology);
+                self.replicas.apply_topology(&topology).await;
+                self.close_moved_machines(&topology).await;
+            }
+            if agreed.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    /// Asks the cluster to release what earlier runs of this incarnation had: names of actors, and state machines that have not
+    /// begun. Returns whether the cluster has done so. After the first success, this method returns at once.
+    pub(super) async fn release_earlier_runs(&self) -> bool {
+        let below = self.admission.record.first_number();
+        if below == 0 {
+            return true;
+        }
+        let restarted = Command::Restarted { node: self.me, below };
+        let free = async || match self.proposals.agree(&restarted, Instant::now() + FREE_MAX).await {
+            Some(_) => Ok(()),
+            None => Err(()),
+        };
+        self.released.get_or_try_init(free).await.is_ok()
+    }
+}

@@ -1,0 +1,83 @@
+//! The task that looks after the groups of a node: it notices those that have failed, and lets the reconciler move the others.
+
+use std::sync::Arc;
+
+use futures_util::FutureExt;
+
+use super::NotReady;
+use super::inner::Inner;
+use super::meta::Topology;
+use crate::base::{GroupId, label, line};
+use crate::raft::{Group, Machine};
+
+impl Inner {
+    /// Looks after the groups until the node stops.
+    pub(super) async fn reconcile(self: Arc<Self>) {
+        let mut agreed = self.watch_topology();
+        loop {
+            let topology = agreed.borrow_and_update().clone();
+            let busy = topology.is_some_and(|topology| self.reconcile_all(&topology));
+            tokio::select! {
+                _ = agreed.changed() => {}
+                () = self.reconciler.next_check(busy) => {}
+            }
+        }
+    }
+
+    /// Takes the next step of every group that this node leads. Returns whether there is more to do.
+    fn reconcile_all(self: &Arc<Self>, topology: &Topology) -> bool {
+        if self.readiness.is_stopping() && !self.reconciler.rescues() {
+            return false;
+        }
+        let (members, mut busy) = (self.links.members(), false);
+        self.reconciler.observe(topology, &members);
+        for group in self.host.groups() {
+            // A group that was closed in the meantime is no longer in the host.
+            let is_open = || self.host.group(group.id()).is_some_and(|open| Arc::ptr_eq(&open, &group));
+            if let Some(error) = group.failure().filter(|_| is_open()) {
+                // The other nodes cannot see the failure, and the replica falls behind. The node stops, so that others replace
+                // the replica.
+                let level = topology.level();
+                tracing::error!(
+                    group = %group.id(),
+                    error = %line(&error),
+                    level = level.number,
+                    since = %label(&level.release),
+                    "a group has stopped; this node stops its part in the cluster"
+                );
+                self.end(NotReady::GroupFailed);
+                return false;
+            }
+            if group.has_diverged() {
+                self.reconciler.begin_step(group.id(), self.clone().start_over(group).boxed());
+            } else if group.leadership().borrow().ours.is_some() {
+                busy |= self.reconciler.reconcile_group(topology, &group);
+            }
+        }
+        if !self.leads_meta() {
+            self.reconciler.follow_meta();
+            return busy;
+        }
+        self.notify_removed();
+        let (has_more, unprepared) = self.reconciler.reconcile_cluster(topology, members, self.rise_after());
+        unprepared.into_iter().for_each(|(node, level)| self.ask_to_prepare(node, level));
+        busy || has_more
+    }
+
+    /// Replaces a replica that has diverged from its leader.
+    async fn start_over(self: Arc<Self>, group: Arc<Group>) {
+        let id = group.id();
+        let machine = |topology: &Topology| match id {
+            GroupId::META => Some(self.meta_machine(topology) as Box<dyn Machine>),
+            _ => self.machines.adapter(id),
+        };
+        match self.replicas.start_over(&group, machine).await {
+            Ok(Some(group)) if id != GroupId::META => self.machines.replace_group(group),
+            Err(error) if !self.readiness.stops() => {
+                tracing::error!(group = %id, error = %line(&error), "cannot start a group again; this node stops its part in the cluster");
+                self.end(NotReady::GroupFailed);
+            }
+            Ok(_) | Err(_) => {}
+        }
+    }
+}
