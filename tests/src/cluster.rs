@@ -282,6 +282,21 @@ impl Cluster {
         .await;
     }
 
+    /// Gives the buckets of a family from `first` on to a new group. Returns its id when all nodes know its placement.
+    pub async fn split(&self, family: u16, first: u8) -> GroupId {
+        let ids = |node: &Node| node.placements().into_iter().map(|at| at.group).collect::<Vec<_>>();
+        let (child, (_, node)) =
+            (0x8000 | (family - 1) << 7 | u16::from(first), self.live().next().expect("a live node"));
+        let is_before = |group: &GroupId| (child & !0x7f..child).contains(&group.0);
+        let parent = ids(node).into_iter().filter(is_before).max().unwrap_or(GroupId(family));
+        eventually(DEADLINE, "the group splits", || {
+            node.split_group(parent, first);
+            self.live().all(|(_, node)| ids(node).contains(&GroupId(child)))
+        })
+        .await;
+        GroupId(child)
+    }
+
     /// Waits until every replica has applied every entry that is in the log of any replica.
     pub async fn quiet(&self) {
         eventually(DEADLINE, "all replicas have applied everything", || {

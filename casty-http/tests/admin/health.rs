@@ -56,7 +56,7 @@ async fn the_report_follows_crashes_and_a_return() {
         sum(&details["sync_time"]["counts"]) > 0
             && details["disk"]["total_bytes"].as_u64() > details["disk"]["used_bytes"].as_u64()
     );
-    assert_eq!((&report["types"][0]["name"], report["groups"].as_array().unwrap().len()), (&json!("account"), 13));
+    assert_eq!((&report["types"][0]["name"], report["groups"].as_array().unwrap().len()), (&json!("account"), 4));
 
     let address = nodes.pop().unwrap().address();
     let degraded = "degraded | node-3 is unreachable. All groups answer. | No other node may fail.";
@@ -70,8 +70,7 @@ async fn the_report_follows_crashes_and_a_return() {
     );
     let stop = desk.get("can-stop?node=node-2").await.json();
     assert!(
-        stop["allowed"] == false
-            && stop["reason"].as_str().unwrap().starts_with("Stopping node-2 would stop 13 groups"),
+        stop["allowed"] == false && stop["reason"].as_str().unwrap().starts_with("Stopping node-2 would stop 4 groups"),
         "{stop}"
     );
 

@@ -98,7 +98,7 @@ impl fmt::Debug for NodeKey {
     }
 }
 
-/// A consensus group of the cluster. Group 0 is the meta group; the others own slots of entities.
+/// A consensus group of the cluster. Group 0 is the meta group; the others have entities or a state machine.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct GroupId(pub u16);
 

@@ -35,6 +35,9 @@ impl Level {
     /// The level from which a table may have reminders, keys and posts.
     pub(crate) const OPERATIONS: u16 = 1;
 
+    /// The level from which groups may split.
+    pub(crate) const SPLITS: u16 = 1;
+
     /// Returns the level with this number.
     pub(crate) fn of(number: u16) -> Self {
         let release = RELEASES.get(usize::from(number)).copied().unwrap_or(THIS);

@@ -5,6 +5,8 @@
 //! casty places an entity.
 
 mod backoff;
+#[cfg(feature = "cluster")]
+mod buckets;
 mod collect;
 mod hash;
 mod ids;
@@ -30,6 +32,8 @@ mod thorough;
 mod time;
 
 pub use backoff::Backoff;
+#[cfg(feature = "cluster")]
+pub(crate) use buckets::{BUCKETS, Buckets, Home, bucket_of, bucket_of_name};
 pub(crate) use collect::CollectTree;
 pub use hash::{StableHasher, StableMap, stable_hash, stable_hash_parts};
 pub use ids::{EntityId, GroupId, NodeId, NodeKey};

@@ -30,6 +30,8 @@ pub struct ClientConfig {
     pub(super) replayable: bool,
     pub(super) net: Arc<dyn Net>,
     pub(super) tracer: Option<Tracer>,
+    /// The newest level that the client reads.
+    pub(super) level: u16,
 }
 
 impl ClientConfig {
@@ -49,6 +51,7 @@ impl ClientConfig {
             replayable: false,
             net: Arc::new(TcpNet),
             tracer: None,
+            level: crate::base::Level::NEWEST,
         }
     }
 
@@ -142,6 +145,14 @@ impl ClientConfig {
             bad(if self.secret.is_some() { "secret" } else { "tls" }, error.to_string());
         }
         errors
+    }
+
+    /// Sets the newest level that the client reads, for tests of how nodes serve an earlier release.
+    #[cfg(feature = "sim-core")]
+    #[doc(hidden)]
+    pub fn level_newest(mut self, level: u16) -> Self {
+        self.level = level;
+        self
     }
 }
 

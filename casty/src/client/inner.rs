@@ -61,7 +61,7 @@ impl Inner {
         let arrival = self.cluster.lock().arrived(cluster_id, Instant::now());
         match arrival {
             Arrival::Stay => {
-                self.router.set_groups(groups);
+                self.router.set_families(groups);
                 self.welcomed.send_replace(true);
             }
             Arrival::Leave => {

@@ -99,6 +99,7 @@ impl Client {
                 nonces_from_seed: config.replayable,
                 incarnation: if config.replayable { seed } else { incarnation() },
                 seed,
+                level: config.level,
                 ..Settings::new(config.name.clone(), String::new())
             };
             let dispatch = Arc::new(Dispatch::default());

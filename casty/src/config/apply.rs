@@ -39,6 +39,7 @@ pub(super) fn node(reading: &mut Reading<'_>, mut config: NodeConfig) -> NodeCon
         node_id(keys.node_id.map(|name| name.0)),
         seeds(keys.seeds),
         expected_size(keys.expected_size),
+        groups(keys.groups),
         data_dir(keys.data_dir),
         zone(keys.zone.map(|name| name.0)),
         secret(secret(reading, "secret", keys.secret, keys.secret_file)),

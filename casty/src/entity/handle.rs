@@ -14,7 +14,7 @@ use super::keyed::{Key, Keyed};
 use super::listing::{Ids, ScanError, Scanner};
 use super::router::{NewRequest, Router, Submit};
 use super::scan::shard_for;
-use super::shard::{group_of, shard_of, slot_of};
+use super::shard::{home_of, shard_of};
 use super::stuck::{Stuck, stuck};
 use super::subscribe::Subscription;
 use super::tracer::Subject;
@@ -24,7 +24,7 @@ use crate::actor::{
     Actor, ByteTarget, Env, Handles, Message, Payload, Recipient, Refusal, Registered, Rejected, Request, Routed,
     SendRequest, SentTo, WireMessage, WireReply, scope,
 };
-use crate::base::{self, EntityId, GroupId};
+use crate::base::{self, EntityId, GroupId, Home, bucket_of};
 use crate::codec::tag;
 
 /// A started entity type: `N` shards of entities of the actor `A`, spread over the cluster.
@@ -174,9 +174,9 @@ impl<A: Registered> Entities<A> {
         self.is_in_database
     }
 
-    /// Returns the consensus group that holds the entity with this id.
+    /// Returns the consensus group that holds the entity with this id, as far as this node knows. It changes when the group splits.
     pub fn group_of(&self, id: &str) -> GroupId {
-        group_in(&self.router, &self.name, shard_of(id, self.shards))
+        self.path(id.into()).group()
     }
 }
 
@@ -261,33 +261,33 @@ const ID_BYTES_MAX: usize = EFFECT_BYTES_MAX;
 /// The untyped address of an entity.
 pub(super) struct EntityPath {
     pub(super) router: Arc<Router>,
-    pub(super) group: GroupId,
+    pub(super) home: Home,
     pub(super) entity_type: u32,
     shard: u32,
     pub(super) id: EntityId,
-}
-
-/// Returns the consensus group that holds a shard.
-pub(super) fn group_in(router: &Router, entity_type: &str, shard: u32) -> GroupId {
-    group_of(slot_of(entity_type, shard), router.groups().unwrap_or(1))
 }
 
 impl EntityPath {
     /// Creates the address of an entity whose type has `shards` shards.
     pub(super) fn new(router: Arc<Router>, entity_type: &str, shards: u32, id: EntityId) -> Self {
         let shard = shard_of(id.as_str(), shards);
-        let group = group_in(&router, entity_type, shard);
-        Self { router, group, entity_type: tag(entity_type), shard, id }
+        let home = home_of(entity_type, shard, id.as_str(), router.families().unwrap_or(1));
+        Self { router, home, entity_type: tag(entity_type), shard, id }
     }
 
-    /// Creates the address of an entity whose group and shard are already known.
-    pub(super) fn of(router: Arc<Router>, group: GroupId, entity_type: u32, shard: u32, id: EntityId) -> Self {
-        Self { router, group, entity_type, shard, id }
+    /// Creates the address of an entity whose family and shard are already known.
+    pub(super) fn of(router: Arc<Router>, family: GroupId, entity_type: u32, shard: u32, id: EntityId) -> Self {
+        Self { router, home: Home { family, bucket: bucket_of(entity_type, id.as_str()) }, entity_type, shard, id }
+    }
+
+    /// Returns the group of the entity, as far as this node knows.
+    pub(super) fn group(&self) -> GroupId {
+        self.router.group_of(self.home)
     }
 
     /// Returns the address for [orders](super::orders) about the entity.
     pub(super) fn of_region(&self) -> Self {
-        Self::of(self.router.clone(), self.group, self.entity_type, shard_for(self.group), self.id.clone())
+        Self { router: self.router.clone(), shard: shard_for(self.home.family), id: self.id.clone(), ..*self }
     }
 
     /// Refuses a message that is too large, or that goes to an entity whose id is too long.
@@ -349,7 +349,7 @@ impl ByteTarget for EntityPath {
         ticket: &mut Option<u64>,
     ) -> Poll<Result<(), Rejected<Outbound>>> {
         if let Some(waiting) = *ticket {
-            if !self.router.poll_ticket(self.group, waiting, cx.waker()) {
+            if !self.router.poll_ticket(self.home, waiting, cx.waker()) {
                 return Poll::Pending;
             }
             *ticket = None;
@@ -357,7 +357,7 @@ impl ByteTarget for EntityPath {
         }
         let Some(message) = message.take() else { return Poll::Ready(Ok(())) };
         let message = self.check(message)?;
-        match self.router.submit(self.group, self.request(message), Some(cx.waker())) {
+        match self.router.submit(self.home, self.request(message), Some(cx.waker())) {
             Submit::Taken => Poll::Ready(Ok(())),
             Submit::Waiting(waiting) => {
                 *ticket = Some(waiting);
@@ -369,14 +369,14 @@ impl ByteTarget for EntityPath {
 
     fn try_submit(&self, message: Outbound) -> Result<(), Rejected<Outbound>> {
         let message = self.check(message)?;
-        match self.router.submit(self.group, self.request(message), None) {
+        match self.router.submit(self.home, self.request(message), None) {
             Submit::Taken | Submit::Waiting(_) => Ok(()),
             other => Err(rejected(other)),
         }
     }
 
     fn cancel(&self, ticket: u64) -> bool {
-        self.router.cancel(self.group, ticket)
+        self.router.cancel(self.home, ticket)
     }
 
     fn env(&self) -> &Env {

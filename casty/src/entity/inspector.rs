@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 
-use super::handle::EntityPath;
 use super::listing::{Ids, ScanError, Scanner};
 use super::orders::{ACTIVITY, Activity};
 use super::scan::{Found, Wanted};
@@ -36,13 +35,13 @@ impl Inspector {
     }
 
     pub(crate) fn group_of(&self, id: &EntityId) -> GroupId {
-        self.path(id).group
+        self.scanner.path(id).group()
     }
 
     /// Returns the committed rows of an entity, if it has state.
     pub(crate) async fn committed(&self, id: &EntityId) -> Result<Option<Committed>, ScanError> {
         let found = match (&self.declaration.store, &self.store) {
-            (None, _) => self.scanner.ask(self.group_of(id), Wanted::Entity(id.as_str().to_owned())).await,
+            (None, _) => self.scanner.ask_about(id, Wanted::Entity(id.as_str().to_owned())).await,
             (Some(name), None) => {
                 Found::Failed(format!("this node does not have the store `{}`; ask another node", label(name)))
             }
@@ -59,11 +58,6 @@ impl Inspector {
 
     /// Returns the work of an entity. `None` if it is not in memory, or its leader does not say.
     pub(crate) async fn activity(&self, id: &EntityId) -> Option<Activity> {
-        self.path(id).of_region().order(ACTIVITY, &()).await.ok().flatten()
-    }
-
-    fn path(&self, id: &EntityId) -> EntityPath {
-        let Scanner { router, name, shards } = &self.scanner;
-        EntityPath::new(router.clone(), name, *shards, id.clone())
+        self.scanner.path(id).of_region().order(ACTIVITY, &()).await.ok().flatten()
     }
 }

@@ -12,12 +12,12 @@ use futures_util::stream::{self, BoxStream};
 use futures_util::{FutureExt, Stream, StreamExt, TryFutureExt, TryStreamExt};
 
 use super::Router;
-use super::handle::{EntityPath, group_in};
+use super::handle::EntityPath;
 use super::scan::{Found, Query, Wanted, shard_for};
-use super::shard::shard_of;
+use super::shard::{group_of, id_in, slot_of};
 use super::table::{IdPage, IdRange};
 use crate::actor::{AskError, AskFailure};
-use crate::base::{EntityId, GroupId, label};
+use crate::base::{BUCKETS, EntityId, GroupId, label};
 use crate::codec::tag;
 
 /// The number of ids that each group is asked for first. Many callers want only a few.
@@ -98,9 +98,16 @@ pub(super) struct Scanner {
     pub(super) shards: u32,
 }
 
+/// The buckets from the first one of a group up to `end`. The group may have given some of them to children.
+#[derive(Clone, Copy)]
+pub(super) struct Part {
+    pub(super) group: GroupId,
+    end: u8,
+}
+
 /// The ids of one group that the listing has not taken yet.
 struct Source {
-    group: GroupId,
+    part: Part,
     ids: std::vec::IntoIter<String>,
     /// Where its next page begins.
     next: Option<Vec<u8>>,
@@ -120,9 +127,8 @@ struct Merge {
 impl Merge {
     async fn begin(of: Scanner, prefix: String, from: Vec<u8>) -> Result<Self, ScanError> {
         let first = IdRange { prefix: prefix.clone(), from, limit: FIRST_PAGE };
-        let pages: Vec<_> =
-            of.groups().into_iter().map(|group| of.clone().page(group, first.clone()).boxed()).collect();
-        let sources: Vec<_> = stream::iter(pages).buffered(GROUPS_AT_ONCE).boxed().try_collect().await?;
+        let pages: Vec<_> = of.parts().into_iter().map(|part| of.clone().pages(part, first.clone()).boxed()).collect();
+        let sources = stream::iter(pages).buffered(GROUPS_AT_ONCE).boxed().try_concat().await?;
         Ok(Self { of, prefix, firsts: BinaryHeap::new(), behind: (0..sources.len()).collect(), sources })
     }
 
@@ -133,8 +139,12 @@ impl Merge {
                 self.firsts.push(Reverse((id, number)));
             } else if let Some(from) = source.next.take() {
                 let range = IdRange { prefix: self.prefix.clone(), from, limit: u32::MAX as usize };
-                *source = self.of.clone().page(source.group, range).boxed().await?;
-                self.behind.push(number);
+                // There are several pages if the group has split meanwhile.
+                let mut pages = self.of.clone().pages(source.part, range).boxed().await?.into_iter();
+                pages.next().into_iter().for_each(|first| *source = first);
+                let known = self.sources.len();
+                self.sources.extend(pages);
+                self.behind.extend((known..self.sources.len()).chain([number]));
             }
         }
         let Some(Reverse((id, number))) = self.firsts.pop() else { return Ok(None) };
@@ -146,10 +156,9 @@ impl Merge {
 impl Scanner {
     pub(super) fn exists(self, id: EntityId) -> BoxFuture<'static, Result<bool, ScanError>> {
         async move {
-            let group = group_in(&self.router, &self.name, shard_of(id.as_str(), self.shards));
-            match self.ask(group, Wanted::Exists(id.as_str().to_owned())).await {
+            match self.ask_about(&id, Wanted::Exists(id.as_str().to_owned())).await {
                 Found::Exists(exists) => Ok(exists),
-                other => Err(self.error(group, other)),
+                other => Err(self.error(self.path(&id).group(), other)),
             }
         }
         .boxed()
@@ -163,11 +172,13 @@ impl Scanner {
             .boxed()
     }
 
-    async fn page(self, group: GroupId, range: IdRange) -> Result<Source, ScanError> {
-        match self.ask(group, Wanted::Ids(range)).await {
-            Found::Ids(IdPage { ids, next }) => Ok(Source { group, ids: ids.into_iter(), next }),
-            other => Err(self.error(group, other)),
-        }
+    /// Returns the first ids of a range in each group that has buckets of a part.
+    async fn pages(self, part: Part, range: IdRange) -> Result<Vec<Source>, ScanError> {
+        let source = |(part, found): (Part, Found)| match found {
+            Found::Ids(IdPage { ids, next }) => Ok(Source { part, ids: ids.into_iter(), next }),
+            other => Err(self.error(part.group, other)),
+        };
+        self.ask_all(part, Wanted::Ids(range)).await.into_iter().map(source).collect()
     }
 
     pub(super) fn error(&self, group: GroupId, found: Found) -> ScanError {
@@ -180,20 +191,51 @@ impl Scanner {
         ScanError::Unavailable { entity_type, group, reason }
     }
 
-    /// Returns the groups that have shards of the type.
-    pub(super) fn groups(&self) -> BTreeSet<GroupId> {
-        (0..self.shards).map(|shard| group_in(&self.router, &self.name, shard)).collect()
+    /// Returns the groups that may have entities of the type, as far as this node knows them.
+    pub(super) fn parts(&self) -> Vec<Part> {
+        let family = |shard| group_of(slot_of(&self.name, shard), self.router.families().unwrap_or(1));
+        let families: BTreeSet<_> = (0..self.shards).map(family).collect();
+        let parts = |family| {
+            let known: Vec<_> =
+                self.router.groups_of(family).iter().map(|it| Part { group: it.group, end: it.buckets.end }).collect();
+            // Without a cluster, the request fails.
+            if known.is_empty() { vec![Part { group: family, end: BUCKETS }] } else { known }
+        };
+        families.into_iter().flat_map(parts).collect()
     }
 
-    pub(super) async fn ask(&self, group: GroupId, wanted: Wanted) -> Found {
-        let path = EntityPath::of(self.router.clone(), group, tag(&self.name), shard_for(group), "".into());
-        match path.order(tag("casty.scan"), &Query { shards: self.shards, wanted }).await {
-            Ok(found) => found,
+    /// Asks the group of a part, and the groups that have been split off it.
+    pub(super) async fn ask_all(&self, Part { group, end }: Part, wanted: Wanted) -> Vec<(Part, Found)> {
+        let (entity_type, mut answers, mut next) = (tag(&self.name), Vec::new(), Some(group));
+        while let Some(group) = next {
+            let (family, id) = (group.family(), id_in(entity_type, group.first()));
+            let path = EntityPath::of(self.router.clone(), family, entity_type, shard_for(family), id);
+            let (found, covered) = self.ask(&path, wanted.clone()).await;
+            next = group.at(covered).filter(|_| group.first() < covered && covered < end);
+            answers.push((Part { group, end: covered.min(end) }, found));
+        }
+        answers
+    }
+
+    /// Asks the group of an entity.
+    pub(super) async fn ask_about(&self, id: &EntityId, wanted: Wanted) -> Found {
+        self.ask(&self.path(id).of_region(), wanted).await.0
+    }
+
+    pub(super) fn path(&self, id: &EntityId) -> EntityPath {
+        EntityPath::new(self.router.clone(), &self.name, self.shards, id.clone())
+    }
+
+    /// Returns the answer of a group, and the bucket after the last one that it covers.
+    async fn ask(&self, path: &EntityPath, wanted: Wanted) -> (Found, u8) {
+        let why = match path.order(tag("casty.scan"), &Query { shards: self.shards, wanted }).await {
+            Ok(answer) => return answer,
             // A node of 0.1.0 takes the shard of a scan for a sign that the type has changed.
             Err(AskFailure::Unavailable { reason }) if reason.ends_with("look it up again") => {
-                Found::Failed("its leader runs casty 0.1.0; upgrade all nodes".to_owned())
+                "its leader runs casty 0.1.0; upgrade all nodes".to_owned()
             }
-            Err(failure) => Found::Failed(AskError::<String>::from(failure).to_string()),
-        }
+            Err(failure) => AskError::<String>::from(failure).to_string(),
+        };
+        (Found::Failed(why), BUCKETS)
     }
 }

@@ -20,6 +20,7 @@ mod keyed;
 mod listing;
 mod meters;
 mod needs;
+pub(crate) mod older_clients;
 mod open_sends;
 pub(crate) mod orders;
 mod origins;
@@ -58,8 +59,8 @@ pub(crate) use protocol::{Call, Outcome, RegionMessage, Request, RouterMessage, 
 pub(crate) use region::{Expiry, LiveEntities, Region, Regions, Replies};
 pub(crate) use router::{Router, RouterSettings};
 pub(crate) use settings::EntityOptions;
-pub(crate) use shard::group_of;
 pub use shard::{GROUPS_PER_NODE, SLOTS, shard_of, slot_of};
+pub(crate) use shard::{group_of, home_of};
 pub use stuck::{Stuck, StuckKind};
 pub use subscribe::Subscription;
 pub use tracer::Propagator;

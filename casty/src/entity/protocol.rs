@@ -362,6 +362,13 @@ pub(crate) struct Leading {
     pub(crate) open: bool,
 }
 
+impl Leading {
+    /// Returns the announcement that a group exists. It is older than that of any region.
+    pub(crate) fn unknown(group: GroupId) -> Self {
+        Self { group, leader: LeaderId { term: 0, node: NodeKey(0) }, epoch: 0, open: false }
+    }
+}
+
 /// An announcement of a node, so that other nodes can route requests to it. A node sends it when something changes, when
 /// a link comes up, and once a second.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -43,9 +43,9 @@ pub(crate) enum Found {
     Entity(Option<Committed>),
 }
 
-/// Returns the shard in the session of scans of a group.
-pub(super) fn shard_for(group: GroupId) -> u32 {
-    SLOTS + u32::from(group.0)
+/// Returns the shard in the session of scans of a family.
+pub(super) fn shard_for(family: GroupId) -> u32 {
+    SLOTS + u32::from(family.0)
 }
 
 pub(super) fn is_scan(session: SessionId) -> bool {
@@ -58,6 +58,8 @@ pub(super) fn reveals_state(query: &[u8]) -> bool {
 }
 
 /// Answers an encoded [`Query`] from the committed rows. This may take milliseconds.
+///
+/// The answer also has the [end](SharedState::end) of the table, because the caller may not know that the group has split.
 pub(super) fn answer(
     table: &SharedState,
     types: &EntityTypes,
@@ -67,7 +69,7 @@ pub(super) fn answer(
 ) -> Outcome {
     let found =
         find(table, types, entity_type, query, now).unwrap_or_else(|error| Found::Failed(line(&error).to_string()));
-    encode(&found).map_or(Outcome::Failed, |found| Outcome::Value(found.into()))
+    encode(&(found, table.end())).map_or(Outcome::Failed, |found| Outcome::Value(found.into()))
 }
 
 fn find(

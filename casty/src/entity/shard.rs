@@ -1,13 +1,14 @@
-//! Entity -> shard -> slot -> group, as pure arithmetic. Stored data depends on it, so it must never change.
+//! Entity -> shard -> slot -> family, as pure arithmetic. Stored data depends on it, so it must never change.
 
-use crate::base::{GroupId, stable_hash, stable_hash_parts};
+use crate::base::{EntityId, GroupId, Home, bucket_of, stable_hash, stable_hash_parts};
+use crate::codec::tag;
 
-/// The number of slots, which all entity types share. A slot always belongs to the same group, also when the cluster
-/// grows. Slots exist so that a later release can move shards between groups.
+/// The number of slots, which all entity types share. A slot always belongs to the same one of the groups with which
+/// the cluster was founded. When that group splits, its entities are divided by their ids.
 pub const SLOTS: u32 = 4096;
 
-/// The number of data groups for each node that bootstraps the cluster. A group costs CPU per log entry, so few groups
-/// with large entries are cheaper than many small ones.
+/// The number of data groups for each founder of a cluster whose groups may not be able to split: one of its founders runs casty 0.1.0,
+/// or has `level_max(0)`. Other clusters start with [fewer groups](crate::cluster::NodeConfig::groups).
 pub const GROUPS_PER_NODE: usize = 4;
 
 /// Returns the shard of an entity, in `0..shards`.
@@ -20,9 +21,20 @@ pub fn slot_of(entity_type: &str, shard: u32) -> u32 {
     (stable_hash_parts(&[entity_type.as_bytes(), &shard.to_le_bytes()]) % u64::from(SLOTS)) as u32
 }
 
-/// Returns the data group that owns a slot, in a cluster that was bootstrapped with `groups` data groups.
+/// Returns the family of a slot, in a cluster that was founded with `groups` data groups.
 pub(crate) fn group_of(slot: u32, groups: u16) -> GroupId {
     GroupId(1 + (slot % u32::from(groups.max(1))) as u16)
+}
+
+/// Returns the family and the bucket of an entity in this shard.
+pub(crate) fn home_of(entity_type: &str, shard: u32, entity: &str, families: u16) -> Home {
+    Home { family: group_of(slot_of(entity_type, shard), families), bucket: bucket_of(tag(entity_type), entity) }
+}
+
+/// Returns an id in a bucket, for a request to the group that has the bucket.
+pub(super) fn id_in(entity_type: u32, bucket: u8) -> EntityId {
+    let mut ids = (0_u64..).map(|number| number.to_string());
+    ids.find(|id| bucket_of(entity_type, id) == bucket).unwrap_or_default().into()
 }
 
 #[cfg(test)]

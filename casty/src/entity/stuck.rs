@@ -7,13 +7,13 @@ use futures_util::future::BoxFuture;
 use futures_util::{FutureExt, StreamExt, TryStreamExt, stream};
 
 use super::handle::EntityPath;
-use super::listing::{GROUPS_AT_ONCE, ScanError, Scanner};
+use super::listing::{GROUPS_AT_ONCE, Part, ScanError, Scanner};
 use super::orders::{REPAIR, Repair};
 use super::scan::{Found, Wanted};
 use super::table::StuckRow;
 use crate::actor::AskError;
 use crate::actor::stored::time_of;
-use crate::base::{EntityId, GroupId, label, line, stable_hash_parts};
+use crate::base::{EntityId, label, line, stable_hash_parts};
 
 /// A reminder or a post that has failed or is late, as [`Entities::stuck`](super::Entities::stuck) lists it. `Display` gives one line.
 ///
@@ -48,15 +48,17 @@ pub enum StuckKind {
 }
 
 pub(super) fn stuck(of: Scanner) -> BoxFuture<'static, Result<Vec<Stuck>, ScanError>> {
-    let lists: Vec<_> = of.groups().into_iter().map(|group| stuck_in(of.clone(), group).boxed()).collect();
+    let lists: Vec<_> = of.parts().into_iter().map(|part| stuck_in(of.clone(), part).boxed()).collect();
     stream::iter(lists).buffered(GROUPS_AT_ONCE).boxed().try_concat().boxed()
 }
 
-async fn stuck_in(of: Scanner, group: GroupId) -> Result<Vec<Stuck>, ScanError> {
-    match of.ask(group, Wanted::Stuck).await {
-        Found::Stuck(rows) => Ok(rows.into_iter().map(|row| Stuck::new(of.clone(), row)).collect()),
-        other => Err(of.error(group, other)),
+async fn stuck_in(of: Scanner, part: Part) -> Result<Vec<Stuck>, ScanError> {
+    let mut stuck = Vec::new();
+    for (part, found) in of.ask_all(part, Wanted::Stuck).await {
+        let Found::Stuck(rows) = found else { return Err(of.error(part.group, found)) };
+        stuck.extend(rows.into_iter().map(|row| Stuck::new(of.clone(), row)));
     }
+    Ok(stuck)
 }
 
 impl Stuck {

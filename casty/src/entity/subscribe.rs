@@ -232,7 +232,7 @@ impl Feed {
         let (mut leaders, mut leader, mut noted, mut look_at) = (router.watch_leaders(), None, 0, Instant::now());
         while demand.wait_for(|demand| demand.wanted > demand.begun).await.map(drop).is_ok() {
             let has_other_leader = async {
-                while router.leader(path.group) == leader && !router.is_closed() && leaders.changed().await.is_ok() {}
+                while router.leader_at(path.home) == leader && !router.is_closed() && leaders.changed().await.is_ok() {}
             };
             tokio::select! {
                 biased;
@@ -241,7 +241,7 @@ impl Feed {
                 () = has_other_leader => {}
                 () = sleep_until(look_at) => {}
             }
-            leader = router.leader(path.group);
+            leader = router.leader_at(path.home);
             let is_unchanged = region.order::<bool>(WATCH, &Watch { feed, last: noted, next: noted + 1 }).await;
             // After an error, the region may make the note after the read. Then that note must not count.
             noted += is_unchanged.as_ref().map_or(2, |is_unchanged| u64::from(!is_unchanged));

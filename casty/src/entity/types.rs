@@ -274,6 +274,15 @@ impl EntityTypes {
         declared.values().map(|known| known.declaration.clone()).collect()
     }
 
+    /// Returns the tag, the name and the number of shards of each declared type.
+    pub(crate) fn all_shards(&self) -> Vec<(u32, String, u32)> {
+        self.declared
+            .read()
+            .iter()
+            .map(|(tag, it)| (*tag, it.declaration.name.clone(), it.declaration.shards))
+            .collect()
+    }
+
     /// Returns how the entities of the type with this name are addressed, if `actor` is its actor.
     pub(crate) fn find(&self, name: &str, actor: &str) -> Result<Found, NoEntity> {
         let (declared, entity_type) = (self.declared.read(), || name.to_owned());

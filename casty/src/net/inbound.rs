@@ -25,6 +25,17 @@ pub trait Inbound: Send + Sync + 'static {
     /// between the two. `LinkUp` comes before the first frame of a link, and `LinkDown` after the last.
     fn event(&self, event: PeerEvent);
 
+    /// Returns the frames that replace a request to a region, each with its receiver, if a client of level 0 has sent it to this gateway.
+    /// `None` leaves the frame as it is.
+    fn request_of_older_client(&self, _body: &Bytes) -> Option<Vec<(NodeKey, Bytes)>> {
+        None
+    }
+
+    /// Returns the reply of a region as such a client has to get it.
+    fn reply_to_older_client(&self, body: Bytes) -> Bytes {
+        body
+    }
+
     /// Returns the last incarnation of a node that the cluster has had, including nodes that are gone.
     fn last_incarnation(&self, _node: &NodeId) -> Option<u64> {
         None

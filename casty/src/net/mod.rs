@@ -130,10 +130,10 @@ impl Cluster {
         kind: Kind,
         encode: impl FnOnce(&mut Vec<u8>),
     ) -> Result<(), SendFailure> {
-        let Mesh { me, links, clients, .. } = &*self.mesh;
+        let Mesh { me, links, clients, inbound, .. } = &*self.mesh;
         match links.get(to) {
             Some(lanes) => lanes.push(lane, kind, encode),
-            None => clients.send((me.key, links), to, kind, encode),
+            None => clients.send((me.key, links, &**inbound), to, kind, encode),
         }
     }
 

@@ -63,6 +63,10 @@ pub(crate) enum ControlMessage {
     Purged { id: u64, purged: Purged },
     /// The sender's [clock](super::clock), in microseconds since 1970. Only nodes that can read level 1 get this message.
     Clock { time: u64 },
+    /// How many entities of each type the sender has in memory. Only voters of the meta group that can read level 1 get this message.
+    Live(Vec<(u32, u64)>),
+    /// Asks the leader of a group to give the buckets from `first` on to a new group. Level 1.
+    Split { group: GroupId, first: u8 },
 }
 
 /// The largest body of a control frame or an announcement, in bytes. The largest charter takes a third of it. A decoded frame

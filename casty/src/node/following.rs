@@ -26,7 +26,7 @@ impl Inner {
         if self.has_stored_a_leader() {
             self.links.close_to_other_clusters();
         }
-        self.router.set_groups(membership.charter.groups);
+        self.router.set_families(membership.charter.groups);
         self.tasks.spawn(self.clone().publish_leaders());
         let inner = self.clone();
         self.tasks.spawn(async move {
@@ -60,10 +60,11 @@ impl Inner {
             try_join_all(placed.map(|(group, placement)| self.replicas.begin_group(*group, &placement.replicas)))
                 .await?;
         }
+        // With the meta group, the node learns of other groups. It must not open them meanwhile.
+        let _held = self.replicas.placing.lock().await;
         self.open_meta(&topology, founding).await?;
         if !founding {
-            let data = |group: &GroupId| *group != GroupId::META && group.0 <= charter.groups;
-            for group in self.stores.groups()?.into_iter().filter(data) {
+            for group in self.stores.groups()?.into_iter().filter(|group| group.is_data(charter.groups)) {
                 self.replicas.try_open(group, &[]).await?;
             }
             return Ok(());

@@ -13,7 +13,7 @@ use super::group_recovery::{GroupRecovery, RecoverGroupError};
 use super::inner::Inner;
 use crate::actor::remote::Address;
 use crate::base::{GroupId, NodeKey, StableMap};
-use crate::entity::{Declaration, Leading};
+use crate::entity::{Declaration, Leading, older_clients};
 use crate::net::Lane;
 use crate::net::wire::Kind;
 
@@ -49,9 +49,10 @@ pub(crate) enum LookupTarget {
 /// A message from a node to a client.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum GatewayMessage {
-    /// The node belongs to this cluster, which has this many data groups.
+    /// The node belongs to this cluster, which was founded with this many data groups.
     Welcome { cluster_id: u64, groups: u16 },
-    /// The groups that have leaders, as far as the node knows. All other groups have none.
+    /// The groups that have leaders, as far as the node knows. All other groups have none. Clients that can read level 1 also get
+    /// the children without a leader, as closed. Earlier clients get one leader for each family.
     Leading(Vec<Leading>),
     /// The answer to a [`ClientMessage::Find`].
     LookupResult { id: u64, found: LookupResult },
@@ -162,10 +163,24 @@ impl Inner {
             if clients.is_empty() {
                 continue;
             }
-            let _held = self.gateway.sending.lock();
-            let leading = GatewayMessage::Leading(self.router.leaders());
-            clients.into_iter().for_each(|client| self.send_to_client(client, &leading));
+            self.send_leaders(&clients);
         }
+    }
+
+    fn send_leaders(&self, clients: &[NodeKey]) {
+        let _held = self.gateway.sending.lock();
+        let groups = self.router.groups().into_iter();
+        let all =
+            groups.filter_map(|it| it.leader.or(it.group.is_child().then(|| Leading::unknown(it.group)))).collect();
+        let [all, families] = [all, older_clients::leaders(&self.router)].map(GatewayMessage::Leading);
+        clients
+            .iter()
+            .for_each(|client| self.send_to_client(*client, if self.has_levels(*client) { &all } else { &families }));
+    }
+
+    /// Returns whether a client can read level 1.
+    fn has_levels(&self, client: NodeKey) -> bool {
+        self.links.cluster().is_some_and(|cluster| cluster.level_of_client(client) > 0)
     }
 
     /// Tells the clients when the level of the cluster rises, until the node stops.
@@ -182,17 +197,16 @@ impl Inner {
     }
 
     fn send_level(&self, client: NodeKey) {
-        if self.level() > 0 && self.links.cluster().is_some_and(|cluster| cluster.level_of_client(client) > 0) {
+        if self.level() > 0 && self.has_levels(client) {
             self.send_to_client(client, &GatewayMessage::Level(self.level()));
         }
     }
 
     fn welcome(&self, client: NodeKey) {
-        let (Some(cluster_id), Some(groups)) = (self.links.cluster_id(), self.router.groups()) else { return };
+        let (Some(cluster_id), Some(groups)) = (self.links.cluster_id(), self.router.families()) else { return };
         self.send_level(client);
         self.send_to_client(client, &GatewayMessage::Welcome { cluster_id, groups });
-        let _held = self.gateway.sending.lock();
-        self.send_to_client(client, &GatewayMessage::Leading(self.router.leaders()));
+        self.send_leaders(&[client]);
     }
 
     fn look_up(self: &Arc<Self>, client: NodeKey, id: u64, target: LookupTarget, within_ms: u64) {

@@ -56,7 +56,7 @@ impl Inner {
         let sends = self.router.open_sends();
         sends.all_ended(deadline).await;
         let regions = self.replicas.regions.all();
-        let led = regions.iter().filter(|region| region.leading().is_some_and(|leading| leading.open));
+        let led = regions.iter().filter(|region| region.is_open());
         let pauses: Vec<_> = led.map(|region| region.pause(Leaving::Stop)).collect();
         // No region is held before all entities have ended, because an `on_stop` may ask entities of other groups.
         join_all(pauses.iter().map(Pause::ended)).await;

@@ -11,7 +11,7 @@ use super::group_recovery::RecoveryAnswer;
 use super::inner::Inner;
 use crate::base::{GroupId, NodeId, NodeKey, label, line};
 use crate::codec::DecodeError;
-use crate::entity::{Announcement, decode_to_region, decode_to_router};
+use crate::entity::{Announcement, decode_to_region, decode_to_router, older_clients};
 use crate::net::wire::Kind;
 use crate::net::{Inbound, Member, PeerEvent};
 
@@ -57,6 +57,14 @@ impl Inbound for Dispatch {
         if let Err(error) = result {
             tracing::warn!(from = %label(&from), kind = kind.0, error = %line(&error), "cannot decode a frame; it is dropped");
         }
+    }
+
+    fn request_of_older_client(&self, body: &Bytes) -> Option<Vec<(NodeKey, Bytes)>> {
+        older_clients::to_regions(&self.inner()?.router, body)
+    }
+
+    fn reply_to_older_client(&self, body: Bytes) -> Bytes {
+        older_clients::to_router(&body).unwrap_or(body)
     }
 
     fn last_incarnation(&self, node: &NodeId) -> Option<u64> {
@@ -220,6 +228,8 @@ impl Inner {
                 self.links.control(from, &ControlMessage::Pong { sent });
             }
             ControlMessage::Clock { time } => self.hear_clock(from, time),
+            ControlMessage::Live(entities) => self.reconciler.loads.hear(from, entities),
+            ControlMessage::Split { group, first } => self.reconciler.want_split(group, first),
             ControlMessage::Pong { sent } => self.record_round_trip(from, sent),
             ControlMessage::Needs(types) => {
                 for needs in &types {

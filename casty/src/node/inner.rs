@@ -226,7 +226,7 @@ impl Inner {
     fn announcement(&self) -> Announcement {
         let clients = self.gateway.origins();
         self.origins.announce(self.me, self.router.origin(), clients.clone());
-        let leading = self.replicas.regions.all().iter().filter_map(|region| region.leading()).collect();
+        let leading = self.replicas.regions.all().iter().flat_map(|region| region.announced()).collect();
         let unfit =
             self.entity_types.prefers_other_leader() || self.replicas.cannot_serve() || self.readiness.is_stopping();
         let cluster_id = self.links.cluster_id();

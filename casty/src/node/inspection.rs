@@ -85,7 +85,7 @@ pub fn inspect(path: impl AsRef<Path>) -> Result<Inspection, RecoverError> {
             entity.0 = version.unwrap_or(entity.0);
             entity.1 += bytes;
         };
-        if (1..=known.data_groups).contains(&group.0) {
+        if group.is_data(known.data_groups) {
             let commands = commands_after_snapshot(&stored);
             let mut replay = Replay::new(&commands);
             salvage.each_row(group, |key, row| replay.add(key, row, &mut show))?;
@@ -122,7 +122,9 @@ pub fn inspect(path: impl AsRef<Path>) -> Result<Inspection, RecoverError> {
 
 /// The cluster as a node knows it.
 #[derive(Default)]
-struct Known {
+pub(super) struct Known {
+    /// The groups that have a placement.
+    pub(super) placed: Vec<GroupId>,
     nodes: Vec<NodeId>,
     data_groups: u16,
     /// The name and the actor of each entity type, by the type's number on the wire.
@@ -141,7 +143,7 @@ fn commands_after_snapshot(stored: &StoredGroup) -> Vec<(u64, Bytes)> {
 }
 
 /// Replays the stored snapshot and log of the meta group.
-fn known(salvage: &OfflineFile, stored: &StoredGroup) -> Result<Known, BoxError> {
+pub(super) fn known(salvage: &OfflineFile, stored: &StoredGroup) -> Result<Known, BoxError> {
     let Some((_, charter)) = salvage.record()?.map(|record| NodeRecord::parse(&record)).transpose()?.flatten() else {
         return Ok(Known::default());
     };
@@ -155,6 +157,7 @@ fn known(salvage: &OfflineFile, stored: &StoredGroup) -> Result<Known, BoxError>
     }
     let types = meta.declared().map(|declared| (declared.tag(), (declared.name.clone(), declared.actor.clone())));
     Ok(Known {
+        placed: meta.topology().placements().keys().copied().collect(),
         nodes: meta.topology().nodes().values().map(|entry| entry.id.clone()).collect(),
         data_groups: charter.groups,
         types: types.collect_tree(),

@@ -41,11 +41,13 @@ mod shutdown;
 mod sight;
 mod singleton;
 mod spawn_on;
+mod splitting;
 mod start;
 mod tasks;
 mod topic;
 mod upkeep;
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::ops::Deref;
 use std::path::PathBuf;
@@ -85,7 +87,7 @@ pub use topic::{ClusterTopic, Reached};
 use self::inner::Inner;
 use crate::actor::remote::Addressed;
 use crate::actor::{ActorSystem, FromId, Registered};
-use crate::base::{GroupId, NodeId, NodeKey};
+use crate::base::{CollectTree, GroupId, NodeId, NodeKey};
 use crate::entity::allocation::Placement;
 use crate::net::{Cluster, Member};
 use crate::raft::GroupStatus;
@@ -252,10 +254,10 @@ impl Node {
         self.leader_of(GroupId::META)
     }
 
-    /// Returns every data group and its leader, as far as this node knows.
+    /// Returns every data group and its leader, as far as this node knows. The list grows when groups split.
     pub fn leaders(&self) -> Vec<(GroupId, Option<NodeId>)> {
-        let groups = self.inner.router.groups().unwrap_or(0);
-        (1..=groups).map(GroupId).map(|group| (group, self.leader_of(group))).collect()
+        let groups: BTreeSet<_> = self.inner.router.groups().iter().skip(1).map(|known| known.group).collect_tree();
+        groups.into_iter().map(|group| (group, self.leader_of(group))).collect()
     }
 
     /// Returns the planned placement of every group, the meta group first, as far as this node knows. The list is empty

@@ -119,12 +119,13 @@ impl Inner {
 
     /// Returns what the node still waits for until it is [ready](Node::ready).
     pub(super) fn missing(&self) -> Option<String> {
-        let Some(charter) = self.admission.charter() else { return Some(self.admission.missing()) };
+        if self.admission.charter().is_none() {
+            return Some(self.admission.missing());
+        }
         let Some(topology) = self.topology().filter(|now| now.nodes().contains_key(&self.me)) else {
             return Some("the cluster to admit this node".to_owned());
         };
-        let led = |group: &GroupId| self.router.leader(*group).is_some();
-        if let Some(group) = (0..=charter.groups).map(GroupId).find(|group| !led(group)) {
+        if let Some(group) = self.router.groups().iter().find(|it| it.leader.is_none()).map(|it| it.group) {
             return Some(format!("a leader of group {group}"));
         }
         // The groups of state machines do not count, because a program may start its machines after the node is ready.

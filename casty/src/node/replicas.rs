@@ -3,19 +3,21 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use super::links::NodeLinks;
 use super::meta::{Command, Topology, Verdict};
 use super::proposals::Proposals;
 use super::readiness::Readiness;
+use super::splitting::Splitter;
 use super::tasks::Tasks;
 use crate::actor::ActorSystem;
-use crate::base::{BoxError, GroupId, NodeId, NodeKey, line};
+use crate::base::{BoxError, GroupId, NodeId, NodeKey, StableMap, line};
 use crate::entity::region::{ENDINGS_MAX, RegionParts, SETTLING_MAX};
 use crate::entity::table::{GroupState, SharedState};
-use crate::entity::{EntityTypes, LiveEntities, Origins, Region, Regions, Replies, Router};
-use crate::raft::{self, Group, Host, Machine, RaftError};
+use crate::entity::{EntityTypes, Leading, LiveEntities, Origins, Region, Regions, Replies, Router};
+use crate::raft::{self, Birth, Group, Host, Machine, RaftError, Start};
 use crate::storage::{LogStore, Stores, durably};
 
 /// How long a node tries to report a deleted replica. After the next change of the topology, it tries again.
@@ -36,6 +38,7 @@ pub(super) struct Replicas {
     pub(super) readiness: Arc<Readiness>,
     pub(super) proposals: Arc<Proposals>,
     pub(super) regions: Arc<Regions>,
+    pub(super) tables: Mutex<StableMap<GroupId, SharedState>>,
     pub(super) live: Arc<LiveEntities>,
     pub(super) replies: Arc<Replies>,
     pub(super) holds_reminders: bool,
@@ -67,7 +70,7 @@ impl Replicas {
         let Some(topology) = self.proposals.topology().filter(|_| is_open) else { return Ok(None) };
         tracing::warn!(group = %id, "the group has lost changes that this node has applied; the node drops its copy and gets another one");
         let has_entities = topology.followers(id).is_none();
-        self.regions.remove(id);
+        self.remove_region(id);
         self.host.give_up(group, !has_entities).await?;
         durably(|done| self.stores.forget(id, done)).await?;
         if has_entities {
@@ -80,15 +83,17 @@ impl Replicas {
 
     /// Opens the data groups that are placed here, and drops those that have moved.
     pub(super) async fn apply_topology(self: &Arc<Self>, topology: &Topology) {
+        let children = topology.placements().keys().copied().filter(|group| group.is_child());
+        self.router.learn(&children.map(Leading::unknown).collect::<Vec<_>>());
         // Every node follows the meta group, and every node with a state machine follows the group of that machine.
         let data = topology.placements().iter().filter(|(group, _)| topology.followers(**group).is_none());
         for (group, placement) in data {
             let _held = self.placing.lock().await;
             let (group, open) = (*group, self.host.group(*group));
             match open {
-                None if placement.has(self.me) => {
+                None if placement.has(self.me) && !group.is_child() => {
                     tracing::info!(%group, "this node takes a replica of the group");
-                    self.open(group, &[]).await;
+                    self.open(group).await;
                 }
                 // The node opened the group because of an outdated topology from its own store. No leader has sent an entry, so
                 // there is nothing to delete.
@@ -135,30 +140,101 @@ impl Replicas {
     }
 
     async fn close_data_group(&self, group: GroupId) {
-        self.regions.remove(group);
+        self.remove_region(group);
         self.host.close(group).await;
     }
 
-    /// Opens a data group. It starts with these voters, or waits for a leader if there are none.
-    async fn open(self: &Arc<Self>, id: GroupId, voters: &[NodeKey]) {
+    fn remove_region(&self, group: GroupId) {
+        self.regions.remove(group);
+        self.tables.lock().remove(&group);
+    }
+
+    /// Returns the table of a data group, if this node has a replica.
+    pub(super) fn table(&self, group: GroupId) -> Option<SharedState> {
+        self.tables.lock().get(&group).cloned()
+    }
+
+    /// Returns the child after the last bucket of a replica, if the meta group has not placed it. It may have no majority yet.
+    pub(super) fn unplaced_child(&self, group: GroupId, topology: &Topology) -> Option<GroupId> {
+        group.at(self.table(group)?.end()).filter(|child| !topology.placements().contains_key(child))
+    }
+
+    /// Returns the children that this node has to open without a state, because none of its replicas will create them.
+    pub(super) fn missing_children(&self, topology: &Topology) -> Vec<GroupId> {
+        let reaches: Vec<_> = self.tables.lock().iter().map(|(group, table)| (*group, table.reach())).collect();
+        let is_here = |group: &GroupId| topology.placements().get(group).map(|at| at.has(self.me));
+        // A parent that is empty, has no leader or has moved away may never apply the split.
+        let is_current = |parent: GroupId| {
+            self.host.group(parent).is_some_and(|it| it.status().applied.is_some())
+                && self.router.leader(parent).is_some()
+                && is_here(&parent) == Some(true)
+        };
+        let is_expected = |child: &GroupId| {
+            reaches.iter().any(|(it, reach)| child.follows(*it) && child.first() < *reach && is_current(*it))
+        };
+        let placed = topology
+            .placements()
+            .keys()
+            .copied()
+            .filter(|it| it.is_child() && is_here(it) == Some(true) && !is_expected(it));
+        // This replica has got a snapshot instead of the split, and the child may need its vote.
+        let votes = |group: GroupId| self.host.group(group).is_some_and(|it| it.roster().voters.contains(&self.me));
+        let skipped = reaches
+            .iter()
+            .filter_map(|(it, reach)| it.at(*reach).filter(|child| is_here(child).is_none() && votes(*it)));
+        placed.chain(skipped).filter(|child| self.host.group(*child).is_none()).collect()
+    }
+
+    /// Opens a child if it is still [missing](Self::missing_children).
+    pub(super) async fn open_child(self: Arc<Self>, child: GroupId) {
+        let _held = self.placing.lock().await;
+        if self.proposals.topology().is_some_and(|topology| self.missing_children(&topology).contains(&child)) {
+            tracing::info!(group = %child, "this node takes a replica of the group");
+            self.open(child).await;
+        }
+    }
+
+    /// Opens a data group that waits for its leader.
+    async fn open(self: &Arc<Self>, id: GroupId) {
         // A node that stops opens no groups any more.
-        if let Err(error) = self.try_open(id, voters).await
+        if let Err(error) = self.try_open(id, &[]).await
             && !self.readiness.stops()
         {
             tracing::error!(group = %id, error = %line(&error), "cannot start a group; the node tries again when the cluster changes");
         }
     }
 
-    pub(super) async fn try_open(self: &Arc<Self>, id: GroupId, voters: &[NodeKey]) -> Result<(), RaftError> {
+    /// Opens a data group from the stores. If it has no log, it starts with these voters.
+    pub(super) async fn try_open(self: &Arc<Self>, id: GroupId, voters: &[NodeKey]) -> Result<Arc<Group>, RaftError> {
         let rows = self.stores.state(id).map_err(|source| RaftError::Store { group: id, source })?;
-        let state = SharedState::new(GroupState::new(rows));
-        let group = self.host.open(id, self.log(id)?, Box::new(state.clone()), voters).await?;
+        self.start(id, self.log(id)?, SharedState::new(GroupState::new(rows)), voters, None).await
+    }
+
+    /// Starts a data group and its region.
+    pub(super) async fn start(
+        self: &Arc<Self>,
+        id: GroupId,
+        log: Arc<dyn LogStore>,
+        table: SharedState,
+        voters: &[NodeKey],
+        birth: Option<Birth>,
+    ) -> Result<Arc<Group>, RaftError> {
+        let parent = Arc::new(Splitter { replicas: Arc::downgrade(self), group: id, table: table.clone() });
+        let start = Start { log, machine: Box::new(table.clone()), voters, parent: Some(parent), birth };
+        let group = self.host.start(id, start).await?;
+        self.tables.lock().insert(id, table.clone());
         self.campaign_if_first(group.clone(), voters);
-        let (region, task) = Region::new(self.region_parts(group, state), self.router.clone());
+        let (region, task) = Region::new(self.region_parts(group.clone(), table), self.router.clone());
         self.regions.insert(region);
         // The region announces itself to the router when it opens.
         self.tasks.spawn(task);
-        Ok(())
+        Ok(group)
+    }
+
+    /// At the leader of a group, gives its buckets from `first` on to a new group. Returns whether it has done so.
+    pub(super) async fn split(&self, group: &Group, first: u8) -> bool {
+        let Some(region) = self.regions.get(group.id()) else { return false };
+        self.host.prepare_split(group).await && region.split(group, first).await
     }
 
     /// Returns how long a [`transfer`](Self::transfer) can take. One that is cancelled would let the region answer early again.
@@ -196,7 +272,6 @@ impl Replicas {
             me: self.me,
             node: self.id.clone(),
             cluster_id: self.links.cluster_id().unwrap_or_default(),
-            groups: self.router.groups().unwrap_or_default(),
             group,
             state,
             entity_types: self.entity_types.clone(),

@@ -8,6 +8,17 @@ use crate::entity::table::SharedState;
 use crate::raft::Roster;
 
 impl Node {
+    /// Asks the leader of a group to give the buckets from `first` on to a new group, for tests. It may decline.
+    #[doc(hidden)]
+    pub fn split_group(&self, group: GroupId, first: u8) {
+        self.inner.reconciler.ask_to_split(group, first);
+    }
+
+    /// Has a group split if this node leads it. Unlike [`split_group`](Self::split_group), this needs no runtime of the node.
+    pub(crate) fn want_split(&self, group: GroupId, first: u8) {
+        self.inner.reconciler.want_split(group, first);
+    }
+
     /// Returns the id of the cluster to which the node belongs.
     pub(crate) fn cluster_id(&self) -> Option<u64> {
         self.inner.links.cluster_id()
@@ -55,7 +66,7 @@ impl Node {
 
     /// Returns the table of a data group, if this node has a replica of it.
     pub(crate) fn table(&self, group: GroupId) -> Option<SharedState> {
-        self.inner.replicas.regions.get(group).map(|region| region.table().clone())
+        self.inner.replicas.table(group)
     }
 
     /// Returns how many notes about requests this node keeps for its entities. Without requests there are none.

@@ -8,7 +8,7 @@ use super::entities::StartType;
 use super::inner::Inner;
 use crate::actor::{FromId, Registered};
 use crate::base::NodeId;
-use crate::entity::{Acknowledge, Entities, EntityRef, EntityTypeError, group_of, slot_of};
+use crate::entity::{Acknowledge, Entities, EntityRef, EntityTypeError, home_of};
 
 impl Node {
     /// Returns the node that runs the [singleton](Self::singleton) with this name, as far as this node knows.
@@ -17,9 +17,8 @@ impl Node {
     /// result may be outdated. Calls find the singleton without it.
     pub fn singleton_node(&self, name: &str) -> Option<NodeId> {
         self.inner.entity_types.named(name).filter(|declaration| declaration.single)?;
-        let leaders = self.leaders();
-        let group = group_of(slot_of(name, 0), u16::try_from(leaders.len()).ok()?);
-        leaders.into_iter().find(|(id, _)| *id == group)?.1
+        let router = &self.inner.router;
+        self.name_of(router.leader_at(home_of(name, 0, name, router.families()?))?.leader.node)
     }
 }
 

@@ -98,7 +98,7 @@ impl Node {
                 let inner = assemble(&config, &cluster, system, seed, stores, record);
                 inner.system.env().set_node(Arc::downgrade(&inner) as _);
                 dispatch.connect(&inner);
-                start_tasks(&inner, config.founding_delay());
+                start_tasks(&inner, &config);
                 Node::new(inner, cluster)
             });
             Ok(node?)
@@ -108,7 +108,7 @@ impl Node {
 }
 
 /// Continues with the stored state of the node, if it has any, and starts its tasks.
-fn start_tasks(inner: &Arc<Inner>, founding_delay: Duration) {
+fn start_tasks(inner: &Arc<Inner>, config: &NodeConfig) {
     inner.system.env().set_naming(Box::new(NodeNaming(Arc::downgrade(inner))));
     if inner.admission.record.has_lost_storage() {
         tracing::warn!(
@@ -123,9 +123,11 @@ fn start_tasks(inner: &Arc<Inner>, founding_delay: Duration) {
         inner.follow(membership);
     }
     inner.tasks.spawn(inner.router.clone().run());
-    inner.tasks.spawn(inner.clone().run(founding_delay));
+    inner.tasks.spawn(inner.clone().run(config.founding_delay()));
     inner.tasks.spawn(inner.clone().reconcile());
     inner.tasks.spawn(inner.clone().measure());
+    inner.tasks.spawn(inner.clone().report_load());
+    inner.tasks.spawn(inner.clone().split_large_tables(config.table_bytes_max()));
     inner.tasks.spawn(inner.clone().publish_level());
     inner.tasks.spawn(inner.clone().share_clock());
     inner.tasks.spawn(inner.clone().end_on_store_failure());
@@ -160,9 +162,11 @@ fn assemble(
     hub.set_entity_routes(Arc::new(RouterRoutes::new(router.clone(), entity_types.clone())));
     let host = Host::of_system(me, links.clone(), RaftSettings { seed, ..config.effective_raft() }, system.name());
     let replication = config.effective_replication();
-    let terms = Terms { size: config.founders(), groups: config.groups, replicas: replication.replicas as u8 };
+    let terms =
+        Terms { size: config.founders(), groups: config.groups_per_founder, replicas: replication.replicas as u8 };
     let may_found = !(config.observer || record.has_lost_storage() || terms.size == 1 && record.had_peers());
-    let admission = Admission::new(links.clone(), host.clone(), record, Bootstrap::new(me, terms, may_found));
+    let bootstrap = Bootstrap::new(me, terms, may_found).with_groups(config.wanted_groups());
+    let admission = Admission::new(links.clone(), host.clone(), record, bootstrap);
     let (id, (tasks, readiness, origins)) =
         (cluster.me().id.clone(), <(Tasks, Arc<Readiness>, Arc<Origins>)>::default());
     let proposals = Arc::new(Proposals::new(links.clone(), host.clone(), router.clone(), tasks.clone(), first_number));
@@ -180,6 +184,7 @@ fn assemble(
         readiness: readiness.clone(),
         proposals: proposals.clone(),
         regions,
+        tables: Default::default(),
         live: Arc::new(LiveEntities::new(config.live_entities_max)),
         replies: Arc::default(),
         holds_reminders: config.holds_reminders,

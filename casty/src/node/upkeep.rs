@@ -1,14 +1,21 @@
 //! The task that looks after the groups of a node: it notices those that have failed, and lets the reconciler move the others.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::FutureExt;
+use tokio::time::{Instant, sleep};
 
 use super::NotReady;
+use super::control::ControlMessage;
 use super::inner::Inner;
 use super::meta::Topology;
-use crate::base::{GroupId, label, line};
+use crate::base::{GroupId, Level, label, line};
+use crate::codec::tag;
 use crate::raft::{Group, Machine};
+
+/// How often a node reports its entities, and looks at the size of its tables.
+const LOAD_PERIOD: Duration = Duration::from_secs(1);
 
 impl Inner {
     /// Looks after the groups until the node stops.
@@ -54,6 +61,9 @@ impl Inner {
                 busy |= self.reconciler.reconcile_group(topology, &group);
             }
         }
+        for child in self.replicas.missing_children(topology) {
+            self.reconciler.begin_step(child, self.replicas.clone().open_child(child).boxed());
+        }
         if !self.leads_meta() {
             self.reconciler.follow_meta();
             return busy;
@@ -62,6 +72,45 @@ impl Inner {
         let (has_more, unprepared) = self.reconciler.reconcile_cluster(topology, members, self.rise_after());
         unprepared.into_iter().for_each(|(node, level)| self.ask_to_prepare(node, level));
         busy || has_more
+    }
+
+    /// Tells the voters of the meta group how many entities this node has in memory, until it stops. Each of them may plan next.
+    pub(super) async fn report_load(self: Arc<Self>) {
+        loop {
+            sleep(LOAD_PERIOD).await;
+            let Some(topology) = self.topology() else { continue };
+            let counts = self.entity_types.all_meters().into_iter().map(|it| (tag(it.in_memory().0), it.in_memory().1));
+            let live: Vec<_> = counts.filter(|(_, entities)| *entities > 0).collect();
+            for voter in topology.placements().get(&GroupId::META).into_iter().flat_map(|at| &at.replicas) {
+                if *voter == self.me {
+                    self.reconciler.loads.hear(self.me, live.clone());
+                    self.reconciler.loads.weigh(&self.entity_types, topology.families(), Instant::now());
+                } else if !live.is_empty() && self.links.common_level(*voter) >= Some(Level::SPLITS) {
+                    self.links.control(*voter, &ControlMessage::Live(live.clone()));
+                }
+            }
+        }
+    }
+
+    /// Splits each group that this node leads when its table has more than `bytes_max` bytes, until the node stops.
+    pub(super) async fn split_large_tables(self: Arc<Self>, bytes_max: u64) {
+        loop {
+            sleep(LOAD_PERIOD).await;
+            let led = self
+                .replicas
+                .regions
+                .all()
+                .into_iter()
+                .filter(|region| region.is_open() && self.level() >= Level::SPLITS);
+            for group in led.map(|region| region.group()).collect::<Vec<_>>() {
+                let Some(table) = self.replicas.table(group) else { continue };
+                let Some(first) = group.until(table.end()).middle() else { continue };
+                // A store that fails stops the node in another place.
+                if self.on_disk(move || table.is_larger_than(bytes_max)).await.unwrap_or(false) {
+                    self.reconciler.want_split(group, first);
+                }
+            }
+        }
     }
 
     /// Replaces a replica that has diverged from its leader.

@@ -29,6 +29,9 @@ const CAMPAIGNS_PER_HEARTBEAT: u32 = 5;
 /// How long the only voter of a group may take to lead it.
 const TAKE_OVER_MAX: Duration = Duration::from_secs(10);
 
+/// How often a leader checks whether all members have its log, while callers wait.
+const STORED_PERIOD: Duration = Duration::from_millis(1);
+
 /// The number of heartbeats within which a voter must answer.
 const ANSWER_HEARTBEATS: u32 = 5;
 
@@ -325,6 +328,15 @@ impl Group {
     /// Returns how many entries the slowest replica lacks, if this node leads the group.
     pub(crate) fn replica_lag(&self) -> Option<u64> {
         self.engine.replica_lag()
+    }
+
+    /// Waits until all members have stored the whole log of this leader. Returns `false` if there are other members than settled voters.
+    pub(crate) async fn is_on_all_voters(&self) -> bool {
+        while self.replica_lag() != Some(0) {
+            tokio::time::sleep(STORED_PERIOD).await;
+        }
+        let Roster { learners, joint, committed, .. } = self.roster();
+        learners.is_empty() && !joint && committed
     }
 
     /// Returns whether the log of this node has no room for more entries at the moment.

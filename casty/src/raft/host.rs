@@ -11,7 +11,7 @@ use tokio::sync::watch;
 
 use super::engine::{Engine, Mesh};
 use super::meters::Meters;
-use super::{Freezing, Group, Hold, Leadership, Links, Machine, RaftError, RaftSettings, elections};
+use super::{Birth, Freezing, Group, Hold, Leadership, Links, Machine, Parent, RaftError, RaftSettings, elections};
 use crate::base::{GroupId, NodeKey, StableMap};
 use crate::storage::{LogPosition, LogStore, Vote, durably};
 
@@ -33,6 +33,16 @@ pub struct Host {
     /// Held while a group is being opened, so that no group is opened twice. `true` after the shutdown has begun: then
     /// no more groups are opened.
     opening: tokio::sync::Mutex<bool>,
+}
+
+/// The parts from which a group starts. [`Host::open`] explains the first three.
+pub(crate) struct Start<'a> {
+    pub(crate) log: Arc<dyn LogStore>,
+    pub(crate) machine: Box<dyn Machine>,
+    pub(crate) voters: &'a [NodeKey],
+    pub(crate) parent: Option<Arc<dyn Parent>>,
+    /// Set for a child in memory, whose machine has the state of its first snapshot.
+    pub(crate) birth: Option<Birth>,
 }
 
 impl Host {
@@ -69,7 +79,13 @@ impl Host {
         machine: Box<dyn Machine>,
         voters: &'a [NodeKey],
     ) -> BoxFuture<'a, Result<Arc<Group>, RaftError>> {
+        self.start(id, Start { log, machine, voters, parent: None, birth: None })
+    }
+
+    /// Starts a group like [`open`](Self::open).
+    pub(crate) fn start<'a>(&'a self, id: GroupId, start: Start<'a>) -> BoxFuture<'a, Result<Arc<Group>, RaftError>> {
         async move {
+            let log = start.log.clone();
             let shutting_down = self.opening.lock().await;
             if *shutting_down {
                 return Err(RaftError::Stopped { group: id, why: "its node is shutting down".to_owned() });
@@ -80,8 +96,7 @@ impl Host {
             let forgotten =
                 self.restore_vote(id, &*log).await.map_err(|source| RaftError::Store { group: id, source })?;
             let sender = self.given_up.lock().remove(&id);
-            let engine =
-                Engine::start(&self.mesh, id, log.clone(), machine, voters, forgotten, sender.is_some()).await?;
+            let engine = Engine::start(&self.mesh, id, start, forgotten, sender.is_some()).await?;
             let (settings, meters) = (self.settings.clone(), self.meters.clone());
             let group = Arc::new(Group::new(id, engine, log, settings, meters, sender.unwrap_or_default()));
             self.groups.lock().insert(id, group.clone());
@@ -98,6 +113,11 @@ impl Host {
     /// Returns an open group.
     pub fn group(&self, id: GroupId) -> Option<Arc<Group>> {
         self.groups.lock().get(&id).cloned()
+    }
+
+    /// Returns whether a group is open, or has been since this host was created.
+    pub(crate) fn has_had(&self, id: GroupId) -> bool {
+        self.group(id).is_some() || self.promises.lock().contains_key(&id)
     }
 
     /// Returns all open groups, sorted by id.
@@ -179,6 +199,11 @@ impl Host {
     /// Returns whether a follower applies what this leader has committed within a moment. It can then lead without a delay.
     pub(crate) async fn is_applied_on(&self, group: &Group, node: NodeKey) -> bool {
         group.engine().is_applied_on(&self.mesh, node).await
+    }
+
+    /// Has all voters of a group save their states. Returns whether all of them have done so, and can split.
+    pub(crate) async fn prepare_split(&self, group: &Group) -> bool {
+        group.engine().prepare_split(&self.mesh).await
     }
 
     /// Stops the proposals of a group on this node, waits for the results of the earlier ones, and freezes the state after them.

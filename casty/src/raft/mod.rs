@@ -21,13 +21,14 @@ mod settings;
 #[cfg(test)]
 mod tests;
 
+pub(crate) use engine::{Birth, Freezing, Frozen, Parent, apply_splits, begin, stored_voters, take_over};
 #[cfg(feature = "sim")]
 pub(crate) use engine::{Envelope, samples};
-pub(crate) use engine::{Freezing, Frozen, begin, stored_voters, take_over};
 pub use error::{NotLeader, ProposeError, RaftError, Refusal};
 pub(crate) use gate::Hold;
 pub use group::{Group, GroupStatus, ProposalDone, Proposed};
 pub use host::Host;
+pub(crate) use host::Start;
 pub use leader::{LeaderId, Leadership};
 pub use links::Links;
 pub(crate) use lost::{LOST_TWICE, LostLeaders};

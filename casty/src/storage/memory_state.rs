@@ -7,15 +7,14 @@ use std::sync::Arc;
 use bytes::Bytes;
 use parking_lot::RwLock;
 
+use super::bucket::bucket_of_key;
 use super::ordered::{OrderedRows, is_ordered};
 use super::state::update_in_place;
 use super::{Change, Flushed, FrozenRows, KeyScan, RowBatch, RowReader, StagedRows, StateStore};
-use crate::base::{CollectTree, StableMap, stable_hash};
+use crate::base::{BUCKETS, Buckets, CollectTree, StableMap};
 
-/// The number of maps in a table. A map that grows moves all of its rows at once. With a million rows in one map, the lock would
-/// be held for tens of milliseconds. Copying a frozen map would take as long.
-const PARTS: usize = 64;
-
+/// The rows of one bucket. A map that grows moves all of its rows at once. With a million rows in one map, the lock would be held for
+/// tens of milliseconds. Copying a frozen map would take as long.
 type Part = StableMap<Box<[u8]>, Box<[u8]>>;
 
 /// A [`StateStore`] in memory. A row takes 32 bytes more than its key and value, and the maps have spare capacity. While frozen
@@ -30,6 +29,9 @@ pub struct MemoryState {
 struct Table {
     parts: Vec<Arc<Part>>,
     ordered: OrderedRows,
+    buckets: Buckets,
+    /// The size of the keys and values in each bucket.
+    bytes: Vec<usize>,
 }
 
 impl MemoryState {
@@ -47,32 +49,45 @@ impl Default for MemoryState {
 
 impl Table {
     fn new() -> Self {
-        Self { parts: (0..PARTS).map(|_| Arc::default()).collect(), ordered: OrderedRows::default() }
-    }
-
-    fn part_mut(&mut self, key: &[u8]) -> &mut Part {
-        Arc::make_mut(&mut self.parts[part_of(key)])
+        let (parts, bytes) = (vec![Arc::default(); BUCKETS.into()], vec![0; BUCKETS.into()]);
+        Self { parts, ordered: OrderedRows::default(), buckets: Buckets::ALL, bytes }
     }
 
     fn get(&self, key: &[u8]) -> Option<&[u8]> {
         if is_ordered(key) { self.ordered.get(key) } else { self.parts[part_of(key)].get(key).map(|value| &**value) }
     }
 
-    fn put(&mut self, key: &[u8], value: &[u8]) {
-        if is_ordered(key) {
-            return self.ordered.put(key, value);
-        }
-        let part = self.part_mut(key);
-        match part.get_mut(key) {
-            // Most values keep their size, and then no allocation is needed.
-            Some(old) if old.len() == value.len() => old.copy_from_slice(value),
-            Some(old) => *old = value.into(),
-            None => drop(part.insert(key.into(), value.into())),
-        }
+    /// Replaces or removes a row.
+    fn set(&mut self, key: &[u8], value: Option<&[u8]>) {
+        let place = part_of(key);
+        let before = if is_ordered(key) {
+            let before = self.ordered.get(key).map(<[u8]>::len);
+            match value {
+                Some(value) => self.ordered.put(key, value),
+                None => self.ordered.delete(key),
+            }
+            before
+        } else {
+            let part = Arc::make_mut(&mut self.parts[place]);
+            match (part.get_mut(key), value) {
+                // Most values keep their size, and then no allocation is needed.
+                (Some(old), Some(value)) if old.len() == value.len() => return old.copy_from_slice(value),
+                (_, Some(value)) => part.insert(key.into(), value.into()).map(|old| old.len()),
+                (_, None) => part.remove(key).map(|old| old.len()),
+            }
+        };
+        let size = |value: Option<usize>| value.map_or(0, |bytes| key.len() + bytes);
+        self.bytes[place] = self.bytes[place] + size(value.map(<[u8]>::len)) - size(before);
     }
 
-    fn delete(&mut self, key: &[u8]) {
-        if is_ordered(key) { self.ordered.delete(key) } else { drop(self.part_mut(key).remove(key)) }
+    /// Gives up the rows of other buckets.
+    fn restrict(&mut self, buckets: Buckets) {
+        let empty = Arc::<Part>::default();
+        for bucket in (0..BUCKETS).filter(|bucket| !buckets.has(*bucket)).map(usize::from) {
+            (self.parts[bucket], self.bytes[bucket]) = (empty.clone(), 0);
+        }
+        self.ordered.restrict(buckets);
+        self.buckets = buckets;
     }
 }
 
@@ -85,8 +100,8 @@ impl StateStore for MemoryState {
         let mut table = self.table.write();
         for change in batch {
             match *change {
-                Change::Put(key, value) => table.put(key, value),
-                Change::Delete(key) => table.delete(key),
+                Change::Put(key, value) => table.set(key, Some(value)),
+                Change::Delete(key) => table.set(key, None),
             }
         }
         Ok(())
@@ -97,14 +112,18 @@ impl StateStore for MemoryState {
         if is_ordered(key) {
             let mut value = table.get(key).unwrap_or_default().to_vec();
             if change(&mut value) {
-                table.put(key, &value);
+                table.set(key, Some(&value));
             }
             return Ok(());
         }
-        let (part, mut new) = (table.part_mut(key), Box::default());
+        let (Table { parts, bytes, .. }, place) = (&mut *table, part_of(key));
+        let (part, mut new) = (Arc::make_mut(&mut parts[place]), Box::default());
         if let Some(value) = part.get_mut(key) {
+            bytes[place] -= value.len();
             update_in_place(value, change);
+            bytes[place] += value.len();
         } else if update_in_place(&mut new, change) {
+            bytes[place] += key.len() + new.len();
             part.insert(key.into(), new);
         }
         Ok(())
@@ -115,20 +134,37 @@ impl StateStore for MemoryState {
             self.table.read().ordered.scan(scan);
             return Ok(());
         }
-        for part in 0..PARTS {
+        for part in 0..usize::from(BUCKETS) {
             self.table.read().parts[part].iter().for_each(|(key, value)| scan.offer(key, value));
         }
         Ok(())
     }
 
     fn freeze(&self) -> io::Result<FrozenRows> {
-        let Table { mut parts, ordered } = self.table.read().clone();
-        parts.reverse();
+        let table = self.table.read();
+        let parts = table.parts.iter().rev().filter(|part| !part.is_empty()).cloned().collect();
+        let ordered = table.ordered.clone();
         Ok(FrozenRows::Here(Box::new(Reader { parts, keys: BTreeSet::new(), ordered, next: Some(Vec::new()) })))
     }
 
     fn stage(&self) -> io::Result<Box<dyn StagedRows>> {
         Ok(Box::new(Staged { rows: Table::new(), table: self.table.clone() }))
+    }
+
+    fn can_split(&self) -> bool {
+        true
+    }
+
+    fn split_off(&self, end: u8) -> Option<Box<dyn StateStore>> {
+        let mut lower = self.table.write();
+        let (mut upper, all) = (lower.clone(), lower.buckets);
+        upper.restrict(Buckets { first: end, ..all });
+        lower.restrict(Buckets { end, ..all });
+        Some(Box::new(Self { table: Arc::new(RwLock::new(upper)) }))
+    }
+
+    fn is_larger_than(&self, bytes: u64) -> io::Result<bool> {
+        Ok(self.table.read().bytes.iter().sum::<usize>() as u64 > bytes)
     }
 }
 
@@ -189,7 +225,7 @@ impl StagedRows for Staged {
     }
 
     fn put(&mut self, rows: RowBatch, done: Flushed) -> io::Result<()> {
-        rows.iter().for_each(|(key, value)| self.rows.put(key, value));
+        rows.iter().for_each(|(key, value)| self.rows.set(key, Some(value)));
         done(Ok(()));
         Ok(())
     }
@@ -200,7 +236,6 @@ impl StagedRows for Staged {
     }
 }
 
-/// Returns the part of a key. It is chosen by the top bits of the hash, because the map itself uses a mix of all bits.
 fn part_of(key: &[u8]) -> usize {
-    (stable_hash(key) >> 58) as usize % PARTS
+    bucket_of_key(key).into()
 }

@@ -4,6 +4,7 @@
 //! separate consensus from the disk: [`DiskStores`] keep everything in one file, and [`MemoryStores`] lose everything when the
 //! process ends.
 
+mod bucket;
 mod disk;
 mod entities;
 mod log;
@@ -41,7 +42,7 @@ pub use self::{
     memory_state::MemoryState,
     rows::{RowBatch, RowBatchBuilder},
     scan::KeyScan,
-    snapshot::{SnapshotStore, StoredSnapshot},
+    snapshot::{ChildGroup, SnapshotStore, StoredSnapshot},
     state::{Change, FrozenRows, RowReader, StagedRows, StateStore},
     stores::{DiskVitals, MemoryStores, Stores},
 };

@@ -5,6 +5,8 @@ use std::ops::Bound;
 use std::sync::Arc;
 
 use super::KeyScan;
+use super::bucket::owns;
+use crate::base::Buckets;
 
 /// The prefix of the ordered keys. No UTF-8 has its last byte, so the key of an entity's state never begins with it.
 pub(crate) const ORDERED: [u8; 5] = [0xff, 0xff, 0xff, 0xff, 0xfd];
@@ -29,6 +31,9 @@ pub(super) fn from(key: &[u8]) -> (Bound<&[u8]>, Bound<&[u8]>) {
 pub(super) struct OrderedRows {
     /// Each part has the keys from its bound to that of the next one. The first part also has all lower keys. No part is empty.
     parts: Vec<(Arc<[u8]>, Arc<Part>)>,
+    buckets: Buckets,
+    /// After a split, the parts from this key on may have rows of other buckets. Each change cleans one part.
+    unclean: Option<Arc<[u8]>>,
 }
 
 impl OrderedRows {
@@ -37,10 +42,26 @@ impl OrderedRows {
     }
 
     pub(super) fn get(&self, key: &[u8]) -> Option<&[u8]> {
-        self.parts.get(self.place_of(key))?.1.get(key).map(|value| &**value)
+        self.parts.get(self.place_of(key))?.1.get(key).filter(|_| owns(self.buckets, key)).map(|value| &**value)
+    }
+
+    /// Gives up the rows of other buckets.
+    pub(super) fn restrict(&mut self, buckets: Buckets) {
+        (self.buckets, self.unclean) = (buckets, Some(Arc::default()));
+    }
+
+    fn clean_a_part(&mut self) {
+        let Some(place) = self.unclean.take().map(|key| self.place_of(&key)) else { return };
+        self.unclean = self.parts.get(place + 1).map(|(bound, _)| bound.clone());
+        let Some((_, part)) = self.parts.get_mut(place) else { return };
+        Arc::make_mut(part).retain(|key, _| owns(self.buckets, key));
+        if part.is_empty() {
+            self.parts.remove(place);
+        }
     }
 
     pub(super) fn put(&mut self, key: &[u8], value: &[u8]) {
+        self.clean_a_part();
         if self.parts.is_empty() {
             self.parts.push(Default::default());
         }
@@ -56,6 +77,7 @@ impl OrderedRows {
     }
 
     pub(super) fn delete(&mut self, key: &[u8]) {
+        self.clean_a_part();
         let place = self.place_of(key);
         let Some((_, part)) = self.parts.get_mut(place) else { return };
         Arc::make_mut(part).remove(key);
@@ -67,7 +89,8 @@ impl OrderedRows {
     /// Iterates over the rows from a key on.
     pub(super) fn from<'a>(&'a self, key: &'a [u8]) -> impl Iterator<Item = (&'a [u8], &'a [u8])> {
         let parts = self.parts.iter().skip(self.place_of(key));
-        parts.flat_map(move |(_, part)| part.range::<[u8], _>(from(key))).map(|(key, value)| (&**key, &**value))
+        let rows = parts.flat_map(move |(_, part)| part.range::<[u8], _>(from(key)));
+        rows.filter(|(key, _)| owns(self.buckets, key)).map(|(key, value)| (&**key, &**value))
     }
 
     pub(super) fn scan(&self, scan: &mut KeyScan) {

@@ -2,6 +2,9 @@
 
 use std::collections::BTreeSet;
 
+use super::bucket::owns;
+use crate::base::Buckets;
+
 /// The first keys with a prefix whose rows are wanted. A store [offers](Self::offer) its rows in any order, and the range shrinks as
 /// the result fills.
 #[derive(Debug)]
@@ -11,6 +14,7 @@ pub struct KeyScan {
     /// The first key after the range.
     until: Option<Vec<u8>>,
     is_wanted: fn(&[u8], &[u8]) -> bool,
+    buckets: Buckets,
     keys: BTreeSet<Vec<u8>>,
     keys_max: usize,
     bytes: usize,
@@ -27,7 +31,22 @@ impl KeyScan {
         bytes_max: usize,
     ) -> Self {
         let from = from.max(prefix.clone());
-        Self { prefix, from, until: None, is_wanted, keys: BTreeSet::new(), keys_max, bytes: 0, bytes_max }
+        Self {
+            prefix,
+            from,
+            until: None,
+            is_wanted,
+            buckets: Buckets::ALL,
+            keys: BTreeSet::new(),
+            keys_max,
+            bytes: 0,
+            bytes_max,
+        }
+    }
+
+    /// Ignores the rows of other buckets.
+    pub(super) fn restrict(&mut self, buckets: Buckets) {
+        self.buckets = buckets;
     }
 
     /// Returns the first key of the range.
@@ -47,7 +66,8 @@ impl KeyScan {
 
     /// Keeps the key of a row, if it is wanted and among the first.
     pub fn offer(&mut self, key: &[u8], value: &[u8]) {
-        if self.covers(key) && (self.is_wanted)(key, value) && self.keys.insert(key.to_vec()) {
+        if self.covers(key) && (self.is_wanted)(key, value) && owns(self.buckets, key) && self.keys.insert(key.to_vec())
+        {
             self.bytes += key.len();
             while self.keys.len() > self.keys_max.max(1) || self.keys.len() > 1 && self.bytes > self.bytes_max {
                 self.until = self.keys.pop_last().inspect(|last| self.bytes -= last.len());

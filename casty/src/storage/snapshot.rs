@@ -4,7 +4,8 @@ use std::io;
 
 use bytes::Bytes;
 
-use super::{Flushed, FrozenRows, LogPosition, RowReader};
+use super::{Flushed, FrozenRows, LogPosition, RowReader, Vote};
+use crate::base::GroupId;
 
 /// The state of a group at one position of its log, without the rows of its table.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -15,6 +16,16 @@ pub struct StoredSnapshot {
     pub meta: Bytes,
     /// The state of the state machine, without rows.
     pub head: Bytes,
+}
+
+/// The first state of a group that is split off another one. Its log begins after the snapshot.
+#[derive(Clone, Debug)]
+pub struct ChildGroup {
+    pub(crate) group: GroupId,
+    /// The bucket after its last one.
+    pub(crate) end: u8,
+    pub(crate) snapshot: StoredSnapshot,
+    pub(crate) vote: Vote,
 }
 
 /// Keeps the last snapshot of one group, next to its [`LogStore`](super::LogStore) and its [`StateStore`](super::StateStore).

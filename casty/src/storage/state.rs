@@ -50,6 +50,22 @@ pub trait StateStore: Send + Sync + 'static {
     /// Starts a set of rows that will replace all rows of the table.
     fn stage(&self) -> io::Result<Box<dyn StagedRows>>;
 
+    /// Returns whether the table implements [`split_off`](Self::split_off). Otherwise its group never splits.
+    fn can_split(&self) -> bool {
+        false
+    }
+
+    /// Gives up the rows of the buckets from `end` on. A table in memory returns them, and a table on a disk leaves them for
+    /// [`Stores::split`](super::Stores::split). The time that this takes does not depend on the number of rows.
+    fn split_off(&self, _end: u8) -> Option<Box<dyn StateStore>> {
+        None
+    }
+
+    /// Returns whether the keys and values have more than about this many bytes. The first call may read all of them from a disk.
+    fn is_larger_than(&self, _bytes: u64) -> io::Result<bool> {
+        Ok(false)
+    }
+
     /// Returns all current rows, to compare tables. It does not change the table.
     #[cfg(any(test, feature = "sim-core"))]
     #[doc(hidden)]

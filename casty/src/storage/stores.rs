@@ -9,7 +9,9 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 
-use super::{Flushed, LogStore, MemoryLog, MemoryState, StateStore, StoreError};
+use super::{
+    ChildGroup, Flushed, FrozenRows, LogStore, MemoryLog, MemoryState, StateStore, StoreError, StoredSnapshot,
+};
 use crate::base::GroupId;
 
 /// The stores of one node: one log and one table for each group, and the node's own record.
@@ -36,6 +38,18 @@ pub trait Stores: Send + Sync + 'static {
     fn forget(&self, _group: GroupId, done: Flushed) -> io::Result<()> {
         done(Ok(()));
         Ok(())
+    }
+
+    /// Saves the snapshot of a group whose table has just [split](StateStore::split_off), and creates its child with the other rows,
+    /// in one synced transaction. Nothing is copied. The store must have nothing of the child.
+    fn split(
+        &self,
+        _parent: GroupId,
+        _at: (StoredSnapshot, FrozenRows),
+        _child: ChildGroup,
+        _done: Flushed,
+    ) -> io::Result<()> {
+        Err(io::Error::new(io::ErrorKind::Unsupported, "this store cannot split a group"))
     }
 
     /// Returns whether the store has no space at the moment.

@@ -20,6 +20,7 @@ cluster_name = "shop"
 node_id = "node-1"
 seeds = ["node-2:8001", "[::1]:8001"]
 expected_size = 5
+groups = 20
 data_dir = "data"
 observer = true
 zone = "a"
@@ -61,6 +62,7 @@ const OTHER_SETTERS: &[(&str, Result<&str, &str>)] = &[
     ("incarnation", Err("it must differ for each start")),
     ("rng_seed", Err("only tests repeat random numbers")),
     ("level_newest", Err("only tests pretend to be another release")),
+    ("split_above", Err("only tests split small tables")),
     ("entity_store", Err("takes a value of the program")),
     ("net", Err("takes a value of the program")),
     ("propagator", Err("takes a value of the program")),
@@ -94,6 +96,7 @@ fn each_key_has_the_effect_of_its_setter() {
         .node_id("node-1")
         .seeds(["node-2:8001", "[::1]:8001"])
         .expected_size(5)
+        .groups(20)
         .data_dir("data")
         .observer()
         .zone("a")

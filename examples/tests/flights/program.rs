@@ -44,9 +44,9 @@ fn all_totals_are_equal_after_a_node_was_killed_and_replaced() {
     for name in ["failover_ms", "rejoin_ms"] {
         assert!(figures[name].as_f64().is_some_and(|ms| ms > 0.0), "{name} in {figures}");
     }
-    // Three nodes have twelve groups with three replicas each. So the new node has replicas of all groups, and leads a third of
+    // Three nodes have three groups with three replicas each. So the new node has replicas of all groups, and leads a third of
     // them.
-    assert_eq!((&figures["rejoined_groups"], &figures["rejoined_leads"]), (&json!(12), &json!(4)), "{figures}");
+    assert_eq!((&figures["rejoined_groups"], &figures["rejoined_leads"]), (&json!(3), &json!(1)), "{figures}");
     let mut expected = Vec::new();
     write_csv(&fold(&january()), &mut expected).unwrap();
     assert_eq!(std::fs::read(out).unwrap(), expected);

@@ -66,7 +66,7 @@ async fn requests_wait_for_the_node_that_has_their_type_and_are_refused_without_
     let museums = observer.entities::<Museum>("museum").start().await.unwrap();
 
     // The other nodes lead most of the groups at first.
-    for group in (1..=12).map(GroupId) {
+    for group in (1..=3).map(GroupId) {
         let id = (0..).map(|n| format!("museum-{n}")).find(|id| museums.group_of(id) == group).unwrap();
         assert_eq!(museums.ask(id.as_str(), Visit).await, Ok(1), "{group:?}");
     }

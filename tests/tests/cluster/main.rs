@@ -13,4 +13,5 @@ mod membership;
 mod names;
 mod remote;
 mod singletons;
+mod splits;
 mod state;

@@ -37,7 +37,7 @@ async fn start(folders: &Folders, settings: impl Fn(NodeConfig) -> NodeConfig) -
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_program_has_all_its_values_before_and_after_the_level_rises() {
+async fn the_program_has_all_its_values_before_and_after_the_level_rises_and_groups_split() {
     let folders = folders("cf606ee");
     let (mut cluster, program) = start(&folders, |config| config).await;
     assert_eq!(program.read().await.unwrap(), text("cf606ee/values.txt"));
@@ -46,9 +46,10 @@ async fn the_program_has_all_its_values_before_and_after_the_level_rises() {
     assert_eq!(cluster.node(0).level(), 0, "the nodes can still return to cf606ee");
     cluster.stop().await;
     drop((cluster, program));
-    for _ in 0..2 {
+    for family in 1..=2 {
         let (mut cluster, program) = start(&folders, |config| config.level_after(Duration::ZERO)).await;
         eventually(DEADLINE, "the level rises", || cluster.live().all(|(_, node)| node.level() == 1)).await;
+        cluster.split(family, 64).await;
         assert_eq!(program.read().await.unwrap(), changed);
         cluster.stop().await;
     }

@@ -49,7 +49,7 @@ pub(crate) struct Source {
     pub(crate) bucket: u8,
 }
 
-/// The post with this `number`, and the numbers above `after` that precede it. These are handled, unused, or meant for another group.
+/// The post with this `number`, and the numbers above `after` that precede it. These are handled, unused, or meant for another family.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct PostRange {
     pub(crate) source: Source,

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-pub(crate) use self::rebalance::{Layout, NodeStatus, rebalance, short_of_replicas};
+pub(crate) use self::rebalance::{Layout, Load, NodeStatus, rebalance, short_of_replicas, splits};
 pub(crate) use self::zones::Zones;
 use crate::base::{CollectTree, GroupId, NodeKey};
 

@@ -70,7 +70,8 @@ impl Surroundings for OnNode {
         let (region, system, epoch) = (self.region.clone(), self.parts.system.clone(), self.epoch);
         let meters = self.types().meters(system.name(), name);
         self.router.register_type(name);
-        let route = Arc::new(EntityPath::of(self.router.clone(), region.group(), entity_type, shard, id.clone()));
+        let route =
+            Arc::new(EntityPath::of(self.router.clone(), region.group().family(), entity_type, shard, id.clone()));
         let session = SessionId { origin: self.parts.me, entity_type, shard: HOOK_SHARD };
         // Other instances of the entity have other sequences, also on other nodes.
         let sequence = stable_hash_parts(&[&session.origin.0.to_le_bytes(), &epoch.to_le_bytes(), &key.to_le_bytes()]);

@@ -28,7 +28,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use parking_lot::Mutex;
-use tokio::sync::{Notify, oneshot, watch};
+use tokio::sync::{Notify, oneshot};
 use tokio::time::timeout;
 
 pub(crate) use self::expiry::Expiry;
@@ -51,6 +51,9 @@ pub(crate) const ENDINGS_MAX: Duration = Duration::from_secs(5);
 /// How long the group may then take to commit the changes that the region has.
 pub(crate) const SETTLING_MAX: Duration = Duration::from_secs(5);
 
+/// How long callers wait before a split until all voters have the whole log. After that, the region continues without the split.
+const CATCHING_UP_MAX: Duration = Duration::from_millis(200);
+
 /// Frames that wait for the region's task. The full windows of about thirty routers fit.
 const FRAMES_MAX: usize = 65_536;
 
@@ -60,8 +63,6 @@ pub(crate) struct RegionParts {
     /// The name of this node.
     pub(crate) node: NodeId,
     pub(crate) cluster_id: u64,
-    /// The number of data groups in the cluster.
-    pub(crate) groups: u16,
     pub(crate) group: Arc<Group>,
     pub(crate) state: SharedState,
     pub(crate) entity_types: EntityTypes,
@@ -78,14 +79,13 @@ pub(crate) struct RegionParts {
 /// Routers keep it after its node has stopped, so it has no [parts](RegionParts) of the node.
 pub(crate) struct Region {
     group: GroupId,
-    #[cfg(feature = "sim-core")]
-    table: SharedState,
     replies: Arc<Replies>,
     /// The level of the cluster.
     level: Arc<AtomicU16>,
     events: Mutex<Events>,
     notify: Arc<Notify>,
-    leading: watch::Sender<Option<Leading>>,
+    /// The latest announcement: the group after the last bucket, if there is one, and then this group.
+    announced: Mutex<Vec<Leading>>,
     /// In simulations: the number of open requests whose callers have given them up.
     #[cfg(feature = "sim-core")]
     given_up: AtomicUsize,
@@ -106,6 +106,10 @@ struct Events {
 enum Signal {
     /// The result of a proposal in this leadership and epoch: the output of its log entry, or the reason why it failed.
     Proposed(LeaderId, u64, Result<Bytes, ProposeError>),
+    /// Close, and propose a split at this bucket. The sender gets whether it was applied.
+    Split(u8, oneshot::Sender<bool>),
+    /// The result of that proposal in this leadership.
+    HasSplit(LeaderId, Result<(), ProposeError>, oneshot::Sender<bool>),
     /// Propose the batch again that the group has refused temporarily.
     Retry,
     /// The link to this peer broke.
@@ -177,13 +181,11 @@ impl Region {
     pub(crate) fn new(parts: RegionParts, router: Arc<Router>) -> (Arc<Self>, impl Future<Output = ()> + Send) {
         let region = Arc::new(Self {
             group: parts.group.id(),
-            #[cfg(feature = "sim-core")]
-            table: parts.state.clone(),
             replies: parts.replies.clone(),
             level: parts.entity_types.level().clone(),
             events: Mutex::default(),
             notify: Arc::default(),
-            leading: watch::Sender::new(None),
+            announced: Mutex::default(),
             #[cfg(feature = "sim-core")]
             given_up: AtomicUsize::new(0),
         });
@@ -193,12 +195,6 @@ impl Region {
     /// Returns the group whose entities the region runs.
     pub(crate) fn group(&self) -> GroupId {
         self.group
-    }
-
-    /// Returns the table of the group.
-    #[cfg(feature = "sim-core")]
-    pub(crate) fn table(&self) -> &SharedState {
-        &self.table
     }
 
     /// Returns how many open requests their callers have given up. They end when their entities get to them.
@@ -225,9 +221,13 @@ impl Region {
         self.signal(Signal::Lost(peer));
     }
 
-    /// Returns the latest announcement of this region, if it was ever open.
-    pub(crate) fn leading(&self) -> Option<Leading> {
-        *self.leading.borrow()
+    /// Returns the latest announcement of this region. It is empty if the region was never open.
+    pub(crate) fn announced(&self) -> Vec<Leading> {
+        self.announced.lock().clone()
+    }
+
+    pub(crate) fn is_open(&self) -> bool {
+        self.announced.lock().last().is_some_and(|leading| leading.open)
     }
 
     /// Begins to end the entities that have an `on_stop`. The next leader starts new instances at once, and `on_stop` must not run
@@ -255,6 +255,21 @@ impl Region {
         pause.ended().await;
         let _hold = pause.hold().await;
         group.transfer(to).await
+    }
+
+    /// Gives the buckets from `first` on to a new group, after the region has settled. Returns whether the group has split.
+    ///
+    /// All voters must have the whole log. Then each of them creates the child from the entry, and none needs a snapshot.
+    pub(crate) async fn split(self: &Arc<Self>, group: &Group, first: u8) -> bool {
+        let pause = self.pause(Leaving::HandOver);
+        pause.ended().await;
+        let _hold = pause.hold().await;
+        if timeout(CATCHING_UP_MAX, group.is_on_all_voters()).await != Ok(true) {
+            return false;
+        }
+        let (done, has_split) = oneshot::channel();
+        self.signal(Signal::Split(first, done));
+        has_split.await == Ok(true)
     }
 
     /// Returns whether the core meets a condition, or the region closes, within this time.

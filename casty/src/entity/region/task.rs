@@ -24,7 +24,7 @@ use crate::base::{NodeKey, ReusableTimeout, label, line, spawn_boxed};
 use crate::entity::external::SaveError;
 use crate::entity::protocol::{Announcement, Leading, Outcome, RouterMessage, append};
 use crate::entity::runner::{Runner, RunnerParts};
-use crate::entity::table::{BatchOutcome, encode_expire};
+use crate::entity::table::{BatchOutcome, encode_expire, encode_split};
 use crate::entity::{Router, scan};
 use crate::net::wire::Kind;
 use crate::raft::{LeaderId, Leadership, ProposeError, Proposed, Refusal};
@@ -59,6 +59,8 @@ pub(super) struct Task {
     /// The batch that is being committed. It stays here when the region closes, because the region must not reopen
     /// before the result is known.
     proposed: Option<Batch>,
+    /// Whether a split is being committed. The region stays closed meanwhile.
+    is_splitting: bool,
     /// How many times the task has yielded for the next proposal or read index, and since when.
     lingering: Option<(usize, Instant)>,
     unsent: Unsent,
@@ -91,6 +93,7 @@ impl Task {
             numbered: 0,
             ready,
             proposed,
+            is_splitting: false,
             lingering: None,
             unsent,
             search,
@@ -132,6 +135,7 @@ impl Task {
         }
         if let (Some(leader), None, None) = (leadership.ours, &self.open, &self.proposed)
             && self.ended_leader != Some(leader)
+            && !self.is_splitting
         {
             self.open(leader);
             self.input(now, Input::Hold(self.holds > 0));
@@ -147,7 +151,8 @@ impl Task {
         let opening = Opening {
             node: parts.node.clone(),
             group,
-            groups: parts.groups,
+            buckets: group.until(parts.state.end()),
+            families: router.families().unwrap_or_default(),
             leader,
             epoch,
             numbered: self.numbered,
@@ -201,10 +206,12 @@ impl Task {
     /// Announces to all connected nodes whether the region is open. Other nodes get the announcement when their link
     /// comes up.
     fn announce(&self, leading: Leading) {
-        self.region.leading.send_replace(Some(leading));
-        self.router.learn(&[leading]);
-        let (cluster_id, leading) = (Some(self.parts.cluster_id), vec![leading]);
-        let announcement = Announcement { cluster_id, leading, ..Announcement::default() };
+        // A router must know where the group ends before it sends requests.
+        let next = leading.group.at(self.parts.state.end()).map(Leading::unknown);
+        let leading: Vec<_> = next.into_iter().chain([leading]).collect();
+        self.region.announced.lock().clone_from(&leading);
+        self.router.learn(&leading);
+        let announcement = Announcement { cluster_id: Some(self.parts.cluster_id), leading, ..Announcement::default() };
         self.parts.post.broadcast(Kind::ROUTE, &mut |out| append(&announcement, out));
     }
 
@@ -260,6 +267,16 @@ impl Task {
     fn signal(&mut self, now: Instant, signal: Signal) {
         match signal {
             Signal::Proposed(leader, epoch, result) => self.settle(now, leader, epoch, result),
+            Signal::Split(first, done) => self.split(first, done),
+            Signal::HasSplit(leader, result, done) => {
+                self.is_splitting = false;
+                if result.as_ref().is_err_and(ends_leadership) {
+                    self.ended_leader = Some(leader);
+                }
+                // The caller may have stopped waiting.
+                _ = done.send(result.is_ok());
+                self.region.notify.notify_one();
+            }
             // If the region has closed since, the batch is dropped. It never reached the log.
             Signal::Retry => self.proposed.take().into_iter().for_each(|batch| self.propose(batch)),
             Signal::Lost(peer) => self.input(now, Input::PeerLost(peer)),
@@ -376,6 +393,17 @@ impl Task {
         };
         self.parts.group.propose(leader, batch.command(), Box::new(done));
         self.proposed = Some(batch);
+    }
+
+    /// Closes the region and proposes a split, unless an answer that was sent early would be lost.
+    fn split(&mut self, first: u8, done: oneshot::Sender<bool>) {
+        let settled = self.open.as_ref().filter(|open| open.is_settled() && self.proposed.is_none());
+        let Some(leader) = settled.map(OpenRegion::leader) else { return };
+        self.close();
+        self.is_splitting = true;
+        let region = self.region.clone();
+        let done = move |result: Result<Proposed, _>| region.signal(Signal::HasSplit(leader, result.map(drop), done));
+        self.parts.group.propose(leader, encode_split(first, true), Box::new(done));
     }
 
     /// Handles the result of a proposal. After a failure, the region closes and drops all uncommitted state.

@@ -12,13 +12,15 @@ use super::window::Window;
 use super::{FrameSender, RouterSettings};
 use crate::actor::AskFailure;
 use crate::actor::stored::KEYED;
-use crate::base::{GroupId, NodeKey, SessionId, SmallBytes, StableMap, label};
+use crate::base::{Buckets, GroupId, NodeKey, SessionId, SmallBytes, StableMap, label};
 use crate::entity::protocol::{Call, Leading, Outcome, RegionMessage, Request, TOO_MUCH_WORK};
 use crate::raft::{LOST_TWICE, LeaderId, LostLeaders};
 
 /// The requests of this node to one group.
 pub(in crate::entity) struct GroupQueue {
     group: GroupId,
+    /// The buckets of the group, as far as this node knows its splits.
+    buckets: Buckets,
     origin: NodeKey,
     patience: Duration,
     leader: Option<Leading>,
@@ -40,11 +42,15 @@ const SPAN_WINDOWS: u64 = 4;
 const BLOCKED_TWICE: &str =
     "its handler held a thread on two nodes until they could no longer serve entities; it is not sent to a third node";
 
+/// The error text of a request to a cluster whose nodes have founded a new one.
+pub(super) const STATE_LOST: &str = "the nodes have lost the state of the cluster";
+
 impl GroupQueue {
     /// Creates the queue of a group whose leader is not known.
     pub(super) fn new(group: GroupId, origin: NodeKey, settings: &RouterSettings, now: Instant) -> Self {
         Self {
             group,
+            buckets: Buckets::ALL,
             origin,
             patience: settings.patience,
             leader: None,
@@ -60,6 +66,53 @@ impl GroupQueue {
     /// Returns the group.
     pub(super) fn group(&self) -> GroupId {
         self.group
+    }
+
+    pub(super) fn buckets(&self) -> Buckets {
+        self.buckets
+    }
+
+    /// Returns the term and the epoch of the newest announcement.
+    pub(super) fn newest(&self) -> (u64, u64) {
+        (self.newest.0, self.newest.1)
+    }
+
+    /// Returns an empty queue for a group that has the upper buckets of this one.
+    pub(super) fn sibling(&self, group: GroupId) -> Self {
+        let (buckets, leaderless_since) = (group.until(self.buckets.end), Some(Instant::now()));
+        let (leader, newest, sessions, arrivals) = Default::default();
+        Self {
+            group,
+            buckets,
+            leader,
+            newest,
+            leaderless_since,
+            sessions,
+            window: self.window.sibling(),
+            arrivals,
+            ..*self
+        }
+    }
+
+    /// Moves the requests of the upper buckets to the queue of their new group.
+    ///
+    /// That group has the recorded answers of this one. So it gets a copy of every session, also of an idle one: with lower sequences,
+    /// new requests would get the answers of old ones.
+    pub(super) fn split_off(&mut self, group: GroupId) -> Self {
+        let mut child = self.sibling(group);
+        let buckets = child.buckets;
+        let moves = |entity_type, entity: &str| buckets.has_entity(entity_type, entity);
+        for (id, session) in &mut self.sessions {
+            child.sessions.insert(*id, session.split_off(|pending| moves(id.entity_type, pending.entity.as_str())));
+        }
+        self.window.move_to(&mut child.window, &moves);
+        self.buckets.end = group.first();
+        child
+    }
+
+    /// Takes the buckets of the next queue, which has no requests.
+    pub(super) fn take_buckets_of(&mut self, next: &mut Self) {
+        self.buckets.end = std::mem::replace(&mut next.buckets.end, next.buckets.first);
     }
 
     /// Returns the leader, if its region is open.
@@ -217,6 +270,9 @@ impl GroupQueue {
     /// Ends overdue requests, and opens sessions that are closed. Fails all requests if the group has had no leader
     /// for too long.
     pub(super) fn tick(&mut self, now: Instant, sender: &FrameSender, finished: &mut Vec<Finished>) {
+        if !self.is_busy() {
+            return self.window.tick(now);
+        }
         if let Some(reason) = self.leader_timeout(now).filter(|_| !self.awaits_leader(sender)) {
             self.fail_all(&reason, finished);
             return;
@@ -255,8 +311,7 @@ impl GroupQueue {
                 }
                 let Pending { entity, reply, lineage, .. } = pending;
                 self.window.leave(id.entity_type, &entity);
-                let end =
-                    Err(AskFailure::Unknown { reason: "the nodes have lost the state of the cluster".to_owned() });
+                let end = Err(AskFailure::Unknown { reason: STATE_LOST.to_owned() });
                 finished.push(Finished { entity_type: id.entity_type, entity, reply, lineage, end });
             }
         }

@@ -2,6 +2,7 @@
 //! and sends requests again that a lost leader did not answer.
 
 mod arrivals;
+mod family;
 mod group_queue;
 mod request;
 mod session;
@@ -19,7 +20,8 @@ use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
 use self::arrivals::needs_confirmation;
-use self::group_queue::GroupQueue;
+use self::family::Family;
+use self::group_queue::{GroupQueue, STATE_LOST};
 pub(super) use self::request::{Finished, NewRequest, Submit};
 use super::meters::RequestMeters;
 use super::open_sends::{OpenSends, RELEASED};
@@ -28,7 +30,7 @@ use super::subscribe::Feeds;
 use super::tracer::record_failure;
 use super::{FrameTransport, Regions, Tracer};
 use crate::actor::{AskFailure, DeadReason, Env};
-use crate::base::{GroupId, Lineage, NodeKey, stable_hash_parts};
+use crate::base::{Buckets, GroupId, Home, Lineage, NodeKey, stable_hash_parts};
 use crate::net::wire::Kind;
 
 /// How often the router checks deadlines and silent leaders while requests are in flight.
@@ -72,8 +74,8 @@ impl RouterSettings {
 pub(crate) struct Router {
     pub(super) settings: RouterSettings,
     me: NodeKey,
-    /// The requests to each group; empty until the groups of the cluster are known.
-    queues: OnceLock<Vec<Mutex<GroupQueue>>>,
+    /// The requests to the groups of each family, after those to the meta group; empty until the cluster is known.
+    families: OnceLock<Vec<Family>>,
     /// The [origin](super::Origins) of this node's requests.
     origin: AtomicU64,
     /// The number of the current origin. Each origin of this incarnation of the node has its own number. The lock is held
@@ -91,6 +93,17 @@ pub(crate) struct Router {
     busy: Notify,
     sender: Arc<FrameSender>,
     pub(super) feeds: Feeds,
+}
+
+/// A group, as a router knows it.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct KnownGroup {
+    pub(crate) group: GroupId,
+    pub(crate) buckets: Buckets,
+    /// The leader, if its region is open.
+    pub(crate) leader: Option<Leading>,
+    /// The term and the epoch of the newest announcement.
+    pub(crate) newest: (u64, u64),
 }
 
 /// Sends frames to regions on this node and on peers.
@@ -155,7 +168,7 @@ impl Router {
     ) -> Arc<Self> {
         let (meters, tracer) = (RequestMeters::new(env.system()), settings.tracer.clone());
         let sender = Arc::new(FrameSender { me, post, regions, counter: AtomicU64::new(0), meters, tracer });
-        let (queues, busy) = (OnceLock::new(), Notify::new());
+        let (families, busy) = (OnceLock::new(), Notify::new());
         let origin_number = settings.first_number;
         let (origin, origin_number, closed) =
             (AtomicU64::new(origin(me, origin_number).0), Mutex::new(origin_number), OnceLock::new());
@@ -164,7 +177,7 @@ impl Router {
         Arc::new(Self {
             settings,
             me,
-            queues,
+            families,
             origin,
             origin_number,
             closed,
@@ -195,15 +208,41 @@ impl Router {
         self.sender.meters.totals()
     }
 
-    /// Sets the number of data groups. Until then, all requests are refused.
-    pub(crate) fn set_groups(&self, groups: u16) {
-        let queue = |group| Mutex::new(GroupQueue::new(GroupId(group), self.origin(), &self.settings, Instant::now()));
-        let _ = self.queues.set((0..=groups).map(queue).collect());
+    /// Sets the number of data groups at the founding. Until then, all requests are refused.
+    pub(crate) fn set_families(&self, families: u16) {
+        let family =
+            |group| Family::new(GroupQueue::new(GroupId(group), self.origin(), &self.settings, Instant::now()));
+        self.families.get_or_init(|| (0..=families).map(family).collect());
     }
 
-    /// Returns the number of data groups, or `None` until the cluster is known.
-    pub(crate) fn groups(&self) -> Option<u16> {
-        self.queues.get().map(|queues| (queues.len() - 1) as u16)
+    /// Returns the number of data groups at the founding, or `None` until the cluster is known.
+    pub(crate) fn families(&self) -> Option<u16> {
+        self.families.get().map(|families| (families.len() - 1) as u16)
+    }
+
+    /// Returns the meta group and the data groups, by family and bucket.
+    pub(crate) fn groups(&self) -> Vec<KnownGroup> {
+        (0..=self.families().unwrap_or(0)).flat_map(|family| self.groups_of(GroupId(family))).collect()
+    }
+
+    /// Returns the groups of a family, in the order of their buckets.
+    pub(crate) fn groups_of(&self, family: GroupId) -> Vec<KnownGroup> {
+        let mut groups = Vec::new();
+        let mut add = |it: &mut GroupQueue| {
+            groups.push(KnownGroup {
+                group: it.group(),
+                buckets: it.buckets(),
+                leader: it.leader(),
+                newest: it.newest(),
+            });
+        };
+        self.family(family).into_iter().for_each(|family| family.each(&mut add));
+        groups
+    }
+
+    /// Returns the group of an entity, as far as this node knows.
+    pub(crate) fn group_of(&self, home: Home) -> GroupId {
+        self.owner(home).map_or(home.family, |queue| queue.group())
     }
 
     /// Returns the environment that all references of this node's actor system share.
@@ -221,23 +260,23 @@ impl Router {
         self.queue(group).and_then(|queue| queue.leader())
     }
 
-    /// Returns the leaders of all groups, as far as this node knows.
-    pub(crate) fn leaders(&self) -> Vec<Leading> {
-        self.queues.get().into_iter().flatten().filter_map(|queue| queue.lock().leader()).collect()
+    /// Returns the leader of an entity's group if its region is open, as far as this node knows.
+    pub(crate) fn leader_at(&self, home: Home) -> Option<Leading> {
+        self.owner(home).and_then(|queue| queue.leader())
     }
 
-    /// Returns a receiver that changes when a group gets another leader, or loses its leader.
+    /// Returns a receiver that changes when a group splits, gets another leader, or loses its leader.
     pub(crate) fn watch_leaders(&self) -> watch::Receiver<()> {
         self.leaders.subscribe()
     }
 
     /// Accepts a request, or queues it until the window has room.
-    pub(super) fn submit(&self, group: GroupId, request: NewRequest, waker: Option<&Waker>) -> Submit {
+    pub(super) fn submit(&self, home: Home, request: NewRequest, waker: Option<&Waker>) -> Submit {
         let is_of_handler = || request.nested || RELEASED.try_with(|_| ()).is_ok();
         if let Some(why) = self.closed.get().or_else(|| self.closing.get().filter(|_| !is_of_handler())) {
             return Submit::Unavailable(request, why.clone());
         }
-        let Some(mut queue) = self.queue(group) else {
+        let Some(mut queue) = self.owner(home) else {
             return Submit::Unavailable(request, "this node has not joined a cluster yet".to_owned());
         };
         let submit = queue.submit(request, waker, &self.sender);
@@ -250,13 +289,13 @@ impl Router {
     }
 
     /// Returns `true` once a queued request was accepted. Until then `waker` replaces its waker.
-    pub(super) fn poll_ticket(&self, group: GroupId, ticket: u64, waker: &Waker) -> bool {
-        self.queue(group).is_none_or(|mut queue| queue.window.poll(ticket, waker))
+    pub(super) fn poll_ticket(&self, home: Home, ticket: u64, waker: &Waker) -> bool {
+        self.owner(home).is_none_or(|mut queue| queue.window.poll(ticket, waker))
     }
 
     /// Removes a request that is still queued. Returns `true` if it will never be sent.
-    pub(super) fn cancel(&self, group: GroupId, ticket: u64) -> bool {
-        self.queue(group).is_some_and(|mut queue| queue.window.cancel(ticket))
+    pub(super) fn cancel(&self, home: Home, ticket: u64) -> bool {
+        self.owner(home).is_some_and(|mut queue| queue.window.cancel(ticket))
     }
 
     /// Handles the messages of a group's region on `from`.
@@ -298,9 +337,13 @@ impl Router {
         }
     }
 
-    /// Handles announcements of nodes that start or stop leading groups.
+    /// Handles announcements of nodes that start or stop leading groups. A new group takes over its buckets before any request leaves
+    /// for a new leader.
     pub(crate) fn learn(&self, leading: &[Leading]) {
-        let mut changed = false;
+        let (families, mut changed) = (self.families().unwrap_or(0), false);
+        for group in leading.iter().map(|it| it.group).filter(|group| group.is_child() && group.is_data(families)) {
+            changed |= self.family(group.family()).is_some_and(|family| family.add(group));
+        }
         for announced in leading {
             if let Some(mut queue) = self.queue(announced.group) {
                 let before = queue.leader();
@@ -311,10 +354,10 @@ impl Router {
         self.notify_if_changed(changed);
     }
 
-    /// Replaces all known leaders by those that a client's gateway knows. Groups that are not listed have no leader.
+    /// Replaces all known leaders by those that a client's gateway knows. Groups that are not listed as open have no leader.
     pub(crate) fn learn_all(&self, leading: &[Leading]) {
         self.change_all(|queue| {
-            if !leading.iter().any(|announced| announced.group == queue.group()) {
+            if !leading.iter().any(|announced| announced.open && announced.group == queue.group()) {
                 queue.clear_leader(Instant::now());
             }
         });
@@ -340,12 +383,11 @@ impl Router {
     /// Changes the queues of all groups.
     fn change_all(&self, mut change: impl FnMut(&mut GroupQueue)) {
         let mut changed = false;
-        for queue in self.queues.get().into_iter().flatten() {
-            let mut queue = queue.lock();
+        self.each(&mut |queue| {
             let before = queue.leader();
-            change(&mut queue);
+            change(queue);
             changed |= queue.leader() != before;
-        }
+        });
         self.notify_if_changed(changed);
     }
 
@@ -369,9 +411,7 @@ impl Router {
         // The first reason is kept.
         let _ = self.closed.set(why.to_owned());
         let mut finished = Vec::new();
-        for queue in self.queues.get().into_iter().flatten() {
-            queue.lock().fail_all(why, &mut finished);
-        }
+        self.each(&mut |queue| queue.fail_all(why, &mut finished));
         self.deliver(finished);
         // Subscriptions end.
         self.leaders.send_replace(());
@@ -400,11 +440,10 @@ impl Router {
     /// Ends overdue requests. Returns `true` if requests are in flight.
     fn tick(&self) -> bool {
         let (now, mut busy, mut finished) = (Instant::now(), false, Vec::new());
-        for queue in self.queues.get().into_iter().flatten() {
-            let mut queue = queue.lock();
+        self.each(&mut |queue| {
             queue.tick(now, &self.sender, &mut finished);
             busy |= queue.is_busy();
-        }
+        });
         self.deliver(finished);
         busy
     }
@@ -418,23 +457,24 @@ impl Router {
         }
         let origin = self.next_origin(&mut origin_number);
         let mut finished = Vec::new();
-        for queue in self.queues.get().into_iter().flatten() {
-            queue.lock().renew(origin, "the cluster had removed this node and dropped its sessions", &mut finished);
-        }
+        self.each(&mut |queue| {
+            queue.renew(origin, "the cluster had removed this node and dropped its sessions", &mut finished)
+        });
         self.deliver(finished);
     }
 
     /// Forgets the cluster, because its nodes have founded a new one. Requests that were sent fail. Returns `false` if the new one has
     /// another number of groups. References to entities would then lead to wrong groups.
-    pub(crate) fn begin_again(&self, groups: u16) -> bool {
-        if self.groups() != Some(groups) {
+    pub(crate) fn begin_again(&self, families: u16) -> bool {
+        if self.families() != Some(families) {
             return false;
         }
         let mut origin_number = self.origin_number.lock();
         let origin = self.next_origin(&mut origin_number);
         let mut finished = Vec::new();
-        for queue in self.queues.get().into_iter().flatten() {
-            queue.lock().begin_again(origin, &mut finished);
+        for family in self.families.get().into_iter().flatten() {
+            family.merge(|child| child.fail_all(STATE_LOST, &mut finished));
+            family.owner(0).begin_again(origin, &mut finished);
         }
         drop(origin_number);
         self.deliver(finished);
@@ -482,6 +522,18 @@ impl Router {
     }
 
     fn queue(&self, group: GroupId) -> Option<MutexGuard<'_, GroupQueue>> {
-        self.queues.get()?.get(usize::from(group.0)).map(Mutex::lock)
+        self.owner(Home { family: group.family(), bucket: group.first() }).filter(|queue| queue.group() == group)
+    }
+
+    fn owner(&self, home: Home) -> Option<MutexGuard<'_, GroupQueue>> {
+        Some(self.family(home.family)?.owner(home.bucket))
+    }
+
+    fn family(&self, family: GroupId) -> Option<&Family> {
+        self.families.get()?.get(usize::from(family.0))
+    }
+
+    fn each(&self, visit: &mut dyn FnMut(&mut GroupQueue)) {
+        self.families.get().into_iter().flatten().for_each(|family| family.each(visit));
     }
 }

@@ -121,11 +121,24 @@ impl Session {
     pub(super) fn take(&mut self, sequence: u64) -> Option<Pending> {
         let slot = self.slot(sequence)?;
         let request = self.slots.get_mut(slot)?.take();
+        self.raise_floor();
+        request
+    }
+
+    /// Returns a closed copy of the session that has the requests which `moves` picks. Each side has empty slots for the other's.
+    pub(super) fn split_off(&mut self, moves: impl Fn(&Pending) -> bool) -> Self {
+        let slots = self.slots.iter_mut().map(|slot| slot.take_if(|pending| moves(pending))).collect();
+        let mut copy = Self { floor: self.floor, slots, ..Self::default() };
+        self.raise_floor();
+        copy.raise_floor();
+        copy
+    }
+
+    fn raise_floor(&mut self) {
         while let Some(None) = self.slots.front() {
             self.slots.pop_front();
             self.floor += 1;
         }
-        request
     }
 
     /// Returns the time that the caller has set for a request, if the request was sent to any leader.

@@ -71,7 +71,7 @@ impl TestRouter {
         let (nodes, system) = (Arc::new(SentRequests::default()), ActorSystem::new("router"));
         let regions = Arc::new(Regions::default());
         let router = Router::new(ME, nodes.clone(), regions, RouterSettings::default(), system.env().clone());
-        router.set_groups(1);
+        router.set_families(1);
         Self { nodes, router, _system: system }
     }
 
@@ -94,7 +94,10 @@ impl TestRouter {
             nested: false,
             is_suspect: false,
         };
-        assert!(matches!(self.router.submit(GROUP, request, None), Submit::Taken));
+        assert!(matches!(
+            self.router.submit(Home { family: GROUP, bucket: crate::base::bucket_of(1, "a") }, request, None),
+            Submit::Taken
+        ));
         end
     }
 

@@ -100,6 +100,23 @@ impl Window {
         }
     }
 
+    /// Returns an empty window whose tickets differ from the earlier ones of this window.
+    pub(super) fn sibling(&self) -> Self {
+        Self { next_ticket: self.next_ticket, ..Self::new(self.limit_max) }
+    }
+
+    /// Moves the places and the waiting requests of some entities to a [sibling](Self::sibling), in their order.
+    pub(super) fn move_to(&mut self, other: &mut Self, moves: &dyn Fn(u32, &str) -> bool) {
+        other.loads = self.loads.extract_if(|key, _| moves(key.0, key.1.as_str())).collect();
+        other.in_flight = other.loads.values().sum();
+        self.in_flight -= other.in_flight;
+        other.blocked = self.blocked.extract_if(|key, _| moves(key.0, key.1.as_str())).collect();
+        let is_moved = |it: &Waiting| moves(it.request.entity_type, it.request.entity.as_str());
+        (other.queue, self.queue) = std::mem::take(&mut self.queue).into_iter().partition(is_moved);
+        let tickets = other.blocked.values().flatten().chain(&other.queue).map(|it| it.ticket);
+        other.wakers = tickets.filter_map(|ticket| self.wakers.remove_entry(&ticket)).collect();
+    }
+
     /// Returns whether requests are in flight or waiting.
     pub(super) fn is_busy(&self) -> bool {
         self.in_flight > 0 || !self.wakers.is_empty()

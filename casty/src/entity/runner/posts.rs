@@ -8,9 +8,9 @@ use std::io;
 
 use super::turn::{Request, Setback, Target, Turn};
 use crate::actor::stored::{Number, PostGuard, PostRange, Source, StoredPost, unpack};
-use crate::base::{EntityId, GroupId, StableMap};
+use crate::base::{EntityId, GroupId, Home, StableMap};
 use crate::codec::{encode, tag};
-use crate::entity::shard::{group_of, slot_of};
+use crate::entity::shard::home_of;
 use crate::entity::table::{EntityRow, Move, RowName, Timing};
 
 /// The most posts of a group that are under way to one entity.
@@ -24,13 +24,15 @@ type QueueId = Number;
 
 pub(super) struct Posts {
     family: u16,
-    /// The number of data groups in the cluster.
-    groups: u16,
+    /// The number of families in the cluster.
+    families: u16,
+    /// Returns the group of a target, as far as this node knows.
+    group_of: Box<dyn Fn(Home) -> GroupId + Send>,
     /// The most posts under way to one group.
     lane_max: usize,
     /// The posts of the table.
     posts: StableMap<Number, Post>,
-    /// The same by the bucket of the sender, and the group of the target.
+    /// The same by the bucket of the sender, and the family of the target. With the group instead, a split would change it.
     order: BTreeSet<(u8, GroupId, Number)>,
     ids: StableMap<(u32, EntityId, Target), QueueId>,
     queues: StableMap<QueueId, Queue>,
@@ -45,7 +47,8 @@ pub(super) struct Posts {
 struct Post {
     row: RowName,
     queue: QueueId,
-    group: GroupId,
+    /// The family of its target.
+    family: GroupId,
     /// The hash of its target, and its size.
     size: (u64, usize),
     timing: Timing,
@@ -81,11 +84,13 @@ struct Turns<T> {
     under_way: usize,
     /// Whether a target waits in its lane.
     is_listed: bool,
+    /// The lane of a target. After a split, it changes when no post is under way.
+    lane: GroupId,
 }
 
 impl<T> Default for Turns<T> {
     fn default() -> Self {
-        Self { waiting: VecDeque::new(), under_way: 0, is_listed: false }
+        Self { waiting: VecDeque::new(), under_way: 0, is_listed: false, lane: GroupId::META }
     }
 }
 
@@ -97,9 +102,27 @@ impl Post {
 }
 
 impl Posts {
-    pub(super) fn new(group: GroupId, groups: u16, lane_max: usize) -> Self {
+    pub(super) fn new(
+        group: GroupId,
+        families: u16,
+        group_of: Box<dyn Fn(Home) -> GroupId + Send>,
+        lane_max: usize,
+    ) -> Self {
         let (posts, order, ids, queues, targets, lanes, delayed, awaited) = Default::default();
-        Self { family: group.0, groups, lane_max, posts, order, ids, queues, targets, lanes, delayed, awaited }
+        Self {
+            family: group.family().0,
+            families,
+            group_of,
+            lane_max,
+            posts,
+            order,
+            ids,
+            queues,
+            targets,
+            lanes,
+            delayed,
+            awaited,
+        }
     }
 
     pub(super) fn len(&self) -> usize {
@@ -116,13 +139,13 @@ impl Posts {
     ) -> io::Result<(u64, usize)> {
         let &EntityRow { number, timing, ref content, .. } = stored;
         let post: StoredPost = unpack(content).map_err(io::Error::other)?;
-        let (size, group) =
-            ((post.target(), content.len()), group_of(slot_of(&post.entity_type, post.shard), self.groups));
-        let target = Target { group, entity_type: tag(&post.entity_type), shard: post.shard, entity: post.entity };
+        let home = home_of(&post.entity_type, post.shard, post.entity.as_str(), self.families);
+        let (size, family) = ((post.target(), content.len()), home.family);
+        let target = Target { home, entity_type: tag(&post.entity_type), shard: post.shard, entity: post.entity };
         let sender = (row.entity_type, row.entity.clone());
         let queue = *self.ids.entry((sender.0, sender.1.clone(), target.clone())).or_insert(number);
-        self.order.insert((row.bucket(), group, number));
-        self.posts.insert(number, Post { row, queue, group, size, timing, is_inherited });
+        self.order.insert((row.bucket(), family, number));
+        self.posts.insert(number, Post { row, queue, family, size, timing, is_inherited });
         let new = || Queue { sender, target, posts: VecDeque::new(), phase: Phase::Ready };
         self.queues.entry(queue).or_insert_with(new).posts.push_back(number);
         if queue == number {
@@ -150,7 +173,7 @@ impl Posts {
                 None
             }
         };
-        removed.iter().for_each(|post| _ = self.order.remove(&(post.row.bucket(), post.group, *number)));
+        removed.iter().for_each(|post| _ = self.order.remove(&(post.row.bucket(), post.family, *number)));
         match queue.and_then(|id| Some((id, &mut self.queues.get_mut(&id)?.phase))) {
             Some((id, &mut Phase::Delayed(due))) => {
                 self.delayed.remove(&(due, id));
@@ -199,8 +222,9 @@ impl Posts {
             };
         }
         let target = queue.target.clone();
-        self.lanes.entry(target.group).or_default().under_way -= places;
-        self.targets.entry(target.clone()).or_default().under_way -= places;
+        let turns = self.targets.entry(target.clone()).or_default();
+        turns.under_way -= places;
+        self.lanes.entry(turns.lane).or_default().under_way -= places;
         self.schedule(id, turn);
         self.list(target);
     }
@@ -233,7 +257,10 @@ impl Posts {
         let Some(turns) = self.targets.get_mut(&target).filter(|turns| !turns.is_listed) else { return };
         if !turns.waiting.is_empty() {
             turns.is_listed = true;
-            self.lanes.entry(target.group).or_default().waiting.push_back(target);
+            if turns.under_way == 0 {
+                turns.lane = (self.group_of)(target.home);
+            }
+            self.lanes.entry(turns.lane).or_default().waiting.push_back(target);
         } else if turns.under_way == 0 {
             self.targets.remove(&target);
         }
@@ -285,8 +312,9 @@ impl Posts {
                 (post.timing, last_marked) = (turn.mark(post.row.clone(), *number, post.timing), Some(*number));
             }
         }
-        self.lanes.entry(queue.target.group).or_default().under_way += flight.len();
-        self.targets.entry(queue.target.clone()).or_default().under_way += flight.len();
+        let turns = self.targets.entry(queue.target.clone()).or_default();
+        turns.under_way += flight.len();
+        self.lanes.entry(turns.lane).or_default().under_way += flight.len();
         let Some(last) = last_marked else { return self.fly(id, &flight, turn) };
         self.awaited.insert(last, id);
         queue.phase = Phase::Marking(flight);
@@ -303,8 +331,8 @@ impl Posts {
                 continue;
             };
             let StoredPost { message, .. } = unpack(&stored.content).map_err(io::Error::other)?;
-            let (bucket, group) = (post.row.bucket(), post.group);
-            let earlier = self.order.range((bucket, group, Number::default())..(bucket, group, number)).next_back();
+            let (bucket, family) = (post.row.bucket(), post.family);
+            let earlier = self.order.range((bucket, family, Number::default())..(bucket, family, number)).next_back();
             let (source, after) =
                 (Source { family: self.family, bucket }, earlier.map_or_else(Number::default, |it| it.2));
             let guard =

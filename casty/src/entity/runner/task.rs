@@ -23,7 +23,7 @@ use crate::actor::entity::Completing;
 use crate::actor::reply::ReplySlot;
 use crate::actor::stored::{Number, Operation, POST, REMINDER, Space, StoredMessage, millis};
 use crate::actor::{Access, AskFailure, Failure};
-use crate::base::{Level, deadline, line, spawn_boxed};
+use crate::base::{Home, Level, deadline, line, spawn_boxed};
 use crate::entity::open_sends::OpenSends;
 use crate::entity::router::{NewRequest, Submit};
 use crate::entity::shard::shard_of;
@@ -70,7 +70,9 @@ pub(super) struct Task {
 impl Task {
     pub(super) fn new(parts: RunnerParts, shared: Arc<Shared>) -> io::Result<Self> {
         let (group, window) = (parts.group.id(), parts.router.settings.window);
-        let mut posts = Posts::new(group, parts.router.groups().unwrap_or(1), window.div_ceil(POST_SHARE));
+        let (families, router) = (parts.router.families().unwrap_or(1), parts.router.clone());
+        let mut posts =
+            Posts::new(group, families, Box::new(move |home| router.group_of(home)), window.div_ceil(POST_SHARE));
         let started_at = millis(parts.router.env().now());
         let turn = Turn::new(started_at, 0, &parts.table);
         let mut add = |key: &[u8]| {
@@ -235,7 +237,7 @@ impl Task {
         let owner = || {
             let shard = shard_of(row.entity.as_str(), self.parts.types.shards(row.entity_type)?);
             Some(Target {
-                group: self.parts.group.id(),
+                home: Home { family: self.parts.group.id().family(), bucket: row.bucket() },
                 entity_type: row.entity_type,
                 shard,
                 entity: row.entity.clone(),
@@ -243,7 +245,7 @@ impl Task {
         };
         let to = to.or_else(owner);
         let slot = Arc::new(Slot { events: self.shared.events.clone(), row, number });
-        let Some(Target { group, entity_type, shard, entity }) = to else {
+        let Some(Target { home, entity_type, shard, entity }) = to else {
             return slot.fail(AskFailure::unavailable("this node does not know the entity type"));
         };
         let timeout = router.settings.ask_timeout;
@@ -262,7 +264,7 @@ impl Task {
             is_suspect,
             lineage: Default::default(),
         };
-        match router.submit(group, request, Some(Waker::noop())) {
+        match router.submit(home, request, Some(Waker::noop())) {
             Submit::Taken | Submit::Waiting(_) => {}
             Submit::Full(_) => slot.fail(AskFailure::MailboxFull),
             Submit::Unavailable(_, reason) => slot.fail(AskFailure::Unavailable { reason }),

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::actor::AskFailure;
 use crate::actor::stored::Number;
-use crate::base::{EntityId, GroupId, stable_hash_parts};
+use crate::base::{EntityId, Home, stable_hash_parts};
 use crate::entity::table::{Move, RowName, SharedState, Timing};
 
 /// The delay after a failed attempt. It doubles with each further one.
@@ -51,7 +51,7 @@ pub(super) struct Request {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Target {
-    pub(super) group: GroupId,
+    pub(super) home: Home,
     pub(super) entity_type: u32,
     pub(super) shard: u32,
     pub(super) entity: EntityId,

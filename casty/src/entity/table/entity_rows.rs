@@ -6,22 +6,18 @@
 //! ```
 //!
 //! The second row orders reminders and keys by their time. Posts have none, because a leader holds their order in memory. The last
-//! byte of each key is the bucket of its entity, by which groups can be divided.
+//! byte of each key is the bucket of its entity, by which a split divides the rows.
 
 use std::io;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::row::row_key;
 use super::{GroupState, SharedState};
 use crate::actor::stored::{Number, Operation, Space};
-use crate::base::{EntityId, stable_hash};
+use crate::base::{EntityId, bucket_of};
 use crate::codec::plain::{Cursor, put_bytes, put_number};
 use crate::storage::{Change, KeyScan, ORDERED, StateStore};
-
-/// The number of buckets in a family.
-const BUCKETS: u64 = 128;
 
 /// The byte after `P` in the key of an order row.
 const ORDER: u8 = b's';
@@ -72,11 +68,6 @@ pub(crate) struct Move {
 
 /// Keys in their order, and the start of the next page if more may follow.
 pub(crate) type KeyPage = (Vec<Vec<u8>>, Option<Vec<u8>>);
-
-/// Returns the bucket of an entity. Stored keys have it, so it must never change.
-pub(crate) fn bucket_of(entity_type: u32, entity: &str) -> u8 {
-    (stable_hash(&row_key(entity_type, entity)) % BUCKETS) as u8
-}
 
 const fn letter(space: Space) -> u8 {
     match space {

@@ -13,6 +13,7 @@ mod record;
 mod replay;
 mod row;
 mod snapshot;
+mod split;
 mod state;
 mod stuck;
 mod writer;
@@ -24,9 +25,12 @@ pub(crate) use ids::{IdPage, IdRange};
 pub(crate) use look::Committed;
 #[cfg(feature = "sim")]
 pub(crate) use record::is_known;
-pub(crate) use record::{Command, Record, Reply, Step, add_steps, decode_command, encode_batch_header, encode_expire};
+pub(crate) use record::{
+    Command, Record, Reply, Step, add_steps, decode_command, encode_batch_header, encode_expire, encode_split, is_split,
+};
 pub(crate) use replay::Replay;
 use row::describe_row;
 pub(crate) use row::{Row, RowInfo};
+pub(crate) use split::Child;
 pub(crate) use state::{BatchOutcome, GroupState, SharedState};
 pub(crate) use stuck::StuckRow;

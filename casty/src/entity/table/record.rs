@@ -5,15 +5,17 @@
 //! 1 origin                         an expiry
 //! 2 record*                        a batch with patches or deletes
 //! 3 record* step* length: u32      a batch with steps; the length is that of the steps
+//! 4 first: u8, creates: u8         a split
 //! ```
 //!
 //! A replica skips an entry that it cannot decode, unless its kind is unknown. So a new kind of change or step needs a new kind of entry.
 
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::Move;
 use crate::actor::stored::Operation;
-use crate::base::{NodeKey, RequestId, SessionId};
+use crate::base::{BUCKETS, NodeKey, RequestId, SessionId};
 use crate::codec::fields::needs_level;
 use crate::codec::plain::{Cursor, put_bytes, put_number};
 use crate::codec::{DecodeError, EncodeError, at_once, decode, decode_prefix, encode_into};
@@ -62,6 +64,8 @@ pub(crate) enum Command<'a> {
     Batch(Vec<Record<'a>>, Vec<Step>),
     /// Drops the sessions of this origin, and refuses the origin from now on.
     Expire(NodeKey),
+    /// Gives up the buckets from `first` on. If it `creates` a child, that group gets them. Otherwise the child already runs elsewhere.
+    Split { first: u8, creates: bool },
 }
 
 const BATCH: u8 = 0;
@@ -69,6 +73,7 @@ const EXPIRE: u8 = 1;
 /// A batch with patches or deletes. It has its own kind, because an earlier release would skip these records.
 const BATCH_OF_LEVEL_1: u8 = 2;
 const BATCH_WITH_STEPS: u8 = 3;
+const SPLIT: u8 = 4;
 
 /// Appends the header of a batch. The records [follow](Record::add_to) it.
 pub(crate) fn encode_batch_header(out: &mut Vec<u8>) {
@@ -140,9 +145,18 @@ pub(crate) fn encode_expire(origin: NodeKey) -> Result<Vec<u8>, EncodeError> {
     Ok(out)
 }
 
+/// Encodes [`Command::Split`].
+pub(crate) fn encode_split(first: u8, creates: bool) -> Bytes {
+    vec![SPLIT, first, creates.into()].into()
+}
+
+pub(crate) fn is_split(entry: &[u8]) -> bool {
+    entry.first() == Some(&SPLIT)
+}
+
 /// Returns whether this release knows the kind of an entry. An empty entry is damaged, not unknown.
 pub(crate) fn is_known(entry: &[u8]) -> bool {
-    matches!(entry.first(), None | Some(&(BATCH | EXPIRE | BATCH_OF_LEVEL_1 | BATCH_WITH_STEPS)))
+    matches!(entry.first(), None | Some(&(BATCH | EXPIRE | BATCH_OF_LEVEL_1 | BATCH_WITH_STEPS | SPLIT)))
 }
 
 /// Decodes a log entry.
@@ -168,6 +182,7 @@ pub(crate) fn decode_command(bytes: &[u8]) -> Result<Command<'_>, DecodeError> {
             Ok(Command::Batch(records, steps))
         }
         Some((&EXPIRE, rest)) => Ok(Command::Expire(decode(rest)?)),
+        Some((&SPLIT, &[first @ 1..BUCKETS, creates @ 0..=1])) => Ok(Command::Split { first, creates: creates == 1 }),
         other => Err(malformed(format!("unknown kind {:?}", other.map(|(kind, _)| kind)))),
     }
 }

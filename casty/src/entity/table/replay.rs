@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
-use super::record::{Command, decode_command};
+use super::record::{Command, decode_command, is_split};
 use super::{GroupState, RowInfo, SharedState, describe_row};
 use crate::base::BoxError;
 use crate::raft::Machine;
@@ -44,7 +44,8 @@ impl<'a> Replay<'a> {
         let mut table = SharedState::new(GroupState::new(Box::new(MemoryState::default())));
         head.map(|head| table.restore(head, None)).transpose()?;
         table.lock().rows.write(&self.rows.iter().map(|(key, row)| Change::Put(key, row)).collect::<Vec<_>>())?;
-        for (index, command) in self.commands {
+        // The file has no child of these splits yet, so its entities count as those of the parent.
+        for (index, command) in self.commands.iter().filter(|(_, command)| !is_split(command)) {
             table.apply(*index, command)?;
         }
         let FrozenRows::Here(mut rows) = table.lock().rows.freeze()? else {

@@ -8,12 +8,15 @@ use serde::{Deserialize, Serialize};
 
 use super::handled::HandledPosts;
 use super::{GroupState, SessionTable, dedup};
-use crate::base::BoxError;
+use crate::base::{BUCKETS, BoxError};
 use crate::codec::{decode, decode_prefix, encode};
 use crate::storage::StagedRows;
 
 /// The kind of the section with the handled posts.
 const HANDLED_POSTS: u8 = 1;
+
+/// The kind of the section with the bucket after the last one of a table that has split.
+const END: u8 = 3;
 
 #[derive(Serialize, Deserialize)]
 struct Head {
@@ -21,12 +24,13 @@ struct Head {
     sessions: dedup::Parts,
 }
 
-/// Encodes the recorded answers, and the index of the last applied command.
-pub(super) fn encode_head(state: &GroupState) -> Result<Bytes, BoxError> {
-    let mut head = encode(&Head { applied: state.applied, sessions: state.sessions.to_parts() })?;
-    if !state.handled.is_empty() {
-        let section = encode(&state.handled)?;
-        head.push(HANDLED_POSTS);
+/// Encodes the head of a table whose last command has the index `applied`.
+pub(super) fn encode_head(state: &GroupState, applied: u64) -> Result<Bytes, BoxError> {
+    let mut head = encode(&Head { applied, sessions: state.sessions.to_parts() })?;
+    let handled = (!state.handled.is_empty()).then(|| encode(&state.handled)).transpose()?;
+    for (kind, section) in [(HANDLED_POSTS, handled), (END, (state.end < BUCKETS).then(|| vec![state.end]))] {
+        let Some(section) = section else { continue };
+        head.push(kind);
         head.extend(u32::try_from(section.len())?.to_le_bytes().into_iter().chain(section));
     }
     Ok(head.into())
@@ -35,20 +39,24 @@ pub(super) fn encode_head(state: &GroupState) -> Result<Bytes, BoxError> {
 /// Replaces the table. The head is decoded completely before anything is replaced.
 pub(super) fn restore(state: &mut GroupState, bytes: &[u8], rows: Option<Box<dyn StagedRows>>) -> Result<(), BoxError> {
     let (head, used): (Head, usize) = decode_prefix(bytes)?;
-    let (mut sections, mut handled) = (&bytes[used..], HandledPosts::default());
+    let (mut sections, mut handled, mut end) = (&bytes[used..], HandledPosts::default(), BUCKETS);
     while let Some((kind, rest)) = sections.split_first() {
         let section = rest
             .split_first_chunk()
             .and_then(|(length, rest)| rest.split_at_checked(u32::from_le_bytes(*length) as usize));
         match (*kind, section) {
             (HANDLED_POSTS, Some((section, rest))) => (handled, sections) = (decode(section)?, rest),
+            (END, Some((&[bucket @ 1..BUCKETS], rest))) => (end, sections) = (bucket, rest),
             _ => return Err(format!("cannot read section {kind} of a snapshot; is it from a later release?").into()),
         }
     }
     if let Some(rows) = rows {
         rows.adopt()?;
     }
-    (state.applied, state.handled) = (head.applied, handled);
+    if end < BUCKETS {
+        state.rows.split_off(end);
+    }
+    (state.applied, state.handled, state.end) = (head.applied, handled, end);
     state.sessions = SessionTable::from_parts(head.sessions);
     Ok(())
 }

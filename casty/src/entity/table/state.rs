@@ -11,9 +11,9 @@ use super::handled::HandledPosts;
 use super::record::{Command, Record, Step, decode_command, is_known};
 use super::row::{MergeError, Row, row_key};
 use super::writer::RowWriter;
-use super::{Recorded, SessionTable, snapshot};
+use super::{Child, Recorded, SessionTable, snapshot};
 use crate::actor::stored::{Number, Source};
-use crate::base::{BoxError, LaterEntry, label, line};
+use crate::base::{BUCKETS, BoxError, LaterEntry, bucket_of, label, line};
 use crate::codec::fields::DELETE;
 use crate::raft::{Machine, MachineSnapshot};
 #[cfg(any(test, feature = "sim-core"))]
@@ -27,6 +27,10 @@ pub(crate) struct GroupState {
     pub(super) handled: HandledPosts,
     /// The index of the last command that was applied.
     pub(super) applied: u64,
+    /// The bucket after the last one of the table.
+    pub(super) end: u8,
+    /// The child of the last split, until the owner of the table takes it.
+    pub(super) child: Option<Child>,
 }
 
 /// The result of applying a log entry.
@@ -39,7 +43,8 @@ pub(crate) struct Applied {
 impl GroupState {
     /// Creates an empty table that stores its rows in `rows`.
     pub(crate) fn new(rows: Box<dyn StateStore>) -> Self {
-        Self { rows: rows.into(), sessions: SessionTable::default(), handled: HandledPosts::default(), applied: 0 }
+        let (sessions, handled) = Default::default();
+        Self { rows: rows.into(), sessions, handled, applied: 0, end: BUCKETS, child: None }
     }
 
     /// Returns the row of an entity, or `None` if the entity has never changed.
@@ -56,7 +61,7 @@ impl GroupState {
     /// Returns the encoded head and all rows, to compare tables.
     #[cfg(any(test, feature = "sim-core"))]
     pub(crate) fn whole(&self) -> Result<(Bytes, RowBatch), BoxError> {
-        Ok((snapshot::encode_head(self)?, self.rows.all_rows()?))
+        Ok((snapshot::encode_head(self, self.applied)?, self.rows.all_rows()?))
     }
 
     /// Returns the recorded answers.
@@ -90,6 +95,7 @@ impl GroupState {
                 self.sessions.expire(*origin);
                 Ok(Applied::default())
             }
+            Command::Split { first, creates } => self.split(*first, *creates).map(|()| Applied::default()),
         }
     }
 
@@ -101,6 +107,7 @@ impl GroupState {
         let (mut rows, mut undeleted) = (RowWriter::new(&*self.rows), BTreeSet::new());
         for (position, record) in (0..).zip(records) {
             let entity = (record.entity_type, record.entity);
+            debug_assert!(self.end == BUCKETS || bucket_of(entity.0, entity.1) < self.end, "a record of another group");
             let is_fresh = record.request.is_none_or(|id| self.sessions.admits(id)) && !undeleted.contains(&entity);
             match is_fresh.then(|| rows.apply(record)) {
                 Some(Ok(())) => record.request.into_iter().for_each(|id| {
@@ -157,7 +164,7 @@ impl Machine for SharedState {
 
     fn snapshot(&self) -> Result<MachineSnapshot, BoxError> {
         let state = self.lock();
-        Ok(MachineSnapshot { head: snapshot::encode_head(&state)?, rows: Some(state.rows.freeze()?) })
+        Ok(MachineSnapshot { head: snapshot::encode_head(&state, state.applied)?, rows: Some(state.rows.freeze()?) })
     }
 
     fn stage(&self) -> Result<Option<Box<dyn StagedRows>>, BoxError> {

@@ -12,10 +12,10 @@ use super::news::News;
 use super::{may_pass, outbox};
 use crate::base::{NodeKey, StableMap, line};
 use crate::codec::encode;
-use crate::net::SendFailure;
 use crate::net::limits::{CLIENT_BYTES_MAX, CLIENTS_KNOWN_MAX, CLIENTS_MAX};
 use crate::net::transport::{Lane, Links, Outbox};
 use crate::net::wire::{Access, Kind, Reason};
+use crate::net::{Inbound, SendFailure};
 
 /// The clients that this node can send to.
 ///
@@ -113,6 +113,11 @@ impl ClientConnection {
     pub(super) fn send_initial_news(&self, initial_news: impl FnOnce() -> News) {
         self.notify(|| encode(&initial_news()).unwrap_or_default());
     }
+
+    /// Returns whether the client reads only level 0.
+    pub(super) fn is_older(&self) -> bool {
+        self.level.get() == Some(&0)
+    }
 }
 
 impl Clients {
@@ -152,12 +157,20 @@ impl Clients {
     /// Queues a frame from the node `me` for a client.
     pub(crate) fn send(
         &self,
-        (me, links): (NodeKey, &Links),
+        (me, links, inbound): (NodeKey, &Links, &dyn Inbound),
         to: NodeKey,
         kind: Kind,
         encode: impl FnOnce(&mut Vec<u8>),
     ) -> Result<(), SendFailure> {
         match self.route(to).filter(|_| may_pass(kind)).ok_or(SendFailure::NotConnected)? {
+            (Route::Local(connection), _) if kind == Kind::REPLY && connection.is_older() => {
+                let mut body = Vec::new();
+                encode(&mut body);
+                let body = inbound.reply_to_older_client(body.into());
+                connection
+                    .outbox
+                    .push(Kind::RELAY, |out| Envelope::write(me, kind, out, |out| out.extend_from_slice(&body)))
+            }
             (Route::Local(connection), _) => {
                 connection.outbox.push(Kind::RELAY, |out| Envelope::write(me, kind, out, encode))
             }

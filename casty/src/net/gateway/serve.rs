@@ -105,19 +105,26 @@ async fn exchange(
         while let Some((kind, body)) = reader.next(timings.silence_max).await? {
             match kind {
                 Kind::PING => {}
-                Kind::RELAY => match Envelope::read(body) {
-                    Some(envelope) if envelope.peer == mesh.me.key => {
-                        let Some(events) = client.lock_events().filter(|events| events.is_newest(connection)) else {
-                            break;
+                Kind::RELAY => {
+                    let Some(Envelope { peer, kind, body }) = Envelope::read(body) else {
+                        tracing::debug!(client = %label(&hello.member.id), "dropped a frame that clients may not send");
+                        continue;
+                    };
+                    let is_older = kind == Kind::ENTITY && connection.is_older();
+                    let replaced = is_older.then(|| mesh.inbound.request_of_older_client(&body)).flatten();
+                    for (peer, body) in
+                        replaced.is_none().then_some((peer, body)).into_iter().chain(replaced.unwrap_or_default())
+                    {
+                        if peer != mesh.me.key {
+                            pass_on(mesh, (key, connection.nonce), Envelope { peer, kind, body }).await;
+                            continue;
+                        }
+                        let Some(_events) = client.lock_events().filter(|events| events.is_newest(connection)) else {
+                            return Ok(());
                         };
-                        mesh.inbound.frame(key, envelope.kind, envelope.body);
-                        drop(events);
+                        mesh.inbound.frame(key, kind, body);
                     }
-                    Some(envelope) => pass_on(mesh, (key, connection.nonce), envelope).await,
-                    None => {
-                        tracing::debug!(client = %label(&hello.member.id), "dropped a frame that clients may not send")
-                    }
-                },
+                }
                 other => {
                     tracing::debug!(client = %label(&hello.member.id), kind = other.0, "dropped a frame of an unknown kind")
                 }
@@ -160,6 +167,8 @@ pub(in crate::net) fn relayed(mesh: &Arc<Mesh>, from: NodeKey, frame: Bytes) {
     };
     if !inward {
         let Some(connection) = mesh.clients.connection(key, nonce) else { return };
+        let body =
+            if kind == Kind::REPLY && connection.is_older() { mesh.inbound.reply_to_older_client(body) } else { body };
         let pushed = connection.outbox.push(Kind::RELAY, |out| {
             Envelope::write(from, kind, out, |out| out.extend_from_slice(&body));
         });

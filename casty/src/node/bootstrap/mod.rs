@@ -47,7 +47,7 @@ impl Founder {
 pub(crate) struct Charter {
     /// The founders, sorted by id.
     pub(crate) founders: Vec<Founder>,
-    /// The number of data groups.
+    /// The number of data groups at the founding.
     pub(crate) groups: u16,
     /// How many nodes store each data group.
     pub(crate) replicas: u8,
@@ -84,7 +84,7 @@ impl Charter {
 pub(crate) struct Terms {
     /// The number of founders, or 0 for a node that only joins a cluster.
     pub(crate) size: usize,
-    /// The number of data groups for each founder.
+    /// The number of data groups for each founder, unless all of them [want](Bootstrap::with_groups) another number.
     pub(crate) groups: usize,
     /// How many nodes store each data group.
     pub(crate) replicas: u8,
@@ -131,6 +131,8 @@ const PROMISES_MAX: usize = KNOWN_NODES_MAX;
 pub(super) struct Bootstrap {
     me: NodeKey,
     terms: Terms,
+    /// The number of data groups in the next charter, if it is not that of the terms.
+    groups: Option<u16>,
     /// The attempt number of this node's next charter. It rises when the node has refused a charter with the same founders.
     attempt: u32,
     may_found: bool,
@@ -156,6 +158,7 @@ impl Bootstrap {
         Self {
             me,
             terms,
+            groups: None,
             attempt: 0,
             may_found,
             state: State::Searching,
@@ -167,6 +170,12 @@ impl Bootstrap {
             last_view: Vec::new(),
             mismatches: 0,
         }
+    }
+
+    /// Sets how many data groups this node wants. The highest number among the founders wins. But the number of the terms wins over all
+    /// others, because a founder of casty 0.1.0 knows no other.
+    pub(super) fn with_groups(self, groups: Option<u16>) -> Self {
+        Self { groups, ..self }
     }
 
     /// Returns the terms on which this node founds a cluster.
@@ -204,7 +213,8 @@ impl Bootstrap {
     /// Returns the charter that the reachable nodes call for. Its founders are the first `size` nodes by id.
     fn next_charter(&self) -> Option<Charter> {
         let founders = self.last_view.get(..self.terms.size)?;
-        let charter = Charter { attempt: self.attempt, ..Charter::new(founders.to_vec(), self.terms) };
+        let charter = Charter::new(founders.to_vec(), self.terms);
+        let charter = Charter { attempt: self.attempt, groups: self.groups.unwrap_or(charter.groups), ..charter };
         (self.may_found && charter.has(self.me)).then_some(charter)
     }
 
@@ -220,12 +230,13 @@ impl Bootstrap {
         self.found_if_all_promised().or(Some(Step::Promise(charter)))
     }
 
-    /// Returns whether the promise cannot succeed any more: a founder has a newer incarnation or calls for a later attempt, or
+    /// Returns whether the promise cannot succeed any more: a founder has a newer incarnation or calls for a later attempt or other groups, or
     /// the reachable nodes have called for another charter for too long.
     fn is_hopeless(&mut self, charter: &Charter) -> bool {
         let restarted =
             |founder: &Founder| self.last_view.iter().any(|now| now.id == founder.id && now.key() != founder.key());
-        if charter.attempt < self.attempt || charter.founders.iter().any(restarted) {
+        let has_other_groups = self.next_charter().is_some_and(|next| next.groups != charter.groups);
+        if charter.attempt < self.attempt || has_other_groups || charter.founders.iter().any(restarted) {
             return true;
         }
         let fits = self.next_charter().as_ref() == Some(charter);
@@ -297,6 +308,10 @@ impl Bootstrap {
         self.promises.insert(from, charter.cluster_id());
         if charter.has(self.me) && charter.has(from) {
             self.attempt = self.attempt.max(charter.attempt);
+            if charter.founders.len() == self.terms.size {
+                let is_of_terms = usize::from(charter.groups) == self.terms.size * self.terms.groups;
+                self.groups = self.groups.filter(|_| !is_of_terms).map(|own| own.max(charter.groups));
+            }
         }
         self.found_if_all_promised()
     }

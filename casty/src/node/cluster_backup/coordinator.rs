@@ -195,7 +195,7 @@ impl Attempt<'_> {
         let meta = meta.map_err(|why| self.interrupted(inner.me, &format!("cannot read the meta group: {why}")))?;
         let groups = groups_of(&meta.topology);
         if groups != self.leaders.values().flatten().copied().collect_tree() {
-            return Err(self.interrupted(inner.me, "a state machine has begun meanwhile"));
+            return Err(self.interrupted(inner.me, "a group has split, or a state machine has begun meanwhile"));
         }
         let in_databases = meta.declared.values().filter(|declared| declared.store.is_some());
         let mut backup = ClusterBackup {

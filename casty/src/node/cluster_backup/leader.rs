@@ -93,6 +93,9 @@ impl Inner {
             None => None,
         };
         let (proposals, freezing) = self.host.freeze(&group).await.ok_or_else(|| deposed(id))?;
+        if self.topology().is_none_or(|topology| self.replicas.unplaced_child(id, &topology).is_some()) {
+            return Err(format!("group {id} is splitting"));
+        }
         Ok(Held { led: Led { group, leader, freezing }, _proposals: proposals, _results: results })
     }
 }

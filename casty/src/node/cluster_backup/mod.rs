@@ -154,7 +154,7 @@ impl Inner {
     }
 
     /// Begins work that uses a disk, on a blocking thread unless this is a simulation.
-    fn on_disk<T: Send + 'static>(
+    pub(super) fn on_disk<T: Send + 'static>(
         &self,
         work: impl FnOnce() -> io::Result<T> + Send + 'static,
     ) -> BoxFuture<'static, io::Result<T>> {

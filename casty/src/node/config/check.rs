@@ -4,6 +4,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use super::NodeConfig;
+use super::groups::GROUPS_MAX;
 use crate::net::check_trust;
 
 /// The range of `election_timeout` and `link_timeout`.
@@ -46,6 +47,9 @@ impl NodeConfig {
         if self.expected_size == 0 || self.expected_size > EXPECTED_SIZE_MAX {
             let size = self.expected_size;
             bad("expected_size", format!("{size} nodes cannot found a cluster: set 1 to {EXPECTED_SIZE_MAX}"));
+        }
+        if let Some(groups) = self.groups.filter(|groups| !(1..=GROUPS_MAX).contains(groups)) {
+            bad("groups", format!("a cluster cannot start with {groups} groups: set 1 to {GROUPS_MAX}"));
         }
         if self.observer && !self.finds_others() && self.bind.is_empty() {
             bad(

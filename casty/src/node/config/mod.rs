@@ -1,6 +1,7 @@
 //! The settings of a node.
 
 mod check;
+mod groups;
 
 pub use check::ConfigError;
 pub(crate) use check::WINDOW_MIN;
@@ -71,7 +72,10 @@ pub struct NodeConfig {
     pub(super) stores: Arc<dyn Stores>,
     pub(super) entity_stores: Vec<ExternalStore>,
     pub(super) provided: Provided,
-    pub(super) groups: usize,
+    pub(super) groups: Option<usize>,
+    /// The number of data groups for each founder, if one of them may not split.
+    pub(super) groups_per_founder: usize,
+    pub(super) table_bytes_max: Option<u64>,
     raft: RaftSettings,
     election_timeout: Option<Duration>,
     link_timeout: Option<Duration>,
@@ -123,7 +127,9 @@ impl NodeConfig {
             stores: Arc::new(MemoryStores),
             entity_stores: Vec::new(),
             provided: Provided::default(),
-            groups: GROUPS_PER_NODE,
+            groups: None,
+            groups_per_founder: GROUPS_PER_NODE,
+            table_bytes_max: None,
             raft: RaftSettings::default(),
             election_timeout: None,
             link_timeout: None,
@@ -199,7 +205,7 @@ impl NodeConfig {
     }
 
     /// Sets how many nodes found the cluster together. Set the same number on each of them. Observers do not count.
-    /// More nodes can join later, but the number of entity groups is fixed at the founding: four for each founder.
+    /// More nodes can join later, and the [groups](Self::groups) of entities then split and spread over them.
     /// Default: 1. With this size, a node without seeds founds a cluster alone, and a node with seeds only joins one.
     pub fn expected_size(mut self, nodes: usize) -> Self {
         self.expected_size = nodes;
@@ -411,7 +417,8 @@ impl NodeConfig {
     /// founder.
     #[cfg(feature = "sim-core")]
     pub(crate) fn consensus(mut self, settings: RaftSettings, groups_per_founder: usize) -> Self {
-        (self.raft, self.groups) = (settings, groups_per_founder);
+        (self.raft, self.groups_per_founder) = (settings, groups_per_founder);
+        self.groups = Some((self.expected_size * groups_per_founder).max(1));
         self
     }
 
@@ -450,6 +457,7 @@ impl fmt::Debug for NodeConfig {
             .field("seeds", &self.seeds)
             .field("discovery", &self.discovery)
             .field("expected_size", &self.expected_size)
+            .field("groups", &self.groups)
             .field("durability", &self.effective_replication())
             .field("observer", &self.observer)
             .field("data_dir", &self.data_dir)

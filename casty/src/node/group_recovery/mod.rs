@@ -28,7 +28,8 @@ use super::Node;
 use super::control::ControlMessage;
 use super::inner::Inner;
 use super::meta::{Command, Topology, Verdict};
-use crate::base::{GroupId, NodeKey, StableMap, line};
+use crate::base::{BUCKETS, GroupId, NodeKey, StableMap, line};
+use crate::entity::table::encode_split;
 
 /// How long the nodes have to describe their replicas. A node that has crashed is known to be unreachable by then.
 const SURVEY_MAX: Duration = Duration::from_secs(10);
@@ -250,9 +251,21 @@ impl Inner {
             return Ok(());
         }
         tracing::warn!(%group, "an operator continues the group with the replica of this node; acknowledged changes may be lost");
-        let commands: Result<_, _> =
-            commands.iter().map(|command| crate::codec::encode(command).map(Into::into)).collect();
-        open.take_over(commands.map_err(|error| error.to_string())?).await.map_err(|error| error.to_string())
+        let commands: Result<Vec<_>, _> = commands.iter().map(|it| crate::codec::encode(it).map(Into::into)).collect();
+        let mut commands = commands.map_err(|error| error.to_string())?;
+        // An old or empty table may still have buckets of groups that run on other nodes.
+        let placed =
+            self.topology().map(|now| now.placements().keys().copied().collect::<Vec<_>>()).unwrap_or_default();
+        let end = group.buckets_among(self.router.groups().iter().map(|it| it.group).chain(placed)).end;
+        commands.extend((end < BUCKETS).then(|| encode_split(end, false)));
+        let voters =
+            open.roster().voters.union(gone).copied().filter(|node| *node != self.me).chain([self.me]).collect();
+        open.take_over(commands).await.map_err(|error| error.to_string())?;
+        // A child that has had no leader yet has lost the same voters. With a placement, it can be recovered like any group.
+        if let Some(group) = self.topology().and_then(|now| self.replicas.unplaced_child(group, &now)) {
+            self.proposals.agree(&Command::AddGroup { group, voters }, deadline).await;
+        }
+        Ok(())
     }
 
     /// Returns what the meta group decides when it continues on this node.

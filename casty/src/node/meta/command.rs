@@ -52,11 +52,13 @@ pub(crate) enum Command {
     AdmitAt { member: Member, level: u16 },
     /// Declares an entity type with the schemas of its state. Level 1.
     DeclareSchemas(Declaration, Schemas),
+    /// Places a group that was split off another one, if it has no placement. A majority of these voters has it. Level 1.
+    AddGroup { group: GroupId, voters: Vec<NodeKey> },
 }
 
 impl Command {
     /// The number of kinds.
-    const KINDS: u8 = 18;
+    const KINDS: u8 = 19;
 
     /// Returns whether this release knows the kind of an entry. An entry that does not begin with a kind is damaged, not unknown.
     pub(super) fn is_known(entry: &[u8]) -> bool {

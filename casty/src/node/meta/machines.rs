@@ -89,7 +89,7 @@ impl Topology {
 
     fn next_machine_group(&mut self) -> Option<GroupId> {
         let number = self.machine_groups.checked_add(1)?;
-        let group = GroupId(self.groups.checked_add(number)?);
+        let group = self.groups.checked_add(number).map(GroupId).filter(|group| !group.is_child())?;
         self.machine_groups = number;
         Some(group)
     }

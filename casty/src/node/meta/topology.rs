@@ -26,7 +26,7 @@ pub(crate) struct Topology {
     pub(super) machines: BTreeMap<String, Offered>,
     /// How many groups were assigned to state machines so far. Each number is used once.
     pub(super) machine_groups: u16,
-    /// The number of data groups. The groups of the state machines have higher numbers.
+    /// The number of data groups at the founding. The groups of the state machines have higher numbers.
     pub(super) groups: u16,
     /// How many nodes store each data group.
     replicas: u8,
@@ -84,8 +84,13 @@ impl Topology {
         &self.placements
     }
 
+    /// Returns the number of data groups at the founding.
+    pub(crate) fn families(&self) -> u16 {
+        self.groups
+    }
+
     /// Returns how many nodes can hold replicas.
-    pub(super) fn replica_nodes(&self) -> usize {
+    pub(crate) fn replica_nodes(&self) -> usize {
         self.nodes.values().filter(|entry| entry.role == Role::Replica).count()
     }
 
@@ -137,6 +142,7 @@ impl Topology {
             Command::Remove { node } => self.remove(node),
             Command::Place { group, epoch, replicas } => self.place(group, epoch, replicas),
             Command::Settle { group, epoch } => self.settle(group, epoch),
+            Command::AddGroup { group, voters } => self.add_group(group, voters),
             Command::Check { group, epoch } => self.at(group, epoch).map(drop),
             Command::LetGo { group, node } => {
                 self.placements.get_mut(&group).and_then(|at| at.leaving.take(&node)).map(drop)
@@ -250,6 +256,11 @@ impl Topology {
         }
     }
 
+    fn add_group(&mut self, group: GroupId, voters: Vec<NodeKey>) -> Option<()> {
+        let is_new = group.is_child() && group.is_data(self.groups) && !self.placements.contains_key(&group);
+        (is_new && !voters.is_empty()).then(|| _ = self.placements.insert(group, Placement::new(voters)))
+    }
+
     /// Returns the placement of a group, if it still has this epoch.
     fn at(&mut self, group: GroupId, epoch: u64) -> Option<&mut Placement> {
         self.placements.get_mut(&group).filter(|placement| placement.epoch == epoch)
@@ -271,7 +282,7 @@ impl Topology {
     /// Records that a group has reached its placement. The former replicas of a data group are then leaving, until they report
     /// that they have deleted their data.
     fn settle(&mut self, group: GroupId, epoch: u64) -> Option<()> {
-        let data = group != GroupId::META && group.0 <= self.groups;
+        let data = group.is_data(self.groups);
         let placement = self.placements.get_mut(&group).filter(|placement| placement.epoch == epoch)?;
         let before = std::mem::take(&mut placement.before);
         let former = before.into_iter().filter(|node| data && self.nodes.contains_key(node));

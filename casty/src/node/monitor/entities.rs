@@ -328,7 +328,7 @@ impl Inner {
     }
 
     /// Returns the size of the last listing, and begins the next one if it is due.
-    pub(super) fn count_stuck(self: &Arc<Self>) -> Option<usize> {
+    pub(in crate::node) fn count_stuck(self: &Arc<Self>) -> Option<usize> {
         let (mut listing, begun) = (self.monitoring.listing.lock(), Instant::now());
         if !listing.is_counting
             && (listing.is_outdated || listing.next.is_none_or(|next| next <= begun))

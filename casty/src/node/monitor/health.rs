@@ -19,6 +19,9 @@ impl Health {
     }
 }
 
+/// A cluster that has split gets a finding above this many groups for each node.
+const MANY_GROUPS: usize = 8;
+
 impl Survey<'_> {
     /// Returns the health of a cluster with this much stuck work.
     pub(super) fn health(&self, stuck: usize) -> Health {
@@ -85,6 +88,8 @@ impl Survey<'_> {
         let leaving = self.nodes(|node| self.topology.nodes()[&node].stay == Stay::Leaves);
         let is_moving = |group: &Standing| !self.topology.placements()[&group.id].is_settled();
         let releases: BTreeSet<_> = self.vitals.values().map(|it| &it.details.release).collect_tree();
+        let data_groups = self.groups.iter().filter(|group| group.id.is_data(self.topology.families())).count();
+        let nodes = self.topology.replica_nodes();
         let note = |text, remedy: &str| Finding { status: Ok, text, remedy: remedy.to_owned() };
         let findings = [
             self.group_finding(
@@ -136,6 +141,12 @@ impl Survey<'_> {
             self.finding(Ok, &that(&is_filling), ["has a disk that is over 90 % full", "have disks that are over 90 % full"], "Free some space, or enlarge the disk."),
             self.finding(Ok, &leaving, ["is leaving", "are leaving"], "Stop a leaving node after it has left this list."),
             self.group_finding(Ok, &is_moving, ["moves to other nodes", "move to other nodes"], "Calls continue meanwhile."),
+            (self.groups.iter().any(|group| group.id.is_child()) && data_groups > MANY_GROUPS * nodes).then(|| {
+                note(
+                    format!("The cluster has {data_groups} groups for {nodes} {}, and groups never merge.", form(nodes, "node", "nodes")),
+                    "Each group has its own heartbeats and batches, so many groups take more processor time, also for each write. If that matters, add nodes.",
+                )
+            }),
             self.finding(Ok, &silent, ["has not sent its figures in time", "have not sent their figures in time"], "If this lasts, check the load and the network."),
             self.finding(
                 Ok,

@@ -25,6 +25,8 @@ pub(super) struct History {
     nodes: StableMap<NodeKey, Seen>,
     /// The last known leader of each group.
     leaders: StableMap<GroupId, NodeKey>,
+    /// The groups at the last look.
+    groups: Vec<GroupId>,
     /// Only a node with a monitor subscribes, because a subscriber makes each dead letter more expensive.
     pub(super) subscription: Option<Receiver<DeadLetter>>,
     dead_letters: VecDeque<Event>,
@@ -80,6 +82,19 @@ impl History {
         changes.into_iter().for_each(|(status, text)| self.add(now, status, text));
     }
 
+    fn see_groups(&mut self, now: u64, groups: Vec<GroupId>) {
+        let mut known = std::mem::replace(&mut self.groups, groups.clone());
+        let new: Vec<_> =
+            groups.into_iter().filter(|it| it.is_child() && !known.is_empty() && !known.contains(it)).collect();
+        for child in new {
+            let parent = known.iter().filter(|it| child.follows(**it)).max_by_key(|it| it.first()).copied();
+            let text =
+                format!("Group {} has split: group {child} has some of its entities", parent.unwrap_or(child.family()));
+            self.add(now, Status::Ok, text);
+            known.push(child);
+        }
+    }
+
     fn see_leaders(&mut self, now: u64, leaders: Vec<(GroupId, NodeKey)>) {
         let mut taken = BTreeMap::<NodeKey, Vec<GroupId>>::new();
         for (group, leader) in leaders {
@@ -133,6 +148,7 @@ impl Inner {
         let leaders = topology.placements().keys().filter_map(leader).collect();
         let (now, mut history) = (millis(self.system.env().now()), self.monitoring.history.lock());
         history.see_nodes(now, nodes);
+        history.see_groups(now, topology.placements().keys().copied().collect());
         history.see_leaders(now, leaders);
         history.see_dead_letters(now, &self.id);
     }

@@ -96,6 +96,13 @@ impl From<ScanError> for MonitorError {
     }
 }
 
+impl Monitoring {
+    /// Returns whether the program has asked for a monitor.
+    pub(super) fn has_monitor(&self) -> bool {
+        self.history.lock().subscription.is_some()
+    }
+}
+
 impl Node {
     /// Returns a handle that reports the health of the cluster, and reads its entities without calling them.
     pub fn monitor(&self) -> Monitor {

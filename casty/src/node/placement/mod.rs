@@ -8,6 +8,7 @@
 //! steps.
 
 mod copies;
+mod loads;
 mod next;
 mod plan;
 mod rise;
@@ -19,22 +20,24 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep, timeout};
 
 use self::copies::Copies;
+use self::loads::Loads;
 use self::next::{Step, Wanted, next};
 pub(super) use self::plan::groups_that_grow;
-use self::plan::{View, plan};
+use self::plan::{View, groups_to_split, plan};
 use self::rise::Rise;
+use super::control::ControlMessage;
 use super::links::NodeLinks;
 use super::meta::{Command, Topology, Verdict};
 use super::proposals::Proposals;
 use super::replicas::Replicas;
 use super::tasks::Tasks;
 use crate::base::{CollectTree, GroupId, Level, NodeKey, StableMap, line};
-use crate::entity::allocation::Zones;
+use crate::entity::allocation::{Load, Zones};
 use crate::net::Member;
 use crate::raft::{Group, RosterChange};
 
@@ -55,8 +58,12 @@ const UNFIT_PATIENCE: Duration = Duration::from_secs(3);
 /// How long a new node may be unreachable until groups stop waiting for it, if it has not caught up.
 const SILENT_AFTER: Duration = Duration::from_secs(5);
 
-/// How long the reconciler waits after it has tried to move a leadership, before it tries again.
+/// How long the reconciler waits after it has tried to move a leadership or has failed to split, before it tries again. Callers wait during
+/// both.
 const HAND_OVER_PAUSE: Duration = Duration::from_secs(1);
+
+/// How long a request to split counts. It is repeated while its cause remains.
+const SPLIT_REQUEST_LIFETIME: Duration = Duration::from_secs(2);
 
 /// The state of a node's reconciler.
 pub(super) struct Reconciler {
@@ -67,6 +74,7 @@ pub(super) struct Reconciler {
     /// How long a node may be unreachable before the cluster removes it.
     pub(super) remove_after: Duration,
     pub(super) copies: Copies,
+    pub(super) loads: Loads,
     wake: Notify,
     under_way: Mutex<UnderWay>,
     /// The nodes that should not lead, because their program lacks an entity type of the cluster or their disk is full.
@@ -80,8 +88,10 @@ pub(super) struct Reconciler {
 struct UnderWay {
     /// Groups with a step in progress.
     groups: BTreeSet<GroupId>,
-    /// Groups whose leadership this node has tried to transfer, and when it may try again.
+    /// Groups whose leadership this node has tried to transfer or that it has failed to split, and when it may try again.
     paused: StableMap<GroupId, Instant>,
+    /// Groups that should split, with the first bucket of the child, and until when.
+    splits: StableMap<GroupId, (u8, Instant)>,
     /// Whether proposals for the cluster are in progress.
     plan: bool,
     /// Since when this node has been unfit to lead.
@@ -99,8 +109,21 @@ struct UnderWay {
 impl Reconciler {
     pub(super) fn new(replicas: Arc<Replicas>, remove_after: Duration) -> Self {
         let (links, proposals, tasks) = (replicas.links.clone(), replicas.proposals.clone(), replicas.tasks.clone());
-        let (copies, wake, under_way, unfit, first_rise_by, rescues) = Default::default();
-        Self { links, proposals, replicas, tasks, remove_after, copies, wake, under_way, unfit, first_rise_by, rescues }
+        let (copies, loads, wake, under_way, unfit, first_rise_by, rescues) = Default::default();
+        Self {
+            links,
+            proposals,
+            replicas,
+            tasks,
+            remove_after,
+            copies,
+            loads,
+            wake,
+            under_way,
+            unfit,
+            first_rise_by,
+            rescues,
+        }
     }
 
     /// Records whether a node is unfit to lead.
@@ -138,6 +161,33 @@ impl Reconciler {
     /// Wakes the reconciler, because there may be a new step to take.
     pub(super) fn wake(&self) {
         self.wake.notify_one();
+    }
+
+    /// Asks the leader of a group to give the buckets from `first` on to a new group.
+    pub(super) fn ask_to_split(&self, group: GroupId, first: u8) {
+        match self.replicas.router.leader(group).map(|leading| leading.leader.node) {
+            Some(leader) if leader == self.links.me => self.want_split(group, first),
+            Some(leader) if self.links.common_level(leader) >= Some(Level::SPLITS) => {
+                self.links.control(leader, &ControlMessage::Split { group, first });
+            }
+            _ => {}
+        }
+    }
+
+    /// Takes such a request. It has no effect if the group has already given up this bucket.
+    pub(super) fn want_split(&self, group: GroupId, first: u8) {
+        let wish = (first, Instant::now() + SPLIT_REQUEST_LIFETIME);
+        if self.can_split(group, first)
+            && self.under_way.lock().splits.insert(group, wish).is_none_or(|it| it.0 != first)
+        {
+            self.wake();
+        }
+    }
+
+    fn can_split(&self, group: GroupId, first: u8) -> bool {
+        self.proposals.topology().is_some_and(|topology| topology.level().number >= Level::SPLITS)
+            && group.at(first).is_some_and(|child| child.follows(group))
+            && self.replicas.table(group).is_some_and(|table| first < table.end() && table.can_split())
     }
 
     /// Sets whether the reconciler works although the node stops, because groups would end with it.
@@ -192,12 +242,16 @@ impl Reconciler {
     /// Takes the next step of a group that this node leads. Returns whether there is more to do.
     pub(super) fn reconcile_group(self: &Arc<Self>, topology: &Topology, group: &Arc<Group>) -> bool {
         let id = group.id();
-        let Some(placement) = topology.placements().get(&id) else { return false };
+        let Some(placement) = topology.placements().get(&id) else { return id.is_child() && self.add_group(group) };
         self.copies.report(&self.links, &self.replicas.host, id, placement);
         let voters = placement.replicas.clone();
         let followers = topology.followers(id).unwrap_or_default();
         let learners = followers.into_iter().filter(|node| !voters.contains(node)).collect_tree();
-        let wanted = Wanted { learners, settled: placement.is_settled() && topology.has_begun(id), voters };
+        let split = self.under_way.lock().splits.get(&id).copied();
+        let split = split.filter(|(first, until)| Instant::now() < *until && self.can_split(id, *first)).map(|it| it.0);
+        let (settled, child) =
+            (placement.is_settled() && topology.has_begun(id), self.replicas.unplaced_child(id, topology));
+        let wanted = Wanted { learners, settled, voters, split, has_unplaced_child: child.is_some() };
         let unfit = self.unfit();
         let reaches = |node| self.links.reaches(node);
         let (unfit_since, absent) = {
@@ -211,11 +265,12 @@ impl Reconciler {
         let view = next::View { me: self.links.me, reaches: &reaches, is_silent: &is_silent, may_lead: &may_lead };
         let Some(step) = next(&view, &group.roster(), &wanted) else { return !wanted.settled };
         let (epoch, now, hands_over) = (placement.epoch, Instant::now(), matches!(step, Step::HandOver(_)));
-        if hands_over && self.under_way.lock().paused.get(&id).is_some_and(|until| now < *until) {
+        let pauses_callers = hands_over || matches!(step, Step::Split(_));
+        if pauses_callers && self.under_way.lock().paused.get(&id).is_some_and(|until| now < *until) {
             return !wanted.settled;
         }
         let (reconciler, group) = (self.clone(), group.clone());
-        let max = STEP_MAX + if hands_over { self.replicas.transfer_max() } else { Duration::ZERO };
+        let max = STEP_MAX + if pauses_callers { self.replicas.transfer_max() } else { Duration::ZERO };
         let work = async move {
             if timeout(max, reconciler.take_step(&group, epoch, step.clone())).await.is_err() {
                 tracing::debug!(group = %id, step = %line(&format_args!("{step:?}")), "a membership change of a group timed out");
@@ -224,6 +279,19 @@ impl Reconciler {
         if self.begin_step(id, work.boxed()) && hands_over {
             self.under_way.lock().paused.insert(id, now + HAND_OVER_PAUSE);
         }
+        true
+    }
+
+    /// Has the meta group place a child that this node leads. A leader has committed an entry, so a majority has the child.
+    fn add_group(self: &Arc<Self>, group: &Group) -> bool {
+        let (me, proposals) = (self.links.me, self.proposals.clone());
+        let voters = [me].into_iter().chain(group.roster().voters.into_iter().filter(|node| *node != me)).collect();
+        let add = Command::AddGroup { group: group.id(), voters };
+        let work = async move {
+            proposals.agree(&add, Instant::now() + STEP_MAX).await;
+            sleep(BUSY_PERIOD).await;
+        };
+        self.begin_step(group.id(), work.boxed());
         true
     }
 
@@ -245,6 +313,15 @@ impl Reconciler {
                 Ok(())
             }
             Step::HandOver(to) => self.replicas.transfer(group, to).await,
+            Step::Split(first) => {
+                if self.replicas.split(group, first).await {
+                    tracing::info!(group = %id, child = %id.at(first).unwrap_or(id), "the group has split");
+                } else {
+                    tracing::debug!(group = %id, "the group has not split, because a voter is behind or busy; it is tried again");
+                    self.under_way.lock().paused.insert(id, Instant::now() + HAND_OVER_PAUSE);
+                }
+                Ok(())
+            }
             Step::Settle => {
                 self.proposals.agree(&Command::Settle { group: id, epoch }, Instant::now() + STEP_MAX).await;
                 Ok(())
@@ -279,8 +356,24 @@ impl Reconciler {
         let belongs = |member: &Member| self.replicas.origins.is_known(member.key);
         let joined = members.into_iter().filter(|member| belongs(member) || member.key == self.links.me).collect();
         let zones = under_way.zones.clone();
-        let view = View { members: joined, reachable, absent, zones, now };
+        let leaders =
+            self.replicas.router.groups().iter().filter_map(|it| Some((it.group, it.leader?.leader.node))).collect();
+        let may_split = topology.level().number >= Level::SPLITS;
+        let view = View {
+            members: joined,
+            reachable,
+            absent,
+            zones,
+            load: Load { entities: self.loads.entities(), leaders, may_split },
+            now,
+        };
         let commands = plan(topology, &view, self.remove_after);
+        if commands.is_empty() {
+            let splits = groups_to_split(topology, &view);
+            MutexGuard::unlocked(&mut under_way, || {
+                splits.into_iter().for_each(|(group, first)| self.ask_to_split(group, first))
+            });
+        }
         let common_level = |node| self.links.common_level(node);
         let reaches = |node| self.links.reaches(node);
         let view = rise::View { common_level: &common_level, reaches: &reaches, now, after: rise_after };

@@ -14,6 +14,10 @@ pub(super) struct Wanted {
     pub(super) learners: BTreeSet<NodeKey>,
     /// Whether the meta group knows that the group has reached this membership.
     pub(super) settled: bool,
+    /// The first bucket of the child that the group should split off.
+    pub(super) split: Option<u8>,
+    /// Whether the last child has no placement yet. It needs the voters of the group until it has a majority.
+    pub(super) has_unplaced_child: bool,
 }
 
 /// The next step of a group's leader.
@@ -27,6 +31,8 @@ pub(super) enum Step {
     HandOver(NodeKey),
     /// Report to the meta group that the group has reached its planned membership.
     Settle,
+    /// Give the buckets from this one on to a new group.
+    Split(u8),
 }
 
 /// The other nodes, as the leader of a group sees them.
@@ -49,7 +55,21 @@ pub(super) struct View<'a> {
 ///
 /// If a new node fails before it has caught up, the group continues without it. Otherwise it would wait until the cluster removes
 /// the node, and a node that leaves the group would wait too.
+///
+/// A group splits only when there is nothing else to do, and all its voters answer.
 pub(super) fn next(view: &View<'_>, roster: &Roster, wanted: &Wanted) -> Option<Step> {
+    let step = towards_placement(view, roster, wanted);
+    if wanted.has_unplaced_child {
+        return step.filter(|step| !matches!(step, Step::Change(_)));
+    }
+    let is_there =
+        |node: &NodeKey| *node == view.me || roster.answering.contains(node) && roster.caught_up.contains(node);
+    let may_split =
+        wanted.settled && roster.committed && roster.learners.is_empty() && roster.voters.iter().all(is_there);
+    step.or(wanted.split.filter(|_| may_split).map(Step::Split))
+}
+
+fn towards_placement(view: &View<'_>, roster: &Roster, wanted: &Wanted) -> Option<Step> {
     let me = view.me;
     if !roster.committed {
         return None;
@@ -132,7 +152,13 @@ mod tests {
     }
 
     fn wanted(voters: &[u64], learners: &[u64]) -> Wanted {
-        Wanted { voters: voters.iter().map(|key| NodeKey(*key)).collect(), learners: keys(learners), settled: false }
+        Wanted {
+            voters: voters.iter().map(|key| NodeKey(*key)).collect(),
+            learners: keys(learners),
+            settled: false,
+            split: None,
+            has_unplaced_child: false,
+        }
     }
 
     /// Returns the next step at a leader that reaches all nodes.
@@ -181,7 +207,7 @@ mod tests {
                 let Some(step) = at(self.leader.0, &self.roster, &wanted) else { return steps };
                 match &step {
                     Step::Settle => self.settled = true,
-                    Step::Plan(_) => unreachable!("no node is silent"),
+                    Step::Plan(_) | Step::Split(_) => unreachable!("no node is silent, and no split is wanted"),
                     Step::HandOver(to) => {
                         assert!(self.roster.voters.contains(to), "only a voter can lead");
                         self.leader = *to;
@@ -256,6 +282,17 @@ mod tests {
         let view =
             View { me: NodeKey(3), reaches: &|_| true, is_silent: &|_| false, may_lead: &|node| node != NodeKey(2) };
         assert_eq!(next(&view, &group.roster, &settled), None);
+    }
+
+    #[test]
+    fn a_group_splits_with_all_its_voters_and_keeps_them_until_its_child_is_placed() {
+        let mut roster = Group::new(&[1, 2, 3]).roster;
+        let split = Wanted { settled: true, split: Some(64), ..wanted(&[1, 2, 3], &[]) };
+        assert_eq!(at(1, &roster, &split), Some(Step::Split(64)));
+        assert_eq!(at(1, &roster, &Wanted { has_unplaced_child: true, ..split.clone() }), None);
+        assert_eq!(at(1, &roster, &Wanted { has_unplaced_child: true, ..wanted(&[1, 2, 4], &[]) }), None);
+        roster.answering.remove(&NodeKey(3));
+        assert_eq!(at(1, &roster, &split), None);
     }
 
     #[test]

@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use crate::base::{CollectTree, GroupId, NodeKey};
-use crate::entity::allocation::{Layout, NodeStatus, Zones, rebalance, short_of_replicas};
+use crate::entity::allocation::{Layout, Load, NodeStatus, Zones, rebalance, short_of_replicas, splits};
 use crate::net::{Member, Role};
 use crate::node::meta::{Command, Stay, Topology};
 
@@ -20,6 +20,7 @@ pub(super) struct View {
     pub(super) absent: BTreeMap<NodeKey, Instant>,
     /// The zones of the nodes, also of the unreachable ones.
     pub(super) zones: Zones,
+    pub(super) load: Load,
     pub(super) now: Instant,
 }
 
@@ -50,21 +51,32 @@ fn membership(topology: &Topology, view: &View, remove_after: Duration) -> Vec<C
 }
 
 fn placements(topology: &Topology, view: &View) -> Vec<Command> {
-    let changes = with_layout(topology, &view.reachable, &view.zones, rebalance);
+    let changes = with_layout(topology, &view.reachable, &view.zones, &view.load, rebalance);
     let epoch = |group: &GroupId| topology.placements().get(group).map_or(0, |placement| placement.epoch);
     let place = |(group, replicas)| Command::Place { epoch: epoch(&group), group, replicas };
     changes.into_iter().map(place).collect()
 }
 
+/// Returns the groups that should split, each with the first bucket of its child.
+pub(super) fn groups_to_split(topology: &Topology, view: &View) -> Vec<(GroupId, u8)> {
+    with_layout(topology, &view.reachable, &view.zones, &view.load, splits)
+}
+
 /// Returns the groups for which a later plan has more replicas, because nodes were admitted.
 pub(in crate::node) fn groups_that_grow(topology: &Topology, reachable: &BTreeSet<NodeKey>) -> Vec<GroupId> {
-    let mut short = with_layout(topology, reachable, &Zones::default(), short_of_replicas);
+    let mut short = with_layout(topology, reachable, &Zones::default(), &Load::default(), short_of_replicas);
     // Whether more than three nodes vote in the meta group depends on zones, which this node may not know.
     short.retain(|group| *group != GroupId::META || topology.placements()[group].replicas.len() < 3);
     short
 }
 
-fn with_layout<T>(topology: &Topology, reachable: &BTreeSet<NodeKey>, zones: &Zones, plan: fn(&Layout<'_>) -> T) -> T {
+fn with_layout<T>(
+    topology: &Topology,
+    reachable: &BTreeSet<NodeKey>,
+    zones: &Zones,
+    load: &Load,
+    plan: fn(&Layout<'_>) -> T,
+) -> T {
     let holds = topology.nodes().iter().filter(|(_, entry)| entry.role == Role::Replica);
     let standing = |node: NodeKey, stay: Stay| match stay {
         Stay::Away | Stay::Leaves => NodeStatus::Leaving,
@@ -75,7 +87,14 @@ fn with_layout<T>(topology: &Topology, reachable: &BTreeSet<NodeKey>, zones: &Zo
     let machines = topology.machines().collect_tree();
     let begun = topology.placements().iter().filter(|(group, _)| topology.has_begun(**group));
     let placements = begun.map(|(group, placement)| (*group, placement.clone())).collect_tree();
-    plan(&Layout { placements: &placements, nodes: &nodes, replicas: topology.replicas(), machines: &machines, zones })
+    plan(&Layout {
+        placements: &placements,
+        nodes: &nodes,
+        replicas: topology.replicas(),
+        machines: &machines,
+        zones,
+        load,
+    })
 }
 
 #[cfg(test)]
@@ -101,6 +120,7 @@ mod tests {
             reachable: members.iter().map(|member| member.key).collect(),
             absent: absent.iter().map(|(member, since)| (member.key, now - *since)).collect(),
             zones: Zones::default(),
+            load: Load::default(),
             now,
         }
     }

@@ -212,7 +212,7 @@ fn stored_entry(entry: Entry) -> io::Result<LogEntry> {
     Ok(LogEntry { at, payload })
 }
 
-fn library_entry(entry: LogEntry) -> io::Result<Entry> {
+pub(super) fn library_entry(entry: LogEntry) -> io::Result<Entry> {
     let payload = match entry.payload {
         Payload::Blank => EntryPayload::Blank,
         Payload::Command(bytes) => EntryPayload::Normal(Command(bytes)),

@@ -12,8 +12,8 @@ use tokio::time::Instant;
 
 use super::quiet::aloud;
 use super::replica::{Received, Replica, Saving, State};
-use super::saved;
 use super::types::{LogId, SnapshotMeta, StoredMembership, TypeConfig};
+use super::{saved, split};
 use crate::base::{BoxError, ReusableTimeout};
 use crate::raft::RaftSettings;
 use crate::storage::SnapshotStore;
@@ -83,9 +83,12 @@ impl MachineAdapter {
                 log_bytes += bytes;
                 self.turn.0 += bytes;
             }
-            let begun = Instant::now();
+            let (parent, begun) = (self.replica.splits_at(&entry), Instant::now());
             let output = state.apply(entry)?;
             self.turn.1 += begun.elapsed();
+            if let Some(parent) = parent {
+                split::complete(&*parent, &state).await?;
+            }
             if let Some(responder) = responder {
                 responder.send(output);
             }
@@ -199,8 +202,14 @@ impl RaftSnapshotBuilder<TypeConfig> for LogCompaction {
         }
         // A follower that has received the state needs the entries after it next.
         let mut log_bytes = self.replica.log_bytes.subscribe();
+        let is_free = async {
+            if let Some(parent) = &self.replica.parent {
+                parent.may_purge().await;
+            }
+            self.replica.transfers.ended().await;
+        };
         tokio::select! {
-            () = self.replica.transfers.ended() => {}
+            () = is_free => {}
             _ = log_bytes.wait_for(|bytes| *bytes >= self.log_bytes_max) => {}
         }
         self.compacted.send_replace(self.meta.last_log_id.map(|last| last.index));

@@ -24,6 +24,7 @@ mod samples;
 mod saved;
 mod serve;
 mod session;
+mod split;
 mod stand_in;
 mod take_over;
 mod transfers;
@@ -41,9 +42,9 @@ use openraft::raft::VoteRequest;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
-use super::{GroupStatus, LeaderId, Machine, RaftError};
+use super::{GroupStatus, LeaderId, RaftError, Start};
 use crate::base::{GroupId, NodeKey, line, spawn_boxed};
-use crate::storage::{LogPosition, LogStore};
+use crate::storage::LogPosition;
 use core::Core;
 use forgotten::Forgotten;
 use history::History;
@@ -56,6 +57,7 @@ pub(crate) use log::{begin, stored_voters, take_over};
 pub(super) use mesh::Mesh;
 #[cfg(feature = "sim")]
 pub(crate) use samples::samples;
+pub(crate) use split::{Birth, Parent, apply_splits};
 #[cfg(feature = "sim")]
 pub(crate) use wire::Envelope;
 
@@ -69,6 +71,7 @@ pub(super) struct Engine {
     forgotten: Arc<Forgotten>,
     history: Arc<History>,
     starts_over: bool,
+    parent: Option<Arc<dyn Parent>>,
 }
 
 impl Engine {
@@ -77,9 +80,7 @@ impl Engine {
     pub(super) async fn start(
         mesh: &Arc<Mesh>,
         group: GroupId,
-        log: Arc<dyn LogStore>,
-        machine: Box<dyn Machine>,
-        voters: &[NodeKey],
+        Start { log, machine, voters, parent, birth }: Start<'_>,
         forgotten: Option<LogPosition>,
         starts_over: bool,
     ) -> Result<Self, RaftError> {
@@ -89,9 +90,13 @@ impl Engine {
         }
         let failed = |why: std::io::Error| RaftError::Stopped { group, why: why.to_string() };
         let snapshot_due = Arc::new(Notify::new());
-        let replica = replica::Replica::open(machine, settings, log.snapshots())
+        let replica = replica::Replica::open(machine, parent.clone(), settings, log.snapshots())
             .await
             .map_err(|source| RaftError::Unreadable { group, source })?;
+        if let Some(Birth { child, .. }) = birth {
+            let mut state = replica.lock().await;
+            (state.applied, state.membership) = (child.last_log_id, child.last_membership);
+        }
         let applied = replica.lock().await.applied.as_ref().map(types::position);
         let saved = applied.map(|applied| applied.index);
         if let Some(purged) = log.bounds().map_err(failed)?.purged
@@ -113,7 +118,9 @@ impl Engine {
         let raft = quiet(Raft::new(me.0, config, network, log_adapter, machine))
             .await
             .map_err(|why| RaftError::Stopped { group, why: why.to_string() })?;
-        let votes_from = vote.map(|_| Instant::now() + settings.election_max);
+        // A node that has voted for nobody has granted no lease.
+        let votes_from =
+            vote.filter(|vote| vote.node != take_over::NOBODY).map(|_| Instant::now() + settings.election_max);
         let core = Core::new(raft);
         core_of_log.get_or_init(|| core.clone());
         let forgotten = Forgotten::new(forgotten);
@@ -128,7 +135,7 @@ impl Engine {
             starts_over,
         };
         mesh.add(group, open_group);
-        let engine = Self { group, me, heartbeat: settings.heartbeat, core, forgotten, history, starts_over };
+        let engine = Self { group, me, heartbeat: settings.heartbeat, core, forgotten, history, starts_over, parent };
         spawn_boxed(engine.clone().compact_when(snapshot_due));
         spawn_boxed(engine.clone().trim_after(snapshots, log.clone(), settings.log_entries_kept));
         if !may_elect {

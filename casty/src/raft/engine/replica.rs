@@ -8,6 +8,7 @@ use openraft::EntryPayload;
 use tokio::sync::{Mutex, OwnedMutexGuard, oneshot, watch};
 
 use super::saved;
+use super::split::Parent;
 use super::transfers::Transfers;
 use super::types::{Entry, LogId, SnapshotMeta, StoredMembership};
 use crate::base::BoxError;
@@ -24,6 +25,8 @@ pub(super) struct Replica {
     pub(super) transfers: Arc<Transfers>,
     /// The size of the commands since the last compaction of the log, in bytes.
     pub(super) log_bytes: watch::Sender<u64>,
+    /// Set if the machine can split.
+    pub(super) parent: Option<Arc<dyn Parent>>,
     threads: bool,
 }
 
@@ -54,6 +57,7 @@ impl Replica {
     /// Creates the replica, and restores the state that was saved last, if any.
     pub(super) async fn open(
         machine: Box<dyn Machine>,
+        parent: Option<Arc<dyn Parent>>,
         settings: &RaftSettings,
         snapshots: Option<Arc<dyn SnapshotStore>>,
     ) -> Result<Self, BoxError> {
@@ -63,6 +67,7 @@ impl Replica {
             snapshots,
             transfers: Arc::default(),
             log_bytes: watch::Sender::new(0),
+            parent,
             threads: settings.snapshot_threads,
         };
         if let Some(store) = replica.snapshots.clone()

@@ -37,6 +37,7 @@ fn frames() -> Vec<Frame> {
         Request::LogEnd,
         Request::Snapshot,
         Request::Apply { index: 11 },
+        Request::PrepareSplit { index: 12 },
     ];
     let changed = TransferLeaderError::VoteChanged { expected: vote, actual: EngineVote::new(5, 8) };
     let responses = [

@@ -185,6 +185,7 @@ impl Mesh {
             Request::Chunk(chunk) if !open_group.admits_snapshot(&chunk) => None,
             Request::Chunk(chunk) => aloud(self.assemble(from, group, open_group, chunk)).await,
             Request::Snapshot => open_group.purge_first_entry().await.map(|()| Response::Done),
+            Request::PrepareSplit { index } => aloud(open_group.prepare_split(index)).await.map(|()| Response::Done),
             Request::Apply { index } => {
                 let applies = open_group.core.applies(|applied| applied.index >= index);
                 timeout(self.settings.election_max, applies).await.ok()?.then_some(Response::Done)

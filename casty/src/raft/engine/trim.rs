@@ -39,6 +39,9 @@ impl Engine {
 
     /// Asks the library to purge the log up to an entry that its snapshot includes.
     pub(in crate::raft) async fn purge_now(&self, through: u64) -> Result<(), RaftError> {
+        if let Some(parent) = &self.parent {
+            self.core.unless_closed(parent.may_purge()).await;
+        }
         self.unless_stopped(self.core.raft.trigger().purge_log(through)).await
     }
 

@@ -61,10 +61,14 @@ pub(super) enum Request {
     Chunk(Chunk),
     /// How far does the log of this node go? Commit 2d26a58 does not know this request.
     LogEnd,
-    /// The follower needs a snapshot, although the leader may have all entries. This and the next request are new in 0.1.1.
+    /// The follower needs a snapshot, although the leader may have all entries. This and the next requests are new in 0.1.1.
     Snapshot,
     /// Answer when the machine has applied this entry.
     Apply {
+        index: u64,
+    },
+    /// Answer when the machine has applied this entry and saved its state, if it can split.
+    PrepareSplit {
         index: u64,
     },
 }
@@ -195,7 +199,7 @@ impl Request {
             Self::Vote(vote) | Self::PreVote(vote) => [index(&vote.last_log_id), None, None],
             Self::Transfer(transfer) => [transfer.last_log_id().map(|id| id.index), None, None],
             Self::Chunk(Chunk { meta, .. }) => [index(&meta.last_log_id), index(meta.last_membership.log_id()), None],
-            Self::LogEnd | Self::Snapshot | Self::Apply { .. } => [None; 3],
+            Self::LogEnd | Self::Snapshot | Self::Apply { .. } | Self::PrepareSplit { .. } => [None; 3],
         }
     }
 }

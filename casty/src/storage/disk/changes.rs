@@ -1,6 +1,7 @@
 //! Applies work to the tables of the file.
 
 use std::ops::{RangeBounds, RangeInclusive};
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use redb::{ReadableTable, StorageError, Table, Value, WriteTransaction};
@@ -12,11 +13,11 @@ use super::state::UnsavedRows;
 use super::tables::{
     BLANK, COMMAND, ENTRIES, EntryValue, FORGOTTEN, FORMAT, FORMAT_WITH_LEVEL, KEY_EPOCH, KEY_FORMAT, KEY_LEVEL,
     KEY_RECORD, MEMBERSHIP, NODE, PART_BYTES, PARTS, PURGED, PositionValue, SNAPSHOTS, SnapshotValue, VOTES, VoteValue,
-    place_of, position, vote,
+    extent, place_of, position, sweep_key, vote,
 };
 use super::work::{Checkpoint, Work};
-use crate::base::GroupId;
-use crate::storage::{LogEntry, LogPosition, Payload, Vote};
+use crate::base::{Buckets, GroupId};
+use crate::storage::{ChildGroup, LogEntry, LogPosition, Payload, StoredSnapshot, Vote};
 
 /// The tables of one transaction.
 pub(super) struct Tables<'a> {
@@ -113,8 +114,8 @@ impl<'a> Tables<'a> {
                 self.save_end(*group)?;
                 self.remove_entries((group.0, 0)..=(group.0, u64::MAX))?;
                 self.purged.remove(group.0)?;
-                self.remove_snapshot(*group)?;
-                return self.sweep(*group..=*group);
+                let before = self.remove_snapshot(*group)?;
+                return Ok(self.sweep(*group..=*group)?.into_iter().chain(self.disown(before)?).collect());
             }
             Work::Clear => {
                 self.remove_entries(..)?;
@@ -144,7 +145,7 @@ impl<'a> Tables<'a> {
             }
             Work::Sweep(generation) if !self.moments.may_remove(*generation) => {}
             Work::Sweep(generation) => {
-                let more = rows::sweep(&mut self.rows, *generation)?;
+                let more = self.sweep_part(*generation)?;
                 return Ok(more.then_some(Work::Sweep(*generation)).into_iter().collect());
             }
             Work::Barrier => {}
@@ -167,6 +168,8 @@ impl<'a> Tables<'a> {
         if let Some(row) = self.forgotten.get(group.0)? {
             ends.push(position(Place::Forgotten(group.0), row.value())?);
         }
+        // A replica of its parent that applies the split later must not create the group again.
+        ends.extend(group.is_child().then(LogPosition::default));
         ends.into_iter().max().map_or(Ok(()), |end| self.set_forgotten(group, end))
     }
 
@@ -183,35 +186,94 @@ impl<'a> Tables<'a> {
         self.entries.retain_in(range, |_, _| false)
     }
 
-    /// Returns the follow-up work that removes all generations of these groups.
+    /// Returns the follow-up work that sweeps all generations of these groups.
     fn sweep(&self, groups: RangeInclusive<GroupId>) -> Result<Vec<Work>, StorageError> {
         Ok(rows::generations(&self.rows, groups)?.into_iter().map(Work::Sweep).collect())
     }
 
-    fn remove_snapshot(&mut self, group: GroupId) -> Result<Option<Generation>, StorageError> {
-        self.parts.retain_in((group.0, 0)..=(group.0, u32::MAX), |_, _| false)?;
-        let before = self.snapshots.remove(group.0)?;
-        before.map(|before| Ok(place_of(group, before.value())?.generation)).transpose()
+    /// Returns one bit for each bucket of a generation that a snapshot owns. Sweeps remove no other rows.
+    fn owned(&self, generation: Generation) -> Result<u128, StorageError> {
+        let mut owned = 0;
+        for row in self.snapshots.iter()? {
+            let (group, value) = row?;
+            let place = place_of(GroupId(group.value()), value.value())?;
+            if place.generation == generation {
+                owned |= place.buckets.mask();
+            }
+        }
+        Ok(owned)
     }
 
-    /// Replaces the snapshot of a group. Returns the follow-up work that removes the rows of an earlier generation.
+    /// Returns the follow-up work that removes rows that a group had, unless all of them still have an owner.
+    fn disown(&mut self, former: Option<(Generation, Buckets)>) -> Result<Option<Work>, StorageError> {
+        let Some((generation, buckets)) = former else { return Ok(None) };
+        let owned = self.owned(generation)?;
+        if buckets.mask() & !owned == 0 {
+            return Ok(None);
+        }
+        if owned != 0 {
+            self.node.insert(&*sweep_key(generation), &[][..])?;
+        }
+        Ok(Some(Work::Sweep(generation)))
+    }
+
+    /// Removes some rows without an owner. Returns whether there may be more.
+    fn sweep_part(&mut self, generation: Generation) -> Result<bool, StorageError> {
+        let (owned, key) = (self.owned(generation)?, sweep_key(generation));
+        let cursor = self.node.remove(&*key)?.map(|cursor| cursor.value().to_vec());
+        let Some(from) = (if owned == 0 { Some(Vec::new()) } else { cursor }) else { return Ok(false) };
+        let Some(next) = rows::sweep(&mut self.rows, generation, &from, owned)? else { return Ok(false) };
+        if owned != 0 {
+            self.node.insert(&*key, &*next)?;
+        }
+        Ok(true)
+    }
+
+    fn remove_snapshot(&mut self, group: GroupId) -> Result<Option<(Generation, Buckets)>, StorageError> {
+        self.parts.retain_in((group.0, 0)..=(group.0, u32::MAX), |_, _| false)?;
+        let before = self.snapshots.remove(group.0)?;
+        before.map(|before| Ok(place_of(group, before.value())?.rows())).transpose()
+    }
+
+    /// Replaces the snapshot of a group. Returns the follow-up work that removes the rows that it no longer owns.
     fn replace_snapshot(&mut self, checkpoint: &Checkpoint) -> Result<Vec<Work>, StorageError> {
-        let Checkpoint { group, snapshot, rows } = checkpoint;
+        let Checkpoint { group, snapshot, rows, child } = checkpoint;
         self.must_sync |= !self.has_entry(*group, snapshot.through)?;
         let before = self.remove_snapshot(*group)?;
+        let no_rows = (Generation { group: *group, number: 0 }, Buckets::ALL);
+        let (generation, buckets) = rows.as_ref().map_or(no_rows, |rows| (rows.generation, rows.buckets));
+        if let Some(rows) = rows {
+            self.change_rows(rows)?;
+        }
+        self.put_snapshot(*group, snapshot, (generation, buckets))?;
+        if let Some(ChildGroup { group, end, snapshot, vote }) = child {
+            self.put_snapshot(*group, snapshot, (generation, group.until(*end)))?;
+            self.apply(&Work::Purge(*group, snapshot.through))?;
+            self.apply(&Work::Vote(*group, *vote))?;
+            self.must_sync = true;
+        }
+        let former = [
+            before.filter(|before| *before != (generation, buckets)),
+            rows.as_ref().and_then(|it| Some((generation, it.former?))),
+        ];
+        former.into_iter().filter_map(|rows| self.disown(rows).transpose()).collect()
+    }
+
+    pub(super) fn put_snapshot(
+        &mut self,
+        group: GroupId,
+        snapshot: &StoredSnapshot,
+        rows: (Generation, Buckets),
+    ) -> Result<(), StorageError> {
         for (number, part) in (0..).zip(snapshot.head.chunks(PART_BYTES)) {
             let checksum = Place::Part(group.0, number).checksum(&[], part);
             self.parts.insert((group.0, number), (checksum, part))?;
         }
-        let number = rows.as_ref().map_or(0, |rows| rows.generation.number);
-        if let Some(rows) = rows {
-            self.change_rows(rows)?;
-        }
-        let (LogPosition { term, index }, head_bytes) = (snapshot.through, snapshot.head.len() as u64);
-        let numbers = [term, index, number.into(), head_bytes];
-        let checksum = Place::Snapshot(group.0).checksum(&numbers, &snapshot.meta);
-        self.snapshots.insert(group.0, (checksum, term, index, number, head_bytes, &*snapshot.meta))?;
-        Ok(before.into_iter().filter(|before| before.number != number).map(Work::Sweep).collect())
+        let (LogPosition { term, index }, number) = (snapshot.through, rows.0.number);
+        let extent = extent(group, snapshot.head.len(), rows);
+        let checksum = Place::Snapshot(group.0).checksum(&[term, index, number.into(), extent], &snapshot.meta);
+        self.snapshots.insert(group.0, (checksum, term, index, number, extent, &*snapshot.meta))?;
+        Ok(())
     }
 
     fn change_rows(&mut self, rows: &UnsavedRows) -> Result<(), StorageError> {
@@ -224,10 +286,12 @@ impl<'a> Tables<'a> {
                 if is_read {
                     self.moments.preserve(&mut self.rows, rows.generation, key)?;
                 }
-                match value {
+                let before = match value {
                     Some(value) => rows::put(&mut self.rows, rows.generation, key, value)?,
                     None => rows::delete(&mut self.rows, rows.generation, key)?,
-                }
+                };
+                let size = |value: Option<usize>| value.map_or(0, |bytes| (key.len() + bytes) as i64);
+                rows.growth.fetch_add(size(value.as_deref().map(<[u8]>::len)) - size(before), Ordering::Relaxed);
             }
         }
         Ok(())

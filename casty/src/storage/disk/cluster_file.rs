@@ -13,7 +13,7 @@ use super::rows::Generation;
 use super::state::UnsavedRows;
 use super::work::{Checkpoint, Work};
 use super::{DiskSettings, Identity, StoreError};
-use crate::base::{GroupId, Level};
+use crate::base::{BUCKETS, GroupId, Level};
 use crate::storage::{RowBatch, StoredSnapshot, private};
 
 /// The data file of a backup that is being written. All methods block until their work is durable.
@@ -50,8 +50,8 @@ impl ClusterFile {
 
     /// Completes a group after its last rows.
     pub(crate) fn add_snapshot(&self, group: GroupId, snapshot: StoredSnapshot) -> io::Result<()> {
-        let (through, rows) = (snapshot.through, UnsavedRows { generation: generation(group), layers: Vec::new() });
-        self.write(&[Work::Checkpoint(Checkpoint { group, snapshot, rows: Some(rows) }), Work::Purge(group, through)])
+        let (through, rows) = (snapshot.through, Some(UnsavedRows::none(generation(group), group.until(BUCKETS))));
+        self.write(&[Work::Checkpoint(Checkpoint { group, snapshot, rows, child: None }), Work::Purge(group, through)])
     }
 
     /// Adds the record of a node and the level, and closes the file. Then creates the file `name` beside it, with the bytes that

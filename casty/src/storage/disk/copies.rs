@@ -4,12 +4,18 @@ use std::ops::RangeBounds;
 
 use redb::{Database, Key, ReadTransaction, TableDefinition, Value};
 
-use super::rows::ROWS;
+use super::changes::Tables;
+use super::point_in_time::Moments;
+use super::rows::{Generation, ROWS, read_after};
 use super::tables::{self, ENTRIES, FORGOTTEN, NODE, PARTS, PURGED, SNAPSHOTS, VOTES};
+use super::work::Work;
 use crate::base::GroupId;
 
 /// The number of rows that are copied in one transaction.
 const ROWS_AT_ONCE: usize = 4_096;
+
+/// The size of the rows of a table that are copied in one transaction.
+const BYTES_AT_ONCE: usize = 4 << 20;
 
 /// Copies everything, as of one point in time. The source file can be written at the same time.
 pub(super) fn whole(read: &ReadTransaction, to: &Database) -> Result<(), redb::Error> {
@@ -31,10 +37,25 @@ pub(super) fn group(read: &ReadTransaction, to: &Database, group: GroupId) -> Re
     copy(read, to, ENTRIES, (id, 0)..=(id, u64::MAX))?;
     copy(read, to, PURGED, id..=id)?;
     copy(read, to, VOTES, id..=id)?;
-    copy(read, to, SNAPSHOTS, id..=id)?;
-    copy(read, to, PARTS, (id, 0)..=(id, u32::MAX))?;
-    // No generation has the highest number.
-    copy(read, to, ROWS, (id, 0, &[][..])..(id, u32::MAX, &[][..]))
+    let Some((snapshot, place)) = tables::read_snapshot(read, group)? else { return Ok(()) };
+    // Groups that share a generation may come from different files, so each gets one of its own.
+    let (own, none) = (Generation { group, ..place.generation }, Generation { group, number: 0 });
+    let (view, moments, mut after) = (read.open_table(ROWS)?, Moments::default(), None);
+    loop {
+        let (write, (batch, last)) =
+            (to.begin_write()?, read_after(&view, place.rows(), none, after.as_deref(), BYTES_AT_ONCE)?);
+        let mut tables = Tables::open(&write, &moments)?;
+        tables.apply(&Work::Stage(own, batch.build()))?;
+        if last.is_none() {
+            tables.put_snapshot(group, &snapshot, (own, place.buckets))?;
+        }
+        drop(tables);
+        write.commit()?;
+        after = last;
+        if after.is_none() {
+            return Ok(());
+        }
+    }
 }
 
 fn copy<'a, K: Key + 'static, V: Value + 'static>(

@@ -101,7 +101,8 @@ impl Default for Lanes {
 
 impl BulkLane {
     fn pause(&self) -> Duration {
-        self.paused_until.map_or(Duration::ZERO, |until| until.saturating_duration_since(Instant::now()))
+        let until = self.paused_until.filter(|_| !self.queue.iter().any(|queued| queued.work.ends_pause()));
+        until.map_or(Duration::ZERO, |until| until.saturating_duration_since(Instant::now()))
     }
 }
 

@@ -19,7 +19,7 @@ pub(super) struct DiskLog {
     group: GroupId,
     memory: MemoryLog,
     writer: Arc<Writer>,
-    snapshots: Arc<DiskSnapshots>,
+    pub(super) snapshots: Arc<DiskSnapshots>,
 }
 
 impl DiskLog {

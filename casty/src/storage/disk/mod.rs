@@ -44,7 +44,7 @@ use parking_lot::Mutex;
 use redb::ReadTransaction;
 use tokio::task::spawn_blocking;
 
-use super::{BackupError, Flushed, LogStore, StateStore, Stores};
+use super::{BackupError, ChildGroup, Flushed, FrozenRows, LogStore, StateStore, StoredSnapshot, Stores};
 use crate::base::{GroupId, Level, StableMap};
 use file::StoreFile;
 use free_space::Space;
@@ -205,6 +205,18 @@ impl Stores for DiskStores {
         let mut logs = self.logs.lock();
         logs.remove(&group).iter().for_each(|log| log.retire());
         self.writer.queue(Work::Forget(group), Some(done))
+    }
+
+    fn split(
+        &self,
+        parent: GroupId,
+        at: (StoredSnapshot, FrozenRows),
+        child: ChildGroup,
+        done: Flushed,
+    ) -> io::Result<()> {
+        // The log of the child is loaded again, with the state from the transaction.
+        self.logs.lock().remove(&child.group);
+        self.disk_log(parent)?.snapshots.save_with(at.0, Some(at.1), Some(child), done)
     }
 
     fn is_full(&self) -> bool {

@@ -103,7 +103,7 @@ impl OfflineFile {
     /// Calls `show` for each row of a group's table, as of the group's snapshot.
     pub(crate) fn each_row(&self, group: GroupId, show: impl FnMut(&[u8], &[u8])) -> Result<(), StoreError> {
         self.store.read(|read| match tables::snapshot_place(read, group)? {
-            Some(place) => super::rows::each(read, place.generation, show),
+            Some(place) => super::rows::each(read, place.rows(), show),
             None => Ok(()),
         })
     }

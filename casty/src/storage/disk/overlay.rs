@@ -7,6 +7,7 @@ use std::sync::Arc;
 use super::point_in_time::MomentReader;
 use super::state::Changes;
 use crate::base::CollectTree;
+use crate::storage::bucket::owns;
 use crate::storage::{RowBatch, RowReader};
 
 /// Reads the unchanged rows first, and then the changed ones.
@@ -39,7 +40,9 @@ impl RowReader for OverlayReader {
             }
         }
         while let Some(key) = changed.as_mut().and_then(BTreeSet::pop_first) {
-            if let Some(Some(value)) = layers.iter().find_map(|layer| layer.get(&key)) {
+            if let Some(Some(value)) =
+                layers.iter().find_map(|layer| layer.get(&key)).filter(|_| owns(file.buckets, &key))
+            {
                 batch.push(&key, value)?;
                 if batch.bytes() >= bytes_max {
                     break;

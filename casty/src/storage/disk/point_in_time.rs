@@ -13,6 +13,7 @@ use redb::StorageError;
 use super::rows::{self, Generation, ROWS, RowsTable};
 use super::work::Work;
 use super::writer::Writer;
+use crate::base::Buckets;
 use crate::storage::{RowBatch, RowReader};
 
 /// The point-in-time reads that are under way.
@@ -104,6 +105,7 @@ fn is_read(open: &[Reading], generation: Generation) -> bool {
 /// Reads a generation as it was when the reader was created, in the order of the keys.
 pub(super) struct MomentReader {
     of: Generation,
+    pub(super) buckets: Buckets,
     preserved: Generation,
     after: Option<Vec<u8>>,
     ended: bool,
@@ -114,10 +116,10 @@ pub(super) struct MomentReader {
 impl MomentReader {
     /// Starts a reader. The caller must hold the guard of [`lock_writes`](Moments::lock_writes), so that the point in time is
     /// well defined.
-    pub(super) fn begin(of: Generation, moments: &Moments, writer: Arc<Writer>) -> Self {
+    pub(super) fn begin((of, buckets): (Generation, Buckets), moments: &Moments, writer: Arc<Writer>) -> Self {
         let preserved = writer.new_generation(of.group);
         moments.begin(of, preserved);
-        Self { of, preserved, after: None, ended: false, writer }
+        Self { of, buckets, preserved, after: None, ended: false, writer }
     }
 }
 
@@ -127,7 +129,13 @@ impl RowReader for MomentReader {
             return Ok(RowBatch::default());
         }
         let (batch, last) = self.writer.read(|read| {
-            rows::read_after(&read.open_table(ROWS)?, self.of, self.preserved, self.after.as_deref(), bytes_max)
+            rows::read_after(
+                &read.open_table(ROWS)?,
+                (self.of, self.buckets),
+                self.preserved,
+                self.after.as_deref(),
+                bytes_max,
+            )
         })?;
         match &last {
             Some(last) => self.writer.file()?.moments().advance(self.preserved, last),

@@ -6,7 +6,8 @@ use bytes::Bytes;
 use redb::{AccessGuard, Range, ReadOnlyTable, ReadTransaction, ReadableTable, StorageError, Table, TableDefinition};
 
 use super::checksum::Place;
-use crate::base::GroupId;
+use crate::base::{Buckets, GroupId};
+use crate::storage::bucket::{bucket_of_key, owns};
 use crate::storage::{KeyScan, RowBatch, RowBatchBuilder};
 
 /// The rows of all groups and their checksums, by group, generation and key.
@@ -35,6 +36,8 @@ pub(super) type RowsView = ReadOnlyTable<RowKey, RowValue>;
 ///
 /// No two generations have the same number, even in different groups. So work that is left for an old generation can never affect
 /// a new one.
+///
+/// When a group splits, both halves keep its generation. They write the rows of different buckets, and skip the others when they read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Generation {
     pub(super) group: GroupId,
@@ -64,11 +67,11 @@ fn value<'a>(of: Generation, key: &[u8], (checksum, value): (u64, &'a [u8])) -> 
     Ok(value)
 }
 
-/// Returns the rows of a generation after a key, up to about `bytes_max` bytes, and the last key if more rows may follow. Rows
+/// Returns the rows of some buckets after a key, up to about `bytes_max` bytes, and the last key if more rows may follow. Rows
 /// that were [preserved](preserve) are returned as they were.
 pub(super) fn read_after(
     view: &RowsView,
-    of: Generation,
+    (of, buckets): (Generation, Buckets),
     preserved: Generation,
     after: Option<&[u8]>,
     bytes_max: usize,
@@ -77,6 +80,7 @@ pub(super) fn read_after(
     let mut batch = RowBatch::builder();
     while let Some(key) = now.key().into_iter().chain(before.key()).min().map(<[u8]>::to_vec) {
         match (before.take(&key)?, now.take(&key)?) {
+            _ if !owns(buckets, &key) => {}
             (Some(was), _) => {
                 if let Some(value) = value(preserved, &key, was.value())?.strip_prefix(&[EXISTS]) {
                     batch.push(&key, value)?;
@@ -122,16 +126,18 @@ impl Cursor {
     }
 }
 
-/// Calls `show` for each row of a generation, in the order of the keys.
+/// Calls `show` for each row of some buckets, in the order of the keys.
 pub(super) fn each(
     read: &ReadTransaction,
-    of: Generation,
+    (of, buckets): (Generation, Buckets),
     mut show: impl FnMut(&[u8], &[u8]),
 ) -> Result<(), redb::Error> {
     for row in read.open_table(ROWS)?.range(of.key(&[])..of.end())? {
         let (key, row) = row?;
         let (_, _, key) = key.value();
-        show(key, value(of, key, row.value())?);
+        if owns(buckets, key) {
+            show(key, value(of, key, row.value())?);
+        }
     }
     Ok(())
 }
@@ -179,8 +185,14 @@ pub(super) fn generations(
     Ok(found)
 }
 
-pub(super) fn put(rows: &mut RowsTable<'_>, of: Generation, key: &[u8], value: &[u8]) -> Result<(), StorageError> {
-    rows.insert(of.key(key), (Place::Row(of, key).checksum(&[], value), value)).map(drop)
+/// Returns the size of the value that the row had.
+pub(super) fn put(
+    rows: &mut RowsTable<'_>,
+    of: Generation,
+    key: &[u8],
+    value: &[u8],
+) -> Result<Option<usize>, StorageError> {
+    Ok(rows.insert(of.key(key), (Place::Row(of, key).checksum(&[], value), value))?.map(|old| old.value().1.len()))
 }
 
 /// Copies a row of `of` to the generation `preserved`, or records there that the row does not exist. Does nothing if that was
@@ -198,17 +210,24 @@ pub(super) fn preserve(
         Some(row) => [&[EXISTS], value(of, key, row.value())?].concat(),
         None => Vec::new(),
     };
-    put(rows, preserved, key, &was)
+    put(rows, preserved, key, &was).map(drop)
 }
 
-pub(super) fn delete(rows: &mut RowsTable<'_>, of: Generation, key: &[u8]) -> Result<(), StorageError> {
-    rows.remove(of.key(key)).map(drop)
+/// Returns the size of the value that the row had.
+pub(super) fn delete(rows: &mut RowsTable<'_>, of: Generation, key: &[u8]) -> Result<Option<usize>, StorageError> {
+    Ok(rows.remove(of.key(key))?.map(|old| old.value().1.len()))
 }
 
-/// Removes some of the rows of a generation. Returns whether there are more.
-pub(super) fn sweep(rows: &mut RowsTable<'_>, of: Generation) -> Result<bool, StorageError> {
+/// Removes some of the rows of a generation from a key on, except for those whose buckets have a bit in `kept`. Returns the next key if
+/// there are more.
+pub(super) fn sweep(
+    rows: &mut RowsTable<'_>,
+    of: Generation,
+    from: &[u8],
+    kept: u128,
+) -> Result<Option<Vec<u8>>, StorageError> {
     let (mut bytes, mut until) = (0, None);
-    for row in rows.range(of.key(&[])..of.end())? {
+    for row in rows.range(of.key(from)..of.end())? {
         let (key, value) = row?;
         if bytes >= SWEEP_BYTES {
             until = Some(key.value().2.to_vec());
@@ -216,9 +235,7 @@ pub(super) fn sweep(rows: &mut RowsTable<'_>, of: Generation) -> Result<bool, St
         }
         bytes += key.value().2.len() + value.value().1.len();
     }
-    match &until {
-        Some(until) => rows.retain_in(of.key(&[])..of.key(until), |_, _| false)?,
-        None => rows.retain_in(of.key(&[])..of.end(), |_, _| false)?,
-    }
-    Ok(until.is_some())
+    let end = until.as_deref().map_or(of.end(), |until| of.key(until));
+    rows.retain_in(of.key(from)..end, |(.., key), _| kept >> bucket_of_key(key) & 1 == 1)?;
+    Ok(until)
 }

@@ -11,8 +11,8 @@ use super::state::{DiskState, DiskTable, Unsaved};
 use super::tables;
 use super::work::{Checkpoint, Work};
 use super::writer::Writer;
-use crate::base::GroupId;
-use crate::storage::{Flushed, FrozenRows, LogPosition, RowReader, SnapshotStore, StoredSnapshot};
+use crate::base::{BUCKETS, GroupId};
+use crate::storage::{ChildGroup, Flushed, FrozenRows, LogPosition, RowReader, SnapshotStore, StoredSnapshot};
 
 /// The last snapshot of a group. The rows of the snapshot are not copied: they are the rows of the group's table in the file.
 pub(super) struct DiskSnapshots {
@@ -52,8 +52,8 @@ impl DiskSnapshots {
         })?;
         // Rows that the earlier table had begun to receive are useless now.
         stale.into_iter().try_for_each(|generation| self.writer.queue(Work::Sweep(generation), None))?;
-        let generation = place.map_or_else(|| self.writer.new_generation(self.group), |place| place.generation);
-        let state = DiskState::open(generation, self.writer.clone());
+        let new = || (self.writer.new_generation(self.group), self.group.until(BUCKETS));
+        let state = DiskState::open(self.group, place.map_or_else(new, |place| place.rows()), self.writer.clone());
         newest.table = Some(Arc::downgrade(state.table()));
         Ok(state)
     }
@@ -69,7 +69,7 @@ impl SnapshotStore for DiskSnapshots {
         self.writer.read_file(|file| {
             let begin = |read: &_| {
                 let place = tables::snapshot_place(read, self.group)?;
-                Ok(place.map(|place| MomentReader::begin(place.generation, file.moments(), self.writer.clone())))
+                Ok(place.map(|place| MomentReader::begin(place.rows(), file.moments(), self.writer.clone())))
             };
             // The head may be large, so writes are not blocked while it is read.
             file.read_moment(begin, |read, reader| {
@@ -80,12 +80,28 @@ impl SnapshotStore for DiskSnapshots {
     }
 
     fn save(&self, snapshot: StoredSnapshot, rows: Option<FrozenRows>, done: Flushed) -> io::Result<()> {
+        self.save_with(snapshot, rows, None, done)
+    }
+}
+
+impl DiskSnapshots {
+    /// Saves a snapshot, and with it the first state of a child.
+    pub(super) fn save_with(
+        &self,
+        snapshot: StoredSnapshot,
+        rows: Option<FrozenRows>,
+        child: Option<ChildGroup>,
+        done: Flushed,
+    ) -> io::Result<()> {
         let mut newest = self.newest.lock();
         if newest.retired {
             return Err(io::Error::other("cannot save the snapshot: the group was forgotten"));
         }
         let unsaved = rows.map(|rows| check_table(rows, newest.table.as_ref())).transpose()?;
         let overtaken = newest.through.is_some_and(|through| through.index >= snapshot.through.index);
+        if overtaken && child.is_some() {
+            return Err(io::Error::other("cannot split the group: it has a later snapshot"));
+        }
         if overtaken {
             return self.writer.queue(Work::Barrier, Some(done));
         }
@@ -100,7 +116,7 @@ impl SnapshotStore for DiskSnapshots {
             saving.fetch_sub(1, Ordering::AcqRel);
             done(result);
         });
-        self.writer.queue(Work::Checkpoint(Checkpoint { group: self.group, snapshot, rows }), Some(saved))
+        self.writer.queue(Work::Checkpoint(Checkpoint { group: self.group, snapshot, rows, child }), Some(saved))
     }
 }
 

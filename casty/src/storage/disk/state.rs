@@ -4,6 +4,7 @@ use std::any::Any;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, HashSet, VecDeque};
 use std::io;
+use std::sync::atomic::{AtomicI64, Ordering};
 use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
@@ -14,10 +15,13 @@ use super::point_in_time::MomentReader;
 use super::rows::{self, Generation};
 use super::work::Work;
 use super::writer::Writer;
-use crate::base::StableMap;
+use crate::base::{BUCKETS, Buckets, GroupId, StableMap};
 use crate::storage::ordered::{self, is_ordered};
 use crate::storage::state::update_in_place;
 use crate::storage::{Change, Flushed, FrozenRows, KeyScan, RowBatch, RowReader, StagedRows, StateStore};
+
+/// The size of the rows that are read at a time to measure a table.
+const MEASURED_BYTES: usize = 1 << 20;
 
 /// A row that was put (`Some`) or deleted.
 type Changed = Option<Box<[u8]>>;
@@ -70,6 +74,7 @@ impl Changes {
 /// A table whose rows are in the file as of the last snapshot. Memory holds the rows that have changed since then. So a row that
 /// changes often is written to the file only once for each snapshot.
 pub(super) struct DiskState {
+    group: GroupId,
     writer: Arc<Writer>,
     table: Arc<RwLock<DiskTable>>,
 }
@@ -77,6 +82,11 @@ pub(super) struct DiskState {
 pub(super) struct DiskTable {
     /// The generation that has the unchanged rows.
     generation: Generation,
+    buckets: Buckets,
+    /// If changes in memory belong to buckets that the table has given up: the buckets that it had.
+    former: Option<Buckets>,
+    /// The size of its rows in the file when they were measured, and how much they have grown since.
+    size: (Option<u64>, Arc<AtomicI64>),
     /// The changes since the table was last frozen. The owner of the table limits them by saving snapshots.
     changes: Changes,
     /// The size in bytes of the keys and values in `changes`.
@@ -102,21 +112,51 @@ pub(super) struct Unsaved {
     bytes: u64,
     table: Arc<RwLock<DiskTable>>,
     generation: Generation,
+    buckets: Buckets,
     layer: u64,
 }
 
 /// The row changes that a snapshot writes to the file.
 pub(super) struct UnsavedRows {
     pub(super) generation: Generation,
+    /// The buckets that the snapshot owns.
+    pub(super) buckets: Buckets,
+    /// If the changes have rows of other buckets: the buckets that the table had.
+    pub(super) former: Option<Buckets>,
     /// The changes, oldest first.
     pub(super) layers: Vec<Arc<Changes>>,
+    /// Takes the bytes by which the rows in the file grow.
+    pub(super) growth: Arc<AtomicI64>,
+}
+
+impl UnsavedRows {
+    /// Returns the rows of a snapshot that are already in the file.
+    pub(super) fn none(generation: Generation, buckets: Buckets) -> Self {
+        Self { generation, buckets, former: None, layers: Vec::new(), growth: Arc::default() }
+    }
 }
 
 impl DiskState {
-    /// Returns a table with the rows of a generation, which may have none yet.
-    pub(super) fn open(generation: Generation, writer: Arc<Writer>) -> Self {
-        let table = DiskTable { generation, changes: Changes::default(), bytes: 0, layers: VecDeque::new(), frozen: 0 };
-        Self { writer, table: Arc::new(RwLock::new(table)) }
+    /// Returns a table with rows of a generation, which may have none yet.
+    pub(super) fn open(group: GroupId, (generation, buckets): (Generation, Buckets), writer: Arc<Writer>) -> Self {
+        let (size, changes, bytes, layers, frozen) = Default::default();
+        let table = DiskTable { generation, buckets, former: None, size, changes, bytes, layers, frozen };
+        Self { group, writer, table: Arc::new(RwLock::new(table)) }
+    }
+
+    /// Reads the rows in the file, and returns their size. Stops above `enough` bytes.
+    fn measure(&self, of: (Generation, Buckets), enough: u64) -> io::Result<u64> {
+        let (none, mut bytes, mut after) = (Generation { number: 0, ..of.0 }, 0, None);
+        loop {
+            let read = |read: &redb::ReadTransaction| {
+                rows::read_after(&read.open_table(rows::ROWS)?, of, none, after.as_deref(), MEASURED_BYTES)
+            };
+            let (batch, last) = self.writer.read(read)?;
+            (bytes, after) = (bytes + batch.bytes() as u64, last);
+            if after.is_none() || bytes > enough {
+                return Ok(bytes);
+            }
+        }
     }
 }
 
@@ -183,6 +223,7 @@ impl StateStore for DiskState {
         self.writer.check()?;
         // Changes leave the memory only after the file has them, so the file is read last.
         let (table, mut changed) = (self.table.read(), HashSet::<Box<[u8]>>::new());
+        scan.restrict(table.buckets);
         table.changes.scan(scan, &mut changed);
         let layers: Vec<_> = table.layers.iter().rev().map(|layer| layer.changes.clone()).collect();
         let generation = table.generation;
@@ -202,14 +243,53 @@ impl StateStore for DiskState {
         if !changes.is_empty() {
             table.layers.push_back(Layer { number: layer, changes: changes.into(), queued: false });
         }
-        let unsaved = Unsaved { writer, bytes, table: self.table.clone(), generation: table.generation, layer };
+        let unsaved = Unsaved {
+            writer,
+            bytes,
+            table: self.table.clone(),
+            generation: table.generation,
+            buckets: table.buckets,
+            layer,
+        };
         Ok(FrozenRows::Unsaved(Box::new(unsaved)))
     }
 
     fn stage(&self) -> io::Result<Box<dyn StagedRows>> {
         self.writer.check_space()?;
-        let generation = self.writer.new_generation(self.table.read().generation.group);
+        let generation = self.writer.new_generation(self.group);
         Ok(Box::new(DiskStaged { table: self.table.clone(), writer: self.writer.clone(), generation, adopted: false }))
+    }
+
+    fn can_split(&self) -> bool {
+        true
+    }
+
+    fn split_off(&self, end: u8) -> Option<Box<dyn StateStore>> {
+        let mut table = self.table.write();
+        if !table.changes.is_empty() || !table.layers.is_empty() {
+            table.former = table.former.or(Some(table.buckets));
+        }
+        (table.buckets.end, table.size) = (end, Default::default());
+        None
+    }
+
+    fn is_larger_than(&self, bytes: u64) -> io::Result<bool> {
+        let table = self.table.read();
+        let (of, (measured, growth), unsaved) = ((table.generation, table.buckets), table.size.clone(), table.bytes);
+        drop(table);
+        if self.writer.file()?.bytes().is_some_and(|file| file + unsaved <= bytes) {
+            return Ok(false);
+        }
+        let Some(measured) = measured else {
+            let (growth, measured) = (Arc::default(), self.measure(of, bytes)?);
+            let mut table = self.table.write();
+            if (table.generation, table.buckets) != of {
+                return Ok(false);
+            }
+            table.size = (Some(measured), growth);
+            return Ok(measured > bytes);
+        };
+        Ok((measured + unsaved).saturating_add_signed(growth.load(Ordering::Relaxed)) > bytes)
     }
 
     #[cfg(any(test, feature = "sim-core"))]
@@ -217,7 +297,9 @@ impl StateStore for DiskState {
         let table = self.table.read();
         let saved = self.writer.read(|read| {
             let mut saved = Vec::new();
-            rows::each(read, table.generation, |key, value| saved.push((key.to_vec(), value.to_vec())))?;
+            rows::each(read, (table.generation, table.buckets), |key, value| {
+                saved.push((key.to_vec(), value.to_vec()))
+            })?;
             Ok(saved)
         })?;
         let mut all: BTreeMap<_, _> = saved.iter().map(|(key, value)| (&**key, &**value)).collect();
@@ -229,6 +311,7 @@ impl StateStore for DiskState {
             };
         }
         let mut batch = RowBatch::builder();
+        all.retain(|key, _| crate::storage::bucket::owns(table.buckets, key));
         all.into_iter().try_for_each(|(key, value)| batch.push(key, value))?;
         Ok(batch.build())
     }
@@ -252,7 +335,10 @@ impl Unsaved {
                 layer.changes.clone()
             })
             .collect();
-        Some(UnsavedRows { generation: self.generation, layers })
+        // A table that was frozen before its split leaves the other rows to a later snapshot.
+        let is_current = table.buckets == self.buckets;
+        let (former, growth) = (table.former.take_if(|_| is_current), table.size.1.clone());
+        Some(UnsavedRows { generation: self.generation, buckets: self.buckets, former, layers, growth })
     }
 
     /// Drops the changes from memory, because they are in the file.
@@ -280,7 +366,10 @@ pub(in crate::storage) fn read_unsaved(rows: Box<dyn Any + Send>) -> io::Result<
     drop(table);
     let file = writer.file()?;
     let _writes = file.moments().lock_writes();
-    Ok(Box::new(OverlayReader::new(MomentReader::begin(unsaved.generation, file.moments(), writer), layers)))
+    Ok(Box::new(OverlayReader::new(
+        MomentReader::begin((unsaved.generation, unsaved.buckets), file.moments(), writer),
+        layers,
+    )))
 }
 
 impl DiskState {
@@ -310,7 +399,8 @@ impl StagedRows for DiskStaged {
     fn adopt(mut self: Box<Self>) -> io::Result<()> {
         self.writer.check()?;
         let mut table = self.table.write();
-        table.generation = self.generation;
+        (table.generation, table.buckets.end, table.size) = (self.generation, BUCKETS, Default::default());
+        table.former = None;
         table.changes = Changes::default();
         table.bytes = 0;
         table.layers.clear();

@@ -9,7 +9,7 @@ use redb::{ReadOnlyTable, ReadTransaction, ReadableTable, StorageError, TableDef
 use super::Identity;
 use super::checksum::Place;
 use super::rows::{self, Generation, ROWS};
-use crate::base::{GroupId, NodeId};
+use crate::base::{BUCKETS, Buckets, GroupId, NodeId};
 use crate::storage::{LogEntry, LogPosition, Payload, StoredSnapshot, Vote};
 
 /// The format of the tables below, in which each value begins with its [checksum](Place). A release that changes the format has
@@ -27,7 +27,7 @@ pub(super) const PURGED: TableDefinition<'_, u16, PositionValue> = TableDefiniti
 pub(super) const VOTES: TableDefinition<'_, u16, VoteValue> = TableDefinition::new("votes");
 /// The term and the index of the last entry of each removed log, by group.
 pub(super) const FORGOTTEN: TableDefinition<'_, u16, PositionValue> = TableDefinition::new("forgotten");
-/// The term and the index of the last entry of each snapshot, the generation of its rows, the size of its head in bytes, and its
+/// The term and the index of the last entry of each snapshot, the number of the generation of its rows, its [`extent`], and its
 /// metadata, by group.
 pub(super) const SNAPSHOTS: TableDefinition<'_, u16, SnapshotValue> = TableDefinition::new("snapshots");
 /// The head of each snapshot in parts, by group and part number.
@@ -48,6 +48,9 @@ pub(super) const KEY_RECORD: &str = "record";
 pub(super) const KEY_EPOCH: &str = "journal";
 /// The level as two bytes, and the name of a release.
 pub(super) const KEY_LEVEL: &str = "level";
+
+/// The bits of an [`extent`] that have the size of the head.
+const HEAD_BITS: u32 = 40;
 
 /// The maximum size of a part in bytes. redb stores a value in one run of pages whose size is a power of two. The limit leaves
 /// room for redb's own data.
@@ -217,14 +220,13 @@ pub(super) fn position(place: Place<'_>, (checksum, term, index): PositionValue)
     Ok(LogPosition { term, index })
 }
 
-/// Returns the snapshot of a group, and the generation of its rows.
+/// Returns the snapshot of a group, and the place of its rows.
 pub(super) fn read_snapshot(
     read: &ReadTransaction,
     group: GroupId,
-) -> Result<Option<(StoredSnapshot, Generation)>, redb::Error> {
+) -> Result<Option<(StoredSnapshot, SnapshotPlace)>, redb::Error> {
     let Some(row) = read.open_table(SNAPSHOTS)?.get(group.0)? else { return Ok(None) };
-    let SnapshotPlace { through, generation } = place_of(group, row.value())?;
-    let (.., head_bytes, meta) = row.value();
+    let (place, (.., extent, meta)) = (place_of(group, row.value())?, row.value());
     let mut head = Vec::new();
     for part in read.open_table(PARTS)?.range((group.0, 0)..=(group.0, u32::MAX))? {
         let (key, part) = part?;
@@ -232,11 +234,11 @@ pub(super) fn read_snapshot(
         Place::Part(group.0, number).check(checksum, &[], bytes)?;
         head.extend_from_slice(bytes);
     }
-    if head.len() as u64 != head_bytes {
+    if head.len() as u64 != extent % (1 << HEAD_BITS) {
         return Err(StorageError::Corrupted(format!("a part of the snapshot of group {group} is missing")).into());
     }
-    let snapshot = StoredSnapshot { through, meta: Bytes::copy_from_slice(meta), head: head.into() };
-    Ok(Some((snapshot, generation)))
+    let snapshot = StoredSnapshot { through: place.through, meta: Bytes::copy_from_slice(meta), head: head.into() };
+    Ok(Some((snapshot, place)))
 }
 
 /// The position of a snapshot in the log, and the generation of its rows in the file.
@@ -244,6 +246,27 @@ pub(super) fn read_snapshot(
 pub(super) struct SnapshotPlace {
     pub(super) through: LogPosition,
     pub(super) generation: Generation,
+    /// The group owns only these rows of the generation.
+    pub(super) buckets: Buckets,
+}
+
+impl SnapshotPlace {
+    pub(super) fn rows(self) -> (Generation, Buckets) {
+        (self.generation, self.buckets)
+    }
+}
+
+/// Packs the size of a head, the group of the generation, and the end of the buckets. Without a split, the result is just the size, as
+/// in the files of level 0.
+pub(super) fn extent(group: GroupId, head_bytes: usize, (generation, buckets): (Generation, Buckets)) -> u64 {
+    let (origin, given_up) = (u64::from(group.0 ^ generation.group.0), u64::from(BUCKETS - buckets.end));
+    head_bytes as u64 | origin << HEAD_BITS | given_up << (HEAD_BITS + u16::BITS)
+}
+
+/// Returns the key in [`NODE`] that exists while a generation with owners has rows of other buckets. Its value is the key of the row
+/// at which the sweep continues.
+pub(super) fn sweep_key(Generation { group, number }: Generation) -> String {
+    format!("sweep {} {number}", group.0)
 }
 
 /// Returns the position of a group's snapshot.
@@ -254,19 +277,21 @@ pub(super) fn snapshot_place(read: &ReadTransaction, group: GroupId) -> Result<O
 
 pub(super) fn place_of(
     group: GroupId,
-    (checksum, term, index, number, head_bytes, meta): (u64, u64, u64, u32, u64, &[u8]),
+    (checksum, term, index, number, extent, meta): (u64, u64, u64, u32, u64, &[u8]),
 ) -> Result<SnapshotPlace, StorageError> {
-    Place::Snapshot(group.0).check(checksum, &[term, index, number.into(), head_bytes], meta)?;
-    Ok(SnapshotPlace { through: LogPosition { term, index }, generation: Generation { group, number } })
+    Place::Snapshot(group.0).check(checksum, &[term, index, number.into(), extent], meta)?;
+    let generation = Generation { group: GroupId(group.0 ^ (extent >> HEAD_BITS) as u16), number };
+    let buckets = group.until(BUCKETS.saturating_sub((extent >> (HEAD_BITS + u16::BITS)) as u8));
+    Ok(SnapshotPlace { through: LogPosition { term, index }, generation, buckets })
 }
 
-/// Returns the generations that do not belong to the snapshot of a group. They are being filled or removed, or were when the file
-/// was closed.
+/// Returns the generations that may have rows without an owner. They are being filled or swept, or were when the file was closed.
 pub(super) fn stale(read: &ReadTransaction, groups: RangeInclusive<GroupId>) -> Result<Vec<Generation>, redb::Error> {
     let mut stale = Vec::new();
     for generation in rows::generations(&read.open_table(ROWS)?, groups)? {
         let place = snapshot_place(read, generation.group)?;
-        if place.is_none_or(|place| place.generation != generation) {
+        let is_due = read.open_table(NODE)?.get(&*sweep_key(generation))?.is_some();
+        if is_due || place.is_none_or(|place| place.generation != generation) {
             stale.push(generation);
         }
     }

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use super::rows::Generation;
 use super::state::UnsavedRows;
 use crate::base::GroupId;
-use crate::storage::{Flushed, LogEntry, LogPosition, Payload, RowBatch, StoredSnapshot, Vote};
+use crate::storage::{ChildGroup, Flushed, LogEntry, LogPosition, Payload, RowBatch, StoredSnapshot, Vote};
 
 /// One change of the file.
 pub(super) enum Work {
@@ -27,7 +27,7 @@ pub(super) enum Work {
     Checkpoint(Checkpoint),
     /// Adds rows to a generation that is being filled.
     Stage(Generation, RowBatch),
-    /// Removes a generation, in several transactions.
+    /// Removes the rows of a generation that no snapshot owns, in several transactions.
     Sweep(Generation),
     /// Changes nothing. It is done when all logs and snapshots that were queued before it are durable.
     Barrier,
@@ -50,6 +50,8 @@ pub(super) struct Checkpoint {
     pub(super) snapshot: StoredSnapshot,
     /// The changed rows of the group's table, if it has one.
     pub(super) rows: Option<UnsavedRows>,
+    /// The group that gets the rows which the table has just given up.
+    pub(super) child: Option<ChildGroup>,
 }
 
 /// Work and its callback.
@@ -86,6 +88,11 @@ impl Work {
     /// releases look for it.
     pub(super) fn needs_sync(&self) -> bool {
         matches!(self, Self::Forget(_) | Self::Clear | Self::SetLevel(..))
+    }
+
+    /// Returns whether callers wait for this work, although it is not urgent.
+    pub(super) fn ends_pause(&self) -> bool {
+        matches!(self, Self::Checkpoint(Checkpoint { child: Some(_), .. }))
     }
 
     /// Returns the lane of the work.

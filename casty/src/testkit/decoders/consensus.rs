@@ -9,7 +9,7 @@ use crate::codec::edits::{Edit, encode_edits, whole_values};
 use crate::codec::fields::{ChangeBytes, Fields, StateBytes};
 use crate::entity::table::{
     Command, GroupState, Move, Record, Reply, RowName, SharedState, Step, Timing, add_steps, decode_command,
-    encode_batch_header, encode_expire, is_known,
+    encode_batch_header, encode_expire, encode_split, is_known,
 };
 use crate::raft::{Envelope, Machine};
 use crate::storage::{MemoryState, RowBatch};
@@ -86,6 +86,7 @@ fn command_bytes(command: &Command<'_>) -> Vec<u8> {
     match command {
         Command::Batch(records, steps) => with_steps(records, steps),
         Command::Expire(origin) => expire(*origin),
+        Command::Split { first, creates } => encode_split(*first, *creates).into(),
     }
 }
 

@@ -277,6 +277,7 @@ pub(super) fn controls() -> Vec<Vec<u8>> {
         Command::Rise { level: Level::of(0), nodes: vec![node] },
         Command::AdmitAt { member: Member::new("d".into(), 7, "127.0.0.1:1", Role::Replica), level: 2 },
         Command::DeclareSchemas(declaration(), schemas()),
+        Command::AddGroup { group: GroupId(0x8140), voters: vec![NodeKey(1), NodeKey(300)] },
     ];
     let verdicts = [
         Verdict::Agreed,
@@ -293,6 +294,8 @@ pub(super) fn controls() -> Vec<Vec<u8>> {
         ControlMessage::Purged { id: 4, purged: Ok([(group, 300)].into()) },
         ControlMessage::Purged { id: 4, purged: Err("why".to_owned()) },
         ControlMessage::Clock { time: 1 << 50 },
+        ControlMessage::Live(vec![(7, 300)]),
+        ControlMessage::Split { group: GroupId(3), first: 64 },
     ];
     controls.iter().chain(&proposals).chain(&answers).chain(&purges).map(encoded).collect()
 }

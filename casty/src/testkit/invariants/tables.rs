@@ -20,6 +20,10 @@ impl Invariant for TablesAgree {
     fn check(&mut self, cluster: &Cluster<'_>) -> Result<(), String> {
         for replica in cluster.replicas() {
             let Some((table, losses)) = replica.table.as_ref().zip(replica.losses) else { continue };
+            // A child begins with the table of its parent at index 0, and a new replica of it with nothing.
+            if replica.status.applied.is_none() {
+                continue;
+            }
             let table = table.lock();
             let applied = table.applied();
             let place = (replica.node, replica.incarnation, replica.group);

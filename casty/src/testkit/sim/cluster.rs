@@ -41,6 +41,8 @@ pub(crate) struct Replica {
     /// have the same history. `None` if the log does not tell it at the moment.
     pub(crate) losses: Option<usize>,
     pub(crate) status: GroupStatus,
+    /// Whether it takes itself for the leader.
+    pub(crate) leads: bool,
     /// The log, unless the disk has failed.
     pub(crate) log: Option<Arc<dyn LogStore>>,
     /// The state of a data group, unless the disk has failed.
@@ -115,6 +117,18 @@ impl<'a> Cluster<'a> {
         })
     }
 
+    /// Whether each table has exactly the buckets that the ids of the placed groups leave to it. Then each bucket has one group.
+    pub(crate) fn covers_each_bucket_once(&self) -> bool {
+        self.nodes().all(|(_, node)| {
+            let placed: Vec<_> = node.wanted().into_iter().map(|(group, _)| group).collect();
+            let is_right =
+                |group: GroupId, end| placed.contains(&group) && group.buckets_among(placed.iter().copied()).end == end;
+            node.groups()
+                .into_iter()
+                .all(|(group, _)| node.table(group).is_none_or(|table| is_right(group, table.end())))
+        })
+    }
+
     /// Whether a node has asked to leave and still runs.
     pub(crate) fn is_any_leaving(&self) -> bool {
         self.hosts.iter().any(leaves)
@@ -127,6 +141,7 @@ impl<'a> Cluster<'a> {
                 running.and_then(|incarnation| Some((incarnation.process.node()?, incarnation.disk.clone())));
             replicas.into_iter().flat_map(move |(node, disk)| {
                 let (cluster_id, readable) = (node.cluster_id().unwrap_or_default(), !disk.has_failed());
+                let key = node.me().key;
                 node.groups().into_iter().map(move |(id, status)| {
                     let (group, log) = (ClusterGroup { cluster_id, id }, disk.log_of(id).filter(|_| readable));
                     Replica {
@@ -134,6 +149,7 @@ impl<'a> Cluster<'a> {
                         incarnation: host.incarnations(),
                         group,
                         losses: self.losses_before(group, log.as_deref(), status.committed),
+                        leads: status.leader.is_some_and(|leader| leader.node == key),
                         status,
                         log,
                         table: node.table(id).filter(|_| readable),

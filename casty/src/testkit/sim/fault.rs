@@ -71,6 +71,8 @@ pub enum FaultKind {
     /// **Answered writes can be lost**, as the guarantees allow for a majority. With this kind, a sole voter can also lose them in any
     /// other loss of power. Neither [`Faults::all`] nor [`Faults::with_disks`] contains it.
     LostWrites,
+    /// Groups split at random buckets, also while other faults last.
+    Split,
 }
 
 impl FaultKind {
@@ -106,6 +108,7 @@ impl FaultKind {
             Self::SlowDisks,
             Self::KillDuringWrite,
             Self::LostWrites,
+            Self::Split,
         ])
     }
 

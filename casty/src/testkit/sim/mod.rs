@@ -111,6 +111,7 @@ mod scenario;
 #[expect(clippy::module_inception, reason = "the file has the name of the type `Sim`")]
 mod sim;
 mod simulation;
+mod splits;
 #[cfg(test)]
 mod tests;
 mod trace;

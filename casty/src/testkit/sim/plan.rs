@@ -65,8 +65,13 @@ impl Plan {
         }
         self.schedule(now);
         // The clocks differ from the start.
-        let kinds: Vec<_> =
-            self.faults.kinds.iter().copied().filter(|kind| *kind != FaultKind::ClockDifference).collect();
+        let kinds: Vec<_> = self
+            .faults
+            .kinds
+            .iter()
+            .copied()
+            .filter(|kind| !matches!(kind, FaultKind::ClockDifference | FaultKind::Split))
+            .collect();
         let kind = *kinds.choose(&mut self.rng)?;
         let after_bootstrap = matches!(
             kind,
@@ -118,7 +123,7 @@ impl Plan {
             FaultKind::ReusedAddress => {
                 Fault::ReusedAddress { node: Some(node).filter(|node| (SEEDS..self.founders).contains(node))? }
             }
-            FaultKind::ClockDifference => return None,
+            FaultKind::ClockDifference | FaultKind::Split => return None,
             FaultKind::ZoneLoss if self.zones < 2 => return None,
             FaultKind::ZoneLoss => Fault::ZoneLoss {
                 nodes: (0..self.nodes).filter(|other| other % self.zones == node % self.zones).collect(),

@@ -19,6 +19,7 @@ use super::net::{HostNet, Network};
 use super::plan::{Plan, SEEDS};
 use super::scenario::{Check, Scenario, Verdict};
 use super::sim::Sim;
+use super::splits::Splits;
 use super::trace::Trace;
 use crate::base::{CollectTree, NodeId};
 use crate::client::ClientConfig;
@@ -69,6 +70,7 @@ pub(super) struct Simulation {
     scenario: Scenario,
     /// Whether nodes have disks, which outlive their processes.
     durable: bool,
+    splits: Option<Splits>,
     rng: StdRng,
 }
 
@@ -114,8 +116,21 @@ impl Simulation {
         }
         let boots = hosts.iter().map(|_| Some(Duration::from_millis(rng.random_range(0..BOOT_SPREAD_MS)))).collect();
         let (clients_started, active_faults) = (vec![0; all], ActiveFaults::none(sim, &network));
-        let durable = sim.durable;
-        Self { clock, trace, shared, network, hosts, boots, clients_started, active_faults, scenario, durable, rng }
+        let (durable, splits) = (sim.durable, sim.faults.kinds.contains(&FaultKind::Split).then(|| Splits::new(seed)));
+        Self {
+            clock,
+            trace,
+            shared,
+            network,
+            hosts,
+            boots,
+            clients_started,
+            active_faults,
+            scenario,
+            durable,
+            splits,
+            rng,
+        }
     }
 
     /// Runs until the end or the first violation.
@@ -136,12 +151,17 @@ impl Simulation {
             {
                 self.begin_fault(fault, now + lasts);
             }
+            let cluster = Cluster::new(now, &self.hosts, &self.active_faults.losses);
+            if let Some(note) = self.splits.as_mut().and_then(|splits| splits.ask(&cluster)) {
+                self.note(note);
+            }
             self.step()?;
         }
         self.heal();
         self.run_until(HEALING_MAX, "the cluster heals", |me| {
             let is_idle = || me.shared.running() == 0 && me.cluster().nodes().all(|(_, node)| node.notes() == 0);
-            me.all_ready() && me.strangers().is_empty() && is_idle() && me.survives_zones(sim)
+            let is_whole = || me.survives_zones(sim) && me.cluster().covers_each_bucket_once();
+            me.all_ready() && me.strangers().is_empty() && is_idle() && is_whole()
         })?;
         self.check()
     }
@@ -260,8 +280,9 @@ impl Simulation {
             let (node, group, status) = (replica.node, replica.group.id, replica.status);
             let (leader, last, committed) = (status.leader, status.last_index, status.committed);
             text.push_str(&format!(
-                "\n  node-{node}, group {group}: term {}, leader {leader:?}, last entry {last:?}, committed {committed:?}",
-                status.term
+                "\n  node-{node}, group {group}: term {}, leader {leader:?}, last entry {last:?}, committed {committed:?}, end {:?}",
+                status.term,
+                replica.table.as_ref().map(|table| table.end())
             ));
         }
         text

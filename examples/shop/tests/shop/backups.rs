@@ -62,7 +62,7 @@ async fn restore(backup: &Path, transfers: BTreeMap<String, i64>) -> usize {
     assert!(data.contains("@example.org") && !data.contains(ERASED_EMAIL), "the file has the erased address");
     let (into, bank) = (tempfile::tempdir().unwrap(), Bank::new(RwLock::new(Mutex::new(transfers))));
     let recovery = recover_as([backup.to_owned()], into.path(), "copy").await.unwrap();
-    assert!(recovery.groups.len() == 21 && recovery.groups.iter().all(|group| group.complete), "{recovery}");
+    assert!(recovery.groups.len() == 6 && recovery.groups.iter().all(|group| group.complete), "{recovery}");
     let node = Node::start(config(recovery.node.as_str(), into.path(), &bank).cluster_name("copy")).await.unwrap();
     let shop = open(&node).await;
     assert_eq!(shop.customers.entity(ERASED).get_profile().await, Err(AskError::Handler(Refused::NotFound)));

@@ -106,7 +106,7 @@ async fn a_cluster_in_memory_is_backed_up_while_a_node_is_down() {
     let (folder, reports) = (TempDir::new().unwrap(), Arc::new(Mutex::new(Vec::new())));
     let (path, seen) = (folder.path().join("new/today"), reports.clone());
     let backup = cluster.node(1).backup_cluster(&path).on_progress(move |now| seen.lock().push(now)).await.unwrap();
-    assert_eq!((backup.groups, &backup.types_in_databases[..]), (1 + 12 + 1, &["letter".to_owned()][..]));
+    assert_eq!((backup.groups, &backup.types_in_databases[..]), (1 + 3 + 1, &["letter".to_owned()][..]));
     let last = *reports.lock().last().unwrap();
     assert!((last.groups_done, last.groups) == (14, 14) && last.bytes > SCROLL_BYTES as u64, "{last:?}");
     assert_eq!(ClusterBackup::read(&path).unwrap(), backup);

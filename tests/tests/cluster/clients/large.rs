@@ -53,7 +53,7 @@ async fn calls_wait_for_the_news_of_a_leader_that_is_delayed_with_the_replies() 
         join_all(libraries.map(|library| async move { library.ping(Ping).timeout(timeout).await }))
     };
     assert_eq!(ping_all(DEADLINE).await, vec![Ok(true); 64]);
-    let mut leaders = (1..=12).filter_map(|group| cluster.leader_now(GroupId(group), served_by));
+    let mut leaders = (1..=3).filter_map(|group| cluster.leader_now(GroupId(group), served_by));
     let leader = leaders.find(|leader| *leader != served_by).expect("another node leads a group");
 
     cluster.network.hold(served_by, &format!("127.0.0.1:{}", listener.port().unwrap()), Kind::RELAY);

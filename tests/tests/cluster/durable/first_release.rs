@@ -11,6 +11,7 @@
 mod program;
 
 use std::fs;
+use std::time::Duration;
 
 use casty::admin::recover;
 use casty_tests::cluster::{Cluster, Folders};
@@ -30,17 +31,21 @@ async fn start(cluster: &Cluster) -> Vec<Program> {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn folders_open_with_all_values_continue_and_open_again() {
+async fn folders_open_with_all_values_continue_split_and_open_again() {
     let folders = Folders::new(3);
     for number in 0..3 {
         unpack(&format!("2d26a58/node-{}.redb", number + 1), &folders.path(number).join("casty.redb"));
     }
-    let mut cluster = Cluster::start_in(&folders).await;
+    let mut cluster = Cluster::start_in_with(&folders, |config| config.level_after(Duration::ZERO)).await;
     let programs = start(&cluster).await;
     assert_eq!(programs[0].read().await.unwrap(), values());
     programs[1].write(3).await.unwrap();
     let changed = programs[2].read().await.unwrap();
     assert_ne!(changed, values());
+    for family in 1..=3 {
+        cluster.split(family, 64).await;
+    }
+    assert_eq!(programs[1].read().await.unwrap(), changed);
     drop(programs);
     cluster.stop().await;
     cluster.start_again(&folders, 0..3).await;

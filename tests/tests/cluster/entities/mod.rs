@@ -33,6 +33,6 @@ mod slow;
 mod subscriptions;
 mod timers;
 mod undo;
-mod watching;
+pub(crate) mod watching;
 mod windows;
 mod wiring;

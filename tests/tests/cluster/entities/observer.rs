@@ -18,7 +18,7 @@ async fn an_observer_that_starts_before_the_bootstrap_can_call_entities_and_hold
     assert_eq!(accounts.ask("alice", GetBalance).await, Ok(5));
     assert!(observer.groups().iter().all(|(group, _)| *group == GroupId::META) && !observer.is_leader());
     let leaders = observer.leaders();
-    assert_eq!(leaders.len(), 12);
+    assert_eq!(leaders.len(), 3);
     assert!(leaders.iter().all(|(_, leader)| leader.as_ref().is_some_and(|leader| *leader != observer.id())));
     for node in others.into_iter().chain([first, observer]) {
         let number = cluster.add(node);

@@ -40,7 +40,7 @@ impl Gauge {
 }
 
 /// Waits until a subscription shows a value.
-pub(super) async fn reaches<T: PartialEq + Debug, E: Debug>(
+pub(crate) async fn reaches<T: PartialEq + Debug, E: Debug>(
     items: &mut (impl Stream<Item = Result<T, E>> + Unpin),
     expected: T,
 ) {

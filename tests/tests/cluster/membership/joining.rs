@@ -73,7 +73,7 @@ async fn an_observer_can_call_entities_and_holds_no_replicas() {
     assert_eq!(accounts.ask("alice", Deposit { amount: 5 }).await, Ok(10));
     cluster.settled_on_as_seen_by(&[0, 1, 2], &[0, 1, 2, observer]).await;
     assert_eq!(cluster.held(observer), 0);
-    assert_eq!(cluster.node(observer).placements().len(), 13);
+    assert_eq!(cluster.node(observer).placements().len(), 4);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

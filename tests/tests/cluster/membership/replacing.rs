@@ -21,7 +21,7 @@ async fn a_restarted_node_without_disk_replaces_its_previous_incarnation() {
     for (turn, node) in nodes.iter_mut().enumerate() {
         cluster.crash(*node);
         *node = cluster.join(turn, 3).await;
-        assert_eq!(cluster.held(*node), 12, "a ready node holds a replica of each group");
+        assert_eq!(cluster.held(*node), 3, "a ready node holds a replica of each group");
         let accounts = cluster.node(*node).entities::<Account>("account").start().await.unwrap();
         check_balances(&accounts, 24).await;
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use casty::GroupId;
 use casty::actor::state;
 use casty::prelude::*;
-use casty::sharding::{GROUPS_PER_NODE, shard_of, slot_of};
+use casty::sharding::{shard_of, slot_of};
 use casty::state::OldState;
 use casty::storage::{Change, LogStore, MemoryState, MemoryStores, StateStore, Stores};
 use casty_tests::cluster::{Cluster, DEADLINE};
@@ -87,7 +87,7 @@ impl Stores for WithRows {
 /// Returns the group of an entity in a cluster that was formed by three nodes.
 fn group_of(id: &str) -> GroupId {
     let slot = slot_of("account", shard_of(id, 100));
-    GroupId(1 + (slot % (3 * GROUPS_PER_NODE as u32)) as u16)
+    GroupId(1 + (slot % 3) as u16)
 }
 
 /// Parses the rows of a file. Each line has a key and a value.

@@ -1,12 +1,21 @@
 //! Plans the next changes of placements, so that every group has its replicas and the load is even.
 
+mod balance;
+mod load;
+
 use std::collections::{BTreeMap, BTreeSet};
 
+use self::balance::Balance;
+pub(crate) use self::load::Load;
+use self::load::Weight;
 use super::{Placement, Placements, Zones};
-use crate::base::{CollectTree, GroupId, NodeKey};
+use crate::base::{CollectTree, GroupId, NodeKey, StableMap};
 
-/// The most data groups that change their replicas at the same time. Each of them copies its state to a new replica.
+/// No repair of a data group begins while this many change their replicas. Each of them copies its state to a new replica.
 const CHANGES_MAX: usize = 4;
+
+/// Groups with their new replicas.
+type Changes = Vec<(GroupId, Vec<NodeKey>)>;
 
 /// Whether a node may keep its replicas, and get new ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -31,6 +40,7 @@ pub(crate) struct Layout<'a> {
     /// the group.
     pub(crate) machines: &'a BTreeMap<GroupId, BTreeSet<NodeKey>>,
     pub(crate) zones: &'a Zones,
+    pub(crate) load: &'a Load,
 }
 
 impl Layout<'_> {
@@ -61,33 +71,17 @@ impl Layout<'_> {
 /// Returns the next changes: groups with their new replicas, of which the first should lead. Returns none if the
 /// cluster is balanced, or if too many changes are in progress.
 ///
-/// Groups with missing replicas come first, and those that can be spread over more zones. After that, replicas move one at a time
-/// from the node with the most to the node with the fewest, but never to a zone with more replicas of the group. Leaderships are
-/// balanced last, and together: between two plans, the cluster would look settled.
-pub(crate) fn rebalance(layout: &Layout<'_>) -> Vec<(GroupId, Vec<NodeKey>)> {
+/// Groups with missing replicas come first, and those that can be spread over more zones. After that, the load is
+/// [balanced](balance).
+pub(crate) fn rebalance(layout: &Layout<'_>) -> Changes {
     let mut view = View::new(layout);
-    let in_progress = layout.data().filter(|(_, placement)| !placement.is_settled()).count();
-    let mut room = CHANGES_MAX.saturating_sub(in_progress);
-    let mut changes = Vec::new();
-    for (group, placement) in layout.placements {
-        let (data, settled) = (layout.is_data(*group), placement.is_settled());
-        // A change in progress is replaced only if one of its new replicas is on a leaving node.
-        let waits = if settled { room == 0 && data } else { !view.has_leaving_replica(placement) };
-        let planned = view.repaired(*group, placement).or_else(|| view.spread(*group, placement));
-        let Some(replicas) = planned.filter(|_| !waits) else { continue };
-        view.replace(*group, &placement.replicas, &replicas);
-        changes.push((*group, replicas));
-        if settled && data {
-            room -= 1;
-        }
-    }
-    if changes.is_empty() && in_progress == 0 {
-        changes.extend(view.move_replica());
-    }
-    if changes.is_empty() && in_progress == 0 {
-        changes = view.move_leaderships();
-    }
-    changes
+    view.repair().unwrap_or_else(|| Balance::new(view).next().0)
+}
+
+/// Returns the groups that should split because no move evens the load, each with the first bucket of its child.
+pub(crate) fn splits(layout: &Layout<'_>) -> Vec<(GroupId, u8)> {
+    let mut view = View::new(layout);
+    if view.repair().is_some() { Vec::new() } else { Balance::new(view).next().1 }
 }
 
 /// Returns the groups that the available nodes would give more replicas.
@@ -102,39 +96,64 @@ pub(crate) fn short_of_replicas(layout: &Layout<'_>) -> Vec<GroupId> {
 /// The load of each node, including the planned changes.
 struct View<'a> {
     layout: &'a Layout<'a>,
-    /// The number of data groups that each node holds. Other groups are too small to count.
-    held: BTreeMap<NodeKey, usize>,
-    /// The number of data groups that each node should lead.
-    led: BTreeMap<NodeKey, usize>,
+    /// The weight of each data group. Other groups are too small to count.
+    weights: StableMap<GroupId, Weight>,
+    /// The weight of the groups that each node holds.
+    held: BTreeMap<NodeKey, f64>,
+    /// The weight of the groups that each node should lead.
+    led: BTreeMap<NodeKey, f64>,
 }
 
 impl<'a> View<'a> {
     fn new(layout: &'a Layout<'a>) -> Self {
-        let none = || layout.nodes.keys().map(|node| (*node, 0)).collect_tree::<BTreeMap<_, _>>();
-        let mut view = Self { layout, held: none(), led: none() };
+        let none = || layout.nodes.keys().map(|node| (*node, 0.0)).collect_tree::<BTreeMap<_, _>>();
+        let weights = layout.load.weights(layout.data().map(|(group, _)| *group).collect());
+        let mut view = Self { layout, weights, held: none(), led: none() };
         for (group, placement) in layout.placements {
-            view.count(*group, &placement.replicas, 1);
+            view.count(*group, &placement.replicas, 1.0);
         }
         view
     }
 
-    fn count(&mut self, group: GroupId, replicas: &[NodeKey], by: isize) {
-        if !self.layout.is_data(group) {
-            return;
-        }
-        for node in replicas {
-            let held = self.held.entry(*node).or_default();
-            *held = held.saturating_add_signed(by);
-        }
-        if let Some(first) = replicas.first() {
-            let led = self.led.entry(*first).or_default();
-            *led = led.saturating_add_signed(by);
-        }
+    fn count(&mut self, group: GroupId, replicas: &[NodeKey], sign: f64) {
+        let Some(weight) = self.weights.get(&group).map(|it| sign * it.load) else { return };
+        replicas.iter().for_each(|node| *self.held.entry(*node).or_default() += weight);
+        replicas.first().into_iter().for_each(|first| *self.led.entry(*first).or_default() += weight);
     }
 
     fn replace(&mut self, group: GroupId, before: &[NodeKey], after: &[NodeKey]) {
-        self.count(group, before, -1);
-        self.count(group, after, 1);
+        self.count(group, before, -1.0);
+        self.count(group, after, 1.0);
+    }
+
+    /// Returns the weight that a node holds, as a number with an order.
+    fn rank(&self, node: NodeKey) -> u64 {
+        self.held.get(&node).map_or(0, |held| (held * 1e6).round() as u64)
+    }
+
+    /// Returns the repairs that can begin now, or `None` if no group needs one.
+    fn repair(&mut self) -> Option<Changes> {
+        let layout = self.layout;
+        let in_progress = layout.data().filter(|(_, placement)| !placement.is_settled()).count();
+        let (mut room, mut changes) = (CHANGES_MAX.saturating_sub(in_progress), None);
+        for (group, placement) in layout.placements {
+            let (data, settled) = (layout.is_data(*group), placement.is_settled());
+            // A change in progress is replaced only if one of its new replicas is on a leaving node.
+            if !settled && !self.has_leaving_replica(placement) {
+                continue;
+            }
+            let Some(replicas) = self.repaired(*group, placement).or_else(|| self.spread(*group, placement)) else {
+                continue;
+            };
+            let changes: &mut Changes = changes.get_or_insert_default();
+            if settled && data {
+                let Some(left) = room.checked_sub(1) else { continue };
+                room = left;
+            }
+            self.replace(*group, &placement.replicas, &replicas);
+            changes.push((*group, replicas));
+        }
+        changes
     }
 
     fn status(&self, node: NodeKey) -> NodeStatus {
@@ -187,12 +206,11 @@ impl<'a> View<'a> {
     }
 
     /// Returns the available node that should get the next replica of a group, among those that `fits` accepts: in the zone with the
-    /// fewest replicas of the group, the node with the fewest replicas of all groups.
+    /// fewest replicas of the group, the node that holds the least.
     fn best_next(&self, replicas: &[NodeKey], fits: impl Fn(NodeKey) -> bool) -> Option<NodeKey> {
         let can = |node: NodeKey| self.status(node) == NodeStatus::Available && !replicas.contains(&node) && fits(node);
-        let able = self.held.iter().filter(|(node, _)| can(**node));
-        able.min_by_key(|(node, held)| (self.layout.zones.count(**node, replicas), **held, **node))
-            .map(|(node, _)| *node)
+        let able = self.held.keys().copied().filter(|node| can(*node));
+        able.min_by_key(|node| (self.layout.zones.count(*node, replicas), self.rank(*node), *node))
     }
 
     /// Moves a replica of a group to a zone with fewer of them. Returns `None` if the zones are even, or if a replica is unreachable:
@@ -205,61 +223,10 @@ impl<'a> View<'a> {
         let fits = |node: NodeKey| self.layout.may_hold(node, group) && !placement.leaving.contains(&node);
         let to = self.best_next(replicas, fits)?;
         // Prefers a replica that does not lead, because moving it does not interrupt requests.
-        let crowded = |at: &usize| (zones.count(replicas[*at], replicas), *at > 0, self.held.get(&replicas[*at]));
+        let crowded = |at: &usize| (zones.count(replicas[*at], replicas), *at > 0, self.rank(replicas[*at]));
         let from = (0..replicas.len()).max_by_key(crowded)?;
         let gains = zones.count(replicas[from], replicas) >= zones.count(to, replicas) + 2;
         gains.then(|| replicas.iter().enumerate().map(|(at, node)| if at == from { to } else { *node }).collect())
-    }
-
-    /// Moves a replica from the node with the most to the node with the fewest, if that makes the load more even and no zone gets
-    /// more replicas of the group than the other one has.
-    fn move_replica(&self) -> Option<(GroupId, Vec<NodeKey>)> {
-        let mut nodes: Vec<_> = self.held.iter().map(|(node, held)| (*held, *node)).collect();
-        nodes.sort_unstable();
-        let available = nodes.iter().filter(|(_, node)| self.status(*node) == NodeStatus::Available);
-        available.into_iter().find_map(|(few, to)| {
-            let busier = nodes.iter().rev().take_while(|(many, _)| *many >= *few + 2);
-            busier.into_iter().find_map(|(_, from)| self.moved(*from, *to))
-        })
-    }
-
-    /// Moves the replica of any group from one node to another.
-    fn moved(&self, from: NodeKey, to: NodeKey) -> Option<(GroupId, Vec<NodeKey>)> {
-        let movable = |placement: &&Placement| {
-            let Placement { replicas, leaving, .. } = *placement;
-            let in_zone = |node| self.layout.zones.count(node, replicas);
-            let is_as_even = self.layout.zones.count(to, &[from]) == 1 || in_zone(to) < in_zone(from);
-            replicas.contains(&from) && !replicas.contains(&to) && !leaving.contains(&to) && is_as_even
-        };
-        let data = self.layout.data().filter(|(_, placement)| movable(placement));
-        // Prefers a group that the node does not lead, because moving it does not interrupt requests.
-        let (group, placement) = data.min_by_key(|(_, placement)| placement.replicas.first() == Some(&from))?;
-        let swap = |node: &NodeKey| if *node == from { to } else { *node };
-        Some((*group, placement.replicas.iter().map(swap).collect()))
-    }
-
-    /// Moves leaderships as long as that makes the load more even, each at most once.
-    fn move_leaderships(&mut self) -> Vec<(GroupId, Vec<NodeKey>)> {
-        let mut moved = BTreeMap::new();
-        while let Some((group, replicas)) = self.move_leadership(|group| !moved.contains_key(group)) {
-            self.replace(group, &self.layout.placements[&group].replicas, &replicas);
-            moved.insert(group, replicas);
-        }
-        moved.into_iter().collect()
-    }
-
-    /// Moves the leadership of a group that `may_move` from the node that leads the most to another replica, if that makes the load
-    /// more even.
-    fn move_leadership(&self, may_move: impl Fn(&GroupId) -> bool) -> Option<(GroupId, Vec<NodeKey>)> {
-        let led = |node: &NodeKey| self.led.get(node).copied().unwrap_or_default();
-        let gains = self.layout.data().filter(|(group, _)| may_move(group)).flat_map(|(group, placement)| {
-            let first = placement.replicas.first();
-            let others = placement.replicas.iter().skip(1).filter(|node| self.status(**node) == NodeStatus::Available);
-            others.filter_map(move |other| Some((led(first?).checked_sub(led(other) + 2)?, *group, placement, *other)))
-        });
-        let (_, group, placement, other) = gains.max_by_key(|(gain, group, ..)| (*gain, std::cmp::Reverse(*group)))?;
-        let rest = placement.replicas.iter().copied().filter(|node| *node != other);
-        Some((group, std::iter::once(other).chain(rest).collect()))
     }
 }
 

@@ -20,7 +20,7 @@ fn changes_in(
     placements: &Placements,
     nodes: &BTreeMap<NodeKey, NodeStatus>,
 ) -> Vec<(GroupId, Vec<NodeKey>)> {
-    rebalance(&Layout { placements, nodes, replicas: 3, machines: &BTreeMap::new(), zones })
+    rebalance(&Layout { placements, nodes, replicas: 3, machines: &BTreeMap::new(), zones, load: &Load::default() })
 }
 
 /// Carries out changes until there are none, as if each settled immediately. Returns the number of steps.
@@ -134,7 +134,7 @@ fn all_leaderships_are_balanced_in_one_plan() {
 
 #[test]
 fn new_nodes_get_their_share() {
-    for joined in [4, 5, 6, 9] {
+    for joined in [4, 5, 6, 9, 12] {
         let mut placements = initial_placements(&keys(&nodes(0..3)), 12, 3);
         settle(&mut placements, &nodes(0..joined));
         assert_even(&placements, joined as usize);
@@ -207,7 +207,14 @@ fn only_nodes_with_a_state_machine_hold_its_group() {
     placements.insert(group, Placement::new(vec![NodeKey(1), NodeKey(2)]));
     let next = |placements: &Placements, has: &[u64]| {
         let machines = BTreeMap::from([(group, has.iter().map(|node| NodeKey(*node)).collect())]);
-        rebalance(&Layout { placements, nodes: &nodes, replicas: 3, machines: &machines, zones: &Zones::default() })
+        rebalance(&Layout {
+            placements,
+            nodes: &nodes,
+            replicas: 3,
+            machines: &machines,
+            zones: &Zones::default(),
+            load: &Load::default(),
+        })
     };
     assert_eq!(next(&placements, &[1, 2]), []);
     let grown = vec![NodeKey(1), NodeKey(2), NodeKey(4)];
@@ -245,6 +252,7 @@ fn a_data_group_keeps_all_its_copies_and_gets_more_in_pairs() {
             replicas: 5,
             machines: &machines,
             zones: &Zones::default(),
+            load: &Load::default(),
         })
     };
     let all = keys(&nodes);
@@ -262,4 +270,78 @@ fn reachable_voters_are_preferred_when_there_are_too_many() {
     nodes.insert(NodeKey(4), NodeStatus::Leaving);
     settle(&mut placements, &nodes);
     assert_eq!(placements[&GroupId::META].replicas, [NodeKey(1), NodeKey(2), NodeKey(3)]);
+}
+
+/// Carries out moves and splits until there are none. Returns the smallest and the largest share of a node.
+fn settle_with(load: &Load, placements: &mut Placements, nodes: &BTreeMap<NodeKey, NodeStatus>) -> (f64, f64) {
+    let (machines, zones) = Default::default();
+    for _ in 0..1_000 {
+        let layout = Layout { placements, nodes, replicas: 3, machines: &machines, zones: &zones, load };
+        let (changes, splits) = (rebalance(&layout), splits(&layout));
+        if changes.is_empty() && splits.is_empty() {
+            let (weights, all) = (View::new(&layout).weights, load.entities.iter().sum::<f64>());
+            let led = |node| {
+                layout.data().filter(move |(_, at)| at.replicas[0] == node).map(|(group, _)| weights[group].entities)
+            };
+            let shares = nodes.keys().map(|node| led(*node).sum::<f64>() * nodes.len() as f64 / all);
+            return shares.fold((f64::MAX, 0.0), |(least, most), share| (least.min(share), most.max(share)));
+        }
+        placements.extend(changes.into_iter().map(|(group, replicas)| (group, Placement::new(replicas))));
+        for (group, first) in splits {
+            placements.insert(group.at(first).unwrap(), placements[&group].clone());
+        }
+    }
+    panic!("the placements never become stable");
+}
+
+#[test]
+fn groups_split_until_each_node_has_about_its_share_and_stay_when_the_cluster_is_idle() {
+    let cases = [
+        (&[29.0, 33.0, 38.0][..], &[4, 5, 6, 7, 12, 24, 100][..]),
+        (&[0.0, 100.0, 0.0], &[3, 40]),
+        (&[4.0, 13.0, 8.0, 75.0], &[100]),
+    ];
+    for (shares, sizes) in cases {
+        let load = |all: f64| Load {
+            entities: shares.iter().map(|it| it * all / 100.0).collect(),
+            may_split: true,
+            ..Load::default()
+        };
+        let mut placements = initial_placements(&keys(&nodes(0..3)), shares.len() as u16, 3);
+        for size in sizes {
+            let (least, most) = settle_with(&load(50_000.0), &mut placements, &nodes(0..*size));
+            let groups = placements.len() as u64 - 1;
+            assert!(
+                least >= 0.6 && most <= 1.55 && groups <= 2 * size + 2,
+                "{shares:?}, {size}: {least} to {most}, {groups} groups"
+            );
+        }
+        let before = placements.clone();
+        settle_with(&load(1.0), &mut placements, &nodes(0..*sizes.last().unwrap()));
+        assert_eq!(placements, before);
+    }
+}
+
+#[test]
+fn a_group_with_few_entities_or_at_level_0_does_not_split() {
+    for (entities, may_split, groups) in [(99.0, true, 3), (9_000.0, false, 3), (100.0, true, 6)] {
+        let mut placements = initial_placements(&keys(&nodes(0..3)), 3, 3);
+        settle_with(&Load { entities: vec![entities; 3], may_split, ..Load::default() }, &mut placements, &nodes(0..9));
+        assert_eq!(placements.len() - 1, groups);
+    }
+}
+
+#[test]
+fn each_node_receives_one_copy_and_sends_two_at_a_time() {
+    let (mut placements, nodes) = (initial_placements(&keys(&nodes(0..3)), 30, 3), nodes(0..20));
+    placements.insert(GroupId::META, Placement::new(keys(&nodes)[..5].to_vec()));
+    let leaders = placements.iter().map(|(group, at)| (*group, at.replicas[0])).collect();
+    let (load, (machines, zones)) = (Load { leaders, ..Load::default() }, Default::default());
+    let next = |placements: &_| {
+        rebalance(&Layout { placements, nodes: &nodes, replicas: 3, machines: &machines, zones: &zones, load: &load })
+    };
+    let first = next(&placements);
+    assert_eq!((first.len(), first.iter().map(|(_, replicas)| replicas[0]).collect::<BTreeSet<_>>().len()), (6, 6));
+    first.into_iter().for_each(|(group, replicas)| placements.get_mut(&group).unwrap().change(replicas));
+    assert_eq!(next(&placements), []);
 }

@@ -404,7 +404,7 @@ impl OpenRegion {
             let (id, entity_type) = (EntityId::from(name.as_str()), tag(&name));
             let wanted = Wanted { key: self.cells.next_key(), entity_type, shard: 0, id: &id, is_of_runner: false };
             if self.starts.leaving != Some(Leaving::Stop)
-                && self.starts.has_shard(&name, 0)
+                && self.starts.owns(&name, 0, &id)
                 && self.cells.find(entity_type, &id).is_none()
                 && let Err(NoCell::Refused(reason)) = self.activate(now, wanted, ready)
             {

@@ -9,7 +9,7 @@ use tracing::Span;
 use super::intake::{Intake, Verdict};
 use super::{Accepted, Answer, CellKey, Opening, Outbox, Place};
 use crate::actor::Access;
-use crate::base::{GroupId, NodeKey, RequestId, SessionId, StableMap};
+use crate::base::{Buckets, GroupId, NodeKey, RequestId, SessionId, StableMap};
 use crate::entity::EntityTypes;
 use crate::entity::protocol::{ARRIVED, Call, LARGE_REPLY_BYTES, NO_REQUEST, Outcome, RegionMessage, RouterMessage};
 use crate::entity::region::replies::{Charge, Replies};
@@ -25,6 +25,7 @@ const SESSION_BYTES_MAX: usize = 256 << 20;
 /// The sessions of an open region.
 pub(super) struct Sessions {
     group: GroupId,
+    buckets: Buckets,
     leader: LeaderId,
     epoch: u64,
     table: SharedState,
@@ -47,10 +48,10 @@ pub(super) enum Admitted {
 
 impl Sessions {
     pub(super) fn new(opening: &Opening) -> Self {
-        let Opening { group, leader, epoch, .. } = *opening;
+        let Opening { group, buckets, leader, epoch, .. } = *opening;
         let (table, replies, has_room) = (opening.table.clone(), opening.replies.clone(), opening.has_room.clone());
         let (intakes, behind, confirming) = Default::default();
-        Self { group, leader, epoch, table, intakes, replies, has_room, behind, confirming }
+        Self { group, buckets, leader, epoch, table, intakes, replies, has_room, behind, confirming }
     }
 
     /// Handles a frame of a router.
@@ -61,7 +62,13 @@ impl Sessions {
         types: &EntityTypes,
         out: &mut Outbox,
     ) -> Option<Admitted> {
-        let RegionMessage { session, counter, what, .. } = frame;
+        let RegionMessage { session, counter, mut what, .. } = frame;
+        if let Call::Request(request) = &what
+            && !self.buckets.has_entity(session.entity_type, request.entity.as_str())
+        {
+            // Its router learns of the split, and sends it to the child. A refusal would be false if it was applied before the split.
+            what = Call::Skip { sequence: request.sequence };
+        }
         let (verdict, intake, request) = match (what, self.intakes.get_mut(&session)) {
             (Call::Skip { sequence }, _) if counter == ARRIVED => return self.arrived(RequestId { session, sequence }),
             (Call::Open { leader, epoch, first, fresh }, _) => {

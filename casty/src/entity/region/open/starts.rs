@@ -8,7 +8,7 @@ use super::{CellKey, Leaving, Opening, Ready, Starting, Surroundings};
 use crate::base::{EntityId, label, line};
 use crate::codec::fields::version_of;
 use crate::entity::region::search::LeaderSearch;
-use crate::entity::shard::{group_of, shard_of, slot_of};
+use crate::entity::shard::{home_of, shard_of};
 use crate::entity::table::Row;
 use crate::entity::types::TypeStatus;
 use crate::storage::EntityKey;
@@ -58,7 +58,7 @@ impl Starts {
             }
         };
         // A client may have found the type in an earlier cluster of the same nodes.
-        if shard_of(id.as_str(), shards) != shard || !self.has_shard(&name, shard) {
+        if shard_of(id.as_str(), shards) != shard || !self.owns(&name, shard, id) {
             return Err(NoCell::Refused(format!(
                 "the entity type `{}` now has {shards} shards; look it up again",
                 label(&name)
@@ -73,8 +73,9 @@ impl Starts {
         Ok(Some(Box::new(Starting { key, entity_type, shard, id, name, run, is_singleton, location })))
     }
 
-    pub(super) fn has_shard(&self, name: &str, shard: u32) -> bool {
-        group_of(slot_of(name, shard), self.opening.groups) == self.opening.group
+    pub(super) fn owns(&self, name: &str, shard: u32, id: &EntityId) -> bool {
+        let home = home_of(name, shard, id.as_str(), self.opening.families);
+        home.family == self.opening.group.family() && self.opening.buckets.has(home.bucket)
     }
 
     /// Starts a cell from its row. Returns `None` if the entity starts on the next leader.

@@ -156,7 +156,8 @@ impl Test {
         let opening = Opening {
             node: "node-1".into(),
             group: GROUP,
-            groups: 1,
+            buckets: Default::default(),
+            families: 1,
             leader: LEADER,
             epoch: 1,
             numbered: 0,

@@ -9,7 +9,7 @@ use super::log::Batch;
 use super::sends::HeldSends;
 use crate::actor::entity::{CellHandle, EntityType, Report};
 use crate::actor::stored::{Guard, POST, REMINDER};
-use crate::base::{BoxError, Callers, EntityId, GroupId, NodeId, NodeKey, RequestId, SessionId, StableMap};
+use crate::base::{BoxError, Buckets, Callers, EntityId, GroupId, NodeId, NodeKey, RequestId, SessionId, StableMap};
 use crate::entity::external::{self, SaveError};
 use crate::entity::meters::EntityMeters;
 use crate::entity::open_sends::OpenSends;
@@ -37,8 +37,9 @@ pub(crate) struct Opening {
     /// The name of this node.
     pub(crate) node: NodeId,
     pub(crate) group: GroupId,
-    /// The number of data groups in the cluster.
-    pub(crate) groups: u16,
+    pub(crate) buckets: Buckets,
+    /// The number of families in the cluster.
+    pub(crate) families: u16,
     pub(crate) leader: LeaderId,
     pub(crate) epoch: u64,
     /// How many numbers earlier epochs have given to rows.

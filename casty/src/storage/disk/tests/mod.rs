@@ -8,6 +8,7 @@ mod opening;
 mod reopening;
 mod rows;
 mod salvage;
+mod splits;
 mod staged;
 mod unsynced;
 

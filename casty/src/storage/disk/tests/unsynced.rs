@@ -173,7 +173,7 @@ fn a_kill_between_the_journal_and_the_file_leaves_no_gap_in_a_log() {
     let folder = tempfile::tempdir().unwrap();
     let settings = DiskSettings { fsync: Fsync::Never, ..DiskSettings::default() };
     let file = StoreFile::open(folder.path(), &identity(), &settings, 0).unwrap();
-    let received = Work::Checkpoint(Checkpoint { group: GROUP, snapshot: snapshot(50, 10), rows: None });
+    let received = Work::Checkpoint(Checkpoint { group: GROUP, snapshot: snapshot(50, 10), rows: None, child: None });
     file.write([Work::Append(GROUP, entries(1, 0..5)), received].iter()).unwrap();
     let before = killed(folder.path());
     file.write([Work::Purge(GROUP, at(50)), Work::Append(GROUP, entries(1, 51..53))].iter()).unwrap();

@@ -1,9 +1,12 @@
 //! Builds a new cluster from the data folders or backups of another one.
 
+mod families;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use futures_util::FutureExt;
@@ -13,6 +16,7 @@ use tokio::task::spawn_blocking;
 
 use super::bootstrap::Charter;
 use super::cluster_backup::ClusterBackup;
+use super::inspection::known;
 use super::life::NodeRecord;
 use super::meta::Command;
 use super::start::incarnation;
@@ -40,8 +44,8 @@ pub struct Recovery {
 pub struct RecoveredGroup {
     /// The group.
     pub group: GroupId,
-    /// The file with the longest log, and the term and index of its last entry. `None` if no file contains the group, which
-    /// then starts empty.
+    /// The file with the longest log, and the term and index of its last entry. For a group that was split off
+    /// that log, they are those of its parent. `None` if no file contains the group, which then starts empty.
     pub from: Option<(PathBuf, u64, u64)>,
     /// The number of replicas that were found. A backup of the cluster counts as all of them.
     pub found: usize,
@@ -153,7 +157,7 @@ fn recover_into(
         }
         let to = into.clone();
         let gathered = spawn_blocking(move || gather(&from, &to, name)).await.map_err(io::Error::other)??;
-        let Gathered { identity, last_incarnation, charter, level, recovery } = gathered;
+        let Gathered { identity, last_incarnation, charter, level, placed, mut recovery } = gathered;
         let opened = {
             let identity = identity.clone();
             spawn_blocking(move || DiskStores::open(into, &identity)).await
@@ -162,10 +166,13 @@ fn recover_into(
         let (incarnation, charter) = (incarnation_after(last_incarnation), with_new_id(charter));
         let recovered = Command::Recovered { id: identity.node.clone(), incarnation };
         let recovered = encode(&recovered).map_err(io::Error::other)?;
-        for RecoveredGroup { group, .. } in &recovery.groups {
-            let commands = if *group == GroupId::META { vec![recovered.clone().into()] } else { Vec::new() };
-            take_over(&*stores.log(*group)?, NodeKey::new(&identity.node, incarnation), commands).await?;
+        let (stores, me) = (Arc::new(stores), NodeKey::new(&identity.node, incarnation));
+        for group in recovery.groups.iter().map(|it| it.group).filter(|group| !group.is_data(charter.groups)) {
+            let commands = if group == GroupId::META { vec![recovered.clone().into()] } else { Vec::new() };
+            take_over(&*stores.log(group)?, me, commands).await?;
         }
+        let taken = families::take_over_all(stores.clone(), me, charter.groups, &placed, &mut recovery.groups).await;
+        taken.map_err(io::Error::other)?;
         let record = NodeRecord::of_member(incarnation, charter)?;
         durably(|done| stores.save_record(record, done)).await?;
         if let Some((level, release)) = level {
@@ -197,6 +204,8 @@ struct Gathered {
     charter: Charter,
     /// The highest level in any of the files.
     level: Option<(u16, String)>,
+    /// The groups that the meta group knows.
+    placed: Vec<GroupId>,
     recovery: Recovery,
 }
 
@@ -242,9 +251,8 @@ fn gather(from: &[PathBuf], into: &Path, name: Option<String>) -> Result<Gathere
         }
         recovered.push(report);
     }
-    if recovered.first().is_none_or(|meta| meta.from.is_none()) {
-        return Err(RecoverError::NoMeta);
-    }
+    let Some(&(GroupId::META, meta)) = best.first() else { return Err(RecoverError::NoMeta) };
+    let placed = known(meta, &meta.group(GroupId::META)?).map_err(io::Error::other)?.placed;
     // The recovered cluster continues as the node whose file contributes the most groups: that node most likely had replicas.
     let holds = |source: &&Source| held.get(&source.node.key).copied().unwrap_or_default();
     let primary = sources.iter().max_by_key(holds).ok_or(RecoverError::NoMeta)?;
@@ -254,7 +262,7 @@ fn gather(from: &[PathBuf], into: &Path, name: Option<String>) -> Result<Gathere
     let recovery = Recovery { node: identity.node.clone(), cluster: identity.cluster.clone(), groups: recovered };
     let (last_incarnation, charter) = (primary.node.incarnation, primary.charter.clone());
     let level = sources.iter().filter_map(|source| source.level.clone()).max();
-    Ok(Gathered { identity, last_incarnation, charter, level, recovery })
+    Ok(Gathered { identity, last_incarnation, charter, level, placed, recovery })
 }
 
 /// Finds the file with the longest log of a group.
@@ -273,7 +281,7 @@ fn recovered_group(group: GroupId, sources: &[Source]) -> Result<(Option<&Source
     // The order is that of an election: first the term, then the length of the log (Raft, 5.4.1).
     let longest = logs.into_iter().max_by_key(|(.., last)| (last.term, last.index));
     let Some((source, stored, last)) = longest else {
-        return Ok((None, RecoveredGroup { group, from: None, found: 0, replicas: 0, complete: false }));
+        return Ok((None, RecoveredGroup::lost(group)));
     };
     let voters = stored_voters(&stored.log.entries, stored.snapshot.as_ref())?;
     let all: BTreeSet<_> = voters.iter().flatten().copied().collect_tree();
@@ -317,6 +325,10 @@ impl fmt::Display for Recovery {
 }
 
 impl RecoveredGroup {
+    fn lost(group: GroupId) -> Self {
+        Self { group, from: None, found: 0, replicas: 0, complete: false }
+    }
+
     fn is_of_cluster_backup(&self) -> bool {
         self.from.as_ref().is_some_and(|(file, ..)| file.ends_with(ClusterFile::NAME))
     }

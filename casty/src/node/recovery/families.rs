@@ -1,0 +1,97 @@
+//! Takes over the data groups of a recovered cluster, so that each bucket has exactly one group. Their logs may be from before or after
+//! any split.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use futures_util::FutureExt;
+use futures_util::future::{BoxFuture, ready};
+use parking_lot::Mutex;
+
+use super::RecoveredGroup;
+use crate::base::{BoxError, CollectTree, GroupId, NodeKey};
+use crate::entity::table::{GroupState, SharedState, encode_split, is_split};
+use crate::node::splitting::{has_had, store_child};
+use crate::raft::{Birth, Parent, apply_splits, take_over};
+use crate::storage::Stores;
+
+/// Makes `me` the only voter of all data groups. `reports` has those of the files, and gets the others.
+pub(super) async fn take_over_all(
+    stores: Arc<dyn Stores>,
+    me: NodeKey,
+    families: u16,
+    placed: &[GroupId],
+    reports: &mut Vec<RecoveredGroup>,
+) -> Result<(), BoxError> {
+    // In this order, a parent comes before its children.
+    let place = |group: GroupId| (group.family(), group.first());
+    let found = reports.extract_if(.., |report| report.group.is_data(families));
+    let mut left: BTreeMap<_, _> = found.map(|report| (place(report.group), report)).collect_tree();
+    for group in placed.iter().filter(|group| group.is_data(families)) {
+        left.entry(place(*group)).or_insert_with(|| RecoveredGroup::lost(*group));
+    }
+    while let Some((_, report)) = left.pop_first() {
+        let group = report.group;
+        // The table may be older than its splits. The children in no file then get its rows, up to the first one that has its own.
+        let mut later = Vec::new();
+        for child in left.values().take_while(|it| it.group.follows(group)) {
+            later.push(encode_split(child.group.first(), true));
+            if child.from.is_some() {
+                break;
+            }
+        }
+        let (log, table) = (stores.log(group)?, SharedState::new(GroupState::new(stores.state(group)?)));
+        take_over(&*log, me, later.into_iter().rev().collect()).await?;
+        let parent =
+            Arc::new(Offline { stores: stores.clone(), group, table: table.clone(), children: Mutex::default() });
+        apply_splits(&*log, Box::new(table.clone()), parent.clone()).await?;
+        for child in std::mem::take(&mut *parent.children.lock()) {
+            // A child that the meta group knows has had changes of its own.
+            let complete = report.complete && !placed.contains(&child);
+            left.insert(place(child), RecoveredGroup { group: child, complete, ..report.clone() });
+        }
+        if let Some(next) = group.at(table.end()) {
+            left.entry(place(next)).or_insert_with(|| RecoveredGroup::lost(next));
+        }
+        reports.push(report);
+    }
+    reports.sort_unstable_by_key(|report| report.group);
+    Ok(())
+}
+
+/// The owner of a table whose node does not run.
+struct Offline {
+    stores: Arc<dyn Stores>,
+    group: GroupId,
+    table: SharedState,
+    /// The groups that it has created.
+    children: Mutex<Vec<GroupId>>,
+}
+
+impl Parent for Offline {
+    fn can_split(&self) -> bool {
+        true
+    }
+
+    fn is_split(&self, command: &[u8]) -> bool {
+        is_split(command)
+    }
+
+    fn split(&self, birth: Birth) -> BoxFuture<'_, Result<(), BoxError>> {
+        async move {
+            if let Some(child) = self.table.take_child()
+                && let Some(id) = self.group.at(child.first)
+                && !has_had(&*self.stores, id)?
+            {
+                store_child(&*self.stores, (self.group, &self.table), id, child, &birth).await?;
+                self.children.lock().push(id);
+            }
+            Ok(())
+        }
+        .boxed()
+    }
+
+    fn may_purge(&self) -> BoxFuture<'_, ()> {
+        ready(()).boxed()
+    }
+}
