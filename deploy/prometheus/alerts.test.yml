@@ -84,8 +84,9 @@ tests:
       - *up
       - { series: 'casty_requests_unknown_total{job="casty-a", type="order"}', values: "0+1x40" }
       - { series: 'casty_requests_unknown_total{job="casty-b", type="order"}', values: "0x36 500x3" }
-      - { series: 'casty_runner_failures_total{job="casty-a", kind="post"}', values: "0x3 1x9 2x9 3x9 4x9" }
-      - { series: 'casty_runner_failures_total{job="casty-b", kind="post"}', values: "0x30 500x9" }
+      - { series: 'casty_stuck_work{job="casty-a", instance="1"}', values: "0x3 1x15 0x20" }
+      - { series: 'casty_stuck_work{job="casty-a", instance="2"}', values: "0x20 1x19" }
+      - { series: 'casty_stuck_work{job="casty-b", instance="1"}', values: "0x30 500x2 0x6" }
     promql_expr_test:
       - expr: *firing
         eval_time: 40m

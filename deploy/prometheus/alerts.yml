@@ -75,13 +75,13 @@ groups:
           summary: "Calls to entities of the type {{ $labels.type }} keep ending without an answer."
           action: Look for slow handlers or overload in the console. These calls may have been applied.
 
-      # A failed message is tried at least every ten minutes. One that may have crashed a node waits longer, and this alert can miss it.
+      # The leader of the meta group counts. The range bridges a change of that leader.
       - alert: CastyStuckMessages
-        expr: sum by (job, kind) (increase(casty_runner_failures_total[15m])) > 0
+        expr: max by (job) (max_over_time(casty_stuck_work[5m])) > 0
         for: 30m
         labels: { severity: warning }
         annotations:
-          summary: "A {{ $labels.kind }} keeps failing."
+          summary: "Stuck reminders and queues of posts: {{ $value }}."
           action: "`casty stuck` shows the reason."
 
       # The range remembers the last backup while the node that has it is down.

@@ -24,6 +24,7 @@ const UNSETTLED: &str = "casty_groups_unsettled";
 const LAG: &str = "casty_replica_lag_entries";
 const TRANSFERS: &str = "casty_snapshot_transfers";
 const CLIENTS: &str = "casty_clients";
+const STUCK: &str = "casty_stuck_work";
 const ROUND_TRIP: &str = "casty_link_round_trip_seconds";
 
 /// How often the metrics are updated.
@@ -39,6 +40,7 @@ struct Meters {
     unsettled: Gauge,
     transfers: Gauge,
     clients: Gauge,
+    stuck: Gauge,
 }
 
 impl Meters {
@@ -59,6 +61,7 @@ impl Meters {
             unsettled: gauge(UNSETTLED, &[]),
             transfers: gauge(TRANSFERS, &[]),
             clients: gauge(CLIENTS, &[]),
+            stuck: gauge(STUCK, &[]),
         }
     }
 }
@@ -76,7 +79,7 @@ impl Inner {
         }
     }
 
-    fn measure_once(&self, meters: &Meters) {
+    fn measure_once(self: &Arc<Self>, meters: &Meters) {
         let topology = self.topology();
         meters.ready.set(f64::from(u8::from(self.missing().is_none())));
         let states = topology.as_deref().map(|topology| self.count_nodes(topology)).unwrap_or_default();
@@ -104,6 +107,9 @@ impl Inner {
         }
         meters.transfers.set(self.host.transfers() as f64);
         meters.clients.set(self.links.cluster().map_or(0, |cluster| cluster.clients()) as f64);
+        // One node counts for the whole cluster. While a group does not answer, the last count stays.
+        let stuck = if self.leads_meta() && self.monitoring.has_monitor() { self.count_stuck() } else { Some(0) };
+        stuck.into_iter().for_each(|stuck| meters.stuck.set(stuck as f64));
         self.stores.measure();
         self.links.control_all_newer(&ControlMessage::Ping { sent: self.started.elapsed().as_micros() as u64 });
     }
@@ -161,6 +167,7 @@ fn describe() {
     describe_gauge(UNSETTLED, "Consensus groups whose replicas move.");
     describe_gauge(LAG, "Log entries that the slowest replica of a group lacks, on the leader of the group.");
     describe_gauge(TRANSFERS, "Snapshots that this node sends to other replicas.");
+    describe_gauge(STUCK, "Stuck reminders and queues of posts in the cluster, on the leader of the meta group.");
     describe_gauge(CLIENTS, "Clients that are connected to this node.");
 }
 

@@ -69,22 +69,52 @@ impl Silent {
     fn vanish(&mut self, ctx: &mut Ctx<Self>) {
         ctx.delete();
     }
+
+    #[message]
+    fn plan(&mut self, ctx: &mut Ctx<Self>) {
+        ctx.remind("fail", casty::durable::When::now(), Fail);
+    }
+
+    #[message]
+    fn fail(&mut self) {
+        unreachable!("the reminder gets stuck");
+    }
 }
 
-#[test]
-fn a_cluster_reports_its_state_and_its_work() {
+/// Runs a test with a recorder of its own.
+fn recorded<F: Future<Output = ()> + Send + 'static>(test: fn(Snapshotter) -> F) {
     let recorder: &DebuggingRecorder = Box::leak(Box::new(DebuggingRecorder::new()));
     // Other tests run in the same process, so only the threads of this runtime use the recorder.
     let record = || std::mem::forget(metrics::set_default_local_recorder(recorder));
     let runtime = Builder::new_multi_thread().worker_threads(1).enable_all().on_thread_start(record).build().unwrap();
-    runtime.block_on(async { tokio::spawn(report(recorder.snapshotter())).await.unwrap() });
+    runtime.block_on(async { tokio::spawn(test(recorder.snapshotter())).await.unwrap() });
+}
+
+#[test]
+fn a_node_with_a_monitor_counts_stuck_work() {
+    recorded(|snapshotter| async move {
+        let node = node(config(1, 1)).await;
+        let (_monitor, silents) = (node.monitor(), node.entities::<Silent>("silent").start().await.unwrap());
+        silents.entity("stuck").plan().await.unwrap();
+        let mut values = Values::default();
+        eventually(DEADLINE, "the reminder is counted", || {
+            values.add(&snapshotter);
+            values.get("casty_stuck_work") == Some(1.0)
+        })
+        .await;
+    });
+}
+
+#[test]
+fn a_cluster_reports_its_state_and_its_work() {
+    recorded(report);
 }
 
 async fn report(snapshotter: Snapshotter) {
     let (folder, mut values) = (TempDir::new().unwrap(), Values::default());
     let identity = Identity { node: "node-1".into(), cluster: "casty".to_owned() };
     let stores = Arc::new(DiskStores::open(folder.path(), &identity).unwrap());
-    let first = node(config(1, 2).stores(stores)).await;
+    let first = node(config(1, 2).groups(8).stores(stores)).await;
     let second = node(config(2, 2).seeds([first.address()])).await;
     ready(&first).await;
     ready(&second).await;
