@@ -16,7 +16,8 @@ static ALONE: Mutex<()> = Mutex::const_new(());
 async fn every_promise_holds_while_processes_are_killed_paused_and_partitioned() {
     let _alone = ALONE.lock().await;
     let setup = Setup::new(env!("CARGO_BIN_EXE_casty-test-node"), 5);
-    let plan = Plan { seed: 1, clients: 2, faults_for: Duration::from_secs(repetitions(9, 18)), evidence: None };
+    let plan =
+        Plan { seed: 1, clients: 2, spares: 0, faults_for: Duration::from_secs(repetitions(9, 18)), evidence: None };
     let report = round(Wires::Bridge, setup, plan).await.unwrap();
     assert!(report.is_good(), "{report}");
     assert!(report.operations > repetitions(250, 500), "{report}");
@@ -26,8 +27,9 @@ async fn every_promise_holds_while_processes_are_killed_paused_and_partitioned()
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_promise_holds_while_any_number_of_durable_processes_is_killed() {
     let _alone = ALONE.lock().await;
-    let setup = Setup { durable: true, ..Setup::new(env!("CARGO_BIN_EXE_casty-test-node"), 5) };
-    let plan = Plan { seed: 2, clients: 2, faults_for: Duration::from_secs(repetitions(9, 18)), evidence: None };
+    let setup = Setup { durable: true, ..Setup::new(env!("CARGO_BIN_EXE_casty-test-node"), 3) };
+    let plan =
+        Plan { seed: 2, clients: 2, spares: 2, faults_for: Duration::from_secs(repetitions(9, 18)), evidence: None };
     let report = round(Wires::Bridge, setup, plan).await.unwrap();
     assert!(report.is_good(), "{report}");
     assert!(report.operations > repetitions(150, 300), "{report}");

@@ -20,6 +20,7 @@ pub(super) struct Damage {
     durable: bool,
     /// The number of replicas of each group.
     replicas: usize,
+    splits: usize,
     rng: StdRng,
 }
 
@@ -43,17 +44,22 @@ enum State {
 
 impl Node {
     const WHOLE: Self = Self { state: State::Up, has_replicas: true, left: false };
+    /// A node that the cluster does not need.
+    const SPARE: Self = Self { state: State::Down, has_replicas: true, left: true };
 }
 
 /// The maximum number of nodes that are paused at a time.
 const PAUSED_MAX: usize = 2;
+
+/// The most splits in a round. Each group takes processor time.
+const SPLITS_MAX: usize = 6;
 
 impl Damage {
     /// Returns the state of a healthy cluster. `can_part` and `can_delay` say which faults the network supports.
     pub(super) fn none(nodes: usize, replicas: usize, can_part: bool, can_delay: bool, seed: u64) -> Self {
         let nodes = vec![Node::WHOLE; nodes];
         let rng = StdRng::seed_from_u64(seed);
-        Self { nodes, parted: false, slow: false, can_part, can_delay, durable: false, replicas, rng }
+        Self { nodes, parted: false, slow: false, can_part, can_delay, durable: false, replicas, splits: 0, rng }
     }
 
     /// Sets that the nodes keep their replicas when their processes are killed.
@@ -61,9 +67,20 @@ impl Damage {
         Self { durable: true, ..self }
     }
 
-    /// Returns whether the processes of all nodes run.
+    /// Adds nodes that have not joined yet.
+    pub(super) fn with_spares(mut self, spares: usize) -> Self {
+        self.nodes.extend(vec![Node::SPARE; spares]);
+        self
+    }
+
+    /// Returns the nodes on which the cluster counts.
+    fn members(&self) -> impl Iterator<Item = &Node> {
+        self.nodes.iter().filter(|node| **node != Node::SPARE)
+    }
+
+    /// Returns whether the processes of all members run.
     pub(super) fn all_run(&self) -> bool {
-        (0..self.nodes.len()).all(|node| self.is_up(node))
+        self.members().all(|node| node.state == State::Up)
     }
 
     /// Returns whether the network is healthy and no node is paused. Nodes that do not run are ignored.
@@ -83,8 +100,7 @@ impl Damage {
 
     /// Returns whether a majority of the replicas of each group runs and is connected.
     pub(super) fn has_majority(&self) -> bool {
-        let able = self.nodes.iter().filter(|node| node.state == State::Up && node.has_replicas).count();
-        !self.parted && able * 2 > self.replicas
+        !self.parted && self.members().filter(|node| **node != Node::WHOLE).count() * 2 < self.replicas
     }
 
     /// Returns how many replicas every group has once all replicas are rebuilt.
@@ -99,7 +115,8 @@ impl Damage {
 
     /// Records that a leaving node has left.
     pub(super) fn has_left(&mut self, node: usize) {
-        self.nodes[node].state = State::Down;
+        let has_replicas = self.replicas() == self.replicas;
+        self.nodes[node] = Node { has_replicas, ..Node::SPARE };
     }
 
     /// Returns the lost nodes whose processes run.
@@ -175,6 +192,9 @@ impl Damage {
             if node.state == State::Up && node.has_replicas && room && (!self.durable || self.all_run()) {
                 possible.push((weight, Fault::Leave(number)));
             }
+            if node.state == State::Up && self.splits < SPLITS_MAX {
+                possible.push((1, Fault::Split(number, self.rng.random())));
+            }
             match node.state {
                 State::Up if paused < PAUSED_MAX => possible.push((2, Fault::Pause(number))),
                 State::Up | State::Leaving => {}
@@ -244,6 +264,7 @@ impl Damage {
             Fault::Pause(node) => self.nodes[*node].state = State::Paused,
             Fault::Part(..) => self.parted = true,
             Fault::Heal => self.parted = false,
+            Fault::Split(..) => self.splits += 1,
             Fault::Slow(_) => self.slow = true,
             Fault::Quicken => self.slow = false,
         }
@@ -287,7 +308,7 @@ mod tests {
             }
         }
         assert_eq!(lost_at_all.len(), 250, "every node in every run");
-        assert_eq!(kinds.len(), 8, "{kinds:?}");
+        assert_eq!(kinds.len(), 9, "{kinds:?}");
     }
 
     #[test]
@@ -325,6 +346,19 @@ mod tests {
         assert_eq!((damage.replicas(), damage.lost()), (2, vec![]));
         damage.record(&Fault::Restart(0));
         assert_eq!((damage.replicas(), damage.lost()), (3, vec![0]));
+    }
+
+    #[test]
+    fn a_cluster_is_whole_without_the_nodes_that_it_does_not_need() {
+        let mut damage = Damage::none(3, 3, true, true, 1).with_spares(2);
+        assert!(damage.is_whole() && damage.all_run() && damage.has_majority());
+        for (fault, is_whole) in [(Fault::Restart(3), true), (Fault::Leave(0), true), (Fault::Leave(1), false)] {
+            damage.record(&fault);
+            if let Fault::Leave(node) = fault {
+                damage.has_left(node);
+            }
+            assert_eq!(damage.is_whole(), is_whole, "{fault}");
+        }
     }
 
     #[test]

@@ -17,6 +17,8 @@ pub(super) enum Fault {
     /// The partition and its description.
     Part(Partition, String),
     Heal,
+    /// Has a node ask for a split. The number chooses the group and the bucket.
+    Split(usize, u16),
     Slow(Quality),
     Quicken,
 }
@@ -31,6 +33,7 @@ impl fmt::Display for Fault {
             Self::Pause(node) => write!(f, "pause node-{}", node + 1),
             Self::Resume(node) => write!(f, "resume node-{}", node + 1),
             Self::Part(_, words) => write!(f, "part: {words}"),
+            Self::Split(node, choice) => write!(f, "split {choice} through node-{}", node + 1),
             Self::Heal => f.write_str("heal"),
             Self::Slow(Quality { delay, jitter, loss }) => {
                 write!(f, "wires delay by {delay:?} and up to {jitter:?} more, and lose {:.1} %", loss * 100.0)

@@ -14,9 +14,12 @@ pub struct Options {
     /// How long to run, in minutes.
     #[arg(long, default_value_t = 10.0)]
     pub minutes: f64,
-    /// The number of nodes of each cluster.
+    /// The number of nodes that found each cluster.
     #[arg(long, default_value_t = 5, value_parser = clap::value_parser!(u16).range(3..=9))]
     pub nodes: u16,
+    /// The number of further nodes, by which each cluster grows and shrinks.
+    #[arg(long, default_value_t = 0, value_parser = clap::value_parser!(u16).range(0..=6))]
+    pub spares: u16,
     /// The number of clients on each node.
     #[arg(long, default_value_t = 3)]
     pub clients: u64,
@@ -65,6 +68,7 @@ impl Options {
         Plan {
             seed,
             clients: self.clients,
+            spares: self.spares.into(),
             faults_for: round.min(left.max(ROUND_MIN)),
             evidence: self.evidence.clone(),
         }

@@ -39,6 +39,8 @@ pub struct RoundReport {
     pub leaves: usize,
     /// The number of nodes that were restarted after they were killed or had left, and got all their replicas back.
     pub replaced: usize,
+    /// The number of data groups at the end.
+    pub groups: usize,
     /// The longest time without an answered write while a majority of the replicas ran and was connected, by object.
     pub unavailable_ms: BTreeMap<String, u64>,
     /// The longest failover: the time from the kill of a node in a healthy cluster until all objects had answered a new write.
@@ -83,7 +85,7 @@ impl fmt::Display for RoundReport {
         )?;
         write!(f, ", longest failover {}", Ms(self.longest_failover_ms))?;
         write!(f, ", recovered within {}, replicas rebuilt within {}", Ms(self.recovery_ms), Ms(self.whole_ms))?;
-        write!(f, ", {} left, {} replaced", self.leaves, self.replaced)?;
+        write!(f, ", {} left, {} replaced, {} groups", self.leaves, self.replaced, self.groups)?;
         if *late_asks > 0 {
             write!(f, ", {late_asks} asks late by up to {latest_ask_ms} ms")?;
         }

@@ -58,6 +58,8 @@ pub struct Plan {
     pub seed: u64,
     /// The number of clients on each node.
     pub clients: u64,
+    /// The number of nodes that join and leave besides the founders.
+    pub spares: usize,
     /// How long faults are injected.
     pub faults_for: Duration,
     /// The folder to which the logs and histories are copied if there are violations or unproven checks.
@@ -69,7 +71,7 @@ pub async fn round(wires: Wires, mut setup: Setup, plan: Plan) -> Result<RoundRe
     // The more replicas there are, the more nodes may be lost at a time.
     setup.replicas = (setup.founders - 1 + setup.founders % 2).min(REPLICAS_MAX);
     setup.remove_after = REMOVE_AFTER;
-    let network = network(wires, setup.founders)?;
+    let network = network(wires, setup.founders + plan.spares)?;
     let mut report = RoundReport { seed: plan.seed, wires: describe(&network).to_owned(), ..RoundReport::default() };
     let mut round = Round::begin(network, setup, plan).await?;
     let notes = match round.run(&mut report).await {
@@ -120,6 +122,7 @@ struct Round {
 impl Round {
     async fn begin(network: Network, setup: Setup, plan: Plan) -> Result<Self, HarnessError> {
         let damage = Damage::none(setup.founders, setup.replicas, network.can_part(), network.can_delay(), plan.seed);
+        let damage = damage.with_spares(plan.spares);
         let damage = if setup.durable { damage.of_durable_nodes() } else { damage };
         let processes = Processes::start(network, setup).await?;
         Ok(Self {
@@ -261,6 +264,9 @@ impl Round {
             }
         }
         self.processes.tell(nodes[0], Order::LastLook).await?;
+        if let Answer::Status(status) = self.processes.tell(nodes[0], Order::Status).await? {
+            report.groups = status.leaders.len().saturating_sub(1);
+        }
         if let Answer::Checked(Err(broken)) =
             self.processes.tell_within(nodes[0], Order::CheckCouriers, RECOVERY_LIMIT).await?
         {
@@ -296,6 +302,10 @@ impl Round {
             Fault::Pause(node) => processes.process(*node)?.pause(),
             Fault::Resume(node) => processes.process(*node)?.resume(),
             Fault::Part(partition, _) => processes.network.set(partition),
+            Fault::Split(node, choice) if processes.process(*node)?.is_ready() => {
+                processes.tell(*node, Order::Split { choice: *choice }).await.map(drop)
+            }
+            Fault::Split(..) => Ok(()),
             Fault::Heal => processes.network.heal(),
             Fault::Slow(quality) => processes.network.quality(*quality),
             Fault::Quicken => processes.network.quality(Quality::default()),

@@ -86,6 +86,14 @@ impl OrderHandler {
                 fail_syncs()?;
                 Answer::Done
             }
+            Order::Split { choice } => {
+                let (family, first) = (choice / 128 % 3, (choice % 128) as u8);
+                // Of the groups of the family, only the one that has the bucket splits.
+                let groups = self.node.leaders().into_iter().map(|(group, _)| group);
+                let chosen = groups.filter(|group| group.0 == family + 1 || group.0 >> 7 == 0x100 | family);
+                chosen.for_each(|group| self.node.split_group(group, first));
+                Answer::Done
+            }
             Order::Leave => {
                 self.node.leave().await?;
                 Answer::Done

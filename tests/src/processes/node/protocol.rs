@@ -45,6 +45,11 @@ pub enum Order {
     CheckCouriers,
     /// Makes every sync of a file fail from now on, as with a broken disk.
     FailSyncs,
+    /// Asks a group to split, without waiting for it.
+    Split {
+        /// Chooses the group and the bucket.
+        choice: u16,
+    },
     /// Makes the node leave the cluster. The process runs until it is stopped.
     Leave,
     /// Shuts the node down gracefully, and ends the process.
