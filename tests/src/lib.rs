@@ -12,6 +12,7 @@ pub mod desk;
 pub mod fault;
 pub mod fixtures;
 pub mod gates;
+pub mod growth;
 pub mod journal;
 pub mod load;
 pub mod log;
