@@ -1,20 +1,25 @@
-//! Replaces the node program of a cluster under load: `casty-test-upgrade EARLIER LATER`. Both arguments are node programs
-//! of the harness.
+//! Replaces the node program of a cluster under load: `casty-test-upgrade EARLIER LATER CLIENT`. The first two arguments are node
+//! programs of the harness. The last one is `tests/upgrade/client.rs`, built with the earlier release.
 
 #[path = "casty-test-node/meter.rs"]
 mod meter;
 
 use std::error::Error;
 use std::path::PathBuf;
+use std::process::Stdio;
+use std::time::Duration;
 
 use casty::AskError;
 use casty::cluster::{Entities, Node};
-use casty_tests::cluster::{DEADLINE, config, eventually, node, ready};
+use casty_tests::bank::Account;
+use casty_tests::cluster::{Cluster, DEADLINE, config, eventually, node, ready};
 use casty_tests::load::Load;
 use casty_tests::meter::{Advance, Describe};
 use casty_tests::processes::{Network, Processes, Setup};
 use meter::Meter;
-use tokio::time::timeout;
+use tokio::io::{AsyncBufReadExt, BufReader};
+use tokio::process::Command;
+use tokio::time::{interval, timeout};
 
 /// The number of clients that write all the time.
 const CLIENTS: usize = 8;
@@ -25,9 +30,11 @@ const WRITES: u64 = 200;
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
     let programs: Vec<PathBuf> = std::env::args_os().skip(1).map(Into::into).collect();
-    let [earlier, later] = &programs[..] else {
-        return Err("pass two arguments: the earlier and the later node program".into());
+    let [earlier, later, client] = &programs[..] else {
+        return Err("pass three arguments: the earlier and the later node program, and the earlier client".into());
     };
+    say("a client of the earlier release while groups split and a node crashes");
+    split_under(client).await?;
     say("bootstrapped by the earlier release; upgrade, downgrade, upgrade again");
     replace_programs([earlier; 3], &[later, earlier, later]).await?;
     say("bootstrapped by one node of the earlier release and two of the later one");
@@ -42,6 +49,32 @@ fn say(what: &str) {
     let _ = std::io::Write::write_all(&mut std::io::stdout(), format!("{what}\n").as_bytes());
 }
 
+async fn split_under(client: &PathBuf) -> Result<(), Box<dyn Error>> {
+    let mut cluster = Cluster::start_with(3, |config| config.groups(1)).await;
+    cluster.entities::<Account>("account").await;
+    let mut command = Command::new(client);
+    command.arg(cluster.node(0).address()).stdin(Stdio::piped()).stdout(Stdio::piped()).kill_on_drop(true);
+    let mut client = command.spawn()?;
+    let mut lines = BufReader::new(client.stdout.take().ok_or("no output")?).lines();
+    let mut writes = async || {
+        // The first lines may be from before the last step.
+        for _ in 0..5 {
+            timeout(DEADLINE, lines.next_line()).await??.ok_or("the client has ended")?;
+        }
+        Ok::<_, Box<dyn Error>>(())
+    };
+    for first in [64, 32, 96] {
+        writes().await?;
+        cluster.split(1, first).await;
+    }
+    writes().await?;
+    cluster.crash(0);
+    writes().await?;
+    // This closes the input.
+    assert!(timeout(DEADLINE, client.wait()).await??.success(), "a write of the client has failed");
+    Ok(())
+}
+
 /// Starts a cluster whose nodes run `founders`. Then replaces the program of all nodes, one node at a time, by each program
 /// in `next`. No request may fail, and each write must count exactly once.
 async fn replace_programs(founders: [&PathBuf; 3], next: &[&PathBuf]) -> Result<(), Box<dyn Error>> {
@@ -52,7 +85,7 @@ async fn replace_programs(founders: [&PathBuf; 3], next: &[&PathBuf]) -> Result<
         processes.begin(node)?;
     }
     processes.all_ready(DEADLINE).await?;
-    let (_observer, meters) = observer(&processes).await?;
+    let (observer, meters) = observer(&processes).await?;
     let entities = meters.clone();
     let load = Load::of(CLIENTS, move |id| {
         let meter = entities.entity(id);
@@ -71,6 +104,15 @@ async fn replace_programs(founders: [&PathBuf; 3], next: &[&PathBuf]) -> Result<
             matches!(&refused, Err(AskError::Unavailable { reason }) if reason.contains("upgrade all nodes")),
             "{refused:?}"
         );
+        // The nodes of a release send no reports, and count all the same.
+        let (monitor, mut looks) = (observer.monitor(), interval(Duration::from_millis(100)));
+        let healthy = async {
+            while monitor.cluster().await.health.may_fail != Some(1) {
+                looks.tick().await;
+            }
+        };
+        assert!(timeout(DEADLINE, healthy).await.is_ok(), "{:?}", monitor.cluster().await.health);
+        assert!(monitor.can_stop("node-1").await.is_ok_and(|stop| stop.allowed));
         advances += 1;
         assert_eq!(meters.entity("watched").advance(Advance { by: 1 }).await, Ok(advances));
         let follow = async { while shown.next().await != Some(Ok(advances.to_string())) {} };
