@@ -106,7 +106,7 @@ fn may_live(group: GroupId, placement: &Placement, view: &View<'_>) -> bool {
 mod tests {
     use super::*;
     use crate::net::Role;
-    use crate::node::bootstrap::{Founder, Terms};
+    use crate::node::bootstrap::{Charter, Founder, Terms};
     use crate::node::meta::{Command, Verdict};
 
     fn topology(nodes: usize) -> Topology {

@@ -58,6 +58,11 @@ impl Plan {
         plan
     }
 
+    /// Returns when the next fault is due.
+    pub(super) fn next_fault(&self) -> Duration {
+        self.next
+    }
+
     /// Returns the fault that begins at `now` and its duration, if a fault is due.
     pub(super) fn draw(&mut self, now: Duration, bootstrapping: bool) -> Option<(Fault, Duration)> {
         if now < self.next {

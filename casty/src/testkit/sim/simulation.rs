@@ -152,7 +152,7 @@ impl Simulation {
                 self.begin_fault(fault, now + lasts);
             }
             let cluster = Cluster::new(now, &self.hosts, &self.active_faults.losses);
-            if let Some(note) = self.splits.as_mut().and_then(|splits| splits.ask(&cluster)) {
+            if let Some(note) = self.splits.as_mut().and_then(|splits| splits.ask(&cluster, plan.next_fault())) {
                 self.note(note);
             }
             self.step()?;

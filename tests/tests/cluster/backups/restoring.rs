@@ -108,7 +108,7 @@ async fn a_cluster_in_memory_is_backed_up_while_a_node_is_down() {
     let backup = cluster.node(1).backup_cluster(&path).on_progress(move |now| seen.lock().push(now)).await.unwrap();
     assert_eq!((backup.groups, &backup.types_in_databases[..]), (1 + 3 + 1, &["letter".to_owned()][..]));
     let last = *reports.lock().last().unwrap();
-    assert!((last.groups_done, last.groups) == (14, 14) && last.bytes > SCROLL_BYTES as u64, "{last:?}");
+    assert!((last.groups_done, last.groups) == (5, 5) && last.bytes > SCROLL_BYTES as u64, "{last:?}");
     assert_eq!(ClusterBackup::read(&path).unwrap(), backup);
     let inspection = inspect(&path).unwrap();
     assert!(inspection.to_string().contains("a complete backup of the cluster \"casty\": 14 groups"), "{inspection}");

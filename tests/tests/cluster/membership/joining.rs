@@ -20,7 +20,7 @@ pub(crate) async fn check_balances(accounts: &Entities<Account>, users: u64) {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_joining_node_gets_its_share_of_groups_and_no_request_fails() {
-    let mut cluster = Cluster::start(3).await;
+    let mut cluster = Cluster::start_with(3, |config| config.groups(12)).await;
     let accounts = cluster.entities::<Account>("account").await;
     fill(&accounts[0], 24).await;
     let load = Load::start(&accounts[0], 8);
@@ -96,5 +96,5 @@ async fn founders_do_not_wait_for_a_node_that_only_joins() {
     for (_, node) in cluster.live() {
         ready(node).await;
     }
-    assert_eq!(cluster.node(joins).placements().len(), 9, "it is in the cluster of two founders");
+    assert_eq!(cluster.node(joins).placements().len(), 1 + 3, "it is in the cluster of two founders");
 }

@@ -13,7 +13,7 @@ use super::joining::{check_balances, fill};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_leaving_node_first_hands_over_its_groups_and_no_request_fails() {
-    let mut cluster = Cluster::start(4).await;
+    let mut cluster = Cluster::start_with(4, |config| config.groups(16)).await;
     let accounts = cluster.entities::<Account>("account").await;
     fill(&accounts[0], 24).await;
     let load = Load::start(&accounts[0], 8);

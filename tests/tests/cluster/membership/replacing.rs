@@ -98,7 +98,7 @@ async fn an_unreachable_node_is_replaced_after_the_configured_time() {
     fill(&accounts[0], 24).await;
     cluster.crash(3);
     cluster.settled_on(&[0, 1, 2]).await;
-    assert!((0..3).all(|number| cluster.held(number) == 16), "each group has three replicas again");
+    assert!((0..3).all(|number| cluster.held(number) == 4), "each group has three replicas again");
     // Groups that lost a replica on the first node can lose another one, and still answer.
     cluster.crash(2);
     check_balances(&accounts[0], 24).await;

@@ -51,7 +51,7 @@ async fn a_service_of_one_node_is_updated_twice_and_keeps_its_state() {
     for old in 0..2 {
         let new = begin_join(&mut cluster, 10 + old).await;
         ready(cluster.node(new)).await;
-        assert_eq!(cluster.held(new), 4, "the new node has all groups when it is ready");
+        assert_eq!(cluster.held(new), 3, "the new node has all groups when it is ready");
         cluster.take(old).shutdown().await;
         check_balances(&cluster.entities::<Account>("account").await[0], 24).await;
     }

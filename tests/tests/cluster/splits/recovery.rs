@@ -2,26 +2,43 @@
 
 use std::path::Path;
 
+use casty::GroupId;
 use casty::admin::{RecoverGroupError, recover};
-use casty_tests::cluster::{Cluster, Folders, ready};
+use casty::cluster::{Durability, GroupPlacement, Node, NodeConfig};
+use casty_tests::cluster::{Cluster, DEADLINE, Folders, config, eventually, node, ready};
+use casty_tests::fixtures::unpack;
 use futures_util::TryStreamExt;
 use tempfile::TempDir;
 
-use super::{accounts, assert_rounds, deposit, one_group};
+use super::{accounts, assert_rounds, deposit, one_group, rounds};
 use crate::durable::recovery::alone;
 
 const USERS: u64 = 100;
 
+async fn listed(node: &Node) -> usize {
+    accounts(node).await.ids("").try_collect::<Vec<_>>().await.unwrap().len()
+}
+
+/// Continues all groups that have lost their majority.
+async fn recover_groups(node: &Node) {
+    eventually(DEADLINE, "the node is alone", || node.members().len() == 1).await;
+    for group in node.placements().into_iter().map(|placement| placement.group) {
+        if let Err(error) = node.recover_group(group).await {
+            assert_eq!(error, RecoverGroupError::NotLost { group });
+        }
+    }
+    ready(node).await;
+}
+
 /// Recovers a cluster of three groups, checks its accounts, and writes to them.
-async fn recovered(from: &[&Path], rounds: u64) {
+async fn recovered(from: &[&Path]) {
     let into = TempDir::new().unwrap();
     let recovery = recover(from.iter().map(|path| path.to_path_buf()), into.path()).await.unwrap();
     let cluster = alone(recovery.node.as_str(), into.path()).await;
-    assert_rounds(cluster.node(0), USERS, rounds).await;
+    assert_rounds(cluster.node(0), USERS, 2).await;
     deposit(cluster.node(0), USERS).await;
-    assert_rounds(cluster.node(0), USERS, rounds + 1).await;
-    let ids: Vec<_> = accounts(cluster.node(0)).await.ids("").try_collect().await.unwrap();
-    assert_eq!((ids.len() as u64, cluster.node(0).leaders().len()), (USERS, 3), "{recovery}");
+    assert_rounds(cluster.node(0), USERS, 3).await;
+    assert_eq!((listed(cluster.node(0)).await, cluster.node(0).leaders().len()), (USERS as usize, 3), "{recovery}");
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -41,7 +58,7 @@ async fn copies_from_before_and_after_splits_are_recovered_together() {
     cluster.stop().await;
     drop(cluster);
     for from in [&[&*whole][..], &[&early, &late], &[folders.path(0), folders.path(2)]] {
-        recovered(from, 2).await;
+        recovered(from).await;
     }
 }
 
@@ -54,26 +71,72 @@ async fn an_operator_continues_both_halves_after_their_majority_is_lost() {
     cluster.quiet().await;
     cluster.crash(1);
     cluster.crash(2);
-    let node = cluster.node(0);
-    for group in node.placements().into_iter().map(|placement| placement.group) {
-        let recovered = tokio::time::timeout(casty_tests::cluster::DEADLINE, async {
-            let mut tries = tokio::time::interval(std::time::Duration::from_millis(50));
-            // The node needs a moment to notice that the others are gone.
-            while node.recover_group(group).await == Err(RecoverGroupError::NotLost { group }) {
-                tries.tick().await;
-            }
-        });
-        recovered.await.unwrap();
-    }
-    ready(node).await;
-    assert_rounds(node, USERS, 2).await;
-    assert_eq!(accounts(node).await.ids("").try_collect::<Vec<_>>().await.unwrap().len() as u64, USERS);
+    recover_groups(cluster.node(0)).await;
+    assert_rounds(cluster.node(0), USERS, 2).await;
+    assert_eq!(listed(cluster.node(0)).await, USERS as usize);
+}
+
+/// Splits the group of the only node, and lets a second node take the last and largest part. Each group has one replica.
+async fn split_and_move(cluster: &mut Cluster, second: NodeConfig) -> GroupId {
+    cluster.split(1, 32).await;
+    let last = cluster.split(1, 48).await;
+    cluster.add(node(one_replica(second.seeds([cluster.node(0).address()]))).await);
+    eventually(DEADLINE, "the last part moves", || {
+        let has_moved = |at: &GroupPlacement| at.group == last && at.replicas == [cluster.node(1).id()];
+        cluster
+            .live()
+            .map(|(_, node)| node.placements())
+            .all(|all| all.iter().all(|at| at.settled) && all.iter().any(has_moved))
+    })
+    .await;
+    deposit(cluster.node(0), USERS).await;
+    last
+}
+
+fn one_replica(config: NodeConfig) -> NodeConfig {
+    one_group(config).durability(Durability::high_durability().replicas(1))
+}
+
+/// Asserts that the accounts of one group have got both deposits, and the others so many. Returns the number of the former.
+async fn assert_only_last_is_whole(node: &Node, last: GroupId, others: u64) -> usize {
+    let accounts = accounts(node).await;
+    let is_in_last = |user: &u64| accounts.group_of(&format!("user-{user}")) == last;
+    let expected: Vec<_> = (1..USERS).map(|user| if is_in_last(&user) { 2 } else { others }).collect();
+    assert_eq!(rounds(node, USERS).await, expected);
+    (0..USERS).filter(is_in_last).count()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_copy_from_before_the_splits_gives_rows_only_to_the_parts_that_have_no_copy() {
+    let (folders, more) = (Folders::new(1), Folders::new(3));
+    let mut cluster = Cluster::start_in_with(&folders, one_replica).await;
+    deposit(cluster.node(0), USERS).await;
+    cluster.node(0).backup(more.path(0)).await.unwrap();
+    let last = split_and_move(&mut cluster, config(2, 1).data_dir(more.path(1))).await;
+    cluster.stop().await;
+    drop(cluster);
+    let recovery = recover([0, 1].map(|number| more.path(number).to_owned()), more.path(2)).await.unwrap();
+    let cluster = alone(recovery.node.as_str(), more.path(2)).await;
+    assert_only_last_is_whole(cluster.node(0), last, 1).await;
+    assert_eq!(listed(cluster.node(0)).await, USERS as usize);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_group_that_starts_empty_does_not_take_the_buckets_of_its_child() {
+    let folders = [Folders::new(1), Folders::new(1)];
+    let mut cluster = Cluster::start_in_with(&folders[0], one_replica).await;
+    deposit(cluster.node(0), USERS).await;
+    let last = split_and_move(&mut cluster, config(2, 1).data_dir(folders[1].path(0))).await;
+    cluster.crash(0);
+    recover_groups(cluster.node(1)).await;
+    let left = assert_only_last_is_whole(cluster.node(1), last, 0).await;
+    assert_eq!(listed(cluster.node(1)).await, left);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_folder_of_level_1_opens_with_its_splits() {
     let folder = TempDir::new().unwrap();
-    casty_tests::fixtures::unpack("level-1/split.redb", &folder.path().join("casty.redb"));
+    unpack("level-1/split.redb", &folder.path().join("casty.redb"));
     let cluster = alone("node-1", folder.path()).await;
     assert_rounds(cluster.node(0), 20, 3).await;
     assert_eq!(cluster.node(0).leaders().len(), 3);
