@@ -5,8 +5,10 @@
 
 mod net;
 mod pause;
+mod plot;
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -48,14 +50,24 @@ struct Options {
     /// The number of live entities.
     #[arg(long, default_value_t = 50_000)]
     entities: usize,
+    /// Write a plot to this SVG file.
+    #[arg(long)]
+    plot: Option<PathBuf>,
     /// Instead, measure in real time how long callers wait while a table of this size on a disk splits.
     #[arg(long, value_name = "MEGABYTES")]
     pause: Option<u64>,
 }
 
+/// The figures of one size, for the plot.
+struct Row {
+    nodes: usize,
+    most: f64,
+    idle_bytes: u64,
+}
+
 /// Runs the program.
 pub fn main() -> ExitCode {
-    let Options { sizes, entities, pause } = Options::parse();
+    let Options { sizes, entities, plot, pause } = Options::parse();
     tracing_subscriber::fmt().with_env_filter(tracing_subscriber::EnvFilter::from_default_env()).init();
     let result = match pause {
         Some(megabytes) => {
@@ -65,7 +77,7 @@ pub fn main() -> ExitCode {
             .enable_all()
             .start_paused(true)
             .build()
-            .map(|it| it.block_on(run(&sizes, entities))),
+            .map(|it| it.block_on(run(&sizes, entities, plot))),
     };
     match result.map_err(BoxError::from).flatten() {
         Ok(()) => ExitCode::SUCCESS,
@@ -77,13 +89,14 @@ pub fn main() -> ExitCode {
 }
 
 /// Takes a cluster through these sizes, and prints a row for each. The clock must be paused.
-async fn run(sizes: &[usize], entities: usize) -> Result<(), BoxError> {
+async fn run(sizes: &[usize], entities: usize, plot: Option<PathBuf>) -> Result<(), BoxError> {
     let mut cluster = Cluster { net: Arc::default(), nodes: Vec::new(), started: 0 };
     cluster.resize(FOUNDERS).await?;
     let accounts = cluster.nodes[0].entities::<Account>("account").start().await?;
     let mut balances = vec![0; entities];
     check(&accounts, &balances).await?;
     println!("nodes groups  least   most  seconds  longest wait  idle bytes/s of a node");
+    let mut rows = Vec::new();
     for &size in sizes {
         let (began, stop) = (Instant::now(), AtomicBool::new(false));
         let part = entities.div_ceil(CALLERS);
@@ -109,8 +122,9 @@ async fn run(sizes: &[usize], entities: usize) -> Result<(), BoxError> {
             );
         }
         check(&accounts, &balances).await?;
+        rows.push(Row { nodes: size, most, idle_bytes: idle });
     }
-    Ok(())
+    Ok(plot.map_or(Ok(()), |file| std::fs::write(file, plot::draw(&rows)))?)
 }
 
 /// Deposits into some accounts in turn, and returns the longest wait.

@@ -12,6 +12,7 @@ const SAFE: &[&str] = &[
     "allowed",
     "ask",
     "bytes",
+    "child",
     "cluster",
     "connections",
     "directive",

@@ -30,7 +30,7 @@ fn every_promise_holds_under_all_faults() {
 
 #[test]
 fn every_promise_holds_with_disks_when_any_number_of_nodes_crash() {
-    run_mixed(&Sim::mixed_durable(), repetitions(15, 100));
+    run_mixed(&Sim::mixed_durable(), repetitions(10, 100));
 }
 
 #[test]
@@ -45,6 +45,15 @@ fn every_promise_holds_when_zones_of_several_nodes_are_lost() {
 
 #[test]
 fn every_promise_holds_in_clusters_of_five_nodes_with_long_faults() {
-    let sim = Sim::mixed().nodes(5).replicas(5).lasting(Duration::from_secs(30));
+    let sim = Sim::mixed().nodes(5).replicas(5).lasting(Duration::from_secs(repetitions(12, 30)));
     run_mixed(&sim, repetitions(1, 100));
+}
+
+#[test]
+fn groups_split_among_the_faults() {
+    let splits = |seed| {
+        let run = Sim::mixed().run_one(seed, |_| {}).unwrap_or_else(|failure| panic!("{failure}"));
+        run.lines.iter().any(|line| line.text.contains("the group has split"))
+    };
+    assert!((0..5).any(splits));
 }

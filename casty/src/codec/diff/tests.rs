@@ -7,6 +7,7 @@ use rand::{RngExt, SeedableRng};
 use serde::Serialize;
 
 use super::*;
+use crate::base::repetitions;
 use crate::codec::encode;
 
 /// Checks that the splices give the new value, and returns an upper bound of their size in a record.
@@ -63,7 +64,7 @@ fn one_element_of_a_list_or_a_text_costs_its_own_size() {
 
 #[test]
 fn one_large_element_of_a_map_costs_its_own_size() {
-    for seed in 0..200 {
+    for seed in 0..repetitions(50, 200) {
         let rng = &mut StdRng::seed_from_u64(seed);
         let value = |rng: &mut StdRng| vec![rng.random_range(0..2_u8); rng.random_range(0..5_000)];
         let old: BTreeMap<u32, _> = (0..rng.random_range(1..260)).map(|key| (2 * key, value(rng))).collect();

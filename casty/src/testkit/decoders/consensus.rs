@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use super::whole::check_body;
 use crate::actor::stored::{Number, Operation, PostRange, Source, Space};
-use crate::base::{NodeKey, RequestId, SessionId};
+use crate::base::{NodeKey, RequestId, SessionId, stable_hash};
 use crate::codec::edits::{Edit, encode_edits, whole_values};
 use crate::codec::fields::{ChangeBytes, Fields, StateBytes};
 use crate::entity::table::{
@@ -181,7 +181,15 @@ pub(super) fn snapshots() -> Vec<Vec<u8>> {
 }
 
 pub(super) fn batches() -> Vec<Vec<u8>> {
-    tables().iter().map(|table| encoded_table(table).1).collect()
+    tables().iter().filter_map(|table| table.lock().whole().ok()).map(|(_, rows)| in_pinned_order(&rows)).collect()
+}
+
+/// A batch may have its rows in any order. The pinned samples have that of a table of 0.1.0, followed by the ordered rows.
+fn in_pinned_order(batch: &RowBatch) -> Vec<u8> {
+    let (mut rows, mut sorted) = (batch.iter().collect::<Vec<_>>(), RowBatch::builder());
+    rows.sort_by_key(|(key, _)| (if key.starts_with(&[0xff; 4]) { u64::MAX } else { stable_hash(key) >> 58 }, *key));
+    assert!(rows.into_iter().all(|(key, value)| sorted.push(key, value).is_ok()));
+    sorted.build().bytes().to_vec()
 }
 
 /// Returns one table for each number of applied entries, from none to all.

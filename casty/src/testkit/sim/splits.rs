@@ -26,7 +26,12 @@ pub(super) struct Splits {
 impl Splits {
     pub(super) fn new(seed: u64) -> Self {
         let mut rng = StdRng::seed_from_u64(!seed);
-        Self { children: rng.random_range(2..=SPLITS_MAX), rng, asked_for: Duration::ZERO, lead: Duration::ZERO }
+        Self {
+            children: rng.random_range(2..=SPLITS_MAX),
+            rng,
+            asked_for: Duration::ZERO,
+            lead: Duration::from_millis(LEAD_MS_MAX),
+        }
     }
 
     /// Asks for a split if it is time, and returns a note about it.

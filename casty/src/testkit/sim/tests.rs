@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use super::clock::STEP;
 use super::{Cluster, FaultKind, Faults, Sim};
-use crate::base::{NodeKey, StableMap};
+use crate::base::{NodeKey, StableMap, repetitions};
 use crate::prelude::*;
 
 /// The longest time from the start of a node until the cluster admits it.
@@ -17,7 +17,7 @@ const ADMISSION_MAX: Duration = Duration::from_millis(300);
 #[test]
 fn a_node_that_returns_is_admitted_at_once() {
     let faults = Faults::none().with(FaultKind::Crash).every(Duration::from_secs(1)).longest(Duration::from_secs(1));
-    Sim::new(3).faults(faults).lasting(Duration::from_secs(10)).run(0..4, |run| {
+    Sim::new(3).faults(faults).lasting(Duration::from_secs(10)).run(0..repetitions(1, 4), |run| {
         // How long each node has waited for its admission while the meta group had a leader.
         let mut waited = BTreeMap::<NodeKey, Duration>::new();
         run.always(("a running node is admitted at once", move |cluster: &Cluster<'_>| {

@@ -4,7 +4,7 @@
 //! other replicas move last. Each move makes two nodes more equal, so the moves come to an end.
 
 use super::{Changes, NodeStatus, View};
-use crate::base::{GroupId, NodeKey, StableMap};
+use crate::base::{Buckets, GroupId, NodeKey, StableMap};
 use crate::entity::allocation::Placement;
 
 /// A node that leads less than this part of the fair weight, or more than [`HEAVY`], is far from its share.
@@ -161,27 +161,32 @@ impl<'a> Balance<'a> {
         lighter < LIGHT * self.fair || heavier > HEAVY * self.fair
     }
 
-    /// Splits the heaviest group of the heaviest nodes in the middle, one for each node that needs a half.
+    /// Splits the heaviest group of the heaviest nodes, one for each node that needs a part.
     fn splits(&self) -> Vec<(GroupId, u8)> {
         let loads = || self.available().map(|node| self.led(node));
         let lightest = loads().fold(f64::MAX, f64::min);
-        // By node: its load, and the weight, the id and the middle of its heaviest group that would help.
+        // By node: its load, and the weight, the id and the bucket to split at of its heaviest group that would help.
         let mut candidates = StableMap::<NodeKey, (f64, f64, GroupId, u8)>::default();
         for (group, at) in
             self.view.layout.data().filter(|(_, at)| at.replicas.iter().all(|node| self.is_available(*node)))
         {
             let (Some(&node), weight) = (at.replicas.first(), self.view.weights[group]) else { continue };
             let load = self.led(node);
-            let helps = load > self.fair
-                && self.is_far_off(load, lightest)
-                && load - lightest >= SMALL_GAIN * weight.load / 2.0;
-            if let Some(middle) = weight.buckets.middle().filter(|middle| group.at(*middle).is_some())
+            // If the upper half is too heavy for the lightest node, its upper half may fit.
+            let half = weight.buckets.middle();
+            let quarter = half.and_then(|first| Buckets { first, ..weight.buckets }.middle());
+            let fits = |first: &u8| {
+                let part = Buckets { first: *first, ..weight.buckets }.share() / weight.buckets.share();
+                load - lightest >= SMALL_GAIN * weight.load * part && group.at(*first).is_some()
+            };
+            if let Some(first) = half.into_iter().chain(quarter).find(fits)
                 && self.view.layout.load.may_split
                 && weight.entities >= SPLIT_ENTITIES_MIN.into()
-                && helps
+                && load > self.fair
+                && self.is_far_off(load, lightest)
                 && candidates.get(&node).is_none_or(|best| best.1 < weight.load)
             {
-                candidates.insert(node, (load, weight.load, *group, middle));
+                candidates.insert(node, (load, weight.load, *group, first));
             }
         }
         let mut candidates: Vec<_> = candidates.into_values().collect();
@@ -189,7 +194,7 @@ impl<'a> Balance<'a> {
         let heaviest = candidates.first().map_or(0.0, |it| it.0);
         let needed = loads().filter(|load| *load < LIGHT * self.fair).count().max(1);
         let chosen = candidates.into_iter().take_while(|it| it.0 >= NEARLY_HEAVIEST * heaviest).take(needed);
-        chosen.map(|(.., group, middle)| (group, middle)).collect()
+        chosen.map(|(.., group, first)| (group, first)).collect()
     }
 
     fn make(&mut self, Move { group, replicas, .. }: Move) {
