@@ -177,12 +177,12 @@ impl<'a> Balance<'a> {
             let quarter = half.and_then(|first| Buckets { first, ..weight.buckets }.middle());
             let fits = |first: &u8| {
                 let part = Buckets { first: *first, ..weight.buckets }.share() / weight.buckets.share();
-                load - lightest >= SMALL_GAIN * weight.load * part && group.at(*first).is_some()
+                let can_spare = load > self.fair || load - weight.load * part >= LIGHT * self.fair;
+                can_spare && load - lightest >= SMALL_GAIN * weight.load * part && group.at(*first).is_some()
             };
             if let Some(first) = half.into_iter().chain(quarter).find(fits)
                 && self.view.layout.load.may_split
                 && weight.entities >= SPLIT_ENTITIES_MIN.into()
-                && load > self.fair
                 && self.is_far_off(load, lightest)
                 && candidates.get(&node).is_none_or(|best| best.1 < weight.load)
             {
