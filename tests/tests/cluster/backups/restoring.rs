@@ -111,7 +111,7 @@ async fn a_cluster_in_memory_is_backed_up_while_a_node_is_down() {
     assert!((last.groups_done, last.groups) == (5, 5) && last.bytes > SCROLL_BYTES as u64, "{last:?}");
     assert_eq!(ClusterBackup::read(&path).unwrap(), backup);
     let inspection = inspect(&path).unwrap();
-    assert!(inspection.to_string().contains("a complete backup of the cluster \"casty\": 14 groups"), "{inspection}");
+    assert!(inspection.to_string().contains("a complete backup of the cluster \"casty\": 5 groups"), "{inspection}");
     assert_eq!(original.ask("user-1", Deposit { amount: 100 }).await, Ok(101));
 
     let (first, _folder) = restored(&path).await;
