@@ -14,6 +14,12 @@ impl Node {
         self.inner.reconciler.ask_to_split(group, first);
     }
 
+    /// Returns the bucket at which the replica of a data group ends, for tests.
+    #[doc(hidden)]
+    pub fn end_of_group(&self, group: GroupId) -> Option<u8> {
+        self.table(group).map(|table| table.end())
+    }
+
     /// Has a group split if this node leads it. Unlike [`split_group`](Self::split_group), this needs no runtime of the node.
     pub(crate) fn want_split(&self, group: GroupId, first: u8) {
         self.inner.reconciler.want_split(group, first);

@@ -293,6 +293,23 @@ mod tests {
     }
 
     #[test]
+    fn a_child_has_the_rows_of_its_buckets_and_all_answers_and_handled_posts() {
+        let (mut state, source, number) = (state(), Source { family: 1, bucket: 2 }, Number { term: 1, count: 1 });
+        let (record, first) = (write(1, 0, b"x"), crate::base::bucket_of(7, "a"));
+        let handled = Step::Of(0, Operation::Handled(PostRange { source, after: Number::default(), number }));
+        state.apply_command(&Command::Batch(vec![record], vec![handled])).unwrap();
+        state.apply_command(&Command::Split { first, creates: true }).unwrap();
+        let child = state.child.take().unwrap();
+        let mut table = SharedState::new(GroupState::new(child.rows.unwrap()));
+        table.restore(&child.head, None).unwrap();
+        let mut table = table.lock();
+        assert_eq!((state.end, state.row(7, "a").unwrap()), (first, None));
+        assert_eq!(apply(&mut table, &[write(2, 0, b"again")]), [0]);
+        assert_eq!(table.row(7, "a").unwrap().unwrap().state, stored(b"x"));
+        assert!(table.has_handled(source, number));
+    }
+
+    #[test]
     fn a_row_with_the_highest_version_accepts_no_records() {
         let mut state = state();
         let last = [&u64::MAX.to_le_bytes()[..], &[0]].concat();

@@ -51,3 +51,68 @@ impl Splits {
         Some(format!("node-{} should split group {group} at bucket {first}", replica.node))
     }
 }
+
+#[cfg(all(test, feature = "sim"))]
+mod tests {
+    use super::super::{FaultKind, Faults, Replica, Sim};
+    use super::*;
+    use crate::base::repetitions;
+    use crate::entity::table::is_split;
+    use crate::storage::Payload;
+
+    /// Returns a short run with only these faults, which follow each other so quickly that they meet the splits.
+    fn splits_among(kinds: &[FaultKind]) -> Sim {
+        let faults = kinds.iter().copied().fold(Faults::none().with(FaultKind::Split), Faults::with);
+        let faults = faults.every(Duration::from_millis(200)).longest(Duration::from_millis(400));
+        Sim::mixed().faults(faults).lasting(Duration::from_secs(2))
+    }
+
+    /// Returns the index of the last split in the log of a replica of a data group.
+    fn last_split(replica: &Replica) -> Option<u64> {
+        let entries = replica.table.as_ref().and(replica.log.as_ref())?.read(0..u64::MAX, u64::MAX).ok()?;
+        let split = entries.iter().rfind(|entry| matches!(&entry.payload, Payload::Command(it) if is_split(it)))?;
+        Some(split.at.index)
+    }
+
+    fn voters_have_the_log_before_a_split(cluster: &Cluster<'_>) -> Result<(), String> {
+        for leader in cluster.replicas().iter().filter(|replica| replica.leads) {
+            let Some(split) = last_split(leader) else { continue };
+            let lags = |it: &&Replica| it.group == leader.group && it.status.last_index < Some(split - 1);
+            if let Some(voter) = cluster.replicas().iter().find(lags) {
+                return Err(format!("node-{} lacks entries of group {} before {split}", voter.node, voter.group.id));
+            }
+        }
+        Ok(())
+    }
+
+    fn a_split_stays_until_its_child_is_placed(cluster: &Cluster<'_>) -> Result<(), String> {
+        let is_placed = |child| cluster.nodes().any(|(_, node)| node.wanted().iter().any(|(group, _)| *group == child));
+        let has_purged = |replica: &&Replica| {
+            let child = replica.table.as_ref().and_then(|table| replica.group.id.at(table.end()));
+            child.is_some_and(|child| !is_placed(child)) && last_split(replica).is_none()
+        };
+        let purged = cluster.replicas().iter().find(has_purged);
+        purged.map_or(Ok(()), |it| Err(format!("node-{} has purged the split of group {}", it.node, it.group.id)))
+    }
+
+    #[test]
+    fn no_voter_needs_a_snapshot_before_the_child_has_a_majority() {
+        let mut sim = splits_among(&[FaultKind::SlowLink]);
+        (sim.raft.snapshot_entries, sim.raft.log_entries_kept) = (5, 0);
+        sim.run(0..repetitions(2, 50), |run| {
+            run.mixed();
+            run.always(("each voter has the log before a split", voters_have_the_log_before_a_split));
+            run.always(("a split stays in the log until its child is placed", a_split_stays_until_its_child_is_placed));
+        });
+    }
+
+    #[test]
+    fn every_promise_holds_when_answers_are_lost_at_a_split() {
+        splits_among(&[FaultKind::BrokenConnections, FaultKind::Deaf]).run(0..repetitions(2, 50), |run| run.mixed());
+    }
+
+    #[test]
+    fn every_promise_holds_and_no_early_answer_is_lost_at_a_split() {
+        splits_among(&[]).run(0..repetitions(1, 50), |run| run.mixed());
+    }
+}

@@ -1,8 +1,8 @@
-//! What callers and entities see of a split: nothing.
+//! Callers and entities see nothing of a split.
 
 use std::ops::Range;
 
-use casty::cluster::Client;
+use casty::cluster::{Acknowledge, Client};
 use casty::durable::When;
 use casty::prelude::*;
 use casty::storage::MemoryEntityStore;
@@ -81,7 +81,8 @@ async fn each_write_of_nodes_and_of_old_and_new_clients_applies_once() {
     let mut loads = vec![Load::start(&accounts(cluster.node(0)).await, 8), Load::start(&stored, 8)];
     let mut clients = Vec::new();
     for (name, level) in [("old", 0), ("new", 1)] {
-        cluster.entities::<Account>(name).await;
+        // With one shard, each session has requests for all groups.
+        cluster.node(0).entities::<Account>(name).shards(1).start().await.unwrap();
         let client = Client::connect(settings(&cluster).level_newest(level)).await.unwrap();
         loads.push(Load::start(&client.entities(name).await.unwrap(), 8));
         clients.push(client);
@@ -93,6 +94,20 @@ async fn each_write_of_nodes_and_of_old_and_new_clients_applies_once() {
         eventually(DEADLINE, "the load writes after the crash", || load.written() > before + 50).await;
         assert_eq!(load.finish().await.len(), 8);
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn no_early_answer_is_lost() {
+    let cluster = Cluster::start_with(3, one_group).await;
+    let leader = cluster.node(cluster.leader_of(casty::GroupId(1), 0).await);
+    for (_, node) in cluster.live() {
+        node.entities::<Account>("account").acknowledge(Acknowledge::Leader).start().await.unwrap();
+    }
+    let early = leader.entities::<Account>("account").acknowledge(Acknowledge::Leader).start().await.unwrap();
+    let loads = [Load::start(&early, 8)];
+    split_under(&cluster, &loads).await;
+    let [load] = loads;
+    assert_eq!(load.finish().await.len(), 8);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

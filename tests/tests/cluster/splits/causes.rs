@@ -1,10 +1,13 @@
 //! With how many groups a cluster starts, and when they split by themselves.
 
+use std::time::Duration;
+
 use casty::cluster::{Node, NodeConfig};
 use casty_tests::bank::{Account, Deposit};
 use casty_tests::cluster::{Cluster, DEADLINE, Folders, config, eventually, node, ready};
 use casty_tests::load::Load;
 use futures_util::future::join_all;
+use tokio::time::{interval, timeout};
 
 use super::{accounts, assert_rounds, deposit, one_group};
 
@@ -84,4 +87,24 @@ async fn a_table_splits_until_its_parts_are_small_enough() {
     tokio::join!(async { splits(Cluster::start_with(1, small).await).await }, async {
         splits(Cluster::start_in_with(&folders, small).await).await
     },);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_report_for_the_console_has_each_split_and_the_cost_of_many_groups() {
+    let cluster = Cluster::start_with(1, one_group).await;
+    let monitor = cluster.node(0).monitor();
+    let says = async |text: &str| {
+        // The monitor looks at the cluster once a second.
+        let mut looks = interval(Duration::from_millis(50));
+        while !format!("{:?}", monitor.cluster().await).contains(text) {
+            looks.tick().await;
+        }
+    };
+    timeout(DEADLINE, says("The only node is up")).await.unwrap();
+    let child = cluster.split(1, 120).await;
+    timeout(DEADLINE, says(&format!("Group 1 has split: group {child} has some of its entities"))).await.unwrap();
+    for first in 1..=7 {
+        cluster.split(1, first).await;
+    }
+    timeout(DEADLINE, says("The cluster has 9 groups for 1 node, and groups never merge.")).await.unwrap();
 }

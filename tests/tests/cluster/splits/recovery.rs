@@ -131,6 +131,30 @@ async fn a_group_that_starts_empty_does_not_take_the_buckets_of_its_child() {
     recover_groups(cluster.node(1)).await;
     let left = assert_only_last_is_whole(cluster.node(1), last, 0).await;
     assert_eq!(listed(cluster.node(1)).await, left);
+    assert_eq!(cluster.node(1).end_of_group(GroupId(1)), Some(32));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_parent_that_returns_to_the_node_of_its_child_does_not_create_it_again() {
+    let folders = [Folders::new(1), Folders::new(1)];
+    let mut cluster = Cluster::start_in_with(&folders[0], one_replica).await;
+    deposit(cluster.node(0), USERS).await;
+    cluster.split(1, 112).await;
+    cluster.split(1, 96).await;
+    let second = config(2, 1).data_dir(folders[1].path(0)).seeds([cluster.node(0).address()]);
+    cluster.add(node(one_replica(second)).await);
+    let has_moved = |at: &GroupPlacement| at.group == GroupId(1) && at.settled && at.replicas == [cluster.node(1).id()];
+    eventually(DEADLINE, "the parent moves", || {
+        cluster.node(0).placements().iter().any(has_moved) && cluster.node(0).end_of_group(GroupId(1)).is_none()
+    })
+    .await;
+    accounts(cluster.node(1)).await;
+    deposit(cluster.node(0), USERS).await;
+    // The new replica applies the log from its start, with both splits.
+    cluster.take(1).leave().await.unwrap();
+    cluster.crash(0);
+    cluster.start_again(&folders[0], [0]).await;
+    assert_rounds(cluster.node(0), USERS, 2).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

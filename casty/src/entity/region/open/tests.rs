@@ -12,7 +12,7 @@ use crate::actor::entity::{
     Cause, CellHandle, CellSpec, Delivery, EntityCell, EntityType, Progress, Undelivered, Write,
 };
 use crate::actor::stored::{Operation, Space};
-use crate::base::{GroupId, RequestId, SessionId};
+use crate::base::{Buckets, GroupId, RequestId, SessionId, bucket_of};
 use crate::entity::meters::EntityMeters;
 use crate::entity::protocol::{ARRIVED, Call, RegionMessage, Request, RouterMessage};
 use crate::entity::settings::EntityTypeSettings;
@@ -153,10 +153,14 @@ fn id(sequence: u64) -> RequestId {
 
 impl Test {
     fn new(kind: Kind) -> Self {
+        Self::owning(kind, Buckets::ALL)
+    }
+
+    fn owning(kind: Kind, buckets: Buckets) -> Self {
         let opening = Opening {
             node: "node-1".into(),
             group: GROUP,
-            buckets: Default::default(),
+            buckets,
             families: 1,
             leader: LEADER,
             epoch: 1,
@@ -285,6 +289,13 @@ fn a_write_is_answered_and_sends_after_its_commit_and_later_ones_share_the_next_
     assert_eq!((test.commit(), test.sent()), (vec!["0".to_owned()], vec![1]));
     assert_eq!(test.commit(), ["1", "2"]);
     assert_eq!((test.sent(), test.open_requests()), (vec![2, 3], 0));
+}
+
+#[test]
+fn a_request_for_a_bucket_of_the_child_is_neither_run_nor_refused() {
+    let mut test = Test::owning(Kind::Plain, Buckets { first: 0, end: bucket_of(SESSION.entity_type, "alice") });
+    assert_eq!([test.request(), test.request()].concat(), NOTHING);
+    assert_eq!((test.ready.loads.len(), test.open_requests()), (0, 0));
 }
 
 #[test]
