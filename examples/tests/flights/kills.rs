@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use casty::base::{GroupId, NodeId};
+use casty::{GroupId, NodeId};
 use casty_examples::flights::kills::{Kill, Moment, busiest, moments};
 use tokio::time::Instant;
 

@@ -48,8 +48,9 @@ fn quotes_crlf_and_a_byte_order_mark_do_not_change_the_values() {
     let plain = parse(&format!("{HEADER}\n{FIRST_ROW}\n{FIRST_ROW}\n")).unwrap();
     let quoted = FIRST_ROW.split(',').map(|field| format!("\"{field}\"")).collect::<Vec<_>>().join(",");
     assert_eq!(parse(&format!("\u{feff}{HEADER}\r\n{quoted}\r\n\r\n{quoted}")).unwrap(), plain);
-    let odd = FIRST_ROW.replace("N14228", "\"N1,\"\"4\"\"\r\n228\"");
-    assert_eq!(parse(&format!("{HEADER}\n{odd}")).unwrap()[0].tailnum, "N1,\"4\"\r\n228");
+    let odd = "\"N1,\"\"4\"\"\r\n228\"";
+    assert_eq!(parse(&format!("{HEADER}\n{}", FIRST_ROW.replace("2013-01-01T10:00:00Z", odd))).unwrap(), plain[..1]);
+    assert!(failure(&[&FIRST_ROW.replace("N14228", odd)]).contains(&format!("{:?} is not a code", "N1,\"4\"\r\n228")));
 }
 
 #[test]
@@ -74,6 +75,27 @@ fn tables_from_spreadsheets_and_text_editors_are_read() {
         let read = rows::parse(&data, Path::new("some.csv")).unwrap_or_else(|error| panic!("{form}: {error}"));
         assert_eq!(read, expected, "{form}");
     }
+}
+
+#[test]
+fn whole_numbers_are_read_as_tools_write_them() {
+    let row = |from, to| parse(&format!("{HEADER}\n{}\n", FIRST_ROW.replacen(from, to, 1))).unwrap();
+    let same = [
+        ("2013", "2013.0"),
+        ("1545", "1545.0"),
+        ("1545", "1.545E+03"),
+        ("1400", "1400.000"),
+        ("1400", "\"1400,00\""),
+        ("1400", "1.4e3"),
+        ("1400", "+14000E\u{2212}1"),
+    ];
+    for (plain, written) in same {
+        assert_eq!(row(plain, written), row(plain, plain), "{written}");
+    }
+    assert_eq!(row("1400", "1E+03")[0].distance_miles, 1000);
+    assert_eq!(row(",2,", ",\u{2212}2.0,")[0].dep_delay_min, Some(-2));
+    assert_eq!(row(",2,", ",-0.000,")[0].dep_delay_min, Some(0));
+    assert_eq!(row("1545", "0045")[0].number, "0045");
 }
 
 #[test]
@@ -112,6 +134,17 @@ fn a_malformed_value_is_reported_with_its_file_line_and_column() {
         ("N14228", "", "column `tailnum`: \"\""),
         ("227", "long", "column `air_time`: \"long\""),
         (",517,", ",99999999999,", "column `dep_time`: \"99999999999\""),
+        ("1400", "1400.5", "column `distance`: \"1400.5\" is not a whole number"),
+        ("1400", "1400.0000000000000000001", "is not a whole number"),
+        ("1400", "14E-1", "is not a whole number"),
+        ("1400", "1E+300", "is not a whole number"),
+        ("1400", "1E", "is not a whole number"),
+        ("1400", "--1400", "is not a whole number"),
+        ("1400", "1.000", "column `distance`: \"1.000\" is not clear: its mark may separate decimals or thousands"),
+        ("1400", "\"1,400\"", "may separate decimals or thousands"),
+        ("N14228", "\u{39d}14228", "column `tailnum`: \"\u{39d}14228\" is not a code of ASCII letters and digits"),
+        ("EWR", "E\u{200b}WR", "column `origin`: \"E\\u{200b}WR\" is not a code"),
+        ("UA", "U A", "column `carrier`: \"U A\" is not a code"),
     ];
     for (good, bad, named) in cases {
         let error = failure(&[FIRST_ROW, FIRST_ROW, &FIRST_ROW.replacen(good, bad, 1)]);
@@ -122,7 +155,7 @@ fn a_malformed_value_is_reported_with_its_file_line_and_column() {
 #[test]
 fn errors_have_the_line_numbers_of_a_text_editor() {
     let bad = FIRST_ROW.replace("1400", "far");
-    let two_lines = FIRST_ROW.replace("N14228", "\"N14\n228\"");
+    let two_lines = FIRST_ROW.replace("2013-01-01T10:00:00Z", "\"2013-01-01\n10:00\"");
     for (text, line) in [
         (format!("{HEADER}\r\n{FIRST_ROW}\r\n{bad}\r\n"), 3),
         (format!("{HEADER}\n{two_lines}\n{bad}\n"), 4),

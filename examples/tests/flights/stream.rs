@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use casty::base::{GroupId, NodeId};
+use casty::{GroupId, NodeId};
 use casty_examples::flights::compare::differences;
 use casty_examples::flights::error::FlightsError;
 use casty_examples::flights::fleet::{Fleet, Reply};

@@ -1,9 +1,8 @@
 //! Finds the columns that are needed, and reads their values.
 
-use std::str::FromStr;
-
 use csv::StringRecord;
 
+use super::numbers::{NotWhole, whole};
 use super::source::{Source, shortened};
 use super::{Flight, RowsError};
 
@@ -62,13 +61,13 @@ impl Columns {
         for &column in &self.others {
             row.number_or_na::<i32>(column)?;
         }
-        // The flight number is kept as text, because the route hash covers the text. This line only checks that it is a
-        // number.
-        row.number::<u32>(self.number)?;
+        // The route hash covers the text of the flight number, so `1545.0` has to become `1545`.
+        let (written, number) = (row.value(self.number), row.number::<u32>(self.number)?);
+        let is_plain = written.bytes().all(|digit| digit.is_ascii_digit());
         Ok(Flight {
             tailnum: row.code(self.tailnum)?,
             carrier: row.code(self.carrier)?,
-            number: row.value(self.number).to_owned(),
+            number: if is_plain { written.to_owned() } else { number.to_string() },
             origin: row.code(self.origin)?,
             dest: row.code(self.dest)?,
             dep_time: row.number_or_na(self.dep_time)?,
@@ -117,21 +116,33 @@ impl Row<'_> {
         let value = self.value(column);
         if value.is_empty() {
             Err(self.malformed(column, "a code, because it is empty"))
+        } else if !value.bytes().all(|byte| byte.is_ascii_alphanumeric()) {
+            // A letter that only looks the same would make another aircraft or airport.
+            Err(self.malformed(column, "a code of ASCII letters and digits"))
         } else {
             Ok(value.to_ascii_uppercase())
         }
     }
 
-    fn number<T: FromStr>(self, column: Column) -> Result<T, RowsError> {
-        self.value(column).parse().map_err(|_| self.malformed(column, "a whole number in range"))
+    fn number<T: TryFrom<i64>>(self, column: Column) -> Result<T, RowsError> {
+        self.whole(column, "a whole number in range")
     }
 
-    fn number_or_na<T: FromStr>(self, column: Column) -> Result<Option<T>, RowsError> {
-        let value = self.value(column);
-        if value.eq_ignore_ascii_case(UNKNOWN) {
+    fn number_or_na<T: TryFrom<i64>>(self, column: Column) -> Result<Option<T>, RowsError> {
+        if self.value(column).eq_ignore_ascii_case(UNKNOWN) {
             return Ok(None);
         }
-        value.parse().map(Some).map_err(|_| self.malformed(column, "a whole number in range, or NA"))
+        self.whole(column, "a whole number in range, or NA").map(Some)
+    }
+
+    fn whole<T: TryFrom<i64>>(self, column: Column, expected: &'static str) -> Result<T, RowsError> {
+        match whole(self.value(column)).map(T::try_from) {
+            Ok(Ok(number)) => Ok(number),
+            Ok(Err(_)) | Err(NotWhole::Invalid) => Err(self.malformed(column, expected)),
+            Err(NotWhole::Ambiguous) => {
+                Err(self.malformed(column, "clear: its mark may separate decimals or thousands; write only digits"))
+            }
+        }
     }
 
     fn value(&self, column: Column) -> &str {

@@ -2,6 +2,7 @@
 
 mod columns;
 mod error;
+mod numbers;
 mod source;
 
 use std::borrow::Cow;
@@ -25,7 +26,7 @@ pub struct Flight {
     pub tailnum: String,
     /// The airline's code of two letters.
     pub carrier: String,
-    /// The flight number as it is written in the file.
+    /// The flight number in plain digits, with the leading zeros that it has in the file.
     pub number: String,
     /// The airport of departure.
     pub origin: String,
