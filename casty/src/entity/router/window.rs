@@ -148,8 +148,20 @@ impl Window {
     pub(super) fn leave(&mut self, entity_type: u32, entity: &EntityId) {
         self.in_flight = self.in_flight.saturating_sub(1);
         let key = (entity_type, entity.clone());
+        self.unblock(&key);
+        if let Entry::Occupied(mut load) = self.loads.entry(key) {
+            *load.get_mut() -= 1;
+            if *load.get() == 0 {
+                load.remove();
+            }
+        }
+    }
+
+    /// Moves the next request that waits for the share of an entity to the queue for the window. This has to follow each request that
+    /// leaves the window or that queue, because it may have been the last one of its entity there.
+    fn unblock(&mut self, key: &Key) {
         if !self.blocked.is_empty()
-            && let Some(blocked) = self.blocked.get_mut(&key)
+            && let Some(blocked) = self.blocked.get_mut(key)
         {
             while let Some(next) = blocked.pop_front() {
                 if self.wakers.contains_key(&next.ticket) {
@@ -158,14 +170,20 @@ impl Window {
                 }
             }
             if blocked.is_empty() {
-                self.blocked.remove(&key);
+                self.blocked.remove(key);
             }
         }
-        if let Entry::Occupied(mut load) = self.loads.entry(key) {
-            *load.get_mut() -= 1;
-            if *load.get() == 0 {
-                load.remove();
-            }
+    }
+
+    /// Returns a request from the queue for the window to that of its entity. The later requests of the entity come with it, or they would
+    /// overtake it.
+    fn block(&mut self, key: Key, first: Waiting) {
+        let is_of_entity = |it: &Waiting| it.request.entity_type == key.0 && it.request.entity == key.1;
+        let later: VecDeque<_>;
+        (later, self.queue) = std::mem::take(&mut self.queue).into_iter().partition(is_of_entity);
+        let blocked = self.blocked.entry(key).or_default();
+        for waiting in [first].into_iter().chain(later) {
+            blocked.insert(blocked.partition_point(|other| other.ticket < waiting.ticket), waiting);
         }
     }
 
@@ -178,7 +196,9 @@ impl Window {
     ) -> Option<(NewRequest, Waker)> {
         while self.in_flight < self.limit {
             let next = self.queue.pop_front()?;
+            let key = next.request.key();
             if !self.wakers.contains_key(&next.ticket) {
+                self.unblock(&key);
                 continue;
             }
             if self.is_narrow() && next.request.open.is_none() {
@@ -186,16 +206,13 @@ impl Window {
                 let needed = (SPARE * self.latency).min(timeout - timeout / FRESH_SHARE);
                 if next.request.deadline < now + needed {
                     refused.extend(self.wakers.remove(&next.ticket).map(|waker| (next.request, waker)));
+                    self.unblock(&key);
                     continue;
                 }
             }
-            let key = next.request.key();
             if self.loads.get(&key).copied().unwrap_or(0) >= self.entity_limit() {
-                // Other requests of its entity were admitted since it was queued here. It returns to the queue of its
-                // entity, ordered by ticket.
-                let blocked = self.blocked.entry(key).or_default();
-                let place = blocked.partition_point(|other| other.ticket < next.ticket);
-                blocked.insert(place, next);
+                // Other requests of its entity were admitted since it was queued here.
+                self.block(key, next);
                 continue;
             }
             self.take(key);
@@ -260,8 +277,8 @@ impl Window {
     /// Removes the waiting asks whose deadline has passed, and cleans up cancelled ones.
     pub(super) fn overdue(&mut self, now: Instant) -> Vec<(NewRequest, Waker)> {
         let Self { queue, blocked, wakers, .. } = self;
-        let mut overdue = Vec::new();
-        for queue in blocked.values_mut().chain([queue]) {
+        let (mut overdue, mut left_queue) = (Vec::new(), Vec::new());
+        for (queue, is_for_window) in blocked.values_mut().map(|blocked| (blocked, false)).chain([(queue, true)]) {
             let mut place = 0;
             while let Some(waiting) = queue.get(place) {
                 let cancelled = !wakers.contains_key(&waiting.ticket);
@@ -269,11 +286,13 @@ impl Window {
                 if !cancelled && (open.is_some() || *deadline + WITHDRAWN_WITHIN > now) {
                     place += 1;
                 } else if let Some(Waiting { ticket, request }) = queue.remove(place) {
+                    left_queue.extend(is_for_window.then(|| request.key()));
                     overdue.extend(wakers.remove(&ticket).map(|waker| (request, waker)));
                 }
             }
         }
         blocked.retain(|_, queue| !queue.is_empty());
+        left_queue.iter().for_each(|key| self.unblock(key));
         overdue
     }
 
@@ -404,6 +423,39 @@ mod tests {
             order.extend(std::iter::from_fn(|| admit(&mut window)).map(|(request, _)| request.tag));
         }
         assert_eq!(order, [2, 3, 4, 5, 6, 7]);
+    }
+
+    #[test]
+    fn a_request_that_returns_to_the_queue_of_its_entity_is_not_overtaken() {
+        let (mut window, others) = (Window::new(8), ["a", "b", "c", "d", "f", "g", "h", "i"]);
+        assert!(others.iter().all(|other| window.enter(&request(other))));
+        for (tag, entity) in (0..).zip(["e", "e", "x", "e"]) {
+            window.wait(NewRequest { tag, ..request(entity) }, Waker::noop().clone());
+        }
+        let admitted_after = |entity: &str| {
+            window.leave(1, &entity.into());
+            admit(&mut window).map(|(request, _)| request.tag)
+        };
+        assert_eq!(["a", "b", "e", "e"].map(admitted_after), [0, 2, 1, 3].map(Some));
+    }
+
+    #[test]
+    fn the_requests_behind_one_that_is_withdrawn_overdue_or_refused_are_admitted() {
+        let ends: [fn(&mut Window, u64); 3] = [
+            |window, ticket| assert!(window.cancel(ticket)),
+            |window, _| assert_eq!(window.overdue(Instant::now() + STEP).len(), 1),
+            |window, _| window.too_much_work(Instant::now()),
+        ];
+        for end in ends {
+            let mut window = Window::new(8);
+            assert!(window.enter(&request("e")));
+            let early = window.wait(request("e"), Waker::noop().clone());
+            window.wait(NewRequest { tag: 1, deadline: Instant::now() + CALM, ..request("e") }, Waker::noop().clone());
+            window.leave(1, &"e".into());
+            end(&mut window, early);
+            let admitted = window.admit(Instant::now() + STEP, &mut Vec::new());
+            assert_eq!(admitted.map(|(request, _)| request.tag), Some(1));
+        }
     }
 
     #[test]
