@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 use super::links::NodeLinks;
 use super::meta::{Command, Topology, Verdict};
@@ -22,6 +22,9 @@ use crate::storage::{LogStore, Stores, durably};
 
 /// How long a node tries to report a deleted replica. After the next change of the topology, it tries again.
 const LET_GO_MAX: Duration = Duration::from_secs(30);
+
+/// The time between two attempts to open a child. Each failure is an error in the log.
+const REOPEN_PERIOD: Duration = Duration::from_secs(1);
 
 /// The replicas of a node, and their regions.
 pub(super) struct Replicas {
@@ -187,10 +190,14 @@ impl Replicas {
 
     /// Opens a child if it is still [missing](Self::missing_children).
     pub(super) async fn open_child(self: Arc<Self>, child: GroupId) {
-        let _held = self.placing.lock().await;
+        let held = self.placing.lock().await;
         if self.proposals.topology().is_some_and(|topology| self.missing_children(&topology).contains(&child)) {
             tracing::info!(group = %child, "this node takes a replica of the group");
             self.open(child).await;
+            drop(held);
+            if self.host.group(child).is_none() {
+                sleep(REOPEN_PERIOD).await;
+            }
         }
     }
 
@@ -200,7 +207,7 @@ impl Replicas {
         if let Err(error) = self.try_open(id, &[]).await
             && !self.readiness.stops()
         {
-            tracing::error!(group = %id, error = %line(&error), "cannot start a group; the node tries again when the cluster changes");
+            tracing::error!(group = %id, error = %line(&error), "cannot start a group; the node tries again later");
         }
     }
 

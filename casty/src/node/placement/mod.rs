@@ -232,6 +232,8 @@ impl Reconciler {
         if is_free {
             self.tasks.spawn(async move {
                 work.await;
+                // The next check may find the same step again, whatever the outcome was.
+                sleep(BUSY_PERIOD).await;
                 reconciler.under_way.lock().groups.remove(&group);
                 reconciler.wake();
             });
@@ -289,7 +291,6 @@ impl Reconciler {
         let add = Command::AddGroup { group: group.id(), voters };
         let work = async move {
             proposals.agree(&add, Instant::now() + STEP_MAX).await;
-            sleep(BUSY_PERIOD).await;
         };
         self.begin_step(group.id(), work.boxed());
         true
@@ -330,8 +331,6 @@ impl Reconciler {
         if let Err(error) = done {
             tracing::debug!(group = %id, error = %line(&error), "a membership change of a group failed; it is tried again");
         }
-        // The next check may find the same step again, whatever the outcome was.
-        sleep(BUSY_PERIOD).await;
     }
 
     /// Forgets what only the leader of the meta group keeps.
@@ -400,5 +399,24 @@ async fn can_complete(group: &Group, change: &RosterChange) -> bool {
     match change {
         RosterChange::Vote(voters) => group.reaches_majority_of(voters).await,
         RosterChange::Learn(_) | RosterChange::Forget(_) => true,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::net::Tls;
+    use crate::node::{Node, NodeConfig};
+
+    #[tokio::test]
+    async fn a_step_that_ends_at_once_is_not_repeated_without_a_pause() {
+        let node = Node::start(NodeConfig::new("127.0.0.1:0").tls(Tls::insecure()).expected_size(3)).await.unwrap();
+        tokio::time::pause();
+        let begins = || node.inner.reconciler.begin_step(GroupId(1), async {}.boxed());
+        assert!(begins());
+        sleep(BUSY_PERIOD / 2).await;
+        assert!(!begins());
+        sleep(BUSY_PERIOD).await;
+        assert!(begins());
     }
 }
