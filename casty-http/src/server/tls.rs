@@ -12,6 +12,10 @@ use crate::body::BYTE_ORDER_MARK;
 use crate::watched::FileError;
 
 /// Parses a chain of certificates and its key. The errors of the PEM parser can quote a line, so they are left out.
+#[allow(
+    deprecated,
+    reason = "newer versions of rustls deprecate ring's provider, which has no post-quantum algorithms"
+)]
 pub(super) fn acceptor(
     [chain_file, key_file]: &[PathBuf; 2],
     contents: &[Vec<u8>; 2],

@@ -190,7 +190,7 @@ impl Task {
     fn close(&mut self) {
         let Some(open) = self.open.take() else { return };
         let (group, leader, epoch) = (self.region.group(), open.leader(), self.epoch);
-        if self.holds > 0 && !open.is_settled() {
+        if self.holds > 0 && open.has_unsafe_results() {
             tracing::warn!(%group, "the leadership ended before the last changes were committed; early answers and the sends of handlers may be lost");
         } else if open.early_answers() > 0 {
             tracing::warn!(%group, requests = open.early_answers(), "the leadership ended before writes that were answered early were committed; they may be lost; check the load and the network of this node");

@@ -189,11 +189,11 @@ impl Membership {
         let before = self.mesh.view.send_replace(after.clone());
         self.mesh.with_peers(|peers| peers.set_alive(&after));
         for member in gone(&before, &after) {
-            tracing::info!(member = %label(&member), "member down");
+            tracing::debug!(member = %label(&member), "member down");
             self.mesh.notify(PeerEvent::MemberDown(member.clone()));
         }
         for member in joined(&before, &after) {
-            tracing::info!(member = %label(&member), "member up");
+            tracing::debug!(member = %label(&member), "member up");
             self.mesh.notify(PeerEvent::MemberUp(member.clone()));
         }
         moved(&before, &after).for_each(|member| self.mesh.notify_of_address(member));

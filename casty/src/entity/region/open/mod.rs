@@ -100,6 +100,11 @@ impl OpenRegion {
         self.log.is_committed() && self.reads.is_empty() && self.external.is_saved()
     }
 
+    /// Returns whether results of handlers are not safe yet. Scans and orders continue during a hold, but their routers repeat them.
+    pub(super) fn has_unsafe_results(&self) -> bool {
+        self.cells.iter().any(|(_, entity)| entity.cell().is_some_and(|cell| !cell.is_settled()))
+    }
+
     /// Returns whether all records are committed, and with them everything that an early answer may have shown.
     pub(super) fn is_committed(&self) -> bool {
         self.log.is_committed()

@@ -343,6 +343,7 @@ fn four_scans_run_at_a_time_without_a_cell_and_their_answers_wait_for_a_read_ind
     assert_eq!((test.ready.scans.len(), test.ready.loads.len()), (4, 0));
     assert_eq!(test.input(Input::Scanned(test.ready.scans[2].0, Outcome::Value(Vec::new().into()))), NOTHING);
     assert_eq!((test.ready.scans.len(), test.confirm(false)), (5, Vec::new()));
+    assert!(!test.core.is_settled() && !test.core.has_unsafe_results(), "a hand-over loses nothing of a scan");
     assert_eq!(test.confirm(true), ["2"]);
 }
 
@@ -520,7 +521,7 @@ fn a_hold_commits_what_was_answered_early_and_answers_nothing_more() {
     test.input(Input::Hold(true));
     assert_eq!(test.handled(2, Some(3)), NOTHING);
     test.commit();
-    assert!(!test.core.is_settled(), "the second record was only collected");
+    assert!(!test.core.is_settled() && test.core.has_unsafe_results(), "the second record was only collected");
     test.commit();
     assert!(test.core.is_settled() && test.proposed.is_none());
     assert_eq!(test.sent(), [1, 2]);
