@@ -17,7 +17,7 @@ const GROWTH_MAX: f64 = 0.1;
 /// One count.
 struct Row {
     name: &'static str,
-    /// The count that `docs/benchmarks.md` has. `None` if the count varies too much to be compared.
+    /// The lowest count that was measured. `None` if the count varies too much to be compared.
     known: Option<f64>,
     unit: Unit,
     load: Load,
@@ -39,7 +39,7 @@ enum Unit {
 const WRITES: Load = Load { call: Call::Write, callers: 256, entities: 4_096, nodes: 3 };
 const WRITE: Row = Row {
     name: "instructions of a write, 256 callers",
-    known: Some(38_800.0),
+    known: Some(27_000.0),
     unit: Unit::Instructions,
     load: WRITES,
     calls: 8_000,
@@ -72,7 +72,7 @@ const ROWS: [Row; 11] = [
     },
     Row {
         name: "instructions of a read, 256 callers",
-        known: Some(25_200.0),
+        known: Some(17_900.0),
         load: Load { call: Call::Read, ..WRITES },
         ..WRITE
     },
@@ -86,25 +86,25 @@ const ROWS: [Row; 11] = [
     },
     Row {
         name: "instructions of a write with a key",
-        known: Some(80_800.0),
+        known: Some(75_700.0),
         load: Load { call: Call::Keyed, ..WRITES },
         ..WRITE
     },
     Row {
         name: "instructions of a write and its post",
-        known: Some(148_400.0),
+        known: Some(136_900.0),
         load: Load { call: Call::Post, ..WRITES },
         ..WRITE
     },
     Row {
         name: "instructions of a write and its reminder",
-        known: Some(142_000.0),
+        known: Some(136_100.0),
         load: Load { call: Call::Remind, ..WRITES },
         ..WRITE
     },
     Row {
         name: "allocations of a write, 256 callers",
-        known: Some(14.2),
+        known: Some(10.0),
         unit: Unit::Allocations,
         calls: 40_000,
         slowed: 3,

@@ -65,3 +65,27 @@ pub(crate) fn to_router(body: &Bytes) -> Option<Bytes> {
     encode_to_router(group.family(), &messages, &mut body);
     Some(body.into())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::actor::Access;
+    use crate::base::{BUCKETS, SessionId};
+    use crate::entity::protocol::Request;
+
+    #[test]
+    fn a_request_goes_to_its_owner_and_a_skip_to_the_other_groups() {
+        let (parent, first) = (GroupId(1), bucket_of(7, "alice"));
+        let known = |group: GroupId, end, node| {
+            let leader = Leading { group, leader: LeaderId { term: 1, node: NodeKey(node) }, epoch: 1, open: true };
+            KnownGroup { group, buckets: group.until(end), leader: Some(leader), newest: (1, 1) }
+        };
+        let groups = [known(parent, first, 1), known(parent.at(first).unwrap(), BUCKETS, 2)];
+        let (entity, access, body, lineage) = ("alice".into(), Access::Write, Vec::new().into(), Default::default());
+        let what = Call::Request(Request { sequence: 5, floor: 0, entity, tag: 1, access, body, lineage });
+        let session = SessionId { origin: NodeKey(3), entity_type: 7, shard: 0 };
+        let frames = fan_out(&groups, &RegionMessage { group: parent, session, counter: 1, what });
+        let calls: Vec<_> = frames.into_iter().map(|(to, frame)| (to.0, frame.what)).collect();
+        assert!(matches!(calls[..], [(1, Call::Skip { sequence: 5 }), (2, Call::Request(_))]));
+    }
+}
