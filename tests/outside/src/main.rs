@@ -3,6 +3,7 @@
 //! The program starts itself three times. It exits with an error if a node gives a wrong answer or does not answer in time.
 
 mod cluster;
+mod console;
 mod local;
 mod node;
 mod visits;
@@ -22,5 +23,6 @@ async fn main() -> Result<(), BoxError> {
         return node::run(name, seeds).await;
     }
     local::greet().await?;
+    tokio::time::timeout(LIMIT, console::load()).await??;
     tokio::time::timeout(LIMIT, cluster::run()).await?
 }
