@@ -20,6 +20,19 @@ mod watched;
 #[doc = include_str!("../manual.md")]
 pub mod manual {}
 
+/// Compiles the code in the other pages of the repository.
+#[cfg(doctest)]
+mod pages {
+    #[doc = include_str!("../../docs/getting-started.md")]
+    struct GettingStarted;
+    #[doc = include_str!("../../docs/deploy.md")]
+    struct Deploy;
+    #[doc = include_str!("../../docs/configuration.md")]
+    struct Configuration;
+    #[doc = include_str!("../../docs/metrics.md")]
+    struct Metrics;
+}
+
 pub use admin::{Admin, Operator, Show, ShowError};
 pub use api::*;
 pub use body::Body;

@@ -1,4 +1,4 @@
-//! `docs/limits.md` lists every limit, with the value that it has in the source.
+//! `docs/limits.md` and `docs/internals/bounds.md` list every limit, with the value that it has in the source.
 
 use std::fs;
 
@@ -49,8 +49,8 @@ struct Constant {
 }
 
 #[test]
-fn the_page_lists_every_limit_with_its_value() {
-    let (constants, page, mut known, mut wrong) = (constants(), page(), Vec::new(), Vec::new());
+fn the_pages_list_every_limit_with_its_value() {
+    let (constants, page, mut known, mut wrong) = (constants(), pages(), Vec::new(), Vec::new());
     let rows = page.lines().filter(|line| line.starts_with("| ") && !line.starts_with("| Limit |"));
     let rows = rows.filter(|line| !line.starts_with("| --- |")).map(|row| check(&constants, row));
     let left_out = LEFT_OUT.iter().flat_map(|(_why, names)| names.split(", ")).map(|name| find(&constants, name));
@@ -63,7 +63,11 @@ fn the_page_lists_every_limit_with_its_value() {
     let limits = constants.iter().filter(|constant| ENDINGS.iter().any(|ending| constant.name.ends_with(ending)));
     let missing = limits.filter(|limit| !known.contains(&(&limit.name, &limit.file)));
     wrong.extend(missing.map(|limit| format!("`{}` in {} has no correct row", limit.name, limit.file)));
-    assert!(wrong.is_empty(), "docs/limits.md differs from the source:\n{}", wrong.join("\n"));
+    assert!(
+        wrong.is_empty(),
+        "docs/limits.md or docs/internals/bounds.md differs from the source:\n{}",
+        wrong.join("\n")
+    );
 }
 
 #[test]
@@ -78,8 +82,10 @@ fn values_are_read_from_the_page_and_from_the_source() {
     assert_eq!(["1,022 KiB", "1 min", "7"].map(written), [Some(1_046_528), Some(60_000), Some(7)]);
 }
 
-fn page() -> String {
-    fs::read_to_string(root().join("../../docs/limits.md")).unwrap()
+/// Returns both pages. The comments with the constants of the first become a column, as in the second.
+fn pages() -> String {
+    let read = |page| fs::read_to_string(root().join("../../docs").join(page)).unwrap();
+    read("limits.md").replace("<!--", "|").replace("-->", "") + &read("internals/bounds.md")
 }
 
 /// Compares a row of the page with its constant.

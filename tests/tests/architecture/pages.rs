@@ -1,4 +1,4 @@
-//! The pages of `docs` name settings, errors, metrics and files that exist.
+//! The pages name settings, errors, metrics, files and headings that exist.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -19,16 +19,14 @@ fn pages_name_settings_and_errors_that_exist() {
         }
     }
     let exists = |of: &str, name: &str| items.iter().any(|(header, item)| *item == name && header.contains(of));
-    for page in
-        ["limits", "guarantees", "operations", "metrics", "upgrading", "console", "configuration", "command-line"]
-    {
-        let text = fs::read_to_string(repository().join(format!("docs/{page}.md"))).unwrap();
+    for page in markdown().filter(|page| page.parent() == Some(&repository().join("docs"))) {
+        let text = fs::read_to_string(&page).unwrap();
         let text = without_code_blocks(&text);
         let names = text.split('`').skip(1).step_by(2).filter_map(|code| code.split_once("::"));
         let names = names.filter(|(of, _)| of.starts_with(char::is_uppercase));
         let names = names.map(|(of, name)| (of, name.split('(').next().unwrap()));
         let missing: Vec<_> = names.filter(|(of, name)| !exists(of, name)).collect();
-        assert!(missing.is_empty(), "docs/{page}.md names what does not exist: {missing:?}");
+        assert!(missing.is_empty(), "{} names what does not exist: {missing:?}", page.display());
     }
 }
 
@@ -62,6 +60,38 @@ fn pages_name_files_that_exist() {
     }
 }
 
+#[test]
+fn links_lead_to_files_and_headings_that_exist() {
+    let anchor = |heading: &str| {
+        let kept = heading.trim().chars().filter(|char| char.is_alphanumeric() || " -_".contains(*char));
+        kept.collect::<String>().to_lowercase().replace(' ', "-")
+    };
+    let mut broken = Vec::new();
+    // A link to a page, such as `casty/README.md`, has the links of its target.
+    for page in markdown().filter(|page| !page.is_symlink()) {
+        let text = without_code_blocks(&fs::read_to_string(&page).unwrap());
+        let links = text.split("](").skip(1).filter_map(|rest| rest.split(')').next());
+        // The others are links of rustdoc, or lead to other sites.
+        for link in links.filter(|link| !link.contains([':', '@'])) {
+            let (file, heading) = link.split_once('#').unwrap_or((link, ""));
+            let target = if file.is_empty() { page.clone() } else { page.parent().unwrap().join(file) };
+            let has_heading = || {
+                let text = without_code_blocks(&fs::read_to_string(&target).unwrap());
+                text.lines().any(|line| line.starts_with('#') && anchor(line.trim_start_matches('#')) == heading)
+            };
+            if !target.exists() || !(heading.is_empty() || has_heading()) {
+                broken.push(format!("{}: {link}", page.display()));
+            }
+        }
+    }
+    assert!(broken.is_empty(), "{broken:#?}");
+}
+
+/// Returns all pages of the repository.
+fn markdown() -> impl Iterator<Item = PathBuf> {
+    files(&repository()).into_iter().filter(|file| file.ends_with(".md")).map(|file| repository().join(file))
+}
+
 fn repository() -> PathBuf {
     root().join("../..").canonicalize().unwrap()
 }
@@ -82,7 +112,8 @@ fn files(repository: &Path) -> Vec<String> {
         for entry in fs::read_dir(folder).unwrap() {
             let path = entry.unwrap().path();
             let name = path.file_name().unwrap().to_string_lossy().into_owned();
-            if path.is_dir() && name != "target" && !name.starts_with('.') {
+            if path.is_dir() && !["target", "node_modules", "packed"].contains(&name.as_str()) && !name.starts_with('.')
+            {
                 folders.push(path);
             } else if path.is_file() {
                 found.push(path.strip_prefix(repository).unwrap().display().to_string());
