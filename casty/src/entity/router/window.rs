@@ -78,6 +78,8 @@ type Key = (u32, EntityId);
 struct Waiting {
     ticket: u64,
     request: NewRequest,
+    /// Whether it has been the first in the queue for the window. It returns to the front, because later requests of its entity may be there.
+    was_first: bool,
 }
 
 impl Window {
@@ -136,10 +138,11 @@ impl Window {
         let (ticket, key) = (self.next_ticket, request.key());
         self.next_ticket += 1;
         self.wakers.insert(ticket, waker);
+        let waiting = Waiting { ticket, request, was_first: false };
         if self.has_share(&key) {
-            self.queue.push_back(Waiting { ticket, request });
+            self.queue.push_back(waiting);
         } else {
-            self.blocked.entry(key).or_default().push_back(Waiting { ticket, request });
+            self.blocked.entry(key).or_default().push_back(waiting);
         }
         ticket
     }
@@ -165,25 +168,14 @@ impl Window {
         {
             while let Some(next) = blocked.pop_front() {
                 if self.wakers.contains_key(&next.ticket) {
-                    self.queue.push_back(next);
+                    let earlier = self.queue.iter().take_while(|it| it.was_first && it.ticket < next.ticket);
+                    self.queue.insert(if next.was_first { earlier.count() } else { self.queue.len() }, next);
                     break;
                 }
             }
             if blocked.is_empty() {
                 self.blocked.remove(key);
             }
-        }
-    }
-
-    /// Returns a request from the queue for the window to that of its entity. The later requests of the entity come with it, or they would
-    /// overtake it.
-    fn block(&mut self, key: Key, first: Waiting) {
-        let is_of_entity = |it: &Waiting| it.request.entity_type == key.0 && it.request.entity == key.1;
-        let later: VecDeque<_>;
-        (later, self.queue) = std::mem::take(&mut self.queue).into_iter().partition(is_of_entity);
-        let blocked = self.blocked.entry(key).or_default();
-        for waiting in [first].into_iter().chain(later) {
-            blocked.insert(blocked.partition_point(|other| other.ticket < waiting.ticket), waiting);
         }
     }
 
@@ -210,10 +202,20 @@ impl Window {
                     continue;
                 }
             }
-            if self.loads.get(&key).copied().unwrap_or(0) >= self.entity_limit() {
-                // Other requests of its entity were admitted since it was queued here.
-                self.block(key, next);
+            let load = self.loads.get(&key).copied().unwrap_or(0);
+            let has_earlier =
+                || self.blocked.get(&key).and_then(VecDeque::front).is_some_and(|it| it.ticket < next.ticket);
+            if load >= self.entity_limit() || load > 0 && has_earlier() {
+                // Other requests of its entity were admitted since it was queued here. It returns to the queue of its
+                // entity, ordered by ticket.
+                let blocked = self.blocked.entry(key).or_default();
+                let place = blocked.partition_point(|other| other.ticket < next.ticket);
+                blocked.insert(place, Waiting { was_first: true, ..next });
                 continue;
+            }
+            // The share grows with a window that was narrow.
+            if load + 1 < self.entity_limit() {
+                self.unblock(&key);
             }
             self.take(key);
             let waker = self.wakers.remove(&next.ticket)?;
@@ -268,7 +270,7 @@ impl Window {
     pub(super) fn drain(&mut self) -> Vec<(NewRequest, Waker)> {
         let all = self.queue.drain(..).chain(self.blocked.drain().flat_map(|(_, blocked)| blocked));
         let mut drained = Vec::new();
-        for Waiting { ticket, request } in all {
+        for Waiting { ticket, request, .. } in all {
             drained.extend(self.wakers.remove(&ticket).map(|waker| (request, waker)));
         }
         drained
@@ -285,7 +287,7 @@ impl Window {
                 let NewRequest { open, deadline, .. } = &waiting.request;
                 if !cancelled && (open.is_some() || *deadline + WITHDRAWN_WITHIN > now) {
                     place += 1;
-                } else if let Some(Waiting { ticket, request }) = queue.remove(place) {
+                } else if let Some(Waiting { ticket, request, .. }) = queue.remove(place) {
                     left_queue.extend(is_for_window.then(|| request.key()));
                     overdue.extend(wakers.remove(&ticket).map(|waker| (request, waker)));
                 }
@@ -332,6 +334,9 @@ impl Window {
 
 #[cfg(test)]
 mod tests {
+    use rand::rngs::StdRng;
+    use rand::{RngExt, SeedableRng};
+
     use super::*;
     use crate::actor::Access;
 
@@ -455,6 +460,49 @@ mod tests {
             end(&mut window, early);
             let admitted = window.admit(Instant::now() + STEP, &mut Vec::new());
             assert_eq!(admitted.map(|(request, _)| request.tag), Some(1));
+        }
+    }
+
+    #[test]
+    fn an_entity_with_a_backlog_gets_its_share_back() {
+        let mut window = Window::new(64);
+        window.too_much_work(Instant::now());
+        assert!(window.enter(&request("e")));
+        (0..20).for_each(|_| _ = window.wait(request("e"), Waker::noop().clone()));
+        (0..20).for_each(|_| window.grow(4));
+        window.leave(1, &"e".into());
+        assert_eq!(std::iter::from_fn(|| admit(&mut window)).count(), 8);
+    }
+
+    #[test]
+    fn each_request_is_admitted_in_the_order_of_its_entity_whatever_happens_to_the_others() {
+        for seed in 0..300 {
+            let (mut rng, mut window) = (StdRng::seed_from_u64(seed), Window::new(24));
+            let (mut flying, mut last) = (Vec::<NewRequest>::new(), StableMap::default());
+            for tag in 1.. {
+                let (entity, had) = (format!("e{}", rng.random_range(0..12)), flying.len());
+                let new = || NewRequest { tag, deadline: Instant::now() + 100 * CALM, ..request(&entity) };
+                let mut taken = 0;
+                match if tag < 400 { rng.random_range(0..12) } else { 0 } {
+                    0..4 if had > 0 => {
+                        // Several answers can arrive before the next request is admitted.
+                        taken = rng.random_range(1..=had.min(2));
+                        for _ in 0..taken {
+                            window.leave(1, &flying.swap_remove(rng.random_range(0..flying.len())).entity);
+                        }
+                    }
+                    0..4 if tag >= 400 => break,
+                    4 => _ = window.cancel(rng.random_range(0..=window.next_ticket)),
+                    5 => window.limit = rng.random_range(NARROW..=24),
+                    _ if window.enter(&new()) => flying.push(new()),
+                    _ => _ = window.wait(new(), Waker::noop().clone()),
+                }
+                flying.extend(std::iter::from_fn(|| admit(&mut window)).map(|(request, _)| request));
+                for request in &flying[had - taken..] {
+                    assert!(last.insert(request.key(), request.tag) < Some(request.tag), "seed {seed}");
+                }
+            }
+            assert!(!window.is_busy(), "seed {seed}: a request waits although none is in flight");
         }
     }
 
