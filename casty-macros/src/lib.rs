@@ -95,7 +95,8 @@ pub fn message(args: TokenStream, item: TokenStream) -> TokenStream {
 ///   method has none. `#[message(name = "bank.Rename")]` sets its wire name. To send the message without waiting for a reply, write
 ///   `account.rename(name).send()` or `account.send(Rename { name })`.
 /// - `pub use account_msg::…::*`, so that `Rename` needs no path. If two actors of a module have methods of one name, write the path:
-///   `account_msg::Rename`. Messages with a name of Rust's prelude, such as `String` for a method `string`, always need it.
+///   `account_msg::Rename`. Messages with a name of Rust's prelude, such as `String` for a method `string`, always need it. Only one
+///   actor of a module can have a message that is named like an item of `casty::prelude`, such as `Node`.
 /// - `impl Handles<Deposit> for Account` and so on, and `impl Actor for Account`.
 /// - `struct AccountHandle<T>` with the methods `deposit(Deposit)` and `balance(GetBalance)`. Every reference to an `Account`
 ///   derefs to it, so the methods need no import. They have the documentation of the handlers, and an editor jumps from them to
