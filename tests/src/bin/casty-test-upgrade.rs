@@ -11,6 +11,7 @@ use std::time::Duration;
 
 use casty::AskError;
 use casty::cluster::{Entities, Node};
+use casty::monitor::Stop;
 use casty_tests::bank::Account;
 use casty_tests::cluster::{Cluster, DEADLINE, config, eventually, node, ready};
 use casty_tests::load::Load;
@@ -107,12 +108,15 @@ async fn replace_programs(founders: [&PathBuf; 3], next: &[&PathBuf]) -> Result<
         // The nodes of a release send no reports, and count all the same.
         let (monitor, mut looks) = (observer.monitor(), interval(Duration::from_millis(100)));
         let healthy = async {
-            while monitor.cluster().await.health.may_fail != Some(1) {
+            // Their leaders cannot confirm that another node may stop, and the answer says so.
+            let is_final = |stop: Stop| stop.allowed || stop.reason.contains("runs casty 0.1.0");
+            while monitor.cluster().await.health.may_fail != Some(1)
+                || !monitor.can_stop("node-1").await.is_ok_and(is_final)
+            {
                 looks.tick().await;
             }
         };
         assert!(timeout(DEADLINE, healthy).await.is_ok(), "{:?}", monitor.cluster().await.health);
-        assert!(monitor.can_stop("node-1").await.is_ok_and(|stop| stop.allowed));
         advances += 1;
         assert_eq!(meters.entity("watched").advance(Advance { by: 1 }).await, Ok(advances));
         let follow = async { while shown.next().await != Some(Ok(advances.to_string())) {} };
