@@ -12,21 +12,24 @@ pub(super) fn draw(rows: &[Row]) -> String {
     let x = |row: &Row| MARGIN + WIDTH * row.nodes as f64 / rows.last().map_or(1, |last| last.nodes) as f64;
     let text =
         |x: f64, y: f64, style: &str, text: &str| format!("<text x=\"{x:.0}\" y=\"{y:.0}\" {style}>{text}</text>\n");
-    let line = |colour: &str, title: &str, at: f64, top: f64, value: fn(&Row) -> f64| {
+    // The lines cross, so one has its labels above it, and the other below.
+    let line = |colour: &str, title: &str, (at, down): (f64, f64), top: f64, value: fn(&Row) -> f64| {
         let (y, style) = (|row: &Row| MARGIN + HEIGHT * (1.0 - value(row) / top), format!("fill=\"{colour}\""));
         let points: Vec<_> = rows.iter().map(|row| format!("{:.0},{:.0}", x(row), y(row))).collect();
         let labels: String =
-            rows.iter().map(|row| text(x(row), y(row) - 8.0, &style, &format!("{:.1}", value(row)))).collect();
+            rows.iter().map(|row| text(x(row), y(row) + down, &style, &format!("{:.1}", value(row)))).collect();
         let title = text(MARGIN + WIDTH * at, MARGIN / 2.0, &style, title);
         format!("<polyline fill=\"none\" stroke=\"{colour}\" points=\"{}\"/>\n{labels}{title}", points.join(" "))
     };
     let kilobytes = |row: &Row| row.idle_bytes as f64 / 1e3;
     let parts = [
-        line("#1f77b4", "entities of the busiest node, as a multiple of the average", 0.25, 2.0, |row| row.most),
+        line("#1f77b4", "entities of the busiest node, as a multiple of the average", (0.25, -8.0), 2.0, |row| {
+            row.most
+        }),
         line(
             "#d62728",
             "KB that an idle node sends in a second",
-            0.75,
+            (0.75, 16.0),
             rows.iter().map(kilobytes).fold(1.0, f64::max),
             kilobytes,
         ),
