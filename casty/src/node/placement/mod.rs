@@ -91,7 +91,7 @@ struct UnderWay {
     /// Groups whose leadership this node has tried to transfer or that it has failed to split, and when it may try again.
     paused: StableMap<GroupId, Instant>,
     /// Groups that should split, with the first bucket of the child, and until when.
-    splits: StableMap<GroupId, (u8, Instant)>,
+    splits: StableMap<GroupId, (u8, Option<Instant>)>,
     /// Whether proposals for the cluster are in progress.
     plan: bool,
     /// Since when this node has been unfit to lead.
@@ -176,7 +176,8 @@ impl Reconciler {
 
     /// Takes such a request. It has no effect if the group has already given up this bucket.
     pub(super) fn want_split(&self, group: GroupId, first: u8) {
-        let wish = (first, Instant::now() + SPLIT_REQUEST_LIFETIME);
+        // The next check starts its lifetime. The simulator calls this outside of the runtime, where the clock is the real one.
+        let wish = (first, None);
         if self.can_split(group, first)
             && self.under_way.lock().splits.insert(group, wish).is_none_or(|it| it.0 != first)
         {
@@ -220,6 +221,7 @@ impl Reconciler {
         for node in topology.nodes().keys().filter(|node| !reachable.contains(node)) {
             under_way.absent.entry(*node).or_insert(now);
         }
+        under_way.splits.retain(|_, (_, until)| now < *until.get_or_insert(now + SPLIT_REQUEST_LIFETIME));
         under_way.zones.keep(|node| topology.nodes().contains_key(&node));
         for member in members.iter().filter(|member| topology.nodes().contains_key(&member.key)) {
             under_way.zones.learn(member.key, member.zone().unwrap_or_default());
@@ -249,8 +251,8 @@ impl Reconciler {
         let voters = placement.replicas.clone();
         let followers = topology.followers(id).unwrap_or_default();
         let learners = followers.into_iter().filter(|node| !voters.contains(node)).collect_tree();
-        let split = self.under_way.lock().splits.get(&id).copied();
-        let split = split.filter(|(first, until)| Instant::now() < *until && self.can_split(id, *first)).map(|it| it.0);
+        let split = self.under_way.lock().splits.get(&id).map(|(first, _)| *first);
+        let split = split.filter(|first| self.can_split(id, *first));
         let (settled, child) =
             (placement.is_settled() && topology.has_begun(id), self.replicas.unplaced_child(id, topology));
         let wanted = Wanted { learners, settled, voters, split, has_unplaced_child: child.is_some() };
