@@ -229,19 +229,21 @@ impl Feed {
 
     async fn rounds(&self, path: &EntityPath, (_, _, tag, body): &Read, feed: u64) {
         let (router, region, mut demand) = (&path.router, path.of_region(), self.demand.subscribe());
-        let (mut leaders, mut leader, mut noted, mut look_at) = (router.watch_leaders(), None, 0, Instant::now());
+        let (mut leaders, mut contact, mut noted, mut look_at) = (router.watch_leaders(), None, 0, Instant::now());
         while demand.wait_for(|demand| demand.wanted > demand.begun).await.map(drop).is_ok() {
-            let has_other_leader = async {
-                while router.leader_at(path.home) == leader && !router.is_closed() && leaders.changed().await.is_ok() {}
+            let may_have_missed = async {
+                while router.contact_at(path.home) == contact && !router.is_closed() && leaders.changed().await.is_ok()
+                {
+                }
             };
             tokio::select! {
                 biased;
                 () = self.changed.notified() => {}
                 () = async { drop(demand.wait_for(|demand| demand.needed > demand.begun).await) } => {}
-                () = has_other_leader => {}
+                () = may_have_missed => {}
                 () = sleep_until(look_at) => {}
             }
-            leader = router.leader_at(path.home);
+            contact = router.contact_at(path.home);
             let is_unchanged = region.order::<bool>(WATCH, &Watch { feed, last: noted, next: noted + 1 }).await;
             // After an error, the region may make the note after the read. Then that note must not count.
             noted += is_unchanged.as_ref().map_or(2, |is_unchanged| u64::from(!is_unchanged));

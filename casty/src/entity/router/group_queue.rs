@@ -28,6 +28,8 @@ pub(in crate::entity) struct GroupQueue {
     /// are ignored.
     newest: (u64, u64, bool),
     leaderless_since: Option<Instant>,
+    /// How often this node has lost the leader. The same one returns after a broken link.
+    pub(super) losses: u64,
     sessions: StableMap<SessionId, Session>,
     /// How far a session may run ahead of its oldest unanswered request. Every replica keeps the answers in between.
     span_max: u64,
@@ -56,6 +58,7 @@ impl GroupQueue {
             leader: None,
             newest: (0, 0, false),
             leaderless_since: Some(now),
+            losses: 0,
             sessions: StableMap::default(),
             span_max: SPAN_WINDOWS * settings.window as u64,
             window: Window::new(settings.window),
@@ -458,6 +461,7 @@ impl GroupQueue {
 
     fn lose_leader(&mut self, now: Instant) {
         self.leader = None;
+        self.losses += 1;
         self.leaderless_since.get_or_insert(now);
         for session in self.sessions.values_mut() {
             session.open = None;

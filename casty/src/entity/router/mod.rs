@@ -265,6 +265,11 @@ impl Router {
         self.owner(home).and_then(|queue| queue.leader())
     }
 
+    /// Returns a value that changes with that leader, and whenever its messages may have been lost.
+    pub(super) fn contact_at(&self, home: Home) -> Option<(Leading, u64)> {
+        self.owner(home).and_then(|queue| Some((queue.leader()?, queue.losses)))
+    }
+
     /// Returns a receiver that changes when a group splits, gets another leader, or loses its leader.
     pub(crate) fn watch_leaders(&self) -> watch::Receiver<()> {
         self.leaders.subscribe()

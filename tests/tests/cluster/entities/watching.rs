@@ -1,11 +1,12 @@
 //! Subscriptions to the answers of entities. `simulation/reminders.rs` has the test of their delay.
 
 use std::fmt::Debug;
+use std::time::Duration;
 
-use casty::cluster::{Client, ClientConfig};
+use casty::cluster::{Client, ClientConfig, Kind};
 use casty::prelude::*;
 use casty::storage::MemoryEntityStore;
-use casty_tests::cluster::{Cluster, DEADLINE, steady};
+use casty_tests::cluster::{Cluster, DEADLINE, eventually, steady};
 use casty_tests::gates::Gate;
 use futures_util::future::join_all;
 use futures_util::{Stream, StreamExt};
@@ -36,6 +37,14 @@ impl Gauge {
         Gate::of(ctx.id().as_str()).enter();
         assert_ne!(self.level, 13, "an unlucky level");
         if self.level > 1_000 { Err(self.level) } else { Ok(self.level / 10) }
+    }
+
+    #[message]
+    async fn level_after_gate(&self, ctx: &Ctx<Self>) -> u64 {
+        let gate = Gate::of(ctx.id().as_str());
+        gate.enter();
+        gate.pass().await;
+        self.level
     }
 }
 
@@ -81,6 +90,29 @@ async fn a_client_follows_entities_in_the_cluster_and_in_a_database_through_a_fa
     }
     client.shutdown().await;
     assert!(timeout(DEADLINE, all.remove(0).1.collect::<Vec<_>>()).await.unwrap().iter().all(Result::is_err));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_stream_whose_link_breaks_during_a_read_needs_no_renewal_to_see_later_changes() {
+    /// A renewal of the note would come later.
+    const PATIENCE: Duration = Duration::from_secs(7);
+    let cluster = Cluster::start_with(3, steady).await;
+    let gauges = cluster.entities::<Gauge>("gauge").await;
+    let id = cluster.ids_led_by(1, &gauges[1], "flapping").next().unwrap();
+    let (gauge, gate, mut levels) = (gauges[1].entity(&*id), Gate::of(&id), gauges[0].subscribe(&*id, LevelAfterGate));
+    let lose_the_notification = async {
+        eventually(DEADLINE, "the stream reads", || gate.entered() == 1).await;
+        cluster.hold(1, 0, Kind::REPLY);
+        gate.open(100);
+        gauge.set(1).await.unwrap();
+        gauge.tens().await.unwrap();
+        cluster.network.sever(0, &cluster.node(1).address());
+        cluster.network.sever(1, &cluster.node(0).address());
+        cluster.network.heal();
+    };
+    tokio::join!(reaches(&mut levels, 1), lose_the_notification);
+    gauge.set(2).await.unwrap();
+    assert_eq!(timeout(PATIENCE, levels.next()).await, Ok(Some(Ok(2))));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
