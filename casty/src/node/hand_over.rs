@@ -55,9 +55,8 @@ impl Inner {
     pub(super) async fn end_entities(&self, deadline: Instant) -> (Vec<Hold>, Vec<Pause>) {
         let sends = self.router.open_sends();
         sends.all_ended(deadline).await;
-        let regions = self.replicas.regions.all();
-        let led = regions.iter().filter(|region| region.is_open());
-        let pauses: Vec<_> = led.map(|region| region.pause(Leaving::Stop)).collect();
+        // A closed region may open meanwhile, after a split or an election.
+        let pauses: Vec<_> = self.replicas.regions.all().iter().map(|region| region.pause(Leaving::Stop)).collect();
         // No region is held before all entities have ended, because an `on_stop` may ask entities of other groups.
         join_all(pauses.iter().map(Pause::ended)).await;
         let deadline = deadline.max(Instant::now() + LAST_SENDS_MIN);

@@ -239,9 +239,9 @@ impl Replicas {
     }
 
     /// At the leader of a group, gives its buckets from `first` on to a new group. Returns whether it has done so.
-    pub(super) async fn split(&self, group: &Group, first: u8) -> bool {
+    pub(super) async fn split(&self, group: &Group, first: u8, patience: Duration) -> bool {
         let Some(region) = self.regions.get(group.id()) else { return false };
-        self.host.prepare_split(group).await && region.split(group, first).await
+        self.host.prepare_split(group).await && region.split(group, first, patience).await
     }
 
     /// Returns how long a [`transfer`](Self::transfer) can take. One that is cancelled would let the region answer early again.

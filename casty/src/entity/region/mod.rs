@@ -51,9 +51,6 @@ pub(crate) const ENDINGS_MAX: Duration = Duration::from_secs(5);
 /// How long the group may then take to commit the changes that the region has.
 pub(crate) const SETTLING_MAX: Duration = Duration::from_secs(5);
 
-/// How long callers wait before a split until all voters have the whole log. After that, the region continues without the split.
-const CATCHING_UP_MAX: Duration = Duration::from_millis(200);
-
 /// Frames that wait for the region's task. The full windows of about thirty routers fit.
 const FRAMES_MAX: usize = 65_536;
 
@@ -259,12 +256,12 @@ impl Region {
 
     /// Gives the buckets from `first` on to a new group, after the region has settled. Returns whether the group has split.
     ///
-    /// All voters must have the whole log. Then each of them creates the child from the entry, and none needs a snapshot.
-    pub(crate) async fn split(self: &Arc<Self>, group: &Group, first: u8) -> bool {
+    /// All voters must have the whole log within `patience`. Then each of them creates the child from the entry, and none needs a snapshot.
+    pub(crate) async fn split(self: &Arc<Self>, group: &Group, first: u8, patience: Duration) -> bool {
         let pause = self.pause(Leaving::HandOver);
         pause.ended().await;
         let _hold = pause.hold().await;
-        if timeout(CATCHING_UP_MAX, group.is_on_all_voters()).await != Ok(true) {
+        if timeout(patience, group.is_on_all_voters()).await != Ok(true) {
             return false;
         }
         let (done, has_split) = oneshot::channel();

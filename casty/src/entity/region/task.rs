@@ -139,7 +139,9 @@ impl Task {
         {
             self.open(leader);
             self.input(now, Input::Hold(self.holds > 0));
-            self.input(now, self.pauses.last().copied().map_or(Input::StartSingletons, Input::Pause));
+            // A split can create a region after its stopping node has paused all that it had.
+            let leaving = self.router.is_closing().then_some(Leaving::Stop).or(self.pauses.last().copied());
+            self.input(now, leaving.map_or(Input::StartSingletons, Input::Pause));
         }
     }
 

@@ -12,6 +12,7 @@ mod loads;
 mod next;
 mod plan;
 mod rise;
+mod splits;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -30,6 +31,7 @@ use self::next::{Step, Wanted, next};
 pub(super) use self::plan::groups_that_grow;
 use self::plan::{View, groups_to_split, plan};
 use self::rise::Rise;
+use self::splits::Splits;
 use super::control::ControlMessage;
 use super::links::NodeLinks;
 use super::meta::{Command, Topology, Verdict};
@@ -58,12 +60,8 @@ const UNFIT_PATIENCE: Duration = Duration::from_secs(3);
 /// How long a new node may be unreachable until groups stop waiting for it, if it has not caught up.
 const SILENT_AFTER: Duration = Duration::from_secs(5);
 
-/// How long the reconciler waits after it has tried to move a leadership or has failed to split, before it tries again. Callers wait during
-/// both.
+/// How long the reconciler waits after it has tried to move a leadership, before it tries again. Callers wait during each attempt.
 const HAND_OVER_PAUSE: Duration = Duration::from_secs(1);
-
-/// How long a request to split counts. It is repeated while its cause remains.
-const SPLIT_REQUEST_LIFETIME: Duration = Duration::from_secs(2);
 
 /// The state of a node's reconciler.
 pub(super) struct Reconciler {
@@ -88,10 +86,9 @@ pub(super) struct Reconciler {
 struct UnderWay {
     /// Groups with a step in progress.
     groups: BTreeSet<GroupId>,
-    /// Groups whose leadership this node has tried to transfer or that it has failed to split, and when it may try again.
+    /// Groups whose leadership this node has tried to transfer, and when it may try again.
     paused: StableMap<GroupId, Instant>,
-    /// Groups that should split, with the first bucket of the child, and until when.
-    splits: StableMap<GroupId, (u8, Option<Instant>)>,
+    splits: Splits,
     /// Whether proposals for the cluster are in progress.
     plan: bool,
     /// Since when this node has been unfit to lead.
@@ -176,11 +173,7 @@ impl Reconciler {
 
     /// Takes such a request. It has no effect if the group has already given up this bucket.
     pub(super) fn want_split(&self, group: GroupId, first: u8) {
-        // The next check starts its lifetime. The simulator calls this outside of the runtime, where the clock is the real one.
-        let wish = (first, None);
-        if self.can_split(group, first)
-            && self.under_way.lock().splits.insert(group, wish).is_none_or(|it| it.0 != first)
-        {
+        if self.can_split(group, first) && self.under_way.lock().splits.want(group, first) {
             self.wake();
         }
     }
@@ -221,7 +214,7 @@ impl Reconciler {
         for node in topology.nodes().keys().filter(|node| !reachable.contains(node)) {
             under_way.absent.entry(*node).or_insert(now);
         }
-        under_way.splits.retain(|_, (_, until)| now < *until.get_or_insert(now + SPLIT_REQUEST_LIFETIME));
+        under_way.splits.expire(now);
         under_way.zones.keep(|node| topology.nodes().contains_key(&node));
         for member in members.iter().filter(|member| topology.nodes().contains_key(&member.key)) {
             under_way.zones.learn(member.key, member.zone().unwrap_or_default());
@@ -251,7 +244,7 @@ impl Reconciler {
         let voters = placement.replicas.clone();
         let followers = topology.followers(id).unwrap_or_default();
         let learners = followers.into_iter().filter(|node| !voters.contains(node)).collect_tree();
-        let split = self.under_way.lock().splits.get(&id).map(|(first, _)| *first);
+        let split = self.under_way.lock().splits.due(id, Instant::now());
         let split = split.filter(|first| self.can_split(id, *first));
         let (settled, child) =
             (placement.is_settled() && topology.has_begun(id), self.replicas.unplaced_child(id, topology));
@@ -317,11 +310,14 @@ impl Reconciler {
             }
             Step::HandOver(to) => self.replicas.transfer(group, to).await,
             Step::Split(first) => {
-                if self.replicas.split(group, first).await {
+                let patience = self.under_way.lock().splits.patience(id);
+                if self.replicas.split(group, first, patience).await {
+                    self.under_way.lock().splits.succeeded(id);
                     tracing::info!(group = %id, child = %id.at(first).unwrap_or(id), "the group has split");
+                } else if self.under_way.lock().splits.failed(id, Instant::now()) {
+                    tracing::warn!(group = %id, "a group cannot split, because a voter is too slow; check the disks and links of its nodes");
                 } else {
                     tracing::debug!(group = %id, "the group has not split, because a voter is behind or busy; it is tried again");
-                    self.under_way.lock().paused.insert(id, Instant::now() + HAND_OVER_PAUSE);
                 }
                 Ok(())
             }

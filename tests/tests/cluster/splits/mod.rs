@@ -2,6 +2,7 @@
 
 mod calls;
 mod causes;
+mod obstacles;
 mod recovery;
 
 use casty::cluster::{Entities, Node, NodeConfig};

@@ -1,36 +1,46 @@
-//! Counts the bytes that are written to the logs.
+//! Counts the bytes that are written to the logs, and can delay their syncs.
 
 use std::io;
 use std::ops::Range;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use casty::GroupId;
 use casty::storage::{
     Flushed, LogBounds, LogEntry, LogPosition, LogStore, MemoryLog, MemoryStores, Payload, StateStore, Stores, Vote,
 };
+use futures_util::FutureExt;
 
 /// Stores in memory that count the bytes of all commands in the logs of data groups.
 #[derive(Clone, Default)]
-pub(crate) struct Counted(Arc<AtomicUsize>);
+pub(crate) struct Counted {
+    logged: Arc<AtomicUsize>,
+    sync_time: Arc<OnceLock<Duration>>,
+}
 
 impl Counted {
     /// Returns the number of bytes so far.
     pub(crate) fn bytes(&self) -> usize {
-        self.0.load(Ordering::Relaxed)
+        self.logged.load(Ordering::Relaxed)
+    }
+
+    /// Lets each append to these logs take this time from now on, like that of a slow disk.
+    pub(crate) fn slow_down(&self, sync_time: Duration) {
+        self.sync_time.set(sync_time).unwrap();
     }
 }
 
 struct CountedLog {
     log: MemoryLog,
-    logged: Arc<AtomicUsize>,
+    stores: Counted,
 }
 
 impl Stores for Counted {
     fn log(&self, group: GroupId) -> io::Result<Arc<dyn LogStore>> {
         match group {
             GroupId::META => MemoryStores.log(group),
-            _ => Ok(Arc::new(CountedLog { log: MemoryLog::new(), logged: self.0.clone() })),
+            _ => Ok(Arc::new(CountedLog { log: MemoryLog::new(), stores: self.clone() })),
         }
     }
 
@@ -49,8 +59,10 @@ impl LogStore for CountedLog {
             Payload::Command(bytes) => bytes.len(),
             Payload::Blank | Payload::Membership(_) => 0,
         };
-        self.logged.fetch_add(entries.iter().map(bytes).sum(), Ordering::Relaxed);
-        self.log.append(entries, done)
+        self.stores.logged.fetch_add(entries.iter().map(bytes).sum(), Ordering::Relaxed);
+        let Some(&sync_time) = self.stores.sync_time.get() else { return self.log.append(entries, done) };
+        let sync = tokio::time::sleep(sync_time);
+        self.log.append(entries, Box::new(|result| drop(tokio::spawn(sync.map(|()| done(result))))))
     }
 
     fn read(&self, range: Range<u64>, bytes_max: u64) -> io::Result<Vec<LogEntry>> {

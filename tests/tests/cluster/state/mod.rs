@@ -2,7 +2,7 @@
 //! from earlier programs is read.
 
 mod by_hand;
-mod counted;
+pub(crate) mod counted;
 mod events;
 mod files;
 mod large;
