@@ -75,8 +75,8 @@ pub fn inspect(path: impl AsRef<Path>) -> Result<Inspection, RecoverError> {
     let meta = salvage.group(GroupId::META)?;
     let known = known(&salvage, &meta).map_err(std::io::Error::other)?;
     let name = |tag: u32| known.types.get(&tag).map_or_else(|| format!("{tag:08x}"), |(name, _)| name.clone());
-    let mut groups = Vec::new();
-    for group in salvage.groups()? {
+    let (all, mut groups) = (salvage.groups()?, Vec::new());
+    for group in all.iter().copied() {
         let stored = salvage.group(group)?;
         let StoredGroup { log, snapshot } = &stored;
         let mut found = BTreeMap::<_, (u64, usize)>::new();
@@ -99,7 +99,10 @@ pub fn inspect(path: impl AsRef<Path>) -> Result<Inspection, RecoverError> {
             version,
             bytes,
         };
-        let entities = found.into_iter().map(entity).collect();
+        // A snapshot from before a split still has the rows of the child.
+        let buckets = group.buckets_among(all.iter().copied());
+        let own = found.into_iter().filter(|((entity_type, id), _)| buckets.has_entity(*entity_type, id));
+        let entities = own.map(entity).collect();
         groups.push(InspectedGroup {
             group,
             log: log.entries.first().zip(log.entries.last()).map(|(first, last)| (first.at.index, last.at.index)),

@@ -44,7 +44,7 @@ impl<'a> Replay<'a> {
         let mut table = SharedState::new(GroupState::new(Box::new(MemoryState::default())));
         head.map(|head| table.restore(head, None)).transpose()?;
         table.lock().rows.write(&self.rows.iter().map(|(key, row)| Change::Put(key, row)).collect::<Vec<_>>())?;
-        // The file has no child of these splits yet, so its entities count as those of the parent.
+        // The file may have no child of these splits, and its entities then count as those of the parent.
         for (index, command) in self.commands.iter().filter(|(_, command)| !is_split(command)) {
             table.apply(*index, command)?;
         }

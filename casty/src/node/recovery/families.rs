@@ -1,7 +1,7 @@
 //! Takes over the data groups of a recovered cluster, so that each bucket has exactly one group. Their logs may be from before or after
 //! any split.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use futures_util::FutureExt;
@@ -9,7 +9,7 @@ use futures_util::future::{BoxFuture, ready};
 use parking_lot::Mutex;
 
 use super::RecoveredGroup;
-use crate::base::{BoxError, CollectTree, GroupId, NodeKey};
+use crate::base::{BUCKETS, BoxError, CollectTree, GroupId, NodeKey};
 use crate::entity::table::{GroupState, SharedState, encode_split, is_split};
 use crate::node::splitting::{has_had, store_child};
 use crate::raft::{Birth, Parent, apply_splits, take_over};
@@ -30,33 +30,37 @@ pub(super) async fn take_over_all(
     for group in placed.iter().filter(|group| group.is_data(families)) {
         left.entry(place(*group)).or_insert_with(|| RecoveredGroup::lost(*group));
     }
-    while let Some((_, report)) = left.pop_first() {
+    let mut all: BTreeSet<_> = left.keys().copied().collect_tree();
+    while let Some(report) = take_next(&mut left) {
         let group = report.group;
-        // The table may be older than its splits. The children in no file then get its rows, up to the first one that has its own.
-        let mut later = Vec::new();
-        for child in left.values().take_while(|it| it.group.follows(group)) {
-            later.push(encode_split(child.group.first(), true));
-            if child.from.is_some() {
-                break;
-            }
-        }
+        // The table may be older than its splits. Of these children, it creates those that do not exist yet.
+        let followers = all.range((group.family(), group.first() + 1)..(group.family(), BUCKETS));
+        let missed = followers.rev().map(|(_, first)| encode_split(*first, true)).collect();
         let (log, table) = (stores.log(group)?, SharedState::new(GroupState::new(stores.state(group)?)));
-        take_over(&*log, me, later.into_iter().rev().collect()).await?;
+        take_over(&*log, me, missed).await?;
         let parent =
             Arc::new(Offline { stores: stores.clone(), group, table: table.clone(), children: Mutex::default() });
         apply_splits(&*log, Box::new(table.clone()), parent.clone()).await?;
         for child in std::mem::take(&mut *parent.children.lock()) {
             // A child that the meta group knows has had changes of its own.
             let complete = report.complete && !placed.contains(&child);
+            all.insert(place(child));
             left.insert(place(child), RecoveredGroup { group: child, complete, ..report.clone() });
         }
-        if let Some(next) = group.at(table.end()) {
-            left.entry(place(next)).or_insert_with(|| RecoveredGroup::lost(next));
+        if let Some(next) = group.at(table.end()).filter(|next| all.insert(place(*next))) {
+            left.insert(place(next), RecoveredGroup::lost(next));
         }
         reports.push(report);
     }
     reports.sort_unstable_by_key(|report| report.group);
     Ok(())
+}
+
+/// Takes the last group that has a table, because of all tables that still have a bucket, the last one has its newest rows. The groups
+/// that no table has created follow in their order.
+fn take_next(left: &mut BTreeMap<(GroupId, u8), RecoveredGroup>) -> Option<RecoveredGroup> {
+    let (&next, _) = left.iter().rfind(|(_, report)| report.from.is_some()).or(left.first_key_value())?;
+    left.remove(&next)
 }
 
 /// The owner of a table whose node does not run.

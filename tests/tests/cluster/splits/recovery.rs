@@ -1,13 +1,15 @@
 //! Backups and recovery of groups that have split. Afterwards, each entity has exactly one group.
 
+use std::ops::Range;
 use std::path::Path;
 
 use casty::GroupId;
-use casty::admin::{RecoverGroupError, recover};
+use casty::admin::{RecoverGroupError, inspect, recover};
 use casty::cluster::{Durability, GroupPlacement, Node, NodeConfig};
 use casty_tests::cluster::{Cluster, DEADLINE, Folders, config, eventually, node, ready};
 use casty_tests::fixtures::unpack;
 use futures_util::TryStreamExt;
+use futures_util::future::join_all;
 use tempfile::TempDir;
 
 use super::{accounts, assert_rounds, deposit, one_group, rounds};
@@ -34,6 +36,8 @@ async fn recover_groups(node: &Node) {
 async fn recovered(from: &[&Path]) {
     let into = TempDir::new().unwrap();
     let recovery = recover(from.iter().map(|path| path.to_path_buf()), into.path()).await.unwrap();
+    let groups = inspect(into.path()).unwrap().groups;
+    assert_eq!(groups.iter().map(|group| group.entities.len()).sum::<usize>(), USERS as usize);
     let cluster = alone(recovery.node.as_str(), into.path()).await;
     assert_rounds(cluster.node(0), USERS, 2).await;
     deposit(cluster.node(0), USERS).await;
@@ -76,13 +80,14 @@ async fn an_operator_continues_both_halves_after_their_majority_is_lost() {
     assert_eq!(listed(cluster.node(0)).await, USERS as usize);
 }
 
-/// Splits the group of the only node, and lets a second node take the last and largest part. Each group has one replica.
-async fn split_and_move(cluster: &mut Cluster, second: NodeConfig) -> GroupId {
-    cluster.split(1, 32).await;
-    let last = cluster.split(1, 48).await;
+/// Splits the group of the only node into three parts, of which the largest is the last or the middle one. A second node takes that part.
+/// Each group has one replica.
+async fn split_and_move(cluster: &mut Cluster, second: NodeConfig, largest: Range<u8>) -> GroupId {
+    cluster.split(1, if largest.end < 128 { largest.end } else { 32 }).await;
+    let moved = cluster.split(1, largest.start).await;
     cluster.add(node(one_replica(second.seeds([cluster.node(0).address()]))).await);
-    eventually(DEADLINE, "the last part moves", || {
-        let has_moved = |at: &GroupPlacement| at.group == last && at.replicas == [cluster.node(1).id()];
+    eventually(DEADLINE, "the largest part moves", || {
+        let has_moved = |at: &GroupPlacement| at.group == moved && at.replicas == [cluster.node(1).id()];
         cluster
             .live()
             .map(|(_, node)| node.placements())
@@ -90,7 +95,7 @@ async fn split_and_move(cluster: &mut Cluster, second: NodeConfig) -> GroupId {
     })
     .await;
     deposit(cluster.node(0), USERS).await;
-    last
+    moved
 }
 
 fn one_replica(config: NodeConfig) -> NodeConfig {
@@ -98,27 +103,32 @@ fn one_replica(config: NodeConfig) -> NodeConfig {
 }
 
 /// Asserts that the accounts of one group have got both deposits, and the others so many. Returns the number of the former.
-async fn assert_only_last_is_whole(node: &Node, last: GroupId, others: u64) -> usize {
+async fn assert_only_one_is_whole(node: &Node, whole: GroupId, others: u64) -> usize {
     let accounts = accounts(node).await;
-    let is_in_last = |user: &u64| accounts.group_of(&format!("user-{user}")) == last;
-    let expected: Vec<_> = (1..USERS).map(|user| if is_in_last(&user) { 2 } else { others }).collect();
+    let is_in_whole = |user: &u64| accounts.group_of(&format!("user-{user}")) == whole;
+    let expected: Vec<_> = (1..USERS).map(|user| if is_in_whole(&user) { 2 } else { others }).collect();
     assert_eq!(rounds(node, USERS).await, expected);
-    (0..USERS).filter(is_in_last).count()
+    (0..USERS).filter(is_in_whole).count()
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_copy_from_before_the_splits_gives_rows_only_to_the_parts_that_have_no_copy() {
-    let (folders, more) = (Folders::new(1), Folders::new(3));
-    let mut cluster = Cluster::start_in_with(&folders, one_replica).await;
-    deposit(cluster.node(0), USERS).await;
-    cluster.node(0).backup(more.path(0)).await.unwrap();
-    let last = split_and_move(&mut cluster, config(2, 1).data_dir(more.path(1))).await;
-    cluster.stop().await;
-    drop(cluster);
-    let recovery = recover([0, 1].map(|number| more.path(number).to_owned()), more.path(2)).await.unwrap();
-    let cluster = alone(recovery.node.as_str(), more.path(2)).await;
-    assert_only_last_is_whole(cluster.node(0), last, 1).await;
-    assert_eq!(listed(cluster.node(0)).await, USERS as usize);
+    join_all([48..128, 24..104].map(async |largest| {
+        let (folders, more) = (Folders::new(1), Folders::new(3));
+        let mut cluster = Cluster::start_in_with(&folders, one_replica).await;
+        deposit(cluster.node(0), USERS).await;
+        cluster.node(0).backup(more.path(0)).await.unwrap();
+        let moved = split_and_move(&mut cluster, config(2, 1).data_dir(more.path(1)), largest).await;
+        cluster.stop().await;
+        drop(cluster);
+        let recovery = recover([0, 1].map(|number| more.path(number).to_owned()), more.path(2)).await.unwrap();
+        let groups = inspect(more.path(2)).unwrap().groups;
+        assert_eq!(groups.iter().map(|group| group.entities.len()).sum::<usize>(), USERS as usize);
+        let cluster = alone(recovery.node.as_str(), more.path(2)).await;
+        assert_only_one_is_whole(cluster.node(0), moved, 1).await;
+        assert_eq!(listed(cluster.node(0)).await, USERS as usize);
+    }))
+    .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -126,10 +136,10 @@ async fn a_group_that_starts_empty_does_not_take_the_buckets_of_its_child() {
     let folders = [Folders::new(1), Folders::new(1)];
     let mut cluster = Cluster::start_in_with(&folders[0], one_replica).await;
     deposit(cluster.node(0), USERS).await;
-    let last = split_and_move(&mut cluster, config(2, 1).data_dir(folders[1].path(0))).await;
+    let last = split_and_move(&mut cluster, config(2, 1).data_dir(folders[1].path(0)), 48..128).await;
     cluster.crash(0);
     recover_groups(cluster.node(1)).await;
-    let left = assert_only_last_is_whole(cluster.node(1), last, 0).await;
+    let left = assert_only_one_is_whole(cluster.node(1), last, 0).await;
     assert_eq!(listed(cluster.node(1)).await, left);
     assert_eq!(cluster.node(1).end_of_group(GroupId(1)), Some(32));
 }
