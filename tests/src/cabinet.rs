@@ -81,11 +81,11 @@ impl Cabinet {
     }
 }
 
-/// Returns all decoders of casty, and the decoders of this actor's messages and state.
+/// Returns all decoders of casty, those of this actor's messages and state, and that of self-describing values.
 pub fn decoders() -> Vec<Decoder> {
     let message = Decoder { name: "message", run: decoders::message::<Cabinet>, samples: messages };
     let state = Decoder { name: "state", run: decoders::state::<Cabinet>, samples: states };
-    decoders::ALL.iter().copied().chain([message, state]).collect()
+    decoders::ALL.iter().copied().chain([message, state, crate::letter::DECODER]).collect()
 }
 
 fn file() -> File {

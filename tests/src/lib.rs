@@ -14,6 +14,7 @@ pub mod fixtures;
 pub mod gates;
 pub mod growth;
 pub mod journal;
+pub mod letter;
 pub mod load;
 pub mod log;
 pub mod meter;

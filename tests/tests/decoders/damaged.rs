@@ -20,8 +20,8 @@ fn a_truncated_body_is_refused() {
     for decoder in decoders() {
         for sample in (decoder.samples)() {
             for end in 0..sample.len() {
-                // The head of a snapshot is also whole without its section.
-                let is_whole = decoder.name == "snapshot" && is_section(&sample[end..]);
+                // The head of a snapshot is also whole without its sections.
+                let is_whole = decoder.name == "snapshot" && are_sections(&sample[end..]);
                 let accepted = (decoder.run)(&sample[..end]) && !is_whole;
                 assert!(!accepted || !is_closed(&decoder), "{}: the first {end} bytes of {sample:?}", decoder.name);
             }
@@ -29,9 +29,10 @@ fn a_truncated_body_is_refused() {
     }
 }
 
-/// Returns whether these bytes are the kind, the length and the content of the section with the handled posts.
-fn is_section(bytes: &[u8]) -> bool {
-    matches!(bytes, [1, a, b, c, d, content @ ..] if u32::from_le_bytes([*a, *b, *c, *d]) as usize == content.len())
+/// Returns whether these bytes are sections with the handled posts or the end of the buckets: each a kind, a length and a content.
+fn are_sections(bytes: &[u8]) -> bool {
+    let [1 | 3, a, b, c, d, rest @ ..] = bytes else { return false };
+    rest.get(u32::from_le_bytes([*a, *b, *c, *d]) as usize..).is_some_and(|rest| rest.is_empty() || are_sections(rest))
 }
 
 #[test]

@@ -24,6 +24,7 @@ const OPEN_ENDED: &[&str] = &[
     "published",
     "client_word",
     "relayed",
+    "schema",
 ];
 
 /// Returns whether no valid body of this decoder begins with another valid body.

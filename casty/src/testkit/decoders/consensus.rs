@@ -4,11 +4,11 @@ use bytes::Bytes;
 
 use super::whole::check_body;
 use crate::actor::stored::{Number, Operation, PostRange, Source, Space};
-use crate::base::{NodeKey, RequestId, SessionId, stable_hash};
+use crate::base::{BUCKETS, NodeKey, RequestId, SessionId, stable_hash};
 use crate::codec::edits::{Edit, encode_edits, whole_values};
 use crate::codec::fields::{ChangeBytes, Fields, StateBytes};
 use crate::entity::table::{
-    Command, GroupState, Move, Record, Reply, RowName, SharedState, Step, Timing, add_steps, decode_command,
+    Command, GroupState, Move, Record, Reply, RowName, SharedState, Step, Timing, add_steps, decode_command, due_of,
     encode_batch_header, encode_expire, encode_split, is_known,
 };
 use crate::raft::{Envelope, Machine};
@@ -43,9 +43,17 @@ pub fn log_entry(bytes: &[u8]) -> bool {
     read
 }
 
-/// Decodes the rows of a table, as a leader sends them.
+/// Decodes the rows of a table, as a leader sends them, and the keys and values of reminders, keys and posts among them.
 pub fn rows(bytes: &[u8]) -> bool {
     let parse = |bytes: &[u8]| RowBatch::parse(Bytes::copy_from_slice(bytes)).ok();
+    if let Some(batch) = parse(bytes) {
+        for (key, _) in batch.iter() {
+            let order = RowName::of_order_key(Space::Reminders, key);
+            assert!(order.is_none_or(|(_, timing)| timing.due == due_of(key)), "{key:?} has two times");
+        }
+        // Damaged rows need not fit their order.
+        drop(GroupState::check_order(&batch));
+    }
     check_body(bytes, parse, |batch| {
         let mut again = RowBatch::builder();
         assert!(batch.iter().all(|(key, value)| again.push(key, value).is_ok()));
@@ -63,7 +71,9 @@ pub fn snapshot(bytes: &[u8]) -> bool {
     };
     let restored = check_body(bytes, restore, |table| encoded_table(table).0);
     if let Some(mut table) = restore(bytes) {
-        for (index, entry) in (1..).zip(entries()) {
+        // A group that has split gets no records for the buckets that it has given away.
+        let entries = if table.end() == BUCKETS { log_entries() } else { splits() };
+        for (index, entry) in (1..).zip(entries) {
             let applied = table.apply(index, &entry.into());
             assert!(applied.is_ok(), "a restored group cannot apply an entry: {applied:?}");
         }
@@ -116,7 +126,15 @@ fn expire(origin: NodeKey) -> Vec<u8> {
     expire.unwrap_or_default()
 }
 
-pub(super) fn entries() -> Vec<Vec<u8>> {
+pub(super) fn log_entries() -> Vec<Vec<u8>> {
+    [entries(), splits()].concat()
+}
+
+fn splits() -> Vec<Vec<u8>> {
+    vec![encode_split(96, true).into(), encode_split(1, false).into()]
+}
+
+fn entries() -> Vec<Vec<u8>> {
     fn fields(value: &[u8]) -> Fields<'_> {
         Fields::from([("balance", value), ("limit", value)])
     }
@@ -196,11 +214,11 @@ fn in_pinned_order(batch: &RowBatch) -> Vec<u8> {
 fn tables() -> Vec<SharedState> {
     let made = |count: usize| {
         let mut table = table();
-        for (index, entry) in (1..).zip(entries()).take(count) {
+        for (index, entry) in (1..).zip(log_entries()).take(count) {
             let applied = table.apply(index, &entry.into());
             assert!(applied.is_ok());
         }
         table
     };
-    (0..=entries().len()).map(made).collect()
+    (0..=log_entries().len()).map(made).collect()
 }

@@ -13,6 +13,7 @@ mod consensus;
 mod links;
 mod nodes;
 mod remote;
+mod schemas;
 mod whole;
 
 pub use actors::{message, message_sample, state, state_sample};
@@ -22,6 +23,7 @@ pub use consensus::{consensus, log_entry, rows, snapshot};
 pub use links::{compressed, frame, gossip, handshake};
 pub use nodes::{announcement, control, guard, machine, query, scan, scanned, to_region, to_router};
 pub use remote::{actor_word, answer, call, published};
+pub use schemas::schema;
 
 /// A decoder of casty, with its name and valid inputs.
 #[derive(Clone, Copy)]
@@ -41,7 +43,7 @@ pub const ALL: &[Decoder] = &[
     Decoder { name: "handshake", run: handshake, samples: links::messages },
     Decoder { name: "gossip", run: gossip, samples: crate::net::samples },
     Decoder { name: "consensus", run: consensus, samples: crate::raft::samples },
-    Decoder { name: "log_entry", run: log_entry, samples: consensus::entries },
+    Decoder { name: "log_entry", run: log_entry, samples: consensus::log_entries },
     Decoder { name: "snapshot", run: snapshot, samples: consensus::snapshots },
     Decoder { name: "rows", run: rows, samples: consensus::batches },
     Decoder { name: "to_region", run: to_region, samples: nodes::calls },
@@ -60,4 +62,5 @@ pub const ALL: &[Decoder] = &[
     Decoder { name: "scan", run: scan, samples: nodes::queries },
     Decoder { name: "scanned", run: scanned, samples: nodes::findings },
     Decoder { name: "guard", run: guard, samples: nodes::guards },
+    Decoder { name: "schema", run: schema, samples: schemas::pairs },
 ];
