@@ -1,10 +1,11 @@
 //! `casty sim` runs the mixed workload with many seeds in parallel processes, or with one seed and a full trace.
 
-use std::io::{self, BufRead, BufReader};
-use std::process::{Child, Command, ExitCode, Stdio};
-use std::sync::mpsc::{Sender, channel};
-use std::thread;
+use std::fmt::Display;
+use std::process::{Command, ExitCode, ExitStatus, Stdio};
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::mpsc::channel;
 use std::time::{Duration, Instant};
+use std::{io, iter, thread};
 
 use casty::testkit::sim::Sim;
 use clap::Args;
@@ -43,22 +44,19 @@ pub(crate) struct Options {
     /// Give nodes disks, and include failing disks and power failures of all nodes at once
     #[arg(long)]
     durable: bool,
-    /// Run every n-th seed as a worker of another process, and print each result for it
-    #[arg(long, hide = true, value_name = "N")]
-    every: Option<u64>,
+    /// The real time after which a run counts as hanging [default: 80 seconds for each node, and more with longer faults]
+    #[arg(long, value_name = "SECONDS", conflicts_with = "seed")]
+    timeout: Option<u64>,
+    /// With --seed: print only the report of a violation, or else the simulated milliseconds
+    #[arg(long, hide = true, requires = "seed")]
+    worker: bool,
 }
 
-/// The prefixes of a worker's lines with the result of a seed.
-const PASSED: &str = "passed ";
-const FAILED: &str = "failed ";
-/// The prefix of a worker's lines with the report of a violation.
-const REPORT: &str = "| ";
-
 pub(crate) fn run(options: &Options) -> ExitCode {
-    match (options.seed, options.every) {
-        (Some(seed), _) => run_one(options, seed),
-        (None, Some(every)) => run_worker(options, every),
-        (None, None) => search(options),
+    match options.seed {
+        Some(seed) if options.worker => run_worker(options, seed),
+        Some(seed) => run_one(options, seed),
+        None => search(options),
     }
 }
 
@@ -81,58 +79,48 @@ fn run_one(options: &Options, seed: u64) -> ExitCode {
     }
 }
 
-/// Runs seeds as a worker of another process. Prints one line with the result of each seed, after the report if it failed.
-fn run_worker(options: &Options, every: u64) -> ExitCode {
-    for seed in (options.from..options.from + options.seeds).step_by(every.max(1) as usize) {
-        match options.sim().run_one(seed, |run| run.mixed()) {
-            Ok(passed) => println!("{PASSED}{}", passed.lasted.as_millis()),
-            Err(failure) => {
-                failure.to_string().lines().for_each(|line| println!("{REPORT}{line}"));
-                println!("{FAILED}{seed}");
-            }
+fn run_worker(options: &Options, seed: u64) -> ExitCode {
+    match options.sim().run_one(seed, |run| run.mixed()) {
+        Ok(passed) => {
+            print!("{}", passed.lasted.as_millis());
+            ExitCode::SUCCESS
+        }
+        Err(failure) => {
+            print!("{failure}");
+            ExitCode::FAILURE
         }
     }
-    ExitCode::SUCCESS
 }
 
-/// The result of one seed, as a worker reports it.
-enum SeedResult {
-    Passed { simulated: Duration },
-    Failed { seed: u64, report: String },
-}
-
-/// Runs many seeds in parallel processes.
+/// Runs each seed in a process of its own. So a run that hangs or crashes is reported with its seed, and the others go on.
 fn search(options: &Options) -> ExitCode {
     let cores = thread::available_parallelism().map_or(1, |cores| cores.get() as u64);
-    let jobs = options.jobs.unwrap_or(cores).clamp(1, options.seeds.max(1));
     let (begun, progress) = (Instant::now(), progress(options.seeds));
-    let (sender, results) = channel();
-    let mut workers = Vec::new();
-    for job in 0..jobs {
-        match options.start_worker(job, jobs, &sender) {
-            Ok(worker) => workers.push(worker),
-            Err(error) => {
-                eprintln!("cannot start a worker process: {error}");
-                return ExitCode::FAILURE;
-            }
-        }
-    }
-    drop(sender);
     let (mut passed, mut failed, mut simulated) = (0u64, Vec::new(), Duration::ZERO);
-    for result in results {
-        progress.inc(1);
-        match result {
-            SeedResult::Passed { simulated: more } => (passed, simulated) = (passed + 1, simulated + more),
-            SeedResult::Failed { seed, report } => {
-                progress.suspend(|| println!("{report}\n"));
-                failed.push(seed);
-                progress.set_message(format!("{} violations", failed.len()));
-                if options.first {
-                    break;
+    let started = AtomicU64::new(0);
+    thread::scope(|scope| {
+        let (sender, results) = channel();
+        let next = || Some(started.fetch_add(1, Ordering::Relaxed)).filter(|count| *count < options.seeds);
+        for _ in 0..options.jobs.unwrap_or(cores).clamp(1, options.seeds.max(1)) {
+            let (sender, seeds) = (sender.clone(), iter::from_fn(next).map(|count| options.from.wrapping_add(count)));
+            scope.spawn(move || seeds.map(|seed| (seed, options.run_apart(seed))).try_for_each(|it| sender.send(it)));
+        }
+        drop(sender);
+        for (seed, result) in results {
+            progress.inc(1);
+            match result {
+                Ok(more) => (passed, simulated) = (passed + 1, simulated + more),
+                Err(report) => {
+                    progress.suspend(|| println!("{report}\n"));
+                    failed.push(seed);
+                    progress.set_message(format!("{} violations", failed.len()));
+                    if options.first {
+                        break;
+                    }
                 }
             }
         }
-    }
+    });
     progress.finish_and_clear();
     let (done, took) = (passed + failed.len() as u64, begun.elapsed());
     println!(
@@ -142,61 +130,58 @@ fn search(options: &Options) -> ExitCode {
         simulated.as_secs_f64() / took.as_secs_f64(),
         failed.len(),
     );
-    if options.first && !failed.is_empty() {
-        workers.iter_mut().for_each(|worker| drop(worker.kill()));
-    }
-    let whole = workers.into_iter().all(|mut worker| worker.wait().is_ok_and(|status| status.success()));
-    if failed.is_empty() && (!whole || done != options.seeds) {
-        println!("a worker process stopped early: {} of {} seeds have no result", options.seeds - done, options.seeds);
-    }
-    if whole && done == options.seeds && failed.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
+    if failed.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
 impl Options {
     fn sim(&self) -> Sim {
-        let Self { nodes, replicas, lasting, durable, .. } = self;
-        let sim = if *durable { Sim::mixed_durable() } else { Sim::mixed() };
-        let sim = sim.nodes(*nodes).replicas(*replicas).lasting(Duration::from_secs(*lasting));
-        let command = "cargo run --release -p casty --features cli --bin casty -- sim";
-        let disks = if *durable { " --durable" } else { "" };
-        let of = format!("--nodes {nodes} --replicas {replicas} --lasting {lasting}{disks}");
-        sim.replay_with(format!("{command} --seed {{seed}} {of}"))
+        let sim = if self.durable { Sim::mixed_durable() } else { Sim::mixed() };
+        let sim = sim.nodes(self.nodes).replicas(self.replicas).lasting(Duration::from_secs(self.lasting));
+        sim.replay_with(self.replay("{seed}"))
     }
 
-    /// Starts a worker process for every `jobs`-th seed, and a thread that reads its results.
-    fn start_worker(&self, job: u64, jobs: u64, sender: &Sender<SeedResult>) -> io::Result<Child> {
-        let mut command = Command::new(std::env::current_exe()?);
-        command.arg("sim").args(["--every", &jobs.to_string()]);
-        command.args(["--from", &(self.from + job).to_string(), "--seeds", &(self.seeds - job).to_string()]);
-        command.args(["--nodes", &self.nodes.to_string(), "--replicas", &self.replicas.to_string()]);
-        command.args(["--lasting", &self.lasting.to_string()]);
-        command.args(self.durable.then_some("--durable"));
-        let mut worker = command.stdin(Stdio::null()).stdout(Stdio::piped()).spawn()?;
-        if let Some(output) = worker.stdout.take() {
-            let sender = sender.clone();
-            thread::spawn(move || read_results(BufReader::new(output), &sender));
+    /// Returns the arguments that repeat the run of a seed.
+    fn arguments(&self, seed: impl Display) -> String {
+        let Self { nodes, replicas, lasting, durable, .. } = self;
+        let disks = if *durable { " --durable" } else { "" };
+        format!("sim --seed {seed} --nodes {nodes} --replicas {replicas} --lasting {lasting}{disks}")
+    }
+
+    fn replay(&self, seed: impl Display) -> String {
+        format!("cargo run --release -p casty --features cli --bin casty -- {}", self.arguments(seed))
+    }
+
+    /// Runs a seed in another process. Returns the simulated time, or a report.
+    fn run_apart(&self, seed: u64) -> Result<Duration, String> {
+        let timeout = self.timeout.unwrap_or(self.lasting.max(8).saturating_mul(10 * self.nodes as u64));
+        let report = |what: String| format!("seed {seed} {what}\nto repeat this run: {}", self.replay(seed));
+        match output_within(&self.arguments(seed), Duration::from_secs(timeout)) {
+            Ok(Some((status, output))) => match (status.code(), output.parse()) {
+                (Some(0), Ok(millis)) => Ok(Duration::from_millis(millis)),
+                (Some(1), _) => Err(output),
+                _ => Err(report(format!("has ended its process ({status})"))),
+            },
+            Ok(None) => {
+                Err(report(format!("has not ended within {timeout} s: a task is in a loop, or raise --timeout")))
+            }
+            Err(error) => Err(report(format!("cannot run in a process: {error}"))),
         }
-        Ok(worker)
     }
 }
 
-fn read_results(output: impl BufRead, sender: &Sender<SeedResult>) {
-    let mut report = Vec::new();
-    for line in output.lines().map_while(Result::ok) {
-        let result = if let Some(more) = line.strip_prefix(REPORT) {
-            report.push(more.to_owned());
-            continue;
-        } else if let Some(ms) = line.strip_prefix(PASSED).and_then(|ms| ms.parse().ok()) {
-            SeedResult::Passed { simulated: Duration::from_millis(ms) }
-        } else if let Some(seed) = line.strip_prefix(FAILED).and_then(|seed| seed.parse().ok()) {
-            SeedResult::Failed { seed, report: std::mem::take(&mut report).join("\n") }
-        } else {
-            continue;
-        };
-        if sender.send(result).is_err() {
-            return;
-        }
+/// Runs this program as a worker, and returns how it has ended and what it has printed. Kills it after the timeout.
+fn output_within(arguments: &str, timeout: Duration) -> io::Result<Option<(ExitStatus, String)>> {
+    let mut command = Command::new(std::env::current_exe()?);
+    command.args(arguments.split(' ')).arg("--worker").stdin(Stdio::null()).stdout(Stdio::piped());
+    let mut worker = command.spawn()?;
+    let (pipe, (sender, read)) = (worker.stdout.take(), channel());
+    thread::spawn(move || pipe.map(|pipe| sender.send(io::read_to_string(pipe))));
+    let output = read.recv_timeout(timeout).ok();
+    if output.is_none() {
+        worker.kill()?;
     }
+    let status = worker.wait()?;
+    Ok(output.transpose()?.map(|output| (status, output)))
 }
 
 fn progress(seeds: u64) -> ProgressBar {
