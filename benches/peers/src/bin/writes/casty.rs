@@ -1,0 +1,78 @@
+//! Three nodes with the default settings. The callers share one client.
+
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use casty::cluster::{Client, ClientConfig};
+use casty::prelude::*;
+use rustix::process::Signal;
+
+use crate::Failure;
+use crate::load::{Caller, Load};
+use crate::processes::{Server, free_ports, once_started};
+
+#[persistent]
+struct Register {
+    value: u64,
+}
+
+#[actor(name = "bench.Register", messages = "bench")]
+impl Register {
+    fn new(_id: EntityId) -> Self {
+        Self { value: 0 }
+    }
+
+    #[message]
+    fn put(&mut self, value: u64) {
+        self.value = value;
+    }
+}
+
+impl Caller for Entities<Register> {
+    async fn write(&mut self, register: usize, value: u64) -> Result<(), Failure> {
+        Ok(self.entity(register.to_string()).put(value).await?)
+    }
+}
+
+/// Without a folder, the nodes keep their state in memory.
+pub async fn measure(load: &Load, folder: Option<&Path>, groups: Option<usize>) -> Result<Vec<String>, Failure> {
+    let seeds: Vec<_> = free_ports(3)?.iter().map(|port| format!("127.0.0.1:{port}")).collect();
+    let mut servers = Vec::new();
+    for (number, address) in seeds.iter().enumerate() {
+        let mut command = Command::new(std::env::current_exe()?);
+        command.args(["--listen", address, "--seeds", &seeds.join(",")]);
+        command.args(folder.map(|folder| format!("--data={}/{number}", folder.display())));
+        command.args(groups.map(|groups| format!("--groups={groups}")));
+        servers.push(Server::start(&mut command, Signal::KILL)?);
+    }
+    let client =
+        once_started(async || Ok(Client::connect(ClientConfig::new(&seeds).tls(Tls::insecure())).await?)).await?;
+    let registers = once_started(async || Ok(client.entities::<Register>("register").await?)).await?;
+    load.measure(async || Ok(registers.clone())).await
+}
+
+/// The options with which the program starts itself as a node.
+#[derive(clap::Args)]
+pub struct Role {
+    #[arg(long, hide = true)]
+    listen: Option<String>,
+    #[arg(long, hide = true, value_delimiter = ',')]
+    seeds: Vec<String>,
+    #[arg(long, hide = true)]
+    data: Option<PathBuf>,
+    #[arg(long, hide = true)]
+    groups: Option<usize>,
+}
+
+impl Role {
+    /// Does not return if this process is a node.
+    pub async fn run(&self) -> Result<(), Failure> {
+        let Some(address) = &self.listen else { return Ok(()) };
+        let config = NodeConfig::new(address).node_id(address.replace([':', '.'], "-")).tls(Tls::insecure());
+        let config = self.data.iter().fold(config.seeds(&self.seeds).expected_size(3), NodeConfig::data_dir);
+        let node = Node::start(self.groups.into_iter().fold(config, NodeConfig::groups)).await?;
+        node.ready().await?;
+        let _registers = node.entities::<Register>("register").start().await?;
+        std::future::pending().await
+    }
+}

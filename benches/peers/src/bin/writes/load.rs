@@ -1,0 +1,86 @@
+//! The work that all systems do.
+
+use std::time::{Duration, Instant};
+
+use tokio::task::JoinSet;
+
+use crate::Failure;
+
+/// The number of registers. No two callers write the same one.
+pub const REGISTERS: usize = 4_096;
+
+/// The callers that write every register once, before the rounds.
+const FIRST_CALLERS: usize = 64;
+
+/// Writes one register at a time.
+pub trait Caller: Sized + Send + 'static {
+    /// The most callers that the system can have.
+    const MAX: usize = REGISTERS;
+
+    /// Returns when the value is replicated.
+    fn write(&mut self, register: usize, value: u64) -> impl Future<Output = Result<(), Failure>> + Send;
+}
+
+pub struct Load {
+    pub callers: Vec<usize>,
+    pub rounds: u16,
+    pub round: Duration,
+}
+
+impl Load {
+    /// Returns a cell for each number of callers, with the figures of its median round.
+    pub async fn measure<C: Caller>(
+        &self,
+        connect: impl AsyncFn() -> Result<C, Failure>,
+    ) -> Result<Vec<String>, Failure> {
+        let mut first = JoinSet::new();
+        for number in 0..FIRST_CALLERS {
+            let mut caller = connect().await?;
+            first.spawn(async move {
+                for register in (number..REGISTERS).step_by(FIRST_CALLERS) {
+                    caller.write(register, 0).await?;
+                }
+                Ok::<_, Failure>(())
+            });
+        }
+        first.join_all().await.into_iter().collect::<Result<(), _>>()?;
+        let mut cells = Vec::new();
+        for count in self.callers.iter().copied() {
+            let mut rounds = Vec::new();
+            for _ in (0..self.rounds).filter(|_| (1..=C::MAX).contains(&count)) {
+                let mut callers = Vec::new();
+                for _ in 0..count {
+                    callers.push(connect().await?);
+                }
+                rounds.push(self.run(callers).await?);
+            }
+            rounds.sort();
+            let median = rounds.get(rounds.len() / 2);
+            cells.push(
+                median.map_or(String::new(), |(rate, slow)| format!("{rate} ({:.1} ms)", slow.as_secs_f64() * 1e3)),
+            );
+        }
+        Ok(cells)
+    }
+
+    /// Returns the writes in a second, and the 99th percentile of their times.
+    async fn run(&self, callers: Vec<impl Caller>) -> Result<(u64, Duration), Failure> {
+        let (count, started, round, mut tasks) = (callers.len(), Instant::now(), self.round, JoinSet::new());
+        for (number, mut caller) in callers.into_iter().enumerate() {
+            tasks.spawn(async move {
+                let mut times = Vec::new();
+                for register in (number..REGISTERS).step_by(count).cycle().take_while(|_| started.elapsed() < round) {
+                    let sent = Instant::now();
+                    caller.write(register, times.len() as u64 + 1).await?;
+                    times.push(sent.elapsed());
+                }
+                Ok::<_, Failure>(times)
+            });
+        }
+        let times: Vec<_> = tasks.join_all().await.into_iter().collect::<Result<_, _>>()?;
+        let (took, mut times) = (started.elapsed(), times.concat());
+        times.sort_unstable();
+        let slow = times.get(times.len() * 99 / 100).ok_or("no write has been answered")?;
+        Ok(((times.len() as f64 / took.as_secs_f64()) as u64, *slow))
+    }
+}

@@ -1,0 +1,98 @@
+//! A primary and two standbys, of which either one has to sync each commit. Each caller has a connection and a prepared statement.
+
+use std::fs;
+use std::os::unix::fs::chown;
+use std::os::unix::process::CommandExt;
+use std::path::Path;
+use std::process::Command;
+
+use rustix::process::{Signal, geteuid};
+use tokio_postgres::{Client, NoTls, Statement};
+
+use crate::Failure;
+use crate::load::{Caller, Load, REGISTERS};
+use crate::processes::{Server, free_ports, once_started};
+
+/// The user `nobody`. The server refuses to run as root.
+const NOBODY: u32 = 65_534;
+
+/// What differs from the defaults. Connections of the last round may still be closing.
+const SETTINGS: &str = "
+listen_addresses = '127.0.0.1'
+unix_socket_directories = ''
+max_connections = 600
+synchronous_standby_names = 'ANY 1 (*)'
+";
+
+struct Connection(Client, Statement);
+
+impl Caller for Connection {
+    const MAX: usize = 256;
+
+    async fn write(&mut self, register: usize, value: u64) -> Result<(), Failure> {
+        match self.0.execute(&self.1, &[&(register as i32), &(value as i64)]).await? {
+            1 => Ok(()),
+            rows => Err(format!("PostgreSQL has changed {rows} rows instead of one").into()),
+        }
+    }
+}
+
+pub async fn measure(load: &Load, folder: &Path) -> Result<Vec<String>, Failure> {
+    if geteuid().is_root() {
+        chown(folder, Some(NOBODY), Some(NOBODY))?;
+    }
+    let ports = free_ports(3)?;
+    let start = |port| Server::start(&mut command(folder, &format!("postgres -D {port} -p {port}")), Signal::QUIT);
+    let primary = ports[0];
+    run(folder, &format!("initdb -U bench -A trust -E UTF8 --locale=C -D {primary}"))?;
+    let settings = folder.join(format!("{primary}/postgresql.conf"));
+    fs::write(&settings, fs::read_to_string(&settings)? + SETTINGS)?;
+    let mut servers = vec![start(primary)?];
+    let admin = once_started(async || connect(primary).await).await?;
+    for standby in &ports[1..] {
+        run(folder, &format!("pg_basebackup -h 127.0.0.1 -p {primary} -U bench -R -c fast -D {standby}"))?;
+        servers.push(start(*standby)?);
+    }
+    once_started(async || {
+        match admin.query("SELECT FROM pg_stat_replication WHERE sync_state = 'quorum'", &[]).await?.len() {
+            2 => Ok(()),
+            count => Err(format!("PostgreSQL has {count} synchronous standbys instead of two").into()),
+        }
+    })
+    .await?;
+    let table = "CREATE TABLE registers (id int PRIMARY KEY, value bigint NOT NULL) WITH (fillfactor = 50)";
+    let rows = format!("INSERT INTO registers SELECT generate_series(0, {REGISTERS} - 1), 0");
+    admin.batch_execute(&format!("{table}; {rows}; ANALYZE registers")).await?;
+    load.measure(async || {
+        let client = connect(primary).await?;
+        let statement = client.prepare("UPDATE registers SET value = $2 WHERE id = $1").await?;
+        Ok(Connection(client, statement))
+    })
+    .await
+}
+
+async fn connect(port: u16) -> Result<Client, Failure> {
+    let settings = format!("host=127.0.0.1 port={port} user=bench dbname=postgres");
+    let (client, connection) = tokio_postgres::connect(&settings, NoTls).await?;
+    tokio::spawn(connection);
+    Ok(client)
+}
+
+/// Takes a program and its arguments, with spaces between them.
+fn command(folder: &Path, line: &str) -> Command {
+    let mut words = line.split(' ');
+    let mut command = Command::new(words.next().unwrap_or_default());
+    command.args(words).current_dir(folder);
+    if geteuid().is_root() {
+        command.uid(NOBODY).gid(NOBODY);
+    }
+    command
+}
+
+fn run(folder: &Path, line: &str) -> Result<(), Failure> {
+    let output = command(folder, line).output().map_err(|error| format!("cannot run `{line}`: {error}"))?;
+    match output.status.success() {
+        true => Ok(()),
+        false => Err(format!("`{line}` has failed: {}", String::from_utf8_lossy(&output.stderr)).into()),
+    }
+}
