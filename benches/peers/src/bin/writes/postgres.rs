@@ -16,7 +16,7 @@ use crate::processes::{Server, free_ports, once_started};
 /// The user `nobody`. The server refuses to run as root.
 const NOBODY: u32 = 65_534;
 
-/// What differs from the defaults. Connections of the last round may still be closing.
+/// The settings that differ from the defaults. There is room for the connections of two rounds, because old ones close late.
 const SETTINGS: &str = "
 listen_addresses = '127.0.0.1'
 unix_socket_directories = ''
