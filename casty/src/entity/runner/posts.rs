@@ -52,6 +52,8 @@ struct Post {
     /// The hash of its target, and its size.
     size: (u64, usize),
     timing: Timing,
+    /// The [uptime](Turn::uptime) at which its delay ends. The delay also passes while it waits behind other posts.
+    ready_at: u64,
     /// Whether an earlier leader may have tried it.
     is_inherited: bool,
 }
@@ -145,11 +147,12 @@ impl Posts {
         let sender = (row.entity_type, row.entity.clone());
         let queue = *self.ids.entry((sender.0, sender.1.clone(), target.clone())).or_insert(number);
         self.order.insert((row.bucket(), family, number));
-        self.posts.insert(number, Post { row, queue, family, size, timing, is_inherited });
+        let ready_at = turn.uptime_of(timing);
+        self.posts.insert(number, Post { row, queue, family, size, timing, ready_at, is_inherited });
         let new = || Queue { sender, target, posts: VecDeque::new(), phase: Phase::Ready };
         self.queues.entry(queue).or_insert_with(new).posts.push_back(number);
         if queue == number {
-            self.schedule(queue, turn);
+            self.schedule(queue);
         }
         Ok(size)
     }
@@ -177,7 +180,7 @@ impl Posts {
         match queue.and_then(|id| Some((id, &mut self.queues.get_mut(&id)?.phase))) {
             Some((id, &mut Phase::Delayed(due))) => {
                 self.delayed.remove(&(due, id));
-                self.schedule(id, turn);
+                self.schedule(id);
             }
             Some((id, Phase::Marking(flight)))
                 if to.as_ref().is_some_and(|(timing, _)| timing.lost > 0) && self.awaited.remove(number).is_some() =>
@@ -220,24 +223,24 @@ impl Posts {
                 0 => turn.fail(post.row.clone(), number, post.timing, setback),
                 _ => Timing { due: 0, lost: setback.is_lost.into(), ..post.timing },
             };
+            post.ready_at = turn.uptime_of(post.timing);
         }
         let target = queue.target.clone();
         let turns = self.targets.entry(target.clone()).or_default();
         turns.under_way -= places;
         self.lanes.entry(turns.lane).or_default().under_way -= places;
-        self.schedule(id, turn);
+        self.schedule(id);
         self.list(target);
     }
 
     /// Lets a queue that has no flight wait for its time or its turn. Removes it if it is empty.
-    fn schedule(&mut self, id: QueueId, turn: &Turn<'_>) {
+    fn schedule(&mut self, id: QueueId) {
         let Some(queue) = self.queues.get_mut(&id) else { return };
         while queue.posts.pop_front_if(|number| !self.posts.contains_key(number)).is_some() {}
         match queue.posts.front().and_then(|number| self.posts.get(number)) {
             Some(first) if first.has_failed() => {
-                let until = turn.uptime_of(first.timing);
-                queue.phase = Phase::Delayed(until);
-                self.delayed.insert((until, id));
+                queue.phase = Phase::Delayed(first.ready_at);
+                self.delayed.insert((first.ready_at, id));
             }
             Some(_) => self.make_ready(id),
             None => _ = self.queues.remove(&id).map(|it| self.ids.remove(&(it.sender.0, it.sender.1, it.target))),
@@ -353,5 +356,40 @@ impl Posts {
             self.land(id, turn);
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use bytes::Bytes;
+
+    use super::*;
+    use crate::actor::stored::{Space, StoredMessage, pack};
+    use crate::entity::table::{GroupState, SharedState, post_name};
+    use crate::storage::MemoryState;
+
+    #[test]
+    fn the_delays_of_a_queue_do_not_add_up_after_a_clock_that_was_ahead() {
+        let table = SharedState::new(GroupState::new(Box::new(MemoryState::new())));
+        let mut posts = Posts::new(GroupId(1), 1, Box::new(|home| home.family), 64);
+        let message = StoredMessage { name: String::new(), version: 1, schema: String::new(), body: Bytes::new() };
+        let content =
+            pack(&StoredPost { entity_type: "b".to_owned(), shard: 0, entity: "b".into(), since: 0, message });
+        // An earlier leader has marked the posts, with a clock that was an hour ahead.
+        let timing = Timing { due: 3_600_000, failed: 0, lost: 1 };
+        let removals = [1, 2, 3].map(|count| {
+            let number = Number { term: 1, count };
+            let row = RowName { space: Space::Posts, entity_type: 1, entity: "a".into(), name: post_name(number) };
+            let stored = EntityRow { number, timing, why: String::new(), content: content.clone() };
+            posts.add(row.clone(), &stored, true, &Turn::new(0, 0, &table)).unwrap();
+            Move { row, number, to: None }
+        });
+        assert_eq!(posts.next_time(&Turn::new(0, 0, &table)), Some(6_000));
+        let mut turn = Turn::new(6_000, 6_000, &table);
+        for removal in removals {
+            assert_eq!(posts.next_time(&turn), Some(6_000), "{:?} waits again", removal.number);
+            posts.moved(&removal, &mut turn).unwrap();
+        }
+        assert_eq!(posts.next_time(&turn), None);
     }
 }
