@@ -188,7 +188,7 @@ impl<'a> Survey<'a> {
             kind: match group.id {
                 GroupId::META => GroupKind::Meta,
                 id if self.topology.followers(id).is_some() => GroupKind::Machine,
-                _ => GroupKind::Entities,
+                _ => GroupKind::Data,
             },
             leader: group.leader.as_ref().and_then(id_of),
             spare: group.spare(),

@@ -200,8 +200,10 @@ pub struct GroupReport {
 pub enum GroupKind {
     /// The nodes, the placements and the entity types of the cluster.
     Meta,
-    /// Entities.
-    Entities,
+    /// Entities. In JSON, this is `entities`.
+    // A second item named `Entities` would make the compiler's errors call the handle by its old name.
+    #[serde(rename = "entities")]
+    Data,
     /// A state machine of the program.
     Machine,
 }
