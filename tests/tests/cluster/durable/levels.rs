@@ -19,8 +19,9 @@ fn later(config: NodeConfig) -> NodeConfig {
     config.level_after(Duration::ZERO)
 }
 
-async fn reached_level_1(cluster: &Cluster) {
-    eventually(DEADLINE, "the cluster reaches level 1", || cluster.live().all(|(_, node)| node.level() == 1)).await;
+async fn reached_newest_level(cluster: &Cluster) {
+    eventually(DEADLINE, "the cluster reaches the newest level", || cluster.live().all(|(_, node)| node.level() == 2))
+        .await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -36,15 +37,15 @@ async fn the_level_rises_when_all_nodes_run_the_later_release_and_is_kept() {
         cluster.begin_restart_with(&folders, [number], later).await;
         ready(cluster.node(number)).await;
     }
-    reached_level_1(&cluster).await;
+    reached_newest_level(&cluster).await;
     cluster.stop().await;
 
     let older = earlier(config(1, 3).data_dir(folders.path(0)));
     let refused = Node::start(older).await.expect_err("an earlier release must refuse data of a later one");
-    assert!(matches!(refused, StartError::Store(StoreError::Later { level: 1, .. })), "{refused}");
+    assert!(matches!(refused, StartError::Store(StoreError::Later { level: 2, .. })), "{refused}");
 
     cluster.begin_restart_with(&folders, 0..3, later).await;
-    reached_level_1(&cluster).await;
+    reached_newest_level(&cluster).await;
     let accounts = cluster.entities::<Account>("account").await;
     assert_eq!(accounts[1].entity("alice").deposit(Deposit { amount: 5 }).timeout(DEADLINE).await, Ok(10));
 }
@@ -55,7 +56,7 @@ async fn a_folder_of_format_4_opens_only_in_a_release_that_supports_its_level() 
     unpack("10cd7c8/node-1.redb", &folders.path(0).join("casty.redb"));
     let refused = Node::start(earlier(config(1, 1).data_dir(folders.path(0)))).await;
     assert!(matches!(refused, Err(StartError::Store(StoreError::Later { level: 1, .. }))));
-    let node = node(later(config(1, 1).data_dir(folders.path(0)))).await;
+    let node = node(config(1, 1).data_dir(folders.path(0))).await;
     ready(&node).await;
     assert_eq!(node.level(), 1);
     let accounts = node.entities::<Account>("account").start().await.unwrap();
@@ -66,12 +67,12 @@ async fn a_folder_of_format_4_opens_only_in_a_release_that_supports_its_level() 
 async fn a_new_cluster_has_the_highest_level_at_once_and_admits_no_earlier_release() {
     let hour = Duration::from_secs(3_600);
     let mut cluster = Cluster::start_with(3, |config| later(config).level_after(hour)).await;
-    reached_level_1(&cluster).await;
+    reached_newest_level(&cluster).await;
     let joins = |number, level| {
         let seed = cluster.node(0).address();
         node(config(number, 3).seeds([seed]).net(cluster.network.of(number - 1)).level_newest(level))
     };
-    let (older, newer) = (joins(4, 0).await, joins(5, 1).await);
+    let (older, newer) = (joins(4, 1).await, joins(5, 2).await);
     eventually(DEADLINE, "both nodes are visible", || cluster.node(0).members().len() == 5).await;
     ready(&newer).await;
     assert!(older.ready().now_or_never().is_none(), "the earlier release must not join");
