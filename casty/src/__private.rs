@@ -7,6 +7,7 @@ pub use serde;
 
 pub use crate::actor::format_check::FormatCheck;
 pub use crate::actor::generated::{Checked, FieldType, NotSerde, ReadFuture, WireField, read_handler, write_handler};
+pub use crate::actor::invocation::{ErrByDebug, ErrByDisplay, ErrByName, ErrText, note_err};
 pub use crate::actor::registration::{
     MessageOf, NotAnEntity, Origin, Outbound, Probe, Registered, Registration, decode_message, encode_message,
     message_of,

@@ -4,6 +4,6 @@
 pub use crate::actor::reminders::Reminder;
 #[cfg(feature = "cron")]
 pub use crate::actor::stored::CronError;
-pub use crate::actor::stored::When;
+pub use crate::actor::stored::{InvocationId, When};
 #[cfg(feature = "cluster")]
 pub use crate::entity::{Ids, Key, ScanError, Stuck, StuckKind, Subscription};

@@ -68,6 +68,7 @@ pub use actor::{Actor, FromId, Handles};
 pub use builder::SystemBuilder;
 #[doc(hidden)]
 pub use context::Undo;
+pub(crate) use context::invocation;
 pub(crate) use context::reminders;
 pub use context::{Ctx, WatchError};
 pub use dead_letters::{DeadLetter, DeadLetters, DeadReason};

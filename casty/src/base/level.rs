@@ -38,6 +38,12 @@ impl Level {
     /// The level from which groups may split.
     pub(crate) const SPLITS: u16 = 1;
 
+    /// The level from which the row of a reminder says that a firing is open, and keeps the next setting behind it.
+    pub(crate) const OPEN_FIRINGS: u16 = 2;
+
+    /// The level from which a post that follows up on another one has its chain, and nodes tell each other which chains are crowded.
+    pub(crate) const CHAINS: u16 = 2;
+
     /// Returns the level with this number.
     pub(crate) fn of(number: u16) -> Self {
         let release = RELEASES.get(usize::from(number)).copied().unwrap_or(THIS);

@@ -48,6 +48,7 @@ pub(super) fn node(reading: &mut Reading<'_>, mut config: NodeConfig) -> NodeCon
         election_timeout(keys.election_timeout),
         link_timeout(keys.link_timeout),
         ask_timeout(keys.ask_timeout),
+        drain_timeout(keys.drain_timeout),
         window(keys.window),
         live_entities_max(keys.live_entities_max),
         compression(keys.compression.map(|compression| compression.0)),

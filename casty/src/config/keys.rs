@@ -58,6 +58,7 @@ keys! {
     live_entities_max: usize,
     compression: CompressAbove,
     hold_reminders: bool,
+    drain_timeout: Duration,
     level_max: u16,
     level_after: Duration,
 }

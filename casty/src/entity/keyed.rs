@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::handle::EntityPath;
 use crate::actor::registration::Outbound;
-use crate::actor::stored::{KEYED, KeyGuard};
+use crate::actor::stored::{InvocationId, KEYED, KeyGuard};
 use crate::actor::{Access, ByteTarget, Env, Rejected};
 use crate::base::stable_hash;
 use crate::codec::{decode, encode};
@@ -14,7 +14,7 @@ use crate::codec::{decode, encode};
 /// How long a key is kept by default.
 const KEEP: Duration = Duration::from_secs(24 * 3_600);
 
-/// The key of a write, for [`Entities::keyed`](super::Entities::keyed). A text converts into one.
+/// The key of a write, for [`Entities::keyed`](super::Entities::keyed). A text or an [`InvocationId`] converts into one.
 ///
 /// Each entity has its own keys. A key has at most 256 bytes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,7 +31,7 @@ impl Key {
     }
 
     /// Sets bytes that all repetitions have in common, such as the body of an HTTP request. A request with the same key and other bytes gets
-    /// [`KeyReused`](crate::AskError::KeyReused). Without this, only the type of the message is compared.
+    /// [`KeyReused`](crate::AskError::KeyReused). Without this, only the wire name of the message is compared.
     pub fn fingerprint(mut self, bytes: impl AsRef<[u8]>) -> Self {
         self.fingerprint = stable_hash(bytes.as_ref());
         self
@@ -53,6 +53,12 @@ impl From<&str> for Key {
 impl From<String> for Key {
     fn from(key: String) -> Self {
         Self::new(key)
+    }
+}
+
+impl From<InvocationId> for Key {
+    fn from(id: InvocationId) -> Self {
+        Self::new(id.to_string())
     }
 }
 

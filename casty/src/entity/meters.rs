@@ -5,12 +5,13 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
+use tokio::time::Instant;
 
 use crate::actor::blocking::{LONG_BLOCK, QUICK, QUICK_RUNS};
 use crate::actor::entity::{HandlerOutcome, HandlerTime};
 use crate::base::meters::{Counter, Gauge, Histogram, describe_counter, describe_gauge, describe_seconds};
-use crate::base::{StableMap, Tally, label};
+use crate::base::{EntityId, StableMap, Tally, label, line};
 use crate::codec::tag;
 
 const LIVE: &str = "casty_entities_live";
@@ -19,10 +20,14 @@ const DELETES: &str = "casty_entity_deletes_total";
 const PASSIVATIONS: &str = "casty_entity_passivations_total";
 const QUEUED: &str = "casty_entity_queue_depth";
 const CALLS: &str = "casty_entity_calls_total";
+const DROPPED: &str = "casty_entity_dropped_errors_total";
 const HANDLER: &str = "casty_entity_handler_seconds";
 const REPEATED: &str = "casty_requests_repeated_total";
 const UNKNOWN: &str = "casty_requests_unknown_total";
 const FEEDS: &str = "casty_subscription_feeds";
+
+/// A node logs one dropped error of each message in this time at most.
+const DROPPED_LOG_PERIOD: Duration = Duration::from_secs(10);
 
 /// The metrics of the entities of one type on a node. They have the labels `system` and `type`.
 pub(crate) struct EntityMeters {
@@ -48,6 +53,9 @@ struct MessageMeters {
     answered: Counter,
     failed: Counter,
     refused: Counter,
+    dropped: Counter,
+    /// When the log has last shown a dropped error, and how many there have been since.
+    dropped_log: Mutex<(Option<Instant>, u64)>,
     seconds: Histogram,
     times: Tally,
     panics: AtomicU64,
@@ -144,6 +152,28 @@ impl EntityMeters {
         self.blocked(message, took.blocked);
     }
 
+    /// Counts and logs the `Err` of a reminder's or a post's handler.
+    #[cold]
+    pub(super) fn dropped_error(&self, message: &'static str, entity: &EntityId, error: &str) {
+        let meters = self.add(message);
+        meters.dropped.increment(1);
+        let mut log = meters.dropped_log.lock();
+        if log.0.is_some_and(|logged| logged.elapsed() < DROPPED_LOG_PERIOD) {
+            log.1 += 1;
+            return;
+        }
+        let (_, not_logged) = std::mem::replace(&mut *log, (Some(Instant::now()), 0));
+        drop(log);
+        tracing::warn!(
+            entity_type = %label(&self.entity_type),
+            entity = %label(entity),
+            message_type = %label(&message),
+            error = %line(&error),
+            not_logged,
+            "the handler of a reminder or a post has returned an error, and is not tried again; `retry_on_err` would try it again"
+        );
+    }
+
     /// Names the message in the log, if this is its first handler that has blocked its thread for long.
     #[inline]
     pub(super) fn blocked(&self, message: &'static str, blocked: Duration) {
@@ -188,6 +218,8 @@ impl EntityMeters {
                 answered,
                 failed,
                 refused,
+                dropped: Counter::new(DROPPED, &labels),
+                dropped_log: Mutex::default(),
                 seconds,
                 times: Tally::default(),
                 panics: AtomicU64::new(0),
@@ -286,5 +318,6 @@ fn describe() {
     describe_counter(PASSIVATIONS, "Entities of this type that had to leave memory, by reason.");
     describe_gauge(QUEUED, "Messages that wait for entities of this type, or are being handled.");
     describe_counter(CALLS, "Handler runs of entities, by outcome.");
+    describe_counter(DROPPED, "Errors that handlers of reminders and posts have returned, and that no caller gets.");
     describe_seconds(HANDLER, "How long handlers of entities run, without the commit.");
 }

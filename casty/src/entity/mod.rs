@@ -10,6 +10,7 @@
 mod acknowledge;
 pub(crate) mod allocation;
 mod call;
+mod crowding;
 mod doubts;
 mod entities;
 mod error;
@@ -42,6 +43,7 @@ mod types;
 
 pub use acknowledge::Acknowledge;
 pub use call::{AskEntity, SendEntity};
+pub(crate) use crowding::Crowding;
 pub(crate) use doubts::warn_of_types;
 pub(crate) use entities::RouterRoutes;
 pub use error::EntityTypeError;

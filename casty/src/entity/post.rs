@@ -9,9 +9,9 @@ impl<A: Actor> Ctx<A> {
     /// Posts a message to an entity. The post is stored with the changes of the current handler, and changes its target once, however long
     /// that takes.
     ///
-    /// The posts of one entity to another are handled in their order. Asks and sends may overtake them. The reply is dropped, also if it is
-    /// an `Err`, so post a message back if the sender has to know. If the handler of a post panics, the post is tried again, later ones to
-    /// the same target wait, and [`stuck`](super::Entities::stuck) lists it.
+    /// The posts of one entity to another are handled in their order. Asks and sends may overtake them. The reply is dropped, and an `Err`
+    /// is logged, so post a message back if the sender has to know. If the handler of a post panics, or has `retry_on_err` and returns an
+    /// `Err`, the post is tried again, later ones to the same target wait, and [`stuck`](super::Entities::stuck) lists it.
     ///
     /// If the post cannot be stored, the current handler is undone, and its caller gets an error. A `&self` handler that calls this fails as
     /// if it had panicked. An actor that is no entity sends the message. [The guide](crate::guide::durable#posts) has examples and limits.

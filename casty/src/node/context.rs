@@ -40,7 +40,9 @@ impl<A: Actor> Ctx<A> {
     ///     #[message]
     ///     async fn add(&mut self, item: String, ctx: &Ctx<Self>) -> Result<(), String> {
     ///         let stock = ctx.entities::<Stock>("stock").await.map_err(|error| error.to_string())?;
-    ///         if stock.entity(&*item).reserve().await.map_err(|error| error.to_string())? {
+    ///         // After a crash, this handler runs again. The key makes it reserve once.
+    ///         let reserved = stock.keyed(&*item, ctx.invocation_id()).reserve().await;
+    ///         if reserved.map_err(|error| error.to_string())? {
     ///             self.0.push(item);
     ///         }
     ///         Ok(())

@@ -67,6 +67,8 @@ pub(crate) enum ControlMessage {
     Live(Vec<(u32, u64)>),
     /// Asks the leader of a group to give the buckets from `first` on to a new group. Level 1.
     Split { group: GroupId, first: u8 },
+    /// The origins of the chains of posts for which the sender has too many follow-ups. Level 2.
+    Crowded(Vec<u64>),
 }
 
 /// The largest body of a control frame or an announcement, in bytes. The largest charter takes a third of it. A decoded frame

@@ -12,7 +12,7 @@ use super::leave::has_replacement;
 use super::meta::{Command, Topology};
 use crate::base::{GroupId, NodeKey, line};
 use crate::entity::allocation::Placement;
-use crate::entity::region::{Hold, Leaving, Pause};
+use crate::entity::region::{Drain, Hold, Leaving, Pause};
 use crate::raft::Group;
 
 /// How long other nodes may take to become the leaders, after the regions have settled.
@@ -50,9 +50,17 @@ impl Inner {
         }
     }
 
+    /// Waits for the calls and the handlers that run in the groups which this node still leads. They may need its actors.
+    pub(super) async fn drain_regions(&self) -> Drain {
+        let drain = Drain::begin(self.replicas.regions.all(), self.replicas.time_to_drain()).await;
+        // No other node would handle the sends that are still open.
+        drain.open();
+        drain
+    }
+
     /// Ends the entities of the groups that this node still leads, because there was no successor, and waits for all open sends. The
     /// entities continue when the result is dropped, unless the groups are closed by then.
-    pub(super) async fn end_entities(&self, deadline: Instant) -> (Vec<Hold>, Vec<Pause>) {
+    pub(super) async fn end_entities(&self, drain: &Drain, deadline: Instant) -> (Vec<Hold>, Vec<Pause>) {
         let sends = self.router.open_sends();
         sends.all_ended(deadline).await;
         // A closed region may open meanwhile, after a split or an election.
@@ -61,6 +69,7 @@ impl Inner {
         join_all(pauses.iter().map(Pause::ended)).await;
         let deadline = deadline.max(Instant::now() + LAST_SENDS_MIN);
         loop {
+            drain.finish().await;
             let holds = join_all(pauses.iter().map(Pause::hold)).await;
             if sends.count() == 0 || Instant::now() >= deadline {
                 sends.log_the_rest();
@@ -68,6 +77,7 @@ impl Inner {
             }
             // An `on_stop` or a last handler has sent messages, and their targets may be here.
             drop(holds);
+            drain.open();
             sends.all_ended(deadline).await;
             join_all(pauses.iter().map(Pause::ended)).await;
         }

@@ -228,6 +228,7 @@ impl Inner {
                 self.links.control(from, &ControlMessage::Pong { sent });
             }
             ControlMessage::Clock { time } => self.hear_clock(from, time),
+            ControlMessage::Crowded(origins) => self.replicas.crowding.hear(from, origins),
             ControlMessage::Live(entities) => self.reconciler.loads.hear(from, entities),
             ControlMessage::Split { group, first } => self.reconciler.want_split(group, first),
             ControlMessage::Pong { sent } => self.record_round_trip(from, sent),

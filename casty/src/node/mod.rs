@@ -8,6 +8,7 @@ mod compaction;
 mod config;
 mod context;
 mod control;
+mod crowding;
 mod durability;
 mod entities;
 mod error;

@@ -14,9 +14,9 @@ use super::splitting::Splitter;
 use super::tasks::Tasks;
 use crate::actor::ActorSystem;
 use crate::base::{BoxError, GroupId, NodeId, NodeKey, StableMap, line};
-use crate::entity::region::{ENDINGS_MAX, RegionParts, SETTLING_MAX};
+use crate::entity::region::{ENDINGS_MAX, HANDLERS_WAIT_MIN, RegionParts, SETTLING_MAX};
 use crate::entity::table::{GroupState, SharedState};
-use crate::entity::{EntityTypes, Leading, LiveEntities, Origins, Region, Regions, Replies, Router};
+use crate::entity::{Crowding, EntityTypes, Leading, LiveEntities, Origins, Region, Regions, Replies, Router};
 use crate::raft::{self, Birth, Group, Host, Machine, RaftError, Start};
 use crate::storage::{LogStore, Stores, durably};
 
@@ -44,7 +44,9 @@ pub(super) struct Replicas {
     pub(super) tables: Mutex<StableMap<GroupId, SharedState>>,
     pub(super) live: Arc<LiveEntities>,
     pub(super) replies: Arc<Replies>,
+    pub(super) crowding: Arc<Crowding>,
     pub(super) holds_reminders: bool,
+    pub(super) drain_timeout: Duration,
     /// Locked while data groups are opened or closed.
     pub(super) placing: tokio::sync::Mutex<()>,
 }
@@ -53,6 +55,11 @@ impl Replicas {
     /// Returns whether other nodes should lead, because the disk is full or handlers hold all threads.
     pub(super) fn cannot_serve(&self) -> bool {
         self.stores.is_full() || self.system.env().entities_are_blocked()
+    }
+
+    /// Returns how long a region may wait for its calls and handlers. On a node that cannot serve, they would not end.
+    pub(super) fn time_to_drain(&self) -> Duration {
+        if self.cannot_serve() { Duration::ZERO } else { self.drain_timeout }
     }
 
     /// Writes the first entry of a group at the founding.
@@ -241,13 +248,13 @@ impl Replicas {
     /// At the leader of a group, gives its buckets from `first` on to a new group. Returns whether it has done so.
     pub(super) async fn split(&self, group: &Group, first: u8, patience: Duration) -> bool {
         let Some(region) = self.regions.get(group.id()) else { return false };
-        self.host.prepare_split(group).await && region.split(group, first, patience).await
+        self.host.prepare_split(group).await && region.split(group, first, patience, self.time_to_drain()).await
     }
 
     /// Returns how long a [`transfer`](Self::transfer) can take. One that is cancelled would let the region answer early again.
     pub(super) fn transfer_max(&self) -> Duration {
         // The successor may take two election timeouts to apply the log, and two more to win.
-        ENDINGS_MAX + SETTLING_MAX + 4 * self.host.settings().election_max
+        self.drain_timeout + HANDLERS_WAIT_MIN + ENDINGS_MAX + SETTLING_MAX + 4 * self.host.settings().election_max
     }
 
     /// Transfers the leadership of a group to another voter, after it has applied the log and the region has settled.
@@ -257,7 +264,7 @@ impl Replicas {
             return Err(RaftError::NotTransferred { group: group.id(), to, why });
         }
         match self.regions.get(group.id()) {
-            Some(region) => region.hand_over(group, to).await,
+            Some(region) => region.hand_over(group, to, self.time_to_drain()).await,
             None => group.transfer(to).await,
         }
     }
@@ -287,7 +294,9 @@ impl Replicas {
             system: self.system.clone(),
             live: self.live.clone(),
             replies: self.replies.clone(),
+            crowding: self.crowding.clone(),
             holds_reminders: self.holds_reminders,
+            drain_timeout: self.drain_timeout,
         }
     }
 }

@@ -23,6 +23,9 @@ impl Node {
     /// Stops the node. First, other nodes take over the groups that it leads, so that requests continue to be answered. Then the
     /// node stops its actors, its consensus groups and its links. The actors stop as [`Shutdown::default`] says.
     ///
+    /// Running handlers of entities and open [`complete_later`](crate::Ctx::complete_later) calls end and are committed first, within
+    /// [`drain_timeout`](super::NodeConfig::drain_timeout).
+    ///
     /// Before another node starts an entity or a singleton that has an `on_stop`, that `on_stop` ends here, within five seconds.
     ///
     /// The node waits up to ten seconds until the messages are handled that it has sent to entities, also those of `on_stop` and of its
@@ -73,6 +76,7 @@ impl Node {
             self.inner.hand_over_leaderships().await;
         }
         self.inner.reconciler.set_rescues(false);
+        let drain = if at_once { None } else { Some(self.inner.drain_regions().await) };
         let deadline = Instant::now() + LAST_SENDS_MAX;
         if !at_once {
             // Their handlers may need the actors of this node.
@@ -81,7 +85,10 @@ impl Node {
         let time_left = deadline.duration_since(Instant::now());
         let report = actors.await;
         self.inner.router.begin_to_close(&NotReady::ShutDown.to_string());
-        let _ended = if at_once { None } else { Some(self.inner.end_entities(Instant::now() + time_left).await) };
+        let _ended = match &drain {
+            Some(drain) => Some(self.inner.end_entities(drain, Instant::now() + time_left).await),
+            None => None,
+        };
         self.inner.hub.close(&NotReady::ShutDown.to_string());
         self.inner.router.close(&NotReady::ShutDown.to_string());
         self.inner.host.shutdown().await;

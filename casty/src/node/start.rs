@@ -14,6 +14,7 @@ use tokio::time::{Instant, timeout};
 use super::admission::Admission;
 use super::bootstrap::{Bootstrap, Terms};
 use super::config::DEFAULT_NAME;
+use super::crowding::share_crowding;
 use super::inbound::Dispatch;
 use super::inner::Inner;
 use super::life::NodeRecord;
@@ -130,6 +131,7 @@ fn start_tasks(inner: &Arc<Inner>, config: &NodeConfig) {
     inner.tasks.spawn(inner.clone().split_large_tables(config.table_bytes_max()));
     inner.tasks.spawn(inner.clone().publish_level());
     inner.tasks.spawn(inner.clone().share_clock());
+    inner.tasks.spawn(share_crowding(inner.replicas.crowding.clone(), inner.links.clone()));
     inner.tasks.spawn(inner.clone().end_on_store_failure());
     inner.tasks.spawn(inner.clone().complete_declarations());
     inner.tasks.spawn(inner.clone().tell_expectations());
@@ -187,7 +189,9 @@ fn assemble(
         tables: Default::default(),
         live: Arc::new(LiveEntities::new(config.live_entities_max)),
         replies: Arc::default(),
+        crowding: Arc::default(),
         holds_reminders: config.holds_reminders,
+        drain_timeout: config.drain_timeout,
         placing: Default::default(),
     });
     Arc::new(Inner {

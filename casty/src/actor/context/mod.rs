@@ -4,6 +4,7 @@ mod children;
 mod deleting;
 mod emitting;
 mod extras;
+pub(crate) mod invocation;
 mod later;
 pub(crate) mod reminders;
 mod stashing;

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use super::{Ctx, Home};
 use crate::actor::entity::Ledger;
 use crate::actor::registration::Outbound;
-use crate::actor::stored::{Action, Space, StoredMessage, StoredPost, When, millis, time_of};
+use crate::actor::stored::{Action, StoredMessage, StoredPost, When, millis, time_of};
 use crate::actor::{Access, Actor, ByteTarget, DeadReason, Handles, Port, SentTo, WireMessage};
 use crate::base::{EntityId, label, line, saturating_add};
 use crate::codec::tag_of_version;
@@ -63,10 +63,13 @@ impl<A: Actor> Ctx<A> {
     /// Sets a reminder: the entity gets `msg` at the times of `when`, also after it has left memory, has moved, or all nodes have restarted.
     ///
     /// The reminder is stored with the changes of the current handler. Each firing changes the entity once, and not before its time. An
-    /// `Err` of its handler ends the firing too. After a panic it is tried again, and [`stuck`](crate::cluster::Entities::stuck) lists it.
+    /// `Err` of its handler is logged, and ends the firing too. After a panic, or an `Err` with `retry_on_err`, it is tried again, and
+    /// [`stuck`](crate::cluster::Entities::stuck) lists it. Reminders with the same time fire in the order in which they were set.
     ///
     /// A reminder replaces the one with the same name. It keeps the time of that one if both have the same `every` or `cron`, and in
-    /// `on_start` if both have the same `when`. So `on_start` can set reminders each time.
+    /// `on_start` if both have the same `when`. A firing that [`complete_later`](Self::complete_later) has left open ends before the new
+    /// setting applies, and so does one that is due when `on_start` runs. So `on_start` can set reminders each time. In an entity without
+    /// state, they are stored with the first write that stores state.
     ///
     /// If the reminder cannot be stored, the handler is undone, and its caller gets an error. A `&self` handler that calls this fails as if
     /// it had panicked. An actor that is no entity gets a timer. [The guide](crate::guide::durable#reminders) has examples and limits.
@@ -110,7 +113,7 @@ impl<A: Actor> Ctx<A> {
     ///
     /// The future starts after the current handler is committed, and the entity handles other messages meanwhile. It then gets the message
     /// that `then` creates, and this ends the firing. If the node fails before, or if the future panics, the reminder fires again. So the
-    /// call is made at least once, and its result is handled once. Give the other system the same idempotency key each time.
+    /// call is made at least once, and its result is handled once. Give the other system [`invocation_id`](Self::invocation_id) as its key.
     ///
     /// Only the handler of a reminder may call this, and only once. Any other handler is undone, and so is one that also sets its own reminder
     /// again. In an actor that is no entity, this is
@@ -173,9 +176,8 @@ fn forget(ledger: &mut Ledger, name: &str) -> bool {
 
 /// If the table cannot be read, its node stops, and nothing that the handler does is committed.
 fn list(ledger: &Ledger) -> Vec<Reminder> {
-    let with_time =
-        |name: String| Some(Reminder { next: time_of(ledger.row(Space::Reminders, &name).ok()??.due), name });
-    ledger.names().into_iter().flatten().filter_map(with_time).collect()
+    let reminders = ledger.reminders().unwrap_or_default();
+    reminders.into_iter().map(|(name, due)| Reminder { name, next: time_of(due) }).collect()
 }
 
 #[cold]

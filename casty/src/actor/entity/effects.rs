@@ -7,7 +7,7 @@ use super::{Cause, EFFECT_BYTES_MAX, Handled, Ledger, Reply, Report, SNAPSHOT_BY
 use crate::actor::reply::SinkReply;
 use crate::actor::scope::Held;
 use crate::actor::{Access, Failure, Payload, Refusal};
-use crate::base::BoxError;
+use crate::base::{BoxError, line};
 use crate::codec::fields::DELETE;
 use crate::state::{Emitted, RecordError, RecordLimits};
 
@@ -26,9 +26,16 @@ impl CellTask {
         &mut self,
         cause: Cause,
         access: Access,
+        message: &'static str,
         ended: std::thread::Result<()>,
     ) -> Result<(), HandlerError> {
         let ((reply, has_value), is_undone) = (self.core.take_reply(), self.instance.take_undo());
+        if let Some(error) = self.ledger().take_err() {
+            if error.retries {
+                return Err(HandlerError::Retried(error.text));
+            }
+            self.host.dropped_error(message, &self.scope.id, &error.text);
+        }
         if access == Access::Read && ended.is_ok() && self.is_deleted() {
             return Err(HandlerError::Failed(Failure::from_text(DELETE_IN_READ.to_owned())));
         }
@@ -68,7 +75,9 @@ impl CellTask {
             Access::Write => {
                 let shows = has_value && !self.is_of_runner() || !sends.is_empty();
                 let change = self.next_change(&reply, shows)?;
-                Some(self.next_write(change))
+                // An entity without persistent fields has no state that a write could store.
+                let exists = self.recorded.layout().fields.is_empty();
+                Some(self.next_write_of(change, exists))
             }
         };
         self.report(cause, write, Reply::Value(reply), sends);
@@ -117,7 +126,12 @@ impl CellTask {
     }
 
     /// Returns the next record. If the entity has no state after it, the record is a delete, so that the table keeps no row.
-    pub(super) fn next_write(&mut self, mut change: Option<Vec<u8>>) -> Write {
+    pub(super) fn next_write(&mut self, change: Option<Vec<u8>>) -> Write {
+        self.next_write_of(change, false)
+    }
+
+    /// Returns the next record of an entity that `exists` after it even if it has no state.
+    fn next_write_of(&mut self, mut change: Option<Vec<u8>>, exists: bool) -> Write {
         let has_state = change.as_ref().map_or(self.has_state, |change| change != DELETE);
         if has_state != self.has_state {
             self.set_has_state(has_state);
@@ -127,7 +141,7 @@ impl CellTask {
         }
         self.version += 1;
         let version = self.version;
-        Write { version, change, operations: self.ledger().take(version) }
+        Write { version, change, operations: self.ledger().take(version, exists || has_state) }
     }
 
     pub(super) fn set_has_state(&mut self, has_state: bool) {
@@ -210,6 +224,9 @@ pub(super) enum HandlerError {
     /// The handler failed.
     #[error("{}", .0.reason)]
     Failed(Failure),
+    /// The handler of a reminder or a post has `retry_on_err`, and has returned this error.
+    #[error("the handler has returned an error: {}", line(.0))]
+    Retried(String),
     /// The changes cannot be stored. The text may be that of a [`Refusal`].
     #[error("{0}")]
     Refused(String),

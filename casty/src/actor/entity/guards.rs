@@ -5,17 +5,18 @@ use std::time::Duration;
 use bytes::Bytes;
 
 use super::effects::HandlerError;
+use super::ledger::{Consumed, Firing, Trigger};
 use super::life::CellTask;
 use super::{Cause, Reply, Undelivered};
 use crate::actor::env::CLOCK_TOLERANCE;
 use crate::actor::refusal::KEY_REUSED;
 use crate::actor::stored::{
-    Action, Guard, KeyGuard, Number, Operation, PostGuard, ReminderGuard, Space, StoredMessage, StoredPost,
+    Action, Chain, Guard, KeyGuard, Number, Operation, PostGuard, ReminderGuard, Space, StoredMessage, StoredPost,
     StoredReminder, StoredReply, millis, pack, unpack,
 };
 use crate::actor::{Payload, Refusal};
 use crate::base::{BoxError, Lineage, RequestId, label};
-use crate::codec::{DecodeError, Format};
+use crate::codec::{DecodeError, Format, tag_of_version};
 
 /// The longest key of a request, in bytes.
 const KEY_BYTES_MAX: usize = 256;
@@ -25,6 +26,9 @@ const KEYED_REPLY_BYTES_MAX: usize = 64 << 10;
 
 /// The longest time for which a key is kept.
 const KEEP_MAX: Duration = Duration::from_secs(30 * 86_400);
+
+/// The repetition of a key is recognised if its message is at most this many versions from that of the first request.
+const VERSIONS_APART_MAX: u32 = 64;
 
 /// A request whose guard is not checked yet.
 pub(super) struct Guarded {
@@ -44,8 +48,8 @@ pub(super) enum OpenGuard {
 enum Verdict {
     /// The guard does not hold, and this is the reply.
     Closed(Reply),
-    /// The handler of this message runs. A runner's request has the operation that closes its guard, and the number of its reminder.
-    Run { tag: u32, body: Bytes, closing: Option<(Operation, Option<Number>)> },
+    /// The handler of this message runs. A runner's request has the operation that closes its guard.
+    Run { tag: u32, body: Bytes, closing: Option<Operation>, trigger: Trigger },
     /// The reminder posts, or else deletes the entity. That needs no handler.
     Act { closing: Operation, post: Option<StoredPost> },
 }
@@ -55,34 +59,46 @@ impl CellTask {
     pub(super) async fn check_guard(&mut self, Guarded { request, lineage, guard }: Guarded) -> Result<(), BoxError> {
         let (cause, mut verdict) = (Cause::Request(request), self.judge(&guard));
         // `on_start` may store state. It has waited, so that a late duplicate does not bring a deleted entity back.
-        if !self.has_begun && matches!(verdict, Ok(Verdict::Run { .. })) {
+        if !self.has_begun
+            && let Ok(Verdict::Run { trigger, .. }) = &verdict
+        {
+            // The post cannot be handled before `on_start` is, so the posts of that hook continue its chain.
+            if let Trigger::Post(consumed) = trigger {
+                self.ledger().run_for(Trigger::Post(*consumed));
+            }
             (self.current, self.callers) = (Some(request), lineage.to_callers());
             self.begin().await?;
+            self.ledger().discard();
             (self.current, verdict) = (None, self.judge(&guard));
         }
         let reply = match verdict {
-            Ok(Verdict::Run { tag, body, closing }) => match self.instance.push(request, lineage, tag, &body) {
-                Ok(()) => {
-                    closing.into_iter().for_each(|(closing, firing)| self.ledger().close_with(closing, firing));
-                    self.guard = Some(Box::new(if let Guard::Key(key) = *guard {
-                        OpenGuard::Key(key)
-                    } else {
-                        OpenGuard::OfRunner
-                    }));
-                    // The next poll has a large stack, if the message needs one.
-                    if self.core.deep.get() {
-                        tokio::task::yield_now().await;
+            Ok(Verdict::Run { tag, body, closing, trigger }) => {
+                match self.instance.push(request, lineage, tag, &body) {
+                    Ok(()) => {
+                        self.ledger().run_for(trigger);
+                        if let Some(closing) = closing {
+                            self.ledger().close_with(closing);
+                        }
+                        self.guard = Some(Box::new(if let Guard::Key(key) = *guard {
+                            OpenGuard::Key(key)
+                        } else {
+                            OpenGuard::OfRunner
+                        }));
+                        // The next poll has a large stack, if the message needs one.
+                        if self.core.deep.get() {
+                            tokio::task::yield_now().await;
+                        }
+                        return Ok(());
                     }
-                    return Ok(());
+                    Err(Undelivered::Malformed(error)) => {
+                        Reply::Refused(Refusal::reason_to_decode(Payload::Message, &error))
+                    }
+                    Err(Undelivered::Panicked(panic)) => {
+                        Reply::Refused(format!("cannot decode the message: its `Deserialize` panicked: {panic}"))
+                    }
+                    Err(_) => Reply::Full,
                 }
-                Err(Undelivered::Malformed(error)) => {
-                    Reply::Refused(Refusal::reason_to_decode(Payload::Message, &error))
-                }
-                Err(Undelivered::Panicked(panic)) => {
-                    Reply::Refused(format!("cannot decode the message: its `Deserialize` panicked: {panic}"))
-                }
-                Err(_) => Reply::Full,
-            },
+            }
             Ok(Verdict::Act { closing, post }) => {
                 self.taken += 1;
                 return self.act(cause, closing, post).await;
@@ -100,13 +116,18 @@ impl CellTask {
     async fn act(&mut self, cause: Cause, closing: Operation, post: Option<StoredPost>) -> Result<(), BoxError> {
         let (now, is_deleted) = (self.core.env.now(), post.is_none());
         self.guard = Some(Box::new(OpenGuard::OfRunner));
-        self.ledger().close_with(closing, None);
+        self.ledger().close_with(closing);
         post.into_iter().for_each(|post| _ = self.ledger().attempt(|ledger| ledger.post(post, now)));
         match self.seal(&[], is_deleted).and_then(|_| is_deleted.then(|| self.deletion()).transpose()) {
             Ok(change) => {
                 let write = self.next_write(change);
                 self.report(cause, Some(write), Reply::Value(Vec::new()), Vec::new());
                 if is_deleted { self.forget().await } else { Ok(()) }
+            }
+            Err(HandlerError::OutboxFull) => {
+                self.ledger().discard();
+                self.report(cause, None, Reply::Full, Vec::new());
+                Ok(())
             }
             Err(error) => {
                 self.refuse(cause, error.to_string());
@@ -121,7 +142,7 @@ impl CellTask {
         match guard {
             Guard::Key(guard) => self.judge_key(guard),
             Guard::Reminder(guard) => self.judge_reminder(guard),
-            Guard::Post(guard) => self.judge_post(guard),
+            Guard::Post(guard, chain) => self.judge_post(guard, *chain),
         }
     }
 
@@ -134,10 +155,11 @@ impl CellTask {
             ));
         }
         let Some(row) = self.ledger().row(Space::Keys, key)? else {
-            return Ok(Verdict::Run { tag: *tag, body: message.clone(), closing: None });
+            let id = self.ledger().id_of(&[b"key", key.as_bytes(), &fingerprint.to_le_bytes()]);
+            return Ok(Verdict::Run { tag: *tag, body: message.clone(), closing: None, trigger: Trigger::Key(id) });
         };
         let kept: StoredReply = unpack(&row.content).map_err(|error| error.to_string())?;
-        Ok(Verdict::Closed(if (kept.tag, kept.fingerprint) != (*tag, *fingerprint) {
+        Ok(Verdict::Closed(if kept.fingerprint != *fingerprint || !self.is_same_message(kept.tag, *tag) {
             Reply::Refused(KEY_REUSED.to_owned())
         } else if self.reply_format(*tag).is_ok_and(|(_, format)| format.reads(&kept.schema)) {
             Reply::Value(kept.reply.into())
@@ -150,47 +172,88 @@ impl CellTask {
         }))
     }
 
+    /// Returns whether the tag of a key's first request is that of the present message, in any version. A caller may be upgraded or
+    /// rolled back before it repeats the request.
+    fn is_same_message(&self, first: u32, present: u32) -> bool {
+        if first == present {
+            return true;
+        }
+        let with_tag = |tag| self.instance.messages().iter().find(|message| message.tag == tag);
+        let Some(present) = with_tag(present) else { return false };
+        if let Some(first) = with_tag(first) {
+            return first.name == present.name;
+        }
+        // The handler of the other version is gone, and the row has only its tag.
+        let lowest = present.version.saturating_sub(VERSIONS_APART_MAX);
+        let highest = present.version.saturating_add(VERSIONS_APART_MAX);
+        (lowest..=highest).any(|version| tag_of_version(present.name, version) == first)
+    }
+
     fn judge_reminder(
         &mut self,
         ReminderGuard { name, number, result, .. }: &ReminderGuard,
     ) -> Result<Verdict, String> {
-        let Some(row) = self.ledger().row(Space::Reminders, name)?.filter(|row| row.number == Some(*number)) else {
-            return Ok(Verdict::Closed(Reply::Value(Vec::new())));
-        };
-        let mut reminder: StoredReminder = unpack(&row.content).map_err(|error| error.to_string())?;
+        let closed = || Ok(Verdict::Closed(Reply::Value(Vec::new())));
+        let Some(row) = self.ledger().row(Space::Reminders, name)? else { return closed() };
+        let (reminder, open) = row.reminder()?;
+        if open.as_ref().map(|open| open.number).or(row.number) != Some(*number) {
+            return closed();
+        }
         let now = self.core.env.now();
         if result.is_none() && millis(now + 2 * CLOCK_TOLERANCE) < reminder.planned {
             return Err("it is not due, because the time of the cluster has gone back".to_owned());
         }
-        let closing = match reminder.when.next(reminder.planned, millis(now))? {
-            Some(next) => {
-                reminder.planned = next;
-                Operation::put(Space::Reminders, name, next, pack(&reminder))
+        let is_open = open.is_some();
+        let next = match open.and_then(|open| open.next) {
+            Some(next) => Some(next),
+            None => {
+                let planned = reminder.when.next(reminder.planned, millis(now))?;
+                planned.map(|planned| StoredReminder { planned, ..reminder.clone() })
             }
+        };
+        let closing = match next {
+            Some(next) => Operation::put(Space::Reminders, name, next.planned, pack(&next)),
             None => Operation::forget(name),
         };
-        match result.clone().map_or(reminder.action, Action::Handle) {
-            Action::Handle(message) => self.runs(&message, closing, Some(*number).filter(|_| result.is_none())),
-            Action::Delete => Ok(Verdict::Act { closing, post: None }),
-            Action::Post(post) => Ok(Verdict::Act { closing, post: Some(post) }),
-        }
+        let message = match (result, &reminder.action) {
+            (Some(message), _) | (None, Action::Handle(message)) => message.clone(),
+            (None, Action::Delete) => return Ok(Verdict::Act { closing, post: None }),
+            (None, Action::Post(post)) => return Ok(Verdict::Act { closing, post: Some(post.clone()) }),
+        };
+        let is_result = result.is_some();
+        // Another cluster can give a row the same number, and hardly at the same time.
+        let parts: [&[u8]; 5] =
+            [b"firing", name.as_bytes(), &bytes_of(*number), &reminder.planned.to_le_bytes(), &[is_result.into()]];
+        let id = self.ledger().id_of(&parts);
+        let firing = Firing { id, name: name.clone(), number: *number, reminder, is_open, is_result };
+        self.runs(&message, closing, Trigger::Firing(firing))
     }
 
-    fn judge_post(&mut self, PostGuard { range, behind, message }: &PostGuard) -> Result<Verdict, String> {
+    fn judge_post(
+        &mut self,
+        PostGuard { range, behind, message }: &PostGuard,
+        chain: Option<Chain>,
+    ) -> Result<Verdict, String> {
         if self.ledger().has_handled(range.source, range.number)? {
             return Ok(Verdict::Closed(Reply::Value(Vec::new())));
         }
-        match behind {
-            Some(behind) if !self.ledger().has_handled(range.source, *behind)? => {
-                Err("an earlier post is not handled".to_owned())
-            }
-            _ => self.runs(message, Operation::Handled(*range), None),
+        if let Some(behind) = behind
+            && !self.ledger().has_handled(range.source, *behind)?
+        {
+            return Err("an earlier post is not handled".to_owned());
         }
+        let source = range.source;
+        // Another cluster can give a post the same number, and hardly the same message too.
+        let parts: [&[u8]; 5] =
+            [b"post", &source.family.to_le_bytes(), &[source.bucket], &bytes_of(range.number), &message.body];
+        let id = self.ledger().id_of(&parts);
+        let chain = chain.unwrap_or_else(|| Chain::begun_by(self.host.entity_type(), message));
+        self.runs(message, Operation::Handled(*range), Trigger::Post(Consumed { id, chain, bytes: message.body.len() }))
     }
 
-    fn runs(&self, message: &StoredMessage, closing: Operation, firing: Option<Number>) -> Result<Verdict, String> {
+    fn runs(&self, message: &StoredMessage, closing: Operation, trigger: Trigger) -> Result<Verdict, String> {
         let tag = message.tag_in(self.instance.name(), self.instance.messages())?;
-        Ok(Verdict::Run { tag, body: message.body.clone(), closing: Some((closing, firing)) })
+        Ok(Verdict::Run { tag, body: message.body.clone(), closing: Some(closing), trigger })
     }
 
     /// Returns the name of a message, and the format of its reply.
@@ -205,7 +268,7 @@ impl CellTask {
     pub(super) fn seal(&mut self, reply: &[u8], is_deleted: bool) -> Result<usize, HandlerError> {
         if let Some(OpenGuard::Key(guard)) = self.guard.as_deref() {
             let closing = self.keep_reply(guard, reply).map_err(HandlerError::Refused)?;
-            self.ledger().close_with(closing, None);
+            self.ledger().close_with(closing);
         }
         Ok(self.ledger().seal(is_deleted)?)
     }
@@ -225,4 +288,8 @@ impl CellTask {
     pub(super) fn is_of_runner(&self) -> bool {
         matches!(self.guard.as_deref(), Some(OpenGuard::OfRunner))
     }
+}
+
+fn bytes_of(Number { term, count }: Number) -> [u8; 16] {
+    (u128::from(term) << 64 | u128::from(count)).to_le_bytes()
 }

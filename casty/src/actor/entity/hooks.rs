@@ -26,6 +26,7 @@ impl CellTask {
         let callers = self.callers.take();
         let committed = self.core.progress.committed();
         self.ledger().committed(committed);
+        self.ledger().drop_deferred();
         self.ledger().is_starting = true;
         let has_hook = if let Some(started) = self.instance.on_start() {
             // If the cell stops while it waits for a thread, `on_stop` must not run.
@@ -43,6 +44,9 @@ impl CellTask {
         };
         if self.is_deleted() {
             return Err("on_start has called `ctx.delete()`; delete the entity in a handler".into());
+        }
+        if has_hook && !stores && !self.has_state {
+            self.ledger().defer_reminders().map_err(|why| format!("on_start failed: {why}"))?;
         }
         if has_hook || stores {
             self.record_hook(Cause::Start, self.scope.take(), stores)

@@ -8,9 +8,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 
-use super::{HandlerOutcome, HandlerTime, Progress, Undelivered};
+use super::{HandlerGate, HandlerOutcome, HandlerTime, Progress, Undelivered};
 use crate::actor::scope::Held;
-use crate::actor::stored::{Guard, Number, Operation, Source, Space, StoredMessage};
+use crate::actor::stored::{Claim, Guard, Number, Operation, Source, Space, StoredMessage};
 use crate::actor::{ActorSystem, ByteTarget};
 use crate::base::{Callers, EntityId, Lineage, RequestId};
 
@@ -104,6 +104,19 @@ pub(crate) trait Host: Send + Sync + 'static {
         false
     }
 
+    /// Returns the level of the cluster.
+    fn level(&self) -> u16 {
+        0
+    }
+
+    /// Returns the gate that each handler has to pass.
+    fn gate(&self) -> Option<&HandlerGate> {
+        None
+    }
+
+    /// Takes the `Err` of a reminder's or a post's handler that is not tried again.
+    fn dropped_error(&self, _message: &'static str, _id: &EntityId, _error: &str) {}
+
     /// Counts a handler that has deleted the entity.
     fn deleted(&self) {}
 
@@ -141,21 +154,27 @@ pub(crate) trait Rows: Send + Sync {
     /// Returns the shard of an entity, if it can get posts.
     fn shard_of(&self, entity_type: &str, id: &EntityId) -> Result<u32, String>;
 
-    /// Returns whether the outbox has room for posts with these targets and sizes. The handler of a post (`is_posted`) has more room.
-    fn has_room(&self, posts: &[(u64, usize)], is_posted: bool) -> bool;
+    /// Returns whether the outbox has room for the posts of one handler.
+    fn has_room(&self, posts: &[Claim], maker: Maker) -> bool;
 
     /// Counts posts that are in a record.
-    fn add_posts(&self, posts: &[(u64, usize)]);
+    fn add_posts(&self, posts: &[Claim]);
 
     /// Takes the future that completes the firing of a reminder. It starts when the current handler is committed.
-    fn complete_later(
-        &self,
-        entity_type: u32,
-        id: &EntityId,
-        name: Bytes,
-        number: Number,
-        future: Completing,
-    ) -> Result<(), String>;
+    fn complete_later(&self, entity_type: u32, id: &EntityId, name: &str, number: Number, future: Completing);
+}
+
+/// The kind of handler that has made posts. It decides how much room they get.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Maker {
+    /// New work enters: the handler is that of a call, a reminder or a timer.
+    Entry,
+    /// `on_start`, or the handler of a post in a cluster without chains.
+    Reserved,
+    /// The handler of a post that posts no more than it consumes.
+    Relay,
+    /// The handler of a post that posts more.
+    FanOut,
 }
 
 /// A row, as its cell sees it.
@@ -174,6 +193,8 @@ pub(crate) enum Report {
     Handled(Handled),
     /// There is no room for the reply. The handler has to run later, again if it has already run.
     Postponed(RequestId),
+    /// The actor was replaced by a new one with the same persistent fields.
+    Restarted,
     /// The cell has ended, and takes no more messages.
     Gone,
     /// The cell was asked to end, but it has a running timer or future, or effects that are not released.

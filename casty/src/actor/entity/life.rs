@@ -59,6 +59,8 @@ pub(super) struct CellTask {
     pub(super) callers: Callers,
     /// The request whose handler is running.
     pub(super) current: Option<RequestId>,
+    /// The message whose handler has passed the gate.
+    passed: Option<&'static str>,
     /// The guard of the running or the next handler, until its report.
     pub(super) guard: Option<Box<OpenGuard>>,
     /// The number of deliveries that were taken out of the mailbox.
@@ -112,14 +114,14 @@ impl CellTask {
     ) -> Result<Self, BoxError> {
         let CellParts { id, version, state, events, is_singleton, first_hook, callers, host, route, system, .. } =
             parts;
-        let mut instance = create(Ledger::new(id.clone(), host.clone()), route, system)?;
+        let scope = Arc::new(CellScope::new(id, first_hook, core.progress.clone()));
+        let mut instance = create(Ledger::new(scope.clone(), host.clone()), route, system)?;
         let is_current_version = match &state {
             Some(state) => core.deep.watch(|| instance.restore(state, &events))?,
             None => false,
         };
         let (layout, has_state) = (layout.unwrap_or(&Layout::NONE), state.is_some());
         let recorded = RecordedState::new(layout, (state, events), is_current_version, |saver| instance.save(saver))?;
-        let scope = Arc::new(CellScope::new(id, first_hook, core.progress.clone()));
         let (has_events, sends, current, has_begun) = (layout.events.is_some(), 0, None, false);
         let mut task = Self {
             instance,
@@ -134,6 +136,7 @@ impl CellTask {
             is_singleton,
             callers,
             current,
+            passed: None,
             guard: None,
             taken: 0,
             ticks: 0,
@@ -167,6 +170,7 @@ impl CellTask {
 
     async fn end(mut self, ended: std::thread::Result<Result<End, BoxError>>) {
         let panicked = |panic| Err(format!("the actor panicked: {}", Failure::from_panic(panic).reason).into());
+        self.leave_gate();
         match ended.unwrap_or_else(panicked) {
             Ok(End::Passivated) => return self.passivate().await,
             Ok(End::Stopped) => {}
@@ -214,6 +218,7 @@ impl CellTask {
     /// Handles the fetched messages and the timers that are due, unless the cell has to end before.
     async fn handle_fetched(&mut self) -> Result<Option<End>, BoxError> {
         while self.handle_next().await? {
+            self.leave_gate();
             self.core.may_block.end();
             if self.core.progress.is_finishing()
                 && *self.finish_at.get_or_insert_with(|| deadline(BACKLOG_MAX)) <= Instant::now()
@@ -229,6 +234,14 @@ impl CellTask {
             }
         }
         Ok(None)
+    }
+
+    fn leave_gate(&mut self) {
+        if let Some(message) = self.passed.take()
+            && let Some(gate) = self.host.gate()
+        {
+            gate.leave(message);
+        }
     }
 
     /// Waits for messages, a signal, or a timer.
@@ -262,6 +275,13 @@ impl CellTask {
             let Some(guarded) = self.instance.next_guarded() else { return Ok(false) };
             return Box::pin(self.check_guard(guarded)).await.map(|()| true);
         };
+        if let Some(gate) = self.host.gate()
+            && !gate.try_enter(message)
+        {
+            // The group drains. If it moves, the cell is stopped here, and the next leader gets the request.
+            Box::pin(gate.enter(message, &self.core.progress, self.taken + 1)).await;
+        }
+        self.passed = Some(message);
         let id = cause.request().unwrap_or_else(|| self.scope.next_hook());
         if !self.host.is_quick(message) {
             self.core.may_block.begin(Some((id, message))).await;
@@ -293,14 +313,14 @@ impl CellTask {
         let handler = if let Some(request) = lineage.span() { traced(handler, request) } else { handler };
         let handler = AssertUnwindSafe(scope::enter(self.scope.clone(), handler)).catch_unwind();
         let (ended, took) = Measured::new(handler).await;
-        let recorded = self.record_handler(cause, access, ended);
+        let recorded = self.record_handler(cause, access, message, ended);
         if is_tick {
             (self.ticks, self.last_tick) = (self.ticks + 1, (self.version, self.sends));
         }
         let outcome = match &recorded {
             Ok(()) => HandlerOutcome::Answered,
             Err(HandlerError::Refused(_) | HandlerError::OutboxFull) => HandlerOutcome::Refused,
-            Err(HandlerError::Failed(_) | HandlerError::Broken(_)) => HandlerOutcome::Failed,
+            Err(HandlerError::Failed(_) | HandlerError::Retried(_) | HandlerError::Broken(_)) => HandlerOutcome::Failed,
         };
         self.host.measure(message, outcome, took);
         self.current.take_if(|_| !matches!(recorded, Err(HandlerError::Broken(_))));
@@ -336,7 +356,10 @@ impl CellTask {
 
     /// Handles changes that cannot be stored: discards them, and restarts the actor from its last record.
     async fn handle_refusal(&mut self, cause: Cause, refusal: HandlerError) -> Result<(), BoxError> {
-        tracing::warn!(actor = %label(&self.instance.name()), entity = %label(&self.scope.id), refusal = %line(&refusal), "discarded the changes of a handler");
+        // The runner logs its own failures. A rush would log each of its calls, whose callers get the error.
+        if !matches!(refusal, HandlerError::Retried(_) | HandlerError::OutboxFull) || cause == Cause::Timer {
+            tracing::warn!(actor = %label(&self.instance.name()), entity = %label(&self.scope.id), refusal = %line(&refusal), "discarded the changes of a handler");
+        }
         drop(self.scope.take());
         self.ledger().discard();
         let reply =
@@ -350,12 +373,14 @@ impl CellTask {
         let (state, records) = self.recorded.snapshot_and_events()?;
         self.instance.restart(&self.scope.id, state.as_ref(), records)?;
         self.watch_state();
+        self.host.report(Report::Restarted);
         self.run_on_start(false).await
     }
 
     /// Replaces a deleted actor by a new one. Its `on_start` may store state, so it waits for the next message, except in a singleton.
     pub(super) async fn forget(&mut self) -> Result<(), BoxError> {
         self.has_begun = false;
+        self.ledger().drop_deferred();
         self.instance.restart(&self.scope.id, None, &[])?;
         let layout = self.recorded.layout();
         self.recorded = RecordedState::new(layout, (None, Vec::new()), false, |saver| self.instance.save(saver))?;

@@ -8,6 +8,7 @@ mod blocking;
 mod compat;
 mod deep;
 mod effects;
+mod gate;
 mod guards;
 mod hooks;
 mod instance;
@@ -32,9 +33,11 @@ use bytes::Bytes;
 use self::blocking::MayBlock;
 pub use self::compat::{Effect, EntityCell, Journal, What};
 use self::deep::Deep;
+pub(crate) use self::gate::HandlerGate;
 use self::instance::{Content, Instance, Item};
 pub(crate) use self::interface::{
-    Cause, CellHandle, CellParts, Completing, Delivery, HOOK_SHARD, Handled, Host, Reply, Report, Rows, Seen, Write,
+    Cause, CellHandle, CellParts, Completing, Delivery, HOOK_SHARD, Handled, Host, Maker, Reply, Report, Rows, Seen,
+    Write,
 };
 pub use self::keep::{Fields, Keep, Nothing};
 pub(super) use self::ledger::Ledger;

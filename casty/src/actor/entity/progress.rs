@@ -28,6 +28,12 @@ pub struct Progress {
     has_cancelled: AtomicBool,
     /// The sequence in the id of the hook or timer that runs, or [`NO_HOOK`].
     hook: AtomicU64,
+    /// The last delivery that is an ask of a handler.
+    asked: AtomicU64,
+    /// The deliveries up to this one pass the [gate](super::HandlerGate).
+    urged: AtomicU64,
+    /// Whether the gate has the cell among those that wait.
+    is_listed: AtomicBool,
 }
 
 const NO_HOOK: u64 = u64::MAX;
@@ -46,6 +52,9 @@ impl Progress {
             cancelled: Mutex::default(),
             has_cancelled: AtomicBool::new(false),
             hook: AtomicU64::new(NO_HOOK),
+            asked: AtomicU64::new(0),
+            urged: AtomicU64::new(0),
+            is_listed: AtomicBool::new(false),
         }
     }
 
@@ -85,6 +94,30 @@ impl Progress {
         is_cancelled
     }
 
+    /// Notes that a handler waits for the answer to a delivery. It `is_urgent` if the group cannot drain before that handler has ended.
+    pub(crate) fn note_ask(&self, delivery: u64, is_urgent: bool) {
+        self.asked.store(delivery, Ordering::Release);
+        if is_urgent {
+            self.urge_asks();
+        }
+    }
+
+    /// Lets the cell pass the gate until it has answered the asks that it has from handlers.
+    pub(super) fn urge_asks(&self) {
+        self.urged.fetch_max(self.asked.load(Ordering::Acquire), Ordering::AcqRel);
+        self.wake();
+    }
+
+    /// Returns whether a drain may wait for this delivery or a later one: for its answer, or for the `on_stop` that follows.
+    pub(super) fn is_urged(&self, delivery: u64) -> bool {
+        delivery <= self.urged.load(Ordering::Acquire) || self.is_finishing()
+    }
+
+    /// Sets whether the gate has the cell among those that wait, and returns whether it had.
+    pub(super) fn set_listed(&self, is_listed: bool) -> bool {
+        self.is_listed.swap(is_listed, Ordering::Relaxed)
+    }
+
     /// Returns whether the hook or timer with this id runs now.
     pub(crate) fn runs_hook(&self, id: RequestId) -> bool {
         id.session.shard == HOOK_SHARD && self.hook.load(Ordering::Acquire) == id.sequence
@@ -93,6 +126,7 @@ impl Progress {
     /// Notes that the cell has to end after the messages that it has now, even if it has work of its own.
     pub(super) fn finish(&self) {
         self.finishing.store(true, Ordering::Release);
+        self.wake();
     }
 
     /// Returns whether the cell has to end after the messages that it has now.
@@ -137,17 +171,26 @@ impl Progress {
                     .to_owned();
             return Poll::Ready(Err(AskFailure::Unavailable { reason }));
         }
-        if !waiting.iter().any(|waker| waker.will_wake(cx.waker())) {
-            waiting.push(cx.waker().clone());
-        }
+        add_waker(&mut waiting, cx);
         Poll::Pending
     }
 
-    fn wake(&self) {
+    /// Has a task woken at the next change.
+    pub(super) fn wake_at_change(&self, cx: &Context<'_>) {
+        add_waker(&mut self.waiting.lock(), cx);
+    }
+
+    pub(super) fn wake(&self) {
         let waiting = std::mem::take(&mut *self.waiting.lock());
         for waker in waiting {
             waker.wake();
         }
+    }
+}
+
+fn add_waker(waiting: &mut Vec<Waker>, cx: &Context<'_>) {
+    if !waiting.iter().any(|waker| waker.will_wake(cx.waker())) {
+        waiting.push(cx.waker().clone());
     }
 }
 
@@ -196,6 +239,11 @@ impl CellScope {
         *self.running.lock() = Some((request, callers));
         self.version.store(version, Ordering::Release);
         self.sends.store(sends, Ordering::Release);
+    }
+
+    /// Returns the request whose handler runs, or the id of the hook or timer.
+    pub(super) fn request(&self) -> RequestId {
+        self.running.lock().as_ref().map_or(self.first_hook, |(request, _)| *request)
     }
 
     /// Ends a handler or hook, and returns the messages that it sent.

@@ -14,6 +14,11 @@ pub trait IntoOutcome {
 
     /// Returns the same value as a `Result`.
     fn into_outcome(self) -> Result<Self::Ok, Self::Error>;
+
+    /// Returns the error, if there is one.
+    fn error(&self) -> Option<&Self::Error> {
+        None
+    }
 }
 
 impl<T, E> IntoOutcome for Result<T, E> {
@@ -22,5 +27,10 @@ impl<T, E> IntoOutcome for Result<T, E> {
 
     fn into_outcome(self) -> Self {
         self
+    }
+
+    #[inline]
+    fn error(&self) -> Option<&E> {
+        self.as_ref().err()
     }
 }

@@ -3,18 +3,20 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::{Number, PostRange, StoredMessage};
+use super::{Chain, Number, PostRange, StoredMessage};
 use crate::codec::{DecodeError, decode, tag};
 
 pub(crate) const KEYED: u32 = tag("casty.keyed");
 pub(crate) const REMINDER: u32 = tag("casty.reminder");
 pub(crate) const POST: u32 = tag("casty.post");
+/// A post with a chain. The body has the chain after the guard.
+pub(crate) const FOLLOW_UP: u32 = tag("casty.follow-up");
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Guard {
     Key(KeyGuard),
     Reminder(ReminderGuard),
-    Post(PostGuard),
+    Post(PostGuard, Option<Chain>),
 }
 
 /// Holds while the entity has no row for the key.
@@ -28,7 +30,7 @@ pub(crate) struct KeyGuard {
     pub(crate) message: Bytes,
 }
 
-/// Holds while the row of the reminder has this number.
+/// Holds while the row of the reminder has this number, or its [open firing](super::OpenFiring) has.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ReminderGuard {
     /// The term and the epoch of the region that fires. Routers repeat requests, and no other region may take this one.
@@ -52,7 +54,7 @@ impl Guard {
     /// Returns whether requests with this tag have a guard.
     #[inline]
     pub(crate) fn has_tag(tag: u32) -> bool {
-        matches!(tag, KEYED | REMINDER | POST)
+        matches!(tag, KEYED | REMINDER | POST | FOLLOW_UP)
     }
 
     /// Decodes the body of a request that [has a guard](Self::has_tag).
@@ -60,7 +62,8 @@ impl Guard {
         match tag {
             KEYED => decode(body).map(Self::Key),
             REMINDER => decode(body).map(Self::Reminder),
-            _ => decode(body).map(Self::Post),
+            POST => decode(body).map(|guard| Self::Post(guard, None)),
+            _ => decode(body).map(|(guard, chain)| Self::Post(guard, Some(chain))),
         }
     }
 }

@@ -8,6 +8,7 @@
 #[cfg(feature = "cron")]
 mod cron;
 mod guard;
+mod invocation;
 mod message;
 mod when;
 
@@ -17,13 +18,14 @@ use serde::{Deserialize, Serialize};
 
 #[cfg(feature = "cron")]
 pub use self::cron::CronError;
-pub(crate) use self::guard::{Guard, KEYED, KeyGuard, POST, PostGuard, REMINDER, ReminderGuard};
+pub(crate) use self::guard::{FOLLOW_UP, Guard, KEYED, KeyGuard, POST, PostGuard, REMINDER, ReminderGuard};
+pub use self::invocation::InvocationId;
 pub(crate) use self::message::StoredMessage;
 pub use self::when::When;
 pub(crate) use self::when::{millis, time_of};
 use crate::base::{EntityId, stable_hash_parts};
 use crate::codec::plain::Cursor;
-use crate::codec::{DecodeError, decode, encode_into};
+use crate::codec::{DecodeError, decode, decode_prefix, encode_into, tag};
 
 /// The kind of a row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
@@ -113,8 +115,17 @@ pub(crate) struct StoredReminder {
 impl StoredReminder {
     /// Reads only the planned time of a content.
     pub(crate) fn planned_in(content: &[u8]) -> Option<u64> {
-        Cursor(content.strip_prefix(&[FORMAT])?).number()
+        Cursor(content.get(1..)?).number()
     }
+}
+
+/// Follows a reminder whose firing has begun, and must end before a new setting applies.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct OpenFiring {
+    /// The number that the row had when the firing began. It names the firing, because each put gives the row another one.
+    pub(crate) number: Number,
+    /// The setting that replaces the reminder when the firing ends.
+    pub(crate) next: Option<StoredReminder>,
 }
 
 /// The effect of a reminder when it fires.
@@ -145,6 +156,46 @@ impl StoredPost {
     }
 }
 
+/// Follows a post that the handler of another post has made.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Chain {
+    /// The kind of the first post, with which the work has entered: the hash of its target's type and its message.
+    pub(crate) origin: u64,
+    /// How many handlers since then have posted more than they consumed.
+    pub(crate) fan_outs: u8,
+}
+
+impl Chain {
+    /// Returns the chain that a post of this message to an entity of this type begins.
+    pub(crate) fn begun_by(entity_type: u32, message: &StoredMessage) -> Self {
+        Self { origin: stable_hash_parts(&[&entity_type.to_le_bytes(), message.name.as_bytes()]), fan_outs: 0 }
+    }
+
+    pub(crate) fn grown(self) -> Self {
+        Self { fan_outs: self.fan_outs.saturating_add(1), ..self }
+    }
+}
+
+/// The room that a post takes in the outbox.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Claim {
+    /// The [hash](StoredPost::target) of its target.
+    pub(crate) target: u64,
+    pub(crate) bytes: usize,
+    pub(crate) chain: Chain,
+    /// Whether the handler of a post has made it. Otherwise it begins its chain.
+    pub(crate) is_follow_up: bool,
+}
+
+impl Claim {
+    /// Returns the claim of a post whose row has this chain and this size.
+    pub(crate) fn of(post: &StoredPost, chain: Option<Chain>, bytes: usize) -> Self {
+        let is_follow_up = chain.is_some();
+        let chain = chain.unwrap_or_else(|| Chain::begun_by(tag(&post.entity_type), &post.message));
+        Self { target: post.target(), bytes, chain, is_follow_up }
+    }
+}
+
 /// The content of a key's row.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StoredReply {
@@ -156,21 +207,45 @@ pub(crate) struct StoredReply {
     pub(crate) reply: Bytes,
 }
 
-/// The first byte of each content.
-const FORMAT: u8 = 0;
+/// The first byte of a content that has one value.
+const PLAIN: u8 = 0;
+
+/// The first byte of a content whose value is followed by an [`OpenFiring`] or a [`Chain`].
+const EXTENDED: u8 = 1;
 
 /// Encodes the content of a row.
 pub(crate) fn pack(content: &impl Serialize) -> Bytes {
-    let mut out = vec![FORMAT];
+    pack_with(content, None::<&()>)
+}
+
+/// Encodes the content of a row with what follows it.
+pub(crate) fn pack_with(content: &impl Serialize, extension: Option<&impl Serialize>) -> Bytes {
+    let mut out = vec![if extension.is_some() { EXTENDED } else { PLAIN }];
     // These types have only numbers, texts and bytes.
     let _ = encode_into(content, &mut out);
+    if let Some(extension) = extension {
+        let _ = encode_into(extension, &mut out);
+    }
     out.into()
 }
 
-/// Decodes the content of a row.
+/// Decodes the content of a row, without what follows it.
 pub(crate) fn unpack<T: DeserializeOwned>(content: &[u8]) -> Result<T, DecodeError> {
+    unpack_first(content).map(|(value, _)| value)
+}
+
+/// Decodes the content of a row, and what follows it.
+pub(crate) fn unpack_with<T: DeserializeOwned, E: DeserializeOwned>(
+    content: &[u8],
+) -> Result<(T, Option<E>), DecodeError> {
+    let (value, rest) = unpack_first(content)?;
+    Ok((value, rest.map(decode).transpose()?))
+}
+
+fn unpack_first<T: DeserializeOwned>(content: &[u8]) -> Result<(T, Option<&[u8]>), DecodeError> {
     match content.split_first() {
-        Some((&FORMAT, rest)) => decode(rest),
+        Some((&PLAIN, rest)) => Ok((decode(rest)?, None)),
+        Some((&EXTENDED, rest)) => decode_prefix(rest).map(|(value, length)| (value, rest.get(length..))),
         _ => Err(DecodeError::Malformed { of: "a row", bytes: content.len(), why: "its format is unknown".to_owned() }),
     }
 }

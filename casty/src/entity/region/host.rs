@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use super::open::{CellKey, Input, Requests, Started, Starting, Surroundings};
 use super::{Region, RegionParts};
-use crate::actor::entity::{CellParts, HOOK_SHARD, HandlerOutcome, HandlerTime, Host, Report, Rows};
+use crate::actor::entity::{CellParts, HOOK_SHARD, HandlerGate, HandlerOutcome, HandlerTime, Host, Report, Rows};
 use crate::actor::stored::millis;
-use crate::base::{BoxError, Level, NodeKey, RequestId, SessionId, stable_hash_parts};
+use crate::base::{BoxError, EntityId, Level, NodeKey, RequestId, SessionId, stable_hash_parts};
 use crate::entity::handle::EntityPath;
 use crate::entity::meters::EntityMeters;
 use crate::entity::runner;
@@ -22,6 +22,7 @@ pub(super) struct OnNode {
     pub(super) region: Arc<Region>,
     pub(super) parts: Arc<RegionParts>,
     pub(super) router: Arc<Router>,
+    pub(super) term: u64,
     pub(super) epoch: u64,
     pub(super) table: Arc<Table>,
 }
@@ -73,8 +74,8 @@ impl Surroundings for OnNode {
         let route =
             Arc::new(EntityPath::of(self.router.clone(), region.group().family(), entity_type, shard, id.clone()));
         let session = SessionId { origin: self.parts.me, entity_type, shard: HOOK_SHARD };
-        // Other instances of the entity have other sequences, also on other nodes.
-        let sequence = stable_hash_parts(&[&session.origin.0.to_le_bytes(), &epoch.to_le_bytes(), &key.to_le_bytes()]);
+        // Other instances of the entity have other sequences, also on other nodes and after a restart.
+        let sequence = stable_hash_parts(&[&self.term.to_le_bytes(), &epoch.to_le_bytes(), &key.to_le_bytes()]);
         let table = starting.location.is_none().then(|| Arc::downgrade(&self.table));
         let host = Arc::new(CellHost {
             region,
@@ -146,6 +147,18 @@ impl Host for CellHost {
         self.region.level.load(Ordering::Relaxed) >= Level::DELETES
     }
 
+    fn level(&self) -> u16 {
+        self.region.level.load(Ordering::Relaxed)
+    }
+
+    fn gate(&self) -> Option<&HandlerGate> {
+        Some(&self.region.gate)
+    }
+
+    fn dropped_error(&self, message: &'static str, id: &EntityId, error: &str) {
+        self.meters.dropped_error(message, id, error);
+    }
+
     fn deleted(&self) {
         self.meters.deleted();
     }
@@ -159,11 +172,6 @@ impl Host for CellHost {
             .table
             .as_ref()
             .ok_or("a database keeps the entity, and only its group can store them with its state")?;
-        if self.region.level.load(Ordering::Relaxed) < Level::OPERATIONS {
-            return Err(
-                "the cluster has not risen to the level of casty 0.1.1; upgrade all nodes, and see `NodeConfig::level_after` and `level_max`",
-            );
-        }
         let table = table.upgrade().ok_or("this node no longer leads the entity's group")?;
         Ok(table.rows.clone().ok_or("the store of this node cannot list its rows")?)
     }

@@ -7,6 +7,7 @@
 //!
 //! [`Region`] queues events. Its [task](task) passes them to [the core](open), which has no I/O, and does what the core returns.
 
+mod drain;
 mod expiry;
 mod host;
 mod live;
@@ -28,9 +29,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::FutureExt;
 use parking_lot::Mutex;
-use tokio::sync::{Notify, oneshot};
+use tokio::sync::{Notify, OwnedMutexGuard, oneshot};
 use tokio::time::timeout;
 
+pub(crate) use self::drain::{Drain, HANDLERS_WAIT_MIN};
 pub(crate) use self::expiry::Expiry;
 pub(crate) use self::live::LiveEntities;
 pub(crate) use self::open::Leaving;
@@ -39,8 +41,10 @@ pub(crate) use self::regions::Regions;
 pub(crate) use self::replies::Replies;
 use self::task::Task;
 use super::protocol::{Leading, RegionMessage};
-use super::{EntityTypes, FrameTransport, Origins, Router};
+use super::runner::Course;
+use super::{Crowding, EntityTypes, FrameTransport, Origins, Router};
 use crate::actor::ActorSystem;
+use crate::actor::entity::HandlerGate;
 use crate::base::{GroupId, NodeId, NodeKey, spawn_boxed};
 use crate::entity::table::SharedState;
 use crate::raft::{Group, LeaderId, ProposeError, RaftError};
@@ -68,7 +72,9 @@ pub(crate) struct RegionParts {
     pub(crate) system: ActorSystem,
     pub(crate) live: Arc<LiveEntities>,
     pub(crate) replies: Arc<Replies>,
+    pub(crate) crowding: Arc<Crowding>,
     pub(crate) holds_reminders: bool,
+    pub(crate) drain_timeout: Duration,
 }
 
 /// The handle of a region. It passes frames and events to the region's task.
@@ -79,6 +85,9 @@ pub(crate) struct Region {
     replies: Arc<Replies>,
     /// The level of the cluster.
     level: Arc<AtomicU16>,
+    gate: HandlerGate,
+    /// Locked by a [`Drain`].
+    draining: Arc<tokio::sync::Mutex<()>>,
     events: Mutex<Events>,
     notify: Arc<Notify>,
     /// The latest announcement: the group after the last bucket, if there is one, and then this group.
@@ -113,6 +122,10 @@ enum Signal {
     Lost(NodeKey),
     /// The full queue of this peer has room again.
     Room(NodeKey),
+    /// A [`Drain`] changes the course of the runner, which drops the sender when it has reached it.
+    Steer(Course, oneshot::Sender<()>),
+    /// A [`Drain`] ends. The next one may begin when this is dropped.
+    Continue(OwnedMutexGuard<()>),
     /// A [`Pause`] begins.
     Pause(Leaving),
     Resume,
@@ -149,8 +162,7 @@ impl Pause {
         }
     }
 
-    /// Waits until all results that the region has are safe, and their sends are released. It does not wait for running handlers,
-    /// because one of them may wait for this group.
+    /// Waits until all results that the region has are safe, and their sends are released. A [`Drain`] waits for running handlers.
     pub(crate) async fn hold(&self) -> Hold {
         let hold = self.0.hold();
         if !self.0.reaches(OpenRegion::is_settled, SETTLING_MAX).await {
@@ -180,6 +192,8 @@ impl Region {
             group: parts.group.id(),
             replies: parts.replies.clone(),
             level: parts.entity_types.level().clone(),
+            gate: HandlerGate::default(),
+            draining: Arc::default(),
             events: Mutex::default(),
             notify: Arc::default(),
             announced: Mutex::default(),
@@ -246,21 +260,39 @@ impl Region {
         Hold(self.clone())
     }
 
-    /// Transfers the leadership of the group to another voter, after the region has settled.
-    pub(crate) async fn hand_over(self: &Arc<Self>, group: &Group, to: NodeKey) -> Result<(), RaftError> {
+    /// Ends the work of the region in order, and waits for calls and handlers within `drain_timeout`. The work continues when the result
+    /// is dropped, if the node still leads.
+    async fn settle(self: &Arc<Self>, drain_timeout: Duration) -> (Hold, Pause, Drain) {
+        // A running handler may ask an entity that has an `on_stop`, so handlers end first.
+        let drain = Drain::begin(vec![self.clone()], drain_timeout).await;
         let pause = self.pause(Leaving::HandOver);
         pause.ended().await;
-        let _hold = pause.hold().await;
+        drain.finish().await;
+        (pause.hold().await, pause, drain)
+    }
+
+    /// Transfers the leadership of the group to another voter, after the region has settled.
+    pub(crate) async fn hand_over(
+        self: &Arc<Self>,
+        group: &Group,
+        to: NodeKey,
+        drain_timeout: Duration,
+    ) -> Result<(), RaftError> {
+        let _settled = self.settle(drain_timeout).await;
         group.transfer(to).await
     }
 
     /// Gives the buckets from `first` on to a new group, after the region has settled. Returns whether the group has split.
     ///
     /// All voters must have the whole log within `patience`. Then each of them creates the child from the entry, and none needs a snapshot.
-    pub(crate) async fn split(self: &Arc<Self>, group: &Group, first: u8, patience: Duration) -> bool {
-        let pause = self.pause(Leaving::HandOver);
-        pause.ended().await;
-        let _hold = pause.hold().await;
+    pub(crate) async fn split(
+        self: &Arc<Self>,
+        group: &Group,
+        first: u8,
+        patience: Duration,
+        drain_timeout: Duration,
+    ) -> bool {
+        let _settled = self.settle(drain_timeout).await;
         if timeout(patience, group.is_on_all_voters()).await != Ok(true) {
             return false;
         }

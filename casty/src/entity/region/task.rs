@@ -23,7 +23,7 @@ use super::{Condition, Events, Region, RegionParts, Signal};
 use crate::base::{NodeKey, ReusableTimeout, label, line, spawn_boxed};
 use crate::entity::external::SaveError;
 use crate::entity::protocol::{Announcement, Leading, Outcome, RouterMessage, append};
-use crate::entity::runner::{Runner, RunnerParts};
+use crate::entity::runner::{Course, Runner, RunnerParts};
 use crate::entity::table::{BatchOutcome, encode_expire, encode_split};
 use crate::entity::{Router, scan};
 use crate::net::wire::Kind;
@@ -53,6 +53,8 @@ pub(super) struct Task {
     open: Option<OpenRegion>,
     /// It runs while the region is open.
     runner: Option<Runner>,
+    /// The course of the runner, and of the next one.
+    course: Course,
     /// How many numbers the region has given to rows. It can open several times in one term.
     numbered: u64,
     ready: Ready,
@@ -90,6 +92,7 @@ impl Task {
             epoch,
             open,
             runner: None,
+            course: Course::Running,
             numbered: 0,
             ready,
             proposed,
@@ -167,8 +170,11 @@ impl Task {
         self.runner = self.start_runner(leader);
         let rows = self.runner.as_ref().map(|runner| runner.shared().clone());
         let table = Arc::new(Table { group: parts.group.clone(), rows });
-        self.open =
-            Some(OpenRegion::new(opening, self.search, Box::new(OnNode { region, parts, router, epoch, table })));
+        self.open = Some(OpenRegion::new(
+            opening,
+            self.search,
+            Box::new(OnNode { region, parts, router, term: leader.term, epoch, table }),
+        ));
         self.announce(Leading { group, leader, epoch, open: true });
     }
 
@@ -179,8 +185,10 @@ impl Task {
             table: self.parts.state.clone(),
             types: self.parts.entity_types.clone(),
             router: self.router.clone(),
+            crowding: self.parts.crowding.clone(),
             opening: (leader.term, epoch),
             holds_reminders: self.parts.holds_reminders,
+            course: self.course,
             commit: Box::new(move |moves| region.input(epoch, Input::Moves(moves))),
         });
         if let Some(error) = started.as_ref().err().filter(|error| error.kind() != ErrorKind::Unsupported) {
@@ -228,6 +236,10 @@ impl Task {
         events.signals.drain(..).for_each(|signal| self.signal(now, signal));
         let epoch = self.epoch;
         events.inputs.drain(..).filter(|(of, _)| *of == epoch).for_each(|(_, input)| self.input(now, input));
+        // The reports that arrived before a hold belong to handlers for which a drain has waited.
+        if self.holds > 0 {
+            self.input(now, Input::Hold(true));
+        }
         if self.open.is_none() {
             for from in events.frames.drain(..).map(|(from, _)| from).collect::<BTreeSet<_>>() {
                 self.ready.answers.entry(from).or_default().push(RouterMessage::Closed { epoch });
@@ -295,9 +307,17 @@ impl Task {
                     self.input(now, Input::Resume);
                 }
             }
-            Signal::Hold(begins) => {
-                self.holds = if begins { self.holds + 1 } else { self.holds - 1 };
-                self.input(now, Input::Hold(self.holds > 0));
+            Signal::Hold(true) => self.holds += 1,
+            Signal::Hold(false) => {
+                self.holds -= 1;
+                if self.holds == 0 {
+                    self.input(now, Input::Hold(false));
+                }
+            }
+            Signal::Steer(course, reached) => self.steer(course, Some(reached)),
+            Signal::Continue(_turn) => {
+                self.steer(Course::Running, None);
+                self.region.gate.open();
             }
             Signal::Watch(condition, is_met) => self.watchers.push((condition, is_met)),
             Signal::Learned => self.input(now, Input::StartSingletons),
@@ -313,6 +333,13 @@ impl Task {
                 self.input(now, Input::StartSingletons);
             }
             Signal::Stopped => self.has_stopped = true,
+        }
+    }
+
+    fn steer(&mut self, course: Course, reached: Option<oneshot::Sender<()>>) {
+        self.course = course;
+        if let Some(runner) = &self.runner {
+            runner.steer(course, reached);
         }
     }
 
@@ -379,9 +406,10 @@ impl Task {
     /// Hands the leadership to another node, because this node cannot run an entity of the group.
     fn hand_over(&self, to: NodeKey) {
         let (region, group) = (self.region.clone(), self.parts.group.clone());
+        let drain_timeout = self.parts.drain_timeout;
         spawn_boxed(async move {
             tracing::warn!(group = %group.id(), to = %label(&to), "handing the leadership over, because this node cannot run an entity");
-            if let Err(error) = region.hand_over(&group, to).await {
+            if let Err(error) = region.hand_over(&group, to, drain_timeout).await {
                 tracing::warn!(group = %group.id(), error = %line(&error), "cannot hand the leadership over");
             }
         });

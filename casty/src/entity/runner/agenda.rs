@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::io;
 
 use crate::actor::stored::Space;
-use crate::entity::table::{EntityRow, RowName, SharedState, Timing, due_of, order_prefix};
+use crate::entity::table::{EntityRow, RowName, SharedState, Timing, due_of, order_prefix, type_of};
 
 /// The most rows that an agenda holds.
 const AGENDA_ROWS_MAX: usize = 4_096;
@@ -12,12 +12,15 @@ const AGENDA_ROWS_MAX: usize = 4_096;
 /// The keys of the first order rows. Some of them may be outdated, which shows when they are due.
 pub(super) struct Agenda {
     space: Space,
+    /// The type whose rows it has. Without one, it has all.
+    entity_type: Option<u32>,
     keys: BTreeSet<Vec<u8>>,
     /// The keys from here on are only in the table. `None` if there are none.
     until: Option<Vec<u8>>,
 }
 
 /// A row that was due with this timing.
+#[derive(PartialEq)]
 pub(super) struct Due {
     pub(super) row: RowName,
     pub(super) timing: Timing,
@@ -32,7 +35,18 @@ impl Due {
 
 impl Agenda {
     pub(super) fn new(space: Space) -> Self {
-        Self { space, keys: BTreeSet::new(), until: Some(Vec::new()) }
+        Self { space, entity_type: None, keys: BTreeSet::new(), until: Some(Vec::new()) }
+    }
+
+    /// Returns the agenda of a type that has no reminders yet.
+    pub(super) fn of_reminders(entity_type: u32) -> Self {
+        Self { space: Space::Reminders, entity_type: Some(entity_type), keys: BTreeSet::new(), until: None }
+    }
+
+    /// Begins again with the rows of the table.
+    pub(super) fn read_table(&mut self) {
+        self.keys.clear();
+        self.until = Some(Vec::new());
     }
 
     /// Takes the timing that a commit has given a row.
@@ -50,13 +64,42 @@ impl Agenda {
 
     /// Removes the first row if it is due. It reads one page of the table at most.
     pub(super) fn pop(&mut self, now: u64, table: &SharedState) -> io::Result<Option<Due>> {
+        let due = self.first(now, table)?;
+        if due.is_some() {
+            self.keys.pop_first();
+        }
+        Ok(due)
+    }
+
+    /// Removes the first row if it is due, and the other rows of its entity with the same timing. Their keys follow each other.
+    pub(super) fn pop_entity(&mut self, now: u64, table: &SharedState) -> io::Result<Vec<Due>> {
+        let mut rows = Vec::from_iter(self.pop(now, table)?);
+        while let Some(first) = rows.first()
+            && let Some(next) = self.first(first.timing.due, table)?
+            && (next.timing, next.row.entity_type, &next.row.entity)
+                == (first.timing, first.row.entity_type, &first.row.entity)
+        {
+            self.keys.pop_first();
+            rows.push(next);
+        }
+        Ok(rows)
+    }
+
+    fn first(&mut self, now: u64, table: &SharedState) -> io::Result<Option<Due>> {
         if let Some(from) = self.until.as_ref().filter(|until| self.keys.is_empty() && due_of(until) <= now) {
             let (keys, until) = table.keys(&order_prefix(self.space), from)?;
-            self.keys.extend(keys);
+            let is_wanted = |key: &Vec<u8>| self.entity_type.is_none_or(|wanted| type_of(key) == Some(wanted));
+            self.keys.extend(keys.into_iter().filter(is_wanted));
             self.until = until;
         }
-        let key = self.keys.first().is_some_and(|key| due_of(key) <= now).then(|| self.keys.pop_first()).flatten();
-        Ok(key.and_then(|key| RowName::of_order_key(self.space, &key)).map(|(row, timing)| Due { row, timing }))
+        while let Some(key) = self.keys.first().filter(|key| due_of(key) <= now) {
+            if let Some((row, timing)) = RowName::of_order_key(self.space, key) {
+                return Ok(Some(Due { row, timing }));
+            }
+            // A malformed key must not hide the later ones.
+            self.keys.pop_first();
+        }
+        Ok(None)
     }
 }
 

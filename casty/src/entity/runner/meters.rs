@@ -31,6 +31,8 @@ pub(super) struct RunnerMeters {
     /// The share of this runner in `outbox`.
     posts: usize,
     silent_until: Option<Instant>,
+    /// The log does not mention crowded chains again before this time.
+    crowded_until: Option<Instant>,
 }
 
 impl RunnerMeters {
@@ -54,6 +56,18 @@ impl RunnerMeters {
             outbox,
             posts: 0,
             silent_until: None,
+            crowded_until: None,
+        }
+    }
+
+    /// Records that the outbox now has this many crowded chains.
+    pub(super) fn crowded(&mut self, chains: usize) {
+        if chains > 0 && self.crowded_until.is_none_or(|until| until <= Instant::now()) {
+            self.crowded_until = Some(Instant::now() + FAILURE_LOG_PERIOD);
+            tracing::warn!(
+                group = %self.group,
+                "too many posts of handlers of posts wait; calls that would begin more of this work get `MailboxFull` until they are handled"
+            );
         }
     }
 

@@ -3,16 +3,21 @@
 //! A runner lives while its region is open. It reads only committed rows, and sends ordinary requests, each with a
 //! [guard](crate::actor::stored::Guard). So it may repeat whatever it is in doubt about, and needs no state that outlives it.
 //!
-//! Its [task](task) passes events to [`reminders`], [`posts`] and [`keys`]. These have no I/O besides reading the table, and list their
-//! requests and moves in a [`Turn`](turn::Turn).
+//! Its [task](task) passes inputs to the [core](core), whose parts are [`reminders`], [`posts`] and [`keys`]. These have no clock and no I/O
+//! besides reading the table, and list their requests and moves in a [`Turn`](turn::Turn).
 
 mod agenda;
+mod core;
 mod keys;
 mod meters;
 mod outbox;
+mod places;
 mod posts;
 mod reminders;
+mod sweep;
 mod task;
+#[cfg(test)]
+mod tests;
 mod turn;
 
 use std::collections::BTreeSet;
@@ -21,22 +26,21 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use tokio::sync::{Semaphore, mpsc};
+use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinHandle;
 
+pub(super) use self::core::Course;
+use self::core::Input;
 use self::outbox::Outbox;
 use self::task::{Event, Task};
 use super::shard::shard_of;
 use super::table::{Move, RowName, SharedState, rows_prefix};
-use super::{EntityTypes, Router};
-use crate::actor::entity::{Completing, Rows, Seen};
-use crate::actor::stored::{Number, Source, Space};
+use super::{Crowding, EntityTypes, Router};
+use crate::actor::entity::{Completing, Maker, Rows, Seen};
+use crate::actor::stored::{Claim, Number, Source, Space};
 use crate::base::{EntityId, label, spawn_boxed};
 use crate::codec::tag;
 use crate::raft::Group;
-
-/// The most futures of `complete_later` in a group.
-const COMPLETING_MAX: usize = 4_096;
 
 /// The parts of its region that a runner uses.
 pub(super) struct RunnerParts {
@@ -44,9 +48,11 @@ pub(super) struct RunnerParts {
     pub(super) table: SharedState,
     pub(super) types: EntityTypes,
     pub(super) router: Arc<Router>,
+    pub(super) crowding: Arc<Crowding>,
     /// The term and the epoch of the region.
     pub(super) opening: (u64, u64),
     pub(super) holds_reminders: bool,
+    pub(super) course: Course,
     /// Adds moves to the log.
     pub(super) commit: Box<dyn Fn(Vec<Move>) + Send>,
 }
@@ -61,8 +67,8 @@ pub(super) struct Runner {
 pub(super) struct Shared {
     table: SharedState,
     types: EntityTypes,
-    outbox: Mutex<Outbox>,
-    futures: Arc<Semaphore>,
+    outbox: Arc<Mutex<Outbox>>,
+    crowding: Arc<Crowding>,
     events: mpsc::UnboundedSender<Event>,
 }
 
@@ -70,9 +76,13 @@ impl Runner {
     /// Reads the outbox, and starts the task. No handler may run before.
     pub(super) fn start(parts: RunnerParts) -> io::Result<Self> {
         let (events, received) = mpsc::unbounded_channel();
-        let (table, types, futures) =
-            (parts.table.clone(), parts.types.clone(), Arc::new(Semaphore::new(COMPLETING_MAX)));
-        let shared = Arc::new(Shared { table, types, outbox: Mutex::default(), futures, events });
+        let shared = Arc::new(Shared {
+            table: parts.table.clone(),
+            types: parts.types.clone(),
+            outbox: Arc::default(),
+            crowding: parts.crowding.clone(),
+            events,
+        });
         Ok(Self { task: spawn_boxed(Task::new(parts, shared.clone())?.run(received)), shared })
     }
 
@@ -83,6 +93,11 @@ impl Runner {
     /// Takes a log entry with steps, all of which were applied.
     pub(super) fn committed(&self, entry: Bytes) {
         self.shared.send(Event::Committed(entry));
+    }
+
+    /// Changes the course. The runner drops `reached` when it has done what the course asks for, and the region has its moves.
+    pub(super) fn steer(&self, course: Course, reached: Option<oneshot::Sender<()>>) {
+        self.shared.send(Event::Steer(course, reached));
     }
 }
 
@@ -111,8 +126,8 @@ impl Rows for Shared {
     }
 
     fn reminders(&self, entity_type: u32, id: &EntityId) -> Result<BTreeSet<String>, String> {
-        let (prefix, mut names) =
-            (rows_prefix(Space::Reminders, Some((entity_type, Some(id.as_str())))), BTreeSet::new());
+        let prefix = rows_prefix(Space::Reminders, Some((entity_type, Some(id.as_str()))));
+        let mut names = BTreeSet::new();
         let mut add = |key: &[u8]| {
             names.extend(key.get(prefix.len()..key.len() - 1).map(|name| String::from_utf8_lossy(name).into_owned()));
             Ok(true)
@@ -136,37 +151,24 @@ impl Rows for Shared {
         }
     }
 
-    fn has_room(&self, posts: &[(u64, usize)], is_posted: bool) -> bool {
-        self.outbox.lock().has_room(posts, is_posted)
+    fn has_room(&self, posts: &[Claim], maker: Maker) -> bool {
+        // Handlers that pass posts on are never refused, so work has to stop where it enters.
+        if maker == Maker::Entry && self.crowding.stops(posts) {
+            return false;
+        }
+        self.outbox.lock().has_room(posts, maker)
     }
 
-    fn add_posts(&self, posts: &[(u64, usize)]) {
+    fn add_posts(&self, posts: &[Claim]) {
         let mut outbox = self.outbox.lock();
-        posts.iter().for_each(|(target, bytes)| outbox.add(*target, *bytes));
+        for post in posts {
+            outbox.add(post);
+        }
     }
 
-    fn complete_later(
-        &self,
-        entity_type: u32,
-        id: &EntityId,
-        name: Bytes,
-        number: Number,
-        future: Completing,
-    ) -> Result<(), String> {
-        let full = |_| {
-            format!("cannot call `complete_later`: the group has {COMPLETING_MAX} such futures; give them a timeout")
-        };
-        let permit = self.futures.clone().try_acquire_owned().map_err(full)?;
-        let future = Box::pin(async move {
-            let _permit = permit;
-            future.await
-        });
-        self.send(Event::LeftOpen(
-            RowName { space: Space::Reminders, entity_type, entity: id.clone(), name },
-            number,
-            future,
-        ));
-        Ok(())
+    fn complete_later(&self, entity_type: u32, id: &EntityId, name: &str, number: Number, future: Completing) {
+        let row = RowName { space: Space::Reminders, entity_type, entity: id.clone(), name: name.to_owned().into() };
+        self.send(Event::Input(Input::LeftOpen(row, number, future)));
     }
 }
 

@@ -1,13 +1,17 @@
 //! Delivers the posts of a group.
 //!
 //! The posts of one sender to one target are a queue. A queue sends its first posts together, as a flight, and the next ones when all of
-//! them are answered. Targets take turns, and one that does not answer soon has no more than one place in its group's lane.
+//! them are answered. Entity types take turns in the lane to a group, and so do the targets of a type. A target that does not answer soon
+//! has no more than one place.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 
-use super::turn::{Request, Setback, Target, Turn};
-use crate::actor::stored::{Number, PostGuard, PostRange, Source, StoredPost, unpack};
+use super::places::Places;
+use super::turn::{Failed, POST_WAITS, Request, Setback, Target, Turn};
+use crate::actor::stored::{
+    Chain, Claim, FOLLOW_UP, Number, POST, PostGuard, PostRange, Source, StoredPost, unpack_with,
+};
 use crate::base::{EntityId, GroupId, Home, StableMap};
 use crate::codec::{encode, tag};
 use crate::entity::shard::home_of;
@@ -26,18 +30,18 @@ pub(super) struct Posts {
     family: u16,
     /// The number of families in the cluster.
     families: u16,
-    /// Returns the group of a target, as far as this node knows.
-    group_of: Box<dyn Fn(Home) -> GroupId + Send>,
+    /// The groups of the cluster by family and first bucket, as far as this node knows.
+    groups: Vec<GroupId>,
     /// The most posts under way to one group.
     lane_max: usize,
     /// The posts of the table.
     posts: StableMap<Number, Post>,
-    /// The same by the bucket of the sender, and the family of the target. With the group instead, a split would change it.
+    /// The same by the bucket of the sender, and the group of the target among `groups`.
     order: BTreeSet<(u8, GroupId, Number)>,
     ids: StableMap<(u32, EntityId, Target), QueueId>,
     queues: StableMap<QueueId, Queue>,
-    targets: StableMap<Target, Turns<QueueId>>,
-    lanes: BTreeMap<GroupId, Turns<Target>>,
+    targets: StableMap<Target, Turns>,
+    lanes: BTreeMap<GroupId, Lane>,
     /// By the [uptime](Turn::uptime) at which they are ready.
     delayed: BTreeSet<(u64, QueueId)>,
     /// The queue of each post that is under way, or that is the last one of a flight to be marked.
@@ -47,11 +51,14 @@ pub(super) struct Posts {
 struct Post {
     row: RowName,
     queue: QueueId,
-    /// The family of its target.
-    family: GroupId,
-    /// The hash of its target, and its size.
-    size: (u64, usize),
+    /// The place of its target.
+    home: Home,
+    claim: Claim,
     timing: Timing,
+    /// Its timing before the [mark](Turn::mark) of the present attempt, if that has one.
+    unmarked: Option<Timing>,
+    /// Whether its handler has found no room.
+    waits_for_room: bool,
     /// The [uptime](Turn::uptime) at which its delay ends. The delay also passes while it waits behind other posts.
     ready_at: u64,
     /// Whether an earlier leader may have tried it.
@@ -80,50 +87,52 @@ enum Phase {
     },
 }
 
-/// Those that wait for a target or a lane, and the number of posts that are under way to it.
-struct Turns<T> {
-    waiting: VecDeque<T>,
+/// The queues that wait for a target, and the number of posts that are under way to it.
+struct Turns {
+    waiting: VecDeque<QueueId>,
     under_way: usize,
-    /// Whether a target waits in its lane.
+    /// Whether the target waits in its lane.
     is_listed: bool,
-    /// The lane of a target. After a split, it changes when no post is under way.
+    /// The lane of the target. After a split, it changes when no post is under way.
     lane: GroupId,
 }
 
-impl<T> Default for Turns<T> {
+impl Default for Turns {
     fn default() -> Self {
         Self { waiting: VecDeque::new(), under_way: 0, is_listed: false, lane: GroupId::META }
     }
 }
 
+/// The way to one group.
+struct Lane {
+    /// The targets that wait, by their type. The first type has the next turn.
+    waiting: VecDeque<(u32, VecDeque<Target>)>,
+    /// One for each post that is under way.
+    places: Places,
+}
+
 impl Post {
-    /// Returns whether attempts have failed. The post then waits for its time, and flies alone.
-    fn has_failed(&self) -> bool {
-        self.timing.failed > 0 || self.timing.lost > 0
+    /// Returns whether attempts have not succeeded. The post then waits for its time, and flies alone.
+    fn is_delayed(&self) -> bool {
+        self.timing.failed > 0 || self.timing.lost > 0 || self.waits_for_room
     }
 }
 
 impl Posts {
-    pub(super) fn new(
-        group: GroupId,
-        families: u16,
-        group_of: Box<dyn Fn(Home) -> GroupId + Send>,
-        lane_max: usize,
-    ) -> Self {
-        let (posts, order, ids, queues, targets, lanes, delayed, awaited) = Default::default();
+    pub(super) fn new(group: GroupId, families: u16, lane_max: usize) -> Self {
         Self {
             family: group.family().0,
             families,
-            group_of,
+            groups: Vec::new(),
             lane_max,
-            posts,
-            order,
-            ids,
-            queues,
-            targets,
-            lanes,
-            delayed,
-            awaited,
+            posts: StableMap::default(),
+            order: BTreeSet::new(),
+            ids: StableMap::default(),
+            queues: StableMap::default(),
+            targets: StableMap::default(),
+            lanes: BTreeMap::new(),
+            delayed: BTreeSet::new(),
+            awaited: StableMap::default(),
         }
     }
 
@@ -131,52 +140,68 @@ impl Posts {
         self.posts.len()
     }
 
-    /// Adds a committed post, after all earlier ones of its sender. Returns its target and its size.
+    /// Takes the groups of the cluster, by family and first bucket.
+    ///
+    /// The range of a post covers the earlier posts to other groups, which its own group will never get: groups do not merge. All posts
+    /// must be sorted with the same groups, or a range could cover a waiting post to its own group.
+    pub(super) fn set_groups(&mut self, groups: Vec<GroupId>) {
+        if groups == self.groups {
+            return;
+        }
+        self.groups = groups;
+        self.order.clear();
+        for (number, post) in &self.posts {
+            self.order.insert((post.row.bucket(), group_of(&self.groups, post.home), *number));
+        }
+    }
+
+    /// Adds a committed post, after all earlier ones of its sender. Returns its room in the outbox.
     pub(super) fn add(
         &mut self,
         row: RowName,
         stored: &EntityRow,
         is_inherited: bool,
         turn: &Turn<'_>,
-    ) -> io::Result<(u64, usize)> {
+    ) -> io::Result<Claim> {
         let &EntityRow { number, timing, ref content, .. } = stored;
-        let post: StoredPost = unpack(content).map_err(io::Error::other)?;
+        let (post, chain): (StoredPost, _) = unpack_with(content).map_err(io::Error::other)?;
         let home = home_of(&post.entity_type, post.shard, post.entity.as_str(), self.families);
-        let (size, family) = ((post.target(), content.len()), home.family);
+        let claim = Claim::of(&post, chain, content.len());
         let target = Target { home, entity_type: tag(&post.entity_type), shard: post.shard, entity: post.entity };
         let sender = (row.entity_type, row.entity.clone());
         let queue = *self.ids.entry((sender.0, sender.1.clone(), target.clone())).or_insert(number);
-        self.order.insert((row.bucket(), family, number));
+        self.order.insert((row.bucket(), group_of(&self.groups, home), number));
         let ready_at = turn.uptime_of(timing);
-        self.posts.insert(number, Post { row, queue, family, size, timing, ready_at, is_inherited });
+        let post =
+            Post { row, queue, home, claim, timing, unmarked: None, waits_for_room: false, ready_at, is_inherited };
+        self.posts.insert(number, post);
         let new = || Queue { sender, target, posts: VecDeque::new(), phase: Phase::Ready };
         self.queues.entry(queue).or_insert_with(new).posts.push_back(number);
         if queue == number {
             self.schedule(queue);
         }
-        Ok(size)
+        Ok(claim)
     }
 
-    /// Takes the commit of a move. Returns the target and the size of a post that has left the table.
-    pub(super) fn moved(
-        &mut self,
-        Move { number, to, .. }: &Move,
-        turn: &mut Turn<'_>,
-    ) -> io::Result<Option<(u64, usize)>> {
+    /// Takes the commit of a move. Returns the room of a post that has left the table.
+    pub(super) fn moved(&mut self, Move { number, to, .. }: &Move, turn: &mut Turn<'_>) -> io::Result<Option<Claim>> {
         let queue = self.posts.get(number).map(|post| post.queue).or_else(|| self.awaited.get(number).copied());
-        let removed = match to {
-            None => self.posts.remove(number),
-            // Only a retry sets no count. The runner knows its own moves.
-            Some((timing, _)) => {
-                self.posts
-                    .get_mut(number)
-                    .filter(|_| timing.failed == 0 && timing.lost == 0)
-                    .into_iter()
-                    .for_each(|it| it.timing = *timing);
-                None
+        let mut removed = None;
+        match to {
+            None => {
+                if let Some(post) = self.posts.remove(number) {
+                    self.order.remove(&(post.row.bucket(), group_of(&self.groups, post.home), *number));
+                    removed = Some(post.claim);
+                }
             }
-        };
-        removed.iter().for_each(|post| _ = self.order.remove(&(post.row.bucket(), post.family, *number)));
+            // A retry has no cause. The runner knows its own moves.
+            Some((timing, why)) => {
+                if let Some(post) = self.posts.get_mut(number).filter(|_| why.is_empty()) {
+                    post.timing = *timing;
+                    post.waits_for_room = false;
+                }
+            }
+        }
         match queue.and_then(|id| Some((id, &mut self.queues.get_mut(&id)?.phase))) {
             Some((id, &mut Phase::Delayed(due))) => {
                 self.delayed.remove(&(due, id));
@@ -190,7 +215,17 @@ impl Posts {
             }
             _ => {}
         }
-        Ok(removed.map(|post| post.size))
+        Ok(removed)
+    }
+
+    /// Removes the marks of the attempts that are under way, because the region ends in order.
+    pub(super) fn take_marks_back(&mut self, turn: &mut Turn<'_>) {
+        for (number, post) in &mut self.posts {
+            if let Some(before) = post.unmarked.take() {
+                post.timing = before;
+                turn.unmark(post.row.clone(), *number, before);
+            }
+        }
     }
 
     /// Takes the answer to a post.
@@ -219,16 +254,39 @@ impl Posts {
         let Phase::Flying { places, setbacks, .. } = std::mem::replace(&mut queue.phase, Phase::Ready) else { return };
         for (place, (number, setback)) in setbacks.into_iter().enumerate() {
             let Some(post) = self.posts.get_mut(&number) else { continue };
-            post.timing = match place {
-                0 => turn.fail(post.row.clone(), number, post.timing, setback),
-                _ => Timing { due: 0, lost: setback.is_lost.into(), ..post.timing },
-            };
+            let unmarked = post.unmarked.take();
+            // An answer shows that the attempt has crashed no node.
+            let answered = Timing { lost: 0, ..unmarked.unwrap_or(post.timing) };
+            match (place, setback) {
+                (0, Setback::NoRoom) => {
+                    if !post.waits_for_room || post.timing != answered {
+                        turn.shift(post.row.clone(), number, answered, POST_WAITS);
+                    }
+                    post.timing = answered;
+                    post.waits_for_room = true;
+                    post.ready_at = turn.room_at(answered.due);
+                    continue;
+                }
+                (0, Setback::Failed(failure)) => {
+                    post.timing = turn.fail(post.row.clone(), number, post.timing, failure)
+                }
+                (_, Setback::Failed(Failed { is_lost: true, .. })) => post.timing = Timing { lost: 1, ..answered },
+                _ => {
+                    if unmarked.is_some() {
+                        turn.unmark(post.row.clone(), number, answered);
+                    }
+                    post.timing = answered;
+                }
+            }
+            post.waits_for_room = false;
             post.ready_at = turn.uptime_of(post.timing);
         }
         let target = queue.target.clone();
         let turns = self.targets.entry(target.clone()).or_default();
         turns.under_way -= places;
-        self.lanes.entry(turns.lane).or_default().under_way -= places;
+        if let Some(lane) = self.lanes.get_mut(&turns.lane) {
+            lane.places.give_back(target.entity_type, places);
+        }
         self.schedule(id);
         self.list(target);
     }
@@ -238,7 +296,7 @@ impl Posts {
         let Some(queue) = self.queues.get_mut(&id) else { return };
         while queue.posts.pop_front_if(|number| !self.posts.contains_key(number)).is_some() {}
         match queue.posts.front().and_then(|number| self.posts.get(number)) {
-            Some(first) if first.has_failed() => {
+            Some(first) if first.is_delayed() => {
                 queue.phase = Phase::Delayed(first.ready_at);
                 self.delayed.insert((first.ready_at, id));
             }
@@ -261,16 +319,21 @@ impl Posts {
         if !turns.waiting.is_empty() {
             turns.is_listed = true;
             if turns.under_way == 0 {
-                turns.lane = (self.group_of)(target.home);
+                turns.lane = group_of(&self.groups, target.home);
             }
-            self.lanes.entry(turns.lane).or_default().waiting.push_back(target);
+            let new = || Lane { waiting: VecDeque::new(), places: Places::new(self.lane_max) };
+            let lane = self.lanes.entry(turns.lane).or_insert_with(new);
+            match lane.waiting.iter_mut().find(|(entity_type, _)| *entity_type == target.entity_type) {
+                Some((_, targets)) => targets.push_back(target),
+                None => lane.waiting.push_back((target.entity_type, [target].into())),
+            }
         } else if turns.under_way == 0 {
             self.targets.remove(&target);
         }
     }
 
     pub(super) fn next_time(&self, turn: &Turn<'_>) -> Option<u64> {
-        self.delayed.first().map(|(until, _)| turn.now + until.saturating_sub(turn.uptime))
+        self.delayed.first().map(|(until, _)| turn.time_of(*until))
     }
 
     /// Begins the flights for which there is room.
@@ -282,16 +345,19 @@ impl Posts {
         }
         let waiting = self.lanes.iter().filter(|(group, lane)| !lane.waiting.is_empty() && has_leader(**group));
         for group in waiting.map(|(group, _)| *group).collect::<Vec<_>>() {
-            while let Some(lane) = self.lanes.get_mut(&group).filter(|lane| lane.under_way < self.lane_max)
-                && let Some(target) = lane.waiting.pop_front()
+            while let Some(lane) = self.lanes.get_mut(&group)
+                && let Some(target) = lane.next_target()
             {
                 let turns = self.targets.entry(target.clone()).or_default();
                 turns.is_listed = false;
-                // Half of the lane is left for the first post to each target.
-                let shared = (self.lane_max / 2).saturating_sub(lane.under_way).min(FLIGHT_POSTS_MAX - turns.under_way);
+                // A type alone gets half of the lane, and leaves half of that for the first post to each target.
+                let shared = (self.lane_max / 4).saturating_sub(lane.places.of(target.entity_type));
+                let shared = shared.min(lane.places.room(target.entity_type)).min(FLIGHT_POSTS_MAX - turns.under_way);
                 let room = shared.max(usize::from(turns.under_way == 0));
                 // Without room, the target is listed again when one of its flights ends.
-                if let Some(id) = (room > 0).then(|| turns.waiting.pop_front()).flatten() {
+                if room > 0
+                    && let Some(id) = turns.waiting.pop_front()
+                {
                     self.take_off(id, room, turn)?;
                     self.list(target);
                 }
@@ -305,19 +371,23 @@ impl Posts {
         let (mut flight, mut bytes, mut last_marked) = (Vec::new(), 0, None);
         for number in &queue.posts {
             let Some(post) = self.posts.get_mut(number) else { continue };
-            let is_alone = post.has_failed();
+            let is_alone = post.is_delayed();
             if flight.len() == room || bytes >= FLIGHT_BYTES || is_alone && !flight.is_empty() {
                 break;
             }
             flight.push(*number);
-            bytes += if is_alone { FLIGHT_BYTES } else { post.size.1 };
+            bytes += if is_alone { FLIGHT_BYTES } else { post.claim.bytes };
             if std::mem::take(&mut post.is_inherited) || post.timing.lost > 0 {
-                (post.timing, last_marked) = (turn.mark(post.row.clone(), *number, post.timing), Some(*number));
+                post.unmarked = Some(post.timing);
+                post.timing = turn.mark(post.row.clone(), *number, post.timing);
+                last_marked = Some(*number);
             }
         }
         let turns = self.targets.entry(queue.target.clone()).or_default();
         turns.under_way += flight.len();
-        self.lanes.entry(turns.lane).or_default().under_way += flight.len();
+        if let Some(lane) = self.lanes.get_mut(&turns.lane) {
+            lane.places.take(queue.target.entity_type, flight.len());
+        }
         let Some(last) = last_marked else { return self.fly(id, &flight, turn) };
         self.awaited.insert(last, id);
         queue.phase = Phase::Marking(flight);
@@ -333,20 +403,24 @@ impl Posts {
                 queue.posts.retain(|it| *it != number);
                 continue;
             };
-            let StoredPost { message, .. } = unpack(&stored.content).map_err(io::Error::other)?;
-            let (bucket, family) = (post.row.bucket(), post.family);
-            let earlier = self.order.range((bucket, family, Number::default())..(bucket, family, number)).next_back();
-            let (source, after) =
-                (Source { family: self.family, bucket }, earlier.map_or_else(Number::default, |it| it.2));
-            let guard =
-                PostGuard { range: PostRange { source, after, number }, behind: behind.replace(number), message };
-            let (body, is_suspect) = (encode(&guard).map_err(io::Error::other)?, post.timing.lost > 1);
+            let (StoredPost { message, .. }, chain) =
+                unpack_with::<_, Chain>(&stored.content).map_err(io::Error::other)?;
+            let (bucket, group) = (post.row.bucket(), group_of(&self.groups, post.home));
+            let earlier = self.order.range((bucket, group, Number::default())..(bucket, group, number)).next_back();
+            let after = earlier.map_or_else(Number::default, |it| it.2);
+            let range = PostRange { source: Source { family: self.family, bucket }, after, number };
+            let guard = PostGuard { range, behind: behind.replace(number), message };
+            let (tag, body) = match chain {
+                Some(chain) => (FOLLOW_UP, encode(&(guard, chain))),
+                None => (POST, encode(&guard)),
+            };
             turn.requests.push(Request {
                 row: post.row.clone(),
                 number,
                 to: Some(queue.target.clone()),
-                body,
-                is_suspect,
+                tag,
+                body: body.map_err(io::Error::other)?,
+                is_suspect: post.timing.lost > 1,
             });
             self.awaited.insert(number, id);
             unanswered += 1;
@@ -357,6 +431,25 @@ impl Posts {
         }
         Ok(())
     }
+}
+
+impl Lane {
+    /// Removes the first target of the next type that has room.
+    fn next_target(&mut self) -> Option<Target> {
+        let place = self.waiting.iter().position(|(entity_type, _)| self.places.room(*entity_type) > 0)?;
+        let (entity_type, mut targets) = self.waiting.remove(place)?;
+        let target = targets.pop_front();
+        if !targets.is_empty() {
+            self.waiting.push_back((entity_type, targets));
+        }
+        target
+    }
+}
+
+/// Returns the group of an entity among these, which are sorted by family and first bucket.
+fn group_of(groups: &[GroupId], home: Home) -> GroupId {
+    let before = groups.partition_point(|group| (group.family(), group.first()) <= (home.family, home.bucket));
+    groups[..before].last().copied().filter(|group| group.family() == home.family).unwrap_or(home.family)
 }
 
 #[cfg(test)]
@@ -371,7 +464,7 @@ mod tests {
     #[test]
     fn the_delays_of_a_queue_do_not_add_up_after_a_clock_that_was_ahead() {
         let table = SharedState::new(GroupState::new(Box::new(MemoryState::new())));
-        let mut posts = Posts::new(GroupId(1), 1, Box::new(|home| home.family), 64);
+        let mut posts = Posts::new(GroupId(1), 1, 64);
         let message = StoredMessage { name: String::new(), version: 1, schema: String::new(), body: Bytes::new() };
         let content =
             pack(&StoredPost { entity_type: "b".to_owned(), shard: 0, entity: "b".into(), since: 0, message });

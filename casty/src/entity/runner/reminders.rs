@@ -1,48 +1,78 @@
-//! Fires the reminders that are due, one at a time for each entity.
+//! Fires the reminders that are due, one at a time for each entity. Entity types take turns.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::io;
 
-use futures_util::future::{AbortHandle, AbortRegistration};
+use futures_util::future::AbortHandle;
 
 use super::agenda::{Agenda, Due};
-use super::turn::{Request, Setback, Turn};
+use super::places::Places;
+use super::sweep::Sweep;
+use super::turn::{Call, Failed, REMINDER_WAITS, Request, Setback, Turn};
 use crate::actor::entity::Completing;
-use crate::actor::stored::{Number, ReminderGuard, Space, StoredMessage, StoredReminder};
+use crate::actor::stored::{
+    Number, OpenFiring, REMINDER, ReminderGuard, Space, StoredMessage, StoredReminder, unpack_with,
+};
 use crate::base::{EntityId, StableMap};
 use crate::codec::encode;
-use crate::entity::table::{Move, RowName, Timing};
+use crate::entity::table::{EntityRow, Move, RowName, SharedState, Timing, rows_prefix};
 
-/// The most rows that a turn takes from the agenda.
+/// The most firings of a group that have begun and not ended, such as those with a future of `complete_later`.
+const FIRINGS_MAX: usize = 8_192;
+
+/// The most rows that a turn takes from the agendas.
 const TURN_ROWS: usize = 1_024;
 
 pub(super) struct Reminders {
-    pub(super) agenda: Agenda,
     /// The term and the epoch of the region.
     opening: (u64, u64),
+    lanes: StableMap<u32, Lane>,
+    /// The types of the lanes. The first one has the next turn.
+    turns: VecDeque<u32>,
     firings: StableMap<RowName, Firing>,
-    /// The entities that have a firing in its handler, with their other reminders that are due.
+    /// One place for each firing.
+    open: Places,
+    /// The entities that have a firing in its handler, or are in `freed`. Each has its other reminders that are due.
     busy: StableMap<(u32, EntityId), VecDeque<Due>>,
-    busy_max: usize,
-    /// Whether no firing may begin.
-    pub(super) is_held: bool,
+    /// The entities whose handler has ended since the last turn.
+    freed: Vec<(u32, EntityId)>,
+    /// One place for each busy entity.
+    asked: Places,
+    /// The firings that wait for room, by the [uptime](Turn::uptime) of their next attempt.
+    waiting: BTreeSet<(u64, Vec<u8>)>,
+    sweep: Sweep,
+}
+
+/// The reminders of one entity type.
+struct Lane {
+    agenda: Agenda,
+    /// Whether a handler has called `complete_later`.
+    has_called: bool,
 }
 
 struct Firing {
+    /// The number that the row had when the firing began.
     number: Number,
-    timing: Timing,
     phase: Phase,
+    /// The number and the timing of the row before the [mark](Turn::mark) of this attempt, if it has one.
+    unmarked: Option<(Number, Timing)>,
+    /// The message of the future, once that has ended.
+    result: Option<StoredMessage>,
 }
 
 enum Phase {
-    /// The [mark](Turn::mark) is not committed yet.
+    /// The mark is not committed yet.
     Marking,
     /// The entity has the request. Its handler may have left a future.
     Asked(Option<Completing>),
     /// The future runs until it ends, or this is dropped.
     Running { _future: Cancel },
-    /// The entity has the message of the future.
+    /// The entity has the result.
     Completing,
+    /// The handler has found no room, and is tried again at this uptime.
+    Waiting(u64),
+    /// The attempt is over, and the move to this timing is not committed yet.
+    Moving(Timing),
 }
 
 struct Cancel(AbortHandle);
@@ -53,27 +83,132 @@ impl Drop for Cancel {
     }
 }
 
-impl Reminders {
-    pub(super) fn new(opening: (u64, u64), busy_max: usize) -> Self {
-        let (firings, busy) = Default::default();
-        Self { agenda: Agenda::new(Space::Reminders), opening, firings, busy, busy_max, is_held: true }
-    }
-
-    pub(super) fn next_time(&self) -> Option<u64> {
-        self.agenda.next_time().filter(|_| self.busy.len() < self.busy_max)
-    }
-
-    /// Begins the firings that are due.
-    pub(super) fn run(&mut self, turn: &mut Turn<'_>) -> io::Result<()> {
-        if self.is_held {
-            return Ok(());
+impl Firing {
+    /// Returns whether its future has started, and its result is not handled yet.
+    fn is_calling(&self) -> bool {
+        match self.phase {
+            Phase::Running { .. } | Phase::Completing => true,
+            Phase::Waiting(_) => self.result.is_some(),
+            Phase::Marking | Phase::Asked(_) | Phase::Moving(_) => false,
         }
-        for _ in 0..TURN_ROWS {
-            let next = if self.busy.len() < self.busy_max { self.agenda.pop(turn.now, turn.table)? } else { None };
-            let Some(due) = next else { break };
-            match self.busy.get_mut(&(due.row.entity_type, due.row.entity.clone())) {
-                Some(waiting) => waiting.push_back(due),
-                None => self.begin_first([due].into(), turn)?,
+    }
+}
+
+impl Reminders {
+    /// Begins with a lane for each type that has reminders in the table. `asked_max` entities may have a firing in its handler.
+    pub(super) fn new(opening: (u64, u64), asked_max: usize, table: &SharedState) -> io::Result<Self> {
+        let mut reminders = Self {
+            opening,
+            lanes: StableMap::default(),
+            turns: VecDeque::new(),
+            firings: StableMap::default(),
+            open: Places::new(FIRINGS_MAX),
+            busy: StableMap::default(),
+            freed: Vec::new(),
+            asked: Places::new(asked_max),
+            waiting: BTreeSet::new(),
+            sweep: Sweep::default(),
+        };
+        let mut from = Some(Vec::new());
+        while let Some(start) = from {
+            let (keys, next) = table.keys(&rows_prefix(Space::Reminders, None), &start)?;
+            from = next;
+            for row in keys.iter().filter_map(|key| RowName::of_key(Space::Reminders, key)) {
+                reminders.lane(row.entity_type);
+                // The other rows of this type need not be read.
+                let after =
+                    row.entity_type.checked_add(1).map(|next| rows_prefix(Space::Reminders, Some((next, None))));
+                from = from.zip(after).map(|(from, after)| from.max(after));
+            }
+        }
+        for lane in reminders.lanes.values_mut() {
+            lane.agenda.read_table();
+        }
+        Ok(reminders)
+    }
+
+    fn lane(&mut self, entity_type: u32) -> &mut Lane {
+        self.lanes.entry(entity_type).or_insert_with(|| {
+            self.turns.push_back(entity_type);
+            Lane { agenda: Agenda::of_reminders(entity_type), has_called: false }
+        })
+    }
+
+    /// Returns whether no handler and no future of a firing runs, and no result waits.
+    pub(super) fn is_quiet(&self) -> bool {
+        self.firings.values().all(|it| !it.is_calling() && !matches!(it.phase, Phase::Marking | Phase::Asked(_)))
+    }
+
+    /// Begins the firings that are due. Returns the time at which more is due.
+    pub(super) fn run(&mut self, is_winding_down: bool, turn: &mut Turn<'_>) -> io::Result<Option<u64>> {
+        self.end_waits(turn)?;
+        // While the region waits for calls, the types that make none continue.
+        let waits_for_calls = is_winding_down && self.firings.values().any(Firing::is_calling);
+        let may_fire = |lane: &Lane| !is_winding_down || waits_for_calls && !lane.has_called;
+        for entity in std::mem::take(&mut self.freed) {
+            self.asked.give_back(entity.0, 1);
+            let waiting = self.busy.remove(&entity).unwrap_or_default();
+            if self.has_room(entity.0) && may_fire(self.lane(entity.0)) {
+                self.begin_first(waiting, turn)?;
+            } else {
+                for due in waiting {
+                    self.lane(entity.0).agenda.add(&due.row, due.timing);
+                }
+            }
+        }
+        let mut rows = 0;
+        let mut idle_lanes = 0;
+        while rows < TURN_ROWS && idle_lanes < self.turns.len() {
+            let entity_type = self.turns[0];
+            self.turns.rotate_left(1);
+            let has_room = self.has_room(entity_type);
+            let lane = self.lane(entity_type);
+            let due =
+                if has_room && may_fire(lane) { lane.agenda.pop_entity(turn.now, turn.table)? } else { Vec::new() };
+            idle_lanes = if due.is_empty() { idle_lanes + 1 } else { 0 };
+            rows += due.len();
+            self.queue(due, turn)?;
+        }
+        let lanes = self.lanes.iter().filter(|(entity_type, lane)| self.has_room(**entity_type) && may_fire(lane));
+        let due = lanes.filter_map(|(_, lane)| lane.agenda.next_time()).min();
+        let waited = self.waiting.first().map(|(until, _)| turn.time_of(*until));
+        Ok([due, waited, self.sweep.run(turn)?].into_iter().flatten().min())
+    }
+
+    fn has_room(&self, entity_type: u32) -> bool {
+        self.asked.room(entity_type) > 0 && self.open.room(entity_type) > 0
+    }
+
+    /// Tries the firings again that have waited for room.
+    fn end_waits(&mut self, turn: &mut Turn<'_>) -> io::Result<()> {
+        while self.waiting.first().is_some_and(|(until, _)| *until <= turn.uptime)
+            && let Some((until, key)) = self.waiting.pop_first()
+        {
+            let Some(row) = RowName::of_key(Space::Reminders, &key) else { continue };
+            let is_waiting = |firing: &&mut Firing| matches!(firing.phase, Phase::Waiting(at) if at == until);
+            let Some(firing) = self.firings.get_mut(&row).filter(is_waiting) else { continue };
+            if firing.result.is_some() {
+                firing.phase = Phase::Completing;
+                ask(self.opening, &row, firing, turn);
+            } else {
+                self.end(&row, turn.table.entity_row(&row)?.as_ref());
+            }
+        }
+        Ok(())
+    }
+
+    /// Takes the reminders of one entity that are due at the same time. They fire in the order in which they were set.
+    fn queue(&mut self, mut due: Vec<Due>, turn: &mut Turn<'_>) -> io::Result<()> {
+        let Some(first) = due.first() else { return Ok(()) };
+        let entity = (first.row.entity_type, first.row.entity.clone());
+        if due.len() > 1 {
+            // A row that cannot be read fails again when it is its turn.
+            due.sort_by_cached_key(|due| due.read(turn.table).ok().flatten().map(|stored| stored.number));
+        }
+        let Some(waiting) = self.busy.get_mut(&entity) else { return self.begin_first(due.into(), turn) };
+        for due in due {
+            if !waiting.contains(&due) {
+                waiting.push_back(due);
             }
         }
         Ok(())
@@ -82,26 +217,32 @@ impl Reminders {
     /// Fires the first of an entity's reminders that is still due. The others wait for its answer.
     fn begin_first(&mut self, mut waiting: VecDeque<Due>, turn: &mut Turn<'_>) -> io::Result<()> {
         while let Some(due) = waiting.pop_front() {
-            if self.is_held {
-                self.agenda.add(&due.row, due.timing);
+            // The row returns to its agenda when its firing ends.
+            if self.firings.contains_key(&due.row) {
                 continue;
             }
-            let is_open = |number| self.firings.get(&due.row).is_some_and(|firing| firing.number == number);
-            let Some(stored) = due.read(turn.table)?.filter(|stored| !is_open(stored.number)) else { continue };
-            let (row, number, timing) = (due.row, stored.number, stored.timing);
+            let Some(stored) = due.read(turn.table)? else { continue };
+            let Due { row, timing } = due;
             // The row was delayed or retried, and the time of the cluster has gone back.
-            if let Some(due) = StoredReminder::planned_in(&stored.content).filter(|planned| *planned > turn.now) {
-                turn.moves.push(Move { row, number, to: Some((Timing { due, ..Timing::default() }, String::new())) });
+            if let Some(planned) = StoredReminder::planned_in(&stored.content).filter(|planned| *planned > turn.now) {
+                turn.shift(row, stored.number, Timing { due: planned, ..Timing::default() }, "");
                 continue;
             }
-            turn.delays.extend((timing.failed == 0 && timing.lost == 0).then(|| turn.now.saturating_sub(timing.due)));
+            if stored.why.is_empty() {
+                turn.delays.push(turn.now.saturating_sub(timing.due));
+            }
+            let number = firing_of(&stored);
+            let mut firing = Firing { number, phase: Phase::Asked(None), unmarked: None, result: None };
             // An earlier leader may have tried what was due when the runner started.
-            let firing = if timing.lost > 0 || timing.due + turn.uptime <= turn.now {
-                Firing { number, timing: turn.mark(row.clone(), number, timing), phase: Phase::Marking }
+            if timing.lost > 0 || timing.due + turn.uptime <= turn.now {
+                turn.mark(row.clone(), stored.number, timing);
+                firing.phase = Phase::Marking;
+                firing.unmarked = Some((stored.number, timing));
             } else {
-                self.ask(&row, number, None, turn);
-                Firing { number, timing, phase: Phase::Asked(None) }
-            };
+                ask(self.opening, &row, &firing, turn);
+            }
+            self.asked.take(row.entity_type, 1);
+            self.open.take(row.entity_type, 1);
             self.busy.insert((row.entity_type, row.entity.clone()), waiting);
             self.firings.insert(row, firing);
             break;
@@ -109,32 +250,32 @@ impl Reminders {
         Ok(())
     }
 
-    fn ask(&self, row: &RowName, number: Number, result: Option<StoredMessage>, turn: &mut Turn<'_>) {
-        let guard = ReminderGuard {
-            opening: self.opening,
-            name: String::from_utf8_lossy(&row.name).into_owned(),
-            number,
-            result,
-        };
-        turn.requests.push(Request {
-            row: row.clone(),
-            number,
-            to: None,
-            body: encode(&guard).unwrap_or_default(),
-            is_suspect: false,
-        });
+    /// Takes the commit of a change that gives a row this timing, or removes it.
+    pub(super) fn changed(&mut self, row: &RowName, timing: Option<Timing>, turn: &mut Turn<'_>) -> io::Result<()> {
+        if let Some(timing) = timing {
+            self.lane(row.entity_type).agenda.add(row, timing);
+        }
+        // In the other phases, an answer or a commit is still to come.
+        if let Some(Firing { number, phase: Phase::Running { .. } | Phase::Waiting(_), .. }) = self.firings.get(row) {
+            let stored = turn.table.entity_row(row)?;
+            if stored.as_ref().is_none_or(|stored| firing_of(stored) != *number) {
+                self.end(row, stored.as_ref());
+            }
+        }
+        Ok(())
     }
 
-    /// Takes the commit of an operation or a move of a row.
-    pub(super) fn committed(&mut self, row: &RowName, moved: Option<Number>, turn: &mut Turn<'_>) -> io::Result<()> {
+    /// Takes the commit of a move.
+    pub(super) fn moved(&mut self, Move { row, to, .. }: &Move, turn: &mut Turn<'_>) -> io::Result<()> {
+        let timing = to.as_ref().map(|(timing, _)| *timing);
+        self.changed(row, timing, turn)?;
         let Some(firing) = self.firings.get_mut(row) else { return Ok(()) };
-        let number = firing.number;
         match firing.phase {
-            Phase::Marking if moved == Some(number) => {
+            Phase::Marking if timing.is_some_and(|timing| timing.lost > 0) => {
                 firing.phase = Phase::Asked(None);
-                self.ask(row, number, None, turn);
+                ask(self.opening, row, firing, turn);
             }
-            Phase::Running { .. } if !stands(row, number, turn)? => _ = self.firings.remove(row),
+            Phase::Moving(to) if timing == Some(to) => self.end(row, turn.table.entity_row(row)?.as_ref()),
             _ => {}
         }
         Ok(())
@@ -142,6 +283,7 @@ impl Reminders {
 
     /// Takes the future of a handler that is not committed yet.
     pub(super) fn left_open(&mut self, row: &RowName, number: Number, future: Completing) {
+        self.lane(row.entity_type).has_called = true;
         if let Some(Firing { phase: Phase::Asked(place), .. }) =
             self.firings.get_mut(row).filter(|it| it.number == number)
         {
@@ -149,62 +291,116 @@ impl Reminders {
         }
     }
 
-    /// Takes the answer to a request. Returns the future that starts now.
+    /// Takes the answer to a request.
     pub(super) fn answered(
         &mut self,
-        row: RowName,
+        row: &RowName,
         number: Number,
         answer: Result<(), Setback>,
         turn: &mut Turn<'_>,
-    ) -> io::Result<Option<(Completing, AbortRegistration)>> {
-        let Some(Firing { timing, phase, .. }) = self.take(&row, number) else { return Ok(None) };
-        let (entity, mut started) = ((row.entity_type, row.entity.clone()), None);
-        let (was_asked, future) = if let Phase::Asked(future) = phase { (true, future) } else { (false, None) };
-        let mut waiting = was_asked.then(|| self.busy.remove(&entity)).flatten().unwrap_or_default();
-        let stands = stands(&row, number, turn)?;
-        // Its mark may have come due meanwhile. The table has that time until the next move is committed.
-        waiting.retain(|due| !stands || due.row != row);
-        match (answer, future) {
-            _ if !stands => {}
-            (Ok(()), Some(future)) => {
-                let (cancel, registration) = AbortHandle::new_pair();
-                self.firings.insert(row, Firing { number, timing, phase: Phase::Running { _future: Cancel(cancel) } });
-                started = Some((future, registration));
-            }
-            (Ok(()), None) => {
-                _ = turn.fail(row, number, timing, Setback::answered("its handler has not ended it".to_owned()))
-            }
-            (Err(setback), _) => _ = turn.fail(row, number, timing, setback),
+    ) -> io::Result<()> {
+        let Some(firing) = self.firings.get_mut(row).filter(|firing| firing.number == number) else { return Ok(()) };
+        let mut future = None;
+        if let Phase::Asked(left) = &mut firing.phase {
+            future = left.take();
+            self.freed.push((row.entity_type, row.entity.clone()));
         }
-        self.begin_first(waiting, turn)?;
-        Ok(started)
+        let stored = match turn.table.entity_row(row)? {
+            Some(stored) if firing_of(&stored) == number => stored,
+            // The handler has ended the firing, or the reminder was replaced or removed.
+            other => {
+                self.end(row, other.as_ref());
+                return Ok(());
+            }
+        };
+        match (answer, future) {
+            (Ok(()), Some(future)) => {
+                let (handle, cancel) = AbortHandle::new_pair();
+                firing.phase = Phase::Running { _future: Cancel(handle) };
+                turn.calls.push(Call { row: row.clone(), number, future, cancel });
+            }
+            (Ok(()), None) => fail(row, firing, &stored, Failed::answered("its handler has not ended it".into()), turn),
+            (Err(Setback::Failed(failure)), _) => fail(row, firing, &stored, failure, turn),
+            (Err(Setback::NoRoom), _) => {
+                // The answer shows that the attempt has crashed no node.
+                let before = firing.unmarked.take().map_or(stored.timing, |(_, timing)| timing);
+                let timing = Timing { lost: 0, ..before };
+                if stored.timing != timing || stored.why != REMINDER_WAITS {
+                    turn.shift(row.clone(), stored.number, timing, REMINDER_WAITS);
+                }
+                let until = turn.room_at(timing.due);
+                firing.phase = Phase::Waiting(until);
+                self.waiting.insert((until, row.key()));
+            }
+        }
+        Ok(())
     }
 
     /// Takes the result of a future.
     pub(super) fn completed(
         &mut self,
-        row: RowName,
+        row: &RowName,
         number: Number,
         result: Result<StoredMessage, String>,
         turn: &mut Turn<'_>,
-    ) {
-        let Some(Firing { timing, .. }) = self.take(&row, number) else { return };
+    ) -> io::Result<()> {
+        let is_running =
+            |firing: &&mut Firing| firing.number == number && matches!(firing.phase, Phase::Running { .. });
+        let Some(firing) = self.firings.get_mut(row).filter(is_running) else { return Ok(()) };
         match result {
             Ok(message) => {
-                self.ask(&row, number, Some(message), turn);
-                self.firings.insert(row, Firing { number, timing, phase: Phase::Completing });
+                firing.result = Some(message);
+                firing.phase = Phase::Completing;
+                ask(self.opening, row, firing, turn);
+                Ok(())
             }
-            Err(why) => _ = turn.fail(row, number, timing, Setback::answered(why)),
+            Err(why) => self.answered(row, number, Err(Setback::Failed(Failed::answered(why))), turn),
         }
     }
 
-    fn take(&mut self, row: &RowName, number: Number) -> Option<Firing> {
-        self.firings.get(row).filter(|firing| firing.number == number)?;
-        self.firings.remove(row)
+    /// Removes the marks of the attempts that are under way, because the region ends in order.
+    pub(super) fn take_marks_back(&mut self, turn: &mut Turn<'_>) -> io::Result<()> {
+        for (row, firing) in &mut self.firings {
+            let Some((marked, before)) = firing.unmarked.take() else { continue };
+            // A put has removed the mark, and has given the row another number.
+            if turn.table.entity_row(row)?.is_some_and(|stored| stored.number == marked) {
+                turn.unmark(row.clone(), marked, before);
+            }
+        }
+        Ok(())
+    }
+
+    /// Removes a firing. Its row, which is now `stored`, may have come due meanwhile.
+    fn end(&mut self, row: &RowName, stored: Option<&EntityRow>) {
+        self.firings.remove(row);
+        self.open.give_back(row.entity_type, 1);
+        if let Some(stored) = stored {
+            self.lane(row.entity_type).agenda.add(row, stored.timing);
+        }
     }
 }
 
-/// Returns whether a reminder is neither over nor replaced.
-fn stands(row: &RowName, number: Number, turn: &Turn<'_>) -> io::Result<bool> {
-    Ok(turn.table.entity_row(row)?.is_some_and(|row| row.number == number))
+fn ask(opening: (u64, u64), row: &RowName, firing: &Firing, turn: &mut Turn<'_>) {
+    let name = String::from_utf8_lossy(&row.name).into_owned();
+    let guard = ReminderGuard { opening, name, number: firing.number, result: firing.result.clone() };
+    turn.requests.push(Request {
+        row: row.clone(),
+        number: firing.number,
+        to: None,
+        tag: REMINDER,
+        body: encode(&guard).unwrap_or_default(),
+        is_suspect: false,
+    });
+}
+
+fn fail(row: &RowName, firing: &mut Firing, stored: &EntityRow, failure: Failed, turn: &mut Turn<'_>) {
+    firing.phase = Phase::Moving(turn.fail(row.clone(), stored.number, stored.timing, failure));
+    firing.unmarked = None;
+}
+
+/// Returns the number of a row's open firing, or else of its next one.
+fn firing_of(stored: &EntityRow) -> Number {
+    // If the row cannot be read, its cell says why.
+    let open = unpack_with::<StoredReminder, OpenFiring>(&stored.content).ok().and_then(|(_, open)| open);
+    open.map_or(stored.number, |open| open.number)
 }

@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
+use futures_util::future::AbortRegistration;
+
 use crate::actor::AskFailure;
+use crate::actor::entity::Completing;
 use crate::actor::stored::Number;
 use crate::base::{EntityId, Home, stable_hash_parts};
 use crate::entity::table::{Move, RowName, SharedState, Timing};
@@ -19,8 +22,22 @@ const LOSS_DELAY_MIN: Duration = Duration::from_secs(4);
 /// The longest delay after such an attempt.
 const LOSS_DELAY_MAX: Duration = Duration::from_secs(3_600);
 
+/// The shortest delay of work that waits for room. The delay is a quarter of the time for which the work is late.
+const ROOM_DELAY_MIN: Duration = Duration::from_millis(100);
+
+/// The longest delay of such work.
+const ROOM_DELAY_MAX: Duration = Duration::from_secs(5);
+
 /// The most bytes that a row keeps of the cause of a failure.
 const CAUSE_BYTES_MAX: usize = 1_024;
+
+/// The cause in the row of a reminder that waits for room.
+pub(super) const REMINDER_WAITS: &str =
+    "it waits for room: too many posts wait for the target of its own posts, or further down their way";
+
+/// The cause in the row of a post that waits for room.
+pub(super) const POST_WAITS: &str = "it waits for room: its handler posts more than it consumes, and too many of these posts wait; \
+                                     end the fan-out, or make its posts from a reminder";
 
 pub(super) struct Turn<'a> {
     /// The time of the cluster, in milliseconds.
@@ -30,6 +47,7 @@ pub(super) struct Turn<'a> {
     pub(super) table: &'a SharedState,
     pub(super) moves: Vec<Move>,
     pub(super) requests: Vec<Request>,
+    pub(super) calls: Vec<Call>,
     /// The attempts that have failed.
     pub(super) failures: Vec<(RowName, String)>,
     /// For each reminder that is tried for the first time: how many milliseconds it is late.
@@ -43,10 +61,20 @@ pub(super) struct Request {
     pub(super) number: Number,
     /// `None` for the owner of the row.
     pub(super) to: Option<Target>,
+    /// The tag of the guard.
+    pub(super) tag: u32,
     /// The encoded guard.
     pub(super) body: Vec<u8>,
     /// Whether an earlier attempt may have crashed a node. The router then does not repeat this one.
     pub(super) is_suspect: bool,
+}
+
+/// The future of a `complete_later` that starts now.
+pub(super) struct Call {
+    pub(super) row: RowName,
+    pub(super) number: Number,
+    pub(super) future: Completing,
+    pub(super) cancel: AbortRegistration,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -59,13 +87,20 @@ pub(super) struct Target {
 
 /// An attempt that has not succeeded.
 #[derive(Clone, Debug)]
-pub(super) struct Setback {
+pub(super) enum Setback {
+    /// There is no room for the request, or for the posts of its handler. This is no failure.
+    NoRoom,
+    Failed(Failed),
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Failed {
     pub(super) why: String,
     /// Whether no answer has arrived.
     pub(super) is_lost: bool,
 }
 
-impl Setback {
+impl Failed {
     pub(super) fn answered(why: String) -> Self {
         Self { why, is_lost: false }
     }
@@ -73,29 +108,50 @@ impl Setback {
 
 impl From<AskFailure> for Setback {
     fn from(failure: AskFailure) -> Self {
-        match failure {
-            AskFailure::Unknown { reason } => Self { why: reason, is_lost: true },
+        Self::Failed(match failure {
+            AskFailure::MailboxFull => return Self::NoRoom,
+            AskFailure::Unknown { reason } => Failed { why: reason, is_lost: true },
             AskFailure::Timeout { .. } | AskFailure::Stopped => {
-                Self { why: "no answer has arrived".to_owned(), is_lost: true }
+                Failed { why: "no answer has arrived".to_owned(), is_lost: true }
             }
-            AskFailure::Unavailable { reason } => Self::answered(reason),
-            AskFailure::MailboxFull => {
-                Self::answered("there is no room for the request, or for the posts of its handler".to_owned())
-            }
-            other => Self::answered(other.to_string()),
-        }
+            AskFailure::Unavailable { reason } => Failed::answered(reason),
+            other => Failed::answered(other.to_string()),
+        })
     }
 }
 
 impl<'a> Turn<'a> {
     pub(super) fn new(now: u64, uptime: u64, table: &'a SharedState) -> Self {
-        let (moves, requests, failures, delays) = Default::default();
-        Self { now, uptime, table, moves, requests, failures, delays }
+        Self {
+            now,
+            uptime,
+            table,
+            moves: Vec::new(),
+            requests: Vec::new(),
+            calls: Vec::new(),
+            failures: Vec::new(),
+            delays: Vec::new(),
+        }
     }
 
     /// Returns the uptime at which a row is tried again. Its time may come from a clock that was ahead.
-    pub(super) fn uptime_of(&self, Timing { due, failed, lost }: Timing) -> u64 {
-        self.uptime + due.saturating_sub(self.now).min(failure_delay(failed).max(loss_delay(lost) * 3 / 2))
+    pub(super) fn uptime_of(&self, timing: Timing) -> u64 {
+        self.uptime + timing.due.saturating_sub(self.now).min(longest_delay(timing))
+    }
+
+    /// Returns the time of the cluster at an uptime that is still to come, or else the present time.
+    pub(super) fn time_of(&self, uptime: u64) -> u64 {
+        self.now + uptime.saturating_sub(self.uptime)
+    }
+
+    /// Returns the uptime at which work that has been due since this time looks for room again.
+    pub(super) fn room_at(&self, due: u64) -> u64 {
+        let delay = Duration::from_millis(self.now.saturating_sub(due) / 4);
+        self.uptime + delay.clamp(ROOM_DELAY_MIN, ROOM_DELAY_MAX).as_millis() as u64
+    }
+
+    pub(super) fn shift(&mut self, row: RowName, number: Number, timing: Timing, why: &str) {
+        self.moves.push(Move { row, number, to: Some((timing, why.to_owned())) });
     }
 
     /// Counts an attempt as lost before it begins, and returns the new timing. A stored message that crashes its node would otherwise crash
@@ -105,19 +161,19 @@ impl<'a> Turn<'a> {
         // The rows that are tried together with such a message must get other times.
         let spread = stable_hash_parts(&[&number.count.to_le_bytes(), &lost.to_le_bytes()]) % (loss_delay(lost) / 2);
         let timing = Timing { due: self.now + loss_delay(lost) + spread, failed, lost };
-        let why = "the last attempt has not ended, or its node was lost".to_owned();
-        self.moves.push(Move { row, number, to: Some((timing, why)) });
+        self.shift(row, number, timing, "the last attempt has not ended, or its node was lost");
         timing
     }
 
+    /// Gives a row the timing that it had before its mark, because the attempt has crashed no node.
+    pub(super) fn unmark(&mut self, row: RowName, number: Number, before: Timing) {
+        let has_failed = before.failed > 0 || before.lost > 0;
+        self.shift(row, number, before, if has_failed { "an earlier attempt has failed" } else { "" });
+    }
+
     /// Delays a row after an attempt, and returns its new timing.
-    pub(super) fn fail(
-        &mut self,
-        row: RowName,
-        number: Number,
-        before: Timing,
-        Setback { mut why, is_lost }: Setback,
-    ) -> Timing {
+    pub(super) fn fail(&mut self, row: RowName, number: Number, before: Timing, failure: Failed) -> Timing {
+        let Failed { mut why, is_lost } = failure;
         let failed = before.failed.saturating_add(1);
         let due = self.now + failure_delay(failed);
         let timing = match is_lost {
@@ -125,10 +181,15 @@ impl<'a> Turn<'a> {
             false => Timing { due, failed, lost: 0 },
         };
         why.truncate(why.floor_char_boundary(CAUSE_BYTES_MAX));
-        self.failures.push((row.clone(), why.clone()));
-        self.moves.push(Move { row, number, to: Some((timing, why)) });
+        self.shift(row.clone(), number, timing, &why);
+        self.failures.push((row, why));
         timing
     }
+}
+
+/// Returns the most milliseconds by which a right clock delays a row with these attempts.
+pub(super) fn longest_delay(Timing { failed, lost, .. }: Timing) -> u64 {
+    failure_delay(failed).max(loss_delay(lost) * 3 / 2)
 }
 
 /// Returns the milliseconds after this number of failed attempts.

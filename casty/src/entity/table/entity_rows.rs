@@ -98,7 +98,7 @@ pub(crate) fn post_name(Number { term, count }: Number) -> Bytes {
 }
 
 impl RowName {
-    fn key(&self) -> Vec<u8> {
+    pub(crate) fn key(&self) -> Vec<u8> {
         self.after(&[&ORDERED, &[letter(self.space)]])
     }
 
@@ -147,6 +147,11 @@ pub(crate) fn due_of(order_key: &[u8]) -> u64 {
     order_key.get(ORDERED.len() + 2..).and_then(|rest| Cursor(rest).array()).map_or(0, u64::from_be_bytes)
 }
 
+/// Returns the entity type in the key of an order row.
+pub(crate) fn type_of(order_key: &[u8]) -> Option<u32> {
+    Cursor(order_key.get(ORDERED.len() + 2 + 8 + 2 + 2..)?).array().map(u32::from_be_bytes)
+}
+
 impl EntityRow {
     fn encode(&self) -> Vec<u8> {
         let Self { number: Number { term, count }, timing: Timing { due, failed, lost }, why, content } = self;
@@ -173,7 +178,12 @@ impl EntityRow {
 
 impl GroupState {
     /// Applies an operation of a record that was applied.
-    pub(super) fn operate(&mut self, entity_type: u32, entity: &str, operation: &Operation) -> io::Result<()> {
+    pub(in crate::entity) fn operate(
+        &mut self,
+        entity_type: u32,
+        entity: &str,
+        operation: &Operation,
+    ) -> io::Result<()> {
         let name_of = |space: &Space, name: &Bytes| RowName {
             space: *space,
             entity_type,
@@ -195,7 +205,7 @@ impl GroupState {
         }
     }
 
-    pub(super) fn shift(&mut self, Move { row, number, to }: &Move) -> io::Result<()> {
+    pub(in crate::entity) fn shift(&mut self, Move { row, number, to }: &Move) -> io::Result<()> {
         self.replace(row, |old| {
             let content = old.filter(|old| old.number == *number)?.content;
             Some(to.clone().map(|(timing, why)| EntityRow { number: *number, timing, why, content }))

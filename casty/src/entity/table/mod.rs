@@ -19,7 +19,7 @@ mod stuck;
 mod writer;
 
 pub(crate) use dedup::{Kept, Recorded, SessionTable};
-pub(crate) use entity_rows::{EntityRow, Move, RowName, Timing, due_of, order_prefix, post_name, rows_prefix};
+pub(crate) use entity_rows::{EntityRow, Move, RowName, Timing, due_of, order_prefix, post_name, rows_prefix, type_of};
 pub(crate) use external::ExternalRow;
 pub(crate) use ids::{IdPage, IdRange};
 pub(crate) use look::Committed;

@@ -57,6 +57,7 @@ pub struct NodeConfig {
     pub(super) window: usize,
     pub(super) live_entities_max: usize,
     pub(crate) holds_reminders: bool,
+    pub(super) drain_timeout: Duration,
     pub(crate) tracer: Option<Tracer>,
     pub(crate) tls: Option<Tls>,
     pub(super) secret: Option<Secret>,
@@ -113,6 +114,7 @@ impl NodeConfig {
             window: 2048,
             live_entities_max: 250_000,
             holds_reminders: false,
+            drain_timeout: Duration::from_secs(10),
             tracer: None,
             tls: None,
             secret: None,
@@ -318,6 +320,16 @@ impl NodeConfig {
         self
     }
 
+    /// Sets how long a group waits for running handlers and for open [`complete_later`](crate::Ctx::complete_later) calls before it
+    /// moves or splits, or its node stops. Default: 10 s. A time above one hour counts as one hour.
+    ///
+    /// Work that takes longer is cut off, and runs again as after a crash. Meanwhile, further messages for the slow handlers wait, and so
+    /// do the reminders of types with open calls. The process needs this much more time to stop.
+    pub fn drain_timeout(mut self, timeout: Duration) -> Self {
+        self.drain_timeout = timeout.min(Duration::from_secs(3_600));
+        self
+    }
+
     /// Lets no [reminder](crate::Ctx::remind) fire in the groups that this node leads. They stay stored. Set it on all nodes of a copy that
     /// was restored from a backup, so that the copy does not repeat the calls of the original to other systems.
     pub fn hold_reminders(mut self) -> Self {
@@ -472,6 +484,7 @@ impl fmt::Debug for NodeConfig {
             .field("window", &self.window)
             .field("live_entities_max", &self.live_entities_max)
             .field("compression", &self.compression)
+            .field("drain_timeout", &self.drain_timeout)
             .field("hold_reminders", &self.holds_reminders)
             .field("levels", &self.levels)
             .finish_non_exhaustive()

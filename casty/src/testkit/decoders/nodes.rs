@@ -10,8 +10,8 @@ use super::whole::{check_body, check_round_trip, encoded};
 use crate::actor::Access;
 use crate::actor::remote::Address;
 use crate::actor::stored::{
-    Action, KeyGuard, Number, PostGuard, PostRange, ReminderGuard, Source, Space, StoredMessage, StoredPost,
-    StoredReminder, StoredReply, When,
+    Action, Chain, KeyGuard, Number, OpenFiring, PostGuard, PostRange, ReminderGuard, Source, Space, StoredMessage,
+    StoredPost, StoredReminder, StoredReply, When,
 };
 use crate::base::{Caller, GroupId, Level, Lineage, NodeKey, RequestId, SessionId, SmallBytes, TraceContext};
 use crate::codec::decode;
@@ -78,6 +78,9 @@ pub fn guard(bytes: &[u8]) -> bool {
             check::<StoredReminder>(body)
         }
         Some((6, body)) => check::<StoredReply>(body),
+        Some((8, body)) => check::<(PostGuard, Chain)>(body),
+        Some((9, body)) => check::<(StoredReminder, OpenFiring)>(body),
+        Some((10, body)) => check::<(StoredPost, Chain)>(body),
         Some((7, body)) => check::<Option<Activity>>(body),
         _ => false,
     }
@@ -198,7 +201,12 @@ pub(super) fn guards() -> Vec<Vec<u8>> {
         message: message.clone(),
     };
     let reminder = |when, action| encoded(&(5_u8, StoredReminder { when, planned: 1 << 40, action }));
+    let chain = Chain { origin: 1 << 60, fan_outs: 2 };
+    let deletion = |planned| StoredReminder { when: When::now(), planned, action: Action::Delete };
     vec![
+        encoded(&(8_u8, PostGuard { range, behind: None, message: message.clone() }, chain)),
+        encoded(&(9_u8, deletion(1 << 40), OpenFiring { number, next: Some(deletion(1 << 41)) })),
+        encoded(&(10_u8, &post, chain)),
         encoded(&(0_u8, KeyGuard { key: name.clone(), fingerprint: 9, keep: 1_000, tag: 6, message: body.clone() })),
         encoded(&(1_u8, ReminderGuard { opening: (4, 2), name, number, result: Some(message.clone()) })),
         encoded(&(2_u8, PostGuard { range, behind: Some(number), message: message.clone() })),
@@ -294,6 +302,7 @@ pub(super) fn controls() -> Vec<Vec<u8>> {
         ControlMessage::Purged { id: 4, purged: Ok([(group, 300)].into()) },
         ControlMessage::Purged { id: 4, purged: Err("why".to_owned()) },
         ControlMessage::Clock { time: 1 << 50 },
+        ControlMessage::Crowded(vec![1 << 60, 7]),
         ControlMessage::Live(vec![(7, 300)]),
         ControlMessage::Split { group: GroupId(3), first: 64 },
     ];

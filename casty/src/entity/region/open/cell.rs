@@ -33,6 +33,8 @@ pub(super) struct Cell {
     deleted_at: u64,
     /// When the cell last handled a message, or got one while it had none.
     last_used: Instant,
+    /// Whether a handler may have changed a field since the actor was created.
+    has_changed: bool,
 }
 
 impl Cell {
@@ -52,6 +54,7 @@ impl Cell {
             last_batch,
             deleted_at,
             last_used: now,
+            has_changed: false,
         }
     }
 
@@ -104,6 +107,16 @@ impl Cell {
     /// Records that the cell has handled the message of a timer.
     pub(super) fn ticked(&mut self, now: Instant) {
         self.last_used = now;
+    }
+
+    /// Records that a handler may have changed a field.
+    pub(super) fn changed(&mut self) {
+        self.has_changed = true;
+    }
+
+    /// Records that the actor is gone. Returns whether the next one may have other values in the fields that are not persistent.
+    pub(super) fn reset(&mut self) -> bool {
+        std::mem::take(&mut self.has_changed)
     }
 
     /// Records that a completion begins to wait, and numbers its sends.

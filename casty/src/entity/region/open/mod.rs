@@ -43,7 +43,7 @@ pub(super) use self::types::{
 };
 use super::replies::Charge;
 use super::search::LeaderSearch;
-use crate::actor::entity::{Cause, GIVEN_UP, Handled, Reply, Report};
+use crate::actor::entity::{Cause, GIVEN_UP, HOOK_SHARD, Handled, Reply, Report};
 use crate::actor::stored::Number;
 use crate::base::{BoxError, Caller, EntityId, NodeKey, RequestId, label, line};
 use crate::codec::tag;
@@ -227,6 +227,10 @@ impl OpenRegion {
                 &mut ready.answers,
             );
         }
+        let is_ask = !callers.is_empty();
+        // A drain of this group would wait for a caller that runs here.
+        let is_hook = |id: RequestId| id.session.shard == HOOK_SHARD && id.session.origin == self.leader().node;
+        let is_urgent = callers.iter().any(|it| self.sessions.is_open(it.request) || is_hook(it.request));
         let (shard, is_of_runner) = (id.session.shard, accepted.is_of_runner());
         let wanted = Wanted { key: self.cells.next_key(), entity_type, shard, id: entity, is_of_runner };
         let key = match found.map_or_else(|| self.activate(now, wanted, ready), Ok) {
@@ -260,10 +264,14 @@ impl OpenRegion {
             Err(why) => return self.sessions.finish(id, Outcome::Unavailable(why), &mut ready.answers),
         };
         match cell.deliver(&mut accepted, guard, stored.is_some() || !self.starts.node.is_full(), now) {
-            Ok(delivery) if self.sessions.place(id, Place::Cell(key, delivery)) => {
-                cell.handle().progress().cancel(delivery)
+            Ok(delivery) => {
+                if self.sessions.place(id, Place::Cell(key, delivery)) {
+                    cell.handle().progress().cancel(delivery);
+                }
+                if is_ask {
+                    cell.handle().progress().note_ask(delivery, is_urgent);
+                }
             }
-            Ok(_) => {}
             Err(why) => self.sessions.finish(
                 id,
                 reasons::undelivered(why, &accepted, &self.starts.opening.node),
@@ -421,7 +429,15 @@ impl OpenRegion {
     fn report(&mut self, now: Instant, key: CellKey, report: Report, charge: Option<Charge>, ready: &mut Ready) {
         // Reports of a cell that was stopped are ignored.
         let Some(entity) = self.cells.get(key) else { return };
+        // The read of a subscriber loads the entity again. An actor that has only been read does not notify, or this would never end.
+        if matches!(report, Report::Restarted | Report::Gone)
+            && let Some((cell, entity_type, id)) = entity.live()
+            && cell.reset()
+        {
+            self.notes.changed(entity_type, id, &mut ready.answers);
+        }
         match report {
+            Report::Restarted => {}
             Report::Handled(handled) => self.handled(now, key, handled, charge, ready),
             Report::Postponed(id) => {
                 entity.live().into_iter().for_each(|(cell, ..)| cell.handled(now));
@@ -447,6 +463,9 @@ impl OpenRegion {
     fn handled(&mut self, now: Instant, key: CellKey, handled: Handled, charge: Option<Charge>, ready: &mut Ready) {
         let Some((cell, entity_type, entity)) = self.cells.get(key).and_then(|entity| entity.live()) else { return };
         let Handled { cause, mut write, reply, sends, is_guarded } = handled;
+        if cause == Cause::Timer || cause.request().is_some() && write.is_some() {
+            cell.changed();
+        }
         if cause == Cause::Timer {
             cell.ticked(now);
             if write.is_none() {

@@ -1,0 +1,114 @@
+//! Tells a handler which call, post or firing it handles, and takes the errors that have no caller.
+
+use std::fmt::{Debug, Display};
+use std::time::SystemTime;
+
+use rand::RngExt;
+
+use super::{Ctx, Home};
+use crate::actor::Actor;
+use crate::actor::stored::{InvocationId, time_of};
+use crate::base::ThreadRng;
+
+impl<A: Actor> Ctx<A> {
+    /// Returns the id of the call, the post or the firing that the current handler handles.
+    ///
+    /// If a node crashes before the handler is committed, the handler runs again, and so do its asks and its calls to other systems. It
+    /// then has the same id. Use the id as the key of such an ask, or as the idempotency key for the other system:
+    ///
+    /// ```no_run
+    /// # use casty::prelude::*;
+    /// # #[persistent] pub struct Stock { reserved: u64 }
+    /// # #[actor] impl Stock {
+    /// #     fn new(_id: EntityId) -> Self { Self { reserved: 0 } }
+    /// #     #[message] fn reserve(&mut self) { self.reserved += 1 }
+    /// # }
+    /// # #[persistent] pub struct Cart { items: Vec<String> }
+    /// # #[actor] impl Cart {
+    /// #     fn new(_id: EntityId) -> Self { Self { items: Vec::new() } }
+    /// #[message]
+    /// async fn add(&mut self, item: String, ctx: &Ctx<Self>) -> Result<(), String> {
+    ///     let stock = ctx.entities::<Stock>("stock").await.map_err(|error| error.to_string())?;
+    ///     stock.keyed(&*item, ctx.invocation_id()).reserve().await.map_err(|error| error.to_string())?;
+    ///     self.items.push(item);
+    ///     Ok(())
+    /// }
+    /// # }
+    /// # fn main() {}
+    /// ```
+    ///
+    /// Two writes to the same entity need two keys, such as `format!("{}/second", ctx.invocation_id())`.
+    ///
+    /// Each firing of a reminder that repeats has its own id, and so has the handler of the result of
+    /// [`complete_later`](Self::complete_later). All requests with the same [key](crate::durable::Key) have one id. Hooks and timers do
+    /// not run again, and get a new id for each run. An actor that is no entity gets a new id from each call of this method.
+    pub fn invocation_id(&self) -> InvocationId {
+        match &self.home {
+            Home::Entity(entity) => entity.ledger.invocation_id(),
+            Home::Local(_) => random_id(),
+        }
+    }
+
+    /// Returns the time for which the current firing of a reminder was planned. It is equal when the handler runs late or again, and in
+    /// the handler of the result of [`complete_later`](Self::complete_later).
+    ///
+    /// Returns `None` in all other handlers, and in an actor that is no entity.
+    pub fn planned_time(&self) -> Option<SystemTime> {
+        match &self.home {
+            Home::Entity(entity) => entity.ledger.planned().map(time_of),
+            Home::Local(_) => None,
+        }
+    }
+}
+
+fn random_id() -> InvocationId {
+    InvocationId::of(&[&ThreadRng.random::<u128>().to_le_bytes()])
+}
+
+/// Takes the `Err` of a handler. With `retries`, a reminder or a post is tried again. Generated code calls it.
+#[doc(hidden)]
+#[inline]
+pub fn note_err<A: Actor>(ctx: &mut Ctx<A>, retries: bool, text: &dyn Fn() -> String) {
+    if let Some(ledger) = ctx.ledger() {
+        ledger.note_err(retries, text);
+    }
+}
+
+/// Describes an error of any type. Generated code calls `(&&&ErrText(error)).casty_text()`, and the compiler chooses the first of the
+/// three traits that the type has.
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct ErrText<'a, E>(pub &'a E);
+
+#[doc(hidden)]
+pub trait ErrByDisplay {
+    fn casty_text(&self) -> String;
+}
+
+#[doc(hidden)]
+pub trait ErrByDebug {
+    fn casty_text(&self) -> String;
+}
+
+#[doc(hidden)]
+pub trait ErrByName {
+    fn casty_text(&self) -> String;
+}
+
+impl<E: Display> ErrByDisplay for &&ErrText<'_, E> {
+    fn casty_text(&self) -> String {
+        self.0.to_string()
+    }
+}
+
+impl<E: Debug> ErrByDebug for &ErrText<'_, E> {
+    fn casty_text(&self) -> String {
+        format!("{:?}", self.0)
+    }
+}
+
+impl<E> ErrByName for ErrText<'_, E> {
+    fn casty_text(&self) -> String {
+        format!("a `{}`", std::any::type_name::<E>())
+    }
+}

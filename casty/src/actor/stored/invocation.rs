@@ -1,0 +1,45 @@
+//! The id by which a handler recognises its own repetition.
+
+use std::fmt;
+
+use crate::base::stable_hash_parts;
+
+/// The id of one call, post or firing of a reminder. It is equal when the handler runs again after a crash.
+///
+/// [`Ctx::invocation_id`](crate::Ctx::invocation_id) returns it. It converts into a [`Key`](crate::durable::Key), and `Display` writes it
+/// as a UUID.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
+pub struct InvocationId(u64, u64);
+
+impl InvocationId {
+    /// Returns the id of the work that these parts name. It must never change: a handler can run again on a later release.
+    pub(crate) fn of(parts: &[&[u8]]) -> Self {
+        let half = |salt: &[u8]| stable_hash_parts(&[&[salt], parts].concat());
+        // The version 8 and the variant of RFC 9562.
+        Self(half(b"high") & !0xf000 | 0x8000, half(b"low") >> 2 | 1 << 63)
+    }
+}
+
+impl fmt::Display for InvocationId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self(high, low) = *self;
+        write!(f, "{:08x}-{:04x}-{:04x}-", high >> 32, high >> 16 & 0xffff, high & 0xffff)?;
+        write!(f, "{:04x}-{:012x}", low >> 48, low & 0xffff_ffff_ffff)
+    }
+}
+
+impl fmt::Debug for InvocationId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "InvocationId({self})")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_id_is_a_uuid_that_never_changes() {
+        assert_eq!(InvocationId::of(&[b"post", b"ann"]).to_string(), "PIN");
+    }
+}

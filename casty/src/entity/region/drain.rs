@@ -1,0 +1,128 @@
+//! Lets the calls and the handlers of regions end before their groups move, split or stop. Otherwise they would run twice.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use futures_util::future::{BoxFuture, join_all};
+use tokio::sync::{OwnedMutexGuard, oneshot};
+use tokio::time::{Instant, timeout, timeout_at};
+
+use super::{Region, Signal};
+use crate::base::deadline;
+use crate::entity::runner::Course;
+
+/// How long all entities wait for the running handlers. A handler that takes longer is slow.
+const QUICK_HANDLERS_MAX: Duration = Duration::from_millis(30);
+
+/// How long the asks of other groups' handlers wait at first. Each further wait is twice as long, so that the handlers of these asks
+/// have time to end too.
+const ASKS_WAIT_MIN: Duration = Duration::from_millis(50);
+
+/// The longest of these waits.
+const ASKS_WAIT_MAX: Duration = Duration::from_secs(1);
+
+/// The time for handlers, if calls have taken all of the drain's.
+pub(crate) const HANDLERS_WAIT_MIN: Duration = Duration::from_secs(1);
+
+/// Regions whose runners begin no more firings. All their work continues when this is dropped, if the node still leads.
+#[must_use = "the work continues when this is dropped"]
+pub(crate) struct Drain {
+    regions: Vec<Arc<Region>>,
+    /// One for each region, because it has one drain at a time.
+    turns: Vec<OwnedMutexGuard<()>>,
+    deadline: Instant,
+}
+
+impl Drain {
+    /// Waits until the open firings and then the running handlers of these regions have ended, within `patience`. Afterwards, only the
+    /// handlers of slow messages wait.
+    pub(crate) async fn begin(regions: Vec<Arc<Region>>, patience: Duration) -> Self {
+        let mut drain = Self { regions: Vec::new(), turns: Vec::new(), deadline: deadline(patience) };
+        for region in regions {
+            drain.turns.push(region.draining.clone().lock_owned().await);
+            drain.regions.push(region);
+        }
+        drain.deadline = deadline(patience);
+        let wound_down = drain.each(|region| steer(region, Course::WindingDown).boxed());
+        if timeout_at(drain.deadline, wound_down).await.is_err() && !patience.is_zero() {
+            tracing::warn!(
+                after = ?patience,
+                "reminders and their `complete_later` calls have not ended in time, and may run again; see `NodeConfig::drain_timeout`"
+            );
+        }
+        drain.deadline = drain.deadline.max(deadline(patience.min(HANDLERS_WAIT_MIN)));
+        drain.seal().await;
+        drain.stop_only_slow_ones();
+        drain
+    }
+
+    /// Lets all handlers begin again. The runners still begin no firings.
+    pub(crate) fn open(&self) {
+        for region in &self.regions {
+            region.gate.open();
+        }
+    }
+
+    /// Waits until no handler runs, lets none begin, and stops the runners. The regions then have all reports and moves.
+    pub(crate) async fn finish(&self) {
+        self.seal().await;
+        for region in &self.regions {
+            let handlers = region.gate.seal();
+            if handlers > 0 {
+                tracing::warn!(group = %region.group, handlers, "handlers have not ended in time, and may run again; see `NodeConfig::drain_timeout`");
+            }
+        }
+        self.each(|region| steer(region, Course::Stopped).boxed()).await;
+    }
+
+    /// Waits for a moment at which no handler runs, until the deadline.
+    async fn seal(&self) {
+        while timeout(QUICK_HANDLERS_MAX, self.each(|region| region.gate.seal_when_idle().boxed())).await.is_err() {
+            // A handler may wait for an entity behind one of the gates.
+            self.stop_only_slow_ones();
+            let mut wait = ASKS_WAIT_MIN;
+            loop {
+                if Instant::now() >= self.deadline {
+                    return;
+                }
+                let ended = self.each(|region| region.gate.slow_ones_ended().boxed());
+                if timeout_at(self.deadline.min(deadline(wait)), ended).await.is_ok() {
+                    break;
+                }
+                for region in &self.regions {
+                    region.gate.pass_asks();
+                }
+                wait = ASKS_WAIT_MAX.min(2 * wait);
+            }
+        }
+    }
+
+    fn stop_only_slow_ones(&self) {
+        for region in &self.regions {
+            region.gate.stop_only_slow_ones();
+        }
+    }
+
+    async fn each(&self, wait: fn(&Region) -> BoxFuture<'_, ()>) {
+        let waits: Vec<_> = self.regions.iter().map(|region| wait(region)).collect();
+        join_all(waits).await;
+    }
+}
+
+/// Waits until the runner of a region has reached a course, or has stopped.
+async fn steer(region: &Region, course: Course) {
+    let (reached, has_reached) = oneshot::channel();
+    region.signal(Signal::Steer(course, reached));
+    // The runner drops the sender.
+    _ = has_reached.await;
+}
+
+impl Drop for Drain {
+    fn drop(&mut self) {
+        // The task opens the gate, because it first stops the cells if the node no longer leads.
+        for (region, turn) in self.regions.iter().zip(self.turns.drain(..)) {
+            region.signal(Signal::Continue(turn));
+        }
+    }
+}

@@ -1,0 +1,166 @@
+//! The core of a runner: its state without a clock, and without I/O besides reading the table.
+
+use std::io;
+use std::sync::Arc;
+
+use parking_lot::Mutex;
+
+use super::keys::Keys;
+use super::outbox::Outbox;
+use super::posts::Posts;
+use super::reminders::Reminders;
+use super::turn::{Setback, Turn};
+use crate::actor::entity::Completing;
+use crate::actor::stored::{Number, Space, StoredMessage};
+use crate::base::{GroupId, line};
+use crate::entity::table::{EntityRow, Move, RowName, rows_prefix};
+
+/// Reminders may take `1 / REMINDER_SHARE` of the window of their group.
+const REMINDER_SHARE: usize = 4;
+
+/// The posts of one group may take `1 / POST_SHARE` of the window of each group.
+const POST_SHARE: usize = 8;
+
+/// The facts with which a runner starts.
+pub(super) struct Setting {
+    pub(super) group: GroupId,
+    /// The number of families in the cluster.
+    pub(super) families: u16,
+    /// The groups of the cluster by family and first bucket, as far as this node knows.
+    pub(super) groups: Vec<GroupId>,
+    /// The term and the epoch of the region.
+    pub(super) opening: (u64, u64),
+    /// The most requests in flight to one group.
+    pub(super) window: usize,
+}
+
+/// An event for the core.
+pub(super) enum Input {
+    /// A committed handler has added or replaced a row.
+    Put(RowName, EntityRow),
+    /// A committed handler has removed a row.
+    Removed(RowName),
+    /// A move is committed. It may have had no effect.
+    Moved(Move),
+    Answered(RowName, Number, Result<(), Setback>),
+    /// The handler of a reminder has called `complete_later`.
+    LeftOpen(RowName, Number, Completing),
+    Completed(RowName, Number, Result<StoredMessage, String>),
+    /// The node may have learned of other groups.
+    Groups(Vec<GroupId>),
+    Steer(Course),
+}
+
+/// How a runner takes part in the orderly end of its region.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::entity) enum Course {
+    Running,
+    /// It brings the open firings to their end, and begins none that could take long.
+    WindingDown,
+    /// It begins nothing, and counts no attempt that is still under way.
+    Stopped,
+}
+
+/// The work that the node allows in a turn.
+#[derive(Clone, Copy)]
+pub(super) struct Allowed<'a> {
+    pub(super) posts_and_keys: bool,
+    pub(super) reminders: bool,
+    pub(super) has_leader: &'a dyn Fn(GroupId) -> bool,
+}
+
+pub(super) struct Core {
+    reminders: Reminders,
+    posts: Posts,
+    keys: Keys,
+    outbox: Arc<Mutex<Outbox>>,
+    course: Course,
+}
+
+impl Core {
+    /// Begins with the rows of the table, and counts its posts in the outbox.
+    pub(super) fn new(setting: &Setting, outbox: Arc<Mutex<Outbox>>, turn: &Turn<'_>) -> io::Result<Self> {
+        let &Setting { group, families, opening, window, .. } = setting;
+        let mut posts = Posts::new(group, families, window.div_ceil(POST_SHARE));
+        posts.set_groups(setting.groups.clone());
+        let mut add = |key: &[u8]| {
+            let name = RowName::of_key(Space::Posts, key).ok_or(io::ErrorKind::InvalidData)?;
+            let row = turn.table.entity_row(&name)?.ok_or(io::ErrorKind::InvalidData)?;
+            posts.add(name, &row, true, turn).map(|claim| outbox.lock().add(&claim))
+        };
+        turn.table.visit_keys(&rows_prefix(Space::Posts, None), &mut |key| {
+            // If the store has failed, the next page fails too.
+            if let Err(error) = add(key) {
+                tracing::error!(%group, error = %line(&error), "cannot read a post; it is not delivered");
+            }
+            Ok(true)
+        })?;
+        let reminders = Reminders::new(opening, window.div_ceil(REMINDER_SHARE), turn.table)?;
+        Ok(Self { reminders, posts, keys: Keys::new(), outbox, course: Course::Running })
+    }
+
+    /// Returns the number of posts in the table.
+    pub(super) fn posts(&self) -> usize {
+        self.posts.len()
+    }
+
+    /// Returns whether the runner has done what its course asks for.
+    pub(super) fn has_reached_course(&self) -> bool {
+        self.course != Course::WindingDown || self.reminders.is_quiet()
+    }
+
+    /// Takes one input.
+    pub(super) fn handle(&mut self, input: Input, turn: &mut Turn<'_>) -> io::Result<()> {
+        match input {
+            Input::Put(name, row) => match name.space {
+                Space::Reminders => self.reminders.changed(&name, Some(row.timing), turn)?,
+                Space::Keys => self.keys.agenda.add(&name, row.timing),
+                // The outbox has counted it since its handler ended.
+                Space::Posts => _ = self.posts.add(name, &row, false, turn)?,
+            },
+            Input::Removed(name) => self.reminders.changed(&name, None, turn)?,
+            Input::Moved(step) => match step.row.space {
+                Space::Reminders => self.reminders.moved(&step, turn)?,
+                Space::Keys => self.keys.removed(),
+                Space::Posts => {
+                    if let Some(claim) = self.posts.moved(&step, turn)? {
+                        self.outbox.lock().remove(&claim);
+                    }
+                }
+            },
+            Input::Answered(row, number, answer) if row.space == Space::Posts => {
+                self.posts.answered(row, number, answer, turn)
+            }
+            Input::Answered(row, number, answer) => self.reminders.answered(&row, number, answer, turn)?,
+            Input::LeftOpen(row, number, future) => self.reminders.left_open(&row, number, future),
+            Input::Completed(row, number, result) => self.reminders.completed(&row, number, result, turn)?,
+            Input::Groups(groups) => self.posts.set_groups(groups),
+            Input::Steer(course) => {
+                self.course = course;
+                if course == Course::Stopped {
+                    self.reminders.take_marks_back(turn)?;
+                    self.posts.take_marks_back(turn);
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Begins what is due. Returns the time of the cluster at which more is due without an input.
+    pub(super) fn run(&mut self, allowed: Allowed<'_>, turn: &mut Turn<'_>) -> io::Result<Option<u64>> {
+        if self.course == Course::Stopped {
+            return Ok(None);
+        }
+        let mut next = Vec::new();
+        if allowed.posts_and_keys {
+            self.keys.run(turn)?;
+            self.posts.run(allowed.has_leader, turn)?;
+            next.extend(self.keys.next_time());
+            next.extend(self.posts.next_time(turn));
+        }
+        if allowed.reminders {
+            next.extend(self.reminders.run(self.course == Course::WindingDown, turn)?);
+        }
+        Ok(next.into_iter().min())
+    }
+}

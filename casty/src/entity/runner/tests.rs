@@ -1,0 +1,444 @@
+//! Tests the core with lists of inputs. The test plays the log, the cells and the clock.
+
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures_util::FutureExt;
+use futures_util::future::Abortable;
+
+use super::core::{Allowed, Core, Course, Input, Setting};
+use super::turn::{Call, Failed, POST_WAITS, REMINDER_WAITS, Request, Setback, Turn};
+use crate::actor::stored::{
+    Action, Guard, Number, OpenFiring, Operation, PostRange, Space, StoredMessage, StoredPost, StoredReminder, When,
+    pack, pack_with,
+};
+use crate::base::{GroupId, bucket_of};
+use crate::codec::tag;
+use crate::entity::table::{EntityRow, GroupState, Move, RowName, SharedState, Timing, post_name};
+use crate::storage::MemoryState;
+
+const GROUP: GroupId = GroupId(1);
+const SECOND: u64 = 1_000;
+const HOUR: u64 = 3_600 * SECOND;
+
+/// A type alone gets 8 places for reminders, and 4 for the posts to a group.
+const WINDOW: usize = 64;
+
+struct Test {
+    core: Core,
+    table: SharedState,
+    now: u64,
+    uptime: u64,
+    rows: u64,
+    /// The moves that are not committed yet.
+    moves: Vec<Move>,
+    /// The requests without an answer.
+    requests: Vec<Request>,
+    calls: Vec<Call>,
+    failures: usize,
+}
+
+fn message() -> StoredMessage {
+    StoredMessage { name: "m".to_owned(), version: 1, schema: String::new(), body: Bytes::new() }
+}
+
+fn reminder(planned: u64) -> StoredReminder {
+    StoredReminder { planned, when: When::now(), action: Action::Handle(message()) }
+}
+
+fn name(entity_type: u32, entity: &str, name: &str) -> RowName {
+    RowName { space: Space::Reminders, entity_type, entity: entity.into(), name: name.to_owned().into() }
+}
+
+fn failure() -> Result<(), Setback> {
+    Err(Setback::Failed(Failed::answered("it has panicked".to_owned())))
+}
+
+impl Test {
+    fn new() -> Self {
+        Self::after(SharedState::new(GroupState::new(Box::new(MemoryState::new()))), HOUR, 0)
+    }
+
+    /// Starts a runner on a table with this many rows so far, and lets a moment pass.
+    fn after(table: SharedState, now: u64, rows: u64) -> Self {
+        let setting = Setting { group: GROUP, families: 1, groups: vec![GROUP], opening: (1, 1), window: WINDOW };
+        let core = Core::new(&setting, Arc::default(), &Turn::new(now, 0, &table)).unwrap();
+        let (moves, requests, calls) = Default::default();
+        let mut test = Self { core, table, now, uptime: 0, rows, moves, requests, calls, failures: 0 };
+        test.wait(1);
+        test
+    }
+
+    /// Starts the runner of the next leader. The moves that are not committed are lost.
+    fn next_leader(self) -> Self {
+        Self::after(self.table, self.now, self.rows)
+    }
+
+    fn turn(&mut self, inputs: impl IntoIterator<Item = Input>) {
+        let mut turn = Turn::new(self.now, self.uptime, &self.table);
+        for input in inputs {
+            self.core.handle(input, &mut turn).unwrap();
+        }
+        let allowed = Allowed { posts_and_keys: true, reminders: true, has_leader: &|_| true };
+        while self.core.run(allowed, &mut turn).unwrap().is_some_and(|next| next <= self.now) {}
+        self.moves.extend(turn.moves);
+        self.requests.extend(turn.requests);
+        self.calls.extend(turn.calls);
+        self.failures += turn.failures.len();
+    }
+
+    fn wait(&mut self, millis: u64) {
+        self.now += millis;
+        self.uptime += millis;
+        self.turn([]);
+    }
+
+    /// Stores a row, and returns the input that says so.
+    fn store(&mut self, mut row: RowName, due: u64, content: Bytes) -> Input {
+        self.rows += 1;
+        let number = Number { term: 1, count: self.rows };
+        if row.space == Space::Posts {
+            row.name = post_name(number);
+        }
+        let put = Operation::Put { space: row.space, name: row.name.clone(), number, due, content };
+        self.table.lock().operate(row.entity_type, row.entity.as_str(), &put).unwrap();
+        Input::Put(row.clone(), self.row(&row))
+    }
+
+    fn remind(&mut self, row: &RowName, due: u64) {
+        let put = self.store(row.clone(), due, pack(&reminder(due)));
+        self.turn([put]);
+    }
+
+    fn remove(&mut self, row: &RowName) {
+        self.table.lock().operate(row.entity_type, row.entity.as_str(), &Operation::forget(&row.name)).unwrap();
+        self.turn([Input::Removed(row.clone())]);
+    }
+
+    fn post(&mut self, entity_type: &str, target: &str) -> RowName {
+        let (entity_type, entity) = (entity_type.to_owned(), target.into());
+        let post = StoredPost { entity_type, shard: 0, entity, since: self.now, message: message() };
+        let put = self.store(RowName { space: Space::Posts, ..name(1, "sender", "") }, self.now, pack(&post));
+        let Input::Put(row, _) = &put else { unreachable!() };
+        let row = row.clone();
+        self.turn([put]);
+        row
+    }
+
+    fn row(&self, row: &RowName) -> EntityRow {
+        self.table.entity_row(row).unwrap().unwrap()
+    }
+
+    /// Commits the moves so far.
+    fn commit(&mut self) {
+        let moves = std::mem::take(&mut self.moves);
+        moves.iter().for_each(|step| self.table.lock().shift(step).unwrap());
+        self.turn(moves.into_iter().map(Input::Moved));
+    }
+
+    /// Answers the oldest request.
+    fn answer(&mut self, answer: Result<(), Setback>) {
+        let Request { row, number, .. } = self.requests.remove(0);
+        self.turn([Input::Answered(row, number, answer)]);
+    }
+
+    /// Lets the handler of the oldest request end its reminder. Returns the name of that one.
+    fn handle(&mut self) -> String {
+        let row = self.requests[0].row.clone();
+        self.remove(&row);
+        self.answer(Ok(()));
+        String::from_utf8_lossy(&row.name).into_owned()
+    }
+
+    /// Lets the handler of the oldest request call `complete_later`. Returns the number of its firing.
+    fn leave_open(&mut self) -> Number {
+        let Request { row, number, .. } = &self.requests[0];
+        let (row, number) = (row.clone(), *number);
+        self.turn([Input::LeftOpen(row.clone(), number, std::future::pending().boxed())]);
+        self.set_open(&row, number, None);
+        self.answer(Ok(()));
+        number
+    }
+
+    fn set_open(&mut self, row: &RowName, number: Number, next: Option<StoredReminder>) {
+        let content = pack_with(&reminder(self.now), Some(&OpenFiring { number, next }));
+        let put = self.store(row.clone(), self.now, content);
+        self.turn([put]);
+    }
+
+    /// Returns whether the oldest call is cancelled.
+    fn is_cancelled(&mut self) -> bool {
+        let Call { future, cancel, .. } = self.calls.remove(0);
+        Abortable::new(future, cancel).now_or_never().is_some()
+    }
+
+    fn guard(&self, place: usize) -> Guard {
+        Guard::decode(self.requests[place].tag, &self.requests[place].body).unwrap()
+    }
+
+    fn has_result(&self) -> bool {
+        matches!(self.guard(0), Guard::Reminder(guard) if guard.result.is_some())
+    }
+
+    fn range(&self, place: usize) -> PostRange {
+        let Guard::Post(guard, _) = self.guard(place) else { panic!("the request is no post") };
+        guard.range
+    }
+
+    fn steer(&mut self, course: Course) {
+        self.turn([Input::Steer(course)]);
+    }
+}
+
+#[test]
+fn reminders_with_one_time_fire_one_after_the_other_in_the_order_of_setting() {
+    // The rows are in the agenda of the first runner, and in the table for the second one.
+    for has_moved in [false, true] {
+        let mut test = Test::new();
+        for step in ["reserve", "charge", "ship", "bill"] {
+            test.remind(&name(1, "order", step), 2 * HOUR);
+        }
+        if has_moved {
+            test = test.next_leader();
+        }
+        test.wait(2 * HOUR - test.now - 1);
+        assert!(test.requests.is_empty());
+        test.wait(1);
+        let fired = [(); 4].map(|()| {
+            assert_eq!(test.requests.len(), 1);
+            test.handle()
+        });
+        assert_eq!(fired, ["reserve", "charge", "ship", "bill"]);
+    }
+}
+
+#[test]
+fn the_reminders_of_a_type_do_not_wait_for_those_of_a_slow_one() {
+    let mut test = Test::new();
+    // More rows than an agenda holds.
+    for id in 0..5_000 {
+        test.remind(&name(1, &id.to_string(), "slow"), test.now);
+    }
+    test.wait(1);
+    test.remind(&name(2, "a", "quick"), test.now);
+    let types = |test: &Test| test.requests.iter().map(|it| it.row.entity_type).collect::<Vec<_>>();
+    assert_eq!(types(&test), [1, 1, 1, 1, 1, 1, 1, 1, 2]);
+    let mut test = test.next_leader();
+    test.commit();
+    assert!(types(&test).contains(&2), "a new leader finds the row behind the others");
+}
+
+#[test]
+fn the_posts_to_a_type_do_not_wait_for_those_to_a_slow_one() {
+    let mut test = Test::new();
+    for id in 0..100 {
+        test.post("slow", &id.to_string());
+    }
+    test.post("quick", "a");
+    let types: Vec<_> = test.requests.iter().map(|it| it.to.as_ref().unwrap().entity_type).collect();
+    assert_eq!(types, ["slow", "slow", "slow", "slow", "quick"].map(tag));
+}
+
+#[test]
+fn calls_beyond_the_limit_are_late_and_do_not_fail() {
+    let mut test = Test::new();
+    for id in 0..4_100 {
+        test.remind(&name(1, &id.to_string(), "call"), test.now);
+    }
+    while !test.requests.is_empty() {
+        test.leave_open();
+    }
+    assert_eq!((test.calls.len(), test.failures, test.moves.len()), (4_096, 0, 0));
+    let Call { row, number, .. } = test.calls.remove(0);
+    test.turn([Input::Completed(row, number, Ok(message()))]);
+    test.handle();
+    assert_eq!(test.requests.len(), 1, "the next firing gets the place");
+}
+
+#[test]
+fn a_new_setting_applies_after_the_open_firing_and_a_removal_cancels_its_call() {
+    let (mut test, row) = (Test::new(), name(1, "document", "index"));
+    test.remind(&row, test.now);
+    let number = test.leave_open();
+    test.set_open(&row, number, Some(reminder(test.now)));
+    assert!(test.requests.is_empty() && !test.is_cancelled());
+    test.turn([Input::Completed(row.clone(), number, Ok(message()))]);
+    assert!(test.has_result());
+    // The commit of the next setting arrives before the answer.
+    test.remind(&row, test.now);
+    assert_eq!(test.requests.len(), 1);
+    test.answer(Ok(()));
+    assert!(test.leave_open() > number);
+    test.remove(&row);
+    assert!(test.is_cancelled());
+}
+
+#[test]
+fn the_next_leader_repeats_an_open_firing_under_its_number() {
+    let (mut test, row) = (Test::new(), name(1, "document", "index"));
+    test.remind(&row, test.now);
+    let number = test.leave_open();
+    test.set_open(&row, number, Some(reminder(9 * HOUR)));
+    let mut test = test.next_leader();
+    assert!(test.requests.is_empty(), "the attempt is counted first");
+    test.commit();
+    assert_eq!((test.requests[0].number, test.row(&row).timing.lost), (number, 1));
+}
+
+#[test]
+fn a_failed_firing_waits_twice_as_long_each_time() {
+    let (mut test, row) = (Test::new(), name(1, "a", "r"));
+    test.remind(&row, test.now);
+    for (failed, delay) in [(1, SECOND), (2, 2 * SECOND), (3, 4 * SECOND)] {
+        test.answer(failure());
+        assert!(test.requests.is_empty(), "the table still has the earlier time");
+        test.commit();
+        assert_eq!(test.row(&row).timing, Timing { due: test.now + delay, failed, lost: 0 });
+        test.wait(delay - 1);
+        assert!(test.requests.is_empty());
+        test.wait(1);
+    }
+}
+
+#[test]
+fn a_retry_that_was_planned_under_a_wrong_clock_has_a_cap() {
+    for has_moved in [false, true] {
+        let (mut test, row) = (Test::new(), name(1, "a", "r"));
+        test.remind(&row, test.now);
+        test.remind(&name(1, "a", "later"), 500 * HOUR);
+        test.now += 100 * HOUR;
+        test.answer(failure());
+        test.commit();
+        test.now -= 100 * HOUR;
+        if has_moved {
+            test = test.next_leader();
+        }
+        test.wait(1);
+        test.commit();
+        test.wait(SECOND);
+        assert_eq!((test.handle(), test.requests.len()), ("r".to_owned(), 0));
+    }
+}
+
+#[test]
+fn waiting_for_room_is_no_failure_and_the_row_names_the_cause() {
+    let (mut test, firing) = (Test::new(), name(1, "a", "r"));
+    let due = test.now;
+    test.remind(&firing, due);
+    let post = test.post("target", "a");
+    for _ in 0..10 {
+        test.answer(Err(Setback::NoRoom));
+        test.answer(Err(Setback::NoRoom));
+        test.commit();
+        assert!(test.requests.is_empty());
+        test.wait(5 * SECOND);
+    }
+    let timing = Timing { due, failed: 0, lost: 0 };
+    let rows = [&firing, &post].map(|row| test.row(row)).map(|row| (row.timing, row.why));
+    assert_eq!(rows, [(timing, REMINDER_WAITS.to_owned()), (timing, POST_WAITS.to_owned())]);
+    assert_eq!((test.failures, test.requests.len()), (0, 2));
+}
+
+#[test]
+fn a_result_that_finds_no_room_is_kept_and_its_call_is_not_repeated() {
+    let (mut test, row) = (Test::new(), name(1, "a", "r"));
+    test.remind(&row, test.now);
+    let number = test.leave_open();
+    test.turn([Input::Completed(row, number, Ok(message()))]);
+    test.answer(Err(Setback::NoRoom));
+    test.commit();
+    test.steer(Course::WindingDown);
+    test.wait(SECOND);
+    assert!(test.has_result() && !test.core.has_reached_course());
+}
+
+#[test]
+fn a_runner_that_winds_down_waits_for_calls_and_fires_other_types_meanwhile() {
+    let (mut test, calling) = (Test::new(), name(1, "a", "call"));
+    test.remind(&calling, test.now);
+    let number = test.leave_open();
+    test.steer(Course::WindingDown);
+    test.remind(&name(1, "b", "call"), test.now);
+    test.remind(&name(2, "a", "other"), test.now);
+    assert_eq!((test.handle(), test.requests.len()), ("other".to_owned(), 0));
+    assert!(!test.core.has_reached_course());
+    test.turn([Input::Completed(calling, number, Ok(message()))]);
+    test.handle();
+    test.remind(&name(2, "a", "other"), test.now);
+    assert!(test.core.has_reached_course() && test.requests.is_empty());
+    test.steer(Course::Running);
+    assert_eq!(test.requests.len(), 2);
+}
+
+#[test]
+fn an_orderly_end_counts_no_attempt_and_a_crash_counts_one() {
+    let (mut test, firing) = (Test::new(), name(1, "a", "r"));
+    test.remind(&firing, test.now);
+    let post = test.post("target", "a");
+    let lost = |test: &Test| [&firing, &post].map(|row| test.row(row).timing.lost);
+    for _ in 0..3 {
+        test = test.next_leader();
+        test.commit();
+        assert_eq!((test.requests.len(), lost(&test)), (2, [1, 1]));
+        test.steer(Course::Stopped);
+        test.commit();
+        assert_eq!(lost(&test), [0, 0]);
+    }
+    test = test.next_leader();
+    test.commit();
+    test = test.next_leader();
+    test.commit();
+    assert!(test.requests.is_empty(), "the message may have crashed its node");
+    test.wait(6 * SECOND);
+    test.commit();
+    assert_eq!((test.requests.len(), lost(&test)), (2, [2, 2]));
+}
+
+#[test]
+fn a_failed_post_delays_its_queue_and_only_it_counts_as_failed() {
+    let mut test = Test::new();
+    test.post("target", "a");
+    let posts = [(); 2].map(|()| test.post("target", "a"));
+    test.answer(Ok(()));
+    assert!(matches!(test.guard(1), Guard::Post(guard, _) if guard.behind == Some(test.requests[0].number)));
+    test.answer(failure());
+    test.answer(failure());
+    test.commit();
+    assert_eq!((posts.each_ref().map(|row| test.row(row).timing.failed), test.requests.len()), ([1, 0], 0));
+    test.wait(SECOND);
+    assert_eq!(test.requests.len(), 1, "it flies alone");
+    test.answer(Ok(()));
+    assert_eq!(test.requests[0].row, posts[1]);
+}
+
+#[test]
+fn the_range_of_a_post_covers_the_waiting_posts_to_other_groups_only() {
+    let id = |is_upper: bool, skipped| {
+        let ids = (0..).map(|id| id.to_string());
+        ids.filter(|id| (bucket_of(tag("target"), id) >= 64) == is_upper).nth(skipped).unwrap()
+    };
+    let mut test = Test::new();
+    test.post("target", &id(true, 0));
+    test.post("target", &id(false, 0));
+    let first = test.range(0).number;
+    assert_eq!(test.range(1).after, first);
+    test.answer(failure());
+    test.answer(Ok(()));
+    test.commit();
+    test.turn([Input::Groups(vec![GROUP, GROUP.at(64).unwrap()])]);
+    test.post("target", &id(false, 1));
+    test.post("target", &id(true, 1));
+    assert_eq!([test.range(0).after, test.range(1).after], [Number::default(), first]);
+}
+
+#[test]
+fn a_key_is_removed_at_its_time() {
+    let (mut test, key) = (Test::new(), RowName { space: Space::Keys, ..name(1, "a", "key") });
+    let put = test.store(key.clone(), test.now + SECOND, Bytes::new());
+    test.turn([put]);
+    test.wait(SECOND - 1);
+    assert!(test.moves.is_empty());
+    test.wait(1);
+    test.commit();
+    assert_eq!(test.table.entity_row(&key).unwrap(), None);
+}
