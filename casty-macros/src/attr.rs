@@ -8,8 +8,9 @@ use syn::{Attribute, LitInt, LitStr, Meta, Path};
 /// The name of the attribute on a field, and of the argument of `#[message]`.
 pub(crate) const SELF_DESCRIBING: &str = "self_describing";
 
-/// The name of an argument of `#[actor]` and of its handlers.
-const UNDO_ON_ERR: &str = "undo_on_err";
+/// The names of arguments of `#[actor]` and of its handlers.
+pub(crate) const UNDO_ON_ERR: &str = "undo_on_err";
+pub(crate) const RETRY_ON_ERR: &str = "retry_on_err";
 
 /// The arguments of `#[actor]` and `#[message]`.
 #[derive(Default)]
@@ -26,8 +27,10 @@ pub(crate) struct Args {
     pub(crate) messages: Option<LitStr>,
     /// Where generated code finds casty: `crate = path`.
     pub(crate) krate: Option<Path>,
-    /// The place of an actor's `undo_on_err`, which [`take_undo`] has removed.
+    /// The place of an actor's `undo_on_err`, which [`take_flag`] has removed.
     pub(crate) undo_on_err: Option<Span>,
+    /// The place of its `retry_on_err`.
+    pub(crate) retry_on_err: Option<Span>,
 }
 
 impl Args {
@@ -57,7 +60,7 @@ impl Args {
             let is_name = meta.path.is_ident("name");
             if !is_name && !meta.path.is_ident("messages") {
                 let given = meta.path.to_token_stream();
-                let allowed = "`name = \"…\"`, `version = …` and `self_describing` of a message, `messages = \"…\"` of an actor, `undo_on_err` of an actor or a handler, `derive(…)` of a method, `local` and `crate = path` are allowed";
+                let allowed = "`name = \"…\"`, `version = …` and `self_describing` of a message, `messages = \"…\"` of an actor, `undo_on_err` and `retry_on_err` of an actor or a handler, `derive(…)` of a method, `local` and `crate = path` are allowed";
                 return Err(meta.error(format!("unknown argument `{given}`; {allowed}")));
             }
             let value: LitStr = meta.value()?.parse()?;
@@ -82,13 +85,13 @@ impl Args {
     }
 }
 
-/// Removes `undo_on_err` from the arguments of an attribute, and returns its place.
-pub(crate) fn take_undo(args: &mut TokenStream) -> Option<Span> {
+/// Removes a flag from the arguments of an attribute, and returns its place.
+pub(crate) fn take_flag(args: &mut TokenStream, flag: &str) -> Option<Span> {
     let tokens: Vec<_> = std::mem::take(args).into_iter().collect();
     let mut found = None;
     for arg in tokens.split_inclusive(is_comma) {
         match arg {
-            [TokenTree::Ident(name), rest @ ..] if name == UNDO_ON_ERR && rest.iter().all(is_comma) => {
+            [TokenTree::Ident(name), rest @ ..] if name == flag && rest.iter().all(is_comma) => {
                 found = Some(name.span())
             }
             _ => args.extend(arg.iter().cloned()),
@@ -118,11 +121,11 @@ fn is_comma(token: &TokenTree) -> bool {
     matches!(token, TokenTree::Punct(punct) if punct.as_char() == ',')
 }
 
-/// Removes `undo_on_err` from the `#[handler]` or `#[message]` of a method, and returns its place.
-pub(crate) fn take_undo_of_method(attrs: &mut [Attribute]) -> Option<Span> {
+/// Removes a flag from the `#[handler]` or `#[message]` of a method, and returns its place.
+pub(crate) fn take_flag_of_method(attrs: &mut [Attribute], flag: &str) -> Option<Span> {
     let attr = attrs.iter_mut().find(|attr| attr.path().is_ident("handler") || attr.path().is_ident("message"))?;
     let Meta::List(list) = &mut attr.meta else { return None };
-    let found = take_undo(&mut list.tokens)?;
+    let found = take_flag(&mut list.tokens, flag)?;
     if list.tokens.is_empty() {
         attr.meta = Meta::Path(list.path.clone());
     }
@@ -169,10 +172,10 @@ mod tests {
     #[test]
     fn undo_on_err_is_removed_from_any_position() {
         for mut args in [quote!(undo_on_err, name = "a",), quote!(name = "a", undo_on_err)] {
-            assert!(take_undo(&mut args).is_some());
+            assert!(take_flag(&mut args, UNDO_ON_ERR).is_some());
             assert_eq!(args.to_string(), quote!(name = "a",).to_string());
         }
-        assert!(take_undo(&mut quote!(undo_on_err = false, crate = undo_on_err)).is_none());
+        assert!(take_flag(&mut quote!(undo_on_err = false, crate = undo_on_err), UNDO_ON_ERR).is_none());
     }
 
     #[test]

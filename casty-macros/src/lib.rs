@@ -115,6 +115,9 @@ pub fn message(args: TokenStream, item: TokenStream) -> TokenStream {
 /// With `#[actor(undo_on_err)]`, a handler that returns `Err` is undone: the persistent fields get their earlier values back, and in an
 /// entity its events and sends are discarded. `#[handler(undo_on_err)]` and `#[message(undo_on_err)]` say so for one method.
 ///
+/// No caller gets the `Err` of a reminder's or a post's handler, so it is logged and counted. With `retry_on_err`, in the same three
+/// places, such a handler is undone and tried again later, as after a panic. A caller who asks still gets the `Err`.
+///
 /// # Example
 ///
 /// ```ignore

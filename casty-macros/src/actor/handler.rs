@@ -32,6 +32,8 @@ pub(crate) struct Handler {
     pub(crate) is_result: bool,
     /// The place of `undo_on_err`, if an `Err` undoes the handler.
     pub(crate) undo_on_err: Option<Span>,
+    /// Whether a reminder or a post is tried again after an `Err`.
+    pub(crate) retries_on_err: bool,
     /// Whether the method takes `&self`.
     pub(crate) is_read: bool,
     /// Whether it is an `async fn`.
@@ -124,6 +126,7 @@ impl Handler {
             reply,
             is_result,
             undo_on_err: None,
+            retries_on_err: false,
             is_read,
             is_async: sig.asyncness.is_some(),
             args,

@@ -15,7 +15,7 @@ mod second_block;
 use proc_macro2::TokenStream;
 use quote::ToTokens;
 
-use crate::attr::{Args, take_undo};
+use crate::attr::{Args, RETRY_ON_ERR, UNDO_ON_ERR, take_flag};
 use crate::errors::Errors;
 use crate::fallback;
 use crate::path::with_crate;
@@ -27,8 +27,9 @@ use model::Model;
 /// other code compiles as far as possible.
 pub(crate) fn expand(mut args: TokenStream, item: TokenStream) -> TokenStream {
     let mut errors = Errors::default();
-    let undo_on_err = take_undo(&mut args);
-    let args = Args { undo_on_err, ..errors.take(Args::parse(args)).unwrap_or_default() };
+    let undo_on_err = take_flag(&mut args, UNDO_ON_ERR);
+    let retry_on_err = take_flag(&mut args, RETRY_ON_ERR);
+    let args = Args { undo_on_err, retry_on_err, ..errors.take(Args::parse(args)).unwrap_or_default() };
     let krate = args.krate.clone();
     with_crate(krate.as_ref(), || expand_with(args, item, errors))
 }

@@ -48,7 +48,8 @@ impl Model {
         for item in &mut block.items {
             let ImplItem::Fn(method) = item else { continue };
             let hook = HookKind::of(&method.sig.ident);
-            let undo_on_err = attr::take_undo_of_method(&mut method.attrs);
+            let undo_on_err = attr::take_flag_of_method(&mut method.attrs, attr::UNDO_ON_ERR);
+            let retry_on_err = attr::take_flag_of_method(&mut method.attrs, attr::RETRY_ON_ERR);
             let role = take_role(method, hook, errors);
             if !matches!(role, Role::Plain) {
                 method.attrs.push(allow_signature_lints());
@@ -56,14 +57,20 @@ impl Model {
             match role {
                 Role::Handler { message } => {
                     let mut handler = errors.take(Handler::parse(method, message.as_deref(), &actor));
-                    match (&mut handler, undo_on_err) {
-                        (Some(handler), _) if handler.is_result => {
-                            handler.undo_on_err = undo_on_err.or(args.undo_on_err)
+                    match &mut handler {
+                        Some(handler) if handler.is_result => {
+                            handler.undo_on_err = undo_on_err.or(args.undo_on_err);
+                            handler.retries_on_err = retry_on_err.or(args.retry_on_err).is_some();
                         }
-                        (Some(_), Some(at)) => {
-                            errors.push(syn::Error::new(at, "`undo_on_err` needs a handler that returns a `Result`"))
+                        Some(_) => {
+                            for (flag, at) in [(attr::UNDO_ON_ERR, undo_on_err), (attr::RETRY_ON_ERR, retry_on_err)] {
+                                if let Some(at) = at {
+                                    let message = format!("`{flag}` needs a handler that returns a `Result`");
+                                    errors.push(syn::Error::new(at, message));
+                                }
+                            }
                         }
-                        _ => {}
+                        None => {}
                     }
                     handlers.extend(handler);
                     for input in method.sig.inputs.iter_mut().filter(|_| message.is_some()) {
@@ -119,7 +126,7 @@ fn take_role(method: &mut ImplItemFn, hook: Option<HookKind>, errors: &mut Error
         (Some(attr), None, None) => attr.meta.require_path_only().err().map(|error| {
             syn::Error::new(
                 error.span(),
-                "`#[handler]` takes no arguments but `undo_on_err`: the message is the method's argument",
+                "`#[handler]` takes no arguments but `undo_on_err` and `retry_on_err`: the message is the method's argument",
             )
         }),
         (None, _, _) => None,

@@ -72,6 +72,15 @@ fn dispatch(model: &Model, names: &Names<'_>) -> TokenStream {
     let (casty, msg, at) = (Casty, &names.msg, names.at);
     let arm = |handler: &Handler| {
         let (Handler { variant, cfgs, .. }, reply) = (handler, call(handler));
+        let (reply_type, retries) = (&handler.reply, handler.retries_on_err);
+        // A reminder or a post has no caller who would see the error.
+        let note_err = quote! {
+            if let ::core::option::Option::Some(error) = <#reply_type as #casty::IntoOutcome>::error(&reply) {
+                #[allow(unused_imports)]
+                use #casty::{ErrByDebug as _, ErrByDisplay as _, ErrByName as _};
+                #casty::note_err(ctx, #retries, &|| (&&&#casty::ErrText(error)).casty_text());
+            }
+        };
         let answer = match (&handler.deferred, handler.undo_on_err) {
             (Some(Deferred { returned, .. }), _) => quote!(#returned::answer(#reply, port);),
             (None, Some(at)) => {
@@ -81,12 +90,18 @@ fn dispatch(model: &Model, names: &Names<'_>) -> TokenStream {
                 quote! {
                     let undo = #begin(self, ctx, #access);
                     let reply = #reply;
+                    #note_err
                     if ::core::result::Result::is_err(&reply) {
                         undo.run(self, ctx);
                     }
                     port.reply(reply);
                 }
             }
+            (None, None) if handler.is_result => quote! {
+                let reply = #reply;
+                #note_err
+                port.reply(reply);
+            },
             (None, None) => quote!(port.reply(#reply);),
         };
         quote! {
