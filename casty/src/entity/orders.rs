@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::protocol::{Call, RegionMessage};
 use super::scan::{is_scan, reveals_state};
-use crate::actor::stored::{Number, POST, REMINDER, Space};
+use crate::actor::stored::{Guard, Number, Space};
 use crate::codec::{DecodeError, decode, tag};
 
 pub(super) const WATCH: u32 = tag("casty.watch");
@@ -71,11 +71,35 @@ impl RegionMessage {
     #[inline]
     pub(crate) fn restrict(&mut self, is_client: impl FnOnce() -> bool) {
         if let Call::Request(request) = &mut self.what
-            && (matches!(request.tag, POST | REMINDER | REPAIR | ACTIVITY)
+            && (Guard::is_of_runner(request.tag)
+                || matches!(request.tag, REPAIR | ACTIVITY)
                 || is_scan(self.session) && reveals_state(&request.body))
             && is_client()
         {
             request.tag = FORBIDDEN;
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::actor::Access;
+    use crate::actor::stored::{FOLLOW_UP, KEYED, POST, REMINDER};
+    use crate::base::{GroupId, NodeKey, SessionId};
+    use crate::entity::protocol::Request;
+
+    #[test]
+    fn a_client_may_use_a_key_but_no_request_of_a_runner() {
+        let is_forbidden = |tag| {
+            let (entity, body, lineage) = ("a".into(), Vec::new().into(), Default::default());
+            let what =
+                Call::Request(Request { sequence: 0, floor: 0, entity, tag, access: Access::Write, body, lineage });
+            let session = SessionId { origin: NodeKey(1), entity_type: 1, shard: 0 };
+            let mut frame = RegionMessage { group: GroupId(1), session, counter: 1, what };
+            frame.restrict(|| true);
+            matches!(frame.what, Call::Request(request) if request.tag == FORBIDDEN)
+        };
+        assert_eq!([KEYED, REMINDER, POST, FOLLOW_UP].map(is_forbidden), [false, true, true, true]);
     }
 }

@@ -54,7 +54,13 @@ impl Guard {
     /// Returns whether requests with this tag have a guard.
     #[inline]
     pub(crate) fn has_tag(tag: u32) -> bool {
-        matches!(tag, KEYED | REMINDER | POST | FOLLOW_UP)
+        tag == KEYED || Self::is_of_runner(tag)
+    }
+
+    /// Returns whether requests with this tag fire a reminder or deliver a post. Only runners may send them.
+    #[inline]
+    pub(crate) fn is_of_runner(tag: u32) -> bool {
+        matches!(tag, REMINDER | POST | FOLLOW_UP)
     }
 
     /// Decodes the body of a request that [has a guard](Self::has_tag).

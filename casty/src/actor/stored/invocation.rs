@@ -40,6 +40,6 @@ mod tests {
 
     #[test]
     fn an_id_is_a_uuid_that_never_changes() {
-        assert_eq!(InvocationId::of(&[b"post", b"ann"]).to_string(), "PIN");
+        assert_eq!(InvocationId::of(&[b"post", b"ann"]).to_string(), "da804145-f6c6-882b-b44d-73f80605906b");
     }
 }

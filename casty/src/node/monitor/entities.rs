@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use super::MonitorError;
 use crate::actor::entity::EFFECT_BYTES_MAX;
 use crate::actor::registration::Registry;
-use crate::actor::stored::{KEYED, POST, REMINDER, millis};
+use crate::actor::stored::{FOLLOW_UP, KEYED, POST, REMINDER, millis};
 use crate::actor::{Env, FromId, Registered};
 use crate::base::{EntityId, GroupId, NodeId, label, line};
 use crate::codec::fields::StateBytes;
@@ -236,7 +236,7 @@ fn live(actor: &str, Activity { running, waiting }: Activity) -> LiveEntity {
     let messages = Registry::get_or_load().get(actor).map_or(&[][..], |registration| registration.messages);
     let name_of = |tag| match tag {
         REMINDER => "a reminder",
-        POST => "a post",
+        POST | FOLLOW_UP => "a post",
         KEYED => "a request with a key",
         _ => messages.iter().find(|message| message.tag == tag).map_or("a message", |message| message.name),
     };

@@ -8,7 +8,7 @@ use tokio::sync::Notify;
 use super::log::Batch;
 use super::sends::HeldSends;
 use crate::actor::entity::{CellHandle, EntityType, Report};
-use crate::actor::stored::{FOLLOW_UP, Guard, POST, REMINDER};
+use crate::actor::stored::Guard;
 use crate::base::{BoxError, Buckets, Callers, EntityId, GroupId, NodeId, NodeKey, RequestId, SessionId, StableMap};
 use crate::entity::external::{self, SaveError};
 use crate::entity::meters::EntityMeters;
@@ -208,7 +208,7 @@ impl Accepted {
     }
 
     pub(super) fn is_of_runner(&self) -> bool {
-        matches!(self.request.tag, REMINDER | POST | FOLLOW_UP)
+        Guard::is_of_runner(self.request.tag)
     }
 
     /// Returns the guard of the request, or why it is refused.
