@@ -1,5 +1,5 @@
-//! Replaces the node program of a cluster under load: `casty-test-upgrade EARLIER LATER CLIENT`. The first two arguments are node
-//! programs of the harness. The last one is `tests/upgrade/client.rs`, built with the earlier release.
+//! Replaces the node program of a cluster under load: `casty-test-upgrade EARLIER LATER CLIENT LEVEL`. The first two arguments are node
+//! programs of the harness. `CLIENT` is `tests/upgrade/client.rs`, built with the earlier release, and `LEVEL` the level of that release.
 
 #[path = "casty-test-node/meter.rs"]
 mod meter;
@@ -31,17 +31,20 @@ const WRITES: u64 = 200;
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn Error>> {
     let programs: Vec<PathBuf> = std::env::args_os().skip(1).map(Into::into).collect();
-    let [earlier, later, client] = &programs[..] else {
-        return Err("pass three arguments: the earlier and the later node program, and the earlier client".into());
+    let [earlier, later, client, level] = &programs[..] else {
+        return Err(
+            "pass four arguments: the earlier and the later node program, the earlier client, and its level".into()
+        );
     };
+    let level: u16 = level.to_string_lossy().parse()?;
     say("a client of the earlier release while groups split and a node crashes");
     split_under(client).await?;
     say("bootstrapped by the earlier release; upgrade, downgrade, upgrade again");
-    replace_programs([earlier; 3], &[later, earlier, later]).await?;
+    replace_programs([earlier; 3], &[later, earlier, later], level).await?;
     say("bootstrapped by one node of the earlier release and two of the later one");
-    replace_programs([earlier, later, later], &[earlier, later]).await?;
+    replace_programs([earlier, later, later], &[earlier, later], level).await?;
     say("bootstrapped by two nodes of the earlier release and one of the later one");
-    replace_programs([later, earlier, earlier], &[later]).await?;
+    replace_programs([later, earlier, earlier], &[later], level).await?;
     Ok(())
 }
 
@@ -77,8 +80,8 @@ async fn split_under(client: &PathBuf) -> Result<(), Box<dyn Error>> {
 }
 
 /// Starts a cluster whose nodes run `founders`. Then replaces the program of all nodes, one node at a time, by each program
-/// in `next`. No request may fail, and each write must count exactly once.
-async fn replace_programs(founders: [&PathBuf; 3], next: &[&PathBuf]) -> Result<(), Box<dyn Error>> {
+/// in `next`. No request may fail, and each write must count exactly once. The cluster stays at `level`.
+async fn replace_programs(founders: [&PathBuf; 3], next: &[&PathBuf], level: u16) -> Result<(), Box<dyn Error>> {
     let setup = Setup { durable: true, ..Setup::new(founders[0], founders.len()) };
     let mut processes = Processes::empty(Network::loopback(), setup)?;
     for (node, program) in founders.into_iter().enumerate() {
@@ -87,6 +90,7 @@ async fn replace_programs(founders: [&PathBuf; 3], next: &[&PathBuf]) -> Result<
     }
     processes.all_ready(DEADLINE).await?;
     let (observer, meters) = observer(&processes).await?;
+    eventually(DEADLINE, "the cluster has the level of the earlier release", || observer.level() == level).await;
     let entities = meters.clone();
     let load = Load::of(CLIENTS, move |id| {
         let meter = entities.entity(id);
@@ -98,14 +102,20 @@ async fn replace_programs(founders: [&PathBuf; 3], next: &[&PathBuf]) -> Result<
     };
     wait_until_served().await;
     let (mut shown, mut advances) = (meters.subscribe("watched", Describe), 0);
-    // Until the level rises, a key is refused. A subscription works under the leaders of all releases.
+    // A subscription works under the leaders of all releases.
     let mut use_later_features = async || {
-        let refused = meters.keyed("watched", "key").advance(Advance { by: 1 }).await;
-        assert!(
-            matches!(&refused, Err(AskError::Unavailable { reason }) if reason.contains("upgrade all nodes")),
-            "{refused:?}"
-        );
-        // The nodes of a release send no reports, and count all the same.
+        assert_eq!(observer.level(), level);
+        let keyed = meters.keyed("keyed", "key").advance(Advance { by: 1 }).await;
+        if level == 0 {
+            assert!(
+                matches!(&keyed, Err(AskError::Unavailable { reason }) if reason.contains("upgrade all nodes")),
+                "{keyed:?}"
+            );
+        } else {
+            // Each release finds the key that the other one has stored.
+            assert_eq!(keyed, Ok(1));
+        }
+        // The nodes of 0.1.0 send no reports, and count all the same.
         let (monitor, mut looks) = (observer.monitor(), interval(Duration::from_millis(100)));
         let healthy = async {
             // Their leaders cannot confirm that another node may stop, and the answer says so.

@@ -9,9 +9,9 @@ use std::path::Path;
 use casty::testkit::decoders::ALL;
 
 /// Returns one line for each frame and each stored value, with the name of its decoder and its bytes. Add the lines of new
-/// formats to the second file. Never remove a line.
+/// formats to the last file. Never remove a line.
 fn pinned() -> String {
-    ["fixtures/2d26a58/frames.txt", "fixtures/later-frames.txt"]
+    ["fixtures/2d26a58/frames.txt", "fixtures/4af1526e/frames.txt", "fixtures/later-frames.txt"]
         .map(|file| fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(file)).unwrap())
         .concat()
 }

@@ -1,6 +1,6 @@
-//! The folders, the database and the contract that commit cf606ee wrote.
+//! The folders, the database and the contract that the commits cf606ee and 4af1526e wrote.
 
-#[path = "../../fixtures/level-1/added.rs"]
+#[path = "../../fixtures/4af1526e/added.rs"]
 #[allow(dead_code, missing_docs, unreachable_pub, reason = "it is compiled as it was written")]
 mod added;
 #[path = "../../fixtures/cf606ee/program.rs"]
@@ -57,11 +57,11 @@ async fn the_program_has_all_its_values_before_and_after_the_level_rises_and_gro
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_folders_of_level_1_open_with_all_values() {
-    let folders = folders("level-1");
+    let folders = folders("4af1526e");
     let (cluster, program) = start(&folders, |config| config).await;
     assert_eq!(cluster.node(2).level(), 1);
     assert_eq!(program.read().await.unwrap(), text("cf606ee/values.txt"));
-    assert_eq!(added::read(cluster.node(2)).await.unwrap(), text("level-1/added.txt"));
+    assert_eq!(added::read(cluster.node(2)).await.unwrap(), text("4af1526e/added.txt"));
     let readers = added::readers(cluster.node(0)).await.unwrap();
     let planner = added::has_notes(&readers, "planner", &["reminded", "reminder idle", "reminder rare"]);
     let friend = added::has_notes(&readers, "friend", &["handled", "waiting", "posted later"]);
@@ -75,7 +75,7 @@ fn the_fingerprints_are_unchanged() {
 
 #[test]
 fn the_contracts_still_fit() {
-    for (fixture, is_outdated) in [("cf606ee", true), ("level-1", false)] {
+    for (fixture, is_outdated) in [("cf606ee", true), ("4af1526e", false)] {
         let stored: Contract = text(&format!("{fixture}/casty.contract")).parse().unwrap();
         let changes = stored.changes_to(&Contract::of_this_program().unwrap());
         assert!(changes.iter().all(|change| change.what == "is new"), "{changes:?}");

@@ -14,7 +14,7 @@ use super::held::in_step;
 use super::net::{HostNet, Network};
 use super::scenario::Configure;
 use crate::actor::Provided;
-use crate::base::stable_hash_parts;
+use crate::base::{Level, stable_hash_parts};
 use crate::client::{Client, ClientConfig, ConnectError};
 use crate::node::{Node, NodeConfig};
 use crate::storage::{DiskStores, Identity, SimulatedDisk, StoreError, Stores};
@@ -256,7 +256,8 @@ impl Host {
         // The time of the machine's clock. Adding the count makes the number unique on this machine.
         let incarnation = (now + self.clock_ahead).as_micros() as u64 + self.incarnations;
         let earlier = self.setup.upgrades && self.incarnations == 1 && self.number == 0;
-        let config = self.setup.config.clone().level_newest(u16::from(!earlier)).level_after(UPGRADE);
+        let config =
+            self.setup.config.clone().level_newest(if earlier { 0 } else { Level::NEWEST }).level_after(UPGRADE);
         let config = {
             let _inside = runtime.enter();
             let config = self.setup.configure.iter().fold(config, |config, change| change(self.number, config));

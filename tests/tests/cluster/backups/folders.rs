@@ -17,7 +17,7 @@ const MANIFEST: &str = "cluster.manifest";
 /// Returns a backup in the first format.
 fn fixture() -> TempDir {
     let folder = TempDir::new().unwrap();
-    [DATA, MANIFEST].iter().for_each(|name| unpack(&format!("level-1/{name}"), &folder.path().join(name)));
+    [DATA, MANIFEST].iter().for_each(|name| unpack(&format!("4af1526e/{name}"), &folder.path().join(name)));
     folder
 }
 

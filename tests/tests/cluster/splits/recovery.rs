@@ -170,7 +170,7 @@ async fn a_parent_that_returns_to_the_node_of_its_child_does_not_create_it_again
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_folder_of_level_1_opens_with_its_splits() {
     let folder = TempDir::new().unwrap();
-    unpack("level-1/split.redb", &folder.path().join("casty.redb"));
+    unpack("4af1526e/split.redb", &folder.path().join("casty.redb"));
     let cluster = alone("node-1", folder.path()).await;
     assert_rounds(cluster.node(0), 20, 3).await;
     assert_eq!(cluster.node(0).leaders().len(), 3);
