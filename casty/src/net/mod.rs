@@ -186,6 +186,12 @@ impl Cluster {
         self.mesh.links.get(peer)?.level()
     }
 
+    /// Returns the highest level to which both this node and the peer let their cluster rise, or `None` like
+    /// [`common_level`](Self::common_level).
+    pub(crate) fn allowed_level(&self, peer: NodeKey) -> Option<u16> {
+        self.mesh.links.get(peer)?.allowed_level()
+    }
+
     /// Returns how many packets of the membership protocol were dropped so far, because they were invalid or arrived
     /// faster than they were read.
     pub fn gossip_errors(&self) -> u64 {

@@ -42,6 +42,8 @@ pub struct Settings {
     pub(crate) versions: Versions,
     /// The newest level that the node can read.
     pub(crate) level: u16,
+    /// The highest level to which the node lets its cluster rise.
+    pub(crate) level_max: u16,
     /// Whether nonces come from `seed` instead of the operating system. Simulations need this.
     pub(crate) nonces_from_seed: bool,
     /// The incarnation of the node. It must be higher than in all earlier incarnations.
@@ -135,6 +137,7 @@ impl Settings {
             compression: Compression::off(),
             versions: Versions::CURRENT,
             level: Level::NEWEST,
+            level_max: u16::MAX,
             nonces_from_seed: false,
             incarnation: 1,
             first_number: 0,

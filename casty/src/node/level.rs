@@ -84,12 +84,13 @@ impl Inner {
     pub(super) async fn first_rise(&self) -> u16 {
         let mut agreed = self.watch_topology();
         let _ = agreed.wait_for(Option::is_some).await;
-        // This node does not learn that another one has set `level_max`.
+        // A node of an earlier release does not say that it has set `level_max`.
         let until = *self.reconciler.first_rise_by.get_or_init(|| Instant::now() + FIRST_RISE_MAX);
-        let is_older =
-            |node: &NodeKey| self.links.reaches(*node) && self.links.common_level(*node).is_none_or(|level| level == 0);
+        let holds_back = |node: &NodeKey| {
+            self.links.reaches(*node) && self.links.allowed_level(*node).is_none_or(|level| level == 0)
+        };
         let may_rise = self.levels.newest.min(self.levels.max) > 0 && self.rise_after().is_zero();
-        let is_over = |it: &Arc<Topology>| it.level().number > 0 || it.nodes().keys().any(is_older);
+        let is_over = |it: &Arc<Topology>| it.level().number > 0 || it.nodes().keys().any(holds_back);
         if may_rise {
             let _ = timeout_at(until, agreed.wait_for(|topology| topology.as_ref().is_none_or(is_over))).await;
         }

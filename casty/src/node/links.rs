@@ -7,6 +7,7 @@ use futures_util::future::BoxFuture;
 use parking_lot::RwLock;
 
 use super::control::ControlMessage;
+use super::level::Levels;
 use crate::base::{NodeKey, label, line};
 use crate::entity::FrameTransport;
 use crate::net::wire::Kind;
@@ -19,8 +20,7 @@ use crate::raft::Links;
 /// the cluster holds the node.
 pub(super) struct NodeLinks {
     pub(super) me: NodeKey,
-    /// The newest level that this node can read.
-    level: u16,
+    levels: Levels,
     cluster: Weak<Cluster>,
     cluster_id: OnceLock<u64>,
     /// The nodes of the cluster that have returned without their state, with the keys that they had before.
@@ -29,9 +29,9 @@ pub(super) struct NodeLinks {
 
 impl NodeLinks {
     /// Creates the links of a node that belongs to no cluster yet.
-    pub(super) fn new(cluster: &Arc<Cluster>, level: u16) -> Arc<Self> {
+    pub(super) fn new(cluster: &Arc<Cluster>, levels: Levels) -> Arc<Self> {
         let (cluster_id, lost) = Default::default();
-        Arc::new(Self { me: cluster.me().key, level, cluster: Arc::downgrade(cluster), cluster_id, lost })
+        Arc::new(Self { me: cluster.me().key, levels, cluster: Arc::downgrade(cluster), cluster_id, lost })
     }
 
     /// Sets the id of the cluster, which all consensus messages carry.
@@ -101,7 +101,13 @@ impl NodeLinks {
     /// Returns the newest level that both this node and `node` can read. `None` if there is no link to `node`, or its release has
     /// no levels.
     pub(super) fn common_level(&self, node: NodeKey) -> Option<u16> {
-        if node == self.me { Some(self.level) } else { self.cluster()?.common_level(node) }
+        if node == self.me { Some(self.levels.newest) } else { self.cluster()?.common_level(node) }
+    }
+
+    /// Returns the highest level to which both this node and another one let the cluster rise.
+    pub(super) fn allowed_level(&self, node: NodeKey) -> Option<u16> {
+        let own = self.levels.newest.min(self.levels.max);
+        if node == self.me { Some(own) } else { Some(self.cluster()?.allowed_level(node)?.min(own)) }
     }
 
     /// Returns whether this is the key of a client, not of a node.

@@ -73,6 +73,7 @@ impl Node {
                 nonces_from_seed: config.nonces_from_seed,
                 seed,
                 level: config.levels.newest,
+                level_max: config.levels.max,
                 timings: config.timings(),
                 ..Settings::new(config.name.clone(), config.bind.clone())
             };
@@ -147,7 +148,7 @@ fn assemble(
     stores: Arc<dyn Stores>,
     record: NodeRecord,
 ) -> Arc<Inner> {
-    let links = NodeLinks::new(cluster, config.levels.newest);
+    let links = NodeLinks::new(cluster, config.levels);
     let entity_types = EntityTypes::new(config.effective_replication().acknowledge);
     let entity_types = entity_types.with_stores(config.entity_stores.iter().cloned());
     let (me, first_number) = (cluster.me().key, record.first_number());

@@ -39,8 +39,8 @@ impl Link {
         let Self { mesh, peer, control, bulk, over } = self;
         let (key, version) = (peer.key, bulk.terms.version);
         let reads_lz4 = bulk.terms.features.contains(Features::LZ4);
-        let level = bulk.terms.features.level();
-        let lanes = Arc::new(Lanes::new(mesh.compression.above().filter(|_| reads_lz4), level, |lane| {
+        let features = bulk.terms.features;
+        let lanes = Arc::new(Lanes::new(mesh.compression.above().filter(|_| reads_lz4), features, |lane| {
             meters::sent_bytes(&mesh.cluster_name, &peer.id, lane)
         }));
         let open = mesh.links.open(key, lanes.clone());

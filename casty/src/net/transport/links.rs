@@ -10,7 +10,7 @@ use super::outbox::{Lane, Outbox};
 use crate::base::meters::Counter;
 use crate::base::{NodeKey, StableMap};
 use crate::net::SendFailure;
-use crate::net::wire::Kind;
+use crate::net::wire::{Features, Kind};
 
 /// The queues of outgoing frames of all open links.
 pub(crate) struct Links {
@@ -108,20 +108,25 @@ impl Links {
 pub(crate) struct Lanes {
     control: Outbox,
     bulk: Outbox,
-    /// The newest level that both nodes can read.
-    level: Option<u16>,
+    /// The features of both nodes.
+    features: Features,
 }
 
 impl Lanes {
     /// Creates empty queues. Bulk frames of more than `compress_above` bytes are compressed.
-    pub(super) fn new(compress_above: Option<usize>, level: Option<u16>, sent: impl Fn(Lane) -> Counter) -> Self {
+    pub(super) fn new(compress_above: Option<usize>, features: Features, sent: impl Fn(Lane) -> Counter) -> Self {
         let outbox = |lane: Lane| Outbox::new(lane, lane.bounds()).counted_by(sent(lane));
-        Self { control: outbox(Lane::Control), bulk: outbox(Lane::Bulk).compressing_above(compress_above), level }
+        Self { control: outbox(Lane::Control), bulk: outbox(Lane::Bulk).compressing_above(compress_above), features }
     }
 
     /// Returns the newest level that both nodes can read. Returns `None` if the peer's release has no levels.
     pub(crate) fn level(&self) -> Option<u16> {
-        self.level
+        self.features.level()
+    }
+
+    /// Returns the highest level that both nodes can read and allow.
+    pub(crate) fn allowed_level(&self) -> Option<u16> {
+        self.features.allowed_level()
     }
 
     /// Closes both queues. Each lane writes its queued frames and then ends.

@@ -41,12 +41,13 @@ impl Trust {
         }
         let nonces = if settings.nonces_from_seed { Nonces::seeded(settings.seed) } else { Nonces::System };
         let secret = if settings.secret.is_some() { Features::SECRET } else { Features::default() };
+        let levels = Features::levels(settings.level).with(Features::allowing(settings.level_max.min(settings.level)));
         Ok(Self {
             tls: settings.tls.clone(),
             secret: settings.secret.clone(),
             client_secret: settings.client_secret.clone(),
             versions: settings.versions,
-            offers: secret.with(COMPRESSION).with(Features::levels(settings.level)).with(Features::CLUSTER_ID),
+            offers: secret.with(COMPRESSION).with(levels).with(Features::CLUSTER_ID),
             nonces,
         })
     }

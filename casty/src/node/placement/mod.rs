@@ -372,8 +372,15 @@ impl Reconciler {
             });
         }
         let common_level = |node| self.links.common_level(node);
+        let allowed_level = |node| self.links.allowed_level(node);
         let reaches = |node| self.links.reaches(node);
-        let view = rise::View { common_level: &common_level, reaches: &reaches, now, after: rise_after };
+        let view = rise::View {
+            common_level: &common_level,
+            allowed_level: &allowed_level,
+            reaches: &reaches,
+            now,
+            after: rise_after,
+        };
         let (commands, ask) = under_way.rise.plan(topology, commands, &view);
         if commands.is_empty() || std::mem::replace(&mut under_way.plan, true) {
             return (!commands.is_empty(), ask);

@@ -1,6 +1,6 @@
 //! How the cluster rises to a new [level](Level), as a pure function of what the leader of the meta group sees:
 //!
-//! 1. All nodes have been able to read the level for some time.
+//! 1. All nodes have been able to read the level for some time, and allow it.
 //! 2. Each node closes its files to releases that cannot read it.
 //! 3. The meta group decides that the level has begun.
 
@@ -34,6 +34,8 @@ pub(super) struct View<'a> {
     /// Returns the newest level that both this node and another one can read. `None` if there is no link to the other node, or
     /// its release has no levels.
     pub(super) common_level: &'a dyn Fn(NodeKey) -> Option<u16>,
+    /// Returns the highest of these levels that the `level_max` of both nodes allows.
+    pub(super) allowed_level: &'a dyn Fn(NodeKey) -> Option<u16>,
     /// Returns whether there is a link to a node.
     pub(super) reaches: &'a dyn Fn(NodeKey) -> bool,
     pub(super) now: Instant,
@@ -100,7 +102,7 @@ impl Rise {
     /// Returns the level to which the cluster can rise now.
     fn next(&mut self, topology: &Topology, view: &View<'_>, ask: &mut Vec<(NodeKey, Level)>) -> Option<Level> {
         // `None` is less than any level, so one unreachable node holds the cluster back.
-        let able = topology.nodes().keys().map(|node| (view.common_level)(*node)).min().flatten();
+        let able = topology.nodes().keys().map(|node| (view.allowed_level)(*node)).min().flatten();
         let able = able.filter(|level| *level > topology.level().number);
         let since = self.able.filter(|(level, _)| Some(*level) == able).map_or(view.now, |(_, since)| since);
         self.able = able.map(|level| (level, since));
@@ -155,7 +157,11 @@ mod tests {
         let old = |node| if node == c { None } else { Some(1) };
         let new = |_| Some(1);
         let look = |rise: &mut Rise, common_level: &dyn Fn(NodeKey) -> Option<u16>, after| {
-            rise.plan(&topology, Vec::new(), &View { common_level, reaches: &|_| true, now: now + after, after: HOUR })
+            rise.plan(
+                &topology,
+                Vec::new(),
+                &View { common_level, allowed_level: common_level, reaches: &|_| true, now: now + after, after: HOUR },
+            )
         };
         assert_eq!(look(&mut rise, &new, Duration::ZERO), (vec![], vec![]));
         assert_eq!(look(&mut rise, &old, HOUR), (vec![], vec![]), "one went back to the old program");
@@ -174,7 +180,8 @@ mod tests {
         let (commands, _) = look(&mut rise, &new, 2 * HOUR + ASK_PERIOD);
         assert!(matches!(&commands[..], [Command::Rise { nodes, .. }] if nodes.len() == 3), "{commands:?}");
         topology.apply(commands[0].clone());
-        let after = View { common_level: &new, reaches: &|_| true, now: now + 3 * HOUR, after: HOUR };
+        let after =
+            View { common_level: &new, allowed_level: &new, reaches: &|_| true, now: now + 3 * HOUR, after: HOUR };
         assert_eq!(rise.plan(&topology, Vec::new(), &after), (vec![], vec![]), "the cluster has risen");
     }
 
@@ -186,7 +193,13 @@ mod tests {
         let (new, old) = (member("new"), member("old"));
         // The first release has no levels.
         let common_level = |node| if node == old.key { None } else { Some(1) };
-        let view = View { common_level: &common_level, reaches: &|_| true, now: Instant::now(), after: HOUR };
+        let view = View {
+            common_level: &common_level,
+            allowed_level: &common_level,
+            reaches: &|_| true,
+            now: Instant::now(),
+            after: HOUR,
+        };
         let admit = vec![Command::Admit(new.clone()), Command::Admit(old.clone())];
         assert_eq!(rise.plan(&topology, admit.clone(), &view), (vec![], vec![(new.key, Level::of(1))]));
         rise.forget(&topology, &admit);

@@ -79,3 +79,17 @@ async fn a_new_cluster_has_the_highest_level_at_once_and_admits_no_earlier_relea
     cluster.add(older);
     cluster.add(newer);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn one_node_with_a_limit_keeps_the_cluster_and_all_files_at_its_level() {
+    let folders = Folders::new(2);
+    let mut cluster = Cluster::start_in_with(&folders, earlier).await;
+    cluster.stop().await;
+    cluster.begin_restart_with(&folders, [0], later).await;
+    cluster.begin_restart_with(&folders, [1], |config| later(config).level_max(1)).await;
+    eventually(DEADLINE, "the cluster rises to the limit", || cluster.live().all(|(_, node)| node.level() == 1)).await;
+    cluster.stop().await;
+    // Both nodes can return to the release of that level.
+    cluster.begin_restart_with(&folders, 0..2, |config| config.level_newest(1)).await;
+    ready(cluster.node(0)).await;
+}

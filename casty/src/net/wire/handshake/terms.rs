@@ -45,6 +45,9 @@ impl Features {
     /// The bits of the levels. A node sets the bit of each level that it can read, from level 0 on. Release 0.1.0 sets none.
     const LEVELS: std::ops::Range<u32> = 2..34;
 
+    /// The bits of the levels to which a node lets its cluster rise, from level 1 on. Releases before level 2 set none.
+    const ALLOWED: std::ops::Range<u32> = 35..48;
+
     const NAMES: [(Self, &str); 2] = [(Self::SECRET, "a shared secret"), (Self::LZ4, "lz4")];
 
     /// Returns the bits of the [levels](crate::base::Level) up to this one.
@@ -57,6 +60,23 @@ impl Features {
     pub(crate) fn level(self) -> Option<u16> {
         let bits = (self.0 >> Self::LEVELS.start) as u32;
         bits.trailing_ones().checked_sub(1).map(|level| level as u16)
+    }
+
+    /// Returns the bits of a node that lets its cluster rise to this level.
+    pub(crate) fn allowing(level: u16) -> Self {
+        let bits = u32::from(level).min(Self::ALLOWED.end - Self::ALLOWED.start);
+        Self(((1 << bits) - 1) << Self::ALLOWED.start)
+    }
+
+    /// Returns the highest level that a node can read and allows. `None` if its release has no levels.
+    pub(crate) fn allowed_level(self) -> Option<u16> {
+        let newest = self.level()?;
+        if newest < 2 {
+            // Such a node does not name its limit. It refuses to prepare for a higher level.
+            return Some(newest);
+        }
+        let allowed = (self.0 >> Self::ALLOWED.start).trailing_ones();
+        Some(newest.min(allowed as u16))
     }
 
     /// Returns the union of both sets.
