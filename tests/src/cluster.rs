@@ -16,7 +16,7 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 use tracing_subscriber::EnvFilter;
 
-use crate::fault::Network;
+use crate::fault::{Network, PORT};
 
 /// How long a test waits for an expected event before it fails.
 pub const DEADLINE: Duration = Duration::from_secs(20);
@@ -54,6 +54,24 @@ impl Cluster {
     /// Starts `size` nodes while no other cluster runs, for tests that measure times, which would be longer on a busy machine.
     pub async fn start_alone(size: usize) -> Self {
         Self::on(SIDE_BY_SIDE).await.filled(size, |config| config).await
+    }
+
+    /// Starts `size` nodes on a network in memory, and waits until they are ready. The clock of the test must be paused.
+    pub async fn start_paused(size: usize, settings: impl Fn(NodeConfig) -> NodeConfig) -> Self {
+        let mut cluster = Self::empty().await;
+        cluster.network = Network::in_memory();
+        let address = |number: usize| format!("node-{}:{PORT}", number + 1);
+        for number in 0..size {
+            let config = insecure(&address(number)).node_id(format!("node-{}", number + 1)).expected_size(size);
+            let config = config.net(cluster.network.of(number));
+            // A cluster of one node is started without seeds.
+            let config = if size > 1 { config.seeds((0..size).map(address)) } else { config };
+            cluster.add(node(settings(config)).await);
+        }
+        for (_, node) in cluster.live() {
+            ready(node).await;
+        }
+        cluster
     }
 
     async fn filled(mut self, size: usize, settings: impl Fn(NodeConfig) -> NodeConfig) -> Self {

@@ -2,8 +2,10 @@
 
 mod frames;
 mod gate;
+mod memory;
 mod net;
 mod pace;
 mod stream;
 
+pub(crate) use memory::{MemoryNet, PORT};
 pub use net::{FaultNet, Network};

@@ -11,6 +11,7 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 
 use super::gate::Gate;
+use super::memory::MemoryNet;
 use super::pace::Pace;
 use super::stream::{Direction, FaultStream};
 
@@ -25,6 +26,8 @@ pub struct Network {
     listening: Arc<Mutex<HashMap<String, usize>>>,
     /// The number of bytes that each connection may send per tick. 0 means no limit.
     pace: Arc<AtomicUsize>,
+    /// Carries the connections instead of TCP.
+    memory: Option<Arc<MemoryNet>>,
 }
 
 /// The network as one node sees it.
@@ -34,6 +37,11 @@ pub struct FaultNet {
 }
 
 impl Network {
+    /// Creates a network without sockets, for a paused clock.
+    pub fn in_memory() -> Self {
+        Self { memory: Some(Arc::default()), ..Self::default() }
+    }
+
     /// Returns the network as node number `node` sees it.
     pub fn of(&self, node: usize) -> Arc<FaultNet> {
         Arc::new(FaultNet { node, network: self.clone() })
@@ -81,6 +89,13 @@ impl Network {
         incoming.map(|(sender, here)| self.gate(sender, &here)).unwrap_or_default()
     }
 
+    fn carrier(&self) -> &dyn Net {
+        match &self.memory {
+            Some(memory) => &**memory,
+            None => &TcpNet,
+        }
+    }
+
     fn gate(&self, node: usize, to: &str) -> Arc<Gate> {
         let mut gates = self.gates.lock().unwrap_or_else(PoisonError::into_inner);
         gates.entry((node, to.to_owned())).or_default().clone()
@@ -90,7 +105,7 @@ impl Network {
 impl Net for FaultNet {
     fn bind<'a>(&'a self, addr: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Listener>>> {
         async move {
-            let listener = TcpNet.bind(addr).await?;
+            let listener = self.network.carrier().bind(addr).await?;
             let host = addr.rsplit_once(':').map_or(addr, |(host, _)| host);
             let mut listening = self.network.listening.lock().unwrap_or_else(PoisonError::into_inner);
             listening.retain(|_, node| *node != self.node);
@@ -108,7 +123,7 @@ impl Net for FaultNet {
             for gate in [&outgoing, &incoming] {
                 poll_fn(|cx| gate.poll_open(cx)).await;
             }
-            let stream = TcpNet.connect(addr).await?;
+            let stream = self.network.carrier().connect(addr).await?;
             Ok(Box::new(FaultStream::new(stream, direction(outgoing), direction(incoming))) as Box<dyn Stream>)
         }
         .boxed()

@@ -3,7 +3,6 @@
 
 #![expect(clippy::print_stdout, reason = "this is a program")]
 
-mod net;
 mod pause;
 mod plot;
 
@@ -22,8 +21,8 @@ use futures_util::{StreamExt, TryStreamExt, stream};
 use tokio::runtime::Builder;
 use tokio::time::{Instant, sleep};
 
-use self::net::{MemoryNet, PORT};
 use crate::bank::{Account, Deposit, GetBalance};
+use crate::fault::{MemoryNet, PORT};
 
 const FOUNDERS: usize = 3;
 const CALLERS: usize = 20;

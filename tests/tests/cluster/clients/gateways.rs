@@ -5,32 +5,36 @@ use std::sync::Arc;
 
 use casty::prelude::*;
 use casty_tests::cluster::{Cluster, DEADLINE, eventually};
-use casty_tests::load::Load;
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
 use super::support::{CLIENT, Counter, Room, client, gateway};
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn each_request_counts_once_when_the_gateway_crashes() {
-    let mut cluster = Cluster::start(5).await;
+    let mut cluster = Cluster::start_paused(5, |config| config).await;
     cluster.entities::<Counter>("counter").await;
     let client = client(&cluster).await;
     let counters = client.entities::<Counter>("counter").await.unwrap();
     let first = gateway(&cluster, &client).unwrap();
-    let next = counters.clone();
-    let load = Load::of(16, move |id| {
-        let counter = next.entity(id);
-        async move { counter.next().timeout(DEADLINE).await }
-    });
-    eventually(DEADLINE, "requests are answered", || load.written() > 300).await;
-    cluster.crash(first);
-    eventually(DEADLINE, "another node serves the client", || gateway(&cluster, &client).is_some()).await;
-    let before = load.written();
-    eventually(DEADLINE, "requests are answered again", || load.written() > before + 300).await;
-    for (id, count) in load.finish().await {
-        assert_eq!(counters.entity(id).last().await, Ok(count));
+    let mut callers = Vec::new();
+    for number in 0..16 {
+        let counter = counters.entity(format!("c-{number}"));
+        callers.push(tokio::spawn(async move {
+            for expected in 1..=400 {
+                assert_eq!(counter.next().await, Ok(expected));
+            }
+            counter
+        }));
     }
+    let some = counters.entity("c-0");
+    while some.last().await.unwrap() < 40 {}
+    assert!(callers.iter().all(|caller| !caller.is_finished()));
+    cluster.crash(first);
+    for caller in callers {
+        assert_eq!(caller.await.unwrap().last().await, Ok(400));
+    }
+    assert!(gateway(&cluster, &client).is_some());
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

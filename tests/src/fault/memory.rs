@@ -15,20 +15,20 @@ use tokio::io::{AsyncRead, AsyncWrite, DuplexStream, ReadBuf, duplex};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 /// The port of all nodes. Each has a host name of its own.
-pub(super) const PORT: u16 = 7000;
+pub(crate) const PORT: u16 = 7000;
 
 /// The bytes that a connection holds in each direction.
 const BUFFER_BYTES: usize = 256 << 10;
 
 #[derive(Default)]
-pub(super) struct MemoryNet {
+pub(crate) struct MemoryNet {
     listeners: Mutex<HashMap<String, UnboundedSender<Counted>>>,
     sent: Arc<AtomicU64>,
 }
 
 impl MemoryNet {
     /// Returns the bytes that all nodes have sent.
-    pub(super) fn sent(&self) -> u64 {
+    pub(crate) fn sent(&self) -> u64 {
         self.sent.load(Ordering::Relaxed)
     }
 }
