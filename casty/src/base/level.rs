@@ -44,6 +44,9 @@ impl Level {
     /// The level from which a post that follows up on another one has its chain, and nodes tell each other which chains are crowded.
     pub(crate) const CHAINS: u16 = 2;
 
+    /// The level from which routers name their sessions in use, and a group forgets the others.
+    pub(crate) const SESSION_ENDS: u16 = 2;
+
     /// Returns the level with this number.
     pub(crate) fn of(number: u16) -> Self {
         let release = RELEASES.get(usize::from(number)).copied().unwrap_or(THIS);

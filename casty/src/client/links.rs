@@ -7,7 +7,7 @@ use futures_util::future::BoxFuture;
 use tokio::time::Instant;
 
 use super::catch_up::CatchUp;
-use crate::base::{NodeKey, label, line};
+use crate::base::{Level, NodeKey, label, line};
 use crate::entity::FrameTransport;
 use crate::net::wire::Kind;
 use crate::net::{GatewayLink, SendFailure};
@@ -90,6 +90,10 @@ impl FrameTransport for ClientLinks {
 
     fn reads_traces(&self, _: NodeKey) -> bool {
         self.level.load(Ordering::Acquire) >= 1
+    }
+
+    fn ends_sessions(&self, _: NodeKey) -> bool {
+        self.level.load(Ordering::Acquire) >= Level::SESSION_ENDS
     }
 
     fn reconnect(&self) {

@@ -43,6 +43,9 @@ pub(crate) enum Call {
     Request(Request),
     /// Never runs the request with this sequence, because it is answered or the router has given it up.
     Skip { sequence: u64 },
+    /// The origin of the message has only these sessions, each an entity type and a shard. It repeats no request of the others that
+    /// it has opened under a lower counter. Only peers that [end sessions](super::FrameTransport::ends_sessions) get it.
+    InUse { leader: LeaderId, epoch: u64, sessions: Vec<(u32, u32)> },
 }
 
 /// A message to an entity.
@@ -105,6 +108,11 @@ enum CallHeader<'a> {
         traceparent: &'a str,
         tracestate: &'a str,
     },
+    InUse {
+        leader: LeaderId,
+        epoch: u64,
+        sessions: Vec<(u32, u32)>,
+    },
 }
 
 impl RegionMessage {
@@ -114,6 +122,9 @@ impl RegionMessage {
         let (what, body) = match &self.what {
             &Call::Open { leader, epoch, first, fresh } => (CallHeader::Open { leader, epoch, first, fresh }, None),
             &Call::Skip { sequence } => (CallHeader::Skip { sequence }, None),
+            Call::InUse { leader, epoch, sessions } => {
+                (CallHeader::InUse { leader: *leader, epoch: *epoch, sessions: sessions.clone() }, None)
+            }
             Call::Request(Request { sequence, floor, entity, tag, access, body, lineage }) => {
                 let (sequence, floor, tag, read) = (*sequence, *floor, *tag, *access == Access::Read);
                 let entity = entity.as_str();
@@ -140,7 +151,9 @@ impl RegionMessage {
 /// Decodes the output of [`RegionMessage::encode`].
 pub(crate) fn decode_to_region(bytes: &Bytes) -> Result<RegionMessage, DecodeError> {
     let (header, used): (RegionHeader<'_>, usize) = decode_prefix(bytes)?;
-    if used != bytes.len() && matches!(header.what, CallHeader::Open { .. } | CallHeader::Skip { .. }) {
+    if used != bytes.len()
+        && matches!(header.what, CallHeader::Open { .. } | CallHeader::Skip { .. } | CallHeader::InUse { .. })
+    {
         return Err(DecodeError::Trailing { of: "a message to a region", used, bytes: bytes.len() });
     }
     let request = |sequence, floor, entity: &str, tag, read, lineage| {
@@ -158,6 +171,7 @@ pub(crate) fn decode_to_region(bytes: &Bytes) -> Result<RegionMessage, DecodeErr
     let what = match header.what {
         CallHeader::Open { leader, epoch, first, fresh } => Call::Open { leader, epoch, first, fresh },
         CallHeader::Skip { sequence } => Call::Skip { sequence },
+        CallHeader::InUse { leader, epoch, sessions } => Call::InUse { leader, epoch, sessions },
         CallHeader::Request { sequence, floor, entity, tag, read } => {
             request(sequence, floor, entity, tag, read, Lineage::default())
         }

@@ -22,6 +22,11 @@ pub(crate) trait FrameTransport: Send + Sync + 'static {
         false
     }
 
+    /// Returns whether the peer can read level 2, and so takes the list of the sessions in use.
+    fn ends_sessions(&self, _to: NodeKey) -> bool {
+        false
+    }
+
     /// Returns whether the peer is connected, so that frames can leave if its queue has room.
     fn is_linked(&self, to: NodeKey) -> bool;
 

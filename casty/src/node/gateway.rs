@@ -58,7 +58,7 @@ pub(crate) enum GatewayMessage {
     LookupResult { id: u64, found: LookupResult },
     /// The answer to a [`ClientMessage::RecoverGroup`].
     GroupRecovered { id: u64, recovered: Result<GroupRecovery, RecoverGroupError> },
-    /// The cluster has risen to this level. Only clients that can read level 1 get this message.
+    /// The highest level of the cluster that the client can read. Only clients that can read level 1 get this message.
     Level(u16),
 }
 
@@ -197,8 +197,9 @@ impl Inner {
     }
 
     fn send_level(&self, client: NodeKey) {
-        if self.level() > 0 && self.has_levels(client) {
-            self.send_to_client(client, &GatewayMessage::Level(self.level()));
+        let level = self.links.cluster().map_or(0, |cluster| cluster.level_of_client(client)).min(self.level());
+        if level > 0 {
+            self.send_to_client(client, &GatewayMessage::Level(level));
         }
     }
 

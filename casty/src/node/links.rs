@@ -8,7 +8,7 @@ use parking_lot::RwLock;
 
 use super::control::ControlMessage;
 use super::level::Levels;
-use crate::base::{NodeKey, label, line};
+use crate::base::{Level, NodeKey, label, line};
 use crate::entity::FrameTransport;
 use crate::net::wire::Kind;
 use crate::net::{Cluster, Lane, Member};
@@ -180,6 +180,10 @@ impl FrameTransport for NodeLinks {
 
     fn reads_traces(&self, to: NodeKey) -> bool {
         self.cluster().is_some_and(|cluster| cluster.common_level(to) >= Some(1))
+    }
+
+    fn ends_sessions(&self, to: NodeKey) -> bool {
+        self.common_level(to) >= Some(Level::SESSION_ENDS)
     }
 
     fn room(&self, to: NodeKey) -> BoxFuture<'static, ()> {

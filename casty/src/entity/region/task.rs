@@ -24,7 +24,7 @@ use crate::base::{NodeKey, ReusableTimeout, label, line, spawn_boxed};
 use crate::entity::external::SaveError;
 use crate::entity::protocol::{Announcement, Leading, Outcome, RouterMessage, append};
 use crate::entity::runner::{Course, Runner, RunnerParts};
-use crate::entity::table::{BatchOutcome, encode_expire, encode_split};
+use crate::entity::table::{BatchOutcome, encode_end_sessions, encode_expire, encode_split};
 use crate::entity::{Router, scan};
 use crate::net::wire::Kind;
 use crate::raft::{LeaderId, Leadership, ProposeError, Proposed, Refusal};
@@ -347,6 +347,12 @@ impl Task {
     fn carry_out(&mut self) {
         if let Some(batch) = self.ready.proposal.take() {
             self.propose(batch);
+        }
+        if !self.ready.ended_sessions.is_empty()
+            && let Some(open) = &self.open
+        {
+            let command = encode_end_sessions(&std::mem::take(&mut self.ready.ended_sessions));
+            self.parts.group.propose(open.leader(), command, Box::new(|_| {}));
         }
         self.ready.sends.drain(..).for_each(|(sends, cell)| self.releaser.release(sends, cell));
         for Save { cell, location, revision, row } in self.ready.saves.drain(..) {

@@ -36,6 +36,9 @@ use crate::net::wire::Kind;
 /// How often the router checks deadlines and silent leaders while requests are in flight.
 const TICK: Duration = Duration::from_millis(10);
 
+/// How often the router ends the sessions that are not used.
+const UNUSED_PERIOD: Duration = Duration::from_secs(1);
+
 /// The limits of a router.
 #[derive(Clone, Debug)]
 pub(crate) struct RouterSettings {
@@ -416,7 +419,10 @@ impl Router {
         // The first reason is kept.
         let _ = self.closed.set(why.to_owned());
         let mut finished = Vec::new();
-        self.each(&mut |queue| queue.fail_all(why, &mut finished));
+        self.each(&mut |queue| {
+            queue.fail_all(why, &mut finished);
+            queue.end_all(&self.sender);
+        });
         self.deliver(finished);
         // Subscriptions end.
         self.leaders.send_replace(());
@@ -432,8 +438,20 @@ impl Router {
         Announcement { origin: Some(self.origin()), ..Announcement::default() }
     }
 
-    /// Checks deadlines until the node stops.
+    /// Checks deadlines and ends unused sessions until the node stops.
     pub(crate) async fn run(self: Arc<Self>) {
+        futures_util::future::join(self.check_deadlines(), self.end_unused_sessions()).await;
+    }
+
+    async fn end_unused_sessions(&self) {
+        loop {
+            tokio::time::sleep(UNUSED_PERIOD).await;
+            let now = Instant::now();
+            self.each(&mut |queue| queue.end_unused(now, &self.sender));
+        }
+    }
+
+    async fn check_deadlines(&self) {
         loop {
             self.busy.notified().await;
             while self.tick() {

@@ -63,6 +63,16 @@ const SILENCE: Duration = Duration::from_secs(1);
 const SILENCE_DOUBLINGS: u32 = 4;
 
 impl Session {
+    /// Creates a session whose first request gets this sequence.
+    pub(super) fn beginning_at(floor: u64) -> Self {
+        Self { floor, ..Self::default() }
+    }
+
+    /// Returns whether no requests are in flight, and none has begun or was answered for a second.
+    pub(super) fn is_unused(&self, now: Instant) -> bool {
+        self.is_idle() && self.silent_at.is_none_or(|at| at <= now)
+    }
+
     /// Records that an answer has arrived.
     pub(super) fn answer_received(&mut self, now: Instant) {
         self.silences = 0;

@@ -163,6 +163,23 @@ impl<R: Kept> SessionTable<R> {
         });
     }
 
+    /// Drops the session of each request. A session that has recorded a later request is in use again, and stays.
+    pub(crate) fn end(&mut self, last: &[RequestId]) {
+        for id in last {
+            if let Some(session) = self.sessions.get(&id.session)
+                && session.last() <= id.sequence
+            {
+                self.bytes -= session.bytes;
+                self.sessions.remove(&id.session);
+            }
+        }
+    }
+
+    /// Iterates over the last recorded request of each session.
+    pub(crate) fn last_requests(&self) -> impl Iterator<Item = RequestId> {
+        self.sessions.iter().map(|(id, session)| RequestId { session: *id, sequence: session.last() })
+    }
+
     /// Returns whether an origin is refused.
     pub(crate) fn is_expired(&self, origin: NodeKey) -> bool {
         self.expired.origins.contains(&origin)
@@ -209,6 +226,11 @@ impl<R: Kept> SessionTable<R> {
 }
 
 impl<R: Kept> Session<R> {
+    /// Returns the sequence of the last recorded request.
+    fn last(&self) -> u64 {
+        self.replies.iter().last().map_or(self.floor, |(sequence, _)| sequence)
+    }
+
     /// Drops the replies below `floor`, because they are confirmed.
     fn confirm(&mut self, floor: u64) {
         if floor > self.floor {
@@ -289,6 +311,18 @@ mod tests {
         }
         assert_eq!(table.bytes(), cost(&value(0)));
         table.expire(NodeKey(1));
+        assert_eq!((table.bytes(), table.len()), (0, 0));
+    }
+
+    #[test]
+    fn a_session_that_is_used_again_does_not_end() {
+        let mut table = SessionTable::default();
+        table.record(request(3), 0, value(3));
+        let last: Vec<_> = table.last_requests().collect();
+        table.record(request(9), 9, value(9));
+        table.end(&last);
+        assert_eq!(table.recorded(request(9)), Some(&value(9)));
+        table.end(&[request(9)]);
         assert_eq!((table.bytes(), table.len()), (0, 0));
     }
 

@@ -26,7 +26,8 @@ pub(crate) use look::Committed;
 #[cfg(feature = "sim")]
 pub(crate) use record::is_known;
 pub(crate) use record::{
-    Command, Record, Reply, Step, add_steps, decode_command, encode_batch_header, encode_expire, encode_split, is_split,
+    Command, Record, Reply, Step, add_steps, decode_command, encode_batch_header, encode_end_sessions, encode_expire,
+    encode_split, is_split,
 };
 pub(crate) use replay::Replay;
 use row::describe_row;

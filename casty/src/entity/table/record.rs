@@ -6,6 +6,7 @@
 //! 2 record*                        a batch with patches or deletes
 //! 3 record* step* length: u32      a batch with steps; the length is that of the steps
 //! 4 first: u8, creates: u8         a split
+//! 5 count request*                 sessions that have ended, each by its last recorded request
 //! ```
 //!
 //! A replica skips an entry that it cannot decode, unless its kind is unknown. So a new kind of change or step needs a new kind of entry.
@@ -66,6 +67,8 @@ pub(crate) enum Command<'a> {
     Expire(NodeKey),
     /// Gives up the buckets from `first` on. If it `creates` a child, that group gets them. Otherwise the child already runs elsewhere.
     Split { first: u8, creates: bool },
+    /// Drops the session of each request, unless it has recorded a later one.
+    EndSessions(Vec<RequestId>),
 }
 
 const BATCH: u8 = 0;
@@ -74,6 +77,7 @@ const EXPIRE: u8 = 1;
 const BATCH_OF_LEVEL_1: u8 = 2;
 const BATCH_WITH_STEPS: u8 = 3;
 const SPLIT: u8 = 4;
+const END_SESSIONS: u8 = 5;
 
 /// Appends the header of a batch. The records [follow](Record::add_to) it.
 pub(crate) fn encode_batch_header(out: &mut Vec<u8>) {
@@ -145,6 +149,14 @@ pub(crate) fn encode_expire(origin: NodeKey) -> Result<Vec<u8>, EncodeError> {
     Ok(out)
 }
 
+/// Encodes [`Command::EndSessions`].
+pub(crate) fn encode_end_sessions(last: &[RequestId]) -> Bytes {
+    let mut out = vec![END_SESSIONS];
+    // Requests have only numbers.
+    let _ = encode_into(&last, &mut out);
+    out.into()
+}
+
 /// Encodes [`Command::Split`].
 pub(crate) fn encode_split(first: u8, creates: bool) -> Bytes {
     vec![SPLIT, first, creates.into()].into()
@@ -156,7 +168,7 @@ pub(crate) fn is_split(entry: &[u8]) -> bool {
 
 /// Returns whether this release knows the kind of an entry. An empty entry is damaged, not unknown.
 pub(crate) fn is_known(entry: &[u8]) -> bool {
-    matches!(entry.first(), None | Some(&(BATCH | EXPIRE | BATCH_OF_LEVEL_1 | BATCH_WITH_STEPS | SPLIT)))
+    matches!(entry.first(), None | Some(&(BATCH | EXPIRE | BATCH_OF_LEVEL_1 | BATCH_WITH_STEPS | SPLIT | END_SESSIONS)))
 }
 
 /// Decodes a log entry.
@@ -182,6 +194,7 @@ pub(crate) fn decode_command(bytes: &[u8]) -> Result<Command<'_>, DecodeError> {
             Ok(Command::Batch(records, steps))
         }
         Some((&EXPIRE, rest)) => Ok(Command::Expire(decode(rest)?)),
+        Some((&END_SESSIONS, rest)) => Ok(Command::EndSessions(decode(rest)?)),
         Some((&SPLIT, &[first @ 1..BUCKETS, creates @ 0..=1])) => Ok(Command::Split { first, creates: creates == 1 }),
         other => Err(malformed(format!("unknown kind {:?}", other.map(|(kind, _)| kind)))),
     }

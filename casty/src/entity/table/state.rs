@@ -95,6 +95,10 @@ impl GroupState {
                 self.sessions.expire(*origin);
                 Ok(Applied::default())
             }
+            Command::EndSessions(last) => {
+                self.sessions.end(last);
+                Ok(Applied::default())
+            }
             Command::Split { first, creates } => self.split(*first, *creates).map(|()| Applied::default()),
         }
     }

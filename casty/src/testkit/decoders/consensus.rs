@@ -9,7 +9,7 @@ use crate::codec::edits::{Edit, encode_edits, whole_values};
 use crate::codec::fields::{ChangeBytes, Fields, StateBytes};
 use crate::entity::table::{
     Command, GroupState, Move, Record, Reply, RowName, SharedState, Step, Timing, add_steps, decode_command, due_of,
-    encode_batch_header, encode_expire, encode_split, is_known,
+    encode_batch_header, encode_end_sessions, encode_expire, encode_split, is_known,
 };
 use crate::raft::{Envelope, Machine};
 use crate::storage::{MemoryState, RowBatch};
@@ -96,6 +96,7 @@ fn command_bytes(command: &Command<'_>) -> Vec<u8> {
     match command {
         Command::Batch(records, steps) => with_steps(records, steps),
         Command::Expire(origin) => expire(*origin),
+        Command::EndSessions(last) => encode_end_sessions(last).into(),
         Command::Split { first, creates } => encode_split(*first, *creates).into(),
     }
 }
@@ -127,7 +128,8 @@ fn expire(origin: NodeKey) -> Vec<u8> {
 }
 
 pub(super) fn log_entries() -> Vec<Vec<u8>> {
-    [entries(), splits()].concat()
+    let last = RequestId { session: SessionId { origin: NodeKey(9), entity_type: 1, shard: 7 }, sequence: 12 };
+    [entries(), splits(), vec![encode_end_sessions(&[last]).into()]].concat()
 }
 
 fn splits() -> Vec<Vec<u8>> {

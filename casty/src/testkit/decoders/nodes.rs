@@ -150,6 +150,7 @@ pub(super) fn calls() -> Vec<Vec<u8>> {
         Call::Skip { sequence: 5 },
         request(Some([caller.clone()].into()), None),
         request(Some([caller].into()), TraceContext::new("00-trace-span-01", "a=b")),
+        Call::InUse { leader: leader(), epoch: 2, sessions: vec![(2, 3)] },
     ];
     let encoded = |what| {
         let mut out = Vec::new();

@@ -29,6 +29,7 @@ mod replication;
 mod replies;
 mod retries;
 mod sends;
+mod sessions;
 mod slow;
 mod subscriptions;
 mod timers;

@@ -9,6 +9,7 @@ mod cells;
 #[cfg(any(test, feature = "sim-core"))]
 mod check;
 mod external;
+mod in_use;
 mod intake;
 mod log;
 mod notes;
@@ -169,6 +170,9 @@ impl OpenRegion {
 
     /// Lists the work that the inputs of a turn share, except for that of [`begin`](Self::begin).
     pub(super) fn end_turn(&mut self, now: Instant, ready: &mut Ready) {
+        if self.sessions.is_sweep_due(now) {
+            ready.ended_sessions = self.sessions.sweep(now, self.starts.node.types());
+        }
         for accepted in self.sessions.admit(self.starts.node.types(), &mut ready.answers) {
             self.run(now, accepted, ready);
         }

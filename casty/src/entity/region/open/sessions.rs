@@ -1,15 +1,19 @@
 //! The sessions of routers, and one entry for each open request.
 
 use std::collections::{BTreeSet, VecDeque};
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use tokio::sync::Notify;
+use tokio::time::Instant;
 use tracing::Span;
 
+use super::in_use::InUse;
 use super::intake::{Intake, Verdict};
 use super::{Accepted, Answer, CellKey, Opening, Outbox, Place};
 use crate::actor::Access;
-use crate::base::{Buckets, GroupId, NodeKey, RequestId, SessionId, StableMap};
+use crate::base::{Buckets, GroupId, Level, NodeKey, RequestId, SessionId, StableMap};
 use crate::entity::EntityTypes;
 use crate::entity::protocol::{ARRIVED, Call, LARGE_REPLY_BYTES, NO_REQUEST, Outcome, RegionMessage, RouterMessage};
 use crate::entity::region::replies::{Charge, Replies};
@@ -21,6 +25,15 @@ const SESSIONS_MAX: usize = 65_536;
 
 /// The most bytes of recorded replies that a group keeps.
 const SESSION_BYTES_MAX: usize = 256 << 20;
+
+/// A group forgets the sessions that have ended when it has used this part of a limit. Below, that is not worth a log entry.
+const CROWDED_PART: usize = 16;
+
+/// How often a region looks for sessions that have ended.
+const SWEEP_PERIOD: Duration = Duration::from_millis(250);
+
+/// How long new sessions wait while the group is full and no session ends. Routers end theirs within two seconds.
+const SESSION_WAIT_MAX: Duration = Duration::from_secs(3);
 
 /// The sessions of an open region.
 pub(super) struct Sessions {
@@ -37,6 +50,12 @@ pub(super) struct Sessions {
     behind: StableMap<NodeKey, VecDeque<Accepted>>,
     /// The origins whose routers confirm when a large reply has arrived.
     confirming: BTreeSet<NodeKey>,
+    in_use: InUse,
+    next_sweep: Option<Instant>,
+    /// Since when the group is full, and no session has ended.
+    full_since: Option<Instant>,
+    /// Whether that has lasted so long that new sessions no longer wait.
+    stays_full: bool,
 }
 
 /// The effect of a frame on the entities.
@@ -51,7 +70,22 @@ impl Sessions {
         let Opening { group, buckets, leader, epoch, .. } = *opening;
         let (table, replies, has_room) = (opening.table.clone(), opening.replies.clone(), opening.has_room.clone());
         let (intakes, behind, confirming) = Default::default();
-        Self { group, buckets, leader, epoch, table, intakes, replies, has_room, behind, confirming }
+        Self {
+            group,
+            buckets,
+            leader,
+            epoch,
+            table,
+            intakes,
+            replies,
+            has_room,
+            behind,
+            confirming,
+            in_use: InUse::default(),
+            next_sweep: None,
+            stays_full: false,
+            full_since: None,
+        }
     }
 
     /// Handles a frame of a router.
@@ -74,6 +108,13 @@ impl Sessions {
             (Call::Open { leader, epoch, first, fresh }, _) => {
                 if (leader, epoch) == (self.leader, self.epoch) {
                     self.open(from, session, (counter, first, fresh), out);
+                }
+                return None;
+            }
+            (Call::InUse { leader, epoch, sessions }, _) => {
+                // A report to an earlier region says nothing about the requests that were sent since.
+                if (leader, epoch) == (self.leader, self.epoch) {
+                    self.note_in_use(session.origin, counter, sessions);
                 }
                 return None;
             }
@@ -109,9 +150,60 @@ impl Sessions {
             intake.reopen(from, counter, first, fresh);
         } else if self.is_expired(session.origin) {
             out.entry(from).or_default().push(RouterMessage::Expired { origin: session.origin });
+        } else if self.in_use.is_late(session.origin, counter) {
+            // The session may be forgotten, so its requests would run again. A router that still has it opens it again.
         } else if self.has_room_for(session) {
             self.intakes.insert(session, Intake::open(from, counter, first, fresh));
         }
+    }
+
+    fn note_in_use(&mut self, origin: NodeKey, counter: u64, mut sessions: Vec<(u32, u32)>) {
+        let state = self.table.lock();
+        // Only the sessions that the group has are kept, so its limit bounds the reports too.
+        sessions.retain(|&(entity_type, shard)| {
+            let session = SessionId { origin, entity_type, shard };
+            self.intakes.contains_key(&session) || state.sessions().has(session)
+        });
+        self.in_use.report(origin, counter, sessions, SESSIONS_MAX);
+    }
+
+    /// Returns whether it is time to [`sweep`](Self::sweep).
+    #[inline]
+    pub(super) fn is_sweep_due(&self, now: Instant) -> bool {
+        self.next_sweep.is_none_or(|at| now >= at)
+    }
+
+    /// Drops the sessions that have ended, if there are many. Returns the last recorded request of each that the table has to drop.
+    pub(super) fn sweep(&mut self, now: Instant, types: &EntityTypes) -> Vec<RequestId> {
+        self.next_sweep = Some(now + SWEEP_PERIOD);
+        let state = self.table.lock();
+        let table: &SessionTable = state.sessions();
+        let open = self.intakes.len();
+        let count = open.max(table.len());
+        let is_crowded = count >= SESSIONS_MAX / CROWDED_PART || table.bytes() >= SESSION_BYTES_MAX / CROWDED_PART;
+        let mut ended = Vec::new();
+        if is_crowded && types.level().load(Ordering::Relaxed) >= Level::SESSION_ENDS {
+            // A request that its caller has given up may still run, and be recorded.
+            self.intakes.retain(|session, intake| {
+                !intake.entries().is_empty() || !self.in_use.has_ended(*session, intake.counter())
+            });
+            let has_ended = |session| !self.intakes.contains_key(&session) && self.in_use.has_ended(session, 0);
+            ended.extend(table.last_requests().filter(|id| has_ended(id.session)));
+        }
+        let is_full = count >= SESSIONS_MAX || table.bytes() >= SESSION_BYTES_MAX;
+        if is_full && ended.is_empty() && self.intakes.len() == open {
+            self.full_since.get_or_insert(now);
+        } else {
+            self.full_since = None;
+        }
+        self.stays_full = self.full_since.is_some_and(|since| now >= since + SESSION_WAIT_MAX);
+        ended
+    }
+
+    /// Returns whether a session has waited for room in vain.
+    fn is_refused(&self, session: SessionId) -> bool {
+        // A refusal says that nothing was applied. The replies of an expired origin are gone, so that is not known.
+        self.stays_full && !self.has_room_for(session) && !self.is_expired(session.origin)
     }
 
     /// Returns whether the group knows a session, or has room for another one and its replies.
@@ -121,12 +213,14 @@ impl Sessions {
         table.has(session) || self.intakes.len().max(table.len()) < SESSIONS_MAX && table.bytes() < SESSION_BYTES_MAX
     }
 
-    /// Returns the response to a frame whose session is not open. The router may open the session, unless the group has no room for it.
+    /// Returns the response to a frame whose session is not open. The router may open the session, unless the group stays full.
     fn not_open(&self, session: SessionId, counter: u64, what: &Call, types: &EntityTypes) -> RouterMessage {
         match what {
-            Call::Request(request) if !self.has_room_for(session) => {
-                let reason =
-                    format!("group {} keeps the replies of too many sessions; call it from fewer nodes", self.group);
+            Call::Request(request) if self.is_refused(session) => {
+                let group = self.group;
+                let reason = format!(
+                    "group {group} keeps the replies of too many sessions; upgrade all nodes and clients, or call it from fewer"
+                );
                 let outcome = Outcome::Unavailable(reason);
                 let outcome = if types.is_external(session.entity_type) { outcome.in_doubt() } else { outcome };
                 RouterMessage::Answer { session, counter, sequence: request.sequence, outcome }
@@ -338,6 +432,7 @@ impl Sessions {
     pub(super) fn expire(&mut self, origin: NodeKey) {
         self.intakes.retain(|session, _| session.origin != origin);
         self.confirming.remove(&origin);
+        self.in_use.forget(origin);
     }
 
     /// Returns whether the group refuses an origin.
@@ -345,9 +440,12 @@ impl Sessions {
         self.table.lock().sessions().is_expired(origin)
     }
 
-    /// Returns the origins that have recorded replies in the table.
+    /// Returns the origins of which the table or the region keeps something. One that only reads has no recorded replies.
     pub(super) fn origins(&self) -> BTreeSet<NodeKey> {
-        self.table.lock().sessions().origins()
+        let mut origins = self.table.lock().sessions().origins();
+        origins.extend(self.intakes.keys().map(|session| session.origin));
+        origins.extend(self.in_use.origins());
+        origins
     }
 
     /// Returns the sequence below which the router of an open session asks for no answer any more.

@@ -564,3 +564,43 @@ fn a_guarded_request_and_its_repetition_wait_for_a_majority_although_the_type_an
     assert_eq!((test.commit(), test.confirm(true)), (vec!["0".to_owned()], vec!["1".to_owned()]));
     assert_eq!(test.core.close(&mut test.ready).1, 1, "the next epoch continues the numbers");
 }
+
+/// Reports the sessions in use under `counter`, and lets the crowded core look for those that have ended.
+fn report_in_use(test: &mut Test, counter: u64, epoch: u64, sessions: &[(u32, u32)]) {
+    test.core.starts.node.types().level().store(2, std::sync::atomic::Ordering::Relaxed);
+    for shard in 0..4_096 {
+        let session = SessionId { origin: NodeKey(3), entity_type: 7, shard };
+        let what = Call::Open { leader: LEADER, epoch: 1, first: 0, fresh: 0 };
+        let frame = RegionMessage { group: GROUP, session, counter: 1, what };
+        test.core.handle(test.now, Input::Frame(NodeKey(3), frame), &mut test.ready);
+    }
+    test.now += Duration::from_secs(1);
+    test.frame(counter, Call::InUse { leader: LEADER, epoch, sessions: sessions.to_vec() });
+}
+
+#[test]
+fn a_session_ends_when_its_router_has_dropped_it_and_no_request_runs() {
+    let mut test = Test::running(Kind::Plain);
+    let is_open = |test: &Test| test.core.sessions.floor(SESSION).is_some();
+    report_in_use(&mut test, 2, 1, &[]);
+    assert!(is_open(&test), "the handler still runs");
+    report_in_use(&mut test, 3, 1, &[(7, 0)]);
+    test.handled(0, Some(1));
+    let mut table = test.core.starts.opening.table.clone();
+    crate::raft::Machine::apply(&mut table, 1, &test.proposed.as_mut().unwrap().command()).unwrap();
+    assert_eq!(test.commit(), ["0"]);
+    for (counter, epoch, why) in [(2, 1, "the report is late"), (4, 0, "the report is for an earlier region")] {
+        report_in_use(&mut test, counter, epoch, &[]);
+        assert!(is_open(&test) && test.ready.ended_sessions.is_empty(), "{why}");
+    }
+    test.frame(6, Call::Open { leader: LEADER, epoch: 1, first: 1, fresh: 1 });
+    report_in_use(&mut test, 5, 1, &[]);
+    assert!(is_open(&test) && test.ready.ended_sessions.is_empty(), "the opening is later than the report");
+    report_in_use(&mut test, 7, 1, &[]);
+    assert_eq!((is_open(&test), &test.ready.ended_sessions[..]), (false, &[id(0)][..]));
+
+    // The first frames arrive once more, over a connection that was slow.
+    test.frame(1, Call::Open { leader: LEADER, epoch: 1, first: 0, fresh: 0 });
+    test.next = 0;
+    assert_eq!(test.request(), ["reopen"]);
+}

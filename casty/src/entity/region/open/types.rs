@@ -137,6 +137,8 @@ pub(crate) struct Ready {
     /// The sends that may leave, each with the cell that waits for that.
     pub(crate) sends: Vec<(HeldSends, Option<Arc<dyn CellHandle>>)>,
     pub(crate) proposal: Option<Batch>,
+    /// Have the table drop the sessions that end with these requests. If that fails, they are listed again.
+    pub(crate) ended_sessions: Vec<RequestId>,
     /// Start a read index in this leadership.
     pub(crate) confirm: Option<LeaderId>,
     /// Hand the group to this node, which may be able to run an entity that this node cannot run.

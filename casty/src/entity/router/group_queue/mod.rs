@@ -1,5 +1,7 @@
 //! The requests to one group: its leader, the requests in flight, and what happens to them when the leader changes.
 
+mod idle;
+
 use std::task::Waker;
 use std::time::Duration;
 
@@ -31,6 +33,10 @@ pub(in crate::entity) struct GroupQueue {
     /// How often this node has lost the leader. The same one returns after a broken link.
     pub(super) losses: u64,
     sessions: StableMap<SessionId, Session>,
+    /// The first sequence of a new session. It is above those of all sessions that have ended, so no request gets the id of another.
+    first_sequence: u64,
+    /// Whether the leader may keep sessions of which it has not heard that they have ended.
+    must_report: bool,
     /// How far a session may run ahead of its oldest unanswered request. Every replica keeps the answers in between.
     span_max: u64,
     pub(in crate::entity) window: Window,
@@ -60,6 +66,8 @@ impl GroupQueue {
             leaderless_since: Some(now),
             losses: 0,
             sessions: StableMap::default(),
+            first_sequence: 0,
+            must_report: false,
             span_max: SPAN_WINDOWS * settings.window as u64,
             window: Window::new(settings.window),
             arrivals: Arrivals::default(),
@@ -259,6 +267,7 @@ impl GroupQueue {
         }
         self.leader = Some(leading);
         self.leaderless_since = None;
+        self.must_report = self.first_sequence > 0;
         let ids: Vec<_> = self.sessions.keys().copied().collect();
         for id in ids {
             if let Some(session) = self.sessions.get_mut(&id) {
@@ -482,7 +491,7 @@ impl GroupQueue {
     }
 
     fn session(&mut self, id: SessionId) -> &mut Session {
-        self.sessions.entry(id).or_default()
+        self.sessions.entry(id).or_insert_with(|| Session::beginning_at(self.first_sequence))
     }
 }
 
