@@ -21,6 +21,9 @@ pub(crate) const ARRIVED: u64 = 0;
 
 /// The sequence of a [`Call::Skip`] that announces confirmations: from now on, the router confirms each large reply.
 /// The counter is [`ARRIVED`]. No request has this sequence.
+///
+/// An [answer](RouterMessage::Answer) with it says that the opening under its counter is refused, because the origin has expired. No request
+/// of that opening has run. Releases before 0.1.2 ignore this answer, and never send it.
 pub(crate) const NO_REQUEST: u64 = u64::MAX;
 
 /// A message from a router to the region of a group.

@@ -320,9 +320,14 @@ impl Router {
                         }
                         queue.answer(session, counter, sequence, outcome, now, &mut finished);
                     }
-                    RouterMessage::Reopen { session, counter } => queue.session_closed(session, counter),
+                    RouterMessage::Reopen { session, counter } => {
+                        queue.session_closed(session, counter, now, &mut finished)
+                    }
                     RouterMessage::Closed { epoch } => queue.closed(from, epoch, now),
-                    RouterMessage::Expired { origin } => expired = Some(origin),
+                    RouterMessage::Expired { origin } => {
+                        queue.expired = Some(origin);
+                        expired = Some(origin);
+                    }
                     RouterMessage::Changed { feed } => self.feeds.wake(feed),
                     RouterMessage::HoldsThread { session, sequence, leader } => {
                         queue.held_thread(session, sequence, leader, &mut finished);
@@ -471,19 +476,15 @@ impl Router {
         busy
     }
 
-    /// Switches to a new origin, because the cluster permanently refuses the origin `expired`. Requests in flight
-    /// fail. Does nothing if this router already uses another origin.
+    /// Switches to a new origin, because a group permanently refuses the origin `expired`. Does nothing if this
+    /// router already uses another origin.
     pub(crate) fn renew_origin(&self, expired: NodeKey) {
         let mut origin_number = self.origin_number.lock();
         if expired != self.origin() {
             return;
         }
         let origin = self.next_origin(&mut origin_number);
-        let mut finished = Vec::new();
-        self.each(&mut |queue| {
-            queue.renew(origin, "the cluster had removed this node and dropped its sessions", &mut finished)
-        });
-        self.deliver(finished);
+        self.each(&mut |queue| queue.renew(origin));
     }
 
     /// Forgets the cluster, because its nodes have founded a new one. Requests that were sent fail. Returns `false` if the new one has

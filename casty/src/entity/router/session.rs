@@ -49,6 +49,8 @@ pub(super) struct Session {
     slots: VecDeque<Option<Pending>>,
     /// The counter under which the session is open at the leader, or `None` if it has to be opened.
     pub(super) open: Option<u64>,
+    /// The requests from this sequence on were not sent before that opening.
+    pub(super) fresh: u64,
     /// When the session counts as silent, if no answer arrives before.
     silent_at: Option<Instant>,
     /// How many times in a row the session was opened without an answer.
@@ -186,6 +188,26 @@ impl Session {
     pub(super) fn held_thread(&mut self, sequence: u64, leader: LeaderId) -> bool {
         let pending = self.slot(sequence).and_then(|slot| self.slots.get_mut(slot)?.as_mut());
         pending.is_some_and(|pending| pending.lost.add(leader))
+    }
+
+    /// Records that the present opening was refused, so that the requests which only it had count as never sent.
+    pub(super) fn opening_refused(&mut self) {
+        let fresh = self.fresh;
+        for (sequence, slot) in self.slots() {
+            if let Some(pending) = slot.filter(|_| sequence >= fresh) {
+                pending.sent_to = None;
+            }
+        }
+    }
+
+    /// Returns whether a leader may have one of the unanswered requests.
+    pub(super) fn has_sent(&self) -> bool {
+        self.slots.iter().flatten().any(|pending| pending.sent_to.is_some())
+    }
+
+    /// Returns the unanswered requests, in order.
+    pub(super) fn into_requests(self) -> impl Iterator<Item = Pending> {
+        self.slots.into_iter().flatten()
     }
 
     /// Returns the sequences of the requests for which `ended` returns true.

@@ -6,22 +6,25 @@ use parking_lot::Mutex;
 use super::*;
 use crate::actor::reply::ReplySlot;
 use crate::actor::{Access, ActorSystem};
-use crate::entity::protocol::{Call, decode_to_region};
+use crate::base::RequestId;
+use crate::entity::protocol::{Call, NO_REQUEST, Outcome, decode_to_region};
 use crate::raft::LeaderId;
 
 const ME: NodeKey = NodeKey(9);
 const GROUP: GroupId = GroupId(1);
 
-/// Records the nodes to which requests were sent.
+/// Records the nodes to which requests were sent, and the id and the counter of each request.
 #[derive(Default)]
-struct SentRequests(Mutex<Vec<NodeKey>>);
+struct SentRequests(Mutex<Vec<NodeKey>>, Mutex<Vec<(RequestId, u64)>>);
 
 impl FrameTransport for SentRequests {
     fn post(&self, to: NodeKey, _: Kind, encode: &mut dyn FnMut(&mut Vec<u8>)) -> bool {
         let mut frame = Vec::new();
         encode(&mut frame);
-        if let Call::Request(_) = decode_to_region(&frame.into()).unwrap().what {
+        let RegionMessage { session, counter, what, .. } = decode_to_region(&frame.into()).unwrap();
+        if let Call::Request(Request { sequence, .. }) = what {
             self.0.lock().push(to);
+            self.1.lock().push((RequestId { session, sequence }, counter));
         }
         true
     }
@@ -105,6 +108,11 @@ impl TestRouter {
     fn leads(&self, node: u64, open: bool) {
         let leader = LeaderId { term: node, node: NodeKey(node) };
         self.router.learn(&[Leading { group: GROUP, leader, epoch: 1, open }]);
+    }
+
+    /// Returns the id and the counter of the last request that was sent.
+    fn last_sent(&self) -> (RequestId, u64) {
+        *self.nodes.1.lock().last().unwrap()
     }
 
     /// Returns the nodes to which requests were sent since the last call.
@@ -205,4 +213,67 @@ async fn a_new_cluster_gets_only_the_requests_that_were_never_sent() {
     assert_eq!(test.sent_to(), [2, 1]);
     assert!(matches!(*sent.0.lock(), Some(AskFailure::Unknown { .. })));
     assert_eq!(*unsent.0.lock(), None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_session_that_begins_again_repeats_no_id() {
+    let test = TestRouter::new();
+    test.leads(1, true);
+    test.ask();
+    let (RequestId { session, sequence }, counter) = test.last_sent();
+    let answer = RouterMessage::Answer { session, counter, sequence, outcome: Outcome::Failed };
+    test.router.receive(NodeKey(1), GROUP, vec![answer]);
+    tokio::time::advance(UNUSED_PERIOD).await;
+    test.router.each(&mut |queue| queue.end_unused(Instant::now(), &test.router.sender));
+    test.ask();
+    let (next, next_counter) = test.last_sent();
+    assert!(next.session == session && next.sequence > sequence && next_counter > counter);
+}
+
+#[tokio::test(start_paused = true)]
+async fn only_requests_that_no_leader_has_taken_move_to_a_new_origin() {
+    for names_the_opening in [true, false] {
+        let test = TestRouter::new();
+        test.leads(1, true);
+        let repeated = test.ask();
+        test.leads(2, true);
+        let fresh = test.ask();
+        assert_eq!(test.sent_to(), [1, 2, 2]);
+        let (RequestId { session, .. }, counter) = test.last_sent();
+        let mut messages = vec![RouterMessage::Expired { origin: session.origin }];
+        if names_the_opening {
+            let outcome = Outcome::Unavailable(String::new());
+            messages.push(RouterMessage::Answer { session, counter, sequence: NO_REQUEST, outcome });
+        }
+        messages.push(RouterMessage::Reopen { session, counter });
+        test.router.receive(NodeKey(2), GROUP, messages);
+        test.router.tick();
+        assert!(matches!(*repeated.0.lock(), Some(AskFailure::Unknown { .. })));
+        if names_the_opening {
+            assert_eq!((test.sent_to(), fresh.0.lock().is_none()), (vec![2], true));
+            assert_ne!(test.last_sent().0.session.origin, session.origin);
+        } else {
+            // A leader of 0.1.1 may have run the request before it expired the origin.
+            assert!(matches!(*fresh.0.lock(), Some(AskFailure::Unknown { .. })) && test.sent_to().is_empty());
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_request_under_a_new_origin_waits_for_those_of_the_one_before_also_through_a_failover() {
+    let test = TestRouter::new();
+    test.leads(1, true);
+    test.ask();
+    let (first, _) = test.last_sent();
+    test.router.renew_origin(first.session.origin);
+    test.ask();
+    test.leads(2, true);
+    test.router.tick();
+    let (repeated, counter) = test.last_sent();
+    assert_eq!((test.sent_to(), repeated), (vec![1, 2], first));
+    let RequestId { session, sequence } = first;
+    let answer = RouterMessage::Answer { session, counter, sequence, outcome: Outcome::Failed };
+    test.router.receive(NodeKey(2), GROUP, vec![answer]);
+    test.router.tick();
+    assert_eq!((test.sent_to(), test.last_sent().0.session.origin), (vec![2], test.router.origin()));
 }

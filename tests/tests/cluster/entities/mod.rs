@@ -28,6 +28,7 @@ mod reminders;
 mod replication;
 mod replies;
 mod retries;
+mod returning;
 mod sends;
 mod sessions;
 mod slow;

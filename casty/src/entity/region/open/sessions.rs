@@ -149,7 +149,9 @@ impl Sessions {
         if let Some(intake) = self.intakes.get_mut(&session) {
             intake.reopen(from, counter, first, fresh);
         } else if self.is_expired(session.origin) {
-            out.entry(from).or_default().push(RouterMessage::Expired { origin: session.origin });
+            let outcome = Outcome::Unavailable(String::new());
+            let refusal = RouterMessage::Answer { session, counter, sequence: NO_REQUEST, outcome };
+            out.entry(from).or_default().extend([RouterMessage::Expired { origin: session.origin }, refusal]);
         } else if self.in_use.is_late(session.origin, counter) {
             // The session may be forgotten, so its requests would run again. A router that still has it opens it again.
         } else if self.has_room_for(session) {

@@ -1,6 +1,7 @@
 //! The requests to one group: its leader, the requests in flight, and what happens to them when the leader changes.
 
 mod idle;
+mod renewal;
 
 use std::task::Waker;
 use std::time::Duration;
@@ -15,7 +16,7 @@ use super::{FrameSender, RouterSettings};
 use crate::actor::AskFailure;
 use crate::actor::stored::KEYED;
 use crate::base::{Buckets, GroupId, NodeKey, SessionId, SmallBytes, StableMap, label};
-use crate::entity::protocol::{Call, Leading, Outcome, RegionMessage, Request, TOO_MUCH_WORK};
+use crate::entity::protocol::{Call, Leading, NO_REQUEST, Outcome, RegionMessage, Request, TOO_MUCH_WORK};
 use crate::raft::{LOST_TWICE, LeaderId, LostLeaders};
 
 /// The requests of this node to one group.
@@ -24,6 +25,10 @@ pub(in crate::entity) struct GroupQueue {
     /// The buckets of the group, as far as this node knows its splits.
     buckets: Buckets,
     origin: NodeKey,
+    /// The earlier origins under which sessions still wait for answers.
+    earlier: Vec<NodeKey>,
+    /// The last origin of this router that the group has refused.
+    pub(super) expired: Option<NodeKey>,
     patience: Duration,
     leader: Option<Leading>,
     /// The order of the newest announcement: its term, its epoch, and whether the region closed. Older announcements
@@ -60,6 +65,8 @@ impl GroupQueue {
             group,
             buckets: Buckets::ALL,
             origin,
+            earlier: Vec::new(),
+            expired: None,
             patience: settings.patience,
             leader: None,
             newest: (0, 0, false),
@@ -99,6 +106,7 @@ impl GroupQueue {
             newest,
             leaderless_since,
             sessions,
+            earlier: self.earlier.clone(),
             window: self.window.sibling(),
             arrivals,
             ..*self
@@ -147,7 +155,7 @@ impl GroupQueue {
                 return Submit::Unavailable(request, reason);
             }
         }
-        let id = SessionId { origin: self.origin, entity_type: request.entity_type, shard: request.shard };
+        let id = self.session_id(request.entity_type, request.shard);
         if self.sessions.get(&id).is_some_and(|session| session.span() >= self.span_max) {
             return Submit::Full(request);
         }
@@ -172,6 +180,12 @@ impl GroupQueue {
         finished: &mut Vec<Finished>,
     ) {
         let Some(session) = self.sessions.get_mut(&id) else { return };
+        if sequence == NO_REQUEST {
+            if session.open == Some(counter) {
+                session.opening_refused();
+            }
+            return self.session_closed(id, counter, now, finished);
+        }
         session.answer_received(now);
         if matches!(&outcome, Outcome::Unavailable(reason) if reason == TOO_MUCH_WORK) {
             self.window.too_much_work(now);
@@ -198,11 +212,14 @@ impl GroupQueue {
     }
 
     /// Marks a session as closed at the leader. The next tick opens it again.
-    pub(super) fn session_closed(&mut self, id: SessionId, counter: u64) {
+    pub(super) fn session_closed(&mut self, id: SessionId, counter: u64, now: Instant, finished: &mut Vec<Finished>) {
         if let Some(session) = self.sessions.get_mut(&id)
             && session.open == Some(counter)
         {
             session.open = None;
+            if self.expired == Some(id.origin) {
+                self.fail_sent(id, now, finished);
+            }
         }
     }
 
@@ -273,7 +290,7 @@ impl GroupQueue {
             if let Some(session) = self.sessions.get_mut(&id) {
                 session.open = None;
                 if !session.is_idle() {
-                    reopen(self.group, id, session, leading, sender);
+                    reopen(self.group, id, session, leading, id.origin == self.origin, sender);
                 }
             }
         }
@@ -290,24 +307,18 @@ impl GroupQueue {
             return;
         }
         self.end_overdue(now, finished);
+        self.leave_earlier_origins();
         self.arrivals.send_all(self.group, sender);
         for (id, session) in &mut self.sessions {
             if session.is_silent(now) {
                 session.open = None;
             }
             if let (Some(leader), None, false) = (self.leader, session.open, session.is_idle()) {
-                reopen(self.group, *id, session, leader, sender);
+                reopen(self.group, *id, session, leader, id.origin == self.origin, sender);
             }
         }
         self.window.tick(now);
         self.admit_waiting(now, sender, finished);
-    }
-
-    /// Switches to another origin, because the cluster permanently refuses the current one. Requests in flight fail.
-    pub(super) fn renew(&mut self, origin: NodeKey, reason: &str, finished: &mut Vec<Finished>) {
-        self.fail_all(reason, finished);
-        self.sessions.clear();
-        self.origin = origin;
     }
 
     /// Forgets the cluster, because its nodes have founded a new one. Requests that were sent fail. The others wait for the new
@@ -315,6 +326,7 @@ impl GroupQueue {
     pub(super) fn begin_again(&mut self, origin: NodeKey, finished: &mut Vec<Finished>) {
         (self.leader, self.newest, self.leaderless_since) = (None, (0, 0, false), Some(Instant::now()));
         (self.origin, self.arrivals) = (origin, Arrivals::default());
+        self.earlier.clear();
         for (id, mut session) in std::mem::take(&mut self.sessions) {
             for pending in session.find(|_| true).into_iter().filter_map(|sequence| session.take(sequence)) {
                 if pending.sent_to.is_none() {
@@ -374,8 +386,10 @@ impl GroupQueue {
             lineage,
             ..
         } = request;
-        let id = SessionId { origin: self.origin, entity_type, shard };
-        let (group, leader) = (self.group, self.leader);
+        let id = self.session_id(entity_type, shard);
+        let group = self.group;
+        // A session of an earlier origin sends nothing new, so that it ends soon.
+        let leader = self.leader.filter(|_| id.origin == self.origin);
         let session = self.session(id);
         let was_idle = session.is_idle();
         let (sent_to, lost) = (None, if is_suspect { LostLeaders::EARLIER } else { LostLeaders::default() });
@@ -398,7 +412,7 @@ impl GroupQueue {
             // If other requests are waiting, the last attempt to open the session failed, and the next tick tries
             // again.
             if was_idle {
-                reopen(group, id, session, leader, sender);
+                reopen(group, id, session, leader, true, sender);
             }
             return;
         };
@@ -496,8 +510,16 @@ impl GroupQueue {
 }
 
 /// Opens a session at the leader, and sends everything from its floor on: the unanswered requests, and a skip for each
-/// request that is answered or given up, so that the leader's cursor can pass it.
-fn reopen(group: GroupId, id: SessionId, session: &mut Session, leader: Leading, sender: &FrameSender) {
+/// request that is answered or given up, so that the leader's cursor can pass it. Requests that were never sent leave only
+/// `with_fresh`.
+fn reopen(
+    group: GroupId,
+    id: SessionId,
+    session: &mut Session,
+    leader: Leading,
+    with_fresh: bool,
+    sender: &FrameSender,
+) {
     let to = leader.leader;
     let (first, fresh, counter) = (session.floor(), session.next(), sender.next_counter());
     let fresh = session
@@ -510,7 +532,7 @@ fn reopen(group: GroupId, id: SessionId, session: &mut Session, leader: Leading,
     {
         return;
     }
-    for (sequence, slot) in session.slots() {
+    for (sequence, slot) in session.slots().take_while(|(sequence, _)| with_fresh || *sequence < fresh) {
         let sent = match slot {
             Some(pending) => send(group, id, counter, sequence, first, pending, to, sender),
             None => sender.send(to.node, RegionMessage { group, session: id, counter, what: Call::Skip { sequence } }),
@@ -520,6 +542,7 @@ fn reopen(group: GroupId, id: SessionId, session: &mut Session, leader: Leading,
         }
     }
     session.open = Some(counter);
+    session.fresh = fresh;
     session.opened(Instant::now());
 }
 
