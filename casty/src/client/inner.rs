@@ -2,6 +2,7 @@
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
+use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -93,13 +94,14 @@ impl Inner {
         match message {
             GatewayMessage::Welcome { cluster_id, groups } => self.welcome(cluster_id, groups),
             // These are the leaders of another cluster, which must not get this client's requests.
-            GatewayMessage::Leading(_) if !self.cluster.lock().is_home() => {}
+            GatewayMessage::Leading(_) | GatewayMessage::Patience { .. } if !self.cluster.lock().is_home() => {}
             GatewayMessage::Leading(leading) => {
                 let knows_leader = leading.iter().any(|leading| leading.group == GroupId::META);
                 self.knows_leader.send_if_modified(|before| std::mem::replace(before, knows_leader) != knows_leader);
                 self.router.learn_all(&leading);
                 self.links.set_attached(true);
             }
+            GatewayMessage::Patience { millis } => self.router.set_patience(Duration::from_millis(millis)),
             GatewayMessage::Level(level) => self.links.level.store(level, Ordering::Release),
             GatewayMessage::LookupResult { id, found } => self.lookups.answered(id, found),
             GatewayMessage::GroupRecovered { id, recovered } => self.recoveries.answered(id, recovered),

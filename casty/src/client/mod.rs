@@ -320,8 +320,11 @@ async fn leave_useless_nodes(inner: Arc<Inner>, gateway: Arc<GatewayLink>) {
         if has_leader {
             patience = USELESS_AFTER;
         }
+        let router = &inner.router;
         let waited = async move {
             sleep(patience).await;
+            // With a long election timeout, an ordinary election takes longer. Another node must still have time to serve the requests.
+            sleep((router.patience() / 4 * 3).saturating_sub(patience)).await;
             if links.is_attached() {
                 links.catch_up.wait().await;
             }

@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 use super::group_recovery::{GroupRecovery, RecoverGroupError};
 use super::inner::Inner;
 use crate::actor::remote::Address;
-use crate::base::{GroupId, NodeKey, StableMap};
+use crate::base::{GroupId, Level, NodeKey, StableMap};
 use crate::entity::{Declaration, Leading, older_clients};
 use crate::net::Lane;
 use crate::net::wire::Kind;
@@ -60,6 +60,8 @@ pub(crate) enum GatewayMessage {
     GroupRecovered { id: u64, recovered: Result<GroupRecovery, RecoverGroupError> },
     /// The highest level of the cluster that the client can read. Only clients that can read level 1 get this message.
     Level(u16),
+    /// The node's requests wait this long for a leader. It follows the welcome. Only clients that can read level 2 get this message.
+    Patience { millis: u64 },
 }
 
 /// The result of a look-up.
@@ -207,6 +209,10 @@ impl Inner {
         let (Some(cluster_id), Some(groups)) = (self.links.cluster_id(), self.router.families()) else { return };
         self.send_level(client);
         self.send_to_client(client, &GatewayMessage::Welcome { cluster_id, groups });
+        if self.links.cluster().is_some_and(|cluster| cluster.level_of_client(client) >= Level::PATIENCE) {
+            let millis = u64::try_from(self.router.patience().as_millis()).unwrap_or(u64::MAX);
+            self.send_to_client(client, &GatewayMessage::Patience { millis });
+        }
         self.send_leaders(&[client]);
     }
 

@@ -218,6 +218,16 @@ impl Router {
         self.families.get_or_init(|| (0..=families).map(family).collect());
     }
 
+    /// Returns how long a group may be without a leader before its requests fail.
+    pub(crate) fn patience(&self) -> Duration {
+        self.queue(GroupId::META).map_or(self.settings.patience, |queue| queue.patience)
+    }
+
+    /// Sets the patience of a client to that of its node. The groups must be known.
+    pub(crate) fn set_patience(&self, patience: Duration) {
+        self.each(&mut |queue| queue.patience = patience);
+    }
+
     /// Returns the number of data groups at the founding, or `None` until the cluster is known.
     pub(crate) fn families(&self) -> Option<u16> {
         self.families.get().map(|families| (families.len() - 1) as u16)

@@ -70,6 +70,7 @@ pub(super) fn messages() -> Vec<Vec<u8>> {
         GatewayMessage::Welcome { cluster_id: u64::MAX, groups: 12 },
         GatewayMessage::Leading(vec![Leading { group: GroupId(3), leader, epoch: 2, open: true }]),
         GatewayMessage::Level(1),
+        GatewayMessage::Patience { millis: 9_000 },
         GatewayMessage::GroupRecovered { id: 1, recovered: Err(RecoverGroupError::NotLost { group: GroupId(3) }) },
     ];
     answers.extend(found.map(|found| GatewayMessage::LookupResult { id: 1, found }));

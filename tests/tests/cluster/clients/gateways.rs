@@ -3,12 +3,13 @@
 use std::future::IntoFuture;
 use std::sync::Arc;
 
+use casty::cluster::Client;
 use casty::prelude::*;
 use casty_tests::cluster::{Cluster, DEADLINE, eventually};
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
-use super::support::{CLIENT, Counter, Room, client, gateway};
+use super::support::{CLIENT, Counter, Next, Room, client, gateway, settings_for};
 
 #[tokio::test(start_paused = true)]
 async fn each_request_counts_once_when_the_gateway_crashes() {
@@ -130,4 +131,32 @@ async fn no_request_to_an_entity_fails_when_the_gateway_leaves_the_cluster() {
     drop(node);
     calls.await.unwrap();
     eventually(DEADLINE, "another node serves the client", || gateway(&cluster, &client).is_some()).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_client_waits_for_an_election_as_long_as_its_gateway() {
+    let election = std::time::Duration::from_secs(8);
+    let mut cluster = Cluster::start_paused(3, |config| config.election_timeout(election)).await;
+    let of_node = cluster.entities::<Counter>("counter").await.remove(0);
+    let leader = cluster.leader_of(casty::GroupId::META, 0).await;
+    let first = cluster.other_than(&[leader]);
+    let id = cluster.ids_led_by(leader, &of_node, "counter").next().unwrap();
+    let client = Client::connect(settings_for(&cluster, [cluster.node(first).address()])).await.unwrap();
+    let counter = client.entities::<Counter>("counter").await.unwrap().entity(id);
+    let _room = cluster.node(first).spawn(Room::default()).named("room").await.unwrap();
+    let room = client.lookup::<Room>("room").await.unwrap();
+    cluster.crash(leader);
+    let calls = async {
+        let asked = counter.next();
+        let send_later = async {
+            tokio::time::sleep(election / 3).await;
+            counter.send(Next).await.unwrap();
+        };
+        assert_eq!(tokio::join!(asked, send_later).0, Ok(1));
+        assert_eq!(counter.last().await, Ok(2));
+    };
+    tokio::select! {
+        () = calls => {}
+        ended = room.ponder() => unreachable!("the client has left its gateway: {ended:?}"),
+    }
 }

@@ -14,8 +14,12 @@ pub(crate) const CLIENT: usize = 99;
 
 /// Returns the settings of a client of this cluster.
 pub(crate) fn settings(cluster: &Cluster) -> ClientConfig {
-    let seeds = cluster.live().map(|(_, node)| node.address());
-    let config = ClientConfig::new(seeds.collect::<Vec<_>>()).tls(Tls::insecure());
+    settings_for(cluster, cluster.live().map(|(_, node)| node.address()))
+}
+
+/// Returns the settings of a client that connects to one of these nodes first.
+pub(crate) fn settings_for(cluster: &Cluster, seeds: impl IntoIterator<Item = String>) -> ClientConfig {
+    let config = ClientConfig::new(seeds).tls(Tls::insecure());
     config.ask_timeout(DEADLINE).connect_timeout(DEADLINE).net(cluster.network.of(CLIENT))
 }
 
@@ -43,7 +47,7 @@ impl Counter {
     }
 
     #[message]
-    fn next(&mut self) -> u64 {
+    pub(crate) fn next(&mut self) -> u64 {
         self.last += 1;
         self.last
     }

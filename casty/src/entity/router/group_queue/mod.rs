@@ -29,7 +29,8 @@ pub(in crate::entity) struct GroupQueue {
     earlier: Vec<NodeKey>,
     /// The last origin of this router that the group has refused.
     pub(super) expired: Option<NodeKey>,
-    patience: Duration,
+    /// How long the group may be without a leader before its requests fail.
+    pub(super) patience: Duration,
     leader: Option<Leading>,
     /// The order of the newest announcement: its term, its epoch, and whether the region closed. Older announcements
     /// are ignored.
