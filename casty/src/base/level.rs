@@ -50,6 +50,9 @@ impl Level {
     /// Clients that can read this level learn how long their node waits for a leader.
     pub(crate) const PATIENCE: u16 = 2;
 
+    /// Nodes that can read this level answer polls.
+    pub(crate) const POLLS: u16 = 2;
+
     /// Returns the level with this number.
     pub(crate) fn of(number: u16) -> Self {
         let release = RELEASES.get(usize::from(number)).copied().unwrap_or(THIS);

@@ -102,12 +102,19 @@ fn find(
     actor: &'static str,
     is_singleton: bool,
 ) -> BoxFuture<'static, Result<Found, NoEntity>> {
-    let parts = node.map(|node| (node.router.clone(), node.entity_types.clone()));
+    let parts = node.map(|node| (node.router.clone(), node.entity_types.clone(), node.polls.clone()));
     async move {
-        let (router, types) = parts.ok_or(NoEntity::NoNode)?;
+        let (router, types, polls) = parts.ok_or(NoEntity::NoNode)?;
         let mut learned = types.learned();
         let is_unknown = || matches!(types.find(&name, actor), Err(NoEntity::Undeclared { .. }));
-        let _ = timeout(TYPE_WAIT_MAX, async { while is_unknown() && learned.changed().await.is_ok() {} }).await;
+        if is_unknown() {
+            let known_everywhere = async {
+                while is_unknown() && learned.changed().await.is_ok() {}
+                // The handler may pass a reference to another node at once.
+                polls.wait_for_type(crate::codec::tag(&name)).await;
+            };
+            let _ = timeout(TYPE_WAIT_MAX, known_everywhere).await;
+        }
         match types.find(&name, actor)? {
             found if found.single == is_singleton => Ok((router, name, found.shards, found.is_in_database)),
             found => Err(NoEntity::OtherKind { entity_type: name, is_singleton: found.single }),

@@ -10,6 +10,7 @@ use super::bootstrap::Charter;
 use super::compaction::{Indexes, Purged};
 use super::group_recovery::RecoveryAnswer;
 use super::meta::{Command, Verdict};
+use super::polls::Poll;
 use crate::base::{GroupId, Level, NodeKey};
 use crate::codec::{DecodeError, decode};
 use crate::entity::TypeNeeds;
@@ -69,6 +70,10 @@ pub(crate) enum ControlMessage {
     Split { group: GroupId, first: u8 },
     /// The origins of the chains of posts for which the sender has too many follow-ups. Level 2.
     Crowded(Vec<u64>),
+    /// Asks what the receiver knows. Only nodes that can read level 2 get this message.
+    Poll { id: u64, poll: Poll },
+    /// The answer to a [`Poll`](Self::Poll).
+    Polled { id: u64, answer: u64 },
 }
 
 /// The largest body of a control frame or an announcement, in bytes. The largest charter takes a third of it. A decoded frame

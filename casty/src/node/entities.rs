@@ -194,6 +194,7 @@ impl StartType {
                 inner.report_needs(member.key, vec![needs.clone()]);
             }
             inner.declare(&declaration, options).await?;
+            inner.polls.wait_for_type(declaration.tag()).await;
             Registry::get_or_load().get(actor).into_iter().for_each(|actor| warn_of_types(&declaration.name, actor));
             Ok((inner.router.clone(), declaration.name))
         }

@@ -243,7 +243,12 @@ impl Inner {
             }
             LookupTarget::Type(name) => {
                 let look = || self.entity_types.named(name).map(LookupResult::Type);
-                until(self.entity_types.learned(), deadline, look).await
+                let found = until(self.entity_types.learned(), deadline, look).await;
+                if let LookupResult::Type(declaration) = &found {
+                    // The client may pass a reference to another node at once.
+                    let _ = timeout_at(deadline, self.polls.wait_for_type(declaration.tag())).await;
+                }
+                found
             }
         }
     }

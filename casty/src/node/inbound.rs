@@ -231,6 +231,10 @@ impl Inner {
             ControlMessage::Crowded(origins) => self.replicas.crowding.hear(from, origins),
             ControlMessage::Live(entities) => self.reconciler.loads.hear(from, entities),
             ControlMessage::Split { group, first } => self.reconciler.want_split(group, first),
+            ControlMessage::Poll { id, poll } => {
+                self.links.control(from, &ControlMessage::Polled { id, answer: self.answer_poll(poll) });
+            }
+            ControlMessage::Polled { id, answer } => self.polls.answers.answered(id, answer),
             ControlMessage::Pong { sent } => self.record_round_trip(from, sent),
             ControlMessage::Needs(types) => {
                 for needs in &types {

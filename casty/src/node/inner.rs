@@ -23,6 +23,7 @@ use super::meta::Topology;
 use super::monitor::Monitoring;
 use super::names::Names;
 use super::placement::Reconciler;
+use super::polls::Polls;
 use super::proposals::Proposals;
 use super::readiness::Readiness;
 use super::replicas::Replicas;
@@ -67,6 +68,7 @@ pub(super) struct Inner {
     pub(super) admission: Admission,
     pub(super) readiness: Arc<Readiness>,
     pub(super) proposals: Arc<Proposals>,
+    pub(super) polls: Arc<Polls>,
     pub(super) replicas: Arc<Replicas>,
     pub(super) reconciler: Arc<Reconciler>,
     /// The last announcement of this node's leadership of the meta group.

@@ -30,6 +30,7 @@ mod meters;
 pub(crate) mod monitor;
 mod names;
 mod placement;
+mod polls;
 mod proposals;
 mod readiness;
 mod ready;
@@ -79,6 +80,8 @@ pub use machines::{ApplyError, Replicate, ReplicateError, Replicated, StateMachi
 #[cfg(feature = "sim")]
 pub(crate) use meta::{Command, Verdict};
 pub use names::{Lookup, NameWatch};
+#[cfg(feature = "sim")]
+pub(crate) use polls::Poll;
 pub use recovery::{RecoverError, RecoveredGroup, Recovery, recover};
 pub use singleton::StartSingleton;
 pub use spawn_on::SpawnOnError;

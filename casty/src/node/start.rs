@@ -22,6 +22,7 @@ use super::links::NodeLinks;
 use super::machines::Machines;
 use super::names::NodeNaming;
 use super::placement::Reconciler;
+use super::polls::Polls;
 use super::proposals::Proposals;
 use super::readiness::Readiness;
 use super::replicas::Replicas;
@@ -173,6 +174,7 @@ fn assemble(
     let (id, (tasks, readiness, origins)) =
         (cluster.me().id.clone(), <(Tasks, Arc<Readiness>, Arc<Origins>)>::default());
     let proposals = Arc::new(Proposals::new(links.clone(), host.clone(), router.clone(), tasks.clone(), first_number));
+    let polls = Arc::new(Polls::new(links.clone(), proposals.clone()));
     let replicas = Arc::new(Replicas {
         me,
         id: id.clone(),
@@ -213,6 +215,7 @@ fn assemble(
         admission,
         readiness,
         proposals,
+        polls,
         reconciler: Arc::new(Reconciler::new(replicas.clone(), config.effective_remove_after())),
         replicas,
         meta: Default::default(),

@@ -23,8 +23,8 @@ pub enum NoEntity {
     NoNode,
     /// The node does not know the entity type.
     #[error(
-        "cannot reach an entity: this node does not know the entity type `{entity_type}`; start it with `node.entities(..)`, and \
-         try again",
+        "cannot reach an entity: this node does not know the entity type `{entity_type}`; if no node has started it, \
+         start it with `node.entities(..)`, and otherwise try again",
         entity_type = label(.entity_type)
     )]
     Undeclared {

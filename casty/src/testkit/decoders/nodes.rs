@@ -24,8 +24,8 @@ use crate::entity::{
 };
 use crate::net::{Member, Role};
 use crate::node::{
-    Applied, Charter, Command, ControlMessage, Expected, Founder, MachineMessage, RecoveryAnswer, ReplicaReport, Terms,
-    Verdict, decode_control, monitor,
+    Applied, Charter, Command, ControlMessage, Expected, Founder, MachineMessage, Poll, RecoveryAnswer, ReplicaReport,
+    Terms, Verdict, decode_control, monitor,
 };
 use crate::raft::LeaderId;
 use crate::state::{Schemas, StateSchema, StateShape};
@@ -306,6 +306,8 @@ pub(super) fn controls() -> Vec<Vec<u8>> {
         ControlMessage::Crowded(vec![1 << 60, 7]),
         ControlMessage::Live(vec![(7, 300)]),
         ControlMessage::Split { group: GroupId(3), first: 64 },
+        ControlMessage::Poll { id: 4, poll: Poll::KnowsType(7) },
+        ControlMessage::Polled { id: 4, answer: 300 },
     ];
     controls.iter().chain(&proposals).chain(&answers).chain(&purges).map(encoded).collect()
 }

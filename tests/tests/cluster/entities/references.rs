@@ -1,9 +1,16 @@
 //! References to entities in messages, in replies and in persistent state.
 
+use std::time::Duration;
+
+use casty::GroupId;
+use casty::cluster::{Client, Kind};
 use casty::codec::{decode, encode};
 use casty::prelude::*;
 use casty_tests::bank::{Account, Deposit, GetBalance};
 use casty_tests::cluster::{Cluster, DEADLINE};
+use tokio::time::sleep;
+
+use crate::clients::support::settings_for;
 
 /// Deposits into the account that it has stored.
 #[persistent(account)]
@@ -30,6 +37,13 @@ impl Payer {
             Some(account) => account.deposit(Deposit { amount }).await.ok(),
             None => None,
         }
+    }
+
+    /// Waits for an entity type, and passes one of its accounts on.
+    #[message]
+    async fn introduce(&self, entity_type: String, to: EntityRef<Payer>, ctx: &Ctx<Self>) -> bool {
+        let accounts = ctx.entities::<Account>(&entity_type).await.unwrap();
+        to.remember(accounts.entity("user")).await.is_ok()
     }
 
     #[message]
@@ -99,4 +113,41 @@ async fn a_reference_can_be_decoded_only_by_a_node() {
     let written = encode(&accounts[0].entity("user")).unwrap();
     let error = decode::<EntityRef<Account>>(&written).unwrap_err().to_string();
     assert!(error.contains("only a running node can resolve it"), "{error}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn references_to_a_type_that_was_just_started_work_on_a_node_that_lags() {
+    let cluster = Cluster::start_paused(3, |config| config.election_timeout(Duration::from_secs(3))).await;
+    let payers = cluster.entities::<Payer>("payer").await;
+    let leader = cluster.leader_of(GroupId::META, 0).await;
+    let lagging = cluster.other_than(&[leader]);
+    let payer = |node, prefix| payers[leader].entity(cluster.ids_led_by(node, &payers[node], prefix).next().unwrap());
+    let postman = cluster.node(lagging).spawn(Postman).await.unwrap();
+    let postman = cluster.node(leader).import::<Postman>(&cluster.node(lagging).export(&postman).unwrap()).unwrap();
+    let client = Client::connect(settings_for(&cluster, [cluster.node(leader).address()])).await.unwrap();
+
+    let by_program = async {
+        // The others already wait for the type.
+        sleep(Duration::from_millis(100)).await;
+        cluster.hold(leader, lagging, Kind::RAFT);
+        let account = cluster.node(leader).entities::<Account>("account").start().await.unwrap().entity("user");
+        let to = payer(lagging, "by-program");
+        let (remembered, carried) = tokio::join!(to.remember(account.clone()), postman.carry(account, 1));
+        assert!(remembered.is_ok() && carried.is_ok(), "{remembered:?}, {carried:?}");
+    };
+    let by_client = async {
+        let account = client.entities::<Account>("account").await.unwrap().entity("user");
+        payer(lagging, "by-client").remember(account).await.unwrap();
+    };
+    let by_handler = async {
+        assert_eq!(
+            payer(leader, "first").introduce("account".to_owned(), payer(lagging, "by-handler")).await,
+            Ok(true)
+        );
+    };
+    let catch_up = async {
+        sleep(Duration::from_millis(600)).await;
+        cluster.network.heal();
+    };
+    tokio::join!(by_program, by_client, by_handler, catch_up);
 }

@@ -1,0 +1,92 @@
+//! Asks all other nodes of the cluster what they know.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use futures_util::future::{BoxFuture, join_all};
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use tokio::time::{Instant, sleep};
+
+use super::control::ControlMessage;
+use super::inner::Inner;
+use super::links::NodeLinks;
+use super::proposals::Proposals;
+use crate::base::{Level, NodeKey, Questions};
+
+/// How long a poll waits for a node that is connected.
+const POLL_MAX: Duration = Duration::from_secs(2);
+
+/// How soon a node is asked again, or its link is checked again.
+const PERIOD: Duration = Duration::from_millis(5);
+
+/// A question whose answer is a number.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Poll {
+    /// 1 if the node knows the entity type with this tag.
+    KnowsType(u32),
+}
+
+/// The polls of a node. Nodes of releases before level 2 and unreachable nodes are left out.
+pub(super) struct Polls {
+    links: Arc<NodeLinks>,
+    proposals: Arc<Proposals>,
+    pub(super) answers: Questions<u64>,
+    /// The tags of the declared types for which this node has waited.
+    spread: Mutex<BTreeSet<u32>>,
+}
+
+impl Polls {
+    pub(super) fn new(links: Arc<NodeLinks>, proposals: Arc<Proposals>) -> Self {
+        Self { links, proposals, answers: Questions::default(), spread: Mutex::default() }
+    }
+
+    /// Waits until the other nodes know a declared entity type, once for each type. A node that has not applied the declaration
+    /// cannot decode a reference to one of its entities.
+    pub(super) fn wait_for_type(&self, tag: u32) -> BoxFuture<'_, ()> {
+        async move {
+            if self.spread.lock().contains(&tag) {
+                return;
+            }
+            let deadline = Instant::now() + POLL_MAX;
+            let knows = |node| async move {
+                while self.ask(node, Poll::KnowsType(tag), deadline).await == Some(0) {
+                    sleep(PERIOD).await;
+                }
+            };
+            join_all(self.others().into_iter().map(knows)).await;
+            self.spread.lock().insert(tag);
+        }
+        .boxed()
+    }
+
+    fn others(&self) -> Vec<NodeKey> {
+        let Some(topology) = self.proposals.topology() else { return Vec::new() };
+        topology.nodes().keys().copied().filter(|node| *node != self.links.me).collect()
+    }
+
+    /// Returns the answer of a node. `None` if it takes no polls, if its link breaks, or after the deadline.
+    async fn ask(&self, node: NodeKey, poll: Poll, deadline: Instant) -> Option<u64> {
+        let is_over = async {
+            while Instant::now() < deadline && self.links.common_level(node) >= Some(Level::POLLS) {
+                sleep(PERIOD).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = is_over => None,
+            answer = self.answers.ask(|id| self.links.control(node, &ControlMessage::Poll { id, poll })) => answer,
+        }
+    }
+}
+
+impl Inner {
+    /// Returns this node's answer to a poll.
+    pub(super) fn answer_poll(&self, poll: Poll) -> u64 {
+        match poll {
+            Poll::KnowsType(tag) => self.entity_types.shards(tag).is_some().into(),
+        }
+    }
+}
