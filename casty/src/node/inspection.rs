@@ -135,7 +135,7 @@ pub(super) struct Known {
 }
 
 /// Returns the commands that the snapshot of a group lacks, with their indexes.
-fn commands_after_snapshot(stored: &StoredGroup) -> Vec<(u64, Bytes)> {
+pub(super) fn commands_after_snapshot(stored: &StoredGroup) -> Vec<(u64, Bytes)> {
     let saved = stored.snapshot.as_ref().map(|snapshot| snapshot.through.index);
     let later = stored.log.entries.iter().filter(|entry| Some(entry.at.index) > saved);
     let command = |entry: &LogEntry| match &entry.payload {

@@ -27,6 +27,8 @@ const PERIOD: Duration = Duration::from_millis(5);
 pub(crate) enum Poll {
     /// 1 if the node knows the entity type with this tag.
     KnowsType(u32),
+    /// The highest term that the node has seen in the announcement of a leader, or in the number of a handled post.
+    HighestTerm,
 }
 
 /// The polls of a node. Nodes of releases before level 2 and unreachable nodes are left out.
@@ -62,6 +64,13 @@ impl Polls {
         .boxed()
     }
 
+    /// Returns the highest answer of the other nodes.
+    pub(super) async fn highest(&self, poll: Poll) -> u64 {
+        let deadline = Instant::now() + POLL_MAX;
+        let answers = join_all(self.others().into_iter().map(|node| self.ask(node, poll, deadline))).await;
+        answers.into_iter().flatten().max().unwrap_or(0)
+    }
+
     fn others(&self) -> Vec<NodeKey> {
         let Some(topology) = self.proposals.topology() else { return Vec::new() };
         topology.nodes().keys().copied().filter(|node| *node != self.links.me).collect()
@@ -87,6 +96,12 @@ impl Inner {
     pub(super) fn answer_poll(&self, poll: Poll) -> u64 {
         match poll {
             Poll::KnowsType(tag) => self.entity_types.shards(tag).is_some().into(),
+            Poll::HighestTerm => {
+                let tables: Vec<_> = self.replicas.tables.lock().values().cloned().collect();
+                let handled = tables.iter().map(|table| table.lock().highest_handled_term());
+                let announced = self.router.groups().into_iter().map(|group| group.newest.0);
+                handled.chain(announced).max().unwrap_or(0)
+            }
         }
     }
 }

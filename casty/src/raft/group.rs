@@ -236,8 +236,10 @@ impl Group {
 
     /// Makes this node the only voter of the group, appends commands, and waits until this node leads. Everything in its log is then
     /// committed. For a group that has lost the majority of its voters for good: if they still run, there are two groups.
-    pub(crate) async fn take_over(&self, commands: Vec<Bytes>) -> Result<(), RaftError> {
-        self.engine.take_over(commands).await?;
+    ///
+    /// The group continues in a term above `seen`.
+    pub(crate) async fn take_over(&self, seen: u64, commands: Vec<Bytes>) -> Result<(), RaftError> {
+        self.engine.take_over(seen, commands).await?;
         let mut leadership = self.leadership.clone();
         let deadline = Instant::now() + TAKE_OVER_MAX;
         while Instant::now() < deadline && self.engine.elect().await {

@@ -29,6 +29,11 @@ impl HandledPosts {
         self.reaching(source, number).is_some_and(|(_, after)| after < number)
     }
 
+    /// Returns the highest term in the numbers.
+    pub(super) fn highest_term(&self) -> u64 {
+        self.ranges.keys().map(|(_, last)| last.term).max().unwrap_or(0)
+    }
+
     pub(super) fn add(&mut self, PostRange { source, mut after, mut number }: PostRange) {
         while let Some((last, start)) = self.reaching(source, after).filter(|(_, start)| *start <= number) {
             self.ranges.remove(&(source, last));

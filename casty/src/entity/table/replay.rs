@@ -1,11 +1,12 @@
-//! Applies the log of a stopped node to the rows of its snapshot, to show its entities.
+//! Applies the log of a stopped node to the rows of its snapshot, to show its entities and the posts that it has handled.
 
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
 
-use super::record::{Command, decode_command, is_split};
+use super::record::{Command, Step, decode_command, is_split};
 use super::{GroupState, RowInfo, SharedState, describe_row};
+use crate::actor::stored::Operation;
 use crate::base::BoxError;
 use crate::raft::Machine;
 use crate::storage::{Change, FrozenRows, MemoryState};
@@ -37,6 +38,24 @@ impl<'a> Replay<'a> {
         } else {
             show(info);
         }
+    }
+
+    /// Returns the highest term in the numbers of the posts that the snapshot with this head or the commands have handled.
+    pub(crate) fn highest_handled_term(&self, head: Option<&[u8]>) -> Result<u64, BoxError> {
+        let mut table = SharedState::new(GroupState::new(Box::new(MemoryState::default())));
+        if let Some(head) = head {
+            table.restore(head, None)?;
+        }
+        let mut highest = table.lock().highest_handled_term();
+        for (_, command) in self.commands {
+            let Ok(Command::Batch(_, steps)) = decode_command(command) else { continue };
+            for step in steps {
+                if let Step::Of(_, Operation::Handled(range)) = step {
+                    highest = highest.max(range.number.term);
+                }
+            }
+        }
+        Ok(highest)
     }
 
     /// Applies the commands after the snapshot with this head, and shows the other rows.

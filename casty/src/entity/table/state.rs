@@ -74,6 +74,11 @@ impl GroupState {
         self.handled.has(source, number)
     }
 
+    /// Returns the highest term in the numbers of the handled posts.
+    pub(crate) fn highest_handled_term(&self) -> u64 {
+        self.handled.highest_term()
+    }
+
     /// Applies a log entry. If the store fails, a part of it may be applied, and the replica has to stop.
     fn apply_command(&mut self, command: &Command<'_>) -> io::Result<Applied> {
         match command {

@@ -28,6 +28,7 @@ use super::Node;
 use super::control::ControlMessage;
 use super::inner::Inner;
 use super::meta::{Command, Topology, Verdict};
+use super::polls::Poll;
 use crate::base::{BUCKETS, GroupId, NodeKey, StableMap, line};
 use crate::entity::table::encode_split;
 
@@ -260,7 +261,9 @@ impl Inner {
         commands.extend((end < BUCKETS).then(|| encode_split(end, false)));
         let voters =
             open.roster().voters.union(gone).copied().filter(|node| *node != self.me).chain([self.me]).collect();
-        open.take_over(commands).await.map_err(|error| error.to_string())?;
+        // Posts are numbered by terms. Their targets would take a number that was used before for a repetition.
+        let seen = self.polls.highest(Poll::HighestTerm).await.max(self.answer_poll(Poll::HighestTerm));
+        open.take_over(seen, commands).await.map_err(|error| error.to_string())?;
         // A child that has had no leader yet has lost the same voters. With a placement, it can be recovered like any group.
         if let Some(group) = self.topology().and_then(|now| self.replicas.unplaced_child(group, &now)) {
             self.proposals.agree(&Command::AddGroup { group, voters }, deadline).await;

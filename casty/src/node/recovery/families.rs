@@ -15,10 +15,11 @@ use crate::node::splitting::{has_had, store_child};
 use crate::raft::{Birth, Parent, apply_splits, take_over};
 use crate::storage::Stores;
 
-/// Makes `me` the only voter of all data groups. `reports` has those of the files, and gets the others.
+/// Makes `me` the only voter of all data groups, in terms above `seen`. `reports` has those of the files, and gets the others.
 pub(super) async fn take_over_all(
     stores: Arc<dyn Stores>,
     me: NodeKey,
+    seen: u64,
     families: u16,
     placed: &[GroupId],
     reports: &mut Vec<RecoveredGroup>,
@@ -37,7 +38,7 @@ pub(super) async fn take_over_all(
         let followers = all.range((group.family(), group.first() + 1)..(group.family(), BUCKETS));
         let missed = followers.rev().map(|(_, first)| encode_split(*first, true)).collect();
         let (log, table) = (stores.log(group)?, SharedState::new(GroupState::new(stores.state(group)?)));
-        take_over(&*log, me, missed).await?;
+        take_over(&*log, me, seen, missed).await?;
         let parent =
             Arc::new(Offline { stores: stores.clone(), group, table: table.clone(), children: Mutex::default() });
         apply_splits(&*log, Box::new(table.clone()), parent.clone()).await?;

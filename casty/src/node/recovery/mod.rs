@@ -16,12 +16,13 @@ use tokio::task::spawn_blocking;
 
 use super::bootstrap::Charter;
 use super::cluster_backup::ClusterBackup;
-use super::inspection::known;
+use super::inspection::{commands_after_snapshot, known};
 use super::life::NodeRecord;
 use super::meta::Command;
 use super::start::incarnation;
 use crate::base::{CollectTree, GroupId, NodeId, NodeKey, ThreadRng, line};
 use crate::codec::encode;
+use crate::entity::table::Replay;
 use crate::net::NAME_BYTES_MAX;
 use crate::raft::{stored_voters, take_over};
 use crate::storage::{
@@ -157,7 +158,7 @@ fn recover_into(
         }
         let to = into.clone();
         let gathered = spawn_blocking(move || gather(&from, &to, name)).await.map_err(io::Error::other)??;
-        let Gathered { identity, last_incarnation, charter, level, placed, mut recovery } = gathered;
+        let Gathered { identity, last_incarnation, charter, level, placed, seen, mut recovery } = gathered;
         let opened = {
             let identity = identity.clone();
             spawn_blocking(move || DiskStores::open(into, &identity)).await
@@ -169,9 +170,10 @@ fn recover_into(
         let (stores, me) = (Arc::new(stores), NodeKey::new(&identity.node, incarnation));
         for group in recovery.groups.iter().map(|it| it.group).filter(|group| !group.is_data(charter.groups)) {
             let commands = if group == GroupId::META { vec![recovered.clone().into()] } else { Vec::new() };
-            take_over(&*stores.log(group)?, me, commands).await?;
+            take_over(&*stores.log(group)?, me, 0, commands).await?;
         }
-        let taken = families::take_over_all(stores.clone(), me, charter.groups, &placed, &mut recovery.groups).await;
+        let taken =
+            families::take_over_all(stores.clone(), me, seen, charter.groups, &placed, &mut recovery.groups).await;
         taken.map_err(io::Error::other)?;
         let record = NodeRecord::of_member(incarnation, charter)?;
         durably(|done| stores.save_record(record, done)).await?;
@@ -206,6 +208,8 @@ struct Gathered {
     level: Option<(u16, String)>,
     /// The groups that the meta group knows.
     placed: Vec<GroupId>,
+    /// The highest term in the numbers of the handled posts. A post with a number that was used before would count as a repetition.
+    seen: u64,
     recovery: Recovery,
 }
 
@@ -252,6 +256,13 @@ fn gather(from: &[PathBuf], into: &Path, name: Option<String>) -> Result<Gathere
         recovered.push(report);
     }
     let Some(&(GroupId::META, meta)) = best.first() else { return Err(RecoverError::NoMeta) };
+    let mut seen = 0;
+    for (group, salvage) in best.iter().filter(|(group, _)| group.is_data(first.charter.groups)) {
+        let stored = salvage.group(*group)?;
+        let head = stored.snapshot.as_ref().map(|snapshot| &*snapshot.head);
+        let commands = commands_after_snapshot(&stored);
+        seen = Replay::new(&commands).highest_handled_term(head).map_err(io::Error::other)?.max(seen);
+    }
     let placed = known(meta, &meta.group(GroupId::META)?).map_err(io::Error::other)?.placed;
     // The recovered cluster continues as the node whose file contributes the most groups: that node most likely had replicas.
     let holds = |source: &&Source| held.get(&source.node.key).copied().unwrap_or_default();
@@ -262,7 +273,7 @@ fn gather(from: &[PathBuf], into: &Path, name: Option<String>) -> Result<Gathere
     let recovery = Recovery { node: identity.node.clone(), cluster: identity.cluster.clone(), groups: recovered };
     let (last_incarnation, charter) = (primary.node.incarnation, primary.charter.clone());
     let level = sources.iter().filter_map(|source| source.level.clone()).max();
-    Ok(Gathered { identity, last_incarnation, charter, level, placed, recovery })
+    Ok(Gathered { identity, last_incarnation, charter, level, placed, seen, recovery })
 }
 
 /// Finds the file with the longest log of a group.

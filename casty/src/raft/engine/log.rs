@@ -82,12 +82,12 @@ pub(crate) async fn begin(store: &dyn LogStore, voters: &[NodeKey]) -> io::Resul
 }
 
 /// Makes a node the only voter of a group whose log was copied from elsewhere, or is empty. Everything in the log
-/// counts as committed, and `commands` are appended.
-pub(crate) async fn take_over(store: &dyn LogStore, voter: NodeKey, commands: Vec<Bytes>) -> io::Result<()> {
+/// counts as committed, and `commands` are appended in a term above `seen`.
+pub(crate) async fn take_over(store: &dyn LogStore, voter: NodeKey, seen: u64, commands: Vec<Bytes>) -> io::Result<()> {
     let bounds = store.bounds()?;
     let last = bounds.last.or(bounds.purged);
     let first = last.map_or(0, |last| last.index + 1);
-    let terms = [last, store.forgotten()?].into_iter().flatten().map(|at| at.term);
+    let terms = [last, store.forgotten()?].into_iter().flatten().map(|at| at.term).chain([seen]);
     let term = term_after(terms.fold(store.vote()?.map_or(0, |vote| vote.term), u64::max));
     durably(|done| store.save_vote(Vote { term, node: NOBODY, committed: false }, done)).await?;
     let payloads = [membership_payload(&[voter])?].into_iter().chain(commands.into_iter().map(Payload::Command));

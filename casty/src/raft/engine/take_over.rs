@@ -25,21 +25,21 @@ pub(super) const NOBODY: u64 = 0;
 const TERMS_LEFT_OUT: u64 = 10_000;
 
 /// Returns the term in which a group continues after a recovery. The replica may be empty, or from a backup that was restored
-/// before, and then only the clock knows of later terms. Simulations must be repeatable, so they do without it.
+/// before, and then only the clock knows of later terms that no other group has seen. Simulations must be repeatable, so they do without it.
 pub(super) fn term_after(known: u64) -> u64 {
     let now = UNIX_EPOCH.elapsed().ok().filter(|_| !ThreadRng::is_seeded());
-    (known + TERMS_LEFT_OUT).max(now.map_or(0, |now| now.as_millis() as u64))
+    known.saturating_add(TERMS_LEFT_OUT).max(now.map_or(0, |now| now.as_millis() as u64))
 }
 
 impl Engine {
-    /// Makes this node the only voter, and appends commands. The node still has to be elected.
-    pub(in crate::raft) async fn take_over(&self, commands: Vec<Bytes>) -> Result<(), RaftError> {
+    /// Makes this node the only voter, and appends commands in a term above `seen`. The node still has to be elected.
+    pub(in crate::raft) async fn take_over(&self, seen: u64, commands: Vec<Bytes>) -> Result<(), RaftError> {
         let failed = |why: String| RaftError::NotReconfigured { group: self.group, why };
         let last = self.core.raft.data_metrics().borrow_watched().last_log;
         let known = self.core.raft.metrics().borrow_watched().current_term;
         // The new entries come after all that this node has ever acknowledged, also in a log that it has dropped.
         let terms = [last.as_ref().map(position), self.forgotten.end()].into_iter().flatten().map(|at| at.term);
-        let term = term_after(terms.fold(known, u64::max));
+        let term = term_after(terms.fold(known.max(seen), u64::max));
         let membership = Membership::new_with_defaults(vec![[self.me.0].into()], []);
         let commands = commands.into_iter().map(|command| EntryPayload::Normal(Command(command)));
         let payloads = [EntryPayload::Membership(membership)].into_iter().chain(commands);

@@ -307,6 +307,7 @@ pub(super) fn controls() -> Vec<Vec<u8>> {
         ControlMessage::Live(vec![(7, 300)]),
         ControlMessage::Split { group: GroupId(3), first: 64 },
         ControlMessage::Poll { id: 4, poll: Poll::KnowsType(7) },
+        ControlMessage::Poll { id: 4, poll: Poll::HighestTerm },
         ControlMessage::Polled { id: 4, answer: 300 },
     ];
     controls.iter().chain(&proposals).chain(&answers).chain(&purges).map(encoded).collect()

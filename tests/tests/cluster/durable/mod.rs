@@ -13,4 +13,5 @@ mod levels;
 mod opening;
 pub(crate) mod recovery;
 pub(crate) mod restarts;
+mod terms;
 mod unsynced;
