@@ -103,7 +103,8 @@ impl fmt::Display for Features {
         let mut names: Vec<String> = known.map(|(_, name)| (*name).to_owned()).collect();
         let nameless = Self::NAMES.iter().fold(self.0, |rest, (feature, _)| rest & !feature.0);
         // No node requires a level or a cluster of its peers, so these are left out.
-        let others = (0..u64::BITS).filter(|bit| !Self::LEVELS.contains(bit) && Self(1 << bit) != Self::CLUSTER_ID);
+        let is_level = |bit: &u32| Self::LEVELS.contains(bit) || Self::ALLOWED.contains(bit);
+        let others = (0..u64::BITS).filter(|bit| !is_level(bit) && Self(1 << bit) != Self::CLUSTER_ID);
         names.extend(others.filter(|bit| nameless >> bit & 1 == 1).map(|bit| format!("feature {bit}")));
         match names.is_empty() {
             true => f.write_str("nothing"),
