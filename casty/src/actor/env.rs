@@ -5,6 +5,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, SystemTime};
 
 use parking_lot::Mutex;
+use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::cycles::Waits;
@@ -19,6 +20,9 @@ pub const ASK_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A node uses its own clock while it is this close to the time of the cluster.
 pub(super) const CLOCK_TOLERANCE: Duration = Duration::from_millis(50);
+
+/// The period of background work in a test cluster. A paused clock stops at each timer, so shorter periods would make a month slow.
+pub(crate) const IDLE_PERIOD: Duration = Duration::from_secs(10 * 86_400);
 
 /// The data that all references of one system share: its name, the default timeout of asks, and the dead letters.
 pub struct Env {
@@ -40,6 +44,8 @@ pub struct Env {
     clock: OnceLock<(SystemTime, Instant)>,
     /// The time of the node's cluster at an instant, if it is known.
     agreed: Mutex<Option<(SystemTime, Instant)>>,
+    /// In a test cluster: the number of turns that its regions have made.
+    turns: OnceLock<watch::Sender<u64>>,
 }
 
 impl Env {
@@ -66,6 +72,7 @@ impl Env {
             node,
             clock,
             agreed: Mutex::default(),
+            turns: OnceLock::new(),
         })
     }
 
@@ -109,6 +116,23 @@ impl Env {
     /// Returns the time of day.
     pub(crate) fn now(&self) -> SystemTime {
         self.cluster_time().unwrap_or_else(|| self.own_time())
+    }
+
+    /// Marks the system as that of a test cluster, which counts the turns of its regions in `turns`.
+    pub(crate) fn set_turns(&self, turns: watch::Sender<u64>) {
+        let _ = self.turns.set(turns);
+    }
+
+    /// Returns the number of turns that the regions have made, if the system is that of a test cluster.
+    #[inline]
+    pub(crate) fn turns(&self) -> Option<&watch::Sender<u64>> {
+        self.turns.get()
+    }
+
+    /// Returns the period of background work that only makes up for faults, or serves other nodes and operators. A test cluster has
+    /// none of these.
+    pub(crate) fn idle_period(&self, period: Duration) -> Duration {
+        if self.turns().is_some() { IDLE_PERIOD } else { period }
     }
 
     /// Sets the threads on which the entities of the node run.

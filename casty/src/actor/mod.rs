@@ -95,6 +95,8 @@ pub use topic_stream::TopicStream;
 pub use watch::{ActorId, StopReason, Terminated};
 pub use weak::WeakActorRef;
 
+#[cfg(all(feature = "cluster", feature = "testkit"))]
+pub(crate) use env::IDLE_PERIOD;
 pub(crate) use message::{Decode, reply_decoder};
 pub(crate) use provided::Provided;
 pub(crate) use refusal::{Refusal, reason_of_cycle};

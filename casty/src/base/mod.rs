@@ -26,6 +26,7 @@ mod small;
 #[cfg(feature = "cluster")]
 mod tally;
 mod task;
+mod test_runtime;
 mod text;
 #[cfg(all(test, feature = "cluster"))]
 mod thorough;
@@ -53,6 +54,9 @@ pub(crate) use small::SmallBytes;
 #[cfg(feature = "cluster")]
 pub(crate) use tally::Tally;
 pub(crate) use task::{spawn_boxed, spawn_boxed_on};
+#[cfg(all(feature = "cluster", feature = "testkit"))]
+pub(crate) use test_runtime::note_test_cluster;
+pub(crate) use test_runtime::runs_test_cluster;
 pub use text::{Plain, label, line};
 #[cfg(all(test, feature = "cluster"))]
 pub(crate) use thorough::repetitions;

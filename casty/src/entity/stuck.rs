@@ -70,6 +70,12 @@ impl Stuck {
         Self { of, kind, row }
     }
 
+    /// Describes a row of the entity type with this name and number of shards.
+    #[cfg(feature = "testkit")]
+    pub(crate) fn of_row(router: std::sync::Arc<super::Router>, name: &str, shards: u32, row: StuckRow) -> Self {
+        Self::new(Scanner { router, name: name.into(), shards }, row)
+    }
+
     /// Returns the name of the type of its [entity](Self::entity).
     pub fn entity_type(&self) -> &str {
         &self.of.name

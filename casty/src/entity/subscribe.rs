@@ -247,7 +247,8 @@ impl Feed {
             let is_unchanged = region.order::<bool>(WATCH, &Watch { feed, last: noted, next: noted + 1 }).await;
             // After an error, the region may make the note after the read. Then that note must not count.
             noted += is_unchanged.as_ref().map_or(2, |is_unchanged| u64::from(!is_unchanged));
-            look_at = Instant::now() + if is_unchanged.is_ok() { RENEWAL_PERIOD } else { POLL_PERIOD };
+            let renewal = router.env().idle_period(RENEWAL_PERIOD);
+            look_at = Instant::now() + if is_unchanged.is_ok() { renewal } else { POLL_PERIOD };
             let mut round = None;
             self.demand.send_modify(|demand| {
                 if is_unchanged != Ok(true) || demand.needed > demand.begun {

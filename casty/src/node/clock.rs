@@ -50,7 +50,7 @@ impl Clocks {
 impl Inner {
     /// Sends the clock of this node to the others, until the node stops.
     pub(super) async fn share_clock(self: Arc<Self>) {
-        let mut ticks = interval(CLOCK_PERIOD);
+        let mut ticks = interval(self.system.env().idle_period(CLOCK_PERIOD));
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             ticks.tick().await;

@@ -103,7 +103,7 @@ impl Inner {
     /// whether the cluster that this node founded can still commit anything.
     pub(super) async fn run(self: Arc<Self>, founding_delay: Duration) {
         let mut founding = tokio::time::interval_at(Instant::now() + founding_delay, FOUNDING_PERIOD);
-        let mut announce = tokio::time::interval(ANNOUNCE_PERIOD);
+        let mut announce = tokio::time::interval(self.system.env().idle_period(ANNOUNCE_PERIOD));
         founding.set_missed_tick_behavior(MissedTickBehavior::Delay);
         announce.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {

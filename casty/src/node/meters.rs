@@ -70,7 +70,7 @@ impl Inner {
     /// Updates the metrics of the node until it stops.
     pub(super) async fn measure(self: Arc<Self>) {
         let meters = Meters::new(self.system.name());
-        let mut period = interval(PERIOD);
+        let mut period = interval(self.system.env().idle_period(PERIOD));
         period.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             period.tick().await;

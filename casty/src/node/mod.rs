@@ -46,6 +46,8 @@ mod spawn_on;
 mod splitting;
 mod start;
 mod tasks;
+#[cfg(feature = "testkit")]
+mod testing;
 mod topic;
 mod upkeep;
 

@@ -149,7 +149,7 @@ impl Replicas {
         self.proposals.agree(&Command::LetGo { group, node: self.me }, deadline).await;
     }
 
-    async fn close_data_group(&self, group: GroupId) {
+    pub(super) async fn close_data_group(&self, group: GroupId) {
         self.remove_region(group);
         self.host.close(group).await;
     }

@@ -95,6 +95,9 @@ impl Node {
                 system.env().set_handler_threads(HandlerThreads::of(&Handle::current()));
             }
             config.clock.into_iter().for_each(|clock| system.env().set_clock(clock));
+            if let Some(turns) = &config.turns {
+                system.env().set_turns(turns.clone());
+            }
             warn_of_conflicts(&config.name);
             let dispatch = Arc::new(Dispatch::default());
             let node = listening.start(dispatch.clone(), |cluster| {

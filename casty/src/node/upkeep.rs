@@ -21,12 +21,13 @@ impl Inner {
     /// Looks after the groups until the node stops.
     pub(super) async fn reconcile(self: Arc<Self>) {
         let mut agreed = self.watch_topology();
+        let mut changed_at = Instant::now();
         loop {
             let topology = agreed.borrow_and_update().clone();
             let busy = topology.is_some_and(|topology| self.reconcile_all(&topology));
             tokio::select! {
-                _ = agreed.changed() => {}
-                () = self.reconciler.next_check(busy) => {}
+                _ = agreed.changed() => changed_at = Instant::now(),
+                () = self.reconciler.next_check(busy, changed_at) => {}
             }
         }
     }
@@ -77,7 +78,7 @@ impl Inner {
     /// Tells the voters of the meta group how many entities this node has in memory, until it stops. Each of them may plan next.
     pub(super) async fn report_load(self: Arc<Self>) {
         loop {
-            sleep(LOAD_PERIOD).await;
+            sleep(self.system.env().idle_period(LOAD_PERIOD)).await;
             let Some(topology) = self.topology() else { continue };
             let counts = self.entity_types.all_meters().into_iter().map(|it| (tag(it.in_memory().0), it.in_memory().1));
             let live: Vec<_> = counts.filter(|(_, entities)| *entities > 0).collect();
@@ -95,7 +96,7 @@ impl Inner {
     /// Splits each group that this node leads when its table has more than `bytes_max` bytes, until the node stops.
     pub(super) async fn split_large_tables(self: Arc<Self>, bytes_max: u64) {
         loop {
-            sleep(LOAD_PERIOD).await;
+            sleep(self.system.env().idle_period(LOAD_PERIOD)).await;
             let led = self
                 .replicas
                 .regions

@@ -309,7 +309,7 @@ impl Group {
                 status if status.applied >= Some(through) => self.engine.compact().await?,
                 _ => self.failure().map_or(Ok(()), Err)?,
             }
-            tokio::time::sleep(self.settings.heartbeat).await;
+            tokio::time::sleep(self.settings.heartbeat.min(RaftSettings::default().heartbeat)).await;
         }
     }
 

@@ -20,7 +20,7 @@ mod stores;
 #[cfg(test)]
 mod suite;
 
-#[cfg(feature = "sim-core")]
+#[cfg(feature = "testkit")]
 pub(crate) use disk::SimulatedDisk;
 pub(crate) use disk::{ClusterFile, OfflineFile, StoredGroup};
 pub use disk::{Fsync, StoreError};

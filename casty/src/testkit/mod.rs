@@ -1,6 +1,8 @@
-//! Tests of actors and of whole clusters.
+//! Tests of entities, of actors, and of whole clusters. [The guide](crate::guide::testing) compares the three.
 //!
-//! The feature `testkit` is for actors in one process. A [`TestKit`] creates [probes](Probe), which receive the messages that
+//! With the feature `testkit`, a [`TestCluster`] runs entities on tokio's paused clock.
+//!
+//! The same feature has tools for other actors. A [`TestKit`] creates [probes](Probe), which receive the messages that
 //! actors send, [stubs](Stub), which replace actors of any type, and [test actors](TestActor), whose state a test can read.
 //! Every expectation has a timeout. If it is not met, it returns an [`Unmet`] that says what happened instead. With tokio's
 //! paused time, waiting for a timeout takes no real time.
@@ -8,6 +10,8 @@
 //! The feature `sim` is for clusters. It has a simulator that injects faults and replays every run from its seed, and checks
 //! for the guarantees that casty gives. `sim-core` is the same without the workload with which casty tests itself, and compiles faster.
 
+#[cfg(feature = "cluster")]
+mod cluster;
 #[cfg(feature = "sim")]
 #[doc(hidden)]
 pub mod decoders;
@@ -27,4 +31,6 @@ pub mod stranger;
 #[doc(hidden)]
 pub mod workload;
 
+#[cfg(feature = "cluster")]
+pub use cluster::{StartTestCluster, StuckError, TestCluster};
 pub use local::{Catcher, CatcherHandle, Probe, Received, Stub, TestActor, TestKit, Unmet};

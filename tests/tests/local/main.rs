@@ -25,6 +25,7 @@ mod starting;
 mod strategies;
 mod streams;
 mod support;
+mod test_cluster;
 mod testkit;
 mod timers;
 mod watching;

@@ -262,7 +262,7 @@ impl Region {
 
     /// Ends the work of the region in order, and waits for calls and handlers within `drain_timeout`. The work continues when the result
     /// is dropped, if the node still leads.
-    async fn settle(self: &Arc<Self>, drain_timeout: Duration) -> (Hold, Pause, Drain) {
+    pub(crate) async fn settle(self: &Arc<Self>, drain_timeout: Duration) -> (Hold, Pause, Drain) {
         // A running handler may ask an entity that has an `on_stop`, so handlers end first.
         let drain = Drain::begin(vec![self.clone()], drain_timeout).await;
         let pause = self.pause(Leaving::HandOver);

@@ -18,7 +18,7 @@ use super::open::{Batch, Input, Leaving, Loaded, OpenRegion, Opening, Ready, Sav
 use super::release::Releaser;
 use super::search::LeaderSearch;
 use super::unsent::Unsent;
-use super::watching::watch;
+use super::watching::{wait_in_test, watch};
 use super::{Condition, Events, Region, RegionParts, Signal};
 use crate::base::{NodeKey, ReusableTimeout, label, line, spawn_boxed};
 use crate::entity::external::SaveError;
@@ -113,8 +113,10 @@ impl Task {
         let region = self.region.clone();
         let leadership = self.parts.group.leadership();
         let mut watching = JoinSet::new();
-        watching.spawn(watch(region.clone(), leadership.clone(), self.parts.entity_types.learned()));
+        let env = self.parts.system.env().clone();
+        watching.spawn(watch(region.clone(), env.clone(), leadership.clone(), self.parts.entity_types.learned()));
         let (mut events, mut timer) = (Events::default(), ReusableTimeout::default());
+        let mut last_check = Instant::now();
         while !self.has_stopped {
             // A hand-over ends with the signal to resume. The new leadership is visible by then, and is looked at after the
             // signals were taken, so only a node that still leads starts entities again.
@@ -124,6 +126,10 @@ impl Task {
             self.turn(now, &mut events);
             if self.lingering.is_some() {
                 timer.yield_now().await;
+            } else if let Some(turns) = env.turns().filter(|_| !self.has_stopped) {
+                turns.send_modify(|turns| *turns += 1);
+                let next_check = self.open.as_ref().and_then(OpenRegion::next_idle_check);
+                wait_in_test(&region, next_check, &mut last_check).boxed().await;
             } else if !self.has_stopped {
                 region.notify.notified().await;
             }

@@ -4,9 +4,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::sync::watch::Receiver;
-use tokio::time::{MissedTickBehavior, interval};
+use tokio::time::{Instant, MissedTickBehavior, interval, timeout_at};
 
 use super::{Region, Signal};
+use crate::actor::Env;
 use crate::raft::Leadership;
 
 /// How often a leader looks for sessions whose origins are gone.
@@ -16,8 +17,14 @@ const EXPIRY_PERIOD: Duration = Duration::from_secs(10);
 const PASSIVATION_PERIOD: Duration = Duration::from_secs(1);
 
 /// Wakes the task of a region until its group stops. `learned` changes with the entity types.
-pub(super) async fn watch(region: Arc<Region>, mut leadership: Receiver<Leadership>, mut learned: Receiver<()>) {
-    let (mut expiry, mut passivation) = (interval(EXPIRY_PERIOD), interval(PASSIVATION_PERIOD));
+pub(super) async fn watch(
+    region: Arc<Region>,
+    env: Arc<Env>,
+    mut leadership: Receiver<Leadership>,
+    mut learned: Receiver<()>,
+) {
+    let mut expiry = interval(env.idle_period(EXPIRY_PERIOD));
+    let mut passivation = interval(env.idle_period(PASSIVATION_PERIOD));
     passivation.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         let leads = leadership.borrow().ours.is_some();
@@ -30,5 +37,16 @@ pub(super) async fn watch(region: Arc<Region>, mut leadership: Receiver<Leadersh
             _ = passivation.tick(), if leads => region.signal(Signal::Passivate),
             _ = expiry.tick() => region.signal(Signal::Expire),
         }
+    }
+}
+
+/// Waits for the next event of a region in a test cluster. Such a region looks for idle entities at `next_check`, instead of each second.
+pub(super) async fn wait_in_test(region: &Region, next_check: Option<Instant>, last_check: &mut Instant) {
+    let Some(next_check) = next_check else { return region.notify.notified().await };
+    let at = next_check.max(*last_check + PASSIVATION_PERIOD);
+    let _ = timeout_at(at, region.notify.notified()).await;
+    if Instant::now() >= at {
+        *last_check = Instant::now();
+        region.signal(Signal::Passivate);
     }
 }

@@ -469,8 +469,17 @@ impl Router {
     async fn check_deadlines(&self) {
         loop {
             self.busy.notified().await;
+            let mut last_request = Instant::now();
             while self.tick() {
-                tokio::time::sleep(TICK).await;
+                if self.env.turns().is_none() {
+                    tokio::time::sleep(TICK).await;
+                    continue;
+                }
+                // In a test cluster, a handler that waits for days must not stop the paused clock at each tick.
+                let pause = TICK.max(last_request.elapsed() / 100);
+                if tokio::time::timeout(pause, self.busy.notified()).await.is_ok() {
+                    last_request = Instant::now();
+                }
             }
         }
     }

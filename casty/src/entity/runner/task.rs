@@ -129,7 +129,8 @@ impl Task {
             has_leader: &|group| router.leader(group).is_some(),
         };
         let next = self.core.run(allowed, &mut turn)?;
-        let pause = next.map(|due| Duration::from_millis(due.saturating_sub(turn.now)).min(LONGEST_SLEEP));
+        let longest = router.env().idle_period(LONGEST_SLEEP);
+        let pause = next.map(|due| Duration::from_millis(due.saturating_sub(turn.now)).min(longest));
         self.carry_out(turn);
         if !may_run {
             return Ok(Some(CHECK_PERIOD));

@@ -2,6 +2,8 @@
 
 mod check;
 mod groups;
+#[cfg(feature = "testkit")]
+mod testing;
 
 pub use check::ConfigError;
 pub(crate) use check::WINDOW_MIN;
@@ -11,6 +13,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
+use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::Durability;
@@ -67,6 +70,8 @@ pub struct NodeConfig {
     pub(super) nonces_from_seed: bool,
     /// In simulations: the time of day at an instant of tokio's clock.
     pub(super) clock: Option<(SystemTime, Instant)>,
+    /// In a test cluster: the number of turns that its regions have made.
+    pub(super) turns: Option<watch::Sender<u64>>,
     pub(super) incarnation: Option<u64>,
     pub(super) net: Arc<dyn Net>,
     pub(crate) data_dir: Option<PathBuf>,
@@ -80,6 +85,7 @@ pub struct NodeConfig {
     raft: RaftSettings,
     election_timeout: Option<Duration>,
     link_timeout: Option<Duration>,
+    timings: Timings,
     pub(super) levels: Levels,
 }
 
@@ -123,6 +129,7 @@ impl NodeConfig {
             seed: None,
             nonces_from_seed: false,
             clock: None,
+            turns: None,
             incarnation: None,
             net: Arc::new(TcpNet),
             data_dir: None,
@@ -135,6 +142,7 @@ impl NodeConfig {
             raft: RaftSettings::default(),
             election_timeout: None,
             link_timeout: None,
+            timings: Timings::default(),
             levels: Levels::default(),
         }
     }
@@ -354,7 +362,7 @@ impl NodeConfig {
 
     /// Draws the challenges of the handshake from `rng_seed` too, so that a run can be replayed. Anyone who knows the
     /// seed can predict them. The node uses no folder of the machine, and `now` is the time of day on the current runtime.
-    #[cfg(feature = "sim-core")]
+    #[cfg(feature = "testkit")]
     pub(crate) fn replayable(mut self, now: SystemTime) -> Self {
         (self.nonces_from_seed, self.data_dir, self.clock) = (true, None, Some((now, Instant::now())));
         self
@@ -448,7 +456,7 @@ impl NodeConfig {
     }
 
     pub(super) fn timings(&self) -> Timings {
-        self.link_timeout.map_or_else(Timings::default, Timings::for_silence)
+        self.link_timeout.map_or_else(|| self.timings.clone(), Timings::for_silence)
     }
 
     pub(super) fn effective_remove_after(&self) -> Duration {

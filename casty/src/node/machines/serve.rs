@@ -249,7 +249,7 @@ impl Inner {
 
     /// Expires the kept answers of removed senders in the machines that this node leads, until the node stops.
     pub(in crate::node) async fn expire_machine_senders(self: Arc<Self>) {
-        let mut period = interval(EXPIRY_PERIOD);
+        let mut period = interval(self.system.env().idle_period(EXPIRY_PERIOD));
         period.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut expiries = BTreeMap::<GroupId, Expiry>::new();
         loop {

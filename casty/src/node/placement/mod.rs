@@ -196,11 +196,13 @@ impl Reconciler {
         self.rescues.load(Ordering::Acquire)
     }
 
-    /// Waits until the next check is due. That is earlier if something `is_under_way`.
-    pub(super) async fn next_check(&self, is_under_way: bool) {
+    /// Waits until the next check is due. That is earlier if something `is_under_way`. `changed_at` is the time of the last decision.
+    pub(super) async fn next_check(&self, is_under_way: bool, changed_at: Instant) {
+        // In a test cluster, only a decision causes steps, so the checks become ever rarer after it.
+        let calm_period = changed_at.elapsed().clamp(CALM_PERIOD, self.replicas.system.env().idle_period(CALM_PERIOD));
         tokio::select! {
             () = self.wake.notified() => {}
-            () = sleep(if is_under_way { BUSY_PERIOD } else { CALM_PERIOD }) => {}
+            () = sleep(if is_under_way { BUSY_PERIOD } else { calm_period }) => {}
         }
     }
 

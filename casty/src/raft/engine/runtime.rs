@@ -10,7 +10,7 @@ use openraft::impls::TokioRuntime;
 use openraft::{AsyncRuntime, Instant as _, OptionalSend};
 
 use super::quiet::quiet;
-use crate::base::ThreadRng;
+use crate::base::{ThreadRng, runs_test_cluster};
 
 /// The interval of the common ticks, counted from the first tick of the process. The library checks elections and
 /// heartbeats at the same interval by default.
@@ -74,6 +74,10 @@ impl AsyncRuntime for Runtime {
             return TokioRuntime::sleep_until(deadline);
         }
         let now = Instant::now();
+        // tokio would round a short wait up to a millisecond. In a test cluster, a commit takes no time.
+        if deadline < now + CATCH_UP && runs_test_cluster() {
+            return TokioRuntime::sleep_until(now);
+        }
         TokioRuntime::sleep_until(align_to_tick(deadline, now, *FIRST_TICK.get_or_init(|| now)))
     }
 

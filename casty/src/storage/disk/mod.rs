@@ -21,7 +21,8 @@ mod point_in_time;
 mod read_only;
 mod rows;
 mod settings;
-#[cfg(feature = "sim-core")]
+#[cfg(feature = "testkit")]
+#[cfg_attr(not(feature = "sim-core"), allow(dead_code, reason = "only the simulator injects faults"))]
 mod simulated;
 mod slow_disk;
 mod snapshots;
@@ -59,7 +60,7 @@ pub use error::StoreError;
 pub use identity::Identity;
 pub(crate) use offline::{OfflineFile, StoredGroup};
 pub use settings::{DiskSettings, Fsync};
-#[cfg(feature = "sim-core")]
+#[cfg(feature = "testkit")]
 pub(crate) use simulated::SimulatedDisk;
 pub(super) use state::read_unsaved;
 
@@ -138,7 +139,7 @@ impl DiskStores {
         Self::with(Writer::start(file, found.newest, Meters::new(&identity.cluster)).map_err(io)?, found).map_err(io)
     }
 
-    #[cfg(feature = "sim-core")]
+    #[cfg(feature = "testkit")]
     fn simulate(file: StoreFile, disk: SimulatedDisk) -> Result<Self, StoreError> {
         let found = file.read(FileContents::read)?;
         let io = |why: io::Error| StoreError::Io { file: "simulated".into(), why: why.into() };

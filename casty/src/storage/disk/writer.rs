@@ -18,7 +18,7 @@ use super::lanes::{Batch, Lanes};
 use super::lock::FolderLock;
 use super::meters::Meters;
 use super::rows::Generation;
-#[cfg(feature = "sim-core")]
+#[cfg(feature = "testkit")]
 use super::simulated::SimulatedDisk;
 use super::slow_disk::SlowDisk;
 use super::work::{Queued, Work};
@@ -86,7 +86,7 @@ impl Writer {
 
     /// Starts the writer as a task on the caller's runtime, because the simulator allows no other thread. A sync takes as long as
     /// `disk` says.
-    #[cfg(feature = "sim-core")]
+    #[cfg(feature = "testkit")]
     pub(super) fn simulate(file: StoreFile, newest: u32, disk: SimulatedDisk) -> Self {
         let (writer, mut work) = Self::new(file, newest, Meters::new(""));
         tokio::spawn(async move {

@@ -179,6 +179,18 @@ impl Cells {
         self.make_room(self.live.excess(self.entities.len()), now);
     }
 
+    /// Returns the time of the next check. Cells that handle a message do not count. Nor do those that have refused to end, and were not
+    /// used since: their timers still run.
+    pub(super) fn next_check(&self) -> Option<Instant> {
+        let still_stays = |entity: &Entity| match (&entity.cell, entity.stays_until) {
+            (Some(cell), _) if cell.has_deliveries() => true,
+            (Some(cell), Some(until)) => cell.last_used() + LOOK_AGAIN_AFTER < until,
+            _ => false,
+        };
+        let next = self.checks.iter().find(|(_, key)| !self.entities.get(key).is_some_and(|it| still_stays(it)));
+        next.map(|(at, _)| *at)
+    }
+
     fn make_room(&mut self, wanted: usize, now: Instant) {
         let mut asked = 0;
         for _ in 0..wanted.saturating_mul(CHECKS_PER_END).min(LOOKS_MAX) {

@@ -91,6 +91,11 @@ impl OpenRegion {
         !self.cells.is_empty()
     }
 
+    /// Returns when [`Input::Passivate`] may next find an idle entity.
+    pub(super) fn next_idle_check(&self) -> Option<Instant> {
+        self.cells.next_check()
+    }
+
     /// Returns whether the entities with an `on_stop` have ended after a pause.
     pub(super) fn is_paused(&self) -> bool {
         self.starts.leaving.is_some() && !self.cells.has_on_stop()

@@ -1,0 +1,31 @@
+//! The settings of the node of a test cluster.
+
+use std::time::SystemTime;
+
+use tokio::sync::watch;
+
+use super::NodeConfig;
+use crate::actor::IDLE_PERIOD;
+use crate::net::Timings;
+use crate::raft::RaftSettings;
+
+impl NodeConfig {
+    /// Makes the node a whole cluster on one thread, whose regions count their turns in `turns`. `now` is the time of day.
+    ///
+    /// The node has no peer to watch, so its heartbeats and its gossip are rare.
+    pub(crate) fn of_test_cluster(mut self, now: SystemTime, turns: watch::Sender<u64>) -> Self {
+        self.seeds.clear();
+        self.discovery = None;
+        self.expected_size = 1;
+        self.founds_at_once = true;
+        self.observer = false;
+        self.durability = None;
+        self.election_timeout = None;
+        self.link_timeout = None;
+        self.raft = RaftSettings { snapshot_threads: false, ..self.raft.election_timeout(IDLE_PERIOD) };
+        self.timings =
+            Timings { announce_every: IDLE_PERIOD, redial_longest: IDLE_PERIOD, ..Timings::for_silence(IDLE_PERIOD) };
+        self.turns = Some(turns);
+        self.replayable(now)
+    }
+}

@@ -1,0 +1,78 @@
+//! The operations of a test cluster on its node. They read the tables directly, and so they start no entity.
+
+use std::io;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+
+use super::Node;
+use crate::actor::stored::{Space, millis};
+use crate::entity::Stuck;
+use crate::entity::table::{RowName, SharedState, order_prefix, rows_prefix};
+use crate::raft::RaftError;
+
+/// No failure delays a reminder for longer.
+const HORIZON: Duration = Duration::from_secs(2 * 3_600);
+
+/// A table lists work that is a minute late. So after this time, it lists all work that is due now.
+const LATE: Duration = Duration::from_millis(60_001);
+
+impl Node {
+    /// Ends the entities as a hand-over does, and opens their groups again from the stores. The router stays, and repeats its requests.
+    pub(crate) async fn reopen_groups(&self) -> Result<(), RaftError> {
+        let replicas = &self.inner.replicas;
+        let _placing = replicas.placing.lock().await;
+        let regions = replicas.regions.all();
+        let _settled = join_all(regions.iter().map(|region| region.settle(replicas.time_to_drain()))).await;
+        for region in &regions {
+            replicas.close_data_group(region.group()).await;
+        }
+        for region in &regions {
+            let group = replicas.try_open(region.group(), &[]).await?;
+            group.campaign().await;
+            // This fails if the group has stopped. The node then stops too, and the next call shows that.
+            let _ = group.leadership().wait_for(|leadership| leadership.ours.is_some()).await;
+        }
+        Ok(())
+    }
+
+    /// Returns whether a send or a post is not handled yet, or a reminder is due or waits for another attempt.
+    pub(crate) fn has_work(&self) -> io::Result<bool> {
+        let now = millis(self.env().now());
+        let mut has_work = self.open_sends() > 0;
+        for table in self.tables() {
+            table.visit_keys(&rows_prefix(Space::Posts, None), &mut |_| {
+                has_work = true;
+                Ok(false)
+            })?;
+            table.visit_keys(&order_prefix(Space::Reminders), &mut |key| {
+                let (_, timing) = RowName::of_order_key(Space::Reminders, key).ok_or(io::ErrorKind::InvalidData)?;
+                has_work |= timing.due <= now || timing.failed > 0 || timing.lost > 0;
+                Ok(!has_work && timing.due < now + HORIZON.as_millis() as u64)
+            })?;
+        }
+        Ok(has_work)
+    }
+
+    /// Returns the number of sends that are not handled yet.
+    pub(crate) fn open_sends(&self) -> u64 {
+        self.inner.router.open_sends().count()
+    }
+
+    /// Returns the reminders and posts that are due or have failed, within the limits of [`Entities::stuck`](crate::entity::Entities::stuck).
+    pub(crate) fn unfinished_work(&self) -> io::Result<Vec<Stuck>> {
+        let later = millis(self.env().now() + LATE);
+        let mut work = Vec::new();
+        for (entity_type, name, shards) in self.inner.entity_types.all_shards() {
+            for table in self.tables() {
+                let rows = table.stuck(entity_type, later)?;
+                work.extend(rows.into_iter().map(|row| Stuck::of_row(self.inner.router.clone(), &name, shards, row)));
+            }
+        }
+        Ok(work)
+    }
+
+    fn tables(&self) -> Vec<SharedState> {
+        self.inner.replicas.tables.lock().values().cloned().collect()
+    }
+}

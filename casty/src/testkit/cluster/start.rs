@@ -1,0 +1,96 @@
+//! Starts a test cluster.
+
+use std::sync::Arc;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep_until, timeout_at};
+
+use super::net::EmptyNet;
+use super::{TestCluster, clock};
+use crate::base::{BoxError, note_test_cluster};
+use crate::net::Tls;
+use crate::node::{Node, NodeConfig};
+use crate::storage::{Identity, SimulatedDisk};
+
+/// The name of the cluster, and of its node.
+const NAME: &str = "test";
+
+/// The node starts this long before the first moment of the test.
+const START_TIME: Duration = Duration::from_secs(3);
+
+/// Starts a [`TestCluster`] when it is awaited. [`TestCluster::start`] returns it.
+///
+/// ```
+/// # use casty::testkit::TestCluster;
+/// # use std::time::{Duration, UNIX_EPOCH};
+/// # struct FakeBank;
+/// # #[tokio::main(flavor = "current_thread")]
+/// # async fn main() {
+/// let new_year = UNIX_EPOCH + Duration::from_secs(1_893_456_000);
+/// let cluster = TestCluster::start().provide(FakeBank).at(new_year).await;
+/// assert_eq!(cluster.now(), new_year);
+/// # }
+/// ```
+#[derive(Debug)]
+#[must_use = "nothing is started until this is awaited"]
+pub struct StartTestCluster {
+    config: NodeConfig,
+    time: Option<SystemTime>,
+}
+
+impl StartTestCluster {
+    pub(super) fn new() -> Self {
+        let config = NodeConfig::new(EmptyNet::ADDRESS).cluster_name(NAME).node_id(NAME).tls(Tls::insecure());
+        Self { config: config.groups(1), time: None }
+    }
+
+    /// Gives the actors a value, as [`NodeConfig::provide`] does. There is one value for each type.
+    pub fn provide<T: Send + Sync + 'static>(self, value: T) -> Self {
+        self.configure(|config| config.provide(value))
+    }
+
+    /// Sets the time of day at which the test begins, for example for cron patterns. Default: the current second of the system's clock.
+    pub fn at(mut self, time: SystemTime) -> Self {
+        self.time = Some(time);
+        self
+    }
+
+    /// Changes the settings of the node, for example its [`entity_store`](NodeConfig::entity_store) or its
+    /// [`ask_timeout`](NodeConfig::ask_timeout). Settings for the network, the disk and other nodes have no effect.
+    pub fn configure(mut self, change: impl FnOnce(NodeConfig) -> NodeConfig) -> Self {
+        self.config = change(self.config);
+        self
+    }
+
+    async fn start(self) -> Result<TestCluster, BoxError> {
+        clock::pause().await;
+        note_test_cluster();
+        let first_moment = Instant::now() + START_TIME;
+        let this_second = UNIX_EPOCH + Duration::from_secs(UNIX_EPOCH.elapsed()?.as_secs());
+        let now = self.time.unwrap_or(this_second).checked_sub(START_TIME).ok_or("its time is too early")?;
+        let stores = SimulatedDisk::default().open(&Identity { node: NAME.into(), cluster: NAME.to_owned() })?;
+        let (counter, turns) = watch::channel(0);
+        let config = self.config.net(Arc::new(EmptyNet)).stores(Arc::new(stores));
+        let node = Node::start(config.of_test_cluster(now, counter)).await?;
+        let Ok(ready) = timeout_at(first_moment, node.ready()).await else {
+            return Err(format!("its node still waits for {}", node.missing().unwrap_or_default()).into());
+        };
+        ready?;
+        sleep_until(first_moment).await;
+        Ok(TestCluster { node, turns })
+    }
+}
+
+impl IntoFuture for StartTestCluster {
+    type Output = TestCluster;
+    type IntoFuture = BoxFuture<'static, TestCluster>;
+
+    fn into_future(self) -> Self::IntoFuture {
+        self.start()
+            .map(|started| started.unwrap_or_else(|error| panic!("cannot start a test cluster: {error}")))
+            .boxed()
+    }
+}
