@@ -1,6 +1,7 @@
 //! The data that all references of one system share.
 
 use std::any::Any;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, SystemTime};
 
@@ -46,6 +47,9 @@ pub struct Env {
     agreed: Mutex<Option<(SystemTime, Instant)>>,
     /// In a test cluster: the number of turns that its regions have made.
     turns: OnceLock<watch::Sender<u64>>,
+    is_test_kit: AtomicBool,
+    /// The types of actors that were warned of a difference to entities, each with the method of `Ctx`.
+    warned: Mutex<Vec<(&'static str, &'static str)>>,
 }
 
 impl Env {
@@ -73,6 +77,8 @@ impl Env {
             clock,
             agreed: Mutex::default(),
             turns: OnceLock::new(),
+            is_test_kit: AtomicBool::new(false),
+            warned: Mutex::default(),
         })
     }
 
@@ -98,6 +104,11 @@ impl Env {
 
     /// Returns the time of day on this machine.
     pub(crate) fn own_time(&self) -> SystemTime {
+        if self.clock.get().is_none()
+            && let Some(clock) = paused_clock()
+        {
+            self.set_clock(clock);
+        }
         self.clock.get().map_or_else(SystemTime::now, |(time, at)| *time + at.elapsed())
     }
 
@@ -133,6 +144,26 @@ impl Env {
     /// none of these.
     pub(crate) fn idle_period(&self, period: Duration) -> Duration {
         if self.turns().is_some() { IDLE_PERIOD } else { period }
+    }
+
+    /// Marks the system as that of a test kit.
+    #[cfg(feature = "testkit")]
+    pub(crate) fn set_test_kit(&self) {
+        self.is_test_kit.store(true, Ordering::Relaxed);
+    }
+
+    pub(super) fn is_test_kit(&self) -> bool {
+        self.is_test_kit.load(Ordering::Relaxed)
+    }
+
+    /// Returns `true` once for each type of actor and each method.
+    pub(super) fn is_first_warning(&self, actor: &'static str, method: &'static str) -> bool {
+        let mut warned = self.warned.lock();
+        let is_first = !warned.contains(&(actor, method));
+        if is_first {
+            warned.push((actor, method));
+        }
+        is_first
     }
 
     /// Sets the threads on which the entities of the node run.
@@ -205,4 +236,18 @@ impl Env {
     pub(crate) fn sweeper(&self) -> &Arc<Sweeper> {
         &self.sweeper
     }
+}
+
+/// Returns the time of day at an instant of tokio's clock, if a test has paused that clock. Otherwise tokio reads the monotonic clock of
+/// the system, so its instant lies between two readings of that.
+fn paused_clock() -> Option<(SystemTime, Instant)> {
+    let before = std::time::Instant::now();
+    let now = Instant::now();
+    let after = std::time::Instant::now();
+    let instant = now.into_std();
+    if (before..=after).contains(&instant) {
+        return None;
+    }
+    // The systems of one test begin to follow the clock at different moments, and still have to agree.
+    Some((SystemTime::now() + instant.saturating_duration_since(after) - after.saturating_duration_since(instant), now))
 }

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, MissedTickBehavior, Sleep, sleep_until};
 
+use super::firings::{Current, Firings};
 use super::reminders::{Plan, Reminder};
 use crate::base::{StableMap, deadline, saturating_add};
 
@@ -24,6 +25,8 @@ pub(super) struct Timers<T> {
     by_number: StableMap<u64, Instant>,
     next: u64,
     idle: Option<Idle<T>>,
+    /// Created when a reminder of an actor that is no entity first fires.
+    firings: Option<Box<Firings>>,
     /// Whether the last message came from a timer. The next one then comes from the queue.
     last_from_timer: bool,
     /// Sleeps until the first timer is due.
@@ -62,13 +65,14 @@ impl<T> Default for Timers<T> {
             by_number: StableMap::default(),
             next: 0,
             idle: None,
+            firings: None,
             last_from_timer: false,
             sleep: None,
         }
     }
 }
 
-impl<T> Timers<T> {
+impl<T: 'static> Timers<T> {
     /// Adds a timer that sends one message after `delay`.
     pub(super) fn once(&mut self, delay: Duration, msg: T) -> Timer {
         self.add(deadline(delay), Entry::Once(msg))
@@ -88,25 +92,63 @@ impl<T> Timers<T> {
 
     /// Adds a reminder, or replaces the one with this name.
     pub(super) fn remind(&mut self, name: &str, plan: Plan, fire: Make<Option<T>>) {
-        let plan = self.take_reminder(name).filter(|old| old.outlasts(&plan)).unwrap_or(plan);
-        self.add(plan.due(), Entry::Reminder { name: name.to_owned(), plan, fire });
+        let plan = self.take_reminder(name).map(|(old, _)| old).filter(|old| old.outlasts(&plan)).unwrap_or(plan);
+        self.add_reminder(name.to_owned(), plan, fire);
     }
 
-    /// Removes a reminder. Returns whether it was set.
+    /// Removes a reminder, and cancels its open firing. Returns whether it was set.
     pub(super) fn forget(&mut self, name: &str) -> bool {
-        self.take_reminder(name).is_some()
+        let was_open = self.firings.as_mut().is_some_and(|firings| firings.cancel(name));
+        self.take_reminder(name).is_some() || was_open
     }
 
-    fn take_reminder(&mut self, wanted: &str) -> Option<Plan> {
+    /// Returns the firings, if a reminder has ever fired.
+    pub(super) fn firings(&mut self) -> Option<&mut Firings> {
+        self.firings.as_deref_mut()
+    }
+
+    /// Sets the timer of a reminder again, after its firing was left open or has ended.
+    pub(super) fn reschedule(&mut self, name: &str) {
+        if let Some((plan, fire)) = self.take_reminder(name)
+            && let Some(plan) = plan.without_missed_times()
+        {
+            self.add_reminder(name.to_owned(), plan, fire);
+        }
+    }
+
+    fn add_reminder(&mut self, name: String, plan: Plan, fire: Make<Option<T>>) {
+        let mut due = plan.due();
+        for ((other_due, _), entry) in &self.due {
+            // Each plan has read the clocks by itself. With one instant for equal times, they fire in the order of setting.
+            if matches!(entry, Entry::Reminder { name, plan: other, .. } if other.time() == plan.time() && !self.is_open(name))
+            {
+                due = *other_due;
+            }
+        }
+        if self.is_open(&name) {
+            // The open firing ends first.
+            due = deadline(Duration::MAX);
+        }
+        self.add(due, Entry::Reminder { name, plan, fire });
+    }
+
+    fn is_open(&self, name: &str) -> bool {
+        self.firings.as_ref().is_some_and(|firings| firings.is_open(name))
+    }
+
+    fn take_reminder(&mut self, wanted: &str) -> Option<(Plan, Make<Option<T>>)> {
         let (&key, _) =
             self.due.iter().find(|(_, entry)| matches!(entry, Entry::Reminder { name, .. } if name == wanted))?;
         self.by_number.remove(&key.1);
-        if let Entry::Reminder { plan, .. } = self.due.remove(&key)? { Some(plan) } else { None }
+        if let Entry::Reminder { plan, fire, .. } = self.due.remove(&key)? { Some((plan, fire)) } else { None }
     }
 
     /// Returns the reminders in the order of their names.
     pub(super) fn reminders(&self) -> Vec<Reminder> {
         let mut times = BTreeMap::new();
+        for (name, time) in self.firings.iter().flat_map(|firings| firings.open()) {
+            times.insert(name.to_owned(), time);
+        }
         for entry in self.due.values() {
             if let Entry::Reminder { name, plan, .. } = entry {
                 times.insert(name.clone(), plan.time());
@@ -128,6 +170,9 @@ impl<T> Timers<T> {
     /// Returns the message of a timer that is due, or else the last message in the batch. If both have messages, they take
     /// turns.
     pub(super) fn next(&mut self, batch: &mut Vec<T>) -> Option<T> {
+        if let Some(firings) = &mut self.firings {
+            firings.current = Current::None;
+        }
         self.last_from_timer = !self.last_from_timer;
         if self.last_from_timer
             && let Some(msg) = self.take_due()
@@ -151,6 +196,9 @@ impl<T> Timers<T> {
     /// Called when the actor has nothing to do. Ready when [`next`](Self::next) has a message from a timer.
     pub(super) fn poll_wait(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         self.last_from_timer = false;
+        if self.firings.as_mut().is_some_and(|firings| firings.poll_ended(cx).is_ready()) {
+            return Poll::Ready(());
+        }
         let first = self.due.first_key_value().map(|(&(due, _), _)| due);
         let idle =
             self.idle.as_mut().map(|idle| saturating_add(*idle.since.get_or_insert_with(Instant::now), idle.after));
@@ -164,6 +212,15 @@ impl<T> Timers<T> {
     }
 
     fn take_due(&mut self) -> Option<T> {
+        if let Some(firings) = &mut self.firings
+            && let Some((name, message)) = firings.take_ended()
+        {
+            if message.is_some() {
+                firings.current = Current::Spent;
+            }
+            self.reschedule(&name);
+            return message?.downcast().ok().map(|message| *message);
+        }
         let first = self.due.first_key_value().map(|(&key, _)| key);
         if first.is_none() && self.idle.is_none() {
             return None;
@@ -198,8 +255,12 @@ impl<T> Timers<T> {
             Entry::Reminder { name, plan, mut fire } => {
                 self.by_number.remove(&number);
                 let msg = catch_unwind(AssertUnwindSafe(&mut fire));
+                if matches!(msg, Ok(Some(_))) {
+                    let reminder = Reminder { name: name.clone(), next: plan.time() };
+                    self.firings.get_or_insert_default().current = Current::Reminder(reminder);
+                }
                 if let Some(plan) = plan.next() {
-                    self.add(plan.due(), Entry::Reminder { name, plan, fire });
+                    self.add_reminder(name, plan, fire);
                 }
                 msg.unwrap_or_else(|panic| resume_unwind(panic))
             }

@@ -19,6 +19,7 @@ mod overflow;
 mod pools;
 mod references;
 mod registry;
+mod reminders;
 mod restarts;
 mod rings;
 mod starting;

@@ -1,7 +1,8 @@
 //! Deletes an entity, and tells whether it exists.
 
 use super::{Ctx, Home};
-use crate::actor::Actor;
+use crate::actor::{Actor, Env};
+use crate::base::label;
 
 /// The flags that an entity's context shares with its cell.
 #[derive(Clone, Copy, Default)]
@@ -29,12 +30,25 @@ impl<A: Actor> Ctx<A> {
         }
     }
 
-    /// Returns whether the entity had stored state when the current handler began. It is always true in an actor that is no entity.
+    /// Returns whether the entity had stored state when the current handler began.
+    ///
+    /// In an actor that is no entity, it is always true, and logs a warning. Test such a handler in a [test cluster](crate::guide::testing#entities).
     pub fn exists(&self) -> bool {
-        if let Home::Entity(entity) = &self.home { entity.existence.has_state } else { true }
+        if let Home::Entity(entity) = &self.home {
+            return entity.existence.has_state;
+        }
+        warn_of_exists(self.env(), A::NAME);
+        true
     }
 
     pub(in crate::actor) fn existence(&mut self) -> Option<&mut Existence> {
         if let Home::Entity(entity) = &mut self.home { Some(&mut entity.existence) } else { None }
+    }
+}
+
+#[cold]
+fn warn_of_exists(env: &Env, actor: &'static str) {
+    if env.is_first_warning(actor, "exists") {
+        tracing::warn!(actor = %label(&actor), "`Ctx::exists` is always true in an actor that is no entity; test this handler in a `TestCluster`");
     }
 }

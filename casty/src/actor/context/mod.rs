@@ -152,8 +152,8 @@ impl<A: Actor> Ctx<A> {
         self.env().provided().get()
     }
 
-    /// Returns the time of day. Unlike [`SystemTime::now`], it is simulated in a simulation, and follows tokio's paused clock in a
-    /// `TestKit`.
+    /// Returns the time of day. Unlike [`SystemTime::now`], it is simulated in a simulation, and follows tokio's clock if a
+    /// test has paused it.
     ///
     /// On a node it is the time of the cluster, which is the median of the clocks of its nodes. So one wrong clock does no harm. The time can
     /// go back a little, for example after an entity has moved.

@@ -1,17 +1,23 @@
-//! Reminders and posts. An entity stores them with its state. Other actors, such as those of a unit test, get timers and sends instead.
+//! Reminders and posts. An entity stores them with its state. Other actors get timers and sends instead.
 
 use std::future::Future;
+use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::time::SystemTime;
 
 use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::{Ctx, Home};
+use crate::actor::cell::AnyCell;
 use crate::actor::entity::Ledger;
+use crate::actor::firings::{AnyMessage, Current, Firings};
 use crate::actor::registration::Outbound;
 use crate::actor::stored::{Action, StoredMessage, StoredPost, When, millis, time_of};
-use crate::actor::{Access, Actor, ByteTarget, DeadReason, Handles, Port, SentTo, WireMessage};
+use crate::actor::watch::Signal;
+use crate::actor::{Access, Actor, ByteTarget, DeadReason, Env, Failure, Handles, Port, SentTo, WireMessage};
 use crate::base::{EntityId, label, line, saturating_add};
 use crate::codec::tag_of_version;
 
@@ -116,17 +122,42 @@ impl<A: Actor> Ctx<A> {
     /// call is made at least once, and its result is handled once. Give the other system [`invocation_id`](Self::invocation_id) as its key.
     ///
     /// Only the handler of a reminder may call this, and only once. Any other handler is undone, and so is one that also sets its own reminder
-    /// again. In an actor that is no entity, this is
-    /// [`pipe_to_self`](Self::pipe_to_self). [The guide](crate::guide::durable#slow-calls-to-other-systems) has an example.
+    /// again. [The guide](crate::guide::durable#slow-calls-to-other-systems) has an example.
+    ///
+    /// An actor that is no entity fails if the future panics. Where an entity would be undone, it logs a warning, and this is
+    /// [`pipe_to_self`](Self::pipe_to_self). In a `TestKit`, a second call for one firing panics instead, also in the handler of the result.
     pub fn complete_later<F, M>(&mut self, future: F, then: impl FnOnce(F::Output) -> M + Send + 'static)
     where
         F: Future + Send + 'static,
         M: WireMessage,
         A: Handles<M>,
     {
-        let Some(ledger) = self.ledger() else { return self.pipe_to_self(future, then) };
+        let Some(ledger) = self.ledger() else { return self.complete_locally(future, then) };
         let completing = future.map(|output| StoredMessage::of(then(output))).boxed();
         ledger.attempt(|ledger| ledger.complete_later(completing));
+    }
+
+    fn complete_locally<F, M>(&mut self, future: F, then: impl FnOnce(F::Output) -> M + Send + 'static)
+    where
+        F: Future + Send + 'static,
+        M: WireMessage,
+        A: Handles<M>,
+    {
+        let Home::Local(cell) = &self.home else { return };
+        let cell = cell.clone();
+        let firings = self.extras().deferred().timers.firings();
+        let Some(name) = reminder_to_leave_open(firings.as_deref(), cell.shared().env(), A::NAME) else {
+            return self.pipe_to_self(future, then);
+        };
+        let message = future.map(|output| Box::new(A::wrap(then(output), Port::none())) as AnyMessage).boxed();
+        let (sender, receiver) = oneshot::channel();
+        let instance = self.extras().instance;
+        let task = self.extras().run(complete(message, sender, cell, instance));
+        let timers = &mut self.extras().deferred().timers;
+        if let Some(firings) = timers.firings() {
+            firings.leave_open(task, receiver);
+        }
+        timers.reschedule(&name);
     }
 
     /// Posts now, or else sets a reminder with this name and time that posts.
@@ -146,7 +177,15 @@ impl<A: Actor> Ctx<A> {
                 self.set_reminder(name, when, post.map(Action::Post), Box::new(fire));
             }
             (None, Some(ledger)) => _ = ledger.attempt(|ledger| ledger.post(post?, now)),
-            (None, None) => message.map_or_else(|why| warn_of_refusal(A::NAME, &why), |message| to.send(&message)),
+            (None, None) => {
+                if let Err(why) = &post {
+                    warn_of_refusal(A::NAME, why);
+                }
+                // A post without a route goes to dead letters.
+                if let Ok(message) = &message {
+                    to.send(message);
+                }
+            }
         }
     }
 
@@ -168,6 +207,41 @@ impl<A: Actor> Ctx<A> {
             Err(why) => warn_of_refusal(A::NAME, &why),
         }
     }
+}
+
+/// Returns the reminder whose firing the running handler of an actor that is no entity may leave open.
+fn reminder_to_leave_open(firings: Option<&Firings>, env: &Env, actor: &'static str) -> Option<String> {
+    let current = firings.map_or(&Current::None, |firings| &firings.current);
+    if let Current::Reminder(reminder) = current {
+        return Some(reminder.name.clone());
+    }
+    // Outside of tests, programs may rely on the call being a `pipe_to_self`.
+    assert!(
+        !(env.is_test_kit() && matches!(current, Current::Spent)),
+        "cannot call `complete_later` again for one firing: an entity would undo this handler, and repeat the first call; set a reminder \
+         with `When::now()` for the next call"
+    );
+    if env.is_first_warning(actor, "complete_later") {
+        tracing::warn!(actor = %label(&actor), "an entity would undo this handler: only the handler of a reminder may call `complete_later`, and only once");
+    }
+    None
+}
+
+/// Sends the message of a firing's future to the timers of its actor. If the future panics, this instance of the actor fails.
+fn complete(
+    message: BoxFuture<'static, AnyMessage>,
+    sender: oneshot::Sender<AnyMessage>,
+    cell: Arc<dyn AnyCell>,
+    instance: u64,
+) -> BoxFuture<'static, ()> {
+    async move {
+        match AssertUnwindSafe(message).catch_unwind().await {
+            // This fails if the firing was cancelled.
+            Ok(message) => drop(sender.send(message)),
+            Err(panic) => _ = cell.signal(Signal::Failed(Failure::from_panic(panic), instance)),
+        }
+    }
+    .boxed()
 }
 
 fn forget(ledger: &mut Ledger, name: &str) -> bool {
@@ -209,6 +283,11 @@ impl Plan {
     /// Returns whether a reminder with this plan keeps its time when it is replaced by one with the other.
     pub(in crate::actor) fn outlasts(&self, other: &Self) -> bool {
         self.when.repeats() && self.when == other.when
+    }
+
+    /// Returns the plan without the times of a repetition that have passed during an open firing.
+    pub(in crate::actor) fn without_missed_times(self) -> Option<Self> {
+        if self.when.repeats() && self.due() < Instant::now() { self.next() } else { Some(self) }
     }
 
     /// Returns the plan after a firing.

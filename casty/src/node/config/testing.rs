@@ -23,8 +23,12 @@ impl NodeConfig {
         self.election_timeout = None;
         self.link_timeout = None;
         self.raft = RaftSettings { snapshot_threads: false, ..self.raft.election_timeout(IDLE_PERIOD) };
-        self.timings =
-            Timings { announce_every: IDLE_PERIOD, redial_longest: IDLE_PERIOD, ..Timings::for_silence(IDLE_PERIOD) };
+        self.timings = Timings {
+            announce_every: IDLE_PERIOD,
+            redial_first: IDLE_PERIOD,
+            redial_longest: IDLE_PERIOD,
+            ..Timings::for_silence(IDLE_PERIOD)
+        };
         self.turns = Some(turns);
         self.replayable(now)
     }

@@ -61,6 +61,7 @@ impl TestKit {
     pub fn new(system: impl Into<String>) -> Self {
         let system = ActorSystem::new(system);
         system.env().set_clock((SystemTime::now(), tokio::time::Instant::now()));
+        system.env().set_test_kit();
         Self::with(system)
     }
 

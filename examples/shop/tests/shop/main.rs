@@ -6,6 +6,7 @@ mod backups;
 #[allow(dead_code, unreachable_pub, reason = "the tests of casty-http use the rest")]
 #[path = "../../../../casty-http/tests/api/client.rs"]
 mod client;
+mod entities;
 mod process;
 mod processes;
 mod service;
