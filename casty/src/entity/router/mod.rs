@@ -460,7 +460,7 @@ impl Router {
 
     async fn end_unused_sessions(&self) {
         loop {
-            tokio::time::sleep(UNUSED_PERIOD).await;
+            tokio::time::sleep(self.env.idle_period(UNUSED_PERIOD)).await;
             let now = Instant::now();
             self.each(&mut |queue| queue.end_unused(now, &self.sender));
         }
