@@ -109,6 +109,11 @@ impl Diary {
     }
 
     #[message]
+    async fn spin(&self, ctx: &Ctx<Self>) {
+        ctx.entity::<Self>("diary", "ann").send(Spin).await.unwrap();
+    }
+
+    #[message]
     fn notes(&self) -> Vec<String> {
         self.notes.clone()
     }
@@ -378,9 +383,9 @@ async fn a_handler_that_never_ends_is_named_and_does_not_hold_the_clock() {
 }
 
 #[tokio::test]
-async fn a_ring_of_posts_without_end_fails_instead_of_hanging() {
+async fn a_ring_without_end_fails_instead_of_hanging() {
     let test = Test::start().await;
-    test.diaries.entity("ann").pass_on(u32::MAX).await.unwrap();
+    test.diaries.entity("ann").spin().await.unwrap();
     let error = test.cluster.try_advance(SECOND).await.unwrap_err().to_string();
-    assert!(error.contains("a ring of posts") && error.contains("diary/hop-"), "{error}");
+    assert!(error.contains("a ring of posts or sends"), "{error}");
 }

@@ -29,7 +29,7 @@ impl StuckError {
         Self { cause, work }
     }
 
-    /// Returns the reminders and posts that are stuck. It is empty if only sends or timers are.
+    /// Returns the reminders and posts that are stuck. It is empty if only sends are.
     pub fn work(&self) -> &[Stuck] {
         &self.work
     }
@@ -41,8 +41,7 @@ impl fmt::Display for StuckError {
             Cause::Failed => "the last attempt of this work has failed",
             Cause::Unfinished { .. } => "this work has not ended within an hour",
             Cause::Endless => {
-                "work causes more work while no time passes; look for a ring of posts or sends, and for a reminder or a timer that sets \
-                 itself for now"
+                "work causes more work while no time passes; look for a ring of posts or sends, and for a reminder that sets itself for now"
             }
         })?;
         for stuck in self.work.iter().take(LINES_MAX) {

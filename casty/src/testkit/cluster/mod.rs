@@ -131,7 +131,7 @@ impl TestCluster {
     /// # Errors
     ///
     /// Fails after the time has passed if the last attempt of a reminder or a post has failed. The cluster keeps trying. Fails earlier if
-    /// work causes more work without end, because the clock then stands still.
+    /// work causes more work without end, because the clock then stands still. Some thousand steps in a row count as endless.
     pub fn try_advance(&self, time: Duration) -> BoxFuture<'_, Result<(), StuckError>> {
         self.pass(time, u32::MAX).boxed()
     }
