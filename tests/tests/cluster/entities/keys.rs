@@ -10,6 +10,10 @@ use futures_util::future::join_all;
 
 use super::watching::client_of;
 
+/// The next version of `Put`.
+#[message(name = "keys::Put", version = 2)]
+struct PutEuros(u64);
+
 #[persistent]
 struct Till {
     cents: u64,
@@ -26,6 +30,11 @@ impl Till {
         self.cents += cents;
         assert_ne!(self.cents, 13, "an unlucky sum");
         self.cents
+    }
+
+    #[handler]
+    fn put_euros(&mut self, PutEuros(euros): PutEuros) -> u64 {
+        self.put(100 * euros)
     }
 
     #[message(undo_on_err)]
@@ -66,6 +75,15 @@ async fn each_process_gets_the_first_reply_also_after_a_failover_and_a_delete() 
     assert_eq!(tills.entity(&*id).put(2).await, Ok(2));
     tills.keyed(&*id, "close").close(0).await.unwrap();
     assert_eq!(tills.entity(&*id).count().await, Ok(2));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_repetition_in_another_version_of_the_message_gets_the_first_reply() {
+    let cluster = Cluster::start_paused(1, |config| config).await;
+    let tills = cluster.entities::<Till>("till").await.remove(0);
+    let (upgraded, rolled_back) = (tills.keyed("a", "upgraded"), tills.keyed("a", "rolled back"));
+    assert_eq!((upgraded.put(100).await, upgraded.ask(PutEuros(1)).await), (Ok(100), Ok(100)));
+    assert_eq!((rolled_back.ask(PutEuros(1)).await, rolled_back.put(100).await), (Ok(200), Ok(200)));
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
