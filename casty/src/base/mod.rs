@@ -10,7 +10,6 @@ mod buckets;
 mod collect;
 mod hash;
 mod ids;
-#[cfg(feature = "cluster")]
 mod level;
 mod lineage;
 pub(crate) mod meters;
@@ -38,7 +37,6 @@ pub(crate) use buckets::{BUCKETS, Buckets, Home, bucket_of, bucket_of_name};
 pub(crate) use collect::CollectTree;
 pub use hash::{StableHasher, StableMap, stable_hash, stable_hash_parts};
 pub use ids::{EntityId, GroupId, NodeId, NodeKey};
-#[cfg(feature = "cluster")]
 pub(crate) use level::{LaterEntry, Level};
 pub(crate) use lineage::Lineage;
 pub use lineage::TraceContext;

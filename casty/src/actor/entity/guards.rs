@@ -226,7 +226,7 @@ impl CellTask {
             [b"firing", name.as_bytes(), &bytes_of(*number), &reminder.planned.to_le_bytes(), &[is_result.into()]];
         let id = self.ledger().id_of(&parts);
         let firing = Firing { id, name: name.clone(), number: *number, reminder, is_open, is_result };
-        self.runs(&message, closing, Trigger::Firing(firing))
+        self.runs(&message, closing, Trigger::Firing(Box::new(firing)))
     }
 
     fn judge_post(

@@ -44,7 +44,7 @@ struct Work {
 /// The request with a guard for which a handler runs.
 pub(super) enum Trigger {
     Key(InvocationId),
-    Firing(Firing),
+    Firing(Box<Firing>),
     Post(Consumed),
 }
 
@@ -155,7 +155,8 @@ impl Ledger {
         match self.trigger() {
             // A post that starts the entity is the trigger of `on_start` only for its posts.
             Some(Trigger::Post(Consumed { id, .. })) if !self.is_starting => *id,
-            Some(Trigger::Key(id) | Trigger::Firing(Firing { id, .. })) => *id,
+            Some(Trigger::Key(id)) => *id,
+            Some(Trigger::Firing(firing)) => firing.id,
             Some(Trigger::Post(_)) | None => {
                 let RequestId { session, sequence } = self.scope.request();
                 self.id_of(&[b"call", &session.origin.0.to_le_bytes(), &sequence.to_le_bytes()])
