@@ -41,6 +41,8 @@ struct Location {
     /// connections stay stale.
     nonce: u64,
     route: Option<Route>,
+    /// Whether the route has ended with the link to the client's node. Its connection may go on when the link is back.
+    is_interrupted: bool,
     /// How often the client has disconnected.
     disconnects: u64,
     /// Whether the client is gone and its entry is removed. If the client connects again, it gets a new entry.
@@ -73,7 +75,7 @@ pub(in crate::net) struct ClientConnection {
 pub(super) enum Arrival {
     /// The client's connection is the same as before.
     Unchanged,
-    /// The client has a new connection. `moved` is true if there was a route to the client before.
+    /// The client has a new connection, or its interrupted route is back. `moved` is true if there was a route to the client before.
     New { moved: bool },
     /// The client already has a newer connection.
     Stale,
@@ -320,10 +322,12 @@ impl EventsLock<'_> {
         if nonce == location.nonce && location.route.as_ref().is_some_and(|before| before.is_same(&route)) {
             return Arrival::Unchanged;
         }
-        if nonce <= location.nonce {
+        let goes_on = nonce == location.nonce && location.is_interrupted;
+        if nonce <= location.nonce && !goes_on {
             return Arrival::Stale;
         }
         location.nonce = nonce;
+        location.is_interrupted = false;
         let before = location.route.replace(route);
         drop(location);
         if let Some(Route::Local(connection)) = &before {
@@ -357,6 +361,7 @@ impl EventsLock<'_> {
             return None;
         }
         location.route = None;
+        location.is_interrupted = nonce.is_none();
         location.disconnects += 1;
         Some(location.disconnects)
     }
@@ -404,6 +409,19 @@ mod tests {
         assert!(clients.is_linked(CLIENT, |node| node == NODES[1]));
         assert_eq!(events.disconnected_from(NODES[1], None), Some(1));
         assert!(clients.is_known(CLIENT) && !clients.is_linked(CLIENT, |_| true), "the client may come back");
+    }
+
+    #[test]
+    fn a_connection_goes_on_after_a_broken_link_but_not_after_its_own_end() {
+        let clients = Clients::new();
+        let client = clients.entry(CLIENT).unwrap();
+        let events = client.lock_events().unwrap();
+        events.relayed_through(2, NODES[0]);
+        let disconnect = events.disconnected_from(NODES[0], None).unwrap();
+        assert_eq!(events.relayed_through(2, NODES[0]), Arrival::New { moved: false });
+        assert!(!events.is_gone_since(disconnect));
+        events.disconnected_from(NODES[0], Some(2)).unwrap();
+        assert_eq!(events.relayed_through(2, NODES[0]), Arrival::Stale);
     }
 
     #[test]
