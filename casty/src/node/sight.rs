@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use super::Node;
-use crate::base::{GroupId, NodeId, NodeKey};
+use crate::base::{GroupId, NodeId, NodeKey, line};
 use crate::entity::table::SharedState;
 use crate::raft::Roster;
 
@@ -23,6 +23,22 @@ impl Node {
     /// Has a group split if this node leads it. Unlike [`split_group`](Self::split_group), this needs no runtime of the node.
     pub(crate) fn want_split(&self, group: GroupId, first: u8) {
         self.inner.reconciler.want_split(group, first);
+    }
+
+    /// Hands one of the groups that this node leads to another voter. `choice` selects both.
+    pub(crate) async fn move_group(&self, choice: usize) {
+        let mut moves = Vec::new();
+        for group in self.inner.host.groups() {
+            if group.leadership().borrow().ours.is_some() {
+                let others = group.roster().voters.into_iter().filter(|voter| *voter != self.inner.me);
+                moves.extend(others.map(|to| (group.clone(), to)));
+            }
+        }
+        if let Some((group, to)) = moves.get(choice % moves.len().max(1))
+            && let Err(error) = self.inner.replicas.transfer(group, *to).await
+        {
+            tracing::debug!(group = %group.id(), error = %line(&error), "cannot move a group");
+        }
     }
 
     /// Returns the id of the cluster to which the node belongs.
@@ -78,5 +94,14 @@ impl Node {
     /// Returns how many notes about requests this node keeps for its entities. Without requests there are none.
     pub(crate) fn notes(&self) -> usize {
         self.inner.replicas.regions.all().iter().map(|region| region.notes()).sum()
+    }
+}
+
+#[cfg(feature = "sim")]
+impl<A: crate::actor::Actor> crate::actor::Ctx<A> {
+    /// Returns the level that the entities of this node act on.
+    pub(crate) fn level(&self) -> u16 {
+        let node = self.env().node::<super::inner::Inner>();
+        node.map_or(0, |node| node.entity_types.level().load(std::sync::atomic::Ordering::Relaxed))
     }
 }

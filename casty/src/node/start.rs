@@ -158,6 +158,7 @@ fn assemble(
     let (me, first_number) = (cluster.me().key, record.first_number());
     let router_settings = RouterSettings {
         window: config.window,
+        outbox_posts: config.outbox_posts,
         ask_timeout: config.ask_timeout,
         first_number,
         tracer: config.tracer.clone(),

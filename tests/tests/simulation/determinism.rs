@@ -46,6 +46,18 @@ fn equal_seeds_give_equal_runs_with_disks() {
     );
 }
 
+/// A restore uses real files and threads, and a folder whose name differs.
+#[test]
+fn equal_seeds_give_equal_runs_with_a_restore() {
+    let sim = sim().lasting(Duration::from_secs(1)).restore();
+    let run = || sim.run_one(0, scenario).unwrap_or_else(|failure| panic!("{failure}"));
+    let first = run();
+    let second = run();
+    let differs = first.lines.iter().zip(&second.lines).find(|(a, b)| a != b);
+    assert_eq!(first.fingerprint, second.fingerprint, "the runs differ at {differs:?}");
+    assert!(first.lines.iter().any(|line| line.text.contains("is recovered from the backup")));
+}
+
 /// tokio numbers its tasks for the whole process. These numbers decide in which order a runtime drops its tasks.
 #[test]
 fn earlier_tasks_in_the_process_do_not_change_a_run() {

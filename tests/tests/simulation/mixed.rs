@@ -1,10 +1,10 @@
-//! Runs the mixed workload under all faults.
+//! Runs the mixed workload and the rush, in each kind of run.
 
 use std::io::{Write, stderr};
 use std::thread;
 use std::time::Duration;
 
-use casty::testkit::sim::{Faults, Sim};
+use casty::testkit::sim::{Faults, Scenario, Sim};
 use casty_tests::thorough::repetitions;
 
 /// How many seeds begin between two lines of progress.
@@ -47,6 +47,62 @@ fn every_promise_holds_when_zones_of_several_nodes_are_lost() {
 fn every_promise_holds_in_clusters_of_five_nodes_with_long_faults() {
     let sim = Sim::mixed().nodes(5).replicas(5).lasting(Duration::from_secs(repetitions(12, 30)));
     run_mixed(&sim, repetitions(1, 100));
+}
+
+#[test]
+fn every_promise_holds_after_a_fault_of_minutes() {
+    run_mixed(&Sim::mixed().lasting(Duration::from_secs(2)).long_fault(), repetitions(2, 40));
+}
+
+#[test]
+fn every_promise_holds_with_disks_after_a_fault_of_minutes() {
+    run_mixed(&Sim::mixed_durable().lasting(Duration::from_secs(2)).long_fault(), repetitions(1, 20));
+}
+
+#[test]
+fn every_promise_holds_and_no_handler_runs_twice_among_orderly_events() {
+    run_mixed(&Sim::mixed().faults(Faults::orderly()), repetitions(2, 60));
+}
+
+#[test]
+fn every_promise_holds_and_no_handler_runs_twice_among_orderly_events_with_disks() {
+    run_mixed(&Sim::mixed().faults(Faults::orderly()).durable(), repetitions(1, 40));
+}
+
+#[test]
+fn every_promise_holds_after_a_restore() {
+    run_mixed(&Sim::mixed().faults(Faults::with_disks()).lasting(Duration::from_secs(4)).restore(), repetitions(2, 60));
+}
+
+#[test]
+fn every_promise_holds_in_a_rush_under_all_faults() {
+    Sim::mixed().lasting(Duration::from_secs(4)).run(0..repetitions(2, 60), Scenario::rush);
+}
+
+#[test]
+fn every_promise_holds_in_a_rush_among_orderly_events() {
+    Sim::mixed().faults(Faults::orderly()).lasting(Duration::from_secs(4)).run(0..repetitions(2, 60), Scenario::rush);
+}
+
+#[test]
+fn a_rush_reaches_the_limit_of_waiting_posts() {
+    let sim = Sim::new(3).lasting(Duration::from_secs(1));
+    let run = sim.run_one(0, Scenario::rush).unwrap_or_else(|failure| panic!("{failure}"));
+    assert!(run.lines.iter().any(|line| line.text.contains("a wave of orders was refused")));
+}
+
+#[test]
+fn each_kind_of_orderly_event_occurs() {
+    let mut missing = vec!["the group has split", "hands a group over", "it was shut down", "it has left the cluster"];
+    for seed in 0..5 {
+        let run = Sim::mixed().faults(Faults::orderly()).run_one(seed, |_| {});
+        let lines = run.unwrap_or_else(|failure| panic!("{failure}")).lines;
+        missing.retain(|event| !lines.iter().any(|line| line.text.contains(event)));
+        if missing.is_empty() {
+            return;
+        }
+    }
+    panic!("no run has {missing:?}");
 }
 
 #[test]

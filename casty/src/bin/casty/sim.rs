@@ -1,14 +1,13 @@
 //! `casty sim` runs the mixed workload with many seeds in parallel processes, or with one seed and a full trace.
 
-use std::fmt::Display;
 use std::process::{Command, ExitCode, ExitStatus, Stdio};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::channel;
 use std::time::{Duration, Instant};
 use std::{io, iter, thread};
 
-use casty::testkit::sim::Sim;
-use clap::Args;
+use casty::testkit::sim::{Failure, Faults, Passed, Scenario, Sim};
+use clap::{Args, ValueEnum};
 use indicatif::{ProgressBar, ProgressStyle};
 
 /// The simulations to run.
@@ -26,6 +25,9 @@ pub(crate) struct Options {
     /// With --seed: also print the log lines of this crate
     #[arg(long, value_name = "CRATE", requires = "seed")]
     log: Option<String>,
+    /// Run only this kind of simulation [default: the seed chooses one]
+    #[arg(long, value_enum)]
+    kind: Option<Kind>,
     /// Stop at the first violation
     #[arg(long)]
     first: bool,
@@ -55,6 +57,34 @@ pub(crate) struct Options {
     every: Option<u64>,
 }
 
+/// What happens in a run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+enum Kind {
+    /// Faults of seconds
+    Short,
+    /// The same, and then a cut or an outage of minutes
+    Long,
+    /// Only splits, moves, rolling restarts and nodes that leave
+    Orderly,
+    /// A backup among faults of seconds, and its restore; nodes have disks
+    Restore,
+    /// A rush through a ring of posts: among faults with an even seed, and among orderly events with an odd one
+    Rush,
+}
+
+impl Kind {
+    fn of(seed: u64) -> Self {
+        // The simulator makes other choices by the remainders of 2 and 3, so the period is another prime.
+        match seed % 17 {
+            2 | 11 => Self::Orderly,
+            4 => Self::Rush,
+            6 => Self::Restore,
+            8 => Self::Long,
+            _ => Self::Short,
+        }
+    }
+}
+
 pub(crate) fn run(options: &Options) -> ExitCode {
     match options.seed {
         Some(seed) if options.worker => run_worker(options, seed),
@@ -65,8 +95,7 @@ pub(crate) fn run(options: &Options) -> ExitCode {
 
 /// Runs one seed and prints its trace.
 fn run_one(options: &Options, seed: u64) -> ExitCode {
-    let sim = options.log.iter().fold(options.sim(), |sim, target| sim.log_also(target));
-    let result = sim.run_one(seed, |run| run.mixed());
+    let result = options.simulate(seed);
     let (lines, fingerprint) = match &result {
         Ok(passed) => (&passed.lines, passed.fingerprint),
         Err(failure) => (&failure.lines, failure.fingerprint),
@@ -83,7 +112,7 @@ fn run_one(options: &Options, seed: u64) -> ExitCode {
 }
 
 fn run_worker(options: &Options, seed: u64) -> ExitCode {
-    match options.sim().run_one(seed, |run| run.mixed()) {
+    match options.simulate(seed) {
         Ok(passed) => {
             print!("{}", passed.lasted.as_millis());
             ExitCode::SUCCESS
@@ -97,7 +126,7 @@ fn run_worker(options: &Options, seed: u64) -> ExitCode {
 
 fn run_every(options: &Options, every: u64) -> ExitCode {
     for seed in (options.from..options.from + options.seeds).step_by(every.max(1) as usize) {
-        match options.sim().run_one(seed, |run| run.mixed()) {
+        match options.simulate(seed) {
             Ok(passed) => println!("passed {}", passed.lasted.as_millis()),
             Err(failure) => {
                 failure.to_string().lines().for_each(|line| println!("| {line}"));
@@ -150,20 +179,37 @@ fn search(options: &Options) -> ExitCode {
 }
 
 impl Options {
-    fn sim(&self) -> Sim {
+    /// Runs a seed in this process.
+    fn simulate(&self, seed: u64) -> Result<Passed, Box<Failure>> {
         let sim = if self.durable { Sim::mixed_durable() } else { Sim::mixed() };
         let sim = sim.nodes(self.nodes).replicas(self.replicas).lasting(Duration::from_secs(self.lasting));
-        sim.replay_with(self.replay("{seed}"))
+        let mut sim = sim.replay_with(self.replay(seed));
+        if let Some(target) = &self.log {
+            sim = sim.log_also(target);
+        }
+        match self.kind_of(seed) {
+            Kind::Short => sim.run_one(seed, Scenario::mixed),
+            Kind::Long => sim.long_fault().run_one(seed, Scenario::mixed),
+            Kind::Orderly => sim.faults(Faults::orderly()).run_one(seed, Scenario::mixed),
+            Kind::Restore => sim.restore().run_one(seed, Scenario::mixed),
+            Kind::Rush if seed.is_multiple_of(2) => sim.run_one(seed, Scenario::rush),
+            Kind::Rush => sim.faults(Faults::orderly()).run_one(seed, Scenario::rush),
+        }
+    }
+
+    fn kind_of(&self, seed: u64) -> Kind {
+        self.kind.unwrap_or(Kind::of(seed))
     }
 
     /// Returns the arguments that repeat the run of a seed.
-    fn arguments(&self, seed: impl Display) -> String {
+    fn arguments(&self, seed: u64) -> String {
         let Self { nodes, replicas, lasting, durable, .. } = self;
         let disks = if *durable { " --durable" } else { "" };
-        format!("sim --seed {seed} --nodes {nodes} --replicas {replicas} --lasting {lasting}{disks}")
+        let kind = format!("{:?}", self.kind_of(seed)).to_lowercase();
+        format!("sim --seed {seed} --kind {kind} --nodes {nodes} --replicas {replicas} --lasting {lasting}{disks}")
     }
 
-    fn replay(&self, seed: impl Display) -> String {
+    fn replay(&self, seed: u64) -> String {
         format!("cargo run --release -p casty --features cli --bin casty -- {}", self.arguments(seed))
     }
 

@@ -44,6 +44,8 @@ const UNUSED_PERIOD: Duration = Duration::from_secs(1);
 pub(crate) struct RouterSettings {
     /// The most requests in flight to one group. One entity may have at most an eighth of them.
     pub(crate) window: usize,
+    /// In simulations: a lower limit of the posts that wait in a group.
+    pub(crate) outbox_posts: Option<usize>,
     /// How long a group may be without a leader before its requests fail.
     pub(crate) patience: Duration,
     /// The deadline of requests that do not set one.
@@ -58,6 +60,7 @@ impl Default for RouterSettings {
     fn default() -> Self {
         Self {
             window: 2048,
+            outbox_posts: None,
             patience: Duration::from_secs(2),
             ask_timeout: Duration::from_secs(5),
             first_number: 0,

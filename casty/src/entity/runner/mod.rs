@@ -79,7 +79,7 @@ impl Runner {
         let shared = Arc::new(Shared {
             table: parts.table.clone(),
             types: parts.types.clone(),
-            outbox: Arc::default(),
+            outbox: Arc::new(Mutex::new(Outbox::new(parts.router.settings.outbox_posts))),
             crowding: parts.crowding.clone(),
             events,
         });

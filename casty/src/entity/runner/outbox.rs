@@ -27,11 +27,11 @@ const DEPTH_SHARE: usize = 64;
 /// The deepest fan-out with such a reserve of its own.
 const FAN_OUTS_MAX: usize = 8;
 
-const LIMIT: Size = Size { posts: OUTBOX_POSTS_MAX, bytes: OUTBOX_BYTES_MAX };
-
 /// The size of the outbox, with the posts that are not committed yet.
 #[derive(Default)]
 pub(super) struct Outbox {
+    /// In simulations: a lower limit than [`OUTBOX_POSTS_MAX`].
+    posts_max: Option<usize>,
     /// The posts that begin a chain: all, by their kind, and by their target.
     new: Size,
     kinds: StableMap<u64, Size>,
@@ -80,17 +80,26 @@ impl Size {
 }
 
 impl Outbox {
+    pub(super) fn new(posts_max: Option<usize>) -> Self {
+        Self { posts_max, ..Self::default() }
+    }
+
+    fn limit(&self) -> Size {
+        Size { posts: self.posts_max.unwrap_or(OUTBOX_POSTS_MAX), bytes: OUTBOX_BYTES_MAX }
+    }
+
     /// Returns whether there is room for the posts of one handler.
     pub(super) fn has_room(&self, posts: &[Claim], maker: Maker) -> bool {
+        let limit = self.limit();
         match maker {
-            Maker::Entry => self.has_room_for_new(posts, LIMIT.times(3, 4)),
-            Maker::Reserved => self.has_room_for_new(posts, LIMIT),
+            Maker::Entry => self.has_room_for_new(posts, limit.times(3, 4)),
+            Maker::Reserved => self.has_room_for_new(posts, limit),
             Maker::Relay => true,
             Maker::FanOut => {
                 // All posts of a handler have the same chain.
                 let Some(post) = posts.first() else { return true };
                 self.chains.get(&post.chain.origin).is_none_or(|chain| {
-                    chain.all.fits(LIMIT) || chain.by_depth[depth_of(post)].fits(LIMIT.times(1, DEPTH_SHARE))
+                    chain.all.fits(limit) || chain.by_depth[depth_of(post)].fits(limit.times(1, DEPTH_SHARE))
                 })
             }
         }
@@ -123,10 +132,11 @@ impl Outbox {
             self.targets.entry(post.target).or_default().add(post);
             return;
         }
+        let limit = self.limit();
         let chain = self.chains.entry(post.chain.origin).or_default();
         chain.all.add(post);
         chain.by_depth[depth_of(post)].add(post);
-        if !chain.is_crowded && !chain.all.fits(LIMIT.times(1, CROWDED_SHARE)) {
+        if !chain.is_crowded && !chain.all.fits(limit.times(1, CROWDED_SHARE)) {
             chain.is_crowded = true;
             self.has_news = true;
         }
@@ -139,10 +149,11 @@ impl Outbox {
             remove_from(&mut self.targets, post.target, post);
             return;
         }
+        let limit = self.limit();
         let Some(chain) = self.chains.get_mut(&post.chain.origin) else { return };
         chain.all.remove(post);
         chain.by_depth[depth_of(post)].remove(post);
-        if chain.is_crowded && chain.all.fits(LIMIT.times(1, 2 * CROWDED_SHARE)) {
+        if chain.is_crowded && chain.all.fits(limit.times(1, 2 * CROWDED_SHARE)) {
             chain.is_crowded = false;
             self.has_news = true;
         }

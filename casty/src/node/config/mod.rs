@@ -58,6 +58,8 @@ pub struct NodeConfig {
     pub(super) leave_patience: Duration,
     pub(super) ask_timeout: Duration,
     pub(super) window: usize,
+    /// In simulations: a lower limit of the posts that wait in a group.
+    pub(super) outbox_posts: Option<usize>,
     pub(super) live_entities_max: usize,
     pub(crate) holds_reminders: bool,
     pub(super) drain_timeout: Duration,
@@ -118,6 +120,7 @@ impl NodeConfig {
             leave_patience: LEAVE_PATIENCE,
             ask_timeout: Duration::from_secs(5),
             window: 2048,
+            outbox_posts: None,
             live_entities_max: 250_000,
             holds_reminders: false,
             drain_timeout: Duration::from_secs(10),
@@ -277,6 +280,13 @@ impl NodeConfig {
     /// state, and usually needs only the changes that it missed.
     pub fn remove_after(mut self, time: Duration) -> Self {
         self.remove_after = Some(time);
+        self
+    }
+
+    /// Lowers the limit of the posts that wait in a group, so that a simulation reaches it.
+    #[cfg(feature = "sim")]
+    pub(crate) fn outbox_posts(mut self, posts: usize) -> Self {
+        self.outbox_posts = Some(posts);
         self
     }
 

@@ -7,7 +7,6 @@ use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
@@ -189,15 +188,15 @@ fn recover_into(
 /// Returns the incarnation of the recovered node. The old one may have run on after its backup, and an earlier recovery may have
 /// used the same backup. Databases and clients remember the requests of both, so the node must not number its own like them.
 fn incarnation_after(last: u64) -> u64 {
-    // The clock may be behind.
-    incarnation().max(last.saturating_add(1 + u64::from(ThreadRng.random::<u32>() >> 12)))
+    // The clock may be behind. Simulations must be repeatable, so they do without it.
+    let now = if ThreadRng::is_seeded() { 0 } else { incarnation() };
+    now.max(last.saturating_add(1 + u64::from(ThreadRng.random::<u32>() >> 12)))
 }
 
 /// Returns the same charter with another attempt number. The cluster id is a hash of the charter, so the new cluster has
 /// another id.
 fn with_new_id(charter: Charter) -> Charter {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_micros() as u32);
-    Charter { attempt: charter.attempt.wrapping_add(now | 1), ..charter }
+    Charter { attempt: charter.attempt.wrapping_add(ThreadRng.random::<u32>() | 1), ..charter }
 }
 
 struct Gathered {

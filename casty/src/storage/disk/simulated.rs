@@ -11,9 +11,9 @@ use rand::{RngExt, SeedableRng};
 use redb::StorageBackend;
 use tokio::time::sleep;
 
-use super::file::StoreFile;
+use super::file::{FILE, StoreFile, builder};
 use super::journal::Journal;
-use super::{DiskSettings, DiskStores, Identity, StoreError};
+use super::{DiskSettings, DiskStores, Identity, StoreError, copies};
 
 /// A disk in memory. It outlives the process that uses it. When the process ends, its handle to the disk stops working.
 #[derive(Clone, Debug, Default)]
@@ -61,6 +61,14 @@ impl SimulatedDisk {
     /// Returns an empty disk on which files are not synced at every commit.
     pub(crate) fn with_journal() -> Self {
         Self { journal: Some(SimulatedFile::default()), ..Self::default() }
+    }
+
+    /// Returns a disk with the data of a real folder. It copies values, because the bytes of a file depend on the pace of its writer.
+    pub(crate) fn copy_of(folder: &Path) -> Result<Self, StoreError> {
+        let disk = Self::default();
+        let (source, _) = StoreFile::salvage(folder.join(FILE), None)?;
+        source.read(|read| copies::whole(read, &builder().create_with_backend(disk.file.clone())?))?;
+        Ok(disk.after_kill())
     }
 
     /// Opens a store on this disk, with the writer on the caller's runtime.

@@ -18,9 +18,9 @@ use std::time::Duration;
 use super::sim::Cluster;
 
 #[cfg(feature = "sim")]
-pub(crate) use recording::judge_despite_losses;
-#[cfg(feature = "sim")]
 pub use recording::{Report, judge, judge_without_failures};
+#[cfg(feature = "sim")]
+pub(crate) use recording::{judge_despite_losses, rewind};
 
 /// A condition that must always hold in a simulation.
 pub trait Invariant: Send {

@@ -4,8 +4,8 @@ use std::future::Future;
 use std::ops::Range;
 use std::panic::AssertUnwindSafe;
 use std::pin::Pin;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime};
 
 use futures_util::FutureExt;
@@ -41,11 +41,22 @@ pub(super) struct Shared {
     over: AtomicBool,
     /// Whether entities may lack answered writes, after a loss that the guarantees allow.
     pub(super) may_miss_writes: AtomicBool,
-    /// Whether a fault has occurred.
+    /// Whether a fault has occurred that is no orderly event.
     pub(super) has_failures: AtomicBool,
+    pub(super) restore: OnceLock<Restore>,
     next: AtomicU64,
     running: AtomicUsize,
     violation: Mutex<Option<Violation>>,
+}
+
+/// The restore of the cluster from a backup.
+#[derive(Clone, Debug)]
+#[cfg_attr(not(feature = "sim"), expect(dead_code, reason = "only the checks of the mixed workload read it"))]
+pub(crate) struct Restore {
+    /// The backup has the state of one moment in this time.
+    pub(crate) moment: Range<Duration>,
+    /// The time at which the nodes of the first cluster were killed.
+    pub(crate) at: Duration,
 }
 
 /// A violated invariant.
@@ -109,10 +120,28 @@ impl Client {
         self.shared.may_miss_writes.load(Ordering::Relaxed)
     }
 
-    /// Whether a fault has occurred.
+    /// Whether a fault has occurred that is no orderly event.
     #[cfg(feature = "sim")]
-    pub(super) fn has_seen_failures(&self) -> bool {
+    pub(in crate::testkit) fn has_seen_failures(&self) -> bool {
         self.shared.has_failures.load(Ordering::Relaxed)
+    }
+
+    /// Returns the restore of the cluster, if there was one.
+    #[cfg(feature = "sim")]
+    pub(super) fn restore(&self) -> Option<&Restore> {
+        self.shared.restore.get()
+    }
+
+    /// Keeps a value until the process of the client's node ends.
+    #[cfg(feature = "sim")]
+    pub(in crate::testkit) fn keep<T: Send + Sync + 'static>(&self, value: T) {
+        self.process.keep_for_client(value);
+    }
+
+    /// Returns the value that a client of this process has kept.
+    #[cfg(feature = "sim")]
+    pub(in crate::testkit) fn kept<T: Send + Sync + 'static>(&self) -> Option<Arc<T>> {
+        self.process.program()
     }
 
     /// Returns the simulated time since the start of the run. All nodes share this clock, so use it for histories.
@@ -157,6 +186,7 @@ impl Shared {
             over: AtomicBool::new(false),
             may_miss_writes: AtomicBool::new(false),
             has_failures: AtomicBool::new(false),
+            restore: OnceLock::new(),
             next: AtomicU64::new(1),
             running: AtomicUsize::new(0),
             violation: Mutex::default(),
@@ -205,6 +235,11 @@ impl Shared {
     /// Asks clients to stop.
     pub(super) fn end(&self) {
         self.over.store(true, Ordering::Relaxed);
+    }
+
+    /// Lets clients go on again.
+    pub(super) fn resume(&self) {
+        self.over.store(false, Ordering::Relaxed);
     }
 
     /// Returns the number of running clients.

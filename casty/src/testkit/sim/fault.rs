@@ -73,6 +73,8 @@ pub enum FaultKind {
     LostWrites,
     /// Groups split at random buckets, also while other faults last.
     Split,
+    /// A node hands the leadership of one of its groups to another voter. The cluster may move it back.
+    Move,
 }
 
 impl FaultKind {
@@ -109,6 +111,7 @@ impl FaultKind {
             Self::KillDuringWrite,
             Self::LostWrites,
             Self::Split,
+            Self::Move,
         ])
     }
 
@@ -124,6 +127,8 @@ pub struct Faults {
     pub(super) kinds: BTreeSet<FaultKind>,
     pub(super) every: Duration,
     pub(super) longest: Duration,
+    /// Whether a restart, a leave or a move only begins in a cluster that is whole. It is then no failure.
+    pub(super) is_orderly: bool,
 }
 
 impl Faults {
@@ -131,7 +136,7 @@ impl Faults {
     /// to three seconds.
     pub fn all() -> Self {
         let kinds = FaultKind::each().filter(|kind| !kind.needs_disks()).collect_tree();
-        Self { kinds, every: Duration::from_millis(500), longest: Duration::from_secs(3) }
+        Self { kinds, every: Duration::from_millis(500), longest: Duration::from_secs(3), is_orderly: false }
     }
 
     /// Returns all kinds of faults in which a cluster with disks loses nothing, with the frequency and duration of
@@ -143,6 +148,14 @@ impl Faults {
     /// Returns a configuration without faults. Add kinds with [`with`](Self::with).
     pub fn none() -> Self {
         Self { kinds: BTreeSet::new(), ..Self::all() }
+    }
+
+    /// Returns only orderly events: groups split and move, and nodes restart and leave. A node waits until the cluster has recovered
+    /// from the last one, as in a rolling restart. Nothing fails, so no handler may run twice.
+    pub fn orderly() -> Self {
+        let kinds =
+            [FaultKind::Split, FaultKind::Move, FaultKind::Restart, FaultKind::Leave].into_iter().collect_tree();
+        Self { kinds, is_orderly: true, ..Self::all() }
     }
 
     /// Adds a kind of fault.
@@ -243,6 +256,18 @@ pub(super) enum Fault {
     LostWrites {
         nodes: Vec<usize>,
     },
+    /// `choice` selects one of the groups that the node leads, and its next leader.
+    Move {
+        node: usize,
+        choice: u32,
+    },
+}
+
+impl Fault {
+    /// Whether the nodes cause this themselves, and hand their work over.
+    pub(super) fn is_orderly(&self) -> bool {
+        matches!(self, Self::Restart { .. } | Self::Leave { .. } | Self::Move { .. })
+    }
 }
 
 impl fmt::Display for Fault {
@@ -261,6 +286,7 @@ impl fmt::Display for Fault {
             Self::Pause { node, clock_stops: true } => write!(f, "node-{node} is paused together with its clock"),
             Self::ClockJump { node, by } => write!(f, "the clock of node-{node} jumps forward by {by:?}"),
             Self::Leave { node } => write!(f, "node-{node} leaves"),
+            Self::Move { node, .. } => write!(f, "node-{node} hands a group over"),
             Self::Restart { node } => write!(f, "node-{node} is shut down, and starts again"),
             Self::ZoneLoss { nodes } => {
                 let nodes: Vec<_> = nodes.iter().map(|node| format!("node-{node}")).collect();

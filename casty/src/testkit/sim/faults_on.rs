@@ -53,6 +53,7 @@ impl ActiveFaults {
             Fault::KillDuringWrite { node } => hosts[*node].kill_at_sync(true),
             Fault::Leave { node } => return hosts[*node].leave(),
             Fault::Restart { node } => return hosts[*node].shut_down(),
+            Fault::Move { node, choice } => return hosts[*node].move_group(*choice),
             Fault::FailedDisk { node } => return hosts[*node].fail_disk(),
             Fault::Pause { node, clock_stops } => hosts[*node].pause(*clock_stops),
             Fault::SlowDisk { node, by } => slow_disk(&hosts[*node], *by),

@@ -20,7 +20,7 @@ use crate::node::{Node, NodeConfig};
 use crate::storage::{DiskStores, Identity, SimulatedDisk, StoreError, Stores};
 
 /// The cluster name in the stores.
-const CLUSTER: &str = "simulated";
+pub(super) const CLUSTER: &str = "simulated";
 
 /// The cluster switches to a new level after all nodes have supported it for this time.
 const UPGRADE: Duration = Duration::from_secs(2);
@@ -59,6 +59,14 @@ pub(super) struct Host {
     incarnation: Option<Incarnation>,
     /// A node of another cluster at the address of this machine.
     neighbour: Option<Incarnation>,
+}
+
+/// The id of a node.
+#[derive(Clone, Copy)]
+pub(super) struct Name {
+    pub(super) host: usize,
+    /// How often the node of this machine was renamed before.
+    renamed: u64,
 }
 
 /// One incarnation of a node: its process and its runtime.
@@ -153,6 +161,12 @@ impl Process {
     pub(super) fn keep<T: Send + Sync + 'static>(&self, program: T) {
         self.programs.lock().add(program);
         self.setups.2.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Keeps a value of a client until the process ends.
+    #[cfg(feature = "sim")]
+    pub(super) fn keep_for_client<T: Send + Sync + 'static>(&self, value: T) {
+        self.programs.lock().add(value);
     }
 
     /// Returns the result of a setup.
@@ -256,8 +270,9 @@ impl Host {
         // The time of the machine's clock. Adding the count makes the number unique on this machine.
         let incarnation = (now + self.clock_ahead).as_micros() as u64 + self.incarnations;
         let earlier = self.setup.upgrades && self.incarnations == 1 && self.number == 0;
-        let config =
-            self.setup.config.clone().level_newest(if earlier { 0 } else { Level::NEWEST }).level_after(UPGRADE);
+        // Odd seeds upgrade, from each earlier level in turn.
+        let level = if earlier { (self.setup.seed / 2 % u64::from(Level::NEWEST)) as u16 } else { Level::NEWEST };
+        let config = self.setup.config.clone().level_newest(level).level_after(UPGRADE);
         let config = {
             let _inside = runtime.enter();
             let config = self.setup.configure.iter().fold(config, |config, change| change(self.number, config));
@@ -389,6 +404,32 @@ impl Host {
         self.crash(false, false);
         self.renamed += 1;
         self.disk = new_disk(&self.setup, self.number);
+    }
+
+    pub(super) fn name(&self) -> Name {
+        Name { host: self.number, renamed: self.renamed }
+    }
+
+    /// Kills the node, and prepares the machine for the cluster that was recovered as the node `first`. That node gets `disk`. All others
+    /// get empty disks, and have it as a seed.
+    pub(super) fn restore(&mut self, first: Name, disk: &SimulatedDisk) {
+        self.crash(false, false);
+        if first.host == self.number {
+            self.renamed = first.renamed;
+            self.disk = disk.clone();
+        } else {
+            self.disk = new_disk(&self.setup, self.number);
+            self.setup.config = self.setup.config.clone().seeds([HostNet::address(first.host)]);
+        }
+    }
+
+    /// Has the node hand over one of the groups that it leads.
+    pub(super) fn move_group(&self, choice: u32) {
+        if let Some(incarnation) = &self.incarnation
+            && let Some(node) = incarnation.process.node()
+        {
+            incarnation.spawn(async move { node.move_group(choice as usize).await });
+        }
     }
 
     /// Makes the disk fail all further writes. The node has to stop by itself, and restarts with a working disk.

@@ -1,17 +1,22 @@
 //! The mixed workload on a simulated cluster, which casty's own tests use.
 
+use std::future::ready;
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::scenario::Check;
 use super::{Client, FaultKind, Faults, Scenario, Sim};
-use crate::base::BoxError;
-use crate::testkit::invariants::{judge, judge_despite_losses, judge_without_failures};
-use crate::testkit::workload::{self, Books, Objects, Pace};
+use crate::base::{BoxError, stable_hash};
+use crate::testkit::invariants::{judge, judge_despite_losses, judge_without_failures, rewind};
+use crate::testkit::workload::{self, Books, Clerks, Objects, Pace, Runs, Rush};
 
 /// The range of timeouts for asks to entities in an external store, in milliseconds. The longest ones exceed the time for which
 /// a node retries a store that fails.
 const STORE_TIMEOUT_MS: Range<u64> = 200..6_000;
+
+/// The promise that nothing which casty has accepted stays open.
+const WORK_FINISHES: &str = "all accepted work finishes after the faults";
 
 impl Sim {
     /// Creates the configuration of three nodes and an observer. All faults that a cluster without disks survives occur for 8
@@ -30,13 +35,53 @@ impl Sim {
 impl Scenario {
     /// Adds the clients of the mixed workload and the checks of their recorded history.
     ///
-    /// Each node runs four clients. Three send their requests through the node: one of them only reads, and one subscribes. The fourth
-    /// connects to the cluster as an external client.
+    /// Each node runs clients that write, read and subscribe through the node, and external clients. Some give jobs to handlers that ask
+    /// other entities or make slow calls. All accepted jobs must finish, and without a failure, no handler may run twice.
     pub fn mixed(&mut self) {
+        // Its check comes first, because no other request may come before its sends.
+        self.idle_callers();
+        self.clerks();
         self.mixed_of(None);
+        self.count_runs();
+        self.finally("each job and its nested ask take effect once", Clerks::check_effects);
     }
 
-    /// Adds the mixed workload like [`mixed`](Self::mixed), but keeps the entities in an external store. `store` is the name that
+    /// Adds a rush of orders through a ring of entities, each of which posts to the next one. All accepted orders must finish, and without
+    /// a failure, no handler may run twice. The nodes get a low limit of waiting posts, so that some hundred orders reach it.
+    pub fn rush(&mut self) {
+        let rush = Rush::draw(stable_hash(&self.seed().to_le_bytes()));
+        self.configure(|_, config| config.outbox_posts(Rush::OUTBOX_POSTS));
+        self.client(move |client| rush.run(client));
+        self.client(Rush::watch);
+        self.finally(WORK_FINISHES, Rush::check_finished);
+        self.count_runs();
+    }
+
+    fn idle_callers(&mut self) {
+        self.client(workload::connect_idle_caller);
+        let mut check = Check::new(WORK_FINISHES, workload::check_first_sends);
+        check.is_for_each_node = true;
+        self.finally.push(check);
+    }
+
+    fn clerks(&mut self) {
+        let [of_nodes, of_clients, of_check] = std::array::repeat(Clerks::default());
+        self.client(move |client| of_nodes.clone().run(client));
+        self.client(move |client| of_clients.clone().run_externally(client));
+        self.client(Clerks::watch);
+        self.finally(WORK_FINISHES, move |client| of_check.clone().check_finished(client));
+    }
+
+    /// Adds the check of the handlers that have begun. It belongs after the checks that wait for them.
+    fn count_runs(&mut self) {
+        let [of_nodes, of_check] = std::array::repeat(Runs::default());
+        self.configure(move |_, config| config.provide(of_nodes.clone()));
+        self.finally("without a failure, no handler runs twice", move |client| {
+            ready(if client.has_seen_failures() { Ok(()) } else { of_check.check_once() })
+        });
+    }
+
+    /// Adds the reads and writes of [`mixed`](Self::mixed), but keeps their entities in an external store. `store` is the name that
     /// was given to [`entity_store`](Self::entity_store).
     pub fn mixed_in(&mut self, store: &str) {
         self.mixed_of(Some(store.to_owned()));
@@ -106,11 +151,16 @@ impl Scenario {
                     true => judge,
                     false => judge_without_failures,
                 };
+                let restore = client.restore().cloned();
                 let unanswered = workload::read_all(&objects, &books, &pace, client).await;
                 if !unanswered.is_empty() {
                     return Err(format!("no reply after the faults from: {}", unanswered.join(", ")));
                 }
-                judge(&books.recording()).into_result()
+                let mut recording = books.recording();
+                if let Some(restore) = &restore {
+                    rewind(&mut recording, restore);
+                }
+                judge(&recording).into_result()
             }
         });
     }

@@ -89,7 +89,13 @@
 //!
 //! With [`Sim::durable`], each node has a simulated disk and comes back with its data. [`Faults::with_disks`] then adds disks
 //! that fail, and power failures of all machines at once. No answered write is lost, unless you add [`FaultKind::LostWrites`].
+//!
+//! # Deploys, long outages and restores
+//!
+//! [`Faults::orderly`] has only the events of a healthy cluster, such as rolling restarts. [`Sim::long_fault`] adds a cut or an outage of
+//! minutes. [`Sim::restore`] takes a backup among the faults, and restores the cluster from it.
 
+mod backup;
 mod client;
 mod clock;
 mod cluster;
@@ -100,6 +106,7 @@ mod faults_on;
 mod held;
 mod host;
 mod log;
+mod long_fault;
 mod losses;
 #[cfg(feature = "sim")]
 mod mixed;
@@ -117,6 +124,8 @@ mod tests;
 mod trace;
 
 pub use client::Client;
+#[cfg(feature = "sim")]
+pub(crate) use client::Restore;
 pub use cluster::Cluster;
 pub(crate) use cluster::{ClusterGroup, Replica};
 pub use failure::{Failure, Passed};

@@ -89,6 +89,7 @@ impl Plan {
                 | FaultKind::ZoneLoss
                 | FaultKind::KillDuringWrite
                 | FaultKind::LostWrites
+                | FaultKind::Move
         );
         let crashes = matches!(kind, FaultKind::Crash | FaultKind::PowerLoss | FaultKind::FailedDisk);
         if bootstrapping && (after_bootstrap || crashes != self.crashes_during_bootstrap) {
@@ -115,6 +116,7 @@ impl Plan {
             FaultKind::Blackout => Fault::Blackout,
             FaultKind::Leave => Fault::Leave { node },
             FaultKind::Restart => Fault::Restart { node },
+            FaultKind::Move => Fault::Move { node, choice: self.rng.random() },
             FaultKind::FailedDisk => Fault::FailedDisk { node },
             FaultKind::KillDuringWrite => Fault::KillDuringWrite { node },
             FaultKind::LostWrites => Fault::LostWrites { nodes: (0..self.founders).collect() },
@@ -268,6 +270,7 @@ mod tests {
         assert!(all.iter().any(|(fault, _)| matches!(fault, Fault::KillDuringWrite { .. })));
         assert!(all.iter().any(|(fault, _)| *fault == Fault::LostWrites { nodes: vec![0, 1, 2] }));
         assert!(all.iter().any(|(fault, _)| matches!(fault, Fault::Restart { .. })));
+        assert!(all.iter().any(|(fault, _)| matches!(fault, Fault::Move { .. })));
         assert!(all.iter().any(|(fault, _)| *fault == Fault::ZoneLoss { nodes: vec![0, 3] }));
     }
 }

@@ -20,7 +20,7 @@ pub struct Scenario {
     pub(super) clients: Vec<Box<dyn Fn(Client) -> Task + Send>>,
     pub(super) always: Vec<Box<dyn Invariant>>,
     pub(super) finally: Vec<Check>,
-    /// Whether the cluster begins at level 0.
+    /// Whether the cluster begins at an earlier level.
     pub(super) upgrades: bool,
 }
 
@@ -30,6 +30,8 @@ pub(super) type Configure = Arc<dyn Fn(usize, NodeConfig) -> NodeConfig + Send +
 /// A check that runs at the end.
 pub(super) struct Check {
     invariant: String,
+    /// Whether it runs on each node in turn, instead of on one.
+    pub(super) is_for_each_node: bool,
     run: Box<dyn Fn(Client) -> BoxFuture<'static, Result<(), String>> + Send>,
 }
 
@@ -120,12 +122,20 @@ impl Scenario {
         F: Fn(Client) -> Fut + Send + 'static,
         Fut: Future<Output = Result<(), String>> + Send + 'static,
     {
-        let run = Box::new(move |given| Box::pin(check(given)) as BoxFuture<'static, _>);
-        self.finally.push(Check { invariant: invariant.to_owned(), run });
+        self.finally.push(Check::new(invariant, check));
     }
 }
 
 impl Check {
+    pub(super) fn new<F, Fut>(invariant: &str, check: F) -> Self
+    where
+        F: Fn(Client) -> Fut + Send + 'static,
+        Fut: Future<Output = Result<(), String>> + Send + 'static,
+    {
+        let run = Box::new(move |given| Box::pin(check(given)) as BoxFuture<'static, _>);
+        Self { invariant: invariant.to_owned(), is_for_each_node: false, run }
+    }
+
     /// Returns the task that runs the check and sets its verdict. If the node stops first, the task sets no verdict.
     pub(super) fn task(&self, client: Client, verdict: Verdict) -> Task {
         let (invariant, node) = (self.invariant.clone(), client.shared_node());

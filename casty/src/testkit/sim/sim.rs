@@ -40,6 +40,8 @@ pub struct Sim {
     pub(super) ask_timeout: Duration,
     pub(super) raft: RaftSettings,
     pub(super) durable: bool,
+    pub(super) has_long_fault: bool,
+    pub(super) restores: bool,
     pub(super) leave_patience: Duration,
     /// The extra latency between nodes.
     pub(super) distance: Duration,
@@ -71,6 +73,8 @@ impl Sim {
                 ..RaftSettings::default()
             },
             durable: false,
+            has_long_fault: false,
+            restores: false,
             leave_patience: Duration::from_secs(60),
             distance: Duration::ZERO,
             timeouts: None,
@@ -114,6 +118,24 @@ impl Sim {
     pub fn faults(mut self, faults: Faults) -> Self {
         self.faults = faults;
         self
+    }
+
+    /// Adds a fault of 70 to 130 seconds after all others. A node is cut off, paused or down, or no node reaches another. In half of the
+    /// runs the cluster removes such a node. In the others it waits for it, and [`FaultKind::NewName`](super::FaultKind::NewName) is left out.
+    ///
+    /// Clients end shortly after the fault has begun. In half of the runs, they start again shortly before it ends.
+    pub fn long_fault(mut self) -> Self {
+        self.has_long_fault = true;
+        self
+    }
+
+    /// Takes a [backup](crate::cluster::Node::backup_cluster) at a random time among the faults. After the faults, all nodes are killed, and
+    /// the cluster is [recovered](crate::admin::recover) from the backup. Clients then run for another second.
+    ///
+    /// **The writes after the backup are lost.** This includes [`durable`](Self::durable), and the run uses a temporary folder.
+    pub fn restore(mut self) -> Self {
+        self.restores = true;
+        self.durable()
     }
 
     /// Sets how long clients run and faults occur, in simulated time. Default: 10 s.

@@ -2,6 +2,7 @@
 //! Faults begin between two steps.
 
 use std::collections::BTreeSet;
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -9,12 +10,14 @@ use std::time::Duration;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
-use super::client::{Shared, Violation};
+use super::backup::{Backup, Recovered};
+use super::client::{Restore, Shared, Violation};
 use super::clock::{CLOCK_AHEAD_MAX, STEP, SimClock};
 use super::cluster::Cluster;
 use super::fault::{Fault, FaultKind};
 use super::faults_on::ActiveFaults;
 use super::host::{Host, Setup};
+use super::long_fault::LongFault;
 use super::net::{HostNet, Network};
 use super::plan::{Plan, SEEDS};
 use super::scenario::{Check, Scenario, Verdict};
@@ -41,8 +44,21 @@ const CLOCK_DRIFT_MAX: f64 = 0.01;
 const EARLY_FAULTS: u32 = 4;
 /// The cluster removes a node that is unreachable for this time. Some faults last longer.
 const REMOVE_AFTER: Duration = Duration::from_secs(3);
+/// The same for a cluster that outwaits a long fault. Nodes with a `data_dir` have this time by default.
+const REMOVE_LATE_AFTER: Duration = Duration::from_secs(600);
+/// How long clients run on each side of the beginning or the end of a long fault, and after a restore.
+const LOAD_TIME: Duration = Duration::from_secs(1);
+/// How long a cluster is left alone after a long fault, before the final checks. Its callers reconnect meanwhile.
+const CALM_TIME: Duration = Duration::from_secs(5);
 /// After this time the simulated operator restarts a node that has stopped by itself.
 const OPERATOR_DELAY: Duration = Duration::from_millis(500);
+
+/// The invariant that a run with a restore adds.
+const RESTORED: &str = "a backup is written and restored";
+
+fn not_restored(explanation: String) -> Violation {
+    Violation { invariant: RESTORED.to_owned(), explanation }
+}
 
 /// Returns how many entities a node may hold in memory. In some runs with faults the limit is so low that entities are unloaded
 /// and loaded again all the time.
@@ -71,6 +87,10 @@ pub(super) struct Simulation {
     /// Whether nodes have disks, which outlive their processes.
     durable: bool,
     splits: Option<Splits>,
+    long_fault: Option<LongFault>,
+    backup: Option<Backup>,
+    /// The number of nodes that hold replicas. They have the lowest numbers.
+    founders: usize,
     rng: StdRng,
 }
 
@@ -83,7 +103,10 @@ impl Simulation {
         let raft = RaftSettings { snapshot_threads: false, seed, ..sim.raft.clone() };
         let seeds: Vec<_> = (0..nodes.min(SEEDS)).map(HostNet::address).collect();
         let config = NodeConfig::new(String::new()).tls(Tls::insecure()).expected_size(nodes);
-        let config = config.durability(Durability::balanced().replicas(sim.replicas)).remove_after(REMOVE_AFTER);
+        let long_fault = sim.has_long_fault.then(|| LongFault::draw(sim, rng.random()));
+        let is_awaited = long_fault.as_ref().is_some_and(|long| long.is_awaited);
+        let config = config.remove_after(if is_awaited { REMOVE_LATE_AFTER } else { REMOVE_AFTER });
+        let config = config.durability(Durability::balanced().replicas(sim.replicas));
         let config =
             config.consensus(raft, sim.groups_per_node).ask_timeout(sim.ask_timeout).leave_patience(sim.leave_patience);
         let config = config.live_entities_max(live_entities_max(sim, seed));
@@ -104,7 +127,9 @@ impl Simulation {
                 config = config.zone(format!("zone-{}", number % sim.zones));
             }
             let (client, network, durable) = (client.clone(), network.clone(), sim.durable);
-            let (configure, setups, upgrades) = (scenario.configure.clone(), scenario.setups.len(), scenario.upgrades);
+            let (configure, setups) = (scenario.configure.clone(), scenario.setups.len());
+            // The first release takes no part in backups.
+            let upgrades = scenario.upgrades && !sim.restores;
             Host::new(number, Setup { config, configure, setups, client, network, seed, durable, upgrades })
         };
         let mut hosts: Vec<_> = (0..all).map(host).collect();
@@ -129,18 +154,45 @@ impl Simulation {
             scenario,
             durable,
             splits,
+            long_fault,
+            backup: None,
+            founders: nodes,
             rng,
         }
     }
 
     /// Runs until the end or the first violation.
     pub(super) fn run(&mut self, sim: &Sim) -> Result<(), Violation> {
-        if sim.nodes == 1 || !self.rng.random_ratio(1, EARLY_FAULTS) || sim.faults.kinds.is_empty() {
+        let has_failures = !sim.faults.kinds.is_empty() && !sim.faults.is_orderly;
+        if sim.nodes == 1 || !self.rng.random_ratio(1, EARLY_FAULTS) || !has_failures {
             self.run_until(START_MAX, "the cluster starts", Self::all_ready)?;
         }
+        if sim.restores {
+            let backup = Backup::plan(self.clock.clone(), self.trace.clone(), sim.lasting, self.rng.random());
+            self.backup = Some(backup.map_err(|error| not_restored(format!("cannot create a folder: {error}")))?);
+        }
+        self.run_faults(sim)?;
+        if sim.restores {
+            self.restore(sim)?;
+        }
+        if let Some(long_fault) = self.long_fault.take() {
+            self.run_long_fault(sim, long_fault)?;
+        }
+        self.shared.end();
+        self.end_faults();
+        self.run_until(HEALING_MAX, "the cluster heals", |me| me.is_whole(sim) && me.is_idle())?;
+        self.check()
+    }
+
+    /// Runs the time in which short faults begin at random.
+    fn run_faults(&mut self, sim: &Sim) -> Result<(), Violation> {
         let (begin, nodes) = (self.clock.now(), self.hosts.len());
-        let mut plan =
-            Plan::new(sim.faults.clone(), nodes, sim.nodes, (sim.replicas, sim.zones), begin, self.rng.random());
+        let mut faults = sim.faults.clone();
+        if self.long_fault.as_ref().is_some_and(|long| long.is_awaited) {
+            // The cluster would also wait for the node with the earlier name, which never returns.
+            faults = faults.without(FaultKind::NewName);
+        }
+        let mut plan = Plan::new(faults, nodes, sim.nodes, (sim.replicas, sim.zones), begin, self.rng.random());
         self.note(format!("faults begin, for {:?}", sim.lasting));
         let mut bootstrapping = true;
         while self.clock.now() < begin + sim.lasting {
@@ -149,7 +201,12 @@ impl Simulation {
             if let Some((fault, lasts)) = plan.draw(now, bootstrapping)
                 && (bootstrapping || self.has_to_survive(&fault))
             {
-                self.begin_fault(fault, now + lasts);
+                if !sim.faults.is_orderly || !fault.is_orderly() {
+                    self.shared.has_failures.store(true, Ordering::Relaxed);
+                    self.begin_fault(fault, now + lasts);
+                } else if self.is_whole(sim) && self.keeps_majorities(&fault) {
+                    self.begin_fault(fault, now + lasts);
+                }
             }
             let cluster = Cluster::new(now, &self.hosts, &self.active_faults.losses);
             if let Some(note) = self.splits.as_mut().and_then(|splits| splits.ask(&cluster, plan.next_fault())) {
@@ -157,13 +214,70 @@ impl Simulation {
             }
             self.step()?;
         }
-        self.heal();
-        self.run_until(HEALING_MAX, "the cluster heals", |me| {
-            let is_idle = || me.shared.running() == 0 && me.cluster().nodes().all(|(_, node)| node.notes() == 0);
-            let is_whole = || me.survives_zones(sim) && me.cluster().covers_each_bucket_once();
-            me.all_ready() && me.strangers().is_empty() && is_idle() && is_whole()
-        })?;
-        self.check()
+        Ok(())
+    }
+
+    /// Completes the backup, kills all nodes, and starts the cluster that is recovered from the backup.
+    fn restore(&mut self, sim: &Sim) -> Result<(), Violation> {
+        self.end_faults();
+        self.run_until(START_MAX, RESTORED, |me| me.backup.as_ref().is_some_and(Backup::is_complete))?;
+        let Some(backup) = self.backup.take() else { return Ok(()) };
+        let Recovered { node, disk, moment } = backup.recover().map_err(|error| not_restored(error.to_string()))?;
+        let now = self.clock.now();
+        self.note(format!("all nodes are killed, and node-{} is recovered from the backup", node.host));
+        self.shared.has_failures.store(true, Ordering::Relaxed);
+        self.shared.restore.get_or_init(|| Restore { moment, at: now });
+        for host in &mut self.hosts {
+            host.restore(node, &disk);
+            // The operator starts the recovered node first.
+            self.boots[host.number] = Some(if host.number == node.host { now } else { now + OPERATOR_DELAY });
+        }
+        self.run_until(START_MAX, RESTORED, |me| me.is_whole(sim))?;
+        self.run_for(LOAD_TIME)
+    }
+
+    /// Runs a fault of minutes. Clients only run around its beginning and its end, because each request makes the run slower.
+    fn run_long_fault(&mut self, sim: &Sim, long: LongFault) -> Result<(), Violation> {
+        self.end_faults();
+        self.run_until(HEALING_MAX, "the cluster heals", |me| me.is_whole(sim))?;
+        self.run_for(LOAD_TIME)?;
+        if !self.has_to_survive(&long.fault) {
+            return Ok(());
+        }
+        self.shared.has_failures.store(true, Ordering::Relaxed);
+        self.begin_fault(long.fault, self.clock.now() + long.lasts);
+        self.run_for(LOAD_TIME)?;
+        self.shared.end();
+        self.run_for(long.lasts - 2 * LOAD_TIME)?;
+        if !long.ends_under_load {
+            return self.run_for(LOAD_TIME + CALM_TIME);
+        }
+        self.note("clients start again".to_owned());
+        self.shared.resume();
+        self.clients_started.fill(0);
+        self.run_for(LOAD_TIME)?;
+        self.run_until(HEALING_MAX, "the cluster heals", |me| me.is_whole(sim))?;
+        self.run_for(LOAD_TIME)
+    }
+
+    /// Whether the cluster consists of exactly the nodes of all machines, and has its groups in place.
+    fn is_whole(&self, sim: &Sim) -> bool {
+        self.all_ready()
+            && self.strangers().is_empty()
+            && self.survives_zones(sim)
+            && self.cluster().covers_each_bucket_once()
+    }
+
+    fn is_idle(&self) -> bool {
+        self.shared.running() == 0 && self.cluster().nodes().all(|(_, node)| node.notes() == 0)
+    }
+
+    /// Whether all groups go on during an orderly event. With disks, they would also survive the restart of a majority.
+    fn keeps_majorities(&self, event: &Fault) -> bool {
+        match event {
+            Fault::Restart { node } => self.cluster().can_lose(&[*node]),
+            _ => true,
+        }
     }
 
     fn cluster(&self) -> Cluster<'_> {
@@ -205,15 +319,12 @@ impl Simulation {
             return;
         }
         self.note(format!("fault: {fault}, until {:.3} s", until.as_secs_f64()));
-        self.shared.has_failures.store(true, Ordering::Relaxed);
         self.active_faults.begin(fault, until, &mut self.hosts, &self.network);
         self.shared.may_miss_writes.store(self.active_faults.losses.concern_entities(), Ordering::Relaxed);
     }
 
-    /// Ends all faults.
-    fn heal(&mut self) {
+    fn end_faults(&mut self) {
         self.note("all faults end".to_owned());
-        self.shared.end();
         let down = self.active_faults.end(Duration::MAX, &mut self.hosts, &self.network);
         let now = self.clock.now();
         down.into_iter().for_each(|host| self.boots[host] = Some(now));
@@ -221,28 +332,47 @@ impl Simulation {
 
     /// Runs the checks of the scenario, one after the other.
     fn check(&mut self) -> Result<(), Violation> {
+        let all = 0..self.hosts.len();
         for check in std::mem::take(&mut self.scenario.finally) {
-            let verdict = Verdict::default();
-            self.run_until(CHECKS_MAX, "the checks end", |me| me.run_check(&check, &verdict))?;
-            verdict.get().cloned().unwrap_or(Ok(()))?;
+            if check.is_for_each_node {
+                for host in all.clone() {
+                    self.check_on(host..host + 1, &check)?;
+                }
+            } else {
+                self.check_on(all.clone(), &check)?;
+            }
         }
         Ok(())
+    }
+
+    /// Runs a check on one of these machines.
+    fn check_on(&mut self, hosts: Range<usize>, check: &Check) -> Result<(), Violation> {
+        let verdict = Verdict::default();
+        self.run_until(CHECKS_MAX, "the checks end", |me| me.run_check(&me.hosts[hosts.clone()], check, &verdict))?;
+        verdict.get().cloned().unwrap_or(Ok(()))
     }
 
     /// Starts a check on the first node that accepts requests, unless it is running. Returns whether the check has a verdict.
     ///
     /// If that node stops, the check starts again on another one. This can happen because a node may learn late that the cluster
     /// has removed it.
-    fn run_check(&self, check: &Check, verdict: &Verdict) -> bool {
+    fn run_check(&self, hosts: &[Host], check: &Check, verdict: &Verdict) -> bool {
         if verdict.get().is_none() && self.shared.running() == 0 {
-            let ready =
-                self.hosts.iter().filter_map(Host::incarnation).filter(|incarnation| incarnation.process.is_ready());
+            let ready = hosts.iter().filter_map(Host::incarnation).filter(|incarnation| incarnation.process.is_ready());
             let mut clients = ready.filter_map(|incarnation| Some((incarnation, self.shared.client(incarnation)?)));
             if let Some((incarnation, client)) = clients.find(|(_, client)| !client.node().is_closed()) {
                 self.shared.spawn(incarnation, check.task(client, verdict.clone()));
             }
         }
         verdict.get().is_some()
+    }
+
+    fn run_for(&mut self, time: Duration) -> Result<(), Violation> {
+        let end = self.clock.now() + time;
+        while self.clock.now() < end {
+            self.step()?;
+        }
+        Ok(())
     }
 
     fn run_until(&mut self, max: Duration, what: &str, done: impl Fn(&Self) -> bool) -> Result<(), Violation> {
@@ -320,6 +450,10 @@ impl Simulation {
             self.boots[host] = Some(now);
         }
         self.boot_due(now)?;
+        if let Some(backup) = &mut self.backup {
+            // The node that writes the backup becomes the first voter of the recovered cluster.
+            backup.step(&self.hosts[..self.founders]);
+        }
         self.network.deliver();
         for host in 0..self.hosts.len() {
             self.trace.enter(Some(host));

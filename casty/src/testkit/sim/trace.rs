@@ -26,6 +26,8 @@ struct Inner {
     /// The node that is currently running.
     host: Option<usize>,
     lines: VecDeque<Line>,
+    /// A path that differs between two runs of a seed.
+    hidden: Option<String>,
 }
 
 /// One event of a run as text.
@@ -58,14 +60,22 @@ impl Trace {
         self.inner.lock().host = host;
     }
 
+    /// Replaces this path of a temporary folder by a fixed word in all further lines.
+    pub(super) fn hide(&self, folder: String) {
+        self.inner.lock().hidden = Some(folder);
+    }
+
     /// Adds an event to the fingerprint, without a line of text.
     pub(super) fn event(&self, parts: &[&[u8]]) {
         self.inner.lock().absorb(self.clock.now(), parts);
     }
 
     /// Adds an event to the fingerprint and a line to the trace.
-    pub(super) fn record(&self, text: String) {
+    pub(super) fn record(&self, mut text: String) {
         let (at, mut inner) = (self.clock.now(), self.inner.lock());
+        if let Some(folder) = &inner.hidden {
+            text = text.replace(folder, "temporary");
+        }
         inner.absorb(at, &[text.as_bytes()]);
         let node = inner.host;
         if inner.lines.len() >= LINES_MAX {

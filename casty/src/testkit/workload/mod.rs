@@ -3,26 +3,37 @@
 //! The same workload runs in simulations and in real processes. [`run`] runs one client. [`Surroundings`] is its environment: the
 //! clock, the random numbers and the signal to stop. The clients write to shared [`Books`], and the checks of
 //! [`invariants`](super::invariants) use [`Books::recording`].
+//!
+//! The clerks, the idle callers and the rush only run in simulations, because their checks have to know whether anything has failed.
 
 mod asking;
 mod books;
+mod clerks;
 mod client;
 mod couriers;
 mod entries;
+mod idle_callers;
 mod objects;
 mod pace;
 mod probe;
+mod progress;
 mod reads;
+mod runs;
+mod rush;
 mod surroundings;
 
 pub use books::{Books, Notes, Recording};
+pub(super) use clerks::Clerks;
 pub use client::run;
 pub use couriers::check_couriers;
 pub use entries::{Change, Entry};
+pub(super) use idle_callers::{check_first_sends, connect_idle_caller};
 pub use objects::{AccountInput, AccountModel, AccountOutput, Objects};
 pub use pace::Pace;
 pub use probe::read_all;
 pub(super) use reads::{run_reader, run_subscriber};
+pub(super) use runs::Runs;
+pub(super) use rush::Rush;
 pub use surroundings::Surroundings;
 
 /// The number of bits in a token for the client's own count. The upper bits hold the number of the client.

@@ -11,10 +11,12 @@ mod once;
 mod order;
 mod replies;
 mod report;
+mod restored;
 
 use crate::testkit::workload::Recording;
 
 pub use report::Report;
+pub(crate) use restored::rewind;
 
 /// Checks the recorded history of a run's clients. The recording must end with a read of every object, see
 /// [`read_all`](crate::testkit::workload::read_all).

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
 use crate::actor::stored::When;
+use crate::base::Level;
 use crate::prelude::*;
 
 /// The name of the entity type.
@@ -41,6 +42,8 @@ pub(in crate::testkit::workload) struct Accounts {
     pub(in crate::testkit::workload) received: BTreeMap<String, u64>,
     /// By the name of the reminder.
     alarms: BTreeMap<String, Alarm>,
+    /// The numbers of the slow alarms whose futures have to end before a later setting applies, by the same names.
+    calls: BTreeMap<String, u64>,
     pub(in crate::testkit::workload) faults: Vec<String>,
 }
 
@@ -95,6 +98,7 @@ impl Courier {
         if kind == Kind::Twice {
             // An equal period would keep its time.
             ctx.forget(&name);
+            self.accounts.calls.remove(&name);
         }
         self.accounts.alarms.insert(name.clone(), Alarm { number, kind, not_before: ctx.now() + delay });
         ctx.remind(&name, when, Ring { name: name.clone(), number });
@@ -102,12 +106,18 @@ impl Courier {
 
     #[message]
     pub(in crate::testkit::workload) fn disarm(&mut self, name: String, ctx: &mut Ctx<Self>) {
+        self.accounts.calls.remove(&name);
         let agrees = ctx.forget(&name) == self.accounts.alarms.remove(&name).is_some();
         self.check(agrees, || format!("`forget` is wrong about {name}"));
     }
 
     #[message]
     fn ring(&mut self, name: String, number: u64, ctx: &mut Ctx<Self>) {
+        if let Some(&open) = self.accounts.calls.get(&name) {
+            // The future was lost, and begins again.
+            self.check(open == number, || format!("{name} has fired for {number} before {open} was completed"));
+            return complete_later(name, number, ctx);
+        }
         let Some(alarm) = self.accounts.alarms.get(&name).filter(|alarm| alarm.number == number).cloned() else {
             return self.check(false, || format!("{name} has fired for {number}, which is over"));
         };
@@ -122,16 +132,23 @@ impl Courier {
                 self.accounts.alarms.insert(name, Alarm { number, kind: Kind::Once, not_before });
             }
             Kind::Slow => {
-                let call = async move { tokio::time::sleep(Duration::from_millis(number % 300)).await };
-                ctx.complete_later(call, move |()| Rung { name, number });
+                // At earlier levels, the next setting cancels the future.
+                if ctx.level() >= Level::OPEN_FIRINGS {
+                    self.accounts.calls.insert(name.clone(), number);
+                }
+                complete_later(name, number, ctx);
             }
         }
     }
 
     #[message]
     fn rung(&mut self, name: String, number: u64) {
-        let is_open = self.accounts.alarms.remove(&name).is_some_and(|alarm| alarm.number == number);
-        self.check(is_open, || format!("{name} was completed for {number}, which is over"));
+        let is_open = self.accounts.calls.remove(&name) == Some(number);
+        let is_set = self.accounts.alarms.get(&name).is_some_and(|alarm| alarm.number == number);
+        if is_set {
+            self.accounts.alarms.remove(&name);
+        }
+        self.check(is_open || is_set, || format!("{name} was completed for {number}, which is over"));
     }
 
     /// Deletes a courier that has only alarms, and has seen no fault.
@@ -160,4 +177,9 @@ impl Courier {
     fn check(&mut self, holds: bool, fault: impl FnOnce() -> String) {
         self.accounts.faults.extend((!holds && self.accounts.faults.len() < 4).then(fault));
     }
+}
+
+fn complete_later(name: String, number: u64, ctx: &mut Ctx<Courier>) {
+    let call = async move { tokio::time::sleep(Duration::from_millis(number % 300)).await };
+    ctx.complete_later(call, move |()| Rung { name, number });
 }

@@ -1,19 +1,23 @@
 //! The entities that the workload calls. Each request has a number, and its reply returns the same number.
 
 mod account;
+mod clerk;
 mod counter;
 mod courier;
 mod list;
+mod party;
 mod register;
 
 use std::sync::Arc;
 
 pub(super) use account::{Account, Balance, Deposit, Overdrawn, Withdraw};
 pub use account::{AccountInput, AccountModel, AccountOutput};
+pub(super) use clerk::{CLERK_IDS, CLERKS, Clerk, STOCK_IDS, STOCKS, Stock, Way, Work};
 pub(super) use counter::{Add, Counter, Total};
 pub(super) use courier::Kind;
 use courier::{COURIERS, Courier};
 pub(super) use list::{Append, List, Tokens};
+pub(super) use party::{PARTIES, Party};
 pub(super) use register::{CompareAndSet, Read, Register, Write};
 
 use crate::actor::{FromId, Registered};
