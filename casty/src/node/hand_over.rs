@@ -52,7 +52,7 @@ impl Inner {
 
     /// Waits for the calls and the handlers that run in the groups which this node still leads. They may need its actors.
     pub(super) async fn drain_regions(&self) -> Drain {
-        let drain = Drain::begin(self.replicas.regions.all(), self.replicas.time_to_drain()).await;
+        let drain = Drain::begin_beside_others(self.replicas.regions.all(), self.replicas.time_to_drain()).await;
         // No other node would handle the sends that are still open.
         drain.open();
         drain
@@ -60,13 +60,15 @@ impl Inner {
 
     /// Ends the entities of the groups that this node still leads, because there was no successor, and waits for all open sends. The
     /// entities continue when the result is dropped, unless the groups are closed by then.
-    pub(super) async fn end_entities(&self, drain: &Drain, deadline: Instant) -> (Vec<Hold>, Vec<Pause>) {
+    pub(super) async fn end_entities(&self, drain: &mut Drain, deadline: Instant) -> (Vec<Hold>, Vec<Pause>) {
         let sends = self.router.open_sends();
         sends.all_ended(deadline).await;
         // A closed region may open meanwhile, after a split or an election.
         let pauses: Vec<_> = self.replicas.regions.all().iter().map(|region| region.pause(Leaving::Stop)).collect();
         // No region is held before all entities have ended, because an `on_stop` may ask entities of other groups.
         join_all(pauses.iter().map(Pause::ended)).await;
+        // A region that was splitting joins when it has finished, and its child after it.
+        while drain.add(self.replicas.regions.all(), self.replicas.time_to_drain()).await {}
         let deadline = deadline.max(Instant::now() + LAST_SENDS_MIN);
         loop {
             drain.finish().await;

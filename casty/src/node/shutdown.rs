@@ -76,7 +76,7 @@ impl Node {
             self.inner.hand_over_leaderships().await;
         }
         self.inner.reconciler.set_rescues(false);
-        let drain = if at_once { None } else { Some(self.inner.drain_regions().await) };
+        let mut drain = if at_once { None } else { Some(self.inner.drain_regions().await) };
         let deadline = Instant::now() + LAST_SENDS_MAX;
         if !at_once {
             // Their handlers may need the actors of this node.
@@ -85,7 +85,7 @@ impl Node {
         let time_left = deadline.duration_since(Instant::now());
         let report = actors.await;
         self.inner.router.begin_to_close(&NotReady::ShutDown.to_string());
-        let _ended = match &drain {
+        let _ended = match &mut drain {
             Some(drain) => Some(self.inner.end_entities(drain, Instant::now() + time_left).await),
             None => None,
         };

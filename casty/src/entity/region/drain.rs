@@ -39,9 +39,11 @@ impl Drain {
     /// handlers of slow messages wait.
     pub(crate) async fn begin(regions: Vec<Arc<Region>>, patience: Duration) -> Self {
         let mut drain = Self { regions: Vec::new(), turns: Vec::new(), deadline: deadline(patience) };
-        for region in regions {
+        let mut beginnings = Vec::new();
+        for region in &regions {
             drain.turns.push(region.draining.clone().lock_owned().await);
-            drain.regions.push(region);
+            drain.regions.push(region.clone());
+            beginnings.push(region.winding_down.lock().await);
         }
         drain.deadline = deadline(patience);
         let wound_down = drain.each(|region| steer(region, Course::WindingDown).boxed());
@@ -55,6 +57,37 @@ impl Drain {
         drain.seal().await;
         drain.stop_only_slow_ones();
         drain
+    }
+
+    /// Begins like [`begin`](Self::begin), but leaves out the regions that are moving or splitting. It waits only for their calls and
+    /// handlers, and not for their `on_stop`s and their commits.
+    pub(crate) async fn begin_beside_others(regions: Vec<Arc<Region>>, patience: Duration) -> Self {
+        let mut free = Vec::new();
+        let mut taken = Vec::new();
+        for region in regions {
+            if region.draining.try_lock().is_ok() {
+                free.push(region);
+            } else {
+                taken.push(region);
+            }
+        }
+        let drain = Self::begin(free, patience).await;
+        for region in taken {
+            drop(region.winding_down.lock().await);
+        }
+        drain
+    }
+
+    /// Adds the regions that are not part of this drain yet. Returns whether there were any.
+    pub(crate) async fn add(&mut self, mut regions: Vec<Arc<Region>>, patience: Duration) -> bool {
+        regions.retain(|region| !self.regions.iter().any(|known| Arc::ptr_eq(known, region)));
+        if regions.is_empty() {
+            return false;
+        }
+        let mut more = Self::begin(regions, patience).await;
+        self.regions.append(&mut more.regions);
+        self.turns.append(&mut more.turns);
+        true
     }
 
     /// Lets all handlers begin again. The runners still begin no firings.

@@ -88,6 +88,8 @@ pub(crate) struct Region {
     gate: HandlerGate,
     /// Locked by a [`Drain`].
     draining: Arc<tokio::sync::Mutex<()>>,
+    /// Locked while a drain begins.
+    winding_down: tokio::sync::Mutex<()>,
     events: Mutex<Events>,
     notify: Arc<Notify>,
     /// The latest announcement: the group after the last bucket, if there is one, and then this group.
@@ -194,6 +196,7 @@ impl Region {
             level: parts.entity_types.level().clone(),
             gate: HandlerGate::default(),
             draining: Arc::default(),
+            winding_down: Default::default(),
             events: Mutex::default(),
             notify: Arc::default(),
             announced: Mutex::default(),
