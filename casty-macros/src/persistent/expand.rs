@@ -30,6 +30,7 @@ pub(crate) fn persistent(model: &Model, fields: &[Field<'_>]) -> TokenStream {
         quote!(show.field(#name, &self.#member);)
     });
     let save_default = save_default(model, fields);
+    let keeps_all = model.args.named.is_empty() && model.args.except.is_empty();
     quote! {
         #item
 
@@ -42,6 +43,7 @@ pub(crate) fn persistent(model: &Model, fields: &[Field<'_>]) -> TokenStream {
             #event_checks
         {
             const LAYOUT: &'static #casty::Layout = &#layout;
+            const __KEEPS_ALL: bool = #keeps_all;
 
             #[allow(unused_variables)]
             fn save(&self, saver: &mut #casty::Saver<'_>) -> ::core::result::Result<(), #casty::EncodeError> {

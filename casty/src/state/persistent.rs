@@ -16,6 +16,10 @@ pub trait Persistent: Sized {
     /// The persistent fields, and how fields of earlier versions are read.
     const LAYOUT: &'static Layout;
 
+    /// Whether the actor has no other fields, so that a restart changes nothing. The name avoids those of users' constants.
+    #[doc(hidden)]
+    const __KEEPS_ALL: bool = false;
+
     /// Passes each persistent field to `saver`.
     fn save(&self, saver: &mut Saver<'_>) -> Result<(), EncodeError>;
 

@@ -10,6 +10,9 @@ pub trait Keep<A>: Send + Sync + 'static {
     /// The layout of the state; `None` if there is no state.
     const LAYOUT: Option<&'static Layout>;
 
+    /// Whether the actor has no fields besides its state.
+    const KEEPS_ALL: bool = false;
+
     /// Passes the persistent fields to `saver`.
     fn save(actor: &A, saver: &mut Saver<'_>) -> Result<(), EncodeError>;
 
@@ -26,6 +29,7 @@ pub struct Nothing;
 
 impl<A: Persistent> Keep<A> for Fields {
     const LAYOUT: Option<&'static Layout> = Some(A::LAYOUT);
+    const KEEPS_ALL: bool = A::__KEEPS_ALL;
 
     fn save(actor: &A, saver: &mut Saver<'_>) -> Result<(), EncodeError> {
         actor.save(saver)

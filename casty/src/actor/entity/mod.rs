@@ -98,6 +98,11 @@ pub trait EntityType: Send + Sync {
         false
     }
 
+    /// Returns whether all fields of the actor are persistent.
+    fn keeps_all(&self) -> bool {
+        false
+    }
+
     /// Starts a cell. Its `on_start` runs later, in the task of the cell.
     ///
     /// # Errors
@@ -158,6 +163,10 @@ impl<A: Registered + FromId, K: Keep<A>> EntityType for Of<A, K> {
 
     fn has_on_stop(&self) -> bool {
         A::HAS_STOP
+    }
+
+    fn keeps_all(&self) -> bool {
+        K::KEEPS_ALL
     }
 
     fn activate(&self, spec: CellSpec) -> Result<Arc<dyn EntityCell>, BoxError> {

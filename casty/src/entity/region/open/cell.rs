@@ -33,6 +33,8 @@ pub(super) struct Cell {
     deleted_at: u64,
     /// When the cell last handled a message, or got one while it had none.
     last_used: Instant,
+    /// Whether all fields of the actor are persistent.
+    keeps_all: bool,
     /// Whether a handler may have changed a field since the actor was created.
     has_changed: bool,
 }
@@ -54,6 +56,7 @@ impl Cell {
             last_batch,
             deleted_at,
             last_used: now,
+            keeps_all: starting.run.keeps_all(),
             has_changed: false,
         }
     }
@@ -116,7 +119,7 @@ impl Cell {
 
     /// Records that the actor is gone. Returns whether the next one may have other values in the fields that are not persistent.
     pub(super) fn reset(&mut self) -> bool {
-        std::mem::take(&mut self.has_changed)
+        std::mem::take(&mut self.has_changed) && !self.keeps_all
     }
 
     /// Records that a completion begins to wait, and numbers its sends.
