@@ -122,7 +122,8 @@ impl Stuck {
         }
     }
 
-    /// Has it tried again now. This does nothing if it has been handled or replaced since it was listed.
+    /// Has it tried again now. This does nothing if it has been handled or replaced since it was listed. If a post waits for room, the
+    /// handlers of its whole queue may exceed the limit on fan-outs.
     ///
     /// # Errors
     ///
@@ -131,8 +132,8 @@ impl Stuck {
         self.repair(false).await
     }
 
-    /// Removes it for good, so that the next post of its queue can follow. A reminder that repeats ends too. An attempt that is under way
-    /// may still succeed. It fails like [`retry`](Self::retry).
+    /// Removes it for good, so that the next post of its queue can follow. A reminder that repeats ends too. A new setting
+    /// that waits behind its open firing applies. An attempt that is under way may still succeed. It fails like [`retry`](Self::retry).
     pub async fn discard(&self) -> Result<(), AskError> {
         self.repair(true).await
     }

@@ -14,7 +14,7 @@ use super::splitting::Splitter;
 use super::tasks::Tasks;
 use crate::actor::ActorSystem;
 use crate::base::{BoxError, GroupId, NodeId, NodeKey, StableMap, line};
-use crate::entity::region::{ENDINGS_MAX, HANDLERS_WAIT_MIN, RegionParts, SETTLING_MAX};
+use crate::entity::region::{ENDINGS_MAX, RegionParts, SETTLING_MAX};
 use crate::entity::table::{GroupState, SharedState};
 use crate::entity::{Crowding, EntityTypes, Leading, LiveEntities, Origins, Region, Regions, Replies, Router};
 use crate::raft::{self, Birth, Group, Host, Machine, RaftError, Start};
@@ -254,7 +254,7 @@ impl Replicas {
     /// Returns how long a [`transfer`](Self::transfer) can take. One that is cancelled would let the region answer early again.
     pub(super) fn transfer_max(&self) -> Duration {
         // The successor may take two election timeouts to apply the log, and two more to win.
-        self.drain_timeout + HANDLERS_WAIT_MIN + ENDINGS_MAX + SETTLING_MAX + 4 * self.host.settings().election_max
+        self.drain_timeout * 3 / 2 + ENDINGS_MAX + SETTLING_MAX + 4 * self.host.settings().election_max
     }
 
     /// Transfers the leadership of a group to another voter, after it has applied the log and the region has settled.

@@ -12,6 +12,7 @@ const SAFE: &[&str] = &[
     "allowed",
     "ask",
     "bytes",
+    "calls",
     "child",
     "cluster",
     "connections",

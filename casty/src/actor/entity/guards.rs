@@ -11,8 +11,8 @@ use super::{Cause, Reply, Undelivered};
 use crate::actor::env::CLOCK_TOLERANCE;
 use crate::actor::refusal::KEY_REUSED;
 use crate::actor::stored::{
-    Action, Chain, Guard, KeyGuard, Number, Operation, PostGuard, ReminderGuard, Space, StoredMessage, StoredPost,
-    StoredReminder, StoredReply, millis, pack, unpack,
+    Action, Chain, FollowUp, Guard, KeyGuard, Number, Operation, PostGuard, ReminderGuard, Space, StoredMessage,
+    StoredPost, StoredReminder, StoredReply, millis, pack, unpack,
 };
 use crate::actor::{Payload, Refusal};
 use crate::base::{BoxError, Lineage, RequestId, label};
@@ -142,7 +142,7 @@ impl CellTask {
         match guard {
             Guard::Key(guard) => self.judge_key(guard),
             Guard::Reminder(guard) => self.judge_reminder(guard),
-            Guard::Post(guard, chain) => self.judge_post(guard, *chain),
+            Guard::Post(guard, follow_up) => self.judge_post(guard, *follow_up),
         }
     }
 
@@ -193,12 +193,10 @@ impl CellTask {
         &mut self,
         ReminderGuard { name, number, result, .. }: &ReminderGuard,
     ) -> Result<Verdict, String> {
-        let closed = || Ok(Verdict::Closed(Reply::Value(Vec::new())));
-        let Some(row) = self.ledger().row(Space::Reminders, name)? else { return closed() };
+        let Some(row) = self.ledger().row(Space::Reminders, name)?.filter(|row| row.number == Some(*number)) else {
+            return Ok(Verdict::Closed(Reply::Value(Vec::new())));
+        };
         let (reminder, open) = row.reminder()?;
-        if open.as_ref().map(|open| open.number).or(row.number) != Some(*number) {
-            return closed();
-        }
         let now = self.core.env.now();
         if result.is_none() && millis(now + 2 * CLOCK_TOLERANCE) < reminder.planned {
             return Err("it is not due, because the time of the cluster has gone back".to_owned());
@@ -232,7 +230,7 @@ impl CellTask {
     fn judge_post(
         &mut self,
         PostGuard { range, behind, message }: &PostGuard,
-        chain: Option<Chain>,
+        follow_up: Option<FollowUp>,
     ) -> Result<Verdict, String> {
         if self.ledger().has_handled(range.source, range.number)? {
             return Ok(Verdict::Closed(Reply::Value(Vec::new())));
@@ -247,8 +245,13 @@ impl CellTask {
         let parts: [&[u8]; 5] =
             [b"post", &source.family.to_le_bytes(), &[source.bucket], &bytes_of(range.number), &message.body];
         let id = self.ledger().id_of(&parts);
-        let chain = chain.unwrap_or_else(|| Chain::begun_by(self.host.entity_type(), message));
-        self.runs(message, Operation::Handled(*range), Trigger::Post(Consumed { id, chain, bytes: message.body.len() }))
+        let first = || FollowUp { chain: Chain::begun_by(self.host.entity_type(), message), is_forced: false };
+        let FollowUp { chain, is_forced } = follow_up.unwrap_or_else(first);
+        self.runs(
+            message,
+            Operation::Handled(*range),
+            Trigger::Post(Consumed { id, chain, is_forced, bytes: message.body.len() }),
+        )
     }
 
     fn runs(&self, message: &StoredMessage, closing: Operation, trigger: Trigger) -> Result<Verdict, String> {

@@ -169,6 +169,8 @@ pub(crate) trait Rows: Send + Sync {
 pub(crate) enum Maker {
     /// New work enters: the handler is that of a call, a reminder or a timer.
     Entry,
+    /// The handler of an ask that another handler has made.
+    Asked,
     /// `on_start`, or the handler of a post in a cluster without chains.
     Reserved,
     /// The handler of a post that posts no more than it consumes.

@@ -246,6 +246,11 @@ impl CellScope {
         self.running.lock().as_ref().map_or(self.first_hook, |(request, _)| *request)
     }
 
+    /// Returns whether the handler of another entity waits for the running one.
+    pub(super) fn is_asked(&self) -> bool {
+        self.running.lock().as_ref().is_some_and(|(_, callers)| callers.is_some())
+    }
+
     /// Ends a handler or hook, and returns the messages that it sent.
     pub(super) fn take(&self) -> Vec<Held> {
         self.progress.hook.store(NO_HOOK, Ordering::Release);

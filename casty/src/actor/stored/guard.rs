@@ -9,14 +9,14 @@ use crate::codec::{DecodeError, decode, tag};
 pub(crate) const KEYED: u32 = tag("casty.keyed");
 pub(crate) const REMINDER: u32 = tag("casty.reminder");
 pub(crate) const POST: u32 = tag("casty.post");
-/// A post with a chain. The body has the chain after the guard.
+/// A post whose guard is followed by a [`FollowUp`].
 pub(crate) const FOLLOW_UP: u32 = tag("casty.follow-up");
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Guard {
     Key(KeyGuard),
     Reminder(ReminderGuard),
-    Post(PostGuard, Option<Chain>),
+    Post(PostGuard, Option<FollowUp>),
 }
 
 /// Holds while the entity has no row for the key.
@@ -30,7 +30,7 @@ pub(crate) struct KeyGuard {
     pub(crate) message: Bytes,
 }
 
-/// Holds while the row of the reminder has this number, or its [open firing](super::OpenFiring) has.
+/// Holds while the row of the reminder has this number.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ReminderGuard {
     /// The term and the epoch of the region that fires. Routers repeat requests, and no other region may take this one.
@@ -48,6 +48,14 @@ pub(crate) struct PostGuard {
     /// The post of the same source that has to be handled first.
     pub(crate) behind: Option<Number>,
     pub(crate) message: StoredMessage,
+}
+
+/// The terms on which the handler of a post gets room for its own posts.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct FollowUp {
+    pub(crate) chain: Chain,
+    /// Whether an operator lets the handler exceed the limit on fan-outs.
+    pub(crate) is_forced: bool,
 }
 
 impl Guard {
@@ -69,7 +77,7 @@ impl Guard {
             KEYED => decode(body).map(Self::Key),
             REMINDER => decode(body).map(Self::Reminder),
             POST => decode(body).map(|guard| Self::Post(guard, None)),
-            _ => decode(body).map(|(guard, chain)| Self::Post(guard, Some(chain))),
+            _ => decode(body).map(|(guard, follow_up)| Self::Post(guard, Some(follow_up))),
         }
     }
 }

@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 
 #[cfg(feature = "cron")]
 pub use self::cron::CronError;
-pub(crate) use self::guard::{FOLLOW_UP, Guard, KEYED, KeyGuard, POST, PostGuard, REMINDER, ReminderGuard};
+pub(crate) use self::guard::{FOLLOW_UP, FollowUp, Guard, KEYED, KeyGuard, POST, PostGuard, REMINDER, ReminderGuard};
 pub use self::invocation::InvocationId;
 pub(crate) use self::message::StoredMessage;
 pub use self::when::When;
@@ -76,11 +76,20 @@ pub(crate) enum Operation {
     },
     /// Records in the group that the entity has handled a post.
     Handled(PostRange),
+    /// Replaces only the content of a reminder. Its firing keeps its number, its delay and its counts of attempts. Level 2.
+    Amend {
+        name: Bytes,
+        content: Bytes,
+    },
 }
 
 impl Operation {
     pub(crate) fn put(space: Space, name: &str, due: u64, content: Bytes) -> Self {
         Self::Put { space, name: name.to_owned().into(), number: Number::default(), due, content }
+    }
+
+    pub(crate) fn amend(name: &str, content: Bytes) -> Self {
+        Self::Amend { name: name.to_owned().into(), content }
     }
 
     pub(crate) fn forget(name: impl AsRef<[u8]>) -> Self {
@@ -92,6 +101,7 @@ impl Operation {
         match self {
             Self::Put { space, name, content, .. } => Some((*space, name, Some(content))),
             Self::Remove { space, name } => Some((*space, name, None)),
+            Self::Amend { name, content } => Some((Space::Reminders, name, Some(content))),
             Self::Handled(_) => None,
         }
     }
@@ -122,8 +132,6 @@ impl StoredReminder {
 /// Follows a reminder whose firing has begun, and must end before a new setting applies.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct OpenFiring {
-    /// The number that the row had when the firing began. It names the firing, because each put gives the row another one.
-    pub(crate) number: Number,
     /// The setting that replaces the reminder when the firing ends.
     pub(crate) next: Option<StoredReminder>,
 }

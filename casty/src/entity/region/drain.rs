@@ -22,9 +22,6 @@ const ASKS_WAIT_MIN: Duration = Duration::from_millis(50);
 /// The longest of these waits.
 const ASKS_WAIT_MAX: Duration = Duration::from_secs(1);
 
-/// The time for handlers, if calls have taken all of the drain's.
-pub(crate) const HANDLERS_WAIT_MIN: Duration = Duration::from_secs(1);
-
 /// Regions whose runners begin no more firings. All their work continues when this is dropped, if the node still leads.
 #[must_use = "the work continues when this is dropped"]
 pub(crate) struct Drain {
@@ -53,7 +50,8 @@ impl Drain {
                 "reminders and their `complete_later` calls have not ended in time, and may run again; see `NodeConfig::drain_timeout`"
             );
         }
-        drain.deadline = drain.deadline.max(deadline(patience.min(HANDLERS_WAIT_MIN)));
+        // Handlers have continued to begin while the calls took their time.
+        drain.deadline = drain.deadline.max(deadline(patience / 2));
         drain.seal().await;
         drain.stop_only_slow_ones();
         drain

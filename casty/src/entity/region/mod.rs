@@ -32,7 +32,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, OwnedMutexGuard, oneshot};
 use tokio::time::timeout;
 
-pub(crate) use self::drain::{Drain, HANDLERS_WAIT_MIN};
+pub(crate) use self::drain::Drain;
 pub(crate) use self::expiry::Expiry;
 pub(crate) use self::live::LiveEntities;
 pub(crate) use self::open::Leaving;

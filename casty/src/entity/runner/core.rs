@@ -21,6 +21,9 @@ const REMINDER_SHARE: usize = 4;
 /// The posts of one group may take `1 / POST_SHARE` of the window of each group.
 const POST_SHARE: usize = 8;
 
+/// In a cluster with more groups, each takes an equal part, but at least `1 / POST_SHARE_MAX`.
+const POST_SHARE_MAX: usize = 32;
+
 /// The facts with which a runner starts.
 pub(super) struct Setting {
     pub(super) group: GroupId,
@@ -81,7 +84,9 @@ impl Core {
     /// Begins with the rows of the table, and counts its posts in the outbox.
     pub(super) fn new(setting: &Setting, outbox: Arc<Mutex<Outbox>>, turn: &Turn<'_>) -> io::Result<Self> {
         let &Setting { group, families, opening, window, .. } = setting;
-        let mut posts = Posts::new(group, families, window.div_ceil(POST_SHARE));
+        // The groups that a node leads share its window, and a slow type must not fill it through all of them.
+        let share = setting.groups.len().clamp(POST_SHARE, POST_SHARE_MAX);
+        let mut posts = Posts::new(group, families, window.div_ceil(share));
         posts.set_groups(setting.groups.clone());
         let mut add = |key: &[u8]| {
             let name = RowName::of_key(Space::Posts, key).ok_or(io::ErrorKind::InvalidData)?;
@@ -102,6 +107,11 @@ impl Core {
     /// Returns the number of posts in the table.
     pub(super) fn posts(&self) -> usize {
         self.posts.len()
+    }
+
+    /// Returns the number of open calls of which no drain has warned.
+    pub(super) fn unreported_calls(&self) -> usize {
+        if self.course == Course::Stopped { 0 } else { self.reminders.calls() }
     }
 
     /// Returns whether the runner has done what its course asks for.
@@ -138,7 +148,7 @@ impl Core {
             Input::Steer(course) => {
                 self.course = course;
                 if course == Course::Stopped {
-                    self.reminders.take_marks_back(turn)?;
+                    self.reminders.take_marks_back(turn);
                     self.posts.take_marks_back(turn);
                 }
             }

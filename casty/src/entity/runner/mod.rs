@@ -153,7 +153,7 @@ impl Rows for Shared {
 
     fn has_room(&self, posts: &[Claim], maker: Maker) -> bool {
         // Handlers that pass posts on are never refused, so work has to stop where it enters.
-        if maker == Maker::Entry && self.crowding.stops(posts) {
+        if matches!(maker, Maker::Entry | Maker::Asked) && self.crowding.stops(posts) {
             return false;
         }
         self.outbox.lock().has_room(posts, maker)

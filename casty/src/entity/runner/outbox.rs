@@ -93,7 +93,7 @@ impl Outbox {
         let limit = self.limit();
         match maker {
             Maker::Entry => self.has_room_for_new(posts, limit.times(3, 4)),
-            Maker::Reserved => self.has_room_for_new(posts, limit),
+            Maker::Asked | Maker::Reserved => self.has_room_for_new(posts, limit),
             Maker::Relay => true,
             Maker::FanOut => {
                 // All posts of a handler have the same chain.

@@ -10,9 +10,9 @@ use std::io;
 use super::places::Places;
 use super::turn::{Failed, POST_WAITS, Request, Setback, Target, Turn};
 use crate::actor::stored::{
-    Chain, Claim, FOLLOW_UP, Number, POST, PostGuard, PostRange, Source, StoredPost, unpack_with,
+    Claim, FOLLOW_UP, FollowUp, Number, POST, PostGuard, PostRange, Source, StoredPost, unpack, unpack_with,
 };
-use crate::base::{EntityId, GroupId, Home, StableMap};
+use crate::base::{EntityId, GroupId, Home, Level, StableMap};
 use crate::codec::{encode, tag};
 use crate::entity::shard::home_of;
 use crate::entity::table::{EntityRow, Move, RowName, Timing};
@@ -70,6 +70,8 @@ struct Queue {
     target: Target,
     /// Those that are no longer in the table are skipped.
     posts: VecDeque<Number>,
+    /// The handlers of the posts up to this one may exceed the limit on fan-outs.
+    forced: Option<Number>,
     phase: Phase,
 }
 
@@ -175,7 +177,7 @@ impl Posts {
         let post =
             Post { row, queue, home, claim, timing, unmarked: None, waits_for_room: false, ready_at, is_inherited };
         self.posts.insert(number, post);
-        let new = || Queue { sender, target, posts: VecDeque::new(), phase: Phase::Ready };
+        let new = || Queue { sender, target, posts: VecDeque::new(), forced: None, phase: Phase::Ready };
         self.queues.entry(queue).or_insert_with(new).posts.push_back(number);
         if queue == number {
             self.schedule(queue);
@@ -198,7 +200,13 @@ impl Posts {
             Some((timing, why)) => {
                 if let Some(post) = self.posts.get_mut(number).filter(|_| why.is_empty()) {
                     post.timing = *timing;
-                    post.waits_for_room = false;
+                    // The posts that would free room may wait behind this one, so the whole queue passes.
+                    if std::mem::take(&mut post.waits_for_room)
+                        && turn.level >= Level::CHAINS
+                        && let Some(queue) = self.queues.get_mut(&post.queue)
+                    {
+                        queue.forced = queue.posts.back().copied();
+                    }
                 }
             }
         }
@@ -403,16 +411,17 @@ impl Posts {
                 queue.posts.retain(|it| *it != number);
                 continue;
             };
-            let (StoredPost { message, .. }, chain) =
-                unpack_with::<_, Chain>(&stored.content).map_err(io::Error::other)?;
+            let StoredPost { message, .. } = unpack(&stored.content).map_err(io::Error::other)?;
             let (bucket, group) = (post.row.bucket(), group_of(&self.groups, post.home));
             let earlier = self.order.range((bucket, group, Number::default())..(bucket, group, number)).next_back();
             let after = earlier.map_or_else(Number::default, |it| it.2);
             let range = PostRange { source: Source { family: self.family, bucket }, after, number };
             let guard = PostGuard { range, behind: behind.replace(number), message };
-            let (tag, body) = match chain {
-                Some(chain) => (FOLLOW_UP, encode(&(guard, chain))),
-                None => (POST, encode(&guard)),
+            let is_forced = Some(number) <= queue.forced;
+            let (tag, body) = if post.claim.is_follow_up || is_forced {
+                (FOLLOW_UP, encode(&(guard, FollowUp { chain: post.claim.chain, is_forced })))
+            } else {
+                (POST, encode(&guard))
             };
             turn.requests.push(Request {
                 row: post.row.clone(),

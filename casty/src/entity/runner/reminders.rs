@@ -10,9 +10,7 @@ use super::places::Places;
 use super::sweep::Sweep;
 use super::turn::{Call, Failed, REMINDER_WAITS, Request, Setback, Turn};
 use crate::actor::entity::Completing;
-use crate::actor::stored::{
-    Number, OpenFiring, REMINDER, ReminderGuard, Space, StoredMessage, StoredReminder, unpack_with,
-};
+use crate::actor::stored::{Number, REMINDER, ReminderGuard, Space, StoredMessage, StoredReminder};
 use crate::base::{EntityId, StableMap};
 use crate::codec::encode;
 use crate::entity::table::{EntityRow, Move, RowName, SharedState, Timing, rows_prefix};
@@ -51,11 +49,10 @@ struct Lane {
 }
 
 struct Firing {
-    /// The number that the row had when the firing began.
     number: Number,
     phase: Phase,
-    /// The number and the timing of the row before the [mark](Turn::mark) of this attempt, if it has one.
-    unmarked: Option<(Number, Timing)>,
+    /// The timing of the row before the [mark](Turn::mark) of this attempt, if it has one.
+    unmarked: Option<Timing>,
     /// The message of the future, once that has ended.
     result: Option<StoredMessage>,
 }
@@ -137,6 +134,11 @@ impl Reminders {
     /// Returns whether no handler and no future of a firing runs, and no result waits.
     pub(super) fn is_quiet(&self) -> bool {
         self.firings.values().all(|it| !it.is_calling() && !matches!(it.phase, Phase::Marking | Phase::Asked(_)))
+    }
+
+    /// Returns the number of `complete_later` calls whose results are not handled yet.
+    pub(super) fn calls(&self) -> usize {
+        self.firings.values().filter(|firing| firing.is_calling()).count()
     }
 
     /// Begins the firings that are due. Returns the time at which more is due.
@@ -231,13 +233,13 @@ impl Reminders {
             if stored.why.is_empty() {
                 turn.delays.push(turn.now.saturating_sub(timing.due));
             }
-            let number = firing_of(&stored);
+            let number = stored.number;
             let mut firing = Firing { number, phase: Phase::Asked(None), unmarked: None, result: None };
             // An earlier leader may have tried what was due when the runner started.
             if timing.lost > 0 || timing.due + turn.uptime <= turn.now {
                 turn.mark(row.clone(), stored.number, timing);
                 firing.phase = Phase::Marking;
-                firing.unmarked = Some((stored.number, timing));
+                firing.unmarked = Some(timing);
             } else {
                 ask(self.opening, &row, &firing, turn);
             }
@@ -258,7 +260,7 @@ impl Reminders {
         // In the other phases, an answer or a commit is still to come.
         if let Some(Firing { number, phase: Phase::Running { .. } | Phase::Waiting(_), .. }) = self.firings.get(row) {
             let stored = turn.table.entity_row(row)?;
-            if stored.as_ref().is_none_or(|stored| firing_of(stored) != *number) {
+            if stored.as_ref().is_none_or(|stored| stored.number != *number) {
                 self.end(row, stored.as_ref());
             }
         }
@@ -267,7 +269,11 @@ impl Reminders {
 
     /// Takes the commit of a move.
     pub(super) fn moved(&mut self, Move { row, to, .. }: &Move, turn: &mut Turn<'_>) -> io::Result<()> {
-        let timing = to.as_ref().map(|(timing, _)| *timing);
+        let timing = match to {
+            Some((timing, _)) => Some(*timing),
+            // A setting that has waited behind a discarded firing stays.
+            None => turn.table.entity_row(row)?.map(|stored| stored.timing),
+        };
         self.changed(row, timing, turn)?;
         let Some(firing) = self.firings.get_mut(row) else { return Ok(()) };
         match firing.phase {
@@ -306,7 +312,7 @@ impl Reminders {
             self.freed.push((row.entity_type, row.entity.clone()));
         }
         let stored = match turn.table.entity_row(row)? {
-            Some(stored) if firing_of(&stored) == number => stored,
+            Some(stored) if stored.number == number => stored,
             // The handler has ended the firing, or the reminder was replaced or removed.
             other => {
                 self.end(row, other.as_ref());
@@ -323,7 +329,7 @@ impl Reminders {
             (Err(Setback::Failed(failure)), _) => fail(row, firing, &stored, failure, turn),
             (Err(Setback::NoRoom), _) => {
                 // The answer shows that the attempt has crashed no node.
-                let before = firing.unmarked.take().map_or(stored.timing, |(_, timing)| timing);
+                let before = firing.unmarked.take().unwrap_or(stored.timing);
                 let timing = Timing { lost: 0, ..before };
                 if stored.timing != timing || stored.why != REMINDER_WAITS {
                     turn.shift(row.clone(), stored.number, timing, REMINDER_WAITS);
@@ -359,15 +365,12 @@ impl Reminders {
     }
 
     /// Removes the marks of the attempts that are under way, because the region ends in order.
-    pub(super) fn take_marks_back(&mut self, turn: &mut Turn<'_>) -> io::Result<()> {
+    pub(super) fn take_marks_back(&mut self, turn: &mut Turn<'_>) {
         for (row, firing) in &mut self.firings {
-            let Some((marked, before)) = firing.unmarked.take() else { continue };
-            // A put has removed the mark, and has given the row another number.
-            if turn.table.entity_row(row)?.is_some_and(|stored| stored.number == marked) {
-                turn.unmark(row.clone(), marked, before);
+            if let Some(before) = firing.unmarked.take() {
+                turn.unmark(row.clone(), firing.number, before);
             }
         }
-        Ok(())
     }
 
     /// Removes a firing. Its row, which is now `stored`, may have come due meanwhile.
@@ -396,11 +399,4 @@ fn ask(opening: (u64, u64), row: &RowName, firing: &Firing, turn: &mut Turn<'_>)
 fn fail(row: &RowName, firing: &mut Firing, stored: &EntityRow, failure: Failed, turn: &mut Turn<'_>) {
     firing.phase = Phase::Moving(turn.fail(row.clone(), stored.number, stored.timing, failure));
     firing.unmarked = None;
-}
-
-/// Returns the number of a row's open firing, or else of its next one.
-fn firing_of(stored: &EntityRow) -> Number {
-    // If the row cannot be read, its cell says why.
-    let open = unpack_with::<StoredReminder, OpenFiring>(&stored.content).ok().and_then(|(_, open)| open);
-    open.map_or(stored.number, |open| open.number)
 }

@@ -116,11 +116,12 @@ impl Task {
             self.started_at = time.saturating_sub(uptime);
         }
         let mut turn = Turn::new(self.started_at + uptime, uptime, &table);
+        turn.level = self.parts.types.level().load(Ordering::Relaxed);
         for event in events.drain(..) {
             self.handle(event, &mut turn)?;
         }
         // A node that has just started may not know the level yet. Its entities would refuse the work.
-        let has_level = self.parts.types.level().load(Ordering::Relaxed) >= Level::OPERATIONS;
+        let has_level = turn.level >= Level::OPERATIONS;
         let may_run = time.is_some() && has_level && !router.is_closing();
         let is_full = self.parts.group.is_full();
         let allowed = Allowed {
@@ -169,7 +170,7 @@ impl Task {
                     Input::Put(row(space, name), EntityRow { number, timing, why: String::new(), content })
                 }
                 Operation::Remove { space, name } => Input::Removed(row(space, name)),
-                Operation::Handled(_) => continue,
+                Operation::Handled(_) | Operation::Amend { .. } => continue,
             };
             self.core.handle(input, turn)?;
         }
@@ -257,6 +258,14 @@ fn groups_of(router: &Router) -> Vec<GroupId> {
 
 impl Drop for Task {
     fn drop(&mut self) {
+        let calls = self.core.unreported_calls();
+        if calls > 0 {
+            tracing::warn!(
+                group = %self.parts.group.id(),
+                calls,
+                "cut off `complete_later` calls, because this node has lost the group or its majority; they are made again"
+            );
+        }
         self.parts.crowding.set((self.parts.group.id(), self.parts.opening.1), Vec::new());
     }
 }

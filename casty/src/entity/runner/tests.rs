@@ -155,15 +155,16 @@ impl Test {
         let Request { row, number, .. } = &self.requests[0];
         let (row, number) = (row.clone(), *number);
         self.turn([Input::LeftOpen(row.clone(), number, std::future::pending().boxed())]);
-        self.set_open(&row, number, None);
+        self.set_open(&row, None);
         self.answer(Ok(()));
         number
     }
 
-    fn set_open(&mut self, row: &RowName, number: Number, next: Option<StoredReminder>) {
-        let content = pack_with(&reminder(self.now), Some(&OpenFiring { number, next }));
-        let put = self.store(row.clone(), self.now, content);
-        self.turn([put]);
+    fn set_open(&mut self, row: &RowName, next: Option<StoredReminder>) {
+        let content = pack_with(&reminder(self.now), Some(&OpenFiring { next }));
+        let amend = Operation::Amend { name: row.name.clone(), content };
+        self.table.lock().operate(row.entity_type, row.entity.as_str(), &amend).unwrap();
+        self.turn([]);
     }
 
     /// Returns whether the oldest call is cancelled.
@@ -260,7 +261,7 @@ fn a_new_setting_applies_after_the_open_firing_and_a_removal_cancels_its_call() 
     let (mut test, row) = (Test::new(), name(1, "document", "index"));
     test.remind(&row, test.now);
     let number = test.leave_open();
-    test.set_open(&row, number, Some(reminder(test.now)));
+    test.set_open(&row, Some(reminder(test.now)));
     assert!(test.requests.is_empty() && !test.is_cancelled());
     test.turn([Input::Completed(row.clone(), number, Ok(message()))]);
     assert!(test.has_result());
@@ -278,11 +279,24 @@ fn the_next_leader_repeats_an_open_firing_under_its_number() {
     let (mut test, row) = (Test::new(), name(1, "document", "index"));
     test.remind(&row, test.now);
     let number = test.leave_open();
-    test.set_open(&row, number, Some(reminder(9 * HOUR)));
+    test.set_open(&row, Some(reminder(9 * HOUR)));
     let mut test = test.next_leader();
     assert!(test.requests.is_empty(), "the attempt is counted first");
     test.commit();
     assert_eq!((test.requests[0].number, test.row(&row).timing.lost), (number, 1));
+}
+
+#[test]
+fn a_discard_ends_the_open_firing_and_keeps_the_setting_behind_it() {
+    let (mut test, row) = (Test::new(), name(1, "document", "index"));
+    test.remind(&row, test.now);
+    let number = test.leave_open();
+    test.set_open(&row, Some(reminder(test.now + SECOND)));
+    test.moves.push(Move { row: row.clone(), number, to: None });
+    test.commit();
+    assert!(test.is_cancelled() && test.requests.is_empty());
+    test.wait(SECOND);
+    assert!(test.requests[0].number != number && !test.has_result());
 }
 
 #[test]

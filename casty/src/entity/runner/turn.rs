@@ -7,7 +7,7 @@ use futures_util::future::AbortRegistration;
 use crate::actor::AskFailure;
 use crate::actor::entity::Completing;
 use crate::actor::stored::Number;
-use crate::base::{EntityId, Home, stable_hash_parts};
+use crate::base::{EntityId, Home, Level, stable_hash_parts};
 use crate::entity::table::{Move, RowName, SharedState, Timing};
 
 /// The delay after a failed attempt. It doubles with each further one.
@@ -37,13 +37,15 @@ pub(super) const REMINDER_WAITS: &str =
 
 /// The cause in the row of a post that waits for room.
 pub(super) const POST_WAITS: &str = "it waits for room: its handler posts more than it consumes, and too many of these posts wait; \
-                                     end the fan-out, or make its posts from a reminder";
+                                     a retry lets its queue exceed the limit";
 
 pub(super) struct Turn<'a> {
     /// The time of the cluster, in milliseconds.
     pub(super) now: u64,
     /// The milliseconds since the runner has started. Unlike `now`, they never jump.
     pub(super) uptime: u64,
+    /// The level of the cluster.
+    pub(super) level: u16,
     pub(super) table: &'a SharedState,
     pub(super) moves: Vec<Move>,
     pub(super) requests: Vec<Request>,
@@ -125,6 +127,7 @@ impl<'a> Turn<'a> {
         Self {
             now,
             uptime,
+            level: Level::NEWEST,
             table,
             moves: Vec::new(),
             requests: Vec::new(),

@@ -14,7 +14,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::{GroupState, SharedState};
-use crate::actor::stored::{Number, Operation, Space};
+use crate::actor::stored::{Number, OpenFiring, Operation, Space, StoredReminder, pack, unpack_with};
 use crate::base::{EntityId, bucket_of};
 use crate::codec::plain::{Cursor, put_bytes, put_number};
 use crate::storage::{Change, KeyScan, ORDERED, StateStore};
@@ -153,6 +153,16 @@ pub(crate) fn type_of(order_key: &[u8]) -> Option<u32> {
 }
 
 impl EntityRow {
+    /// Returns the row of the setting that has waited behind a discarded firing, if there is one.
+    fn after_discard(Number { term, count }: Number, content: &[u8]) -> Option<Self> {
+        let (_, open) = unpack_with::<StoredReminder, OpenFiring>(content).ok()?;
+        let next = open?.next?;
+        // The guard of the discarded firing must not hold for this row, and no leader counts this far.
+        let number = Number { term, count: count.wrapping_add(1 << 48) };
+        let timing = Timing { due: next.planned, ..Timing::default() };
+        Some(Self { number, timing, why: String::new(), content: pack(&next) })
+    }
+
     fn encode(&self) -> Vec<u8> {
         let Self { number: Number { term, count }, timing: Timing { due, failed, lost }, why, content } = self;
         let mut out = Vec::with_capacity(40 + why.len() + content.len());
@@ -198,6 +208,9 @@ impl GroupState {
                 })
             }
             Operation::Remove { space, name } => self.replace(&name_of(space, name), |_| Some(None)),
+            Operation::Amend { name, content } => self.replace(&name_of(&Space::Reminders, name), |old| {
+                Some(Some(EntityRow { content: content.clone(), ..old? }))
+            }),
             Operation::Handled(range) => {
                 self.handled.add(*range);
                 Ok(())
@@ -208,7 +221,11 @@ impl GroupState {
     pub(in crate::entity) fn shift(&mut self, Move { row, number, to }: &Move) -> io::Result<()> {
         self.replace(row, |old| {
             let content = old.filter(|old| old.number == *number)?.content;
-            Some(to.clone().map(|(timing, why)| EntityRow { number: *number, timing, why, content }))
+            Some(match to.clone() {
+                Some((timing, why)) => Some(EntityRow { number: *number, timing, why, content }),
+                None if row.space == Space::Reminders => EntityRow::after_discard(*number, &content),
+                None => None,
+            })
         })
     }
 

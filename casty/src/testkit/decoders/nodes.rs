@@ -10,8 +10,8 @@ use super::whole::{check_body, check_round_trip, encoded};
 use crate::actor::Access;
 use crate::actor::remote::Address;
 use crate::actor::stored::{
-    Action, Chain, KeyGuard, Number, OpenFiring, PostGuard, PostRange, ReminderGuard, Source, Space, StoredMessage,
-    StoredPost, StoredReminder, StoredReply, When,
+    Action, Chain, FollowUp, KeyGuard, Number, OpenFiring, Operation, PostGuard, PostRange, ReminderGuard, Source,
+    Space, StoredMessage, StoredPost, StoredReminder, StoredReply, When,
 };
 use crate::base::{Caller, GroupId, Level, Lineage, NodeKey, RequestId, SessionId, SmallBytes, TraceContext};
 use crate::codec::decode;
@@ -78,8 +78,9 @@ pub fn guard(bytes: &[u8]) -> bool {
             check::<StoredReminder>(body)
         }
         Some((6, body)) => check::<StoredReply>(body),
-        Some((8, body)) => check::<(PostGuard, Chain)>(body),
+        Some((8, body)) => check::<(PostGuard, FollowUp)>(body),
         Some((9, body)) => check::<(StoredReminder, OpenFiring)>(body),
+        Some((11, body)) => check::<Operation>(body),
         Some((10, body)) => check::<(StoredPost, Chain)>(body),
         Some((7, body)) => check::<Option<Activity>>(body),
         _ => false,
@@ -205,9 +206,14 @@ pub(super) fn guards() -> Vec<Vec<u8>> {
     let chain = Chain { origin: 1 << 60, fan_outs: 2 };
     let deletion = |planned| StoredReminder { when: When::now(), planned, action: Action::Delete };
     vec![
-        encoded(&(8_u8, PostGuard { range, behind: None, message: message.clone() }, chain)),
-        encoded(&(9_u8, deletion(1 << 40), OpenFiring { number, next: Some(deletion(1 << 41)) })),
+        encoded(&(
+            8_u8,
+            PostGuard { range, behind: None, message: message.clone() },
+            FollowUp { chain, is_forced: true },
+        )),
+        encoded(&(9_u8, deletion(1 << 40), OpenFiring { next: Some(deletion(1 << 41)) })),
         encoded(&(10_u8, &post, chain)),
+        encoded(&(11_u8, Operation::amend(&name, body.clone()))),
         encoded(&(0_u8, KeyGuard { key: name.clone(), fingerprint: 9, keep: 1_000, tag: 6, message: body.clone() })),
         encoded(&(1_u8, ReminderGuard { opening: (4, 2), name, number, result: Some(message.clone()) })),
         encoded(&(2_u8, PostGuard { range, behind: Some(number), message: message.clone() })),

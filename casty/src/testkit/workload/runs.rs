@@ -37,7 +37,7 @@ impl Runs {
 pub(super) fn report(findings: Vec<String>) -> Result<(), String> {
     match findings.len() {
         0 => Ok(()),
-        ..=NAMED => Err(findings.join("; ")),
+        all if all <= NAMED => Err(findings.join("; ")),
         all => Err(format!("{}; and {} more", findings[..NAMED].join("; "), all - NAMED)),
     }
 }

@@ -6,14 +6,15 @@ mod work;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
-use casty::durable::When;
+use casty::durable::{InvocationId, When};
 use casty::prelude::*;
 use casty::testkit::TestCluster;
 use casty_tests::cluster::{Cluster, DEADLINE, Folders, eventually};
 use casty_tests::fixtures::unpack;
 use casty_tests::log::Log;
+use parking_lot::Mutex;
 use tokio::time::sleep;
 
 use super::reminders::stuck_of;
@@ -27,6 +28,7 @@ const SECOND: Duration = Duration::from_secs(1);
 struct Outside {
     begun: AtomicU64,
     ended: AtomicU64,
+    ids: Mutex<Vec<InvocationId>>,
 }
 
 impl Outside {
@@ -58,7 +60,18 @@ impl Room {
             let second = (ctx.now().duration_since(UNIX_EPOCH)?.as_secs() / 10 + 1) * 10;
             ctx.remind("report", When::at(UNIX_EPOCH + Duration::from_secs(second)), Report { second });
         }
+        match ctx.id().as_str() {
+            "new time" => ctx.remind("ring", When::at(ctx.now() + SECOND), Ring { set_at: None }),
+            "new message" => ctx.remind("ring", When::every(SECOND), Ring { set_at: Some(ctx.now()) }),
+            _ => {}
+        }
         Ok(())
+    }
+
+    #[message(retry_on_err)]
+    fn ring(&mut self, set_at: Option<SystemTime>, ctx: &Ctx<Self>) -> Result<(), String> {
+        ctx.provided::<Arc<Outside>>().unwrap().ids.lock().push(ctx.invocation_id());
+        Err(format!("the bell of {set_at:?} is broken"))
     }
 
     #[message]
@@ -185,6 +198,18 @@ async fn a_due_reminder_survives_the_on_start_that_its_firing_runs() {
         let opened = rooms.entity("reports").open().await;
         sleep(40 * SECOND).await;
         assert_eq!((opened, outside.counts().1), (Ok(()), reports));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failing_firing_keeps_its_delays_and_its_id_although_on_start_sets_it_again() {
+    for id in ["new time", "new message"] {
+        let (_cluster, rooms, outside) = start(1, 2).await;
+        rooms.entity(id).open().await.unwrap();
+        sleep(10 * SECOND).await;
+        let ids = outside.ids.lock().clone();
+        assert_eq!(ids, [ids[0]; 4], "{id}: the attempts begin after 1, 2, 4 and 8 seconds");
+        assert_eq!(stuck_of(&rooms, 1).await[0].failures(), 4);
     }
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use casty::durable::When;
+use casty::durable::{Stuck, StuckKind, When};
 use casty::prelude::*;
 use casty_tests::cluster::Cluster;
 use futures_util::{StreamExt, stream};
@@ -42,6 +42,19 @@ impl Party {
     #[message]
     fn pass_later(&mut self, way: Vec<String>, ctx: &mut Ctx<Self>) {
         ctx.remind("pass", When::now(), Pass { way, copies: 1, parcel: String::new() });
+    }
+
+    /// Asks a ledger, whose handler posts back.
+    #[message(retry_on_err)]
+    async fn work(&mut self, parcel: String, ctx: &Ctx<Self>) -> Result<(), String> {
+        let ledger = ctx.entity::<Self>(PARTIES, "ledger");
+        let booked = ledger.pass(vec![ctx.id().into()], 1, parcel).await;
+        booked.map_err(|error| error.to_string())
+    }
+
+    #[message]
+    fn order(&mut self, parcel: String, ctx: &mut Ctx<Self>) {
+        ctx.post(&ctx.entity::<Self>(PARTIES, "worker"), Work { parcel });
     }
 
     #[message]
@@ -125,6 +138,24 @@ async fn a_fan_out_that_keeps_growing_meets_a_limit_and_is_listed_with_its_cause
     let stuck = parties.stuck().await.unwrap();
     assert!(stuck.len() == 1 && stuck[0].reason().contains("posts more than it consumes"), "{stuck:?}");
     assert_eq!(stuck[0].failures(), 0);
+    let posts = |stuck: &Stuck| if let StuckKind::Post { posts, .. } = stuck.kind() { *posts } else { 0 };
+    stuck[0].retry().await.unwrap();
+    sleep(70 * SECOND).await;
+    let forced = parties.stuck().await.unwrap();
+    assert!(posts(&forced[0]) >= 2 * posts(&stuck[0]), "each post of the queue has made two: {stuck:?}, {forced:?}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_ring_with_an_ask_continues_although_new_work_has_filled_its_share() {
+    let cluster = Cluster::start_paused(1, |config| config.groups(1)).await;
+    let parties = cluster.entities::<Party>(PARTIES).await.remove(0);
+    parties.entity("ledger").set_broken(true).await.unwrap();
+    let mut accepted = 0;
+    while parties.entity("shop").order("x".repeat(PARCEL_BYTES)).await.is_ok() {
+        accepted += 1;
+    }
+    parties.entity("ledger").set_broken(false).await.unwrap();
+    reaches(&mut parties.subscribe("worker", Finished), accepted).await;
 }
 
 #[tokio::test(start_paused = true)]

@@ -129,13 +129,19 @@ impl Ledger {
     }
 
     fn row_in(&self, table: &dyn Rows, space: Space, name: &str) -> Result<Option<Seen>, String> {
-        match self.ahead().rev().find(|it| it.row().is_some_and(|row| (row.0, &**row.1) == (space, name.as_bytes()))) {
-            Some(Operation::Put { due, content, .. }) => {
-                Ok(Some(Seen { number: None, due: *due, content: content.clone() }))
+        let mut amended = None;
+        let mut changes = self.ahead().rev().filter(|it| it.row().is_some_and(|row| row.0 == space && *row.1 == name));
+        let row = loop {
+            match changes.next() {
+                Some(Operation::Amend { content, .. }) => amended = amended.or(Some(content)),
+                Some(Operation::Put { due, content, .. }) => {
+                    break Some(Seen { number: None, due: *due, content: content.clone() });
+                }
+                Some(_) => break None,
+                None => break table.row(self.host.entity_type(), self.id(), space, name)?,
             }
-            Some(_) => Ok(None),
-            None => table.row(self.host.entity_type(), self.id(), space, name),
-        }
+        };
+        Ok(row.map(|row| Seen { content: amended.cloned().unwrap_or(row.content), ..row }))
     }
 
     /// Returns whether the entity has handled a post.

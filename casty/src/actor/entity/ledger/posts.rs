@@ -22,6 +22,8 @@ const RELAY_GROWTH_BYTES_MAX: usize = 1 << 10;
 pub(in crate::actor::entity) struct Consumed {
     pub(in crate::actor::entity) id: InvocationId,
     pub(in crate::actor::entity) chain: Chain,
+    /// Whether an operator lets the handler exceed the limit on fan-outs.
+    pub(in crate::actor::entity) is_forced: bool,
     /// The size of its message.
     pub(in crate::actor::entity) bytes: usize,
 }
@@ -72,6 +74,8 @@ impl Ledger {
             Some(Trigger::Post(_)) if self.host.level() < Level::CHAINS => return (Maker::Reserved, None),
             Some(Trigger::Post(consumed)) => consumed,
             _ if self.is_starting => return (Maker::Reserved, None),
+            // The caller may handle a post, whose room is freed only after this answer.
+            _ if self.scope.is_asked() => return (Maker::Asked, None),
             _ => return (Maker::Entry, None),
         };
         match posts {
@@ -79,6 +83,7 @@ impl Ledger {
             [post] if !self.is_starting && post.message.body.len() <= consumed.bytes + RELAY_GROWTH_BYTES_MAX => {
                 (Maker::Relay, Some(consumed.chain))
             }
+            _ if consumed.is_forced => (Maker::Relay, Some(consumed.chain.grown())),
             _ => (Maker::FanOut, Some(consumed.chain.grown())),
         }
     }

@@ -101,36 +101,39 @@ impl Ledger {
 
     /// Replaces the setting of a reminder. A firing that is open ends first.
     fn set_again(&mut self, name: &str, row: &Seen, when: When, action: Action, now: SystemTime) -> Result<(), String> {
-        let (old, mut open) = row.reminder()?;
+        let (old, open) = row.reminder()?;
         let next = open.as_ref().and_then(|open| open.next.as_ref());
         let setting = next.unwrap_or(&old);
         let is_firing = open.is_some() && next.is_none();
+        let may_amend = self.host.level() >= Level::OPEN_FIRINGS;
         // `on_start` runs at each load, and must not start the time again.
-        let planned = if setting.when == when && (when.repeats() || self.is_starting) {
-            if setting.action == action {
-                return Ok(());
-            }
-            let planned = if is_firing { when.next(old.planned, millis(now))? } else { Some(setting.planned) };
-            // Its only firing has begun.
-            let Some(planned) = planned else { return Ok(()) };
-            planned
-        } else {
-            // A firing loads the entity, so `on_start` must not replace a reminder that is due.
-            if self.is_starting && !is_firing && setting.planned <= millis(now) {
-                let may_open = open.is_none() && self.host.level() >= Level::OPEN_FIRINGS;
-                // The row cannot hold both, and the next load sets the reminder again.
-                let Some(number) = row.number.filter(|_| may_open) else { return Ok(()) };
-                open = Some(OpenFiring { number, next: None });
-            }
-            when.first(now)?
+        let keeps_time = setting.when == when && (when.repeats() || self.is_starting);
+        if keeps_time && setting.action == action {
+            return Ok(());
+        }
+        // A firing loads the entity, so `on_start` must not replace a reminder that is due.
+        let is_due = !keeps_time && self.is_starting && !is_firing && setting.planned <= millis(now);
+        if is_due && (open.is_some() || !may_amend) {
+            // The row has no room for this setting. The next load sets it again.
+            return Ok(());
+        }
+        let planned = match (keeps_time, is_firing) {
+            (false, _) => when.first(now)?,
+            (true, false) => setting.planned,
+            (true, true) => match when.next(old.planned, millis(now))? {
+                Some(planned) => planned,
+                // Its only firing has begun.
+                None => return Ok(()),
+            },
         };
         let new = StoredReminder { when, planned, action };
-        self.push(match open {
-            Some(OpenFiring { number, .. }) => {
-                let open = OpenFiring { number, next: Some(new) };
-                Operation::put(Space::Reminders, name, row.due, pack_with(&old, Some(&open)))
-            }
-            None => Operation::put(Space::Reminders, name, planned, pack(&new)),
+        self.push(if open.is_some() || is_due {
+            Operation::amend(name, pack_with(&old, Some(&OpenFiring { next: Some(new) })))
+        } else if keeps_time && may_amend {
+            // Attempts may have begun, and the next one must have their id.
+            Operation::amend(name, pack(&new))
+        } else {
+            Operation::put(Space::Reminders, name, planned, pack(&new))
         });
         Ok(())
     }
@@ -178,12 +181,9 @@ impl Ledger {
                 "cannot change a reminder that `complete_later` leaves open; change it in the handler of the result";
             return Err(why.to_owned());
         }
-        // A put starts the counts of failed and lost attempts again, so only the first attempt makes one.
         let opens = !firing.is_open && self.host.level() >= Level::OPEN_FIRINGS;
-        let opening = opens.then(|| {
-            let content = pack_with(&firing.reminder, Some(&OpenFiring { number: firing.number, next: None }));
-            Operation::put(Space::Reminders, &firing.name, firing.reminder.planned, content)
-        });
+        let open = OpenFiring { next: None };
+        let opening = opens.then(|| Operation::amend(&firing.name, pack_with(&firing.reminder, Some(&open))));
         self.rows()?.complete_later(self.host.entity_type(), self.id(), &firing.name, firing.number, future);
         self.work().closing = opening;
         Ok(())
