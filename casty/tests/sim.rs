@@ -21,7 +21,7 @@ fn a_search_counts_the_seeds_that_pass() {
 fn a_run_that_does_not_end_is_reported_with_its_seed_and_the_search_goes_on() {
     let (code, output) = sim("--from 7 --seeds 2 --jobs 1 --lasting 100000 --timeout 0");
     assert!(output.starts_with("seed 7 has not ended within 0 s"), "{output}");
-    assert!(output.contains("sim --seed 8 --nodes 3 --replicas 3 --lasting 100000\n"), "{output}");
+    assert!(output.contains("sim --seed 8 --kind long --nodes 3 --replicas 3 --lasting 100000\n"), "{output}");
     assert!(output.ends_with("2 violations [7, 8]\n"), "{output}");
     assert_eq!(code, Some(1));
 }
