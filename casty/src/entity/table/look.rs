@@ -36,16 +36,17 @@ impl Committed {
 impl SharedState {
     /// Returns the rows of an entity, if it has state. This may read a disk.
     pub(crate) fn look(&self, entity_type: u32, id: &str) -> io::Result<Option<Committed>> {
-        let row = self.lock().row(entity_type, id)?;
-        let Some(mut committed) = row.and_then(Committed::of) else { return Ok(None) };
+        let mut reminders = Vec::new();
         self.visit_keys(&rows_prefix(Space::Reminders, Some((entity_type, Some(id)))), &mut |key| {
             let name = RowName::of_key(Space::Reminders, key).ok_or(io::ErrorKind::InvalidData)?;
             if let Some(row) = self.entity_row(&name)? {
                 let StoredReminder { when, planned, .. } = unpack(&row.content).map_err(io::Error::other)?;
-                committed.reminders.push((String::from_utf8_lossy(&name.name).into_owned(), planned, when.repeats()));
+                reminders.push((String::from_utf8_lossy(&name.name).into_owned(), planned, when.repeats()));
             }
             Ok(true)
         })?;
-        Ok(Some(committed))
+        // The state is read last, so that it has the changes of each firing whose reminder is gone.
+        let row = self.lock().row(entity_type, id)?;
+        Ok(row.and_then(Committed::of).map(|committed| Committed { reminders, ..committed }))
     }
 }
