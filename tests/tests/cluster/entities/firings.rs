@@ -140,6 +140,11 @@ impl Room {
     }
 
     #[message]
+    fn second(&self, ctx: &Ctx<Self>) -> u64 {
+        ctx.now().duration_since(UNIX_EPOCH).unwrap().as_secs()
+    }
+
+    #[message]
     fn notes(&self) -> Vec<String> {
         self.notes.clone()
     }
@@ -195,6 +200,9 @@ async fn a_due_reminder_survives_the_on_start_that_its_firing_runs() {
     // Below level 2, the row cannot keep the setting of `on_start` too.
     for (level, reports) in [(2, 4), (1, 1)] {
         let (_cluster, rooms, outside) = start(1, level).await;
+        // The room has to leave memory before its first report.
+        let second = rooms.entity("clock").second().await.unwrap();
+        sleep(Duration::from_secs(11 - second % 10)).await;
         let opened = rooms.entity("reports").open().await;
         sleep(40 * SECOND).await;
         assert_eq!((opened, outside.counts().1), (Ok(()), reports));

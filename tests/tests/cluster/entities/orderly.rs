@@ -110,10 +110,16 @@ fn ids_on<const COUNT: usize>(cluster: &Cluster, node: usize, clerks: &Entities<
     [(); COUNT].map(|()| ids.next().unwrap())
 }
 
-/// Begins an ask, a post and a call that take two seconds each, and lets `event` happen meanwhile.
-async fn with_slow_work(clerks: &Entities<Clerk>, runs: &Runs, ids: &[String; 3], event: impl Future<Output = ()>) {
+/// Begins an ask and a post that take two seconds, and a call that takes `call`. Lets `event` happen meanwhile.
+async fn with_slow_work(
+    clerks: &Entities<Clerk>,
+    runs: &Runs,
+    ids: &[String; 3],
+    call: Duration,
+    event: impl Future<Output = ()>,
+) {
     clerks.entity("sender").post_work(ids[0].clone(), 2 * SECOND).await.unwrap();
-    clerks.entity(&*ids[1]).plan_call(When::now(), 2 * SECOND).await.unwrap();
+    clerks.entity(&*ids[1]).plan_call(When::now(), call).await.unwrap();
     let asked = clerks.entity(&*ids[2]);
     let work = async { asked.work(2 * SECOND, "counter".to_owned()).timeout(DEADLINE).await.unwrap() };
     tokio::join!(work, async {
@@ -141,7 +147,7 @@ async fn a_split_lets_handlers_and_calls_end_while_other_entities_continue() {
         };
         tokio::join!(cluster.split(1, 64), others);
     };
-    with_slow_work(&clerks, &runs, &["a", "b", "c"].map(String::from), split).await;
+    with_slow_work(&clerks, &runs, &["a", "b", "c"].map(String::from), SECOND, split).await;
     assert_eq!(runs.counts(), (3, 3));
 }
 
@@ -149,7 +155,7 @@ async fn a_split_lets_handlers_and_calls_end_while_other_entities_continue() {
 async fn a_node_that_stops_lets_handlers_and_calls_end_before_its_groups_move() {
     let (mut cluster, clerks, runs) = start(3, |config| config).await;
     let (ids, node) = (ids_on(&cluster, 1, &clerks), cluster.take(1));
-    with_slow_work(&clerks, &runs, &ids, async { _ = node.shutdown().await }).await;
+    with_slow_work(&clerks, &runs, &ids, 3 * SECOND, async { _ = node.shutdown().await }).await;
     assert_eq!(runs.counts(), (3, 3));
 }
 
@@ -214,7 +220,7 @@ async fn after_a_crash_a_call_a_post_and_a_firing_run_again_with_their_ids() {
         cluster.crash(1);
     };
     // The keys keep the asks of the second runs from counting again.
-    with_slow_work(&clerks, &runs, &ids, crash).await;
+    with_slow_work(&clerks, &runs, &ids, 2 * SECOND, crash).await;
     assert_eq!(runs.counts(), (6, 3));
 }
 
