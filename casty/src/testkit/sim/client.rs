@@ -43,6 +43,8 @@ pub(super) struct Shared {
     pub(super) may_miss_writes: AtomicBool,
     /// Whether a fault has occurred that is no orderly event.
     pub(super) has_failures: AtomicBool,
+    /// Whether the clocks of the machines differ from the start.
+    pub(super) clocks_differ: AtomicBool,
     pub(super) restore: OnceLock<Restore>,
     next: AtomicU64,
     running: AtomicUsize,
@@ -126,6 +128,12 @@ impl Client {
         self.shared.has_failures.load(Ordering::Relaxed)
     }
 
+    /// Whether the clocks of the machines differ from the start, so that the time of the cluster jumps when a node joins.
+    #[cfg(feature = "sim")]
+    pub(in crate::testkit) fn clocks_differ(&self) -> bool {
+        self.shared.clocks_differ.load(Ordering::Relaxed)
+    }
+
     /// Returns the restore of the cluster, if there was one.
     #[cfg(feature = "sim")]
     pub(super) fn restore(&self) -> Option<&Restore> {
@@ -186,6 +194,7 @@ impl Shared {
             over: AtomicBool::new(false),
             may_miss_writes: AtomicBool::new(false),
             has_failures: AtomicBool::new(false),
+            clocks_differ: AtomicBool::new(false),
             restore: OnceLock::new(),
             next: AtomicU64::new(1),
             running: AtomicUsize::new(0),

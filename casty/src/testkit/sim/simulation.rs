@@ -163,6 +163,7 @@ impl Simulation {
 
     /// Runs until the end or the first violation.
     pub(super) fn run(&mut self, sim: &Sim) -> Result<(), Violation> {
+        self.shared.clocks_differ.store(sim.faults.kinds.contains(&FaultKind::ClockDifference), Ordering::Relaxed);
         let has_failures = !sim.faults.kinds.is_empty() && !sim.faults.is_orderly;
         if sim.nodes == 1 || !self.rng.random_ratio(1, EARLY_FAULTS) || !has_failures {
             self.run_until(START_MAX, "the cluster starts", Self::all_ready)?;

@@ -48,7 +48,9 @@ where
 /// Lists the stuck work of these entities again and again, until the first failure or the end of the faults.
 pub(super) async fn watch_stuck<A: Registered>(client: &Client, entities: &Entities<A>) {
     while client.goes_on() && !client.has_seen_failures() {
-        let stuck = entities.stuck().await.unwrap_or_default();
+        let mut stuck = entities.stuck().await.unwrap_or_default();
+        // After a jump of the time, work seems late that has just been stored.
+        stuck.retain(|work| work.failures() > 0 || !client.clocks_differ());
         // A failure may have begun during the listing.
         if let Some(first) = stuck.first().filter(|_| !client.has_seen_failures()) {
             client.violates("without a failure, no work is stuck", first.to_string());
