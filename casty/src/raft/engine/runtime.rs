@@ -74,9 +74,12 @@ impl AsyncRuntime for Runtime {
             return TokioRuntime::sleep_until(deadline);
         }
         let now = Instant::now();
-        // tokio would round a short wait up to a millisecond. In a test cluster, a commit takes no time.
-        if deadline < now + CATCH_UP && runs_test_cluster() {
-            return TokioRuntime::sleep_until(now);
+        // A test cluster gets no common ticks either. They can fire early, and the library then waits again for the rest of the time.
+        // If that wait were skipped like the one below, the library would repeat it without end, and the paused clock would stand still.
+        if runs_test_cluster() {
+            // tokio would round a short wait up to a millisecond. In a test cluster, a commit takes no time.
+            let is_short = deadline < now + CATCH_UP;
+            return TokioRuntime::sleep_until(if is_short { now } else { deadline });
         }
         TokioRuntime::sleep_until(align_to_tick(deadline, now, *FIRST_TICK.get_or_init(|| now)))
     }
@@ -159,6 +162,17 @@ mod tests {
                     at = own + TICK * periods as u32;
                 }
             }
+        }
+    }
+
+    #[cfg(feature = "testkit")]
+    #[tokio::test(start_paused = true)]
+    async fn no_timer_of_a_test_cluster_fires_early() {
+        crate::base::note_test_cluster();
+        for phase in (0..20_000).step_by(50) {
+            let deadline = Instant::now() + TICK + Duration::from_micros(phase);
+            Runtime::sleep_until(deadline).await;
+            assert!(Instant::now() >= deadline, "phase {phase}");
         }
     }
 
