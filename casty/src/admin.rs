@@ -5,7 +5,7 @@
 //! are left. [`recover_group`] continues a group of a running cluster after the majority of its replicas was lost.
 
 pub use crate::client::recover_group;
-pub use crate::node::cluster_backup::{BackupCluster, BackupProgress, ClusterBackup, ClusterBackupError, recover_as};
+pub use crate::node::services::backup::{BackupCluster, BackupProgress, ClusterBackup, ClusterBackupError, recover_as};
 pub use crate::node::{
     CompactError, GroupRecovery, InspectedEntity, InspectedGroup, Inspection, RecoverError, RecoverGroupError,
     RecoveredGroup, Recovery, inspect, recover,

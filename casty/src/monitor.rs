@@ -3,11 +3,11 @@
 //! [`Node::monitor`](crate::cluster::Node::monitor) returns a [`Monitor`]. The crate `casty-http` serves its reports as JSON and as a web
 //! page. Their fields have the same names there. Fields that end in `_ms` are times in milliseconds since 1970, or durations.
 
-pub use crate::node::monitor::entities::{
+pub use crate::node::services::monitor::entities::{
     EntityReport, LiveEntity, ReminderReport, RunningHandler, StoredField, StuckList, StuckReport,
 };
-pub use crate::node::monitor::view::{
+pub use crate::node::services::monitor::view::{
     ClusterReport, Disk, Event, Finding, GroupKind, GroupReport, HandlerReport, Health, Histogram, NodeDetails,
     NodeReport, NodeState, ReplicaReport, ReplicaState, Status, Stop, TypeReport,
 };
-pub use crate::node::monitor::{Monitor, MonitorError};
+pub use crate::node::services::monitor::{Monitor, MonitorError};

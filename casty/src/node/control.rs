@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use super::admission::Expected;
-use super::bootstrap::Charter;
-use super::compaction::{Indexes, Purged};
-use super::group_recovery::RecoveryAnswer;
-use super::meta::{Command, Verdict};
-use super::polls::Poll;
+use super::cluster::admission::Expected;
+use super::cluster::bootstrap::Charter;
+use super::cluster::meta::{Command, Verdict};
+use super::services::compaction::{Indexes, Purged};
+use super::services::group_recovery::RecoveryAnswer;
+use super::services::polls::Poll;
 use crate::base::{GroupId, Level, NodeKey};
 use crate::codec::{DecodeError, decode};
 use crate::entity::TypeNeeds;
@@ -41,7 +41,7 @@ pub(crate) enum ControlMessage {
     Returned { cluster_id: u64 },
     /// The sender has had the state of this cluster, and knows that it is lost.
     StateLost { cluster_id: u64 },
-    /// Asks for the receiver's replica of a group. This and the next two are about [the recovery of a group](super::group_recovery).
+    /// Asks for the receiver's replica of a group. This and the next two are about [the recovery of a group](super::services::group_recovery).
     DescribeReplica { id: u64, group: GroupId },
     /// Asks the receiver to become the only voter of a group, if the group still has the placement of this epoch. The cluster has
     /// given up the nodes that are `gone`.
@@ -58,11 +58,11 @@ pub(crate) enum ControlMessage {
     Pong { sent: u64 },
     /// The sender has started entity types with these needs. An empty list of values replaces the needs of an earlier program.
     Needs(Vec<TypeNeeds>),
-    /// Asks the receiver to [purge](super::compaction) its logs up to these indexes. Only nodes that can read level 1 get this message.
+    /// Asks the receiver to [purge](super::services::compaction) its logs up to these indexes. Only nodes that can read level 1 get this message.
     Purge { id: u64, through: Indexes },
     /// The answer to a [`Purge`](Self::Purge).
     Purged { id: u64, purged: Purged },
-    /// The sender's [clock](super::clock), in microseconds since 1970. Only nodes that can read level 1 get this message.
+    /// The sender's [clock](super::services::clock), in microseconds since 1970. Only nodes that can read level 1 get this message.
     Clock { time: u64 },
     /// How many entities of each type the sender has in memory. Only voters of the meta group that can read level 1 get this message.
     Live(Vec<(u32, u64)>),

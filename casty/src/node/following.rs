@@ -7,9 +7,9 @@ use futures_util::future::try_join_all;
 use tokio::time::Instant;
 
 use super::NotReady;
+use super::cluster::meta::{Command, Meta, Topology};
 use super::inner::Inner;
-use super::life::Membership;
-use super::meta::{Command, Meta, Topology};
+use super::record::Membership;
 use crate::base::{BoxError, GroupId, line};
 use crate::raft::RaftError;
 

@@ -5,10 +5,10 @@ use std::sync::{Arc, OnceLock, Weak};
 use bytes::Bytes;
 
 use super::NotReady;
-use super::bootstrap::Charter;
+use super::cluster::bootstrap::Charter;
 use super::control::{ControlMessage, decode_control};
-use super::group_recovery::RecoveryAnswer;
 use super::inner::Inner;
+use super::services::group_recovery::RecoveryAnswer;
 use crate::base::{GroupId, NodeId, NodeKey, label, line};
 use crate::codec::DecodeError;
 use crate::entity::{Announcement, decode_to_region, decode_to_router, older_clients};
@@ -107,7 +107,7 @@ impl Inbound for Dispatch {
 
 impl Inner {
     /// Handles a message of a consensus group. Messages of other clusters are dropped, and those of removed nodes: a
-    /// [recovered group](super::group_recovery) no longer counts on them, but they may still count on their majority.
+    /// [recovered group](super::services::group_recovery) no longer counts on them, but they may still count on their majority.
     fn consensus(self: &Arc<Self>, from: NodeKey, mut body: Bytes) {
         let Some(id) = body.first_chunk().map(|id| u64::from_le_bytes(*id)) else { return };
         let mut ours = self.links.is_ours(id);

@@ -9,24 +9,24 @@ use tokio::sync::{OnceCell, watch};
 use tokio::time::{Instant, MissedTickBehavior};
 
 use super::NotReady;
-use super::admission::{Admission, Outcome};
-use super::clock::Clocks;
-use super::cluster_backup::Backups;
-use super::compaction::Purged;
-use super::events::ClusterEvent;
-use super::gateway::Gateway;
-use super::group_recovery::Recoveries;
-use super::level::Levels;
+use super::cluster::admission::{Admission, Outcome};
+use super::cluster::meta::Topology;
+use super::cluster::placement::Reconciler;
+use super::cluster::proposals::Proposals;
+use super::cluster::replicas::Replicas;
 use super::links::NodeLinks;
-use super::machines::Machines;
-use super::meta::Topology;
-use super::monitor::Monitoring;
-use super::names::Names;
-use super::placement::Reconciler;
-use super::polls::Polls;
-use super::proposals::Proposals;
 use super::readiness::Readiness;
-use super::replicas::Replicas;
+use super::services::backup::Backups;
+use super::services::clock::Clocks;
+use super::services::compaction::Purged;
+use super::services::events::ClusterEvent;
+use super::services::gateway::Gateway;
+use super::services::group_recovery::Recoveries;
+use super::services::level::Levels;
+use super::services::machines::Machines;
+use super::services::monitor::Monitoring;
+use super::services::names::Names;
+use super::services::polls::Polls;
 use super::tasks::Tasks;
 use crate::actor::{ActorSystem, Topic};
 use crate::base::{GroupId, NodeId, NodeKey, Questions, line};
@@ -44,7 +44,7 @@ const FOUNDING_PERIOD: Duration = Duration::from_millis(100);
 const ANNOUNCE_PERIOD: Duration = Duration::from_secs(1);
 
 /// The parts of a node. Each part owns its state, and none of them knows this type. Its methods pass events between them.
-pub(super) struct Inner {
+pub(crate) struct Inner {
     pub(super) me: NodeKey,
     pub(super) id: NodeId,
     /// When this run of the node began.

@@ -7,7 +7,7 @@ use futures_util::future::BoxFuture;
 use parking_lot::RwLock;
 
 use super::control::ControlMessage;
-use super::level::Levels;
+use super::services::level::Levels;
 use crate::base::{Level, NodeKey, label, line};
 use crate::entity::FrameTransport;
 use crate::net::wire::Kind;
@@ -18,8 +18,8 @@ use crate::raft::Links;
 ///
 /// It is created before the other parts of the node, which use it to reach the cluster. It holds the cluster weakly, because
 /// the cluster holds the node.
-pub(super) struct NodeLinks {
-    pub(super) me: NodeKey,
+pub(crate) struct NodeLinks {
+    pub(crate) me: NodeKey,
     levels: Levels,
     cluster: Weak<Cluster>,
     cluster_id: OnceLock<u64>,
@@ -29,40 +29,40 @@ pub(super) struct NodeLinks {
 
 impl NodeLinks {
     /// Creates the links of a node that belongs to no cluster yet.
-    pub(super) fn new(cluster: &Arc<Cluster>, levels: Levels) -> Arc<Self> {
+    pub(crate) fn new(cluster: &Arc<Cluster>, levels: Levels) -> Arc<Self> {
         let (cluster_id, lost) = Default::default();
         Arc::new(Self { me: cluster.me().key, levels, cluster: Arc::downgrade(cluster), cluster_id, lost })
     }
 
     /// Sets the id of the cluster, which all consensus messages carry.
-    pub(super) fn set_cluster_id(&self, cluster_id: u64) {
+    pub(crate) fn set_cluster_id(&self, cluster_id: u64) {
         let _ = self.cluster_id.set(cluster_id);
     }
 
     /// Refuses the nodes of other clusters from now on, because this one has a leader.
-    pub(super) fn close_to_other_clusters(&self) {
+    pub(crate) fn close_to_other_clusters(&self) {
         if let Some((cluster, id)) = self.cluster().zip(self.cluster_id()) {
             cluster.set_cluster_id(id);
         }
     }
 
     /// Sets the nodes that have lost their state and never return under these keys.
-    pub(super) fn set_lost(&self, lost: BTreeSet<NodeKey>) {
+    pub(crate) fn set_lost(&self, lost: BTreeSet<NodeKey>) {
         *self.lost.write() = lost;
     }
 
     /// Returns whether this is the id of the node's own cluster.
-    pub(super) fn is_ours(&self, cluster_id: u64) -> bool {
+    pub(crate) fn is_ours(&self, cluster_id: u64) -> bool {
         self.cluster_id() == Some(cluster_id)
     }
 
     /// Returns the id of the cluster to which the node belongs.
-    pub(super) fn cluster_id(&self) -> Option<u64> {
+    pub(crate) fn cluster_id(&self) -> Option<u64> {
         self.cluster_id.get().copied()
     }
 
     /// Queues a frame. Returns `false` if it was not queued.
-    pub(super) fn send(&self, to: NodeKey, lane: Lane, kind: Kind, encode: &mut dyn FnMut(&mut Vec<u8>)) -> bool {
+    pub(crate) fn send(&self, to: NodeKey, lane: Lane, kind: Kind, encode: &mut dyn FnMut(&mut Vec<u8>)) -> bool {
         let Some(cluster) = self.cluster() else { return false };
         match cluster.send(to, lane, kind, |out| encode(out)) {
             Ok(()) => true,
@@ -74,54 +74,54 @@ impl NodeLinks {
     }
 
     /// Sends a control frame. Returns whether it was queued.
-    pub(super) fn control(&self, to: NodeKey, control: &ControlMessage) -> bool {
+    pub(crate) fn control(&self, to: NodeKey, control: &ControlMessage) -> bool {
         let encoded = crate::codec::encode(control).unwrap_or_default();
         self.send(to, Lane::Control, Kind::NODE, &mut |out| out.extend_from_slice(&encoded))
     }
 
     /// Sends a control frame to every other member.
-    pub(super) fn control_all(&self, control: &ControlMessage) {
+    pub(crate) fn control_all(&self, control: &ControlMessage) {
         for member in self.members().into_iter().filter(|member| member.key != self.me) {
             self.control(member.key, control);
         }
     }
 
     /// Sends a control frame to every other member whose release has levels.
-    pub(super) fn control_all_newer(&self, control: &ControlMessage) {
+    pub(crate) fn control_all_newer(&self, control: &ControlMessage) {
         for member in self.members().into_iter().filter(|member| member.key != self.me && self.is_later(member.key)) {
             self.control(member.key, control);
         }
     }
 
     /// Returns the reachable nodes, including this one.
-    pub(super) fn members(&self) -> Vec<Member> {
+    pub(crate) fn members(&self) -> Vec<Member> {
         self.cluster().map(|cluster| cluster.members()).unwrap_or_default()
     }
 
     /// Returns the newest level that both this node and `node` can read. `None` if there is no link to `node`, or its release has
     /// no levels.
-    pub(super) fn common_level(&self, node: NodeKey) -> Option<u16> {
+    pub(crate) fn common_level(&self, node: NodeKey) -> Option<u16> {
         if node == self.me { Some(self.levels.newest) } else { self.cluster()?.common_level(node) }
     }
 
     /// Returns the highest level to which both this node and another one let the cluster rise.
-    pub(super) fn allowed_level(&self, node: NodeKey) -> Option<u16> {
+    pub(crate) fn allowed_level(&self, node: NodeKey) -> Option<u16> {
         let own = self.levels.newest.min(self.levels.max);
         if node == self.me { Some(own) } else { Some(self.cluster()?.allowed_level(node)?.min(own)) }
     }
 
     /// Returns whether this is the key of a client, not of a node.
-    pub(super) fn is_client(&self, key: NodeKey) -> bool {
+    pub(crate) fn is_client(&self, key: NodeKey) -> bool {
         self.cluster().is_some_and(|cluster| cluster.is_client(key))
     }
 
     /// Returns whether a client that is connected to this node may also manage the cluster.
-    pub(super) fn may_manage(&self, client: NodeKey) -> bool {
+    pub(crate) fn may_manage(&self, client: NodeKey) -> bool {
         self.cluster().is_some_and(|cluster| cluster.may_manage(client))
     }
 
     /// Closes the connection of a client to this node.
-    pub(super) fn disconnect(&self, client: NodeKey) {
+    pub(crate) fn disconnect(&self, client: NodeKey) {
         if let Some(cluster) = self.cluster() {
             cluster.disconnect_client(client);
         }
@@ -129,12 +129,12 @@ impl NodeLinks {
 
     /// Returns whether a node is a member and its link is open. While a node stops, its link is open a little longer than it is a
     /// member.
-    pub(super) fn reaches(&self, node: NodeKey) -> bool {
+    pub(crate) fn reaches(&self, node: NodeKey) -> bool {
         self.cluster().is_some_and(|cluster| cluster.is_member(node) && cluster.is_linked(node))
     }
 
     /// Returns the cluster while it runs.
-    pub(super) fn cluster(&self) -> Option<Arc<Cluster>> {
+    pub(crate) fn cluster(&self) -> Option<Arc<Cluster>> {
         self.cluster.upgrade()
     }
 }

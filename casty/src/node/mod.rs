@@ -1,49 +1,27 @@
 //! Nodes of a cluster.
 
-mod admission;
-mod bootstrap;
-mod clock;
-pub(crate) mod cluster_backup;
-mod compaction;
+mod cluster;
 mod config;
 mod context;
 mod control;
-mod crowding;
 mod durability;
-mod entities;
 mod error;
-mod events;
 mod following;
-mod gateway;
-mod group_recovery;
-mod hand_over;
 mod inbound;
 mod inner;
-mod inspection;
-mod leave;
-mod level;
-mod life;
 mod links;
-mod machines;
-mod meta;
-mod meters;
-pub(crate) mod monitor;
-mod names;
-mod placement;
-mod polls;
-mod proposals;
+mod offline;
+#[cfg(feature = "sim-core")]
+mod probes;
 mod readiness;
 mod ready;
-mod recovery;
+mod record;
 mod references;
 mod remote;
-mod replicas;
+pub(crate) mod services;
 mod shutdown;
-#[cfg(feature = "sim-core")]
-mod sight;
 mod singleton;
 mod spawn_on;
-mod splitting;
 mod start;
 mod tasks;
 #[cfg(feature = "testkit")]
@@ -58,33 +36,33 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 #[cfg(feature = "sim")]
-pub(crate) use admission::Expected;
+pub(crate) use cluster::admission::Expected;
 #[cfg(feature = "sim")]
-pub(crate) use bootstrap::{Charter, Founder, Terms};
-pub use compaction::CompactError;
+pub(crate) use cluster::bootstrap::{Charter, Founder, Terms};
+#[cfg(feature = "sim")]
+pub(crate) use cluster::meta::{Command, Verdict};
 pub(crate) use config::WINDOW_MIN;
 pub use config::{ConfigError, NodeConfig};
 #[cfg(feature = "sim")]
 pub(crate) use control::ControlMessage;
 pub(crate) use control::decode_control;
 pub use durability::Durability;
-pub use entities::StartEntities;
 pub use error::{LeaveError, NotReady, StartError};
-pub use events::ClusterEvent;
-pub(crate) use gateway::{ClientMessage, GatewayMessage, LookupResult, LookupTarget};
-pub use group_recovery::{GroupRecovery, RecoverGroupError};
+pub use offline::inspection::{InspectedEntity, InspectedGroup, Inspection, inspect};
+pub use offline::recovery::{RecoverError, RecoveredGroup, Recovery, recover};
+pub use services::compaction::CompactError;
+pub use services::entity_types::StartEntities;
+pub use services::events::ClusterEvent;
+pub(crate) use services::gateway::{ClientMessage, GatewayMessage, LookupResult, LookupTarget};
+pub use services::group_recovery::{GroupRecovery, RecoverGroupError};
 #[cfg(feature = "sim")]
-pub(crate) use group_recovery::{RecoveryAnswer, ReplicaReport};
-pub use inspection::{InspectedEntity, InspectedGroup, Inspection, inspect};
+pub(crate) use services::group_recovery::{RecoveryAnswer, ReplicaReport};
 #[cfg(feature = "sim")]
-pub(crate) use machines::{Applied, MachineMessage};
-pub use machines::{ApplyError, Replicate, ReplicateError, Replicated, StateMachine};
+pub(crate) use services::machines::{Applied, MachineMessage};
+pub use services::machines::{ApplyError, Replicate, ReplicateError, Replicated, StateMachine};
+pub use services::names::{Lookup, NameWatch};
 #[cfg(feature = "sim")]
-pub(crate) use meta::{Command, Verdict};
-pub use names::{Lookup, NameWatch};
-#[cfg(feature = "sim")]
-pub(crate) use polls::Poll;
-pub use recovery::{RecoverError, RecoveredGroup, Recovery, recover};
+pub(crate) use services::polls::Poll;
 pub use singleton::StartSingleton;
 pub use spawn_on::SpawnOnError;
 pub(crate) use start::incarnation;

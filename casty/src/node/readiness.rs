@@ -8,11 +8,11 @@ use super::NotReady;
 
 /// The stage of a node's run.
 #[derive(Default)]
-pub(super) struct Readiness {
+pub(crate) struct Readiness {
     has_been_ready: AtomicBool,
     is_leaving: AtomicBool,
     /// Notified when the cluster has removed this node after it asked to leave.
-    pub(super) has_left: Notify,
+    pub(crate) has_left: Notify,
     is_stopping: AtomicBool,
     /// Why the node stopped by itself. `None` while it runs, and after a shutdown.
     ended: watch::Sender<Option<NotReady>>,
@@ -20,7 +20,7 @@ pub(super) struct Readiness {
 
 impl Readiness {
     /// Returns whether the node has been ready at an earlier check, or `is_ready` now.
-    pub(super) fn has_been_ready(&self, is_ready: impl FnOnce() -> bool) -> bool {
+    pub(crate) fn has_been_ready(&self, is_ready: impl FnOnce() -> bool) -> bool {
         if !self.has_been_ready.load(Ordering::Acquire) && is_ready() {
             self.has_been_ready.store(true, Ordering::Release);
         }
@@ -28,31 +28,31 @@ impl Readiness {
     }
 
     /// Returns whether the node has asked to leave the cluster.
-    pub(super) fn is_leaving(&self) -> bool {
+    pub(crate) fn is_leaving(&self) -> bool {
         self.is_leaving.load(Ordering::Acquire)
     }
 
     /// Records whether the node asks to leave. Returns whether it did before.
-    pub(super) fn set_leaving(&self, is_leaving: bool) -> bool {
+    pub(crate) fn set_leaving(&self, is_leaving: bool) -> bool {
         self.is_leaving.swap(is_leaving, Ordering::AcqRel)
     }
 
     /// Records that the node begins to shut down. It then takes no leaderships.
-    pub(super) fn begin_to_stop(&self) {
+    pub(crate) fn begin_to_stop(&self) {
         self.is_stopping.store(true, Ordering::Release);
     }
 
-    pub(super) fn is_stopping(&self) -> bool {
+    pub(crate) fn is_stopping(&self) -> bool {
         self.is_stopping.load(Ordering::Acquire)
     }
 
     /// Returns whether the node has begun to shut down, or has [ended](Self::end).
-    pub(super) fn stops(&self) -> bool {
+    pub(crate) fn stops(&self) -> bool {
         self.is_stopping() || self.why_ended().is_some()
     }
 
     /// Records that the node stops its part in the cluster by itself. Returns `false` if it has already done so.
-    pub(super) fn end(&self, why: NotReady) -> bool {
+    pub(crate) fn end(&self, why: NotReady) -> bool {
         self.ended.send_if_modified(|ended| {
             let is_first = ended.is_none();
             ended.get_or_insert(why);
@@ -60,12 +60,12 @@ impl Readiness {
         })
     }
 
-    pub(super) fn why_ended(&self) -> Option<NotReady> {
+    pub(crate) fn why_ended(&self) -> Option<NotReady> {
         *self.ended.borrow()
     }
 
     /// Waits for [`end`](Self::end), and returns its reason.
-    pub(super) async fn ended(&self) -> NotReady {
+    pub(crate) async fn ended(&self) -> NotReady {
         let mut ended = self.ended.subscribe();
         // `self` keeps the sender, so the wait cannot fail.
         let why = ended.wait_for(Option::is_some).await.ok().and_then(|why| *why);

@@ -8,8 +8,8 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use tokio::time::{Instant, sleep};
 
+use super::cluster::placement::groups_that_grow;
 use super::inner::Inner;
-use super::placement::groups_that_grow;
 use super::{Node, NotReady};
 use crate::base::{CollectTree, GroupId, NodeKey, line};
 use crate::entity::allocation::Placement;

@@ -4,8 +4,8 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 
 use super::Node;
-use super::entities::StartType;
 use super::inner::Inner;
+use super::services::entity_types::StartType;
 use crate::actor::{FromId, Registered};
 use crate::base::NodeId;
 use crate::entity::{Acknowledge, Entities, EntityRef, EntityTypeError, home_of};

@@ -11,21 +11,21 @@ use tokio::runtime::Handle;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, timeout};
 
-use super::admission::Admission;
-use super::bootstrap::{Bootstrap, Terms};
+use super::cluster::admission::Admission;
+use super::cluster::bootstrap::{Bootstrap, Terms};
+use super::cluster::placement::Reconciler;
+use super::cluster::proposals::Proposals;
+use super::cluster::replicas::Replicas;
 use super::config::DEFAULT_NAME;
-use super::crowding::share_crowding;
 use super::inbound::Dispatch;
 use super::inner::Inner;
-use super::life::NodeRecord;
 use super::links::NodeLinks;
-use super::machines::Machines;
-use super::names::NodeNaming;
-use super::placement::Reconciler;
-use super::polls::Polls;
-use super::proposals::Proposals;
 use super::readiness::Readiness;
-use super::replicas::Replicas;
+use super::record::NodeRecord;
+use super::services::crowding::share_crowding;
+use super::services::machines::Machines;
+use super::services::names::NodeNaming;
+use super::services::polls::Polls;
 use super::tasks::Tasks;
 use super::{Node, NodeConfig, StartError};
 use crate::actor::ActorSystem;
@@ -227,7 +227,7 @@ fn assemble(
         gateway: Default::default(),
         names: Arc::default(),
         machines: Machines::counting_from(first_number),
-        events: super::events::topic(),
+        events: super::services::events::topic(),
         clocks: Default::default(),
         recoveries: Default::default(),
         purges: Default::default(),

@@ -8,17 +8,17 @@ use tokio::task::JoinSet;
 
 /// The tasks that end with their node. Clones share them.
 #[derive(Clone, Default)]
-pub(super) struct Tasks(Arc<Mutex<JoinSet<()>>>);
+pub(crate) struct Tasks(Arc<Mutex<JoinSet<()>>>);
 
 impl Tasks {
     /// Runs `task` until the node is shut down.
-    pub(super) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
+    pub(crate) fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
         let mut tasks = self.0.lock();
         while tasks.try_join_next().is_some() {}
         tasks.spawn(task.boxed());
     }
 
-    pub(super) fn abort_all(&self) {
+    pub(crate) fn abort_all(&self) {
         self.0.lock().abort_all();
     }
 }

@@ -7,9 +7,9 @@ use futures_util::FutureExt;
 use tokio::time::{Instant, sleep};
 
 use super::NotReady;
+use super::cluster::meta::Topology;
 use super::control::ControlMessage;
 use super::inner::Inner;
-use super::meta::Topology;
 use crate::base::{GroupId, Level, label, line};
 use crate::codec::tag;
 use crate::raft::{Group, Machine};

@@ -17,7 +17,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::Durability;
-use super::level::Levels;
+use super::services::level::Levels;
 use crate::actor::Provided;
 use crate::base::NodeId;
 use crate::entity::{ExternalStore, GROUPS_PER_NODE, Propagator, Tracer};

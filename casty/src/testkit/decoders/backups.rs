@@ -5,7 +5,7 @@ use bytes::Bytes;
 use super::whole::{check_body, encoded};
 use crate::base::GroupId;
 use crate::codec::decode;
-use crate::node::cluster_backup::protocol::{Answer, BackupMessage, Part, Step};
+use crate::node::services::backup::protocol::{Answer, BackupMessage, Part, Step};
 
 /// Decodes a step of a backup of the cluster, or its answer.
 pub fn backup(bytes: &[u8]) -> bool {

@@ -25,7 +25,7 @@ use crate::entity::{
 use crate::net::{Member, Role};
 use crate::node::{
     Applied, Charter, Command, ControlMessage, Expected, Founder, MachineMessage, Poll, RecoveryAnswer, ReplicaReport,
-    Terms, Verdict, decode_control, monitor,
+    Terms, Verdict, decode_control, services::monitor,
 };
 use crate::raft::LeaderId;
 use crate::state::{Schemas, StateSchema, StateShape};

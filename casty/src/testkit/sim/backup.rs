@@ -18,7 +18,7 @@ use super::clock::SimClock;
 use super::host::{CLUSTER, Host, Name};
 use super::trace::Trace;
 use crate::base::BoxError;
-use crate::node::cluster_backup::recover_as;
+use crate::node::services::backup::recover_as;
 use crate::storage::SimulatedDisk;
 
 /// The time from a failed attempt to the next one.

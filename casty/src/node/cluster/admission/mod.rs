@@ -1,0 +1,295 @@
+//! How a node comes to belong to a cluster: it founds one with others, joins one, or finds that its cluster is lost.
+//!
+//! The decisions are those of the pure [`Bootstrap`]. This part sends its messages, and returns an [`Outcome`] to the node.
+
+mod loss;
+mod waiting;
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::time::{Instant, sleep};
+
+use self::loss::Returned;
+use self::waiting::Expectations;
+pub(crate) use self::waiting::Expected;
+use super::bootstrap::{Bootstrap, Charter, Founder, Step};
+use super::meta::Topology;
+use crate::base::{GroupId, NodeKey, label};
+use crate::net::Role;
+use crate::node::NotReady;
+use crate::node::control::ControlMessage;
+use crate::node::links::NodeLinks;
+use crate::node::record::{Membership, NodeRecord};
+use crate::raft::Host;
+
+/// How long a node tells the others that the state is lost before it ends. They must hear it from a node that has had the state.
+const FAREWELL: Duration = Duration::from_secs(1);
+
+/// How often it tells them.
+const FAREWELL_PERIOD: Duration = Duration::from_millis(200);
+
+/// The relation of a node to its cluster, before and after it has one.
+pub(crate) struct Admission {
+    links: Arc<NodeLinks>,
+    host: Arc<Host>,
+    pub(crate) record: NodeRecord,
+    bootstrap: Mutex<Bootstrap>,
+    expectations: Expectations,
+    returned: Returned,
+    /// Set when this node knows that the state of the cluster is lost.
+    is_state_lost: AtomicBool,
+}
+
+/// A change of that relation, which the node has to carry out.
+#[must_use]
+pub(crate) enum Outcome {
+    Follow(Membership),
+    End(NotReady),
+    /// The node [says farewell](Admission::say_farewell), and then ends.
+    StateLost,
+}
+
+impl Admission {
+    /// Creates the part of a node. It continues with the cluster in the record, if there is one.
+    pub(crate) fn new(links: Arc<NodeLinks>, host: Arc<Host>, record: NodeRecord, mut bootstrap: Bootstrap) -> Self {
+        record.membership().into_iter().for_each(|membership| bootstrap.restore(membership.charter));
+        let (expectations, returned, is_state_lost) = Default::default();
+        Self { links, host, record, bootstrap: bootstrap.into(), expectations, returned, is_state_lost }
+    }
+
+    /// Returns the charter of the cluster, if this node knows one.
+    pub(crate) fn charter(&self) -> Option<Charter> {
+        self.bootstrap.lock().charter().cloned()
+    }
+
+    /// Returns the charter of the cluster for nodes that look for one. `None` if the state of the cluster is lost.
+    pub(crate) fn offered_charter(&self) -> Option<Charter> {
+        self.charter().filter(|_| !self.is_state_lost.load(Ordering::Acquire))
+    }
+
+    /// Returns whether this process has founded the cluster.
+    pub(crate) fn has_founded(&self) -> bool {
+        self.charter().is_some_and(|charter| charter.has(self.links.me)) && self.record.first_number() == 0
+    }
+
+    /// Looks for the other founders.
+    pub(crate) fn search(&self) -> Option<Outcome> {
+        let candidates = self.candidates();
+        self.advance(|bootstrap| bootstrap.check(candidates))
+    }
+
+    /// Checks whether the cluster that this node has founded can still commit anything.
+    pub(crate) fn check_viability(&self) -> Option<Outcome> {
+        // A node that continues with stored state has taken part before. Index 0 is the entry that every founder writes itself.
+        let is_untouched = self.record.first_number() == 0
+            && self.host.groups().iter().all(|group| group.status().last_index.unwrap_or(0) == 0);
+        let candidates = self.candidates();
+        self.advance(|bootstrap| bootstrap.check_viability(&candidates, is_untouched))
+    }
+
+    /// Handles the arrival of a consensus message of a cluster. Returns whether to accept it, and what to do first.
+    pub(crate) fn accept_raft(&self, cluster_id: u64) -> (bool, Option<Outcome>) {
+        let (is_ours, step) = self.bootstrap.lock().accept_raft(cluster_id);
+        (is_ours, self.advance(|_| step))
+    }
+
+    /// Handles the promise of another node.
+    pub(crate) fn promised(&self, from: NodeKey, charter: &Charter) -> Option<Outcome> {
+        let answer = match self.offered_charter() {
+            Some(ours) => ControlMessage::Founded(ours),
+            None if self.bootstrap.lock().refuses(charter) => {
+                ControlMessage::Refused { cluster_id: charter.cluster_id() }
+            }
+            None => return self.advance(|bootstrap| bootstrap.promised(from, charter)),
+        };
+        self.links.control(from, &answer);
+        None
+    }
+
+    /// Handles the message that a node belongs to a cluster. If this node refuses the cluster or knows that it is abandoned, it
+    /// notifies the sender.
+    pub(crate) fn founded(&self, from: NodeKey, charter: Charter) -> Option<Outcome> {
+        let cluster_id = charter.cluster_id();
+        let (abandoned, refused) = {
+            let bootstrap = self.bootstrap.lock();
+            (bootstrap.is_abandoned(&charter), bootstrap.refuses(&charter))
+        };
+        if abandoned {
+            self.links.control(from, &ControlMessage::Abandoned { cluster_id });
+        } else if refused {
+            self.links.control(from, &ControlMessage::Refused { cluster_id });
+        }
+        self.advance(|bootstrap| bootstrap.learn_charter(from, charter))
+    }
+
+    /// Handles the refusal of a cluster by one of its founders. If it is this node's cluster, the operator should know.
+    pub(crate) fn refused(&self, from: NodeKey, cluster_id: u64) {
+        self.bootstrap.lock().withdrawn(from, cluster_id);
+        if self.links.is_ours(cluster_id) {
+            tracing::warn!(founder = %label(&from), "a founder of this cluster withdrew before the founding, and has no replicas");
+        }
+    }
+
+    /// Handles the message that a cluster is abandoned.
+    pub(crate) fn abandoned(&self, cluster_id: u64) -> Option<Outcome> {
+        self.advance(|bootstrap| bootstrap.abandoned(cluster_id))
+    }
+
+    /// Passes an event to the bootstrap, and sends the messages of its next step.
+    fn advance(&self, event: impl FnOnce(&mut Bootstrap) -> Option<Step>) -> Option<Outcome> {
+        let step = event(&mut self.bootstrap.lock());
+        self.take(step?)
+    }
+
+    fn take(&self, step: Step) -> Option<Outcome> {
+        let tell_founders = |charter: &Charter, message| {
+            let others = charter.keys().into_iter().filter(|key| *key != self.links.me);
+            others.for_each(|key| _ = self.links.control(key, &message));
+            None
+        };
+        match step {
+            Step::Promise(charter) => tell_founders(&charter, ControlMessage::Promise(charter.clone())),
+            Step::Withdraw(charter) => {
+                tell_founders(&charter, ControlMessage::Refused { cluster_id: charter.cluster_id() })
+            }
+            Step::Join(charter) => {
+                tracing::info!(cluster = format!("{:016x}", charter.cluster_id()), "joining an existing cluster");
+                Some(Outcome::Follow(Membership { charter, founding: false }))
+            }
+            Step::Found(charter) => {
+                // Nodes whose links come up later get the charter in their greeting.
+                self.links.control_all(&ControlMessage::Founded(charter.clone()));
+                tracing::info!(
+                    cluster = format!("{:016x}", charter.cluster_id()),
+                    founders = charter.founders.len(),
+                    groups = charter.groups,
+                    replicas = charter.replicas,
+                    "the cluster is founded"
+                );
+                Some(Outcome::Follow(Membership { charter, founding: true }))
+            }
+            Step::Abandon(charter) => {
+                let cluster_id = charter.cluster_id();
+                tracing::error!(
+                    cluster = format!("{cluster_id:016x}"),
+                    "this cluster is abandoned, because its other founders withdrew; restart the node, and it founds another with them"
+                );
+                self.links.control_all(&ControlMessage::Abandoned { cluster_id });
+                Some(Outcome::End(NotReady::Abandoned))
+            }
+        }
+    }
+
+    /// Returns the reachable nodes that could found a cluster.
+    fn candidates(&self) -> Vec<Founder> {
+        let members = self.links.members().into_iter();
+        let may_found =
+            members.filter(|member| member.role == Role::Replica && !self.expectations.only_joins(member.key));
+        may_found.map(|member| Founder { id: member.id, incarnation: member.incarnation }).collect()
+    }
+
+    /// Returns what a node without a cluster waits for.
+    pub(crate) fn missing(&self) -> String {
+        let (nodes, size) = (self.links.members().len(), self.bootstrap.lock().terms().size);
+        match size {
+            _ if self.record.has_lost_storage() => format!(
+                "a cluster that admits this node; it lost its stored state and cannot found one (reachable nodes: {nodes}). If a \
+                 majority of the nodes lost their state, see `casty recover`"
+            ),
+            1 if self.record.had_peers() => {
+                "a member of its cluster to connect; give this node seeds, or empty its folder to found another cluster"
+                    .to_owned()
+            }
+            0 => format!(
+                "a node that belongs to a cluster (reachable nodes: {nodes}); to found one, start a node without seeds, or set \
+                 `expected_size`"
+            ),
+            _ => format!("enough nodes to found the cluster, or a node that belongs to one (reachable nodes: {nodes})"),
+        }
+    }
+
+    /// Tells the other nodes what this one expects of the founding.
+    pub(crate) fn tell_expectation(&self) {
+        self.links.control_all_newer(&ControlMessage::Expects(self.expected()));
+    }
+
+    /// Records what another node without a cluster expects.
+    pub(crate) fn learn_expectation(&self, from: NodeKey, expected: Expected) {
+        self.expectations.learn(from, expected, &self.links.members());
+    }
+
+    /// Describes what the nodes without a cluster expect.
+    pub(crate) fn describe_expectations(&self) -> String {
+        self.expectations.describe((self.links.me, self.expected()), &self.links.members())
+    }
+
+    fn expected(&self) -> Expected {
+        let terms = self.bootstrap.lock().terms();
+        Expected { nodes: u16::try_from(terms.size).unwrap_or(u16::MAX), replicas: terms.replicas }
+    }
+
+    /// Says that this node has returned without its state, or looks for others that have. Called at regular intervals.
+    pub(crate) fn check_loss(&self, topology: &Topology, has_meta_leader: bool) -> Option<Outcome> {
+        let (cluster_id, me, in_memory) =
+            (self.charter()?.cluster_id(), self.links.me, !self.record.outlives_process());
+        if !topology.nodes().contains_key(&me) {
+            if in_memory {
+                self.links.control_all_newer(&ControlMessage::Returned { cluster_id });
+            }
+            return None;
+        }
+        let lost = self.update_lost(topology);
+        if !in_memory || self.is_state_lost.load(Ordering::Acquire) {
+            return None;
+        }
+        let voters = |group: GroupId| self.host.group(group).map(|group| group.voter_sets());
+        let view = loss::View { lost: &lost, voters: &voters, reaches: &|node| node == me || self.links.reaches(node) };
+        self.returned.is_confirmed(!has_meta_leader && loss::is_lost(topology, &view)).then(|| {
+            tracing::error!(
+                returned = lost.len(),
+                "THE STATE OF THE CLUSTER IS LOST: a majority of its nodes kept it in memory only, and their processes have ended; the \
+                 nodes stop, and found a new cluster when they are started again. With a `data_dir`, state survives this"
+            );
+            // From now on, no node hears of this cluster from here.
+            self.is_state_lost.store(true, Ordering::Release);
+            Outcome::StateLost
+        })
+    }
+
+    /// Handles the message of a node that has returned without its state.
+    pub(crate) fn has_returned(&self, node: NodeKey, cluster_id: u64, topology: Option<&Topology>) {
+        if self.links.is_ours(cluster_id) {
+            self.returned.add(node);
+            topology.map(|topology| self.update_lost(topology));
+        }
+    }
+
+    /// Finds the nodes that have lost their state for good, and tells the consensus groups.
+    pub(crate) fn update_lost(&self, topology: &Topology) -> BTreeSet<NodeKey> {
+        let lost = self.returned.lost(topology, self.links.members());
+        self.links.set_lost(lost.clone());
+        lost
+    }
+
+    /// Tells the nodes that have returned without their state that the state of the cluster is lost.
+    pub(crate) async fn say_farewell(&self) {
+        let Some(charter) = self.charter() else { return };
+        let (lost, begun) = (ControlMessage::StateLost { cluster_id: charter.cluster_id() }, Instant::now());
+        while begun.elapsed() < FAREWELL {
+            self.links.control_all_newer(&lost);
+            sleep(FAREWELL_PERIOD).await;
+        }
+    }
+
+    /// Handles the message of a node that has had the state of this cluster and knows that it is lost. A node that has state itself
+    /// finds out on its own.
+    pub(crate) fn hear_of_loss(&self, cluster_id: u64, topology: Option<&Topology>) -> Option<Outcome> {
+        let is_admitted = topology.is_some_and(|topology| topology.nodes().contains_key(&self.links.me));
+        let is_lost = self.links.is_ours(cluster_id) && !is_admitted && !self.record.outlives_process();
+        is_lost.then_some(Outcome::End(NotReady::StateLost))
+    }
+}

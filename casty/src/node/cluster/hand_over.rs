@@ -1,0 +1,188 @@
+//! Hands the leaderships of a node over before it stops, so that no caller waits for an election.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use tokio::time::{Instant, interval, timeout, timeout_at};
+
+use super::leave::has_replacement;
+use super::meta::{Command, Topology};
+use crate::base::{GroupId, NodeKey, line};
+use crate::entity::allocation::Placement;
+use crate::entity::region::{Drain, Hold, Leaving, Pause};
+use crate::node::inner::Inner;
+use crate::raft::Group;
+
+/// How long other nodes may take to become the leaders, after the regions have settled.
+const SUCCESSION_MAX: Duration = Duration::from_secs(2);
+
+/// The time for the sends of `on_stop`s, if earlier sends have taken all of theirs.
+const LAST_SENDS_MIN: Duration = Duration::from_secs(1);
+
+/// How long the cluster may take to record that the state of this node ends with its process.
+const FAREWELL_MAX: Duration = Duration::from_secs(1);
+
+/// How long other nodes may take to copy the groups that would end with this node.
+const RESCUE_MAX: Duration = Duration::from_secs(20);
+
+/// How long the node waits for that while the groups are planned on an unreachable node. That node may be restarting.
+const ABSENT_MAX: Duration = Duration::from_secs(2);
+
+/// How often the node checks whether they have.
+const RESCUE_PERIOD: Duration = Duration::from_millis(20);
+
+impl Inner {
+    /// Transfers every leadership of this stopping node to another voter of its group. Groups without a reachable successor stay
+    /// here.
+    pub(crate) async fn hand_over_leaderships(self: &Arc<Self>) {
+        // Other nodes do not transfer leaderships back to a node that announces that it stops.
+        self.announce(None);
+        if self.readiness.why_ended().is_some() {
+            return;
+        }
+        let deadline = Instant::now() + self.replicas.transfer_max() + SUCCESSION_MAX;
+        let groups = self.host.groups();
+        join_all(groups.iter().map(|group| timeout_at(deadline, self.hand_over_group(group)))).await;
+        if !self.admission.record.outlives_process() {
+            self.give_up_replicas().await;
+        }
+    }
+
+    /// Waits for the calls and the handlers that run in the groups which this node still leads. They may need its actors.
+    pub(crate) async fn drain_regions(&self) -> Drain {
+        let drain = Drain::begin_beside_others(self.replicas.regions.all(), self.replicas.time_to_drain()).await;
+        // No other node would handle the sends that are still open.
+        drain.open();
+        drain
+    }
+
+    /// Ends the entities of the groups that this node still leads, because there was no successor, and waits for all open sends. The
+    /// entities continue when the result is dropped, unless the groups are closed by then.
+    pub(crate) async fn end_entities(&self, drain: &mut Drain, deadline: Instant) -> (Vec<Hold>, Vec<Pause>) {
+        let sends = self.router.open_sends();
+        sends.all_ended(deadline).await;
+        // A closed region may open meanwhile, after a split or an election.
+        let pauses: Vec<_> = self.replicas.regions.all().iter().map(|region| region.pause(Leaving::Stop)).collect();
+        // No region is held before all entities have ended, because an `on_stop` may ask entities of other groups.
+        join_all(pauses.iter().map(Pause::ended)).await;
+        // A region that was splitting joins when it has finished, and its child after it.
+        while drain.add(self.replicas.regions.all(), self.replicas.time_to_drain()).await {}
+        let deadline = deadline.max(Instant::now() + LAST_SENDS_MIN);
+        loop {
+            drain.finish().await;
+            let holds = join_all(pauses.iter().map(Pause::hold)).await;
+            if sends.count() == 0 || Instant::now() >= deadline {
+                sends.log_the_rest();
+                return (holds, pauses);
+            }
+            // An `on_stop` or a last handler has sent messages, and their targets may be here.
+            drop(holds);
+            drain.open();
+            sends.all_ended(deadline).await;
+            join_all(pauses.iter().map(Pause::ended)).await;
+        }
+    }
+
+    async fn hand_over_group(&self, group: &Group) {
+        let mut tried = BTreeSet::new();
+        while group.leadership().borrow().ours.is_some() {
+            let Some(to) = self.successor(group, &tried) else { return };
+            tried.insert(to);
+            if let Err(error) = self.replicas.transfer(group, to).await {
+                tracing::debug!(group = %group.id(), error = %line(&error), "cannot hand a leadership over; trying another node");
+            }
+        }
+    }
+
+    /// Returns the voter that should lead a group next: the first one in its placement that has everything and is fit to lead.
+    fn successor(&self, group: &Group, tried: &BTreeSet<NodeKey>) -> Option<NodeKey> {
+        let (roster, unfit) = (group.roster(), self.reconciler.unfit());
+        let topology = self.topology();
+        let planned = topology.iter().filter_map(|topology| topology.placements().get(&group.id()));
+        let planned: Vec<_> = planned.flat_map(|placement| placement.replicas.clone()).collect();
+        let can_lead = |node: &NodeKey| {
+            *node != self.me
+                && !tried.contains(node)
+                && !unfit.contains(node)
+                && roster.voters.contains(node)
+                && roster.caught_up.contains(node)
+                && self.links.reaches(*node)
+        };
+        planned.into_iter().chain(roster.voters.iter().copied()).find(can_lead)
+    }
+
+    /// Lets other nodes take over the replicas of this node at once, because its state ends with its process.
+    async fn give_up_replicas(&self) {
+        let reaches = |node| self.links.reaches(node);
+        let has_heir = self.topology().is_some_and(|topology| has_replacement(&topology, self.me, reaches));
+        // With this mark, the removal does not end the node while its actors still drain.
+        if has_heir && !self.readiness.set_leaving(true) && timeout(RESCUE_MAX, self.rescue_groups()).await.is_err() {
+            tracing::error!(
+                "other nodes have not taken over in time, so groups end with this node; `Node::leave` waits longer"
+            );
+        }
+    }
+
+    /// Asks to leave, and waits until no group needs this node for its majority, or no other node can take over any more.
+    async fn rescue_groups(&self) {
+        let reaches = |node| node == self.me || self.links.reaches(node);
+        let waits = |topology: Arc<Topology>| {
+            let can_decide = topology.placements().get(&GroupId::META).is_some_and(|at| has_majority(at, reaches));
+            can_decide
+                && topology
+                    .placements()
+                    .iter()
+                    .any(|(group, at)| can_be_rescued(&topology, *group, at, self.me, reaches))
+        };
+        let leave = Command::Leave { node: self.me };
+        // Without a verdict, the cluster removes the node after a while.
+        let mut verdict = self.proposals.agree(&leave, Instant::now() + FAREWELL_MAX).await;
+        let (mut period, mut possible_at) = (interval(RESCUE_PERIOD), Instant::now());
+        while self.readiness.why_ended().is_none() && self.topology().is_some_and(waits) {
+            if !self.topology().is_some_and(|topology| is_blocked_by_absence(&topology, self.me, reaches)) {
+                possible_at = Instant::now();
+            } else if possible_at.elapsed() >= ABSENT_MAX {
+                return tracing::warn!("groups lose their majority with this node, because another one is unreachable");
+            }
+            self.reconciler.set_rescues(true);
+            if verdict.is_none() {
+                verdict = self.proposals.agree(&leave, Instant::now() + FAREWELL_MAX).await;
+            }
+            tokio::select! {
+                () = self.readiness.has_left.notified() => return,
+                _ = period.tick() => {}
+            }
+        }
+    }
+}
+
+/// Returns whether a group has a majority only with this node, and another node could hold it.
+fn can_be_rescued(
+    topology: &Topology,
+    group: GroupId,
+    at: &Placement,
+    me: NodeKey,
+    reaches: impl Fn(NodeKey) -> bool,
+) -> bool {
+    let needs_me = has_majority(at, &reaches) && !has_majority(at, |node| node != me && reaches(node));
+    let followers = topology.followers(group);
+    let may_hold = |node| reaches(node) && followers.as_ref().is_none_or(|nodes| nodes.contains(&node));
+    needs_me && topology.has_begun(group) && has_replacement(topology, me, may_hold)
+}
+
+/// Returns whether each group that needs this node is planned on nodes of which no majority is reachable.
+fn is_blocked_by_absence(topology: &Topology, me: NodeKey, reaches: impl Fn(NodeKey) -> bool) -> bool {
+    let mut needy =
+        topology.placements().iter().filter(|(group, at)| can_be_rescued(topology, **group, at, me, &reaches));
+    needy.all(|(_, at)| {
+        let absent = at.replicas.iter().filter(|node| !reaches(**node)).count();
+        absent > 0 && 2 * absent >= at.replicas.iter().filter(|node| **node != me).count()
+    })
+}
+
+fn has_majority(at: &Placement, counts: impl Fn(NodeKey) -> bool) -> bool {
+    let holders = at.holders();
+    2 * holders.iter().filter(|node| counts(**node)).count() > holders.len()
+}

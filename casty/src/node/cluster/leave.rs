@@ -1,0 +1,207 @@
+//! Leaves the cluster. Other nodes take over the replicas first.
+
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
+
+use super::meta::{Command, Stay, Topology, Verdict};
+use crate::actor::ShutdownReport;
+use crate::base::{NodeKey, line};
+use crate::net::{Member, Role};
+use crate::node::inner::Inner;
+use crate::node::readiness::Readiness;
+use crate::node::{LeaveError, Node, NotReady};
+
+/// How often the node asks whether it may leave.
+const ASK_PERIOD: Duration = Duration::from_millis(50);
+
+/// How often the node looks for progress after that.
+const LOOK_PERIOD: Duration = Duration::from_millis(250);
+
+/// How often the node logs how many groups are left.
+const REPORT_PERIOD: Duration = Duration::from_secs(10);
+
+impl Node {
+    /// Leaves the cluster permanently, and stops the node. Before that, the node transfers its leaderships, and other nodes
+    /// take over its replicas, so no request fails. If this is the last node, the state of the cluster is lost, unless the node
+    /// has a `data_dir`.
+    ///
+    /// After other nodes have taken over, the next start of this node clears its `data_dir` and joins as a new node. For a
+    /// restart, use [`shutdown`](Self::shutdown), which keeps the data.
+    ///
+    /// If all nodes leave at the same time, one of them takes over from the others and stops last. Only its `data_dir` then has
+    /// the state of the cluster.
+    ///
+    /// This takes as long as it takes to copy the state. Every ten seconds, the log says how many groups are left.
+    /// [`placements`](Self::placements) shows them too.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the other nodes have made no progress for one minute. The node then continues to run, and the other nodes
+    /// continue to take over. Call `leave` again, or stop the node with [`shutdown`](Self::shutdown).
+    pub fn leave(&self) -> BoxFuture<'_, Result<ShutdownReport, LeaveError>> {
+        async move {
+            let handed_over = self.inner.hand_over().await?;
+            if handed_over && let Err(error) = self.inner.admission.record.end().await {
+                tracing::error!(error = %line(&error), "cannot store that this incarnation has ended; the next start will find out from the cluster");
+            }
+            Ok(self.shutdown().await)
+        }
+        .boxed()
+    }
+}
+
+/// Marks the node as leaving until the attempt has failed or its caller stops waiting. After a success, the mark stays.
+struct Leaving<'a> {
+    readiness: &'a Readiness,
+    succeeded: bool,
+}
+
+impl<'a> Leaving<'a> {
+    fn begin(readiness: &'a Readiness) -> Self {
+        readiness.set_leaving(true);
+        Self { readiness, succeeded: false }
+    }
+}
+
+impl Drop for Leaving<'_> {
+    fn drop(&mut self) {
+        self.readiness.set_leaving(self.succeeded);
+    }
+}
+
+/// The answer to a node that asks to leave.
+enum Answer {
+    /// The cluster has marked the node as leaving, and other nodes begin to take over.
+    Leaves,
+    /// The cluster has already removed the node, or has not admitted it yet.
+    Gone,
+    /// No other node can take over: all of them have left, or the node has not joined a cluster.
+    Last,
+}
+
+/// Measures how long the other nodes have made no progress.
+struct Patience {
+    /// The groups that count on this node, their changes so far, and the reports on their copies.
+    seen: (usize, u64, u64),
+    since: Instant,
+    reported: Instant,
+}
+
+impl Patience {
+    fn begin(inner: &Inner) -> Self {
+        let now = Instant::now();
+        Self { seen: Self::look(inner), since: now, reported: now }
+    }
+
+    fn look(inner: &Inner) -> (usize, u64, u64) {
+        let topology = inner.topology();
+        let placements = topology.iter().flat_map(|topology| topology.placements().values());
+        let ours: Vec<_> = placements.filter(|placement| placement.has(inner.me)).collect();
+        (ours.len(), ours.iter().map(|placement| placement.epoch).sum(), inner.reconciler.copies.reports())
+    }
+
+    /// Returns whether there was progress recently, and logs it from time to time.
+    fn lasts(&mut self, inner: &Inner) -> bool {
+        let (seen, now) = (Self::look(inner), Instant::now());
+        if seen != self.seen {
+            (self.seen, self.since) = (seen, now);
+        }
+        if now.duration_since(self.reported) >= REPORT_PERIOD {
+            self.reported = now;
+            tracing::info!(groups = seen.0, "leaving the cluster: these groups still count on this node");
+        }
+        now.duration_since(self.since) < inner.leave_patience
+    }
+}
+
+impl Inner {
+    /// Waits until the node can stop without a loss. Returns whether other nodes have taken over, so that the cluster no longer
+    /// needs the data of this node.
+    async fn hand_over(&self) -> Result<bool, LeaveError> {
+        let mut leaving = Leaving::begin(&self.readiness);
+        let mut patience = Patience::begin(self);
+        let answer = self.ask_to_leave(&mut patience).await?;
+        if matches!(answer, Answer::Leaves) {
+            tracing::info!("leaving the cluster; other nodes take over the replicas of this node");
+            self.wait_for_replacement(&mut patience).await?;
+        }
+        leaving.succeeded = true;
+        Ok(!matches!(answer, Answer::Last))
+    }
+
+    /// Asks the cluster whether this node may leave, until there is an answer. The last node waits until no other node hands
+    /// over to it any more.
+    async fn ask_to_leave(&self, patience: &mut Patience) -> Result<Answer, LeaveError> {
+        let leave = Command::Leave { node: self.me };
+        let mut period = interval(ASK_PERIOD);
+        period.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        // A node that has just started may know its cluster, but not yet the topology.
+        while self.admission.charter().is_some() {
+            period.tick().await;
+            let leads = self.leads_meta();
+            match timeout(self.leave_patience, self.proposals.propose(&leave)).await {
+                Ok(Verdict::Agreed) => return Ok(Answer::Leaves),
+                Ok(Verdict::Overtaken) => return Ok(Answer::Gone),
+                _ if self.readiness.why_ended() == Some(NotReady::Removed) => return Ok(Answer::Gone),
+                _ => {}
+            }
+            // Only the leader knows that it has the latest topology. The last node becomes the leader.
+            let latest = self.topology().filter(|_| leads && self.leads_meta());
+            let last = latest.filter(|topology| !has_replacement(topology, self.me, |_| true));
+            if last.as_ref().is_some_and(|topology| !self.is_taking_over(topology)) {
+                return Ok(Answer::Last);
+            }
+            if !patience.lasts(self) {
+                let after = self.leave_patience;
+                return Err(match last {
+                    Some(_) => LeaveError::TakingOver { after },
+                    None => LeaveError::Unavailable { after },
+                });
+            }
+        }
+        Ok(Answer::Last)
+    }
+
+    /// Waits until no group counts on this node, after the cluster has marked it as leaving.
+    async fn wait_for_replacement(&self, patience: &mut Patience) -> Result<(), LeaveError> {
+        let mut agreed = self.watch_topology();
+        // The topology of this node may be older than the decision. It can then lack replicas that were placed here in the
+        // meantime, or even the node itself.
+        let is_replaced = |topology: &Topology| match topology.nodes().get(&self.me) {
+            Some(me) => me.stay == Stay::Leaves && !topology.needs(self.me),
+            None => topology.is_over(&self.id, self.admission.record.incarnation()),
+        };
+        let mut period = interval(LOOK_PERIOD);
+        while patience.lasts(self) {
+            tokio::select! {
+                replaced = agreed.wait_for(|topology| topology.as_deref().is_some_and(is_replaced)) => {
+                    drop(replaced);
+                    return Ok(());
+                }
+                () = self.readiness.has_left.notified() => return Ok(()),
+                _ = period.tick() => {}
+            }
+        }
+        Err(LeaveError::TimedOut { after: self.leave_patience, holds: self.host.groups().len() })
+    }
+
+    /// Returns whether other nodes are leaving, and still run.
+    fn is_taking_over(&self, topology: &Topology) -> bool {
+        let leaves = |member: &Member| match topology.nodes().get(&member.key) {
+            Some(entry) => entry.stay == Stay::Leaves,
+            None => topology.is_over(&member.id, member.incarnation),
+        };
+        let members = self.links.members();
+        members.iter().any(|member| member.key != self.me && leaves(member))
+    }
+}
+
+/// Returns whether another node that can hold replicas stays in the cluster and fulfils a condition.
+pub(crate) fn has_replacement(topology: &Topology, node: NodeKey, is_usable: impl Fn(NodeKey) -> bool) -> bool {
+    topology.nodes().iter().any(|(other, entry)| {
+        *other != node && entry.role == Role::Replica && entry.stay == Stay::Stays && is_usable(*other)
+    })
+}

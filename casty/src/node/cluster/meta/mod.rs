@@ -1,0 +1,414 @@
+//! The state machine of the meta group: the decisions of the whole cluster. Every node has a copy.
+
+mod command;
+mod machines;
+mod topology;
+
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+
+use bytes::Bytes;
+use tokio::sync::watch;
+
+pub(crate) use self::command::{Command, Verdict};
+pub(crate) use self::machines::MACHINES_MAX;
+pub(crate) use self::topology::{Stay, Topology};
+use crate::actor::remote::Address;
+use crate::base::{BoxError, LaterEntry, Level, NodeKey, line};
+use crate::codec::{decode, decode_prefix, encode, encode_into};
+use crate::entity::{Declaration, ENTITY_TYPES_MAX, EntityTypes};
+use crate::node::services::names::Names;
+use crate::raft::{Machine, MachineSnapshot};
+use crate::storage::StagedRows;
+
+/// Publishes the decisions on this node. `None` until the node knows its cluster.
+pub(crate) type Agreed = watch::Sender<Option<Arc<Topology>>>;
+
+/// One node's copy of the decisions.
+pub(crate) struct Meta {
+    /// The declared entity types, by wire tag. The first declaration of a type is valid. A later one can add versions of the
+    /// state, or repeat the earlier one. Any other difference is a conflict.
+    declared: BTreeMap<u32, Declaration>,
+    topology: Topology,
+    /// The name of each named actor. Each actor belongs to a node of the cluster.
+    names: BTreeMap<Arc<str>, Address>,
+    entity_types: EntityTypes,
+    agreed: Arc<Agreed>,
+    published_names: Arc<Names>,
+}
+
+/// The largest number of names in a cluster.
+const NAMES_MAX: usize = 1 << 20;
+
+impl Meta {
+    /// Creates the state at the founding of a cluster. It passes declared types to `entity_types`, names to `published_names`,
+    /// and everything else to `agreed`.
+    pub(crate) fn new(
+        topology: Topology,
+        entity_types: EntityTypes,
+        agreed: Arc<Agreed>,
+        published_names: Arc<Names>,
+    ) -> Self {
+        let meta =
+            Self { declared: BTreeMap::new(), topology, names: BTreeMap::new(), entity_types, agreed, published_names };
+        // A group that starts over keeps its decisions until a snapshot replaces them.
+        if meta.agreed.borrow().is_none() {
+            meta.publish();
+        }
+        meta
+    }
+
+    /// Returns every entity type.
+    pub(crate) fn declared(&self) -> impl Iterator<Item = &Declaration> {
+        self.declared.values()
+    }
+
+    pub(crate) fn topology(&self) -> &Topology {
+        &self.topology
+    }
+
+    fn decide(&mut self, command: Command) -> Verdict {
+        match command {
+            Command::Declare(declaration) if self.topology.level().number < Level::SCHEMAS => self.declare(declaration),
+            // The proposer did not know that the level has risen, and has compared only fingerprints.
+            Command::Declare(declaration) => {
+                let tag = declaration.tag();
+                let verdict = self.declare(declaration);
+                self.declared.get(&tag).map_or(verdict, |there| Verdict::Declared(there.clone(), there.schemas.clone()))
+            }
+            Command::DeclareSchemas(declaration, schemas) => match self.declare(Declaration { schemas, ..declaration })
+            {
+                Verdict::Conflict(there) => Verdict::Declared(there.clone(), there.schemas),
+                verdict => verdict,
+            },
+            // The node will be admitted soon, or was removed. A new node repeats its offer, and a removed node is notified.
+            Command::Offer { node, .. } if !self.topology.nodes().contains_key(&node) => Verdict::Again,
+            Command::Register { name, address } => self.register(name, address),
+            Command::Unregister { name, node, number } => self.unregister(&name, node, number),
+            Command::Restarted { node, below } => self.restarted(node, below),
+            command => {
+                let verdict = self.topology.apply(command);
+                if verdict == Verdict::Agreed {
+                    self.free_names(|now, address| !now.nodes().contains_key(&address.node));
+                    self.publish();
+                }
+                verdict
+            }
+        }
+    }
+
+    fn declare(&mut self, declaration: Declaration) -> Verdict {
+        let full = self.declared.len() >= ENTITY_TYPES_MAX;
+        match self.declared.entry(declaration.tag()) {
+            Entry::Occupied(there) if there.get().covers(&declaration) => Verdict::Agreed,
+            Entry::Occupied(mut there) if declaration.covers(there.get()) => {
+                self.entity_types.learn([declaration.clone()]);
+                there.insert(declaration);
+                Verdict::Agreed
+            }
+            Entry::Occupied(there) => Verdict::Conflict(there.get().clone()),
+            Entry::Vacant(_) if full => Verdict::Overtaken,
+            Entry::Vacant(place) => {
+                self.entity_types.learn([declaration.clone()]);
+                place.insert(declaration);
+                Verdict::Agreed
+            }
+        }
+    }
+
+    fn register(&mut self, name: Arc<str>, address: Address) -> Verdict {
+        let id = |node| self.topology.nodes().get(&node).map(|entry| entry.id.clone());
+        let full = self.names.len() >= NAMES_MAX;
+        match self.names.get(&name) {
+            Some(there) if *there == address => Verdict::Agreed,
+            Some(there) => id(there.node).map_or(Verdict::Overtaken, |node| Verdict::Taken { node }),
+            None if id(address.node).is_none() => Verdict::Again,
+            None if full => Verdict::Overtaken,
+            None => {
+                self.published_names.set(name.clone(), Some(address.clone()));
+                self.names.insert(name, address);
+                Verdict::Agreed
+            }
+        }
+    }
+
+    fn unregister(&mut self, name: &Arc<str>, node: NodeKey, number: u64) -> Verdict {
+        if self.names.get(name).is_none_or(|there| (there.node, there.number) != (node, number)) {
+            return Verdict::Overtaken;
+        }
+        self.names.remove(name);
+        self.published_names.set(name.clone(), None);
+        Verdict::Agreed
+    }
+
+    fn restarted(&mut self, node: NodeKey, below: u64) -> Verdict {
+        self.free_names(|_, address| address.node == node && address.number < below);
+        self.topology.withdraw_all(node, below);
+        self.publish();
+        Verdict::Agreed
+    }
+
+    /// Releases the names of actors that are gone.
+    fn free_names(&mut self, gone: impl Fn(&Topology, &Address) -> bool) {
+        for (name, _) in self.names.extract_if(.., |_, address| gone(&self.topology, address)) {
+            self.published_names.set(name, None);
+        }
+    }
+
+    fn publish(&self) {
+        self.entity_types.level().store(self.topology.level().number, Ordering::Relaxed);
+        self.agreed.send_replace(Some(Arc::new(self.topology.clone())));
+    }
+}
+
+/// The content of a snapshot of the meta group.
+pub(crate) struct Decisions {
+    pub(crate) declared: BTreeMap<u32, Declaration>,
+    pub(crate) topology: Topology,
+    names: BTreeMap<Arc<str>, Address>,
+}
+
+impl Decisions {
+    pub(crate) fn decode(head: &[u8]) -> Result<Self, BoxError> {
+        let ((mut declared, mut topology, names), used): ((BTreeMap<u32, Declaration>, Topology, _), _) =
+            decode_prefix(head)?;
+        let (level, more) = if used == head.len() { (Level::default(), 0) } else { decode_prefix(&head[used..])? };
+        let mut rest = &head[used + more..];
+        while !rest.is_empty() {
+            let ((tag, schemas), used) = decode_prefix(rest)?;
+            declared.get_mut::<u32>(&tag).ok_or("the snapshot has schemas of an undeclared entity type")?.schemas =
+                schemas;
+            rest = &rest[used..];
+        }
+        topology.set_level(level);
+        Ok(Self { declared, topology, names })
+    }
+}
+
+impl Machine for Meta {
+    /// Every replica reads the same bytes, so all of them skip a damaged entry.
+    fn apply(&mut self, index: u64, command: &Bytes) -> Result<Bytes, BoxError> {
+        let verdict = match decode(command) {
+            Ok(command) => self.decide(command),
+            Err(_) if !Command::is_known(command) => return Err(LaterEntry.into()),
+            Err(error) => {
+                tracing::error!(index, error = %line(&error), "cannot read an entry of the meta group; it is skipped");
+                Verdict::Again
+            }
+        };
+        Ok(encode(&verdict)?.into())
+    }
+
+    fn snapshot(&self) -> Result<MachineSnapshot, BoxError> {
+        let mut head = encode(&(&self.declared, &self.topology, &self.names))?;
+        let level = self.topology.level();
+        if *level != Level::default() {
+            encode_into(level, &mut head)?;
+            for (tag, declaration) in self.declared.iter().filter(|(_, declaration)| !declaration.schemas.is_empty()) {
+                encode_into(&(tag, &declaration.schemas), &mut head)?;
+            }
+        }
+        Ok(head.into())
+    }
+
+    fn restore(&mut self, head: &[u8], _: Option<Box<dyn StagedRows>>) -> Result<(), BoxError> {
+        Decisions { declared: self.declared, topology: self.topology, names: self.names } = Decisions::decode(head)?;
+        self.published_names.replace(self.names.iter().map(|(name, address)| (name.clone(), address.clone())));
+        self.entity_types.learn(self.declared.values().cloned());
+        self.publish();
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::entity::Acknowledge;
+    use crate::net::{Member, Role};
+    use crate::node::cluster::bootstrap::{Charter, Founder, Terms};
+    use crate::state::{Schemas, StateSchema, StateShape};
+
+    fn meta() -> Meta {
+        let founders = vec![Founder { id: "a".into(), incarnation: 1 }];
+        let charter = Charter::new(founders, Terms { size: 1, groups: 4, replicas: 3 });
+        Meta::new(Topology::founded(&charter), EntityTypes::new(Acknowledge::Quorum), Arc::default(), Arc::default())
+    }
+
+    fn declaration(shards: u32) -> Declaration {
+        let (name, actor) = ("account".to_owned(), "bank.Account".to_owned());
+        Declaration { name, actor, shards, single: false, store: None, state: state(&[1]), schemas: Schemas::new() }
+    }
+
+    /// Returns these versions of a state.
+    fn state(versions: &[u32]) -> Vec<StateShape> {
+        let fields = |version: u32| BTreeMap::from([("field".to_owned(), version.into())]);
+        versions.iter().map(|&version| StateShape { version, fields: fields(version), events: None }).collect()
+    }
+
+    fn apply(meta: &mut Meta, command: &Command) -> Verdict {
+        decode(&meta.apply(1, &encode(command).unwrap().into()).unwrap()).unwrap()
+    }
+
+    fn declare(meta: &mut Meta, shards: u32) -> Verdict {
+        apply(meta, &Command::Declare(declaration(shards)))
+    }
+
+    #[test]
+    fn the_first_declaration_of_a_name_is_valid() {
+        let mut meta = meta();
+        assert_eq!(declare(&mut meta, 100), Verdict::Agreed);
+        assert_eq!(declare(&mut meta, 100), Verdict::Agreed);
+        assert_eq!(declare(&mut meta, 50), Verdict::Conflict(declaration(100)));
+    }
+
+    #[test]
+    fn new_versions_of_a_state_are_appended() {
+        let mut meta = meta();
+        let of = |versions: &[u32]| Declaration { state: state(versions), ..declaration(9) };
+        let mut declare = |versions: &[u32]| apply(&mut meta, &Command::Declare(of(versions)));
+        assert_eq!(declare(&[1]), Verdict::Agreed);
+        assert_eq!(declare(&[2]), Verdict::Conflict(of(&[1])));
+        assert_eq!(declare(&[]), Verdict::Conflict(of(&[1])), "a program without state is different");
+        assert_eq!(declare(&[1, 2]), Verdict::Agreed);
+        assert_eq!(declare(&[1]), Verdict::Agreed, "an older program may continue");
+        assert_eq!(declare(&[1, 3]), Verdict::Conflict(of(&[1, 2])));
+        assert_eq!(meta.entity_types.declared(), [of(&[1, 2])]);
+    }
+
+    #[test]
+    fn a_cluster_with_the_most_entity_types_keeps_them_and_refuses_more() {
+        let (mut meta, other) = (meta(), Declaration { name: "one more".to_owned(), ..declaration(9) });
+        assert_eq!(declare(&mut meta, 9), Verdict::Agreed);
+        for n in 1..ENTITY_TYPES_MAX {
+            let declaration = Declaration { name: format!("type-{n}"), ..declaration(9) };
+            assert_eq!(apply(&mut meta, &Command::Declare(declaration)), Verdict::Agreed);
+        }
+        assert_eq!(apply(&mut meta, &Command::Declare(other)), Verdict::Overtaken);
+        assert_eq!(declare(&mut meta, 9), Verdict::Agreed, "an existing type may be started again");
+        let newer = Declaration { state: state(&[1, 2]), ..declaration(9) };
+        assert_eq!(
+            apply(&mut meta, &Command::Declare(newer)),
+            Verdict::Agreed,
+            "and may get another version of its state"
+        );
+        assert_eq!(meta.entity_types.declared().len(), ENTITY_TYPES_MAX);
+    }
+
+    #[test]
+    fn a_snapshot_restores_the_decisions_and_publishes_them() {
+        let mut source = meta();
+        declare(&mut source, 100);
+        apply(&mut source, &Command::Admit(Member::new("b".into(), 2, "h:1", Role::Observer)));
+        let mut copy = meta();
+        copy.restore(&source.snapshot().unwrap().head, None).unwrap();
+        assert_eq!(copy.entity_types.declared(), [declaration(100)]);
+        assert_eq!(declare(&mut copy, 50), Verdict::Conflict(declaration(100)));
+        assert_eq!(copy.agreed.borrow().as_deref(), Some(&source.topology));
+        assert_eq!(source.topology.nodes().len(), 2);
+    }
+
+    #[test]
+    fn an_unreadable_entry_changes_nothing() {
+        let mut meta = meta();
+        let before = meta.snapshot().unwrap().head;
+        assert_eq!(decode::<Verdict>(&meta.apply(1, &Bytes::from_static(&[255; 9])).unwrap()), Ok(Verdict::Again));
+        assert_eq!(meta.snapshot().unwrap().head, before);
+    }
+
+    #[test]
+    fn a_replica_stops_at_an_entry_of_a_later_release() {
+        let later = meta().apply(1, &Bytes::from_static(&[250])).unwrap_err();
+        assert!(later.to_string().contains("start the node with the release that the others run"), "{later}");
+    }
+
+    #[test]
+    fn a_snapshot_has_the_level_only_above_level_0() {
+        let (mut source, mut copy) = (meta(), meta());
+        let before = source.snapshot().unwrap().head;
+        assert_eq!(before, encode(&(&source.declared, &source.topology, &source.names)).unwrap());
+        let nodes = source.topology.nodes().keys().copied().collect();
+        assert_eq!(apply(&mut source, &Command::Rise { level: Level::of(3), nodes }), Verdict::Agreed);
+        copy.restore(&source.snapshot().unwrap().head, None).unwrap();
+        assert_eq!(copy.topology.level(), &Level::of(3));
+        copy.restore(&before, None).unwrap();
+        assert_eq!(copy.topology.level().number, 0);
+    }
+
+    #[test]
+    fn from_level_1_on_no_declaration_is_agreed_without_the_stored_schemas() {
+        let (mut meta, mut copy) = (meta(), meta());
+        let schemas =
+            |text: &str| Schemas::from([(1, StateSchema { fields: BTreeMap::new(), events: Some(text.to_owned()) })]);
+        assert_eq!(declare(&mut meta, 9), Verdict::Agreed);
+        let nodes = meta.topology.nodes().keys().copied().collect();
+        apply(&mut meta, &Command::Rise { level: Level::of(1), nodes });
+        assert_eq!(declare(&mut meta, 9), Verdict::Declared(declaration(9), Schemas::new()));
+        assert_eq!(apply(&mut meta, &Command::DeclareSchemas(declaration(9), schemas("u8"))), Verdict::Agreed);
+        let head = meta.snapshot().unwrap().head;
+        let tag = encode(&declaration(9).tag()).unwrap();
+        assert!(
+            head.ends_with(&[b"\x01\x050.1.1", &tag[..], b"\x01\x01\x00\x01\x02u8"].concat()),
+            "the format is fixed"
+        );
+        copy.restore(&head, None).unwrap();
+        let newer = Declaration { state: state(&[1, 2]), ..declaration(9) };
+        for late in [
+            Command::Declare(declaration(9)),
+            Command::Declare(newer),
+            Command::DeclareSchemas(declaration(9), schemas("i8")),
+        ] {
+            assert_eq!(apply(&mut copy, &late), Verdict::Declared(declaration(9), schemas("u8")));
+        }
+    }
+
+    fn register(meta: &mut Meta, name: &str, node: &str, number: u64) -> Verdict {
+        let node = NodeKey::new(&node.into(), 1);
+        apply(meta, &Command::Register { name: name.into(), address: address(node, number) })
+    }
+
+    fn address(node: NodeKey, number: u64) -> Address {
+        Address { node, number, actor: "bank.Teller".into(), name: None }
+    }
+
+    #[test]
+    fn a_restart_releases_the_names_and_offers_of_earlier_runs() {
+        let (mut meta, [a, b]) = (meta(), ["a", "b"].map(|id| NodeKey::new(&id.into(), 1)));
+        apply(&mut meta, &Command::Admit(Member::new("b".into(), 1, "h:1", Role::Replica)));
+        for (name, node, number) in [("old", "a", 9), ("new", "a", 10), ("other", "b", 9)] {
+            assert_eq!(register(&mut meta, name, node, number), Verdict::Agreed);
+        }
+        for (name, node, attempt) in [("old", a, 9), ("new", a, 10), ("other", b, 9)] {
+            apply(&mut meta, &Command::Offer { name: name.to_owned(), node, attempt });
+        }
+        assert_eq!(apply(&mut meta, &Command::Restarted { node: a, below: 10 }), Verdict::Agreed);
+        assert_eq!(meta.names.keys().map(|name| &**name).collect::<Vec<_>>(), ["new", "other"]);
+        assert_eq!(meta.published_names.get("old"), None);
+        let offered = meta.topology.machines().map(|(_, nodes)| nodes.len()).collect::<Vec<_>>();
+        assert_eq!(offered.iter().sum::<usize>(), 2, "the offer of the earlier run is withdrawn");
+    }
+
+    #[test]
+    fn a_name_belongs_to_one_actor_until_it_is_released_or_its_node_is_gone() {
+        let mut meta = meta();
+        let b = Member::new("b".into(), 1, "h:1", Role::Replica);
+        apply(&mut meta, &Command::Admit(b.clone()));
+        assert_eq!(register(&mut meta, "teller", "b", 3), Verdict::Agreed);
+        assert_eq!(register(&mut meta, "teller", "b", 3), Verdict::Agreed, "a repetition does no harm");
+        assert_eq!(register(&mut meta, "teller", "a", 3), Verdict::Taken { node: "b".into() });
+        assert_eq!(register(&mut meta, "other", "stranger", 3), Verdict::Again);
+        let free = |number| Command::Unregister { name: "teller".into(), node: b.key, number };
+        assert_eq!(apply(&mut meta, &free(2)), Verdict::Overtaken, "another actor has the name");
+        assert_eq!(apply(&mut meta, &free(3)), Verdict::Agreed);
+        assert_eq!(register(&mut meta, "teller", "b", 4), Verdict::Agreed);
+        let mut copy = self::meta();
+        copy.restore(&meta.snapshot().unwrap().head, None).unwrap();
+        apply(&mut copy, &Command::Admit(Member::new("b".into(), 2, "h:1", Role::Replica)));
+        assert_eq!(
+            register(&mut copy, "teller", "a", 1),
+            Verdict::Agreed,
+            "b's earlier incarnation is gone, and so are its names"
+        );
+    }
+}

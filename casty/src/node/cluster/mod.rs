@@ -1,0 +1,11 @@
+//! The parts with which a node takes part in its cluster: it is admitted, follows the meta group, holds replicas, and leaves.
+
+pub(super) mod admission;
+pub(super) mod bootstrap;
+pub(super) mod hand_over;
+pub(super) mod leave;
+pub(super) mod meta;
+pub(super) mod placement;
+pub(super) mod proposals;
+pub(super) mod replicas;
+pub(super) mod splitting;

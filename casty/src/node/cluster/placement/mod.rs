@@ -1,0 +1,429 @@
+//! Moves the groups to their planned placements, and adapts the cluster to the nodes that are there.
+//!
+//! The leader of each group changes the membership of its group. The leader of the meta group also decides on nodes and
+//! placements.
+//!
+//! Pure functions choose the next step: [`next`] for one group, [`plan`](self::plan) for the cluster, and
+//! [`rebalance`](crate::entity::allocation::rebalance) for the placements. The [`Reconciler`] carries out the
+//! steps.
+
+mod copies;
+mod loads;
+mod next;
+mod plan;
+mod rise;
+mod splits;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use parking_lot::{Mutex, MutexGuard};
+use tokio::sync::Notify;
+use tokio::time::{Instant, sleep, timeout};
+
+use self::copies::Copies;
+use self::loads::Loads;
+use self::next::{Step, Wanted, next};
+pub(crate) use self::plan::groups_that_grow;
+use self::plan::{View, groups_to_split, plan};
+use self::rise::Rise;
+use self::splits::Splits;
+use super::meta::{Command, Topology, Verdict};
+use super::proposals::Proposals;
+use super::replicas::Replicas;
+use crate::base::{CollectTree, GroupId, Level, NodeKey, StableMap, line};
+use crate::entity::allocation::{Load, Zones};
+use crate::net::Member;
+use crate::node::control::ControlMessage;
+use crate::node::links::NodeLinks;
+use crate::node::tasks::Tasks;
+use crate::raft::{Group, RosterChange};
+
+/// How often the reconciler checks while something is in progress.
+const BUSY_PERIOD: Duration = Duration::from_millis(20);
+
+/// How often the reconciler checks otherwise. Decisions of the meta group wake it earlier, so this period is for changes of
+/// leadership.
+const CALM_PERIOD: Duration = Duration::from_millis(250);
+
+/// How long a step may take before the reconciler checks the group again.
+const STEP_MAX: Duration = Duration::from_secs(5);
+
+/// How long a node must be unfit to lead before it hands over its leaderships: its disk is full, or handlers hold all its threads. By
+/// then, it knows which other nodes are unfit, and they know that it is.
+const UNFIT_PATIENCE: Duration = Duration::from_secs(3);
+
+/// How long a new node may be unreachable until groups stop waiting for it, if it has not caught up.
+const SILENT_AFTER: Duration = Duration::from_secs(5);
+
+/// How long the reconciler waits after it has tried to move a leadership, before it tries again. Callers wait during each attempt.
+const HAND_OVER_PAUSE: Duration = Duration::from_secs(1);
+
+/// The state of a node's reconciler.
+pub(crate) struct Reconciler {
+    links: Arc<NodeLinks>,
+    proposals: Arc<Proposals>,
+    replicas: Arc<Replicas>,
+    tasks: Tasks,
+    /// How long a node may be unreachable before the cluster removes it.
+    pub(crate) remove_after: Duration,
+    pub(crate) copies: Copies,
+    pub(crate) loads: Loads,
+    wake: Notify,
+    under_way: Mutex<UnderWay>,
+    /// The nodes that should not lead, because their program lacks an entity type of the cluster or their disk is full.
+    unfit: Mutex<BTreeSet<NodeKey>>,
+    /// Until when this node expects a new cluster to rise above level 0.
+    pub(crate) first_rise_by: OnceLock<Instant>,
+    rescues: AtomicBool,
+}
+
+#[derive(Default)]
+struct UnderWay {
+    /// Groups with a step in progress.
+    groups: BTreeSet<GroupId>,
+    /// Groups whose leadership this node has tried to transfer, and when it may try again.
+    paused: StableMap<GroupId, Instant>,
+    splits: Splits,
+    /// Whether proposals for the cluster are in progress.
+    plan: bool,
+    /// Since when this node has been unfit to lead.
+    unfit_since: Option<Instant>,
+    /// Unreachable nodes of the cluster, and since when.
+    absent: BTreeMap<NodeKey, Instant>,
+    /// Since when this node has led the meta group. Its predecessor may have seen nodes that this one could not reach.
+    leads_since: Option<Instant>,
+    /// The zones of the nodes. Every node remembers them, because it may have to replace replicas on unreachable nodes.
+    zones: Zones,
+    /// The progress towards the next level. A new leader of the meta group starts from the beginning.
+    rise: Rise,
+}
+
+impl Reconciler {
+    pub(crate) fn new(replicas: Arc<Replicas>, remove_after: Duration) -> Self {
+        let (links, proposals, tasks) = (replicas.links.clone(), replicas.proposals.clone(), replicas.tasks.clone());
+        let (copies, loads, wake, under_way, unfit, first_rise_by, rescues) = Default::default();
+        Self {
+            links,
+            proposals,
+            replicas,
+            tasks,
+            remove_after,
+            copies,
+            loads,
+            wake,
+            under_way,
+            unfit,
+            first_rise_by,
+            rescues,
+        }
+    }
+
+    /// Records whether a node is unfit to lead.
+    pub(crate) fn learn(&self, node: NodeKey, is_unfit: bool) {
+        let mut unfit = self.unfit.lock();
+        if is_unfit {
+            unfit.insert(node)
+        } else {
+            unfit.remove(&node)
+        };
+    }
+
+    /// Returns the nodes that should not lead.
+    pub(crate) fn unfit(&self) -> BTreeSet<NodeKey> {
+        self.unfit.lock().clone()
+    }
+
+    /// Returns the zones of the nodes.
+    pub(crate) fn zones(&self) -> Zones {
+        self.under_way.lock().zones.clone()
+    }
+
+    /// Records that a node has closed its files to releases that cannot read this level.
+    pub(crate) fn prepared(&self, node: NodeKey, level: u16) {
+        self.under_way.lock().rise.prepared(node, level);
+        self.wake.notify_one();
+    }
+
+    /// Forgets a node that is gone.
+    pub(crate) fn forget(&self, node: NodeKey) {
+        self.unfit.lock().remove(&node);
+        self.wake.notify_one();
+    }
+
+    /// Wakes the reconciler, because there may be a new step to take.
+    pub(crate) fn wake(&self) {
+        self.wake.notify_one();
+    }
+
+    /// Asks the leader of a group to give the buckets from `first` on to a new group.
+    pub(crate) fn ask_to_split(&self, group: GroupId, first: u8) {
+        match self.replicas.router.leader(group).map(|leading| leading.leader.node) {
+            Some(leader) if leader == self.links.me => self.want_split(group, first),
+            Some(leader) if self.links.common_level(leader) >= Some(Level::SPLITS) => {
+                self.links.control(leader, &ControlMessage::Split { group, first });
+            }
+            _ => {}
+        }
+    }
+
+    /// Takes such a request. It has no effect if the group has already given up this bucket.
+    pub(crate) fn want_split(&self, group: GroupId, first: u8) {
+        if self.can_split(group, first) && self.under_way.lock().splits.want(group, first) {
+            self.wake();
+        }
+    }
+
+    fn can_split(&self, group: GroupId, first: u8) -> bool {
+        self.proposals.topology().is_some_and(|topology| topology.level().number >= Level::SPLITS)
+            && group.at(first).is_some_and(|child| child.follows(group))
+            && self.replicas.table(group).is_some_and(|table| first < table.end() && table.can_split())
+    }
+
+    /// Sets whether the reconciler works although the node stops, because groups would end with it.
+    pub(crate) fn set_rescues(&self, rescues: bool) {
+        self.rescues.store(rescues, Ordering::Release);
+        if rescues {
+            self.wake();
+        }
+    }
+
+    pub(crate) fn rescues(&self) -> bool {
+        self.rescues.load(Ordering::Acquire)
+    }
+
+    /// Waits until the next check is due. That is earlier if something `is_under_way`. `changed_at` is the time of the last decision.
+    pub(crate) async fn next_check(&self, is_under_way: bool, changed_at: Instant) {
+        // In a test cluster, only a decision causes steps, so the checks become ever rarer after it.
+        let calm_period = changed_at.elapsed().clamp(CALM_PERIOD, self.replicas.system.env().idle_period(CALM_PERIOD));
+        tokio::select! {
+            () = self.wake.notified() => {}
+            () = sleep(if is_under_way { BUSY_PERIOD } else { calm_period }) => {}
+        }
+    }
+
+    /// Records which nodes are reachable at the start of a check, and whether this one is fit to lead.
+    pub(crate) fn observe(&self, topology: &Topology, members: &[Member]) {
+        let (is_unfit, now) = (self.replicas.cannot_serve(), Instant::now());
+        let mut under_way = self.under_way.lock();
+        under_way.unfit_since = is_unfit.then(|| under_way.unfit_since.unwrap_or(now));
+        let reachable: BTreeSet<NodeKey> = members.iter().map(|member| member.key).collect_tree();
+        under_way.absent.retain(|node, _| topology.nodes().contains_key(node) && !reachable.contains(node));
+        for node in topology.nodes().keys().filter(|node| !reachable.contains(node)) {
+            under_way.absent.entry(*node).or_insert(now);
+        }
+        under_way.splits.expire(now);
+        under_way.zones.keep(|node| topology.nodes().contains_key(&node));
+        for member in members.iter().filter(|member| topology.nodes().contains_key(&member.key)) {
+            under_way.zones.learn(member.key, member.zone().unwrap_or_default());
+        }
+    }
+
+    /// Runs `work` in another task, unless the group has a step in progress. Returns whether it does.
+    pub(crate) fn begin_step(self: &Arc<Self>, group: GroupId, work: BoxFuture<'static, ()>) -> bool {
+        let (is_free, reconciler) = (self.under_way.lock().groups.insert(group), self.clone());
+        if is_free {
+            self.tasks.spawn(async move {
+                work.await;
+                // The next check may find the same step again, whatever the outcome was.
+                sleep(BUSY_PERIOD).await;
+                reconciler.under_way.lock().groups.remove(&group);
+                reconciler.wake();
+            });
+        }
+        is_free
+    }
+
+    /// Takes the next step of a group that this node leads. Returns whether there is more to do.
+    pub(crate) fn reconcile_group(self: &Arc<Self>, topology: &Topology, group: &Arc<Group>) -> bool {
+        let id = group.id();
+        let Some(placement) = topology.placements().get(&id) else { return id.is_child() && self.add_group(group) };
+        self.copies.report(&self.links, &self.replicas.host, id, placement);
+        let voters = placement.replicas.clone();
+        let followers = topology.followers(id).unwrap_or_default();
+        let learners = followers.into_iter().filter(|node| !voters.contains(node)).collect_tree();
+        let split = self.under_way.lock().splits.due(id, Instant::now());
+        let split = split.filter(|first| self.can_split(id, *first));
+        let (settled, child) =
+            (placement.is_settled() && topology.has_begun(id), self.replicas.unplaced_child(id, topology));
+        let wanted = Wanted { learners, settled, voters, split, has_unplaced_child: child.is_some() };
+        let unfit = self.unfit();
+        let reaches = |node| self.links.reaches(node);
+        let (unfit_since, absent) = {
+            let under_way = self.under_way.lock();
+            (under_way.unfit_since, under_way.absent.clone())
+        };
+        let silent_after = SILENT_AFTER.min(self.remove_after / 4);
+        let is_silent = |node| absent.get(&node).is_some_and(|since| since.elapsed() >= silent_after);
+        let is_unfit = unfit_since.is_some_and(|since| since.elapsed() >= UNFIT_PATIENCE);
+        let may_lead = |node| if node == self.links.me { !is_unfit } else { !unfit.contains(&node) };
+        let view = next::View { me: self.links.me, reaches: &reaches, is_silent: &is_silent, may_lead: &may_lead };
+        let Some(step) = next(&view, &group.roster(), &wanted) else { return !wanted.settled };
+        let (epoch, now, hands_over) = (placement.epoch, Instant::now(), matches!(step, Step::HandOver(_)));
+        let pauses_callers = hands_over || matches!(step, Step::Split(_));
+        if pauses_callers && self.under_way.lock().paused.get(&id).is_some_and(|until| now < *until) {
+            return !wanted.settled;
+        }
+        let (reconciler, group) = (self.clone(), group.clone());
+        let max = STEP_MAX + if pauses_callers { self.replicas.transfer_max() } else { Duration::ZERO };
+        let work = async move {
+            if timeout(max, reconciler.take_step(&group, epoch, step.clone())).await.is_err() {
+                tracing::debug!(group = %id, step = %line(&format_args!("{step:?}")), "a membership change of a group timed out");
+            }
+        };
+        if self.begin_step(id, work.boxed()) && hands_over {
+            self.under_way.lock().paused.insert(id, now + HAND_OVER_PAUSE);
+        }
+        true
+    }
+
+    /// Has the meta group place a child that this node leads. A leader has committed an entry, so a majority has the child.
+    fn add_group(self: &Arc<Self>, group: &Group) -> bool {
+        let (me, proposals) = (self.links.me, self.proposals.clone());
+        let voters = [me].into_iter().chain(group.roster().voters.into_iter().filter(|node| *node != me)).collect();
+        let add = Command::AddGroup { group: group.id(), voters };
+        let work = async move {
+            proposals.agree(&add, Instant::now() + STEP_MAX).await;
+        };
+        self.begin_step(group.id(), work.boxed());
+        true
+    }
+
+    async fn take_step(&self, group: &Group, epoch: u64, step: Step) {
+        let id = group.id();
+        tracing::debug!(group = %id, step = %line(&format_args!("{step:?}")), "changing the membership of a group");
+        let done = match step {
+            // The check confirms that this leader has the latest placement. Otherwise it could undo the change of another
+            // leader.
+            Step::Change(change) => {
+                let check = Command::Check { group: id, epoch };
+                match self.proposals.agree(&check, Instant::now() + STEP_MAX).await {
+                    Some(Verdict::Agreed) if can_complete(group, &change).await => group.change(change).await,
+                    _ => Ok(()),
+                }
+            }
+            Step::Plan(replicas) => {
+                self.proposals.agree(&Command::Place { group: id, epoch, replicas }, Instant::now() + STEP_MAX).await;
+                Ok(())
+            }
+            Step::HandOver(to) => self.replicas.transfer(group, to).await,
+            Step::Split(first) => {
+                let patience = self.under_way.lock().splits.patience(id);
+                if self.replicas.split(group, first, patience).await {
+                    self.under_way.lock().splits.succeeded(id);
+                    tracing::info!(group = %id, child = %id.at(first).unwrap_or(id), "the group has split");
+                } else if self.under_way.lock().splits.failed(id, Instant::now()) {
+                    tracing::warn!(group = %id, "a group cannot split, because a voter is too slow; check the disks and links of its nodes");
+                } else {
+                    tracing::debug!(group = %id, "the group has not split, because a voter is behind or busy; it is tried again");
+                }
+                Ok(())
+            }
+            Step::Settle => {
+                self.proposals.agree(&Command::Settle { group: id, epoch }, Instant::now() + STEP_MAX).await;
+                Ok(())
+            }
+        };
+        if let Err(error) = done {
+            tracing::debug!(group = %id, error = %line(&error), "a membership change of a group failed; it is tried again");
+        }
+    }
+
+    /// Forgets what only the leader of the meta group keeps.
+    pub(crate) fn follow_meta(&self) {
+        let mut under_way = self.under_way.lock();
+        (under_way.leads_since, under_way.rise) = Default::default();
+    }
+
+    /// At the leader of the meta group, proposes the next decisions for the cluster. Returns whether there is more to do, and the nodes
+    /// that have to prepare for a level.
+    pub(crate) fn reconcile_cluster(
+        self: &Arc<Self>,
+        topology: &Topology,
+        members: Vec<Member>,
+        rise_after: Duration,
+    ) -> (bool, Vec<(NodeKey, Level)>) {
+        let now = Instant::now();
+        let mut under_way = self.under_way.lock();
+        let leads_since = *under_way.leads_since.get_or_insert(now);
+        let absent = under_way.absent.iter().map(|(node, since)| (*node, (*since).max(leads_since))).collect_tree();
+        let reachable = members.iter().map(|member| member.key).collect_tree();
+        let belongs = |member: &Member| self.replicas.origins.is_known(member.key);
+        let joined = members.into_iter().filter(|member| belongs(member) || member.key == self.links.me).collect();
+        let zones = under_way.zones.clone();
+        let leaders =
+            self.replicas.router.groups().iter().filter_map(|it| Some((it.group, it.leader?.leader.node))).collect();
+        let may_split = topology.level().number >= Level::SPLITS;
+        let view = View {
+            members: joined,
+            reachable,
+            absent,
+            zones,
+            load: Load { entities: self.loads.entities(), leaders, may_split },
+            now,
+        };
+        let commands = plan(topology, &view, self.remove_after);
+        if commands.is_empty() {
+            let splits = groups_to_split(topology, &view);
+            MutexGuard::unlocked(&mut under_way, || {
+                splits.into_iter().for_each(|(group, first)| self.ask_to_split(group, first))
+            });
+        }
+        let common_level = |node| self.links.common_level(node);
+        let allowed_level = |node| self.links.allowed_level(node);
+        let reaches = |node| self.links.reaches(node);
+        let view = rise::View {
+            common_level: &common_level,
+            allowed_level: &allowed_level,
+            reaches: &reaches,
+            now,
+            after: rise_after,
+        };
+        let (commands, ask) = under_way.rise.plan(topology, commands, &view);
+        if commands.is_empty() || std::mem::replace(&mut under_way.plan, true) {
+            return (!commands.is_empty(), ask);
+        }
+        let reconciler = self.clone();
+        self.tasks.spawn(async move {
+            for command in commands {
+                tracing::info!(command = %line(&format_args!("{command:?}")), "proposing a decision for the cluster");
+                reconciler.proposals.propose(&command).await;
+            }
+            sleep(BUSY_PERIOD).await;
+            reconciler.under_way.lock().plan = false;
+            reconciler.wake();
+        });
+        (true, ask)
+    }
+}
+
+/// Returns whether a majority of the future voters answers now. A membership change cannot be undone once it has started.
+async fn can_complete(group: &Group, change: &RosterChange) -> bool {
+    match change {
+        RosterChange::Vote(voters) => group.reaches_majority_of(voters).await,
+        RosterChange::Learn(_) | RosterChange::Forget(_) => true,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::net::Tls;
+    use crate::node::{Node, NodeConfig};
+
+    #[tokio::test]
+    async fn a_step_that_ends_at_once_is_not_repeated_without_a_pause() {
+        let node = Node::start(NodeConfig::new("127.0.0.1:0").tls(Tls::insecure()).expected_size(3)).await.unwrap();
+        tokio::time::pause();
+        let begins = || node.inner.reconciler.begin_step(GroupId(1), async {}.boxed());
+        assert!(begins());
+        sleep(BUSY_PERIOD / 2).await;
+        assert!(!begins());
+        sleep(BUSY_PERIOD).await;
+        assert!(begins());
+    }
+}

@@ -1,0 +1,162 @@
+//! Chooses the next decisions of the meta group from its earlier decisions and the reachable nodes.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::base::{CollectTree, GroupId, NodeKey};
+use crate::entity::allocation::{Layout, Load, NodeStatus, Zones, rebalance, short_of_replicas, splits};
+use crate::net::{Member, Role};
+use crate::node::cluster::meta::{Command, Stay, Topology};
+
+/// The nodes that the leader of the meta group sees.
+pub(super) struct View {
+    /// The reachable nodes that announce that they belong to this cluster.
+    pub(super) members: Vec<Member>,
+    /// All reachable nodes.
+    pub(super) reachable: BTreeSet<NodeKey>,
+    /// The unreachable nodes of the cluster, and since when.
+    pub(super) absent: BTreeMap<NodeKey, Instant>,
+    /// The zones of the nodes, also of the unreachable ones.
+    pub(super) zones: Zones,
+    pub(super) load: Load,
+    pub(super) now: Instant,
+}
+
+/// Returns the next decisions: first on the nodes of the cluster, and then on the placements of the groups.
+pub(super) fn plan(topology: &Topology, view: &View, remove_after: Duration) -> Vec<Command> {
+    let commands = membership(topology, view, remove_after);
+    if commands.is_empty() { placements(topology, view) } else { commands }
+}
+
+fn membership(topology: &Topology, view: &View, remove_after: Duration) -> Vec<Command> {
+    let new = |member: &&Member| {
+        !topology.nodes().contains_key(&member.key) && !topology.is_over(&member.id, member.incarnation)
+    };
+    let mut commands: Vec<_> = view.members.iter().filter(new).cloned().map(Command::Admit).collect();
+    for (node, entry) in topology.nodes() {
+        let node = *node;
+        let absent = view.absent.get(&node).map(|since| view.now.duration_since(*since));
+        commands.extend(match entry.stay {
+            Stay::Stays if absent.is_some_and(|absent| absent >= remove_after) => {
+                Some(Command::Away { node, away: true })
+            }
+            Stay::Away if view.reachable.contains(&node) => Some(Command::Away { node, away: false }),
+            Stay::Away | Stay::Leaves if !topology.needs(node) => Some(Command::Remove { node }),
+            Stay::Stays | Stay::Away | Stay::Leaves => None,
+        });
+    }
+    commands
+}
+
+fn placements(topology: &Topology, view: &View) -> Vec<Command> {
+    let changes = with_layout(topology, &view.reachable, &view.zones, &view.load, rebalance);
+    let epoch = |group: &GroupId| topology.placements().get(group).map_or(0, |placement| placement.epoch);
+    let place = |(group, replicas)| Command::Place { epoch: epoch(&group), group, replicas };
+    changes.into_iter().map(place).collect()
+}
+
+/// Returns the groups that should split, each with the first bucket of its child.
+pub(super) fn groups_to_split(topology: &Topology, view: &View) -> Vec<(GroupId, u8)> {
+    with_layout(topology, &view.reachable, &view.zones, &view.load, splits)
+}
+
+/// Returns the groups for which a later plan has more replicas, because nodes were admitted.
+pub(crate) fn groups_that_grow(topology: &Topology, reachable: &BTreeSet<NodeKey>) -> Vec<GroupId> {
+    let mut short = with_layout(topology, reachable, &Zones::default(), &Load::default(), short_of_replicas);
+    // Whether more than three nodes vote in the meta group depends on zones, which this node may not know.
+    short.retain(|group| *group != GroupId::META || topology.placements()[group].replicas.len() < 3);
+    short
+}
+
+fn with_layout<T>(
+    topology: &Topology,
+    reachable: &BTreeSet<NodeKey>,
+    zones: &Zones,
+    load: &Load,
+    plan: fn(&Layout<'_>) -> T,
+) -> T {
+    let holds = topology.nodes().iter().filter(|(_, entry)| entry.role == Role::Replica);
+    let standing = |node: NodeKey, stay: Stay| match stay {
+        Stay::Away | Stay::Leaves => NodeStatus::Leaving,
+        Stay::Stays if reachable.contains(&node) => NodeStatus::Available,
+        Stay::Stays => NodeStatus::Unreachable,
+    };
+    let nodes = holds.map(|(node, entry)| (*node, standing(*node, entry.stay))).collect_tree();
+    let machines = topology.machines().collect_tree();
+    let begun = topology.placements().iter().filter(|(group, _)| topology.has_begun(**group));
+    let placements = begun.map(|(group, placement)| (*group, placement.clone())).collect_tree();
+    plan(&Layout {
+        placements: &placements,
+        nodes: &nodes,
+        replicas: topology.replicas(),
+        machines: &machines,
+        zones,
+        load,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::node::cluster::bootstrap::{Charter, Founder, Terms};
+
+    const REMOVE_AFTER: Duration = Duration::from_secs(20);
+
+    fn member(id: &str, incarnation: u64) -> Member {
+        Member::new(id.into(), incarnation, "h:1", Role::Replica)
+    }
+
+    fn founded() -> Topology {
+        let founders = ["a", "b", "c"].map(|id| Founder { id: id.into(), incarnation: 1 });
+        Topology::founded(&Charter::new(founders.to_vec(), Terms { size: 3, groups: 1, replicas: 3 }))
+    }
+
+    fn view(members: &[Member], absent: &[(&Member, Duration)]) -> View {
+        let now = Instant::now() + Duration::from_secs(3_600);
+        View {
+            members: members.to_vec(),
+            reachable: members.iter().map(|member| member.key).collect(),
+            absent: absent.iter().map(|(member, since)| (member.key, now - *since)).collect(),
+            zones: Zones::default(),
+            load: Load::default(),
+            now,
+        }
+    }
+
+    fn all() -> Vec<Member> {
+        ["a", "b", "c"].map(|id| member(id, 1)).to_vec()
+    }
+
+    #[test]
+    fn a_healthy_cluster_needs_no_decision() {
+        assert_eq!(plan(&founded(), &view(&all(), &[]), REMOVE_AFTER), []);
+    }
+
+    #[test]
+    fn a_new_node_is_admitted_before_any_group_moves() {
+        let mut members = all();
+        members.push(member("d", 1));
+        assert_eq!(plan(&founded(), &view(&members, &[]), REMOVE_AFTER), [Command::Admit(member("d", 1))]);
+    }
+
+    #[test]
+    fn a_node_is_marked_as_away_after_the_configured_time() {
+        let (c, there) = (member("c", 1), &all()[..2]);
+        let at = |absent| plan(&founded(), &view(there, &[(&c, absent)]), REMOVE_AFTER);
+        assert_eq!(at(REMOVE_AFTER - Duration::from_millis(1)), []);
+        assert_eq!(at(REMOVE_AFTER), [Command::Away { node: c.key, away: true }]);
+    }
+
+    #[test]
+    fn a_node_that_comes_back_before_its_replacement_stays() {
+        let (mut topology, c) = (founded(), member("c", 1));
+        topology.apply(Command::Away { node: c.key, away: true });
+        let back = plan(&topology, &view(&all(), &[]), REMOVE_AFTER);
+        assert_eq!(back, [Command::Away { node: c.key, away: false }]);
+        let still_away = plan(&topology, &view(&all()[..2], &[(&c, REMOVE_AFTER)]), REMOVE_AFTER);
+        assert!(!still_away.is_empty(), "its groups move to other nodes");
+        assert!(still_away.iter().all(|command| matches!(command, Command::Place { .. })), "{still_away:?}");
+    }
+}

@@ -1,0 +1,165 @@
+//! Sends proposals from any node to the meta group, and returns the verdicts.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use parking_lot::Mutex;
+use rand::SeedableRng;
+use rand::rngs::StdRng;
+use tokio::sync::{Semaphore, oneshot};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
+
+use super::leave::has_replacement;
+use super::meta::{Agreed, Command, Stay, Topology, Verdict};
+use crate::base::{Backoff, GroupId, NodeKey, StableMap};
+use crate::entity::Router;
+use crate::net::Role;
+use crate::node::control::ControlMessage;
+use crate::node::links::NodeLinks;
+use crate::node::tasks::Tasks;
+use crate::raft::{Group, Host};
+
+/// How long one attempt may take.
+const ATTEMPT_MAX: Duration = Duration::from_secs(1);
+
+/// How many proposals of other nodes are decided at one time. Further ones get [`Verdict::Again`].
+const DECISIONS_MAX: usize = 64;
+
+/// A node's access to the meta group: its proposals, and the decisions that it knows.
+pub(crate) struct Proposals {
+    links: Arc<NodeLinks>,
+    host: Arc<Host>,
+    router: Arc<Router>,
+    tasks: Tasks,
+    /// The cluster's nodes and placements, as the meta group has decided them.
+    pub(crate) agreed: Arc<Agreed>,
+    waiting: Mutex<StableMap<u64, oneshot::Sender<Verdict>>>,
+    next: AtomicU64,
+    /// Limits the proposals of other nodes that this node decides at one time.
+    decisions: Arc<Semaphore>,
+    /// Locked while the cluster decides whether a node may leave.
+    leaving: tokio::sync::Mutex<()>,
+}
+
+/// Removes a waiting proposal when it is dropped, however the wait ends.
+struct Forget<'a> {
+    proposals: &'a Proposals,
+    id: u64,
+}
+
+impl Drop for Forget<'_> {
+    fn drop(&mut self) {
+        self.proposals.waiting.lock().remove(&self.id);
+    }
+}
+
+impl Proposals {
+    /// Creates the part of a node whose numbers start at `first`.
+    pub(crate) fn new(links: Arc<NodeLinks>, host: Arc<Host>, router: Arc<Router>, tasks: Tasks, first: u64) -> Self {
+        let ((agreed, waiting, leaving), decisions) = (Default::default(), Arc::new(Semaphore::new(DECISIONS_MAX)));
+        Self { links, host, router, tasks, agreed, waiting, next: first.into(), decisions, leaving }
+    }
+
+    /// Returns the decisions of the meta group, as far as this node knows.
+    pub(crate) fn topology(&self) -> Option<Arc<Topology>> {
+        self.agreed.borrow().clone()
+    }
+
+    /// Asks the meta group to decide, and repeats the proposal until there is a verdict. `None` after the deadline.
+    pub(crate) fn agree<'a>(&'a self, command: &'a Command, deadline: Instant) -> BoxFuture<'a, Option<Verdict>> {
+        async move {
+            let mut rng = StdRng::seed_from_u64(self.links.me.0);
+            let mut backoff = Backoff::new(Duration::from_millis(5), Duration::from_millis(200));
+            while Instant::now() < deadline {
+                match timeout_at(deadline, self.propose(command)).await.ok()? {
+                    Verdict::Again => sleep(backoff.next_delay(&mut rng)).await,
+                    verdict => return Some(verdict),
+                }
+            }
+            None
+        }
+        .boxed()
+    }
+
+    /// Asks the leader of the meta group once. A proposal without an answer may still be accepted.
+    pub(crate) async fn propose(&self, command: &Command) -> Verdict {
+        let Some(leader) = self.router.leader(GroupId::META) else { return Verdict::Again };
+        if leader.leader.node == self.links.me {
+            return self.decide(command).await;
+        }
+        let (id, (answer, verdict)) = (self.next.fetch_add(1, Ordering::Relaxed), oneshot::channel());
+        self.waiting.lock().insert(id, answer);
+        let _forgotten = Forget { proposals: self, id };
+        let sent = self.links.control(leader.leader.node, &ControlMessage::Propose { id, command: command.clone() });
+        let verdict = if sent { timeout(ATTEMPT_MAX, verdict).await.ok().and_then(Result::ok) } else { None };
+        verdict.unwrap_or(Verdict::Again)
+    }
+
+    /// Asks the meta group to decide, if this node leads it.
+    async fn decide(&self, command: &Command) -> Verdict {
+        let Some(group) = self.host.group(GroupId::META) else { return Verdict::Again };
+        let Command::Leave { node } = command else { return write(&group, command).await.unwrap_or(Verdict::Again) };
+        let _one_at_a_time = self.leaving.lock().await;
+        match self.can_spare(&group, *node).await {
+            true => write(&group, command).await.unwrap_or(Verdict::Again),
+            false => Verdict::Again,
+        }
+    }
+
+    /// Returns whether another reachable node stays if this one leaves. If all nodes were marked as leaving, none of them could
+    /// take over, and they would still be marked after a restart.
+    async fn can_spare(&self, group: &Group, node: NodeKey) -> bool {
+        // After this write, the topology of this node includes all earlier decisions.
+        if write(group, &Command::Check { group: GroupId::META, epoch: 0 }).await.is_none() {
+            return false;
+        }
+        let Some(topology) = self.topology() else { return false };
+        let is_reachable = |node| self.links.cluster().is_some_and(|cluster| cluster.is_member(node));
+        match topology.nodes().get(&node) {
+            Some(entry) if entry.role == Role::Replica && entry.stay != Stay::Leaves => {
+                has_replacement(&topology, node, is_reachable)
+            }
+            _ => true,
+        }
+    }
+
+    /// Decides on the proposal of another node.
+    pub(crate) fn proposed(self: &Arc<Self>, from: NodeKey, id: u64, command: Command) {
+        // Only `recover` writes this command, into a folder. It removes all other nodes.
+        if matches!(command, Command::Recovered { .. }) {
+            self.links.control(from, &ControlMessage::Decided { id, verdict: Verdict::Overtaken });
+            return;
+        }
+        // A link alone makes no member. A new node asks again after gossip has reported it.
+        let is_known = self.topology().is_some_and(|topology| topology.nodes().contains_key(&from))
+            || self.links.cluster().is_some_and(|cluster| cluster.is_member(from));
+        let Some(permit) = self.decisions.clone().try_acquire_owned().ok().filter(|_| is_known) else {
+            self.links.control(from, &ControlMessage::Decided { id, verdict: Verdict::Again });
+            return;
+        };
+        let proposals = self.clone();
+        self.tasks.spawn(async move {
+            let verdict = proposals.decide(&command).await;
+            proposals.links.control(from, &ControlMessage::Decided { id, verdict });
+            drop(permit);
+        });
+    }
+
+    /// Handles the verdict on a proposal of this node.
+    pub(crate) fn decided(&self, id: u64, verdict: Verdict) {
+        if let Some(waiting) = self.waiting.lock().remove(&id) {
+            // The caller may have stopped waiting.
+            let _ = waiting.send(verdict);
+        }
+    }
+}
+
+/// Writes a command to the log of the meta group, and returns the verdict.
+async fn write(group: &Group, command: &Command) -> Option<Verdict> {
+    let command = crate::codec::encode(command).ok()?;
+    let output = group.write(command.into()).await.ok()?;
+    crate::codec::decode(&output).ok()
+}

@@ -1,0 +1,302 @@
+//! Opens and closes groups on this node as the meta group places their replicas.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::time::{Instant, sleep};
+
+use super::meta::{Command, Topology, Verdict};
+use super::proposals::Proposals;
+use super::splitting::Splitter;
+use crate::actor::ActorSystem;
+use crate::base::{BoxError, GroupId, NodeId, NodeKey, StableMap, line};
+use crate::entity::region::{ENDINGS_MAX, RegionParts, SETTLING_MAX};
+use crate::entity::table::{GroupState, SharedState};
+use crate::entity::{Crowding, EntityTypes, Leading, LiveEntities, Origins, Region, Regions, Replies, Router};
+use crate::node::links::NodeLinks;
+use crate::node::readiness::Readiness;
+use crate::node::tasks::Tasks;
+use crate::raft::{self, Birth, Group, Host, Machine, RaftError, Start};
+use crate::storage::{LogStore, Stores, durably};
+
+/// How long a node tries to report a deleted replica. After the next change of the topology, it tries again.
+const LET_GO_MAX: Duration = Duration::from_secs(30);
+
+/// The time between two attempts to open a child. Each failure is an error in the log.
+const REOPEN_PERIOD: Duration = Duration::from_secs(1);
+
+/// The replicas of a node, and their regions.
+pub(crate) struct Replicas {
+    pub(crate) me: NodeKey,
+    pub(crate) id: NodeId,
+    pub(crate) system: ActorSystem,
+    pub(crate) links: Arc<NodeLinks>,
+    pub(crate) stores: Arc<dyn Stores>,
+    pub(crate) host: Arc<Host>,
+    pub(crate) router: Arc<Router>,
+    pub(crate) entity_types: EntityTypes,
+    pub(crate) origins: Arc<Origins>,
+    pub(crate) tasks: Tasks,
+    pub(crate) readiness: Arc<Readiness>,
+    pub(crate) proposals: Arc<Proposals>,
+    pub(crate) regions: Arc<Regions>,
+    pub(crate) tables: Mutex<StableMap<GroupId, SharedState>>,
+    pub(crate) live: Arc<LiveEntities>,
+    pub(crate) replies: Arc<Replies>,
+    pub(crate) crowding: Arc<Crowding>,
+    pub(crate) holds_reminders: bool,
+    pub(crate) drain_timeout: Duration,
+    /// Locked while data groups are opened or closed.
+    pub(crate) placing: tokio::sync::Mutex<()>,
+}
+
+impl Replicas {
+    /// Returns whether other nodes should lead, because the disk is full or handlers hold all threads.
+    pub(crate) fn cannot_serve(&self) -> bool {
+        self.stores.is_full() || self.system.env().entities_are_blocked()
+    }
+
+    /// Returns how long a region may wait for its calls and handlers. On a node that cannot serve, they would not end.
+    pub(crate) fn time_to_drain(&self) -> Duration {
+        if self.cannot_serve() { Duration::ZERO } else { self.drain_timeout }
+    }
+
+    /// Writes the first entry of a group at the founding.
+    pub(crate) async fn begin_group(&self, group: GroupId, voters: &[NodeKey]) -> Result<(), RaftError> {
+        let log = self.log(group)?;
+        raft::begin(&*log, voters).await.map_err(|source| RaftError::Store { group, source })
+    }
+
+    /// Drops a replica that has committed entries that its leader lacks, and opens the group again. The leader then sends a snapshot.
+    /// A group without entities gets the result of `machine`, and is returned.
+    pub(crate) async fn start_over(
+        self: &Arc<Self>,
+        group: &Arc<Group>,
+        machine: impl FnOnce(&Topology) -> Option<Box<dyn Machine>>,
+    ) -> Result<Option<Arc<Group>>, BoxError> {
+        let (_held, id) = (self.placing.lock().await, group.id());
+        let is_open = self.host.group(id).is_some_and(|open| Arc::ptr_eq(&open, group));
+        let Some(topology) = self.proposals.topology().filter(|_| is_open) else { return Ok(None) };
+        tracing::warn!(group = %id, "the group has lost changes that this node has applied; the node drops its copy and gets another one");
+        let has_entities = topology.followers(id).is_none();
+        self.remove_region(id);
+        self.host.give_up(group, !has_entities).await?;
+        durably(|done| self.stores.forget(id, done)).await?;
+        if has_entities {
+            self.try_open(id, &[]).await?;
+            return Ok(None);
+        }
+        let Some(machine) = machine(&topology) else { return Ok(None) };
+        Ok(Some(self.host.open(id, self.log(id)?, machine, &[]).await?))
+    }
+
+    /// Opens the data groups that are placed here, and drops those that have moved.
+    pub(crate) async fn apply_topology(self: &Arc<Self>, topology: &Topology) {
+        let children = topology.placements().keys().copied().filter(|group| group.is_child());
+        self.router.learn(&children.map(Leading::unknown).collect::<Vec<_>>());
+        // Every node follows the meta group, and every node with a state machine follows the group of that machine.
+        let data = topology.placements().iter().filter(|(group, _)| topology.followers(**group).is_none());
+        for (group, placement) in data {
+            let _held = self.placing.lock().await;
+            let (group, open) = (*group, self.host.group(*group));
+            match open {
+                None if placement.has(self.me) && !group.is_child() => {
+                    tracing::info!(%group, "this node takes a replica of the group");
+                    self.open(group).await;
+                }
+                // The node opened the group because of an outdated topology from its own store. No leader has sent an entry, so
+                // there is nothing to delete.
+                Some(open)
+                    if !placement.has(self.me)
+                        && !placement.leaving.contains(&self.me)
+                        && open.status().last_index.is_none() =>
+                {
+                    self.close_data_group(group).await;
+                }
+                _ => {}
+            }
+            // Only a placement that names this node as leaving allows the node to delete its replica. If the placement does not
+            // mention the node at all, the topology may be outdated, and others may count on the replica.
+            if placement.leaving.contains(&self.me) {
+                self.tasks.spawn(self.clone().drop_replica(group, placement.epoch));
+            }
+        }
+    }
+
+    /// Deletes the replica of a group that has moved to other nodes in this epoch, and reports it.
+    async fn drop_replica(self: Arc<Self>, group: GroupId, epoch: u64) {
+        let deadline = Instant::now() + LET_GO_MAX;
+        // This node may have an outdated topology, and others may count on the replica again. The check confirms the epoch. The
+        // meta group then does not place the group here again before this node has reported the deletion.
+        if self.proposals.agree(&Command::Check { group, epoch }, deadline).await != Some(Verdict::Agreed) {
+            return;
+        }
+        {
+            let _held = self.placing.lock().await;
+            let leaves = |now: &Topology| now.placements().get(&group).is_some_and(|at| at.leaving.contains(&self.me));
+            if !self.proposals.topology().is_some_and(|now| leaves(&now)) {
+                return;
+            }
+            if self.host.group(group).is_some() {
+                tracing::info!(%group, "this node drops its replica of the group");
+                self.close_data_group(group).await;
+            }
+            if let Err(error) = durably(|done| self.stores.forget(group, done)).await {
+                return tracing::error!(%group, error = %line(&error), "cannot delete a replica that is no longer needed");
+            }
+        }
+        self.proposals.agree(&Command::LetGo { group, node: self.me }, deadline).await;
+    }
+
+    pub(crate) async fn close_data_group(&self, group: GroupId) {
+        self.remove_region(group);
+        self.host.close(group).await;
+    }
+
+    fn remove_region(&self, group: GroupId) {
+        self.regions.remove(group);
+        self.tables.lock().remove(&group);
+    }
+
+    /// Returns the table of a data group, if this node has a replica.
+    pub(crate) fn table(&self, group: GroupId) -> Option<SharedState> {
+        self.tables.lock().get(&group).cloned()
+    }
+
+    /// Returns the child after the last bucket of a replica, if the meta group has not placed it. It may have no majority yet.
+    pub(crate) fn unplaced_child(&self, group: GroupId, topology: &Topology) -> Option<GroupId> {
+        group.at(self.table(group)?.end()).filter(|child| !topology.placements().contains_key(child))
+    }
+
+    /// Returns the children that this node has to open without a state, because none of its replicas will create them.
+    pub(crate) fn missing_children(&self, topology: &Topology) -> Vec<GroupId> {
+        let reaches: Vec<_> = self.tables.lock().iter().map(|(group, table)| (*group, table.reach())).collect();
+        let is_here = |group: &GroupId| topology.placements().get(group).map(|at| at.has(self.me));
+        // A parent that is empty, has no leader or has moved away may never apply the split.
+        let is_current = |parent: GroupId| {
+            self.host.group(parent).is_some_and(|it| it.status().applied.is_some())
+                && self.router.leader(parent).is_some()
+                && is_here(&parent) == Some(true)
+        };
+        let is_expected = |child: &GroupId| {
+            reaches.iter().any(|(it, reach)| child.follows(*it) && child.first() < *reach && is_current(*it))
+        };
+        let placed = topology
+            .placements()
+            .keys()
+            .copied()
+            .filter(|it| it.is_child() && is_here(it) == Some(true) && !is_expected(it));
+        // This replica has got a snapshot instead of the split, and the child may need its vote.
+        let votes = |group: GroupId| self.host.group(group).is_some_and(|it| it.roster().voters.contains(&self.me));
+        let skipped = reaches
+            .iter()
+            .filter_map(|(it, reach)| it.at(*reach).filter(|child| is_here(child).is_none() && votes(*it)));
+        placed.chain(skipped).filter(|child| self.host.group(*child).is_none()).collect()
+    }
+
+    /// Opens a child if it is still [missing](Self::missing_children).
+    pub(crate) async fn open_child(self: Arc<Self>, child: GroupId) {
+        let held = self.placing.lock().await;
+        if self.proposals.topology().is_some_and(|topology| self.missing_children(&topology).contains(&child)) {
+            tracing::info!(group = %child, "this node takes a replica of the group");
+            self.open(child).await;
+            drop(held);
+            if self.host.group(child).is_none() {
+                sleep(REOPEN_PERIOD).await;
+            }
+        }
+    }
+
+    /// Opens a data group that waits for its leader.
+    async fn open(self: &Arc<Self>, id: GroupId) {
+        // A node that stops opens no groups any more.
+        if let Err(error) = self.try_open(id, &[]).await
+            && !self.readiness.stops()
+        {
+            tracing::error!(group = %id, error = %line(&error), "cannot start a group; the node tries again later");
+        }
+    }
+
+    /// Opens a data group from the stores. If it has no log, it starts with these voters.
+    pub(crate) async fn try_open(self: &Arc<Self>, id: GroupId, voters: &[NodeKey]) -> Result<Arc<Group>, RaftError> {
+        let rows = self.stores.state(id).map_err(|source| RaftError::Store { group: id, source })?;
+        self.start(id, self.log(id)?, SharedState::new(GroupState::new(rows)), voters, None).await
+    }
+
+    /// Starts a data group and its region.
+    pub(crate) async fn start(
+        self: &Arc<Self>,
+        id: GroupId,
+        log: Arc<dyn LogStore>,
+        table: SharedState,
+        voters: &[NodeKey],
+        birth: Option<Birth>,
+    ) -> Result<Arc<Group>, RaftError> {
+        let parent = Arc::new(Splitter { replicas: Arc::downgrade(self), group: id, table: table.clone() });
+        let start = Start { log, machine: Box::new(table.clone()), voters, parent: Some(parent), birth };
+        let group = self.host.start(id, start).await?;
+        self.tables.lock().insert(id, table.clone());
+        self.campaign_if_first(group.clone(), voters);
+        let (region, task) = Region::new(self.region_parts(group.clone(), table), self.router.clone());
+        self.regions.insert(region);
+        // The region announces itself to the router when it opens.
+        self.tasks.spawn(task);
+        Ok(group)
+    }
+
+    /// At the leader of a group, gives its buckets from `first` on to a new group. Returns whether it has done so.
+    pub(crate) async fn split(&self, group: &Group, first: u8, patience: Duration) -> bool {
+        let Some(region) = self.regions.get(group.id()) else { return false };
+        self.host.prepare_split(group).await && region.split(group, first, patience, self.time_to_drain()).await
+    }
+
+    /// Returns how long a [`transfer`](Self::transfer) can take. One that is cancelled would let the region answer early again.
+    pub(crate) fn transfer_max(&self) -> Duration {
+        // The successor may take two election timeouts to apply the log, and two more to win.
+        self.drain_timeout * 3 / 2 + ENDINGS_MAX + SETTLING_MAX + 4 * self.host.settings().election_max
+    }
+
+    /// Transfers the leadership of a group to another voter, after it has applied the log and the region has settled.
+    pub(crate) async fn transfer(&self, group: &Group, to: NodeKey) -> Result<(), RaftError> {
+        if !self.host.is_applied_on(group, to).await {
+            let why = "it has not applied the log yet".to_owned();
+            return Err(RaftError::NotTransferred { group: group.id(), to, why });
+        }
+        match self.regions.get(group.id()) {
+            Some(region) => region.hand_over(group, to, self.time_to_drain()).await,
+            None => group.transfer(to).await,
+        }
+    }
+
+    /// Campaigns for the leadership of a new group if this node is its first voter. So the leaderships are spread from the
+    /// start.
+    pub(crate) fn campaign_if_first(&self, group: Arc<Group>, voters: &[NodeKey]) {
+        if voters.first() == Some(&self.me) {
+            self.tasks.spawn(async move { group.campaign().await });
+        }
+    }
+
+    pub(crate) fn log(&self, group: GroupId) -> Result<Arc<dyn LogStore>, RaftError> {
+        self.stores.log(group).map_err(|source| RaftError::Store { group, source })
+    }
+
+    fn region_parts(&self, group: Arc<Group>, state: SharedState) -> RegionParts {
+        RegionParts {
+            me: self.me,
+            node: self.id.clone(),
+            cluster_id: self.links.cluster_id().unwrap_or_default(),
+            group,
+            state,
+            entity_types: self.entity_types.clone(),
+            origins: self.origins.clone(),
+            post: self.links.clone(),
+            system: self.system.clone(),
+            live: self.live.clone(),
+            replies: self.replies.clone(),
+            crowding: self.crowding.clone(),
+            holds_reminders: self.holds_reminders,
+            drain_timeout: self.drain_timeout,
+        }
+    }
+}

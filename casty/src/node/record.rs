@@ -1,0 +1,271 @@
+//! The record that the store keeps of the node: its incarnation, and the cluster to which it belongs.
+
+use std::io;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+
+use super::cluster::bootstrap::Charter;
+use crate::codec::{decode, encode};
+use crate::storage::{Stores, durably};
+
+/// How many numbers each run of an incarnation can use for its asks, streams, proposals and actors. At a million a second, they
+/// last for half a year.
+const NUMBERS: u64 = 1 << 44;
+
+/// The stored record of the node itself.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+struct Record {
+    /// The number of the incarnation.
+    incarnation: u64,
+    /// How many times the node has restarted with this incarnation.
+    restarts: u64,
+    part: Part,
+    /// The node belonged to a cluster, and its disk has lost everything. Until it belongs to a cluster again, it may join one
+    /// but not found one, because the other nodes may wait for the state that it had.
+    lost_storage: bool,
+}
+
+impl Record {
+    /// Returns whether the cluster of this record had other nodes.
+    fn had_peers(&self) -> bool {
+        match &self.part {
+            Part::None => false,
+            Part::Member(it) => !matches!(&it.charter.founders[..], [only] if only.incarnation == self.incarnation),
+            Part::Ended => true,
+        }
+    }
+}
+
+/// The node's part in a cluster.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+enum Part {
+    /// The node does not belong to a cluster yet. The incarnation ends with the process.
+    None,
+    Member(Membership),
+    /// The cluster no longer counts on this incarnation. The mark stays until a later one belongs to a cluster.
+    Ended,
+}
+
+/// The cluster to which a node belongs.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Membership {
+    pub(crate) charter: Charter,
+    /// The node is a founder, and has not yet started all groups that were placed on it.
+    pub(crate) founding: bool,
+}
+
+/// The node's stored record, and the store that keeps it.
+pub(crate) struct NodeRecord {
+    stores: Arc<dyn Stores>,
+    record: Mutex<Record>,
+}
+
+impl NodeRecord {
+    /// Continues the stored incarnation, or starts a new one with the number `incarnation` or a higher one.
+    ///
+    /// An incarnation continues if it belongs to a cluster and any of its groups has voted or received entries. Otherwise it
+    /// cannot know whether the cluster still exists, so the node clears its store and starts a new incarnation.
+    pub(crate) async fn load(stores: Arc<dyn Stores>, incarnation: u64) -> io::Result<Self> {
+        let stored = stores.record()?.map(|bytes| decode::<Record>(&bytes)).transpose().map_err(io::Error::other)?;
+        let record = match stored {
+            Some(Record { incarnation, restarts, part: part @ Part::Member(_), .. }) if is_touched(&*stores)? => {
+                Record { incarnation, restarts: restarts + 1, part, lost_storage: false }
+            }
+            stored => {
+                durably(|done| stores.clear(done)).await?;
+                let lost_storage = match &stored {
+                    Some(stored) => stored.lost_storage && stored.part != Part::Ended,
+                    None => stores.has_lost(),
+                };
+                let part = if stored.as_ref().is_some_and(Record::had_peers) { Part::Ended } else { Part::None };
+                // The clock may have been set back.
+                let later = stored.map_or(0, |stored| stored.incarnation + 1);
+                Record { incarnation: incarnation.max(later), restarts: 0, part, lost_storage }
+            }
+        };
+        let node = Self { stores, record: Mutex::new(record.clone()) };
+        node.save(record).await?;
+        Ok(node)
+    }
+
+    /// Reads the incarnation and the cluster from a stored record. `None` if the node belongs to no cluster.
+    pub(crate) fn parse(record: &[u8]) -> io::Result<Option<(u64, Charter)>> {
+        let Record { incarnation, part, .. } = decode(record).map_err(io::Error::other)?;
+        Ok(match part {
+            Part::Member(Membership { charter, .. }) => Some((incarnation, charter)),
+            Part::None | Part::Ended => None,
+        })
+    }
+
+    /// Encodes the record of an incarnation that is a member of a cluster that exists.
+    pub(crate) fn of_member(incarnation: u64, charter: Charter) -> io::Result<Bytes> {
+        let part = Part::Member(Membership { charter, founding: false });
+        let record = Record { incarnation, restarts: 0, part, lost_storage: false };
+        Ok(encode(&record).map_err(io::Error::other)?.into())
+    }
+
+    /// Returns whether the store keeps the record, and with it the node's state, when the process ends.
+    pub(crate) fn outlives_process(&self) -> bool {
+        self.stores.record().is_ok_and(|record| record.is_some())
+    }
+
+    /// Returns the number of the incarnation.
+    pub(crate) fn incarnation(&self) -> u64 {
+        self.record.lock().incarnation
+    }
+
+    /// Returns how many times the node has restarted with this incarnation.
+    pub(crate) fn restarts(&self) -> u64 {
+        self.record.lock().restarts
+    }
+
+    /// Returns whether the node has lost the state that it had of a cluster, and so may not found one.
+    pub(crate) fn has_lost_storage(&self) -> bool {
+        self.record.lock().lost_storage
+    }
+
+    /// Returns whether the node has belonged to a cluster with other nodes, which may still have its state.
+    pub(crate) fn had_peers(&self) -> bool {
+        self.record.lock().had_peers()
+    }
+
+    /// Returns the first number of this run. It is above all numbers of earlier runs, and zero for the first run.
+    pub(crate) fn first_number(&self) -> u64 {
+        self.restarts().saturating_mul(NUMBERS)
+    }
+
+    /// Returns the cluster to which the node belongs, if it knows one.
+    pub(crate) fn membership(&self) -> Option<Membership> {
+        match &self.record.lock().part {
+            Part::Member(membership) => Some(membership.clone()),
+            Part::None | Part::Ended => None,
+        }
+    }
+
+    /// Records that the node belongs to this cluster.
+    pub(crate) async fn join(&self, membership: &Membership) -> io::Result<()> {
+        self.set(Part::Member(membership.clone())).await
+    }
+
+    /// Records that the cluster no longer counts on this incarnation. The next start begins a new one.
+    pub(crate) async fn end(&self) -> io::Result<()> {
+        self.set(Part::Ended).await
+    }
+
+    async fn set(&self, part: Part) -> io::Result<()> {
+        let record = {
+            let mut record = self.record.lock();
+            record.part = part;
+            record.clone()
+        };
+        self.save(record).await
+    }
+
+    async fn save(&self, record: Record) -> io::Result<()> {
+        let bytes = encode(&record).map_err(io::Error::other)?;
+        durably(|done| self.stores.save_record(bytes.into(), done)).await
+    }
+}
+
+/// Returns whether any group has voted, or has more than the first entry, which every founder writes itself.
+fn is_touched(stores: &dyn Stores) -> io::Result<bool> {
+    for group in stores.groups()? {
+        let log = stores.log(group)?;
+        if log.vote()?.is_some() || log.bounds()?.last.is_some_and(|last| last.index > 0) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::base::GroupId;
+    use crate::node::cluster::bootstrap::{Founder, Terms};
+    use crate::storage::{DiskStores, Identity, LogEntry, LogPosition, Payload, Vote};
+
+    fn stores(folder: &tempfile::TempDir) -> Arc<dyn Stores> {
+        let identity = Identity { node: "a".into(), cluster: "shop".to_owned() };
+        Arc::new(DiskStores::open(folder.path(), &identity).unwrap())
+    }
+
+    fn membership() -> Membership {
+        let founders = vec![Founder { id: "a".into(), incarnation: 5 }];
+        let charter = Charter::new(founders, Terms { size: 1, groups: 1, replicas: 1 });
+        Membership { charter, founding: false }
+    }
+
+    async fn vote(stores: &dyn Stores) {
+        let vote = Vote { term: 1, node: 1, committed: false };
+        durably(|done| stores.log(GroupId(1)).unwrap().save_vote(vote, done)).await.unwrap();
+    }
+
+    async fn append(stores: &dyn Stores, entries: u64) {
+        let blank = |index| LogEntry { at: LogPosition { term: 1, index }, payload: Payload::Blank };
+        let entries = (0..entries).map(blank).collect();
+        durably(|done| stores.log(GroupId(1)).unwrap().append(entries, done)).await.unwrap();
+    }
+
+    #[tokio::test]
+    async fn an_incarnation_with_log_entries_continues_with_new_numbers() {
+        let folder = tempfile::tempdir().unwrap();
+        let node = NodeRecord::load(stores(&folder), 5).await.unwrap();
+        assert_eq!((node.incarnation(), node.first_number(), node.membership()), (5, 0, None));
+        node.join(&membership()).await.unwrap();
+        append(&*node.stores, 2).await;
+        drop(node);
+        for restarts in 1..3 {
+            let node = NodeRecord::load(stores(&folder), 9).await.unwrap();
+            assert_eq!((node.incarnation(), node.first_number()), (5, restarts * NUMBERS));
+            assert_eq!(node.membership(), Some(membership()));
+        }
+    }
+
+    #[tokio::test]
+    async fn an_incarnation_without_log_entries_ends_with_its_process() {
+        let folder = tempfile::tempdir().unwrap();
+        for (incarnation, founded) in [(5, false), (6, true), (7, true)] {
+            let node = NodeRecord::load(stores(&folder), 5).await.unwrap();
+            assert_eq!(
+                (node.incarnation(), node.membership()),
+                (incarnation, None),
+                "the number rises although the clock stands still"
+            );
+            if founded {
+                node.join(&membership()).await.unwrap();
+                // The first entry, which every founder writes itself.
+                append(&*node.stores, 1).await;
+            }
+        }
+    }
+
+    #[tokio::test]
+    async fn an_incarnation_that_has_voted_continues() {
+        let folder = tempfile::tempdir().unwrap();
+        let node = NodeRecord::load(stores(&folder), 5).await.unwrap();
+        node.join(&membership()).await.unwrap();
+        append(&*node.stores, 1).await;
+        vote(&*node.stores).await;
+        drop(node);
+        assert_eq!(NodeRecord::load(stores(&folder), 9).await.unwrap().incarnation(), 5);
+    }
+
+    #[tokio::test]
+    async fn the_store_is_empty_after_an_incarnation_has_ended() {
+        let folder = tempfile::tempdir().unwrap();
+        let node = NodeRecord::load(stores(&folder), 5).await.unwrap();
+        node.join(&membership()).await.unwrap();
+        append(&*node.stores, 9).await;
+        vote(&*node.stores).await;
+        node.end().await.unwrap();
+        drop(node);
+        let node = NodeRecord::load(stores(&folder), 9).await.unwrap();
+        assert_eq!((node.incarnation(), node.membership()), (9, None));
+        assert_eq!(node.stores.groups().unwrap(), []);
+        assert_eq!(node.stores.log(GroupId(1)).unwrap().vote().unwrap(), None);
+    }
+}

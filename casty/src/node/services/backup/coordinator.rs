@@ -1,0 +1,289 @@
+//! The node that writes a backup.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, SystemTime};
+
+use bytes::Bytes;
+use futures_util::future::{BoxFuture, join, try_join_all};
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt, StreamExt};
+use parking_lot::Mutex;
+use tokio::time::{Instant, sleep};
+
+use super::manifest::{MANIFEST, rounded};
+use super::output::Output;
+use super::protocol::{Answer, BackupMessage, Part, Step};
+use super::{BackupCluster, BackupProgress, ClusterBackup, ClusterBackupError, HOLD_TIMEOUTS_MAX};
+use crate::base::{CollectTree, GroupId, NodeId, NodeKey, label, line};
+use crate::node::cluster::meta::{Decisions, Topology};
+use crate::node::inner::Inner;
+use crate::node::record::NodeRecord;
+use crate::storage::{ClusterFile, LogPosition, RowBatch, StoredSnapshot};
+
+/// How often a backup is begun before it fails.
+const BACKUP_ATTEMPTS_MAX: u32 = 5;
+
+/// How long an attempt waits for a group without a leader, in election timeouts.
+const LEADERLESS_TIMEOUTS_MAX: u32 = 30;
+
+/// How long a leader may take for an answer after the groups have continued.
+const PART_WAIT_MAX: Duration = Duration::from_secs(30);
+
+/// The groups of the cluster, by their leaders.
+type Leaders = BTreeMap<NodeKey, Vec<GroupId>>;
+
+impl BackupCluster {
+    pub(super) async fn run(&self) -> Result<ClusterBackup, ClusterBackupError> {
+        let (inner, mut attempts) = (&self.inner, 0);
+        let _running = inner.backups.running.try_lock().map_err(|_| ClusterBackupError::Running)?;
+        loop {
+            attempts += 1;
+            // A busy cluster gets more time with each attempt.
+            let timeouts = (1 << attempts).min(HOLD_TIMEOUTS_MAX);
+            match self.attempt(timeouts).await {
+                Err(ClusterBackupError::Interrupted { node, reason }) if attempts < BACKUP_ATTEMPTS_MAX => {
+                    tracing::info!(node = %label(&node), reason = %line(&reason), "the backup of the cluster starts over");
+                    // Callers may have waited for as long.
+                    sleep(inner.host.settings().election_max * timeouts).await;
+                }
+                Ok(backup) => {
+                    let (folder, ClusterBackup { groups, bytes, pause, .. }) = (self.folder.display(), &backup);
+                    tracing::info!(folder = %line(&folder), groups, bytes, ?pause, "the cluster is backed up");
+                    return Ok(backup);
+                }
+                Err(error) => return Err(error),
+            }
+        }
+    }
+
+    async fn attempt(&self, timeouts: u32) -> Result<ClusterBackup, ClusterBackupError> {
+        let (inner, output) = (&self.inner, &Output::create(&self.inner, &self.folder).await?);
+        let number = inner.admission.record.first_number() + inner.backups.attempts.fetch_add(1, Ordering::Relaxed);
+        let (leaders, progress, meta) = Default::default();
+        let result = Attempt { backup: self, inner, output, number, leaders, progress, meta }.run(timeouts).await;
+        if result.is_err() {
+            // The next attempt needs an empty folder. This fails if the file is already removed.
+            _ = output.close(|_unfinished| Ok(())).await;
+        }
+        result
+    }
+}
+
+/// One attempt. Dropping it ends the part of all leaders.
+struct Attempt<'a> {
+    backup: &'a BackupCluster,
+    inner: &'a Arc<Inner>,
+    output: &'a Output<'a>,
+    number: u64,
+    leaders: Leaders,
+    progress: Mutex<BackupProgress>,
+    /// The state of the meta group, once it has arrived.
+    meta: Mutex<Bytes>,
+}
+
+impl Attempt<'_> {
+    async fn run(mut self, timeouts: u32) -> Result<ClusterBackup, ClusterBackupError> {
+        self.leaders = self.find_leaders().await?;
+        self.report(|progress| progress.groups = self.leaders.values().map(Vec::len).sum());
+        let (time, pause) = self.freeze(timeouts).await?;
+        // All leaders are read at the same time, so that none of them gives up while it waits for its turn.
+        let copies: Vec<_> = self.leaders.iter().map(|(node, groups)| self.copy(*node, groups).boxed()).collect();
+        try_join_all(copies).await?;
+        self.finish(time, pause).await
+    }
+
+    /// Waits until each group has a leader that answers. No group is stopped for a backup that cannot succeed.
+    async fn find_leaders(&self) -> Result<Leaders, ClusterBackupError> {
+        let (inner, settings) = (self.inner, self.inner.host.settings());
+        let until = Instant::now() + settings.election_max * LEADERLESS_TIMEOUTS_MAX;
+        let is_older = |node: &NodeKey| {
+            inner.links.reaches(*node) && inner.links.common_level(*node).is_none_or(|level| level == 0)
+        };
+        while !inner.readiness.stops() {
+            let topology = inner.topology().filter(|it| !it.nodes().is_empty()).ok_or(ClusterBackupError::NoCluster)?;
+            let (mut missing, mut leaders) = (groups_of(&topology), Leaders::new());
+            let patience = settings.election_max * HOLD_TIMEOUTS_MAX;
+            let asked = topology.nodes().keys().filter(|node| inner.links.common_level(**node) >= Some(1));
+            let ask = |node: &NodeKey| self.ask(*node, Step::Survey, patience);
+            let mut answers: FuturesUnordered<_> = asked.map(|node| ask(node).map(|it| (*node, it))).collect();
+            while !missing.is_empty()
+                && let Some((node, answer)) = answers.next().await
+            {
+                let Ok(Answer::Leads(groups)) = answer else { continue };
+                for group in groups.into_iter().filter(|group| missing.remove(group)) {
+                    leaders.entry(node).or_default().push(group);
+                }
+            }
+            let Some(&group) = missing.first() else { return Ok(leaders) };
+            let leader_of = |group: &GroupId| {
+                let announced = inner.router.leader(*group).map(|leading| leading.leader);
+                Some(announced.or_else(|| inner.host.group(*group)?.status().leader)?.node)
+            };
+            if let Some(node) = missing.iter().filter_map(leader_of).find(is_older) {
+                return Err(ClusterBackupError::OlderNode { node: self.name_of(node) });
+            }
+            if Instant::now() >= until {
+                return Err(ClusterBackupError::NoLeader { group });
+            }
+            sleep(settings.heartbeat).await;
+        }
+        Err(ClusterBackupError::Stopped)
+    }
+
+    /// Stops all groups, and lets them continue. Returns a time at which all of them had their frozen states, and the longest hold.
+    async fn freeze(&self, timeouts: u32) -> Result<(SystemTime, Duration), ClusterBackupError> {
+        let hold = |groups: &[GroupId]| Step::Hold { groups: groups.to_vec(), timeouts };
+        let held = self.ask_all(hold, self.inner.host.settings().election_max * timeouts).await?;
+        if let Some((node, _)) = self.leaders.keys().zip(held).find(|(_, it)| !matches!(it, Answer::Held)) {
+            return Err(self.unexpected(*node));
+        }
+        let (time, mut pause) = (rounded(self.inner.system.env().now()), Duration::ZERO);
+        for (node, answer) in self.leaders.keys().zip(self.ask_all(|_| Step::Continue, PART_WAIT_MAX).await?) {
+            let Answer::Continued { held_micros } = answer else { return Err(self.unexpected(*node)) };
+            pause = pause.max(Duration::from_micros(held_micros));
+        }
+        Ok((time, pause))
+    }
+
+    /// Copies the frozen states of one leader to the file. The leader reads the next part while the last one is written.
+    async fn copy(&self, node: NodeKey, groups: &[GroupId]) -> Result<(), ClusterBackupError> {
+        let damaged = || self.interrupted(node, "its state has arrived damaged");
+        for &group in groups {
+            let (mut head, mut hashed) = (Vec::new(), 0);
+            let read = || self.ask(node, Step::Read(group), PART_WAIT_MAX);
+            let mut answer = read().await;
+            let snapshot = loop {
+                let Answer::Part(part) = answer? else { return Err(self.unexpected(node)) };
+                self.report(|progress| progress.bytes += part.bytes().len() as u64);
+                let before = hashed;
+                hashed = part.hash_after(before);
+                answer = match part {
+                    Part::Head(bytes) => {
+                        head.extend_from_slice(&bytes);
+                        if head.len() as u64 > self.inner.host.settings().snapshot_bytes_max {
+                            return Err(self.interrupted(node, &format!("the state of group {group} is too large")));
+                        }
+                        read().await
+                    }
+                    Part::Rows(bytes) => {
+                        let rows = RowBatch::parse(bytes).map_err(|_| damaged())?;
+                        let (next, written) =
+                            join(read(), self.output.write(move |file| file.add_rows(group, rows))).await;
+                        written.map(|()| next)?
+                    }
+                    Part::End { term, index, meta, hash } if hash == before => {
+                        break StoredSnapshot { through: LogPosition { term, index }, meta, head: head.into() };
+                    }
+                    Part::End { .. } => return Err(damaged()),
+                };
+            };
+            if group == GroupId::META {
+                *self.meta.lock() = snapshot.head.clone();
+            }
+            self.output.write(move |file| file.add_snapshot(group, snapshot)).await?;
+            self.report(|progress| progress.groups_done += 1);
+        }
+        Ok(())
+    }
+
+    /// Checks that the file has all groups of its meta group, and completes the backup.
+    async fn finish(&self, time: SystemTime, pause: Duration) -> Result<ClusterBackup, ClusterBackupError> {
+        let (inner, charter) = (self.inner, self.inner.admission.charter().ok_or(ClusterBackupError::NoCluster)?);
+        let meta = Decisions::decode(&self.meta.lock());
+        let meta = meta.map_err(|why| self.interrupted(inner.me, &format!("cannot read the meta group: {why}")))?;
+        let groups = groups_of(&meta.topology);
+        if groups != self.leaders.values().flatten().copied().collect_tree() {
+            return Err(self.interrupted(inner.me, "a group has split, or a state machine has begun meanwhile"));
+        }
+        let in_databases = meta.declared.values().filter(|declared| declared.store.is_some());
+        let mut backup = ClusterBackup {
+            cluster: inner.system.name().to_owned(),
+            time,
+            groups: groups.len(),
+            bytes: 0,
+            pause,
+            types_in_databases: in_databases.map(|declared| declared.name.clone()).collect(),
+        };
+        let (incarnation, level) = (inner.admission.record.incarnation(), meta.topology.level().clone());
+        let finish = move |file: ClusterFile| {
+            file.finish(NodeRecord::of_member(incarnation, charter)?, level, MANIFEST, &mut |bytes| {
+                backup.bytes = bytes;
+                backup.encode()
+            })?;
+            Ok(backup)
+        };
+        self.output.close(finish).await
+    }
+
+    /// Asks all leaders at once. Returns their answers in their order, or the first failure.
+    async fn ask_all(
+        &self,
+        step: impl Fn(&[GroupId]) -> Step,
+        within: Duration,
+    ) -> Result<Vec<Answer>, ClusterBackupError> {
+        let asks: Vec<_> = self.leaders.iter().map(|(node, groups)| self.ask(*node, step(groups), within)).collect();
+        try_join_all(asks).await
+    }
+
+    /// Asks a node, and waits for its answer as long as it is reachable.
+    fn ask(&self, node: NodeKey, step: Step, within: Duration) -> BoxFuture<'_, Result<Answer, ClusterBackupError>> {
+        let (inner, attempt) = (self.inner, self.number);
+        async move {
+            let send = |id| inner.send_backup_message(node, &BackupMessage::Ask { attempt, id, step });
+            let lost = async {
+                while !inner.readiness.stops() && (node == inner.me || inner.links.reaches(node)) {
+                    sleep(inner.host.settings().heartbeat).await;
+                }
+            };
+            let answer = tokio::select! {
+                biased;
+                answer = inner.backups.questions.ask(send) => answer,
+                () = lost => None,
+                () = sleep(within) => return Err(self.interrupted(node, &format!("it has not answered within {within:?}"))),
+            };
+            match answer {
+                _ if inner.readiness.stops() => Err(ClusterBackupError::Stopped),
+                None => Err(self.interrupted(node, "it is unreachable")),
+                // An earlier process of this node has used the same ids.
+                Some((from, of, _)) if (from, of) != (node, attempt) => Err(self.unexpected(node)),
+                Some((.., Answer::Failed(reason))) => Err(self.interrupted(node, &reason)),
+                Some((.., answer)) => Ok(answer),
+            }
+        }
+        .boxed()
+    }
+
+    fn report(&self, change: impl FnOnce(&mut BackupProgress)) {
+        let mut progress = self.progress.lock();
+        change(&mut progress);
+        (self.backup.on_progress)(*progress);
+    }
+
+    fn interrupted(&self, node: NodeKey, reason: &str) -> ClusterBackupError {
+        ClusterBackupError::Interrupted { node: self.name_of(node), reason: reason.to_owned() }
+    }
+
+    fn unexpected(&self, node: NodeKey) -> ClusterBackupError {
+        self.interrupted(node, "its answer does not fit the question")
+    }
+
+    fn name_of(&self, node: NodeKey) -> NodeId {
+        let known = self.inner.topology().and_then(|topology| Some(topology.nodes().get(&node)?.id.clone()));
+        known.unwrap_or_else(|| node.to_string().into())
+    }
+}
+
+impl Drop for Attempt<'_> {
+    fn drop(&mut self) {
+        for node in self.leaders.keys() {
+            self.inner.send_backup_message(*node, &BackupMessage::End { attempt: self.number });
+        }
+    }
+}
+
+/// Returns the groups that can have a state.
+fn groups_of(topology: &Topology) -> BTreeSet<GroupId> {
+    topology.placements().keys().copied().filter(|group| topology.has_begun(*group)).collect_tree()
+}

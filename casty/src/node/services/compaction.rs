@@ -1,0 +1,157 @@
+//! Purges the logs of all groups on all nodes, so that they no longer have the bytes of deleted entities.
+//!
+//! In the first round, the leader of each group says how far it has applied its log, after a read index. In the second, each node purges up
+//! to these indexes.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use futures_util::future::{BoxFuture, join_all, try_join_all};
+use tokio::time::{Instant, sleep, timeout};
+
+use crate::base::{GroupId, NodeId, NodeKey, label, line};
+use crate::node::Node;
+use crate::node::control::ControlMessage;
+use crate::node::inner::Inner;
+
+/// How long a node may take to purge its logs.
+const PURGE_MAX: Duration = Duration::from_secs(300);
+
+/// How long the caller waits for a group without a leader.
+const LEADERLESS_MAX: Duration = Duration::from_secs(10);
+
+/// How often the caller looks whether a node is still reachable, and whether a group has a leader.
+const PERIOD: Duration = Duration::from_millis(100);
+
+/// The number of groups that a node purges at a time. Each needs a snapshot.
+const GROUPS_AT_ONCE: usize = 4;
+
+/// An index in the log of each group.
+pub(crate) type Indexes = BTreeMap<GroupId, u64>;
+
+/// The indexes that a node has applied in the groups that it leads, or why it cannot purge its logs.
+pub(crate) type Purged = Result<Indexes, String>;
+
+/// Why [`Node::compact_logs`] has failed. Some logs may be purged. The call can be repeated.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum CompactError {
+    /// The node is in no cluster yet.
+    #[error("cannot compact the logs: this node has not joined a cluster yet; wait for `Node::ready`")]
+    NoCluster,
+    /// Nobody knows how far a group has come.
+    #[error("cannot compact the log of group {group}: it has no leader; try again when it has one")]
+    NoLeader {
+        /// The group.
+        group: GroupId,
+    },
+    /// A node has not purged its logs.
+    #[error("cannot compact the logs of {}: {reason}", label(.node))]
+    Node {
+        /// The node.
+        node: NodeId,
+        /// The cause and its remedy.
+        reason: String,
+    },
+}
+
+impl Node {
+    /// Takes a snapshot of every group on every node, and removes all log entries that were committed before this call. This is one
+    /// step of [erasing deleted entities](crate::guide::entities#deleting-and-listing). Calls continue meanwhile.
+    ///
+    /// # Errors
+    ///
+    /// Fails if a node of the cluster is unreachable, runs casty 0.1.0, or takes longer than five minutes, and if a group has no leader.
+    pub fn compact_logs(&self) -> BoxFuture<'_, Result<(), CompactError>> {
+        async move {
+            let through = self.inner.committed_indexes().await?;
+            self.inner.purge_everywhere(&through).await?;
+            tracing::info!(groups = through.len(), "all nodes have compacted their logs");
+            Ok(())
+        }
+        .boxed()
+    }
+}
+
+impl Inner {
+    /// Returns an index for each group that includes all entries that were committed before.
+    async fn committed_indexes(&self) -> Result<Indexes, CompactError> {
+        let (mut indexes, until) = (Indexes::new(), Instant::now() + LEADERLESS_MAX);
+        loop {
+            indexes.extend(self.purge_everywhere(&Indexes::new()).await?.into_iter().flatten());
+            let topology = self.topology().ok_or(CompactError::NoCluster)?;
+            let is_missing = |group: &GroupId| topology.has_begun(*group) && !indexes.contains_key(group);
+            match topology.placements().keys().copied().find(is_missing) {
+                None => return Ok(indexes),
+                Some(group) if Instant::now() >= until => return Err(CompactError::NoLeader { group }),
+                Some(_) => sleep(PERIOD).await,
+            }
+        }
+    }
+
+    async fn purge_everywhere(&self, through: &Indexes) -> Result<Vec<Indexes>, CompactError> {
+        let topology = self.topology().filter(|it| !it.nodes().is_empty()).ok_or(CompactError::NoCluster)?;
+        let purges = topology.nodes().iter().map(|(key, entry)| {
+            let failed = |reason| CompactError::Node { node: entry.id.clone(), reason };
+            self.purge_on(*key, through).map(move |purged| purged.map_err(failed)).boxed()
+        });
+        try_join_all(purges.collect::<Vec<_>>()).await
+    }
+
+    async fn purge_on(&self, node: NodeKey, through: &Indexes) -> Purged {
+        const UNREACHABLE: &str = "it is unreachable; start it, or wait until the cluster has removed it";
+        if node == self.me {
+            return self.purge(through).await;
+        }
+        if self.links.common_level(node).is_none_or(|level| level == 0) {
+            return Err(
+                if self.links.reaches(node) { "it runs casty 0.1.0; upgrade it" } else { UNREACHABLE }.to_owned()
+            );
+        }
+        let asked =
+            self.purges.ask(|id| self.links.control(node, &ControlMessage::Purge { id, through: through.clone() }));
+        let lost = async {
+            while self.links.reaches(node) {
+                sleep(PERIOD).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = lost => Err(UNREACHABLE.to_owned()),
+            answer = timeout(PURGE_MAX + PURGE_MAX / 10, asked) => match answer {
+                Ok(answer) => answer.unwrap_or_else(|| Err(UNREACHABLE.to_owned())),
+                Err(_) => Err("its answer has not arrived; try again".to_owned()),
+            },
+        }
+    }
+
+    /// Purges the logs of this node for another one.
+    pub(crate) fn purge_for(self: &Arc<Self>, node: NodeKey, id: u64, through: Indexes) {
+        let inner = self.clone();
+        self.tasks.spawn(async move {
+            let purged = inner.purge(&through).await;
+            inner.links.control(node, &ControlMessage::Purged { id, purged });
+        });
+    }
+
+    async fn purge(&self, through: &Indexes) -> Purged {
+        let groups = self.host.groups();
+        let all = async {
+            for some in groups.chunks(GROUPS_AT_ONCE) {
+                let purges = some.iter().filter_map(|group| Some(group.purge(*through.get(&group.id())?)));
+                try_join_all(purges.collect::<Vec<_>>())
+                    .await
+                    .map_err(|error| format!("{}; try again", line(&error)))?;
+            }
+            let applied = groups.iter().cloned().map(|group| async move {
+                let leader = group.leadership().borrow().ours?;
+                group.confirm(leader).await.ok()?;
+                Some((group.id(), group.status().applied?))
+            });
+            Ok(join_all(applied.collect::<Vec<_>>()).await.into_iter().flatten().collect())
+        };
+        timeout(PURGE_MAX, all).await.unwrap_or_else(|_| Err(format!("it takes longer than {PURGE_MAX:?}; try again")))
+    }
+}

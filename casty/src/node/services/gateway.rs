@@ -1,0 +1,280 @@
+//! Serves the clients that are connected to this node: it tells them which node leads each group, and looks up names for them.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+use tokio::time::{Instant, timeout_at};
+use tokio_util::sync::CancellationToken;
+
+use super::group_recovery::{GroupRecovery, RecoverGroupError};
+use crate::actor::remote::Address;
+use crate::base::{GroupId, Level, NodeKey, StableMap};
+use crate::entity::{Declaration, Leading, older_clients};
+use crate::net::Lane;
+use crate::net::wire::Kind;
+use crate::node::inner::Inner;
+
+/// How many look-ups of one client may wait for an answer.
+const QUESTIONS_MAX: usize = 256;
+
+/// The longest name that a client can look up, in bytes.
+const NAME_BYTES_MAX: usize = 1 << 10;
+
+/// How long a node continues one look-up.
+const QUESTION_MAX: Duration = Duration::from_secs(3_600);
+
+/// A message from a client to its node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum ClientMessage {
+    /// The client sends its requests under this origin. This is the first message on a connection.
+    Hello { origin: NodeKey },
+    /// Looks up a name. The answer has the same id.
+    Find { id: u64, sought: LookupTarget, within_ms: u64 },
+    /// Asks to [continue](crate::node::Node::recover_group) a group that has lost its majority. The answer has the same id.
+    RecoverGroup { id: u64, group: GroupId },
+}
+
+/// The target of a look-up, by name.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum LookupTarget {
+    /// An actor.
+    Actor(String),
+    /// An entity type.
+    Type(String),
+}
+
+/// A message from a node to a client.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum GatewayMessage {
+    /// The node belongs to this cluster, which was founded with this many data groups.
+    Welcome { cluster_id: u64, groups: u16 },
+    /// The groups that have leaders, as far as the node knows. All other groups have none. Clients that can read level 1 also get
+    /// the children without a leader, as closed. Earlier clients get one leader for each family.
+    Leading(Vec<Leading>),
+    /// The answer to a [`ClientMessage::Find`].
+    LookupResult { id: u64, found: LookupResult },
+    /// The answer to a [`ClientMessage::RecoverGroup`].
+    GroupRecovered { id: u64, recovered: Result<GroupRecovery, RecoverGroupError> },
+    /// The highest level of the cluster that the client can read. Only clients that can read level 1 get this message.
+    Level(u16),
+    /// The node's requests wait this long for a leader. It follows the welcome. Only clients that can read level 2 get this message.
+    Patience { millis: u64 },
+}
+
+/// The result of a look-up.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum LookupResult {
+    Actor(Address),
+    Type(Declaration),
+    /// Nothing with this name existed within the time.
+    Nothing,
+    /// Too many look-ups of the client wait for an answer.
+    TooMany,
+}
+
+/// The clients that are connected to this node.
+#[derive(Default)]
+pub(crate) struct Gateway {
+    clients: Mutex<StableMap<NodeKey, ConnectedClient>>,
+    /// Locked while the leaders are sent to clients, so that an older list never follows a newer one.
+    sending: Mutex<()>,
+}
+
+struct ConnectedClient {
+    /// The origin of the client's requests, once the client has announced it.
+    origin: Option<NodeKey>,
+    lookups: Arc<Semaphore>,
+    /// Cancelled when the client disconnects. It then needs no more answers.
+    left: CancellationToken,
+}
+
+impl Default for ConnectedClient {
+    fn default() -> Self {
+        let (lookups, left) = (Arc::new(Semaphore::new(QUESTIONS_MAX)), CancellationToken::new());
+        Self { origin: None, lookups, left }
+    }
+}
+
+impl Gateway {
+    /// Returns the origins of the clients' requests.
+    pub(crate) fn origins(&self) -> Vec<NodeKey> {
+        self.clients.lock().values().filter_map(|connected| connected.origin).collect()
+    }
+
+    /// Removes a client whose connection has ended. Does nothing if it was not a client.
+    pub(crate) fn left(&self, client: NodeKey) {
+        if let Some(connected) = self.clients.lock().remove(&client) {
+            connected.left.cancel();
+        }
+    }
+
+    fn introduced(&self, client: NodeKey, origin: NodeKey) {
+        self.clients.lock().entry(client).or_default().origin = Some(origin);
+    }
+
+    /// Reserves one of the client's look-ups, and returns a token that is cancelled when the client disconnects. `None` if all
+    /// are in use.
+    fn start_lookup(&self, client: NodeKey) -> Option<(OwnedSemaphorePermit, CancellationToken)> {
+        let mut clients = self.clients.lock();
+        let connected = clients.entry(client).or_default();
+        Some((connected.lookups.clone().try_acquire_owned().ok()?, connected.left.clone()))
+    }
+
+    fn all(&self) -> Vec<NodeKey> {
+        let mut all: Vec<_> = self.clients.lock().keys().copied().collect();
+        all.sort_unstable();
+        all
+    }
+}
+
+impl Inner {
+    /// Handles a message from a client.
+    pub(crate) fn client_message(self: &Arc<Self>, client: NodeKey, message: ClientMessage) {
+        match message {
+            ClientMessage::Hello { origin } => {
+                self.gateway.introduced(client, origin);
+                self.welcome(client);
+            }
+            ClientMessage::Find { id, sought, within_ms } => self.look_up(client, id, sought, within_ms),
+            ClientMessage::RecoverGroup { id, group } => {
+                // A client that asks more often than it may has not waited for the answers.
+                let Some((place, _)) = self.gateway.start_lookup(client) else { return };
+                let (inner, may_manage) = (self.clone(), self.links.may_manage(client));
+                self.tasks.spawn(async move {
+                    let recovered = match may_manage {
+                        true => inner.recover_group(group).await,
+                        false => Err(RecoverGroupError::OnlyClient),
+                    };
+                    inner.send_to_client(client, &GatewayMessage::GroupRecovered { id, recovered });
+                    drop(place);
+                });
+            }
+        }
+    }
+
+    /// Sends the clients the leaders of the groups, and each change, until the node stops.
+    pub(crate) async fn publish_leaders(self: Arc<Self>) {
+        let mut leaders = self.router.watch_leaders();
+        // These clients connected before the node belonged to a cluster.
+        self.gateway.all().into_iter().for_each(|client| self.welcome(client));
+        while leaders.changed().await.is_ok() {
+            let clients = self.gateway.all();
+            if clients.is_empty() {
+                continue;
+            }
+            self.send_leaders(&clients);
+        }
+    }
+
+    fn send_leaders(&self, clients: &[NodeKey]) {
+        let _held = self.gateway.sending.lock();
+        let groups = self.router.groups().into_iter();
+        let all =
+            groups.filter_map(|it| it.leader.or(it.group.is_child().then(|| Leading::unknown(it.group)))).collect();
+        let [all, families] = [all, older_clients::leaders(&self.router)].map(GatewayMessage::Leading);
+        clients
+            .iter()
+            .for_each(|client| self.send_to_client(*client, if self.has_levels(*client) { &all } else { &families }));
+    }
+
+    /// Returns whether a client can read level 1.
+    fn has_levels(&self, client: NodeKey) -> bool {
+        self.links.cluster().is_some_and(|cluster| cluster.level_of_client(client) > 0)
+    }
+
+    /// Tells the clients when the level of the cluster rises, until the node stops.
+    pub(crate) async fn publish_level(self: Arc<Self>) {
+        let (mut agreed, mut level) = (self.watch_topology(), 0);
+        loop {
+            if std::mem::replace(&mut level, self.level()) != level {
+                self.gateway.all().into_iter().for_each(|client| self.send_level(client));
+            }
+            if agreed.changed().await.is_err() {
+                return;
+            }
+        }
+    }
+
+    fn send_level(&self, client: NodeKey) {
+        let level = self.links.cluster().map_or(0, |cluster| cluster.level_of_client(client)).min(self.level());
+        if level > 0 {
+            self.send_to_client(client, &GatewayMessage::Level(level));
+        }
+    }
+
+    fn welcome(&self, client: NodeKey) {
+        let (Some(cluster_id), Some(groups)) = (self.links.cluster_id(), self.router.families()) else { return };
+        self.send_level(client);
+        self.send_to_client(client, &GatewayMessage::Welcome { cluster_id, groups });
+        if self.links.cluster().is_some_and(|cluster| cluster.level_of_client(client) >= Level::PATIENCE) {
+            let millis = u64::try_from(self.router.patience().as_millis()).unwrap_or(u64::MAX);
+            self.send_to_client(client, &GatewayMessage::Patience { millis });
+        }
+        self.send_leaders(&[client]);
+    }
+
+    fn look_up(self: &Arc<Self>, client: NodeKey, id: u64, target: LookupTarget, within_ms: u64) {
+        let Some((place, left)) = self.gateway.start_lookup(client) else {
+            return self.send_to_client(client, &GatewayMessage::LookupResult { id, found: LookupResult::TooMany });
+        };
+        let (LookupTarget::Actor(name) | LookupTarget::Type(name)) = &target;
+        if name.len() > NAME_BYTES_MAX {
+            return self.send_to_client(client, &GatewayMessage::LookupResult { id, found: LookupResult::Nothing });
+        }
+        let inner = self.clone();
+        self.tasks.spawn(async move {
+            let deadline = Instant::now() + Duration::from_millis(within_ms).min(QUESTION_MAX);
+            tokio::select! {
+                found = inner.find(&target, deadline) => inner.send_to_client(client, &GatewayMessage::LookupResult { id, found }),
+                () = left.cancelled() => {}
+            }
+            drop(place);
+        });
+    }
+
+    async fn find(&self, target: &LookupTarget, deadline: Instant) -> LookupResult {
+        match target {
+            LookupTarget::Actor(name) => {
+                let look = || self.names.get(name).map(LookupResult::Actor);
+                until(self.names.subscribe(), deadline, look).await
+            }
+            LookupTarget::Type(name) => {
+                let look = || self.entity_types.named(name).map(LookupResult::Type);
+                let found = until(self.entity_types.learned(), deadline, look).await;
+                if let LookupResult::Type(declaration) = &found {
+                    // The client may pass a reference to another node at once.
+                    let _ = timeout_at(deadline, self.polls.wait_for_type(declaration.tag())).await;
+                }
+                found
+            }
+        }
+    }
+
+    fn send_to_client(&self, client: NodeKey, message: &GatewayMessage) {
+        let encoded = crate::codec::encode(message).unwrap_or_default();
+        if !self.links.send(client, Lane::Bulk, Kind::DESK, &mut |out| out.extend_from_slice(&encoded)) {
+            // The client would use outdated leaders, or wait for an answer that never comes.
+            self.links.disconnect(client);
+        }
+    }
+}
+
+/// Calls `look` now and after each change, until it finds something or the deadline has passed.
+async fn until(
+    mut changed: watch::Receiver<()>,
+    deadline: Instant,
+    look: impl Fn() -> Option<LookupResult>,
+) -> LookupResult {
+    loop {
+        changed.borrow_and_update();
+        if let Some(found) = look() {
+            return found;
+        }
+        if !matches!(timeout_at(deadline, changed.changed()).await, Ok(Ok(()))) {
+            return look().unwrap_or(LookupResult::Nothing);
+        }
+    }
+}

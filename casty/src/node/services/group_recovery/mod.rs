@@ -1,0 +1,285 @@
+//! Continues a group that has lost the majority of its voters, while the rest of the cluster lives. An operator asks for it.
+//!
+//! 1. Every reachable node says how far its replica of the group goes.
+//! 2. The meta group removes the unreachable voters permanently. When they return, all nodes ignore their consensus messages.
+//! 3. The meta group plans the most recent replica as the first one. If two operators try at the same time, one of them fails here.
+//! 4. The node with this replica makes itself the only voter. The group then gets more replicas, as after any change of the cluster.
+//!
+//! If the meta group itself has lost its majority, step 4 comes first, and its log entry contains the decisions of steps 2 and 3.
+
+mod plan;
+mod report;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use parking_lot::Mutex;
+use tokio::sync::mpsc;
+use tokio::time::{Instant, sleep, timeout_at};
+
+use self::plan::{Plan, evict};
+pub use self::report::{GroupRecovery, RecoverGroupError};
+pub(crate) use self::report::{RecoveryAnswer, ReplicaReport};
+use super::polls::Poll;
+use crate::base::{BUCKETS, GroupId, NodeKey, StableMap, line};
+use crate::entity::table::encode_split;
+use crate::node::Node;
+use crate::node::cluster::meta::{Command, Topology, Verdict};
+use crate::node::control::ControlMessage;
+use crate::node::inner::Inner;
+
+/// How long the nodes have to describe their replicas. A node that has crashed is known to be unreachable by then.
+const SURVEY_MAX: Duration = Duration::from_secs(10);
+
+/// How long the meta group may take to elect a leader after a crash. If it takes longer, it has probably lost its majority too.
+const ELECTION_MAX: Duration = Duration::from_secs(2);
+
+/// How long a group may take to continue.
+const RECOVERY_MAX: Duration = Duration::from_secs(30);
+
+/// How often the node checks whether a condition has become true.
+const PERIOD: Duration = Duration::from_millis(10);
+
+/// The attempts of this node that wait for answers.
+#[derive(Default)]
+pub(crate) struct Recoveries {
+    waiting: Mutex<StableMap<u64, mpsc::Sender<(NodeKey, RecoveryAnswer)>>>,
+    next: AtomicU64,
+}
+
+/// The answers to one question. Later ones are dropped together with this.
+struct Answers<'a> {
+    recoveries: &'a Recoveries,
+    id: u64,
+    answers: mpsc::Receiver<(NodeKey, RecoveryAnswer)>,
+}
+
+impl Recoveries {
+    /// Prepares for the answers of this many nodes.
+    fn ask(&self, nodes: usize) -> Answers<'_> {
+        let (id, (sender, answers)) = (self.next.fetch_add(1, Ordering::Relaxed), mpsc::channel(nodes.max(1)));
+        self.waiting.lock().insert(id, sender);
+        Answers { recoveries: self, id, answers }
+    }
+
+    /// Passes on the answer of a node.
+    pub(crate) fn answered(&self, from: NodeKey, id: u64, answer: RecoveryAnswer) {
+        if let Some(waiting) = self.waiting.lock().get(&id) {
+            // The caller may have stopped waiting.
+            let _ = waiting.try_send((from, answer));
+        }
+    }
+}
+
+impl Drop for Answers<'_> {
+    fn drop(&mut self) {
+        self.recoveries.waiting.lock().remove(&self.id);
+    }
+}
+
+impl Node {
+    /// Continues a group that has lost the majority of its replicas, from the most recent replica that is reachable. If there is
+    /// none, the group starts empty. The command `casty recover --running` does the same.
+    ///
+    /// **The unreachable replicas are given up**, and may contain acknowledged changes that are then lost. Therefore, start their
+    /// nodes instead if that is possible. They must not run anywhere any more: this method removes them from the cluster, and a node
+    /// that only cannot be reached would continue without the others.
+    ///
+    /// The [meta group](GroupId::META) has to continue before all others. [`placements`](Self::placements) lists the groups.
+    pub fn recover_group(&self, group: GroupId) -> BoxFuture<'_, Result<GroupRecovery, RecoverGroupError>> {
+        self.inner.recover_group(group).boxed()
+    }
+}
+
+impl Inner {
+    /// Continues a group without its unreachable voters.
+    pub(crate) async fn recover_group(self: &Arc<Self>, group: GroupId) -> Result<GroupRecovery, RecoverGroupError> {
+        let deadline = Instant::now() + RECOVERY_MAX;
+        let topology = self.topology().filter(|now| now.placements().contains_key(&group) && now.has_begun(group));
+        let topology = topology.ok_or(RecoverGroupError::NoSuchGroup { group })?;
+        let elected_by = Instant::now() + ELECTION_MAX;
+        while group != GroupId::META && self.router.leader(GroupId::META).is_none() {
+            if Instant::now() >= elected_by {
+                return Err(RecoverGroupError::NoMeta);
+            }
+            sleep(PERIOD).await;
+        }
+        let replicas = self.survey(group, &topology).await?;
+        let plan = Plan::new(group, &topology, &replicas)?;
+        let epoch = match group {
+            GroupId::META => 0,
+            _ => self.give_up(group, &plan, deadline).await?,
+        };
+        self.ask_to_take_over(&plan, group, epoch, deadline).await?;
+        // The leaders of state machines do not announce themselves.
+        let announces = group == GroupId::META || topology.followers(group).is_none();
+        let has_gone =
+            || self.topology().is_some_and(|now| plan.gone.iter().all(|node| !now.nodes().contains_key(node)));
+        while !has_gone() || announces && self.router.leader(group).is_none() {
+            if Instant::now() >= deadline {
+                return Err(interrupted(group, "its leader has not announced itself"));
+            }
+            sleep(PERIOD).await;
+        }
+        let name = |node: &NodeKey| topology.nodes().get(node).map(|entry| entry.id.clone());
+        let mut removed: Vec<_> = plan.gone.iter().filter_map(name).collect();
+        removed.sort();
+        let report = GroupRecovery {
+            group,
+            node: name(&plan.node).ok_or_else(|| interrupted(group, "the node was removed"))?,
+            from: plan.from,
+            found: plan.found,
+            replicas: plan.voters,
+            removed,
+        };
+        tracing::warn!(group = %group, report = %line(&report), "an operator has continued a group without its majority");
+        Ok(report)
+    }
+
+    /// Asks all reachable nodes for their replicas of a group. A node that becomes unreachable meanwhile does not count.
+    async fn survey(
+        self: &Arc<Self>,
+        group: GroupId,
+        topology: &Topology,
+    ) -> Result<BTreeMap<NodeKey, ReplicaReport>, RecoverGroupError> {
+        let others = || {
+            let mut members = self.links.members();
+            members.retain(|member| member.key != self.me && topology.nodes().contains_key(&member.key));
+            members
+        };
+        let asked = others();
+        let mut answers = self.recoveries.ask(asked.len());
+        // A node of an earlier release would not understand the question.
+        for node in asked.iter().filter(|member| self.links.common_level(member.key).is_some()) {
+            self.links.control(node.key, &ControlMessage::DescribeReplica { id: answers.id, group });
+        }
+        let mut replicas = BTreeMap::from([(self.me, self.replica_report(group))]);
+        let deadline = Instant::now() + SURVEY_MAX;
+        loop {
+            while let Ok((from, answer)) = answers.answers.try_recv() {
+                if let RecoveryAnswer::Replica(replica) = answer {
+                    replicas.insert(from, replica);
+                }
+            }
+            let reachable = others();
+            match reachable.iter().find(|member| !replicas.contains_key(&member.key)) {
+                None => {
+                    replicas.retain(|node, _| *node == self.me || reachable.iter().any(|member| member.key == *node));
+                    return Ok(replicas);
+                }
+                Some(silent) if Instant::now() >= deadline => {
+                    return Err(RecoverGroupError::Silent { node: silent.id.clone() });
+                }
+                Some(_) => sleep(PERIOD).await,
+            }
+        }
+    }
+
+    /// Describes this node's replica of a group.
+    pub(crate) fn replica_report(&self, group: GroupId) -> ReplicaReport {
+        let Some(open) = self.host.group(group) else { return ReplicaReport::default() };
+        let last = open.last().map(|last| (last.term, last.index));
+        let mut voters = open.voter_sets();
+        voters.extend(open.abstains(|leader| self.links.reaches(leader)).then(BTreeSet::new));
+        ReplicaReport { open: !open.awaits_snapshot(), last, voters }
+    }
+
+    /// Lets the meta group remove the unreachable voters of another group, and plan its replicas without them. Returns the epoch of
+    /// the plan.
+    async fn give_up(&self, group: GroupId, plan: &Plan, deadline: Instant) -> Result<u64, RecoverGroupError> {
+        let undecided = || interrupted(group, "the meta group has not decided in time");
+        let evicted = self.topology().map(|now| evict(&now, self.prepared_level(), &plan.gone)).unwrap_or_default();
+        for command in evicted {
+            self.proposals.agree(&command, deadline).await.ok_or_else(undecided)?;
+        }
+        while Instant::now() < deadline {
+            // The leader of the meta group may have planned other replicas in the meantime.
+            let place = self.topology().and_then(|now| plan.place(group, &now));
+            if let Some(place @ Command::Place { epoch, .. }) = place
+                && self.proposals.agree(&place, deadline).await.ok_or_else(undecided)? == Verdict::Agreed
+            {
+                return Ok(epoch + 1);
+            }
+            sleep(PERIOD).await;
+        }
+        Err(undecided())
+    }
+
+    async fn ask_to_take_over(
+        self: &Arc<Self>,
+        plan: &Plan,
+        group: GroupId,
+        epoch: u64,
+        deadline: Instant,
+    ) -> Result<(), RecoverGroupError> {
+        let failed = |why: String| RecoverGroupError::Interrupted { group, why };
+        if plan.node == self.me {
+            return self.take_over(group, epoch, &plan.gone).await.map_err(failed);
+        }
+        let mut answers = self.recoveries.ask(1);
+        let gone = plan.gone.iter().copied().collect();
+        self.links.control(plan.node, &ControlMessage::TakeOver { id: answers.id, group, epoch, gone });
+        match timeout_at(deadline, answers.answers.recv()).await {
+            Ok(Some((_, RecoveryAnswer::TookOver(done)))) => done.map_err(failed),
+            _ => Err(interrupted(group, "the node with the most recent replica has not answered")),
+        }
+    }
+
+    /// Makes this node the only voter of a group, if the plan of this epoch still holds.
+    pub(crate) async fn take_over(&self, group: GroupId, epoch: u64, gone: &BTreeSet<NodeKey>) -> Result<(), String> {
+        let deadline = Instant::now() + RECOVERY_MAX / 2;
+        let commands = match group {
+            GroupId::META => self.topology().map(|now| self.first_decisions(&now, gone)).unwrap_or_default(),
+            _ => match self.proposals.agree(&Command::Check { group, epoch }, deadline).await {
+                Some(Verdict::Agreed) => Vec::new(),
+                _ => return Err("the cluster has planned other replicas in the meantime".to_owned()),
+            },
+        };
+        let open = loop {
+            match self.host.group(group) {
+                Some(open) => break open,
+                None if Instant::now() >= deadline => {
+                    return Err("the node has not opened the group in time".to_owned());
+                }
+                None => sleep(PERIOD).await,
+            }
+        };
+        if open.leadership().borrow().ours.is_some() {
+            return Ok(());
+        }
+        tracing::warn!(%group, "an operator continues the group with the replica of this node; acknowledged changes may be lost");
+        let commands: Result<Vec<_>, _> = commands.iter().map(|it| crate::codec::encode(it).map(Into::into)).collect();
+        let mut commands = commands.map_err(|error| error.to_string())?;
+        // An old or empty table may still have buckets of groups that run on other nodes.
+        let placed =
+            self.topology().map(|now| now.placements().keys().copied().collect::<Vec<_>>()).unwrap_or_default();
+        let end = group.buckets_among(self.router.groups().iter().map(|it| it.group).chain(placed)).end;
+        commands.extend((end < BUCKETS).then(|| encode_split(end, false)));
+        let voters =
+            open.roster().voters.union(gone).copied().filter(|node| *node != self.me).chain([self.me]).collect();
+        // Posts are numbered by terms. Their targets would take a number that was used before for a repetition.
+        let seen = self.polls.highest(Poll::HighestTerm).await.max(self.answer_poll(Poll::HighestTerm));
+        open.take_over(seen, commands).await.map_err(|error| error.to_string())?;
+        // A child that has had no leader yet has lost the same voters. With a placement, it can be recovered like any group.
+        if let Some(group) = self.topology().and_then(|now| self.replicas.unplaced_child(group, &now)) {
+            self.proposals.agree(&Command::AddGroup { group, voters }, deadline).await;
+        }
+        Ok(())
+    }
+
+    /// Returns what the meta group decides when it continues on this node.
+    fn first_decisions(&self, topology: &Topology, gone: &BTreeSet<NodeKey>) -> Vec<Command> {
+        let group = GroupId::META;
+        let epoch = topology.placements().get(&group).map_or(0, |placement| placement.epoch);
+        let place = Command::Place { group, epoch, replicas: vec![self.me] };
+        evict(topology, self.prepared_level(), gone).into_iter().chain([place]).collect()
+    }
+}
+
+fn interrupted(group: GroupId, why: &str) -> RecoverGroupError {
+    RecoverGroupError::Interrupted { group, why: why.to_owned() }
+}

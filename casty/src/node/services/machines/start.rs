@@ -1,0 +1,190 @@
+//! Starts state machines. The meta group places the group of a machine as soon as enough nodes have offered the machine.
+
+use std::future::{Future, IntoFuture};
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use tokio::sync::watch;
+use tokio::time::{Instant, timeout_at};
+
+use super::access::Access;
+use super::adapter::{Adapter, AnyCopy};
+use super::{AnyMachine, ReplicateError, Replicated, StateMachine};
+use crate::base::{GroupId, deadline, label};
+use crate::entity::allocation::Placement;
+use crate::node::cluster::meta::{Command, MACHINES_MAX, Topology, Verdict};
+use crate::node::inner::Inner;
+
+/// How long the other nodes have to start the machine.
+const START_MAX: Duration = Duration::from_secs(30);
+
+/// How long to wait for the other nodes after a majority has the machine.
+const COMPANY_MAX: Duration = Duration::from_secs(1);
+
+/// Starts a replicated state machine when you await it. [`Node::replicate`](crate::cluster::Node::replicate) returns it.
+#[must_use = "nothing is replicated until it is awaited"]
+pub struct Replicate<M> {
+    inner: Arc<Inner>,
+    name: String,
+    machine: M,
+    within: Duration,
+}
+
+impl<M: StateMachine> Replicate<M> {
+    pub(crate) fn new(inner: Arc<Inner>, name: String, machine: M) -> Self {
+        Self { inner, name, machine, within: START_MAX }
+    }
+
+    /// Sets how long to wait for the other nodes. Default: 30 s.
+    pub fn within(mut self, time: Duration) -> Self {
+        self.within = time;
+        self
+    }
+
+    async fn start(self) -> Result<Replicated<M>, ReplicateError> {
+        let Self { inner, name, machine, within } = self;
+        let taken = ReplicateError::Taken { name: name.clone() };
+        let access = inner.start_machine(name, AnyCopy::new(machine), within).await?;
+        Replicated::new(access).ok_or(taken)
+    }
+}
+
+impl Inner {
+    /// Starts a machine, or returns the running one if it has this name and type.
+    fn start_machine(
+        self: Arc<Self>,
+        name: String,
+        copy: AnyCopy,
+        within: Duration,
+    ) -> BoxFuture<'static, Result<Arc<Access>, ReplicateError>> {
+        async move {
+            if let Some(access) = self.machines.access(&name) {
+                if !access.copy.is_like(&copy) {
+                    return Err(ReplicateError::Taken { name });
+                }
+                let group = access.group().id();
+                if self.topology().is_some_and(|now| now.machine(&name) == Some(group) && now.has_begun(group)) {
+                    return Ok(access);
+                }
+            }
+            if !self.machines.begin_start(&name) {
+                return Err(ReplicateError::Taken { name });
+            }
+            let attempt = self.machines.next_attempt();
+            let mut starting = Starting { inner: self, name, attempt, succeeded: false };
+            let access = starting.start(copy, within).await?;
+            starting.succeeded = true;
+            Ok(access)
+        }
+        .boxed()
+    }
+}
+
+/// A machine that is being started. When it is dropped, the program can start a machine with this name again. If the start has
+/// failed, the node also withdraws its offer from the cluster.
+struct Starting {
+    inner: Arc<Inner>,
+    name: String,
+    attempt: u64,
+    succeeded: bool,
+}
+
+impl Starting {
+    async fn start(&self, copy: AnyCopy, within: Duration) -> Result<Arc<Access>, ReplicateError> {
+        let (inner, name, deadline) = (&self.inner, self.name.as_str(), deadline(within));
+        let unavailable = || ReplicateError::Unavailable { name: name.to_owned(), after: within };
+        let offer = Command::Offer { name: name.to_owned(), node: inner.me, attempt: self.attempt };
+        match inner.proposals.agree(&offer, deadline).await {
+            Some(Verdict::Agreed) => {}
+            Some(_) => return Err(ReplicateError::TooMany { name: name.to_owned(), max: MACHINES_MAX }),
+            None => return Err(unavailable()),
+        }
+        let mut agreed = inner.watch_topology();
+        let access = loop {
+            let (id, topology) = timeout_at(deadline, placed(&mut agreed, name)).await.map_err(|_| unavailable())?;
+            let opened = open(inner, name, id, &copy, &topology).await?;
+            inner.machines.keep(name, opened.clone());
+            // If a voter of the new group leaves before the machine has begun, the machine moves to another group.
+            let settled = |now: &Topology| now.machine(name) != Some(id) || now.has_begun(id);
+            let now = timeout_at(deadline, agreed.wait_for(|now| now.as_deref().is_some_and(settled))).await;
+            let now = now.ok().and_then(Result::ok).and_then(|now| now.clone()).ok_or_else(unavailable)?;
+            if now.machine(name) == Some(id) {
+                break opened;
+            }
+        };
+        let group = access.group().id();
+        let mut leadership = access.group().leadership();
+        let led = timeout_at(deadline, leadership.wait_for(|now| now.leader.is_some())).await;
+        led.map_err(|_| unavailable())?.map_err(|_| unavailable())?;
+        // A machine that began with a bare majority cannot lose any of its nodes. The other nodes will most likely call soon.
+        let whole = |topology: &Topology| topology.has_all_voters(group, &inner.reconciler.zones());
+        let whole = agreed.wait_for(|now| now.as_deref().is_some_and(whole));
+        if timeout_at(deadline.min(Instant::now() + COMPANY_MAX), whole).await.is_err() {
+            tracing::warn!(name = %label(&name), "a state machine has fewer voters than it could have: start it on every node");
+        }
+        Ok(access)
+    }
+}
+
+impl Drop for Starting {
+    fn drop(&mut self) {
+        let (inner, name) = (self.inner.clone(), std::mem::take(&mut self.name));
+        inner.machines.end_start(&name);
+        if !self.succeeded {
+            let (node, attempt) = (inner.clone(), self.attempt);
+            inner.tasks.spawn(async move {
+                // This has no effect after the machine has begun. The copy of this node then stays, and a later call returns
+                // it.
+                let withdraw = Command::Withdraw { name, node: node.me, attempt };
+                node.proposals.agree(&withdraw, Instant::now() + START_MAX).await;
+            });
+        }
+    }
+}
+
+/// Waits until the group of the machine has a placement.
+async fn placed(agreed: &mut watch::Receiver<Option<Arc<Topology>>>, name: &str) -> (GroupId, Arc<Topology>) {
+    let group = |topology: &Topology| topology.machine(name).filter(|group| topology.placements().contains_key(group));
+    loop {
+        let now = agreed.borrow_and_update().clone();
+        if let Some((group, topology)) = now.and_then(|topology| Some((group(&topology)?, topology))) {
+            return (group, topology);
+        }
+        // The node keeps the sender, and the caller keeps the node.
+        if agreed.changed().await.is_err() {
+            std::future::pending::<()>().await;
+        }
+    }
+}
+
+async fn open(
+    inner: &Arc<Inner>,
+    name: &str,
+    id: GroupId,
+    copy: &AnyCopy,
+    topology: &Topology,
+) -> Result<Arc<Access>, ReplicateError> {
+    let failed = |why: String| ReplicateError::NotStarted { name: name.to_owned(), why };
+    // Each of the first voters writes the same first entry to its own log. Every other node waits for entries from the leader.
+    let founds = |placement: &&Placement| !topology.has_begun(id) && placement.has(inner.me);
+    let voters = topology.placements().get(&id).filter(founds).map_or(&[][..], |placement| &placement.replicas);
+    let log = inner.stores.log(id).map_err(|error| failed(error.to_string()))?;
+    let group = inner.host.open(id, log, Box::new(Adapter(copy.encoded.clone())), voters).await;
+    let group = group.map_err(|error| failed(error.to_string()))?;
+    inner.replicas.campaign_if_first(group.clone(), voters);
+    inner.machines.insert(AnyMachine { group: group.clone(), copy: copy.encoded.clone() });
+    inner.reconciler.wake();
+    Ok(Access::new(name.into(), inner.clone(), group, copy.clone()))
+}
+
+impl<M: StateMachine> IntoFuture for Replicate<M> {
+    type Output = Result<Replicated<M>, ReplicateError>;
+    type IntoFuture = Pin<Box<dyn Future<Output = Self::Output> + Send>>;
+
+    fn into_future(self) -> Self::IntoFuture {
+        Box::pin(self.start())
+    }
+}

@@ -1,0 +1,213 @@
+//! The metrics of a node, which it updates from time to time.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+use std::time::Duration;
+
+use tokio::time::{MissedTickBehavior, interval};
+
+use crate::base::meters::{Gauge, Histogram, describe_gauge, describe_seconds};
+use crate::base::{GroupId, NodeKey};
+use crate::entity::allocation::Placement;
+use crate::node::cluster::meta::{Stay, Topology};
+use crate::node::control::ControlMessage;
+use crate::node::inner::Inner;
+use crate::raft::Roster;
+
+const READY: &str = "casty_ready";
+const NODES: &str = "casty_nodes";
+const LOSSES: &str = "casty_losses_tolerated";
+const BUILD: &str = "casty_build_info";
+const GROUPS: &str = "casty_groups";
+const LEADERLESS: &str = "casty_groups_without_leader";
+const UNSETTLED: &str = "casty_groups_unsettled";
+const LAG: &str = "casty_replica_lag_entries";
+const TRANSFERS: &str = "casty_snapshot_transfers";
+const CLIENTS: &str = "casty_clients";
+const STUCK: &str = "casty_stuck_work";
+const ROUND_TRIP: &str = "casty_link_round_trip_seconds";
+
+/// How often the metrics are updated.
+const PERIOD: Duration = Duration::from_secs(1);
+
+/// The metrics of a node. They have the label `system`.
+struct Meters {
+    ready: Gauge,
+    nodes: [Gauge; 3],
+    losses: Gauge,
+    groups: [Gauge; 2],
+    leaderless: Gauge,
+    unsettled: Gauge,
+    transfers: Gauge,
+    clients: Gauge,
+    stuck: Gauge,
+}
+
+impl Meters {
+    fn new(system: &str) -> Self {
+        describe();
+        let gauge = |name, more: &[(&'static str, &'static str)]| {
+            let more = more.iter().map(|(label, value)| (*label, Cow::from(*value)));
+            let labels: Vec<_> = [("system", Cow::from(system.to_owned()))].into_iter().chain(more).collect();
+            Gauge::new(name, &labels)
+        };
+        gauge(BUILD, &[("version", env!("CARGO_PKG_VERSION"))]).set(1.0);
+        Self {
+            ready: gauge(READY, &[]),
+            nodes: ["up", "unreachable", "leaving"].map(|state| gauge(NODES, &[("state", state)])),
+            losses: gauge(LOSSES, &[]),
+            groups: ["leader", "follower"].map(|role| gauge(GROUPS, &[("role", role)])),
+            leaderless: gauge(LEADERLESS, &[]),
+            unsettled: gauge(UNSETTLED, &[]),
+            transfers: gauge(TRANSFERS, &[]),
+            clients: gauge(CLIENTS, &[]),
+            stuck: gauge(STUCK, &[]),
+        }
+    }
+}
+
+impl Inner {
+    /// Updates the metrics of the node until it stops.
+    pub(crate) async fn measure(self: Arc<Self>) {
+        let meters = Meters::new(self.system.name());
+        let mut period = interval(self.system.env().idle_period(PERIOD));
+        period.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            period.tick().await;
+            self.measure_once(&meters);
+            self.record_history();
+        }
+    }
+
+    fn measure_once(self: &Arc<Self>, meters: &Meters) {
+        let topology = self.topology();
+        meters.ready.set(f64::from(u8::from(self.missing().is_none())));
+        let states = topology.as_deref().map(|topology| self.count_nodes(topology)).unwrap_or_default();
+        meters.nodes.iter().zip(states).for_each(|(gauge, nodes)| gauge.set(nodes as f64));
+        let reaches = |node: NodeKey| node == self.me || self.links.reaches(node);
+        let roster = |group| {
+            self.host.group(group).filter(|open| open.leadership().borrow().ours.is_some()).map(|led| led.roster())
+        };
+        let losses = topology.as_deref().map_or(0, |topology| losses_tolerated(topology, roster, reaches));
+        meters.losses.set(losses as f64);
+        let groups = self.host.groups();
+        let led = groups.iter().filter(|group| group.leadership().borrow().ours.is_some()).count();
+        meters.groups.iter().zip([led, groups.len() - led]).for_each(|(gauge, groups)| gauge.set(groups as f64));
+        let placements = || topology.iter().flat_map(|topology| topology.placements());
+        let has_no_leader = |group: GroupId| {
+            self.router.leader(group).is_none()
+                && self.host.group(group).is_none_or(|group| group.leadership().borrow().leader.is_none())
+        };
+        meters.leaderless.set(placements().filter(|(group, _)| has_no_leader(**group)).count() as f64);
+        meters.unsettled.set(placements().filter(|(_, placement)| !placement.is_settled()).count() as f64);
+        for group in groups {
+            let labels =
+                [("system", Cow::from(self.system.name().to_owned())), ("group", group.id().to_string().into())];
+            Gauge::new(LAG, &labels).set(group.replica_lag().unwrap_or(0) as f64);
+        }
+        meters.transfers.set(self.host.transfers() as f64);
+        meters.clients.set(self.links.cluster().map_or(0, |cluster| cluster.clients()) as f64);
+        // One node counts for the whole cluster. While a group does not answer, the last count stays.
+        let stuck = if self.leads_meta() && self.monitoring.has_monitor() { self.count_stuck() } else { Some(0) };
+        stuck.into_iter().for_each(|stuck| meters.stuck.set(stuck as f64));
+        self.stores.measure();
+        self.links.control_all_newer(&ControlMessage::Ping { sent: self.started.elapsed().as_micros() as u64 });
+    }
+
+    /// Records the answer of a peer to the ping that was `sent` this many microseconds after the start of this node.
+    pub(crate) fn record_round_trip(&self, peer: NodeKey, sent: u64) {
+        let Some(peer) = self.links.cluster().and_then(|cluster| cluster.member(peer)) else { return };
+        let Some(took) = self.started.elapsed().checked_sub(Duration::from_micros(sent)) else { return };
+        let labels = [("system", Cow::from(self.system.name().to_owned())), ("peer", peer.id.to_string().into())];
+        Histogram::new(ROUND_TRIP, &labels).record(took.as_secs_f64());
+    }
+
+    /// Returns how many nodes of the cluster are up, are unreachable, and leave.
+    fn count_nodes(&self, topology: &Topology) -> [usize; 3] {
+        let mut states = [0; 3];
+        for (node, entry) in topology.nodes() {
+            let is_up = *node == self.me || self.links.reaches(*node);
+            states[match entry.stay {
+                Stay::Leaves => 2,
+                _ if is_up => 0,
+                _ => 1,
+            }] += 1;
+        }
+        states
+    }
+}
+
+/// Returns how many more nodes may fail until the first group has no majority, whichever nodes they are. Only replicas that have
+/// caught up count. `roster` returns the members of the groups that this node leads.
+fn losses_tolerated(
+    topology: &Topology,
+    roster: impl Fn(GroupId) -> Option<Roster>,
+    reaches: impl Fn(NodeKey) -> bool,
+) -> usize {
+    let spare = |(group, at): (&GroupId, &Placement)| {
+        let (voters, usable) = match roster(*group) {
+            Some(Roster { voters, caught_up, .. }) => {
+                (voters.len(), voters.intersection(&caught_up).copied().collect())
+            }
+            None => (at.holders().len(), at.holders()),
+        };
+        usable.into_iter().filter(|node| reaches(*node)).count().saturating_sub(voters / 2 + 1)
+    };
+    topology.placements().iter().map(spare).min().unwrap_or(0)
+}
+
+fn describe() {
+    describe_seconds(ROUND_TRIP, "How long this peer takes to answer on the control lane.");
+    describe_gauge(READY, "Whether the node is ready: 1 or 0.");
+    describe_gauge(NODES, "Nodes of the cluster, by state.");
+    describe_gauge(LOSSES, "How many more nodes may fail until a group has no majority.");
+    describe_gauge(BUILD, "1, with the version of casty.");
+    describe_gauge(GROUPS, "Consensus groups that this node leads or follows.");
+    describe_gauge(LEADERLESS, "Consensus groups that have no leader, as far as this node knows.");
+    describe_gauge(UNSETTLED, "Consensus groups whose replicas move.");
+    describe_gauge(LAG, "Log entries that the slowest replica of a group lacks, on the leader of the group.");
+    describe_gauge(TRANSFERS, "Snapshots that this node sends to other replicas.");
+    describe_gauge(STUCK, "Stuck reminders and queues of posts in the cluster, on the leader of the meta group.");
+    describe_gauge(CLIENTS, "Clients that are connected to this node.");
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::node::cluster::bootstrap::{Charter, Founder, Terms};
+    use crate::node::cluster::meta::Command;
+
+    #[test]
+    fn the_losses_are_those_of_the_weakest_group() {
+        let founders = ["a", "b", "c", "d", "e"].map(|id| Founder { id: id.into(), incarnation: 1 });
+        let terms = |replicas| Terms { size: 5, groups: 1, replicas };
+        let topology = |replicas| Topology::founded(&Charter::new(founders.to_vec(), terms(replicas)));
+        let tolerated = |replicas, down: &[&str]| {
+            let down: Vec<_> = down.iter().map(|id| NodeKey::new(&(*id).into(), 1)).collect();
+            losses_tolerated(&topology(replicas), |_| None, |node| !down.contains(&node))
+        };
+        assert_eq!([tolerated(3, &[]), tolerated(3, &["a"]), tolerated(3, &["a", "b"])], [1, 0, 0]);
+        assert_eq!([tolerated(5, &[]), tolerated(5, &["a"]), tolerated(5, &["a", "b", "c"])], [2, 1, 0]);
+        assert_eq!(tolerated(1, &[]), 0);
+    }
+
+    #[test]
+    fn replicas_count_when_they_have_caught_up() {
+        let founders = ["a", "b", "c"].map(|id| Founder { id: id.into(), incarnation: 1 });
+        let keys = founders.each_ref().map(Founder::key);
+        let mut topology =
+            Topology::founded(&Charter::new(founders.to_vec(), Terms { size: 3, groups: 1, replicas: 1 }));
+        let groups = [1, 2, 3].map(GroupId);
+        for group in groups {
+            topology.apply(Command::Place { group, epoch: 0, replicas: keys.to_vec() });
+        }
+        assert_eq!(losses_tolerated(&topology, |_| None, |_| true), 0, "the replicas are only planned");
+        for group in groups {
+            topology.apply(Command::Settle { group, epoch: 1 });
+        }
+        assert_eq!(losses_tolerated(&topology, |_| None, |_| true), 1);
+        let caught_up = keys[..2].iter().copied().collect();
+        let behind = Roster { voters: keys.into(), caught_up, ..Roster::default() };
+        assert_eq!(losses_tolerated(&topology, |_| Some(behind.clone()), |_| true), 0);
+    }
+}

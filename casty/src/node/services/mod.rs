@@ -1,0 +1,16 @@
+//! The services of a node, for programs, clients and operators. Each one owns its state, its messages and its loop.
+
+pub(crate) mod backup;
+pub(super) mod clock;
+pub(super) mod compaction;
+pub(super) mod crowding;
+pub(super) mod entity_types;
+pub(super) mod events;
+pub(super) mod gateway;
+pub(super) mod group_recovery;
+pub(super) mod level;
+pub(super) mod machines;
+pub(super) mod meters;
+pub(crate) mod monitor;
+pub(super) mod names;
+pub(super) mod polls;

@@ -1,0 +1,293 @@
+//! Shows a cluster to its operators.
+//!
+//! [`report`] asks the nodes with a [`query`], [`survey`] derives the state of each group, and [`health`] judges. Nothing is sent while
+//! nobody asks.
+
+pub(crate) mod entities;
+mod health;
+mod history;
+pub(crate) mod query;
+mod report;
+mod survey;
+pub(crate) mod view;
+mod words;
+
+use std::fmt;
+use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
+use std::time::{Duration, SystemTime};
+
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use parking_lot::Mutex;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use self::entities::{EntityReport, LastListing, StuckList, key_of, report_of};
+use self::history::History;
+use self::query::{Answer, Question};
+use self::view::{ClusterReport, Health, Status, Stop};
+use super::backup::BackupCluster;
+use crate::actor::stored::millis;
+use crate::base::{EntityId, NodeId, Questions, label, line};
+use crate::entity::{Ids, ScanError, Stuck};
+use crate::node::Node;
+use crate::node::cluster::leave::has_replacement;
+use crate::node::inner::Inner;
+
+/// How long callers share one report.
+const REPORT_LIFETIME: Duration = Duration::from_millis(500);
+
+/// How long a node may take to say whether it leaves.
+const LEAVE_ANSWER_MAX: Duration = Duration::from_secs(5);
+
+/// The part of a node that its monitors share.
+#[derive(Default)]
+pub(crate) struct Monitoring {
+    questions: Questions<Answer>,
+    /// The last report, with its begin and its end. It is locked while the next one is made.
+    last: tokio::sync::Mutex<Option<(Arc<ClusterReport>, Instant, Instant)>>,
+    history: Mutex<History>,
+    listing: Mutex<LastListing>,
+    /// Its receivers wait for a request to leave.
+    leave: watch::Sender<()>,
+    started_ms: OnceLock<u64>,
+    will_stop: AtomicBool,
+}
+
+/// Reads the state of a node and its cluster, for operators. It does not keep the node alive.
+///
+/// ```no_run
+/// # async fn example(node: casty::cluster::Node) -> Result<(), casty::BoxError> {
+/// let monitor = node.monitor();
+/// println!("{}", monitor.cluster().await.health); // All 5 nodes are up. Any 1 node may fail.
+/// println!("{}", monitor.can_stop("node-4").await?.reason);
+/// # Ok(()) }
+/// ```
+#[derive(Clone)]
+pub struct Monitor {
+    inner: Weak<Inner>,
+    cluster: Arc<str>,
+    id: NodeId,
+}
+
+/// Why a [`Monitor`] cannot answer.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum MonitorError {
+    /// The cluster has no such node, entity type, entity or stuck work.
+    #[error("cannot find {0}")]
+    NotFound(String),
+    /// The request does not fit the state of the cluster.
+    #[error("{0}")]
+    Refused(String),
+    /// A node or a group has not answered. A later attempt may succeed.
+    #[error("{0}")]
+    Unavailable(String),
+}
+
+impl From<ScanError> for MonitorError {
+    fn from(error: ScanError) -> Self {
+        match error {
+            ScanError::InDatabase { .. } => Self::Refused(error.to_string()),
+            ScanError::Unavailable { .. } => Self::Unavailable(error.to_string()),
+        }
+    }
+}
+
+impl Monitoring {
+    /// Returns whether the program has asked for a monitor.
+    pub(crate) fn has_monitor(&self) -> bool {
+        self.history.lock().subscription.is_some()
+    }
+}
+
+impl Node {
+    /// Returns a handle that reports the health of the cluster, and reads its entities without calling them.
+    pub fn monitor(&self) -> Monitor {
+        let subscribe = || self.inner.system.env().dead_letters().subscribe();
+        self.inner.monitoring.history.lock().subscription.get_or_insert_with(subscribe);
+        Monitor { inner: Arc::downgrade(&self.inner), cluster: self.name().into(), id: self.id() }
+    }
+}
+
+impl Monitor {
+    /// Returns whether the node has not [ended](Node::ended) by itself, and was not dropped. It does not depend on other nodes.
+    pub fn is_alive(&self) -> bool {
+        self.inner.upgrade().is_some_and(|inner| inner.readiness.why_ended().is_none())
+    }
+
+    /// Returns [`Node::is_serving`].
+    pub fn is_serving(&self) -> bool {
+        self.inner.upgrade().is_some_and(|inner| !inner.readiness.stops() && inner.has_been_ready())
+    }
+
+    /// Has this node count as stopping in the reports of all nodes. Call it if the program still has work to finish before
+    /// [`Node::shutdown`], so that [`can_stop`](Self::can_stop) refuses a second node meanwhile.
+    pub fn announce_stop(&self) {
+        self.inner.upgrade().inspect(|inner| inner.monitoring.will_stop.store(true, Ordering::Release));
+    }
+
+    /// Returns the report of the cluster. It waits half a second at most for other nodes, and needs no majority. Callers share a report
+    /// for half a second.
+    pub fn cluster(&self) -> BoxFuture<'_, Arc<ClusterReport>> {
+        self.report(None).boxed()
+    }
+
+    /// Returns a report that has begun after `since`, or else a recent one.
+    async fn report(&self, since: Option<Instant>) -> Arc<ClusterReport> {
+        let Ok(inner) = self.running() else {
+            let health = Health::unknown(format!("{} has stopped.", label(&self.id)), "Ask another node.");
+            return Arc::new(ClusterReport::empty(&self.cluster, &self.id, millis(SystemTime::now()), health));
+        };
+        let mut last = inner.monitoring.last.lock().await;
+        if let Some((report, begun, ended)) = &*last
+            && since.map_or_else(|| ended.elapsed() < REPORT_LIFETIME, |since| *begun > since)
+        {
+            return report.clone();
+        }
+        let (begun, report) = (Instant::now(), Arc::new(inner.report().await));
+        *last = Some((report.clone(), begun, Instant::now()));
+        report
+    }
+
+    /// Returns whether all groups continue if this node is stopped now. It asks all nodes again. It reserves nothing, so stop one node at
+    /// a time. It fails if this node cannot judge the cluster.
+    pub fn can_stop<'a>(&'a self, node: &'a str) -> BoxFuture<'a, Result<Stop, MonitorError>> {
+        async move {
+            let report = self.report(Some(Instant::now())).await;
+            if report.health.status == Status::Unknown {
+                return Err(MonitorError::Unavailable(format!(
+                    "cannot tell whether a node may stop: {}",
+                    report.health
+                )));
+            }
+            report
+                .nodes
+                .iter()
+                .find(|it| it.id.as_str() == node)
+                .map(|it| it.stop.clone())
+                .ok_or_else(|| unknown_node(node))
+        }
+        .boxed()
+    }
+
+    /// Lists the ids of an entity type that begin with `prefix`, like [`Entities::ids`](crate::cluster::Entities::ids).
+    pub fn ids(&self, entity_type: &str, prefix: &str) -> Result<Ids, MonitorError> {
+        Ok(self.admitted()?.inspector(entity_type)?.ids(prefix.to_owned()))
+    }
+
+    /// Reads the committed state of an entity, including all changes that were committed before the call. It does not start the entity,
+    /// and answers while a handler hangs.
+    pub fn entity<'a>(
+        &'a self,
+        entity_type: &'a str,
+        id: &'a str,
+    ) -> BoxFuture<'a, Result<EntityReport, MonitorError>> {
+        async move { self.admitted()?.entity_report(entity_type, EntityId::from(id)).await }.boxed()
+    }
+
+    /// Lists the stuck reminders and posts of all entity types, like [`Entities::stuck`](crate::cluster::Entities::stuck).
+    pub fn stuck(&self) -> BoxFuture<'_, Result<StuckList, MonitorError>> {
+        async move {
+            let (stuck, errors) = self.admitted()?.list_stuck().await;
+            Ok(StuckList { stuck: stuck.iter().map(report_of).collect(), errors })
+        }
+        .boxed()
+    }
+
+    /// Has the stuck work with this [key](entities::StuckReport::key) tried again now, like [`Stuck::retry`].
+    pub fn retry<'a>(&'a self, key: &'a str) -> BoxFuture<'a, Result<(), MonitorError>> {
+        self.repair(key, false).boxed()
+    }
+
+    /// Removes the stuck work with this [key](entities::StuckReport::key) for good, like [`Stuck::discard`].
+    pub fn discard<'a>(&'a self, key: &'a str) -> BoxFuture<'a, Result<(), MonitorError>> {
+        self.repair(key, true).boxed()
+    }
+
+    async fn repair(&self, key: &str, discards: bool) -> Result<(), MonitorError> {
+        let inner = self.admitted()?;
+        let (listed, errors) = inner.list_stuck().await;
+        let Some(stuck) = listed.iter().find(|stuck: &&Stuck| key_of(stuck) == key) else {
+            let gone =
+                || MonitorError::NotFound(format!("stuck work with the key `{}`; it may have succeeded", label(&key)));
+            return Err(errors.into_iter().next().map_or_else(gone, MonitorError::Unavailable));
+        };
+        let repaired = if discards { stuck.discard().await } else { stuck.retry().await };
+        inner.stuck_has_changed();
+        repaired.map_err(|error| MonitorError::Unavailable(format!("cannot change the stuck work: {}", line(&error))))
+    }
+
+    /// Asks the program of a node to [leave](Node::leave) the cluster, and returns when it has agreed. Only a program that waits in
+    /// [`asked_to_leave`](Self::asked_to_leave) agrees. The last node that can hold replicas is not asked.
+    pub fn ask_to_leave<'a>(&'a self, node: &'a str) -> BoxFuture<'a, Result<(), MonitorError>> {
+        async move {
+            let (inner, cannot) = (self.admitted()?, |why| format!("cannot make {} leave: {why}", label(&node)));
+            let topology = inner.topology().ok_or_else(|| unknown_node(node))?;
+            let (&key, _) =
+                topology.nodes().iter().find(|(_, it)| it.id.as_str() == node).ok_or_else(|| unknown_node(node))?;
+            let reaches = |other| other == inner.me || inner.links.reaches(other);
+            let refusal = if !reaches(key) {
+                "it is unreachable; start it, or wait until the cluster removes it"
+            } else if !has_replacement(&topology, key, reaches) {
+                "no other node could take over its replicas; start one first"
+            } else {
+                match inner.query(key, Question::Leave, LEAVE_ANSWER_MAX).await {
+                    Some(Answer::Leaves(true)) => return Ok(()),
+                    None if inner.links.common_level(key).is_some_and(|level| level > 0) => {
+                        return Err(MonitorError::Unavailable(cannot("it has not answered; look whether it leaves")));
+                    }
+                    _ => "its program does not take this request; use `casty_http::run`, or call `Node::leave` there",
+                }
+            };
+            Err(MonitorError::Refused(cannot(refusal)))
+        }
+        .boxed()
+    }
+
+    /// Waits until an operator [asks](Self::ask_to_leave) this node to leave. Then call [`Node::leave`]. The node agrees to such requests
+    /// from this call until the future is dropped.
+    pub fn asked_to_leave(&self) -> BoxFuture<'static, ()> {
+        let requests = self.inner.upgrade().map(|inner| inner.monitoring.leave.subscribe());
+        async move {
+            let Some(mut requests) = requests else { return std::future::pending().await };
+            if requests.changed().await.is_err() {
+                std::future::pending().await
+            }
+        }
+        .boxed()
+    }
+
+    /// Returns the builder of [`Node::backup_cluster`].
+    pub fn backup_cluster(&self, folder: impl Into<PathBuf>) -> Result<BackupCluster, MonitorError> {
+        Ok(BackupCluster::new(self.admitted()?, folder.into()))
+    }
+
+    /// Returns the node if it belongs to a cluster.
+    fn admitted(&self) -> Result<Arc<Inner>, MonitorError> {
+        let inner = self.running()?;
+        if inner.topology().is_none_or(|topology| !topology.nodes().contains_key(&inner.me)) {
+            let why = format!("cannot answer: {} is in no cluster yet; wait, or ask another node", label(&self.id));
+            return Err(MonitorError::Unavailable(why));
+        }
+        Ok(inner)
+    }
+
+    fn running(&self) -> Result<Arc<Inner>, MonitorError> {
+        let stopped =
+            || MonitorError::Unavailable(format!("cannot answer: {} has stopped; ask another node", label(&self.id)));
+        self.inner.upgrade().filter(|inner| !inner.readiness.stops()).ok_or_else(stopped)
+    }
+}
+
+fn unknown_node(node: &str) -> MonitorError {
+    MonitorError::NotFound(format!("the node `{}`", label(&node)))
+}
+
+impl fmt::Debug for Monitor {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Monitor").field("node", &self.id).finish_non_exhaustive()
+    }
+}

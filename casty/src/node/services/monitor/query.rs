@@ -1,0 +1,201 @@
+//! The questions that a node asks the others for an operator, and their answers. Only nodes that can read level 1 get them.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use tokio::time::timeout;
+
+use super::view::{Disk, Event, HandlerReport, Histogram, NodeDetails, TypeReport};
+use crate::actor::stored::millis;
+use crate::base::{GroupId, NodeKey, Tally};
+use crate::net::Lane;
+use crate::net::wire::Kind;
+use crate::node::inner::Inner;
+use crate::raft::Group;
+
+/// The most entity types, and the most handlers, in the answer of a node. These are the busiest ones.
+const REPORTED_MAX: usize = 512;
+
+/// The content of a frame of the kind [`Kind::QUERY`].
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Query {
+    Ask { id: u64, question: Question },
+    Answer { id: u64, answer: Answer },
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Question {
+    Vitals,
+    /// Asks the program of the node to leave the cluster.
+    Leave,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Answer {
+    Vitals(Box<Vitals>),
+    /// Whether the program obeys.
+    Leaves(bool),
+}
+
+/// All that a node says about itself.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Vitals {
+    pub(super) details: NodeDetails,
+    pub(super) is_stopping: bool,
+    pub(super) is_full: bool,
+    /// Whether handlers have held all threads for too long.
+    pub(super) is_blocked: bool,
+    pub(super) led: Vec<Led>,
+    pub(super) types: Vec<TypeReport>,
+    pub(super) handlers: Vec<HandlerReport>,
+    pub(super) dead_letters: Vec<Event>,
+}
+
+/// A group, as its leader sees it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Led {
+    pub(super) group: GroupId,
+    pub(super) term: u64,
+    /// One set, or two while the voters change.
+    pub(super) voters: Vec<BTreeSet<NodeKey>>,
+    /// The voters that have a link, and have answered lately.
+    pub(super) answering: BTreeSet<NodeKey>,
+    /// The voters that lack at most the newest entries.
+    pub(super) caught_up: BTreeSet<NodeKey>,
+}
+
+impl Led {
+    /// Returns whether a majority still answers. Otherwise the others may have elected another leader, or are about to.
+    pub(super) fn is_followed(&self) -> bool {
+        self.voters.iter().all(|set| 2 * set.intersection(&self.answering).count() > set.len())
+    }
+}
+
+impl Inner {
+    /// Returns the answer of a node. `None` if it is unreachable, runs casty 0.1.0, or does not answer in time.
+    pub(super) async fn query(&self, node: NodeKey, question: Question, patience: Duration) -> Option<Answer> {
+        if node == self.me {
+            return Some(self.answer(question));
+        }
+        self.links.common_level(node).filter(|level| *level > 0)?;
+        let asked = self.monitoring.questions.ask(|id| self.send_query(node, &Query::Ask { id, question }));
+        timeout(patience, asked).await.ok()?
+    }
+
+    pub(crate) fn query_received(&self, from: NodeKey, query: Query) {
+        match query {
+            Query::Ask { id, question } => {
+                _ = self.send_query(from, &Query::Answer { id, answer: self.answer(question) })
+            }
+            Query::Answer { id, answer } => self.monitoring.questions.answered(id, answer),
+        }
+    }
+
+    fn send_query(&self, to: NodeKey, query: &Query) -> bool {
+        let encoded = crate::codec::encode(query).unwrap_or_default();
+        self.links.send(to, Lane::Bulk, Kind::QUERY, &mut |out| out.extend_from_slice(&encoded))
+    }
+
+    fn answer(&self, question: Question) -> Answer {
+        match question {
+            Question::Vitals => Answer::Vitals(Box::new(self.vitals())),
+            Question::Leave => Answer::Leaves(self.readiness.is_leaving() || self.monitoring.leave.send(()).is_ok()),
+        }
+    }
+
+    pub(super) fn vitals(&self) -> Vitals {
+        let (mut types, mut handlers) = (Vec::new(), Vec::new());
+        for meters in self.entity_types.all_meters() {
+            let (name, in_memory) = meters.in_memory();
+            types.push(TypeReport { name: name.to_owned(), in_memory });
+            handlers.extend(meters.handlers().into_iter().map(|(message, panics, counts)| HandlerReport {
+                entity_type: name.to_owned(),
+                message: message.to_owned(),
+                panics,
+                time: Histogram { counts },
+            }));
+        }
+        let calls = |handler: &HandlerReport| handler.time.counts.iter().sum::<u64>();
+        let (env, disk, (repeated, unknown_outcomes)) =
+            (self.system.env(), self.stores.vitals(), self.router.troubles());
+        let details = NodeDetails {
+            release: env!("CARGO_PKG_VERSION").to_owned(),
+            started_ms: *self.monitoring.started_ms.get_or_init(|| millis(env.now() - self.started.elapsed())),
+            waits_for: if self.has_been_ready() { None } else { self.missing() },
+            entities: types.iter().map(|it| it.in_memory).sum(),
+            disk: disk
+                .as_ref()
+                .and_then(|disk| disk.space)
+                .map(|(used_bytes, total_bytes)| Disk { used_bytes, total_bytes }),
+            calls: handlers.iter().map(calls).sum(),
+            unknown_outcomes,
+            repeated,
+            dead_letters: env.dead_letters().total(),
+            commit_time: Histogram { counts: self.host.commit_times() },
+            sync_time: Histogram { counts: disk.map_or_else(|| Tally::default().counts(), |disk| disk.sync_times) },
+        };
+        Vitals {
+            details,
+            is_stopping: self.readiness.stops() || self.monitoring.will_stop.load(Ordering::Acquire),
+            is_full: self.stores.is_full(),
+            is_blocked: env.entities_are_blocked(),
+            led: self.host.groups().iter().filter_map(|group| self.led(group)).collect(),
+            types: busiest(types, |it| it.in_memory),
+            handlers: busiest(handlers, calls),
+            dead_letters: self.monitoring.history.lock().dead_letters(),
+        }
+    }
+
+    fn led(&self, group: &Arc<Group>) -> Option<Led> {
+        let term = group.leadership().borrow().ours?.term;
+        let (voters, mut answering, mut caught_up) = (group.voter_sets(), group.answering(), group.roster().caught_up);
+        let votes = |node: &NodeKey| voters.iter().any(|set| set.contains(node));
+        answering.retain(|node| votes(node) && (*node == self.me || self.links.reaches(*node)));
+        caught_up.insert(self.me);
+        caught_up.retain(votes);
+        Some(Led { group: group.id(), term, voters, answering, caught_up })
+    }
+}
+
+fn busiest<T>(mut all: Vec<T>, load: impl Fn(&T) -> u64) -> Vec<T> {
+    if all.len() > REPORTED_MAX {
+        all.select_nth_unstable_by_key(REPORTED_MAX, |it| std::cmp::Reverse(load(it)));
+        all.truncate(REPORTED_MAX);
+    }
+    all
+}
+
+/// Returns a frame of each variant.
+#[cfg(feature = "sim")]
+pub(crate) fn samples() -> Vec<Query> {
+    let (nodes, time) = (BTreeSet::from([NodeKey(1), NodeKey(300)]), Histogram { counts: vec![0, 300] });
+    let details = NodeDetails {
+        release: "0.1.1".to_owned(),
+        waits_for: Some("why".to_owned()),
+        disk: Some(Disk { used_bytes: 1, total_bytes: 2 }),
+        commit_time: time.clone(),
+        ..NodeDetails::default()
+    };
+    let vitals = Vitals {
+        details,
+        is_full: true,
+        led: vec![Led {
+            group: GroupId(3),
+            term: 4,
+            voters: vec![nodes.clone()],
+            answering: nodes,
+            caught_up: BTreeSet::new(),
+        }],
+        types: vec![TypeReport { name: "account".to_owned(), in_memory: 5 }],
+        handlers: vec![HandlerReport { entity_type: "account".to_owned(), message: "Pay".to_owned(), panics: 6, time }],
+        dead_letters: vec![Event { time_ms: 7, status: super::view::Status::Degraded, text: "why".to_owned() }],
+        ..Vitals::default()
+    };
+    let asks = [Question::Vitals, Question::Leave].map(|question| Query::Ask { id: 1, question });
+    let answers =
+        [Answer::Vitals(Box::new(vitals)), Answer::Leaves(true)].map(|answer| Query::Answer { id: 1, answer });
+    asks.into_iter().chain(answers).collect()
+}

@@ -1,0 +1,153 @@
+//! Asks all nodes for their figures, and makes the report of the cluster.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use futures_util::future::join_all;
+
+use super::history::{EVENTS_MAX, History};
+use super::query::{Answer, Question, Vitals};
+use super::survey::Survey;
+use super::view::{ClusterReport, HandlerReport, Health, NodeReport, NodeState, Status, Stop, TypeReport};
+use crate::actor::stored::millis;
+use crate::base::{CollectTree, GroupId, NodeId, NodeKey, Tally, label, line};
+use crate::node::cluster::meta::{Stay, Topology};
+use crate::node::inner::Inner;
+
+/// How long a report waits for the figures of a node.
+const VITALS_MAX: Duration = Duration::from_millis(500);
+
+impl ClusterReport {
+    /// Returns a report without nodes.
+    pub(super) fn empty(name: &str, served_by: &NodeId, time_ms: u64, health: Health) -> Self {
+        let (nodes, groups, types, handlers, stuck, events) = Default::default();
+        let (name, served_by, bucket_bounds_us) = (name.to_owned(), served_by.clone(), Tally::bounds().collect());
+        Self { name, served_by, time_ms, health, nodes, groups, types, handlers, stuck, events, bucket_bounds_us }
+    }
+}
+
+impl Inner {
+    /// Returns the report of a node that has not stopped.
+    pub(super) async fn report(self: &Arc<Self>) -> ClusterReport {
+        let Some(topology) = self.topology().filter(|topology| topology.nodes().contains_key(&self.me)) else {
+            return self.report_alone();
+        };
+        let survey = self.ask_all(&topology).await;
+        self.record_history();
+        let stuck = self.count_stuck();
+        let mut report = self.empty_report(survey.health(stuck.unwrap_or(0)));
+        let history = self.monitoring.history.lock();
+        let nodes =
+            topology.nodes().keys().map(|node| self.node_report(*node, &survey, &history, report.health.status));
+        report.nodes = nodes.collect();
+        report.nodes.sort_unstable_by(|a, b| a.id.cmp(&b.id));
+        report.events = history.events().chain(survey.vitals.values().flat_map(|it| it.dead_letters.clone())).collect();
+        drop(history);
+        report.events.sort_by_key(|event| std::cmp::Reverse(event.time_ms));
+        report.events.truncate(EVENTS_MAX);
+        report.groups = survey.groups.iter().map(|group| survey.report_of(group)).collect();
+        let declared = self.entity_types.declared().into_iter().map(|declaration| declaration.name);
+        (report.types, report.handlers, report.stuck) =
+            (types(declared, &survey.vitals), handlers(survey.vitals), stuck);
+        report
+    }
+
+    fn empty_report(&self, health: Health) -> ClusterReport {
+        ClusterReport::empty(self.system.name(), &self.id, millis(self.system.env().now()), health)
+    }
+
+    /// Returns the report of a node that is in no cluster.
+    fn report_alone(&self) -> ClusterReport {
+        let (details, member) = (self.vitals().details, self.links.cluster().map(|cluster| cluster.me().clone()));
+        let advice = format!("It waits for {}.", line(&details.waits_for.as_deref().unwrap_or("its shutdown")));
+        let mut report = self.empty_report(Health::unknown(format!("{} is in no cluster.", label(&self.id)), &advice));
+        report.nodes.push(NodeReport {
+            id: self.id.clone(),
+            zone: member.as_ref().and_then(|member| member.zone()).map(str::to_owned),
+            address: member.map(|member| member.addr),
+            state: NodeState::Up,
+            unreachable_since_ms: None,
+            removal_ms: None,
+            stop: Stop {
+                allowed: false,
+                groups: Vec::new(),
+                reason: "This node is in no cluster. Ask another node.".to_owned(),
+            },
+            details: Some(details),
+        });
+        report
+    }
+
+    async fn ask_all<'a>(&self, topology: &'a Topology) -> Survey<'a> {
+        let reaches = |node: &NodeKey| *node == self.me || self.links.reaches(*node);
+        let ask = |&node| self.query(node, Question::Vitals, VITALS_MAX).map(move |answer| (node, answer)).boxed();
+        let answers = join_all(topology.nodes().keys().filter(|node| reaches(node)).map(ask).collect::<Vec<_>>()).await;
+        let vitals = answers.into_iter().filter_map(|(node, answer)| match answer? {
+            Answer::Vitals(vitals) => Some((node, *vitals)),
+            Answer::Leaves(_) => None,
+        });
+        let reachable: BTreeSet<_> = topology.nodes().keys().copied().filter(reaches).collect_tree();
+        let is_older =
+            |node: &NodeKey| *node != self.me && self.links.common_level(*node).is_none_or(|level| level == 0);
+        let older = reachable.iter().copied().filter(is_older).collect_tree();
+        Survey::new(topology, reachable, older, vitals.collect_tree(), &|group| self.known_leader(group))
+    }
+
+    /// Returns the leader of a group from its announcement, or from the replica on this node.
+    pub(super) fn known_leader(&self, group: GroupId) -> Option<NodeKey> {
+        let followed = || self.host.group(group)?.leadership().borrow().leader;
+        self.router.leader(group).map(|leading| leading.leader).or_else(followed).map(|leader| leader.node)
+    }
+
+    fn node_report(&self, node: NodeKey, survey: &Survey<'_>, history: &History, status: Status) -> NodeReport {
+        let (entry, seen) = (&survey.topology.nodes()[&node], history.node(node));
+        let (member, since) =
+            (seen.and_then(|seen| seen.member.as_ref()), seen.and_then(|seen| seen.unreachable_since_ms));
+        let state = match entry.stay {
+            _ if !survey.reachable.contains(&node) => NodeState::Unreachable,
+            Stay::Leaves => NodeState::Leaving,
+            Stay::Stays | Stay::Away => NodeState::Up,
+        };
+        let since = since.filter(|_| state == NodeState::Unreachable);
+        let removal = |since: u64| since.checked_add(self.reconciler.remove_after.as_millis().try_into().ok()?);
+        NodeReport {
+            id: entry.id.clone(),
+            address: member.map(|member| member.addr.clone()),
+            zone: member.and_then(|member| member.zone()).map(str::to_owned),
+            state,
+            unreachable_since_ms: since,
+            // Without majorities, the cluster replaces no node.
+            removal_ms: since.filter(|_| status < Status::Unavailable).and_then(removal),
+            stop: survey.stop(node),
+            details: survey.vitals.get(&node).map(|vitals| vitals.details.clone()),
+        }
+    }
+}
+
+fn types(declared: impl Iterator<Item = String>, vitals: &BTreeMap<NodeKey, Vitals>) -> Vec<TypeReport> {
+    let mut sums: BTreeMap<String, u64> = declared.map(|name| (name, 0)).collect_tree();
+    for TypeReport { name, in_memory } in vitals.values().flat_map(|vitals| &vitals.types) {
+        sums.get_mut(name).into_iter().for_each(|sum| *sum = sum.saturating_add(*in_memory));
+    }
+    sums.into_iter().map(|(name, in_memory)| TypeReport { name, in_memory }).collect()
+}
+
+fn handlers(vitals: BTreeMap<NodeKey, Vitals>) -> Vec<HandlerReport> {
+    let mut all: Vec<_> = vitals.into_values().flat_map(|vitals| vitals.handlers).collect();
+    all.sort_unstable_by(|a, b| (&a.entity_type, &a.message).cmp(&(&b.entity_type, &b.message)));
+    all.dedup_by(|next, sum| {
+        let is_same = (&next.entity_type, &next.message) == (&sum.entity_type, &sum.message);
+        if is_same {
+            sum.panics = sum.panics.saturating_add(next.panics);
+            sum.time
+                .counts
+                .iter_mut()
+                .zip(&next.time.counts)
+                .for_each(|(sum, count)| *sum = sum.saturating_add(*count));
+        }
+        is_same
+    });
+    all
+}

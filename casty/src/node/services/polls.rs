@@ -1,0 +1,107 @@
+//! Asks all other nodes of the cluster what they know.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use futures_util::future::{BoxFuture, join_all};
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+use tokio::time::{Instant, sleep};
+
+use crate::base::{Level, NodeKey, Questions};
+use crate::node::cluster::proposals::Proposals;
+use crate::node::control::ControlMessage;
+use crate::node::inner::Inner;
+use crate::node::links::NodeLinks;
+
+/// How long a poll waits for a node that is connected.
+const POLL_MAX: Duration = Duration::from_secs(2);
+
+/// How soon a node is asked again, or its link is checked again.
+const PERIOD: Duration = Duration::from_millis(5);
+
+/// A question whose answer is a number.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Poll {
+    /// 1 if the node knows the entity type with this tag.
+    KnowsType(u32),
+    /// The highest term that the node has seen in the announcement of a leader, or in the number of a handled post.
+    HighestTerm,
+}
+
+/// The polls of a node. Nodes of releases before level 2 and unreachable nodes are left out.
+pub(crate) struct Polls {
+    links: Arc<NodeLinks>,
+    proposals: Arc<Proposals>,
+    pub(crate) answers: Questions<u64>,
+    /// The tags of the declared types for which this node has waited.
+    spread: Mutex<BTreeSet<u32>>,
+}
+
+impl Polls {
+    pub(crate) fn new(links: Arc<NodeLinks>, proposals: Arc<Proposals>) -> Self {
+        Self { links, proposals, answers: Questions::default(), spread: Mutex::default() }
+    }
+
+    /// Waits until the other nodes know a declared entity type, once for each type. A node that has not applied the declaration
+    /// cannot decode a reference to one of its entities.
+    pub(crate) fn wait_for_type(&self, tag: u32) -> BoxFuture<'_, ()> {
+        async move {
+            if self.spread.lock().contains(&tag) {
+                return;
+            }
+            let deadline = Instant::now() + POLL_MAX;
+            let knows = |node| async move {
+                while self.ask(node, Poll::KnowsType(tag), deadline).await == Some(0) {
+                    sleep(PERIOD).await;
+                }
+            };
+            join_all(self.others().into_iter().map(knows)).await;
+            self.spread.lock().insert(tag);
+        }
+        .boxed()
+    }
+
+    /// Returns the highest answer of the other nodes.
+    pub(crate) async fn highest(&self, poll: Poll) -> u64 {
+        let deadline = Instant::now() + POLL_MAX;
+        let answers = join_all(self.others().into_iter().map(|node| self.ask(node, poll, deadline))).await;
+        answers.into_iter().flatten().max().unwrap_or(0)
+    }
+
+    fn others(&self) -> Vec<NodeKey> {
+        let Some(topology) = self.proposals.topology() else { return Vec::new() };
+        topology.nodes().keys().copied().filter(|node| *node != self.links.me).collect()
+    }
+
+    /// Returns the answer of a node. `None` if it takes no polls, if its link breaks, or after the deadline.
+    async fn ask(&self, node: NodeKey, poll: Poll, deadline: Instant) -> Option<u64> {
+        let is_over = async {
+            while Instant::now() < deadline && self.links.common_level(node) >= Some(Level::POLLS) {
+                sleep(PERIOD).await;
+            }
+        };
+        tokio::select! {
+            biased;
+            () = is_over => None,
+            answer = self.answers.ask(|id| self.links.control(node, &ControlMessage::Poll { id, poll })) => answer,
+        }
+    }
+}
+
+impl Inner {
+    /// Returns this node's answer to a poll.
+    pub(crate) fn answer_poll(&self, poll: Poll) -> u64 {
+        match poll {
+            Poll::KnowsType(tag) => self.entity_types.shards(tag).is_some().into(),
+            Poll::HighestTerm => {
+                let tables: Vec<_> = self.replicas.tables.lock().values().cloned().collect();
+                let handled = tables.iter().map(|table| table.lock().highest_handled_term());
+                let announced = self.router.groups().into_iter().map(|group| group.newest.0);
+                handled.chain(announced).max().unwrap_or(0)
+            }
+        }
+    }
+}
