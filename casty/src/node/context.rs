@@ -102,7 +102,7 @@ fn find(
     actor: &'static str,
     is_singleton: bool,
 ) -> BoxFuture<'static, Result<Found, NoEntity>> {
-    let parts = node.map(|node| (node.router.clone(), node.entity_types.clone(), node.polls.clone()));
+    let parts = node.map(|node| (node.core.router().clone(), node.entity_types.clone(), node.polls.clone()));
     async move {
         let (router, types, polls) = parts.ok_or(NoEntity::NoNode)?;
         let mut learned = types.learned();

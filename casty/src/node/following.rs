@@ -21,19 +21,19 @@ impl Inner {
     /// entry as the other founders. A node that joins later waits for entries. A restarted node continues with its stored
     /// groups.
     pub(super) fn follow(self: &Arc<Self>, membership: Membership) {
-        self.links.set_cluster_id(membership.charter.cluster_id());
+        self.core.links().set_cluster_id(membership.charter.cluster_id());
         // A cluster and its restored copy have removed each other's nodes, and must not tell them so while one of them has no leader yet.
         if self.has_stored_a_leader() {
-            self.links.close_to_other_clusters();
+            self.core.links().close_to_other_clusters();
         }
-        self.router.set_families(membership.charter.groups);
-        self.tasks.spawn(self.clone().publish_leaders());
+        self.core.router().set_families(membership.charter.groups);
+        self.core.tasks().spawn(self.clone().publish_leaders());
         let inner = self.clone();
-        self.tasks.spawn(async move {
+        self.core.tasks().spawn(async move {
             match inner.open_groups(membership).await {
                 Ok(()) => _ = tokio::join!(inner.follow_topology(), inner.release_earlier_runs()),
                 // The node causes this error itself when it stops, so it is not a failure.
-                Err(_) if inner.readiness.stops() => {}
+                Err(_) if inner.core.readiness().stops() => {}
                 Err(error) => {
                     tracing::error!(error = %line(&error), "this node cannot take part in the cluster");
                     inner.end(NotReady::GroupFailed);
@@ -44,7 +44,7 @@ impl Inner {
 
     /// Returns whether an earlier process has stored entries of a leader of the meta group. Each founder writes entry 0 itself.
     fn has_stored_a_leader(&self) -> bool {
-        let last = || self.stores.log(GroupId::META).and_then(|log| log.bounds()).ok()?.last;
+        let last = || self.core.stores().log(GroupId::META).and_then(|log| log.bounds()).ok()?.last;
         self.admission.record.restarts() > 0 && last().is_some_and(|last| last.index > 0)
     }
 
@@ -56,21 +56,21 @@ impl Inner {
         let topology = Topology::founded(&charter);
         if founding {
             // All groups begin together, so that their first entries share a sync.
-            let placed = topology.placements().iter().filter(|(_, placement)| placement.has(self.me));
+            let placed = topology.placements().iter().filter(|(_, placement)| placement.has(self.core.me()));
             try_join_all(placed.map(|(group, placement)| self.replicas.begin_group(*group, &placement.replicas)))
                 .await?;
         }
         // With the meta group, the node learns of other groups. It must not open them meanwhile.
-        let _held = self.replicas.placing.lock().await;
+        let _held = self.replicas.lock_placing().await;
         self.open_meta(&topology, founding).await?;
         if !founding {
-            for group in self.stores.groups()?.into_iter().filter(|group| group.is_data(charter.groups)) {
+            for group in self.core.stores().groups()?.into_iter().filter(|group| group.is_data(charter.groups)) {
                 self.replicas.try_open(group, &[]).await?;
             }
             return Ok(());
         }
         for (group, placement) in topology.placements() {
-            if *group != GroupId::META && placement.has(self.me) {
+            if *group != GroupId::META && placement.has(self.core.me()) {
                 self.replicas.try_open(*group, &placement.replicas).await?;
             }
         }
@@ -81,29 +81,25 @@ impl Inner {
 
     async fn open_meta(self: &Arc<Self>, topology: &Topology, founder: bool) -> Result<(), RaftError> {
         let votes = topology.placements().get(&GroupId::META).map_or(&[][..], |placement| &placement.replicas);
-        let voters = if founder && votes.contains(&self.me) { votes } else { &[] };
+        let voters = if founder && votes.contains(&self.core.me()) { votes } else { &[] };
         let group = self
-            .host
+            .core
+            .host()
             .open(GroupId::META, self.replicas.log(GroupId::META)?, self.meta_machine(topology), voters)
             .await?;
-        self.tasks.spawn(self.clone().watch_meta(group.leadership()));
-        self.tasks.spawn(self.clone().publish_events(group.leadership()));
+        self.core.tasks().spawn(self.clone().watch_meta(group.leadership()));
+        self.core.tasks().spawn(self.clone().publish_events(group.leadership()));
         self.replicas.campaign_if_first(group, voters);
         Ok(())
     }
 
     pub(super) fn meta_machine(&self, topology: &Topology) -> Box<Meta> {
-        Box::new(Meta::new(
-            topology.clone(),
-            self.entity_types.clone(),
-            self.proposals.agreed.clone(),
-            self.names.clone(),
-        ))
+        Box::new(Meta::new(topology.clone(), self.entity_types.clone(), self.core.agreed().clone(), self.names.clone()))
     }
 
     /// Opens and closes groups until the node stops.
     async fn follow_topology(self: &Arc<Self>) {
-        let mut agreed = self.watch_topology();
+        let mut agreed = self.core.watch_topology();
         loop {
             let topology = agreed.borrow_and_update().clone();
             if let Some(topology) = topology {
@@ -124,7 +120,7 @@ impl Inner {
         if below == 0 {
             return true;
         }
-        let restarted = Command::Restarted { node: self.me, below };
+        let restarted = Command::Restarted { node: self.core.me(), below };
         let free = async || match self.proposals.agree(&restarted, Instant::now() + FREE_MAX).await {
             Some(_) => Ok(()),
             None => Err(()),

@@ -39,7 +39,9 @@ impl Inbound for Dispatch {
                 Ok(())
             }
             Kind::ENTITY => inner.to_region(from, &body),
-            Kind::REPLY => decode_to_router(&body).map(|(group, messages)| inner.router.receive(from, group, messages)),
+            Kind::REPLY => {
+                decode_to_router(&body).map(|(group, messages)| inner.core.router().receive(from, group, messages))
+            }
             Kind::ROUTE => decode_control(&body).map(|announcement| inner.learn(from, announcement)),
             Kind::MACHINE => crate::codec::decode(&body).map(|message| inner.machine_message(from, message)),
             Kind::DESK => decode_control(&body).map(|message| inner.client_message(from, message)),
@@ -60,7 +62,7 @@ impl Inbound for Dispatch {
     }
 
     fn request_of_older_client(&self, body: &Bytes) -> Option<Vec<(NodeKey, Bytes)>> {
-        older_clients::to_regions(&self.inner()?.router, body)
+        older_clients::to_regions(self.inner()?.core.router(), body)
     }
 
     fn reply_to_older_client(&self, body: Bytes) -> Bytes {
@@ -68,7 +70,7 @@ impl Inbound for Dispatch {
     }
 
     fn last_incarnation(&self, node: &NodeId) -> Option<u64> {
-        self.inner()?.topology()?.last_incarnation(node)
+        self.inner()?.core.topology()?.last_incarnation(node)
     }
 
     fn event(&self, event: PeerEvent) {
@@ -76,13 +78,13 @@ impl Inbound for Dispatch {
         inner.hub.handle_event(&event);
         match event {
             // Clients get no greeting, because they ask for what they need.
-            PeerEvent::LinkUp(peer) if inner.links.is_client(peer) => {}
+            PeerEvent::LinkUp(peer) if inner.core.links().is_client(peer) => {}
             PeerEvent::LinkUp(peer) => inner.greet(peer),
             PeerEvent::LinkDown(peer) => {
-                inner.router.peer_lost(peer);
-                inner.replicas.regions.all().iter().for_each(|region| region.peer_lost(peer));
+                inner.core.router().peer_lost(peer);
+                inner.replicas.regions().all().iter().for_each(|region| region.peer_lost(peer));
                 inner.machines.peer_lost(peer);
-                inner.host.link_down(peer);
+                inner.core.host().link_down(peer);
                 inner.gateway.left(peer);
             }
             PeerEvent::MemberUp(member) => {
@@ -92,8 +94,8 @@ impl Inbound for Dispatch {
             }
             PeerEvent::MemberDown(member) => {
                 tracing::info!(node = %label(&member.id), addr = %label(&member.addr), "a node is down");
-                inner.router.peer_unreachable(member.key);
-                inner.origins.forget(member.key);
+                inner.core.router().peer_unreachable(member.key);
+                inner.replicas.origins().forget(member.key);
                 inner.reconciler.forget(member.key);
             }
             PeerEvent::ClientGone(_) | PeerEvent::Detached => {}
@@ -110,28 +112,27 @@ impl Inner {
     /// [recovered group](super::services::group_recovery) no longer counts on them, but they may still count on their majority.
     fn consensus(self: &Arc<Self>, from: NodeKey, mut body: Bytes) {
         let Some(id) = body.first_chunk().map(|id| u64::from_le_bytes(*id)) else { return };
-        let mut ours = self.links.is_ours(id);
+        let mut ours = self.core.links().is_ours(id);
         if !ours {
             let outcome;
             (ours, outcome) = self.admission.accept_raft(id);
             self.carry_out(outcome);
         }
         if ours && !self.has_removed(from) {
-            self.host.receive(from, body.split_off(size_of::<u64>()));
+            self.core.host().receive(from, body.split_off(size_of::<u64>()));
         }
     }
 
     /// Returns whether the cluster has removed this incarnation of a node, as far as this node knows.
     fn has_removed(&self, node: NodeKey) -> bool {
-        let belongs =
-            self.proposals.agreed.borrow().as_ref().is_some_and(|topology| topology.nodes().contains_key(&node));
+        let belongs = self.core.agreed().borrow().as_ref().is_some_and(|topology| topology.nodes().contains_key(&node));
         !belongs && self.removed_members().iter().any(|member| member.key == node)
     }
 
     /// Returns the reachable nodes whose incarnation the cluster has removed, as far as this node knows.
     fn removed_members(&self) -> Vec<Member> {
-        let Some(topology) = self.topology() else { return Vec::new() };
-        let mut members = self.links.members();
+        let Some(topology) = self.core.topology() else { return Vec::new() };
+        let mut members = self.core.links().members();
         members.retain(|member| topology.is_over(&member.id, member.incarnation));
         members
     }
@@ -139,17 +140,17 @@ impl Inner {
     /// Notifies members whose incarnation was removed. They no longer follow the meta group, and would not find out.
     pub(super) fn notify_removed(&self) {
         for Member { key, incarnation, .. } in self.removed_members() {
-            self.links.control(key, &ControlMessage::Over { incarnation });
+            self.core.links().control(key, &ControlMessage::Over { incarnation });
         }
     }
 
     fn to_region(&self, from: NodeKey, body: &Bytes) -> Result<(), DecodeError> {
         let mut frame = decode_to_region(body)?;
-        frame.restrict(|| self.links.is_client(from));
-        self.router.trace(&mut frame);
-        match self.replicas.regions.get(frame.group) {
+        frame.restrict(|| self.core.links().is_client(from));
+        self.core.router().trace(&mut frame);
+        match self.replicas.regions().get(frame.group) {
             // Their handlers would send messages without an end, and this node waits for its sends before it stops.
-            Some(_) if self.router.is_closing() && self.links.is_client(from) => {}
+            Some(_) if self.core.router().is_closing() && self.core.links().is_client(from) => {}
             Some(region) => region.deliver(from, frame),
             None => {
                 tracing::debug!(from = %label(&from), group = %frame.group, "dropped a request for a group without a replica on this node")
@@ -159,34 +160,34 @@ impl Inner {
     }
 
     fn learn(&self, from: NodeKey, announcement: Announcement) {
-        let other = |id: u64| self.links.cluster_id().is_some_and(|ours| ours != id);
+        let other = |id: u64| self.core.links().cluster_id().is_some_and(|ours| ours != id);
         if announcement.cluster_id.is_none_or(other) {
             return;
         }
         // Only origins of members are kept, because the node is not notified when other nodes disappear.
-        if self.links.cluster().is_some_and(|cluster| cluster.is_member(from)) {
+        if self.core.links().cluster().is_some_and(|cluster| cluster.is_member(from)) {
             let origin = announcement.origin;
             // Without an origin, it only tells that the sender leads a group or no longer does.
             if let Some(origin) = origin {
                 self.reconciler.learn(from, announcement.unfit);
-                if self.origins.announce(from, origin, announcement.clients) {
+                if self.replicas.origins().announce(from, origin, announcement.clients) {
                     self.reconciler.wake();
                 }
             }
         }
-        self.router.learn(&announcement.leading);
+        self.core.router().learn(&announcement.leading);
     }
 
     /// Sends a peer everything that it may have missed before the link was up.
     fn greet(self: &Arc<Self>, peer: NodeKey) {
         // After a loss of writes, a node without a vote may know of a removal that has never happened.
-        if self.host.group(GroupId::META).is_some_and(|meta| meta.roster().voters.contains(&self.me)) {
+        if self.core.host().group(GroupId::META).is_some_and(|meta| meta.roster().voters.contains(&self.core.me())) {
             self.notify_removed();
         }
         self.greet_clock(peer);
         self.report_needs(peer, self.entity_types.needs().own());
         if let Some(charter) = self.admission.offered_charter() {
-            self.links.control(peer, &ControlMessage::Founded(charter));
+            self.core.links().control(peer, &ControlMessage::Founded(charter));
         }
         self.announce(Some(peer));
     }
@@ -203,20 +204,20 @@ impl Inner {
             ControlMessage::Prepare(level) => self.prepare(from, level),
             ControlMessage::Prepared { level } => self.reconciler.prepared(from, level),
             ControlMessage::Returned { cluster_id } => {
-                self.admission.has_returned(from, cluster_id, self.topology().as_deref())
+                self.admission.has_returned(from, cluster_id, self.core.topology().as_deref())
             }
             ControlMessage::StateLost { cluster_id } => {
-                self.carry_out(self.admission.hear_of_loss(cluster_id, self.topology().as_deref()))
+                self.carry_out(self.admission.hear_of_loss(cluster_id, self.core.topology().as_deref()))
             }
             ControlMessage::DescribeReplica { id, group } => {
                 let answer = RecoveryAnswer::Replica(self.replica_report(group));
-                self.links.control(from, &ControlMessage::RecoveryAnswer { id, answer });
+                self.core.links().control(from, &ControlMessage::RecoveryAnswer { id, answer });
             }
             ControlMessage::TakeOver { id, group, epoch, gone } => {
                 let inner = self.clone();
-                self.tasks.spawn(async move {
+                self.core.tasks().spawn(async move {
                     let answer = RecoveryAnswer::TookOver(inner.take_over(group, epoch, &gone).await);
-                    inner.links.control(from, &ControlMessage::RecoveryAnswer { id, answer });
+                    inner.core.links().control(from, &ControlMessage::RecoveryAnswer { id, answer });
                 });
             }
             ControlMessage::RecoveryAnswer { id, answer } => self.recoveries.answered(from, id, answer),
@@ -225,20 +226,20 @@ impl Inner {
             ControlMessage::Expects(expected) => self.admission.learn_expectation(from, expected),
             ControlMessage::Copying { .. } => self.reconciler.copies.grow(),
             ControlMessage::Ping { sent } => {
-                self.links.control(from, &ControlMessage::Pong { sent });
+                self.core.links().control(from, &ControlMessage::Pong { sent });
             }
             ControlMessage::Clock { time } => self.hear_clock(from, time),
-            ControlMessage::Crowded(origins) => self.replicas.crowding.hear(from, origins),
+            ControlMessage::Crowded(origins) => self.replicas.crowding().hear(from, origins),
             ControlMessage::Live(entities) => self.reconciler.loads.hear(from, entities),
             ControlMessage::Split { group, first } => self.reconciler.want_split(group, first),
             ControlMessage::Poll { id, poll } => {
-                self.links.control(from, &ControlMessage::Polled { id, answer: self.answer_poll(poll) });
+                self.core.links().control(from, &ControlMessage::Polled { id, answer: self.answer_poll(poll) });
             }
             ControlMessage::Polled { id, answer } => self.polls.answers.answered(id, answer),
             ControlMessage::Pong { sent } => self.record_round_trip(from, sent),
             ControlMessage::Needs(types) => {
                 for needs in &types {
-                    self.entity_types.needs().learn(needs, self.system.env().provided());
+                    self.entity_types.needs().learn(needs, self.core.env().provided());
                 }
             }
         }
@@ -248,7 +249,7 @@ impl Inner {
     fn founded(self: &Arc<Self>, from: NodeKey, charter: Charter) {
         let cluster_id = charter.cluster_id();
         self.carry_out(self.admission.founded(from, charter));
-        if self.links.is_ours(cluster_id) {
+        if self.core.links().is_ours(cluster_id) {
             // The sender may have dropped earlier announcements, because it did not know this node as a member. The cluster admits
             // a node only after an announcement.
             self.announce(Some(from));
@@ -258,10 +259,10 @@ impl Inner {
     /// Handles the message that the cluster has removed an incarnation of this node. If this is the current incarnation, the node
     /// stops.
     fn over(self: &Arc<Self>, incarnation: u64) {
-        if self.links.cluster().is_some_and(|cluster| cluster.me().incarnation == incarnation) {
-            if self.readiness.is_leaving() {
+        if self.core.links().cluster().is_some_and(|cluster| cluster.me().incarnation == incarnation) {
+            if self.core.readiness().is_leaving() {
                 // The node has asked to leave, and `leave` or `shutdown` stops it in order.
-                self.readiness.has_left.notify_one();
+                self.core.readiness().has_left.notify_one();
             } else {
                 self.end(NotReady::Removed);
             }

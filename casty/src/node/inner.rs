@@ -4,18 +4,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use parking_lot::Mutex;
 use tokio::sync::{OnceCell, watch};
 use tokio::time::{Instant, MissedTickBehavior};
 
 use super::NotReady;
 use super::cluster::admission::{Admission, Outcome};
-use super::cluster::meta::Topology;
 use super::cluster::placement::Reconciler;
 use super::cluster::proposals::Proposals;
 use super::cluster::replicas::Replicas;
-use super::links::NodeLinks;
-use super::readiness::Readiness;
+use super::core::Core;
 use super::services::backup::Backups;
 use super::services::clock::Clocks;
 use super::services::compaction::Purged;
@@ -27,15 +24,13 @@ use super::services::machines::Machines;
 use super::services::monitor::Monitoring;
 use super::services::names::Names;
 use super::services::polls::Polls;
-use super::tasks::Tasks;
-use crate::actor::{ActorSystem, Topic};
-use crate::base::{GroupId, NodeId, NodeKey, Questions, line};
-use crate::entity::{Announcement, EntityTypes, Leading, Origins, Router};
+use crate::actor::Topic;
+use crate::base::{GroupId, NodeKey, Questions, line};
+use crate::entity::{Announcement, EntityTypes, Leading};
 use crate::net::Lane;
 use crate::net::wire::Kind;
-use crate::raft::{Host, Leadership};
+use crate::raft::Leadership;
 use crate::remote::Hub;
-use crate::storage::Stores;
 
 /// How often a node looks for the other founders before the cluster is founded.
 const FOUNDING_PERIOD: Duration = Duration::from_millis(100);
@@ -45,34 +40,21 @@ const ANNOUNCE_PERIOD: Duration = Duration::from_secs(1);
 
 /// The parts of a node. Each part owns its state, and none of them knows this type. Its methods pass events between them.
 pub(crate) struct Inner {
-    pub(super) me: NodeKey,
-    pub(super) id: NodeId,
-    /// When this run of the node began.
-    pub(super) started: Instant,
+    pub(super) core: Arc<Core>,
     pub(super) levels: Levels,
     /// How long this node waits for progress when it leaves.
     pub(super) leave_patience: Duration,
 
     // The lower layers.
-    pub(super) system: ActorSystem,
-    pub(super) links: Arc<NodeLinks>,
-    pub(super) stores: Arc<dyn Stores>,
-    pub(super) host: Arc<Host>,
-    pub(super) router: Arc<Router>,
     pub(super) hub: Arc<Hub>,
     pub(super) entity_types: EntityTypes,
-    pub(super) origins: Arc<Origins>,
-    pub(super) tasks: Tasks,
 
     // The part of the node in its cluster.
     pub(super) admission: Admission,
-    pub(super) readiness: Arc<Readiness>,
     pub(super) proposals: Arc<Proposals>,
     pub(super) polls: Arc<Polls>,
     pub(super) replicas: Arc<Replicas>,
     pub(super) reconciler: Arc<Reconciler>,
-    /// The last announcement of this node's leadership of the meta group.
-    pub(super) meta: Mutex<Option<Leading>>,
     /// Set when the cluster has released the names and machines of the node's earlier runs.
     pub(super) released: OnceCell<()>,
 
@@ -89,21 +71,11 @@ pub(crate) struct Inner {
 }
 
 impl Inner {
-    /// Returns the decisions of the meta group, as far as this node knows.
-    pub(super) fn topology(&self) -> Option<Arc<Topology>> {
-        self.proposals.topology()
-    }
-
-    /// Returns a receiver that is notified when the decisions change.
-    pub(super) fn watch_topology(&self) -> watch::Receiver<Option<Arc<Topology>>> {
-        self.proposals.agreed.subscribe()
-    }
-
     /// Looks for the other founders after a delay, until the node has a cluster. At the same time, repeats the announcements and checks
     /// whether the cluster that this node founded can still commit anything.
     pub(super) async fn run(self: Arc<Self>, founding_delay: Duration) {
         let mut founding = tokio::time::interval_at(Instant::now() + founding_delay, FOUNDING_PERIOD);
-        let mut announce = tokio::time::interval(self.system.env().idle_period(ANNOUNCE_PERIOD));
+        let mut announce = tokio::time::interval(self.core.env().idle_period(ANNOUNCE_PERIOD));
         founding.set_missed_tick_behavior(MissedTickBehavior::Delay);
         announce.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
@@ -113,8 +85,8 @@ impl Inner {
                 _ = announce.tick() => {
                     self.announce(None);
                     self.carry_out(self.admission.check_viability());
-                    let has_leader = self.router.leader(GroupId::META).is_some();
-                    self.carry_out(self.topology().and_then(|now| self.admission.check_loss(&now, has_leader)));
+                    let has_leader = self.core.router().leader(GroupId::META).is_some();
+                    self.carry_out(self.core.topology().and_then(|now| self.admission.check_loss(&now, has_leader)));
                 }
             }
         }
@@ -128,7 +100,7 @@ impl Inner {
             Some(Outcome::End(why)) => self.end(why),
             Some(Outcome::StateLost) => {
                 let inner = self.clone();
-                self.tasks.spawn(async move {
+                self.core.tasks().spawn(async move {
                     inner.admission.say_farewell().await;
                     inner.end(NotReady::StateLost);
                 });
@@ -140,18 +112,18 @@ impl Inner {
     /// other nodes would rely on it for as long as its process runs.
     pub(super) fn end(self: &Arc<Self>, why: NotReady) {
         // A group may notice the failure of the store before the store reports it.
-        let store_failed = || self.stores.failure().now_or_never().is_some();
+        let store_failed = || self.core.stores().failure().now_or_never().is_some();
         let why = if why == NotReady::GroupFailed && store_failed() { NotReady::StoreFailed } else { why };
-        if !self.readiness.end(why) {
+        if !self.core.readiness().end(why) {
             return;
         }
-        self.router.close(&why.to_string());
+        self.core.router().close(&why.to_string());
         self.hub.close(&why.to_string());
         let inner = self.clone();
-        self.tasks.spawn(async move {
-            inner.host.shutdown().await;
+        self.core.tasks().spawn(async move {
+            inner.core.host().shutdown().await;
             inner.record_end().await;
-            if let Some(cluster) = inner.links.cluster() {
+            if let Some(cluster) = inner.core.links().cluster() {
                 cluster.shutdown().await;
             }
         });
@@ -160,7 +132,7 @@ impl Inner {
     /// Stops the node when its store fails. A group notices the failure only at its next write, and a leader may have no more
     /// writes, because its requests need rows that cannot be read.
     pub(super) async fn end_on_store_failure(self: Arc<Self>) {
-        let error = self.stores.failure().await;
+        let error = self.core.stores().failure().await;
         tracing::error!(error = %line(&error), "the store has failed; this node stops its part in the cluster");
         self.end(NotReady::StoreFailed);
     }
@@ -168,7 +140,7 @@ impl Inner {
     /// Records that the incarnation has ended, if the cluster no longer counts on it. The next start then begins a new one.
     pub(super) async fn record_end(&self) {
         let over = [NotReady::Removed, NotReady::Superseded, NotReady::Abandoned];
-        if self.readiness.why_ended().is_some_and(|why| over.contains(&why))
+        if self.core.readiness().why_ended().is_some_and(|why| over.contains(&why))
             && let Err(error) = self.admission.record.end().await
         {
             tracing::error!(error = %line(&error), "cannot store that this incarnation has ended; the next start will find out from the cluster");
@@ -181,9 +153,9 @@ impl Inner {
         loop {
             let Leadership { leader, ours } = *leadership.borrow_and_update();
             if leader.is_some() {
-                self.links.close_to_other_clusters();
+                self.core.links().close_to_other_clusters();
             }
-            let was = *self.meta.lock();
+            let was = self.core.meta_leading();
             if ours != was.filter(|leading| leading.open).map(|leading| leading.leader) {
                 if let Some(leading) = was.filter(|leading| leading.open) {
                     self.set_meta(Leading { open: false, ..leading });
@@ -200,38 +172,34 @@ impl Inner {
     }
 
     fn set_meta(&self, leading: Leading) {
-        *self.meta.lock() = Some(leading);
-        self.router.learn(&[leading]);
+        self.core.set_meta_leading(leading);
+        self.core.router().learn(&[leading]);
         self.announce(None);
-    }
-
-    /// Returns whether this node leads the meta group and a majority still follows it.
-    pub(super) fn leads_meta(&self) -> bool {
-        self.meta.lock().is_some_and(|leading| leading.open)
     }
 
     /// Announces which groups this node leads, to one peer or to all.
     pub(super) fn announce(&self, to: Option<NodeKey>) {
         let mut announcement = self.announcement();
-        announcement.leading.extend(*self.meta.lock());
-        self.router.learn(&announcement.leading);
+        announcement.leading.extend(self.core.meta_leading());
+        self.core.router().learn(&announcement.leading);
         let encoded = crate::codec::encode(&announcement).unwrap_or_default();
         let mut write = |out: &mut Vec<u8>| out.extend_from_slice(&encoded);
         match to {
             Some(peer) => {
-                self.links.send(peer, Lane::Bulk, Kind::ROUTE, &mut write);
+                self.core.links().send(peer, Lane::Bulk, Kind::ROUTE, &mut write);
             }
-            None => crate::entity::FrameTransport::broadcast(&*self.links, Kind::ROUTE, &mut write),
+            None => crate::entity::FrameTransport::broadcast(&**self.core.links(), Kind::ROUTE, &mut write),
         }
     }
 
     fn announcement(&self) -> Announcement {
         let clients = self.gateway.origins();
-        self.origins.announce(self.me, self.router.origin(), clients.clone());
-        let leading = self.replicas.regions.all().iter().flat_map(|region| region.announced()).collect();
-        let unfit =
-            self.entity_types.prefers_other_leader() || self.replicas.cannot_serve() || self.readiness.is_stopping();
-        let cluster_id = self.links.cluster_id();
-        Announcement { cluster_id, leading, unfit, clients, ..self.router.announcement() }
+        self.replicas.origins().announce(self.core.me(), self.core.router().origin(), clients.clone());
+        let leading = self.replicas.regions().all().iter().flat_map(|region| region.announced()).collect();
+        let unfit = self.entity_types.prefers_other_leader()
+            || self.replicas.cannot_serve()
+            || self.core.readiness().is_stopping();
+        let cluster_id = self.core.links().cluster_id();
+        Announcement { cluster_id, leading, unfit, clients, ..self.core.router().announcement() }
     }
 }

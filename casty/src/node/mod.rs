@@ -4,6 +4,7 @@ mod cluster;
 mod config;
 mod context;
 mod control;
+mod core;
 mod durability;
 mod error;
 mod following;
@@ -94,7 +95,7 @@ impl Node {
 
     /// Returns the system of this node's own actors. A `Node` dereferences to it, too.
     pub fn system(&self) -> &ActorSystem {
-        &self.inner.system
+        self.inner.core.system()
     }
 
     /// Returns a builder that starts an entity type in the cluster.
@@ -205,7 +206,7 @@ impl Node {
     /// Copies of different nodes are of different moments, so a cluster that [`recover`] builds from them can have an effect without its
     /// cause. To back up a cluster, use [`backup_cluster`](Self::backup_cluster).
     pub async fn backup(&self, folder: impl Into<PathBuf>) -> Result<(), BackupError> {
-        self.inner.stores.back_up(folder.into()).await
+        self.inner.core.stores().back_up(folder.into()).await
     }
 
     /// Returns the address at which other nodes reach this node.
@@ -230,7 +231,7 @@ impl Node {
 
     /// Returns whether this node leads the cluster's meta group and a majority still follows it.
     pub fn is_leader(&self) -> bool {
-        self.inner.leads_meta()
+        self.inner.core.leads_meta()
     }
 
     /// Returns the node that leads the cluster's meta group, as far as this node knows.
@@ -240,14 +241,15 @@ impl Node {
 
     /// Returns every data group and its leader, as far as this node knows. The list grows when groups split.
     pub fn leaders(&self) -> Vec<(GroupId, Option<NodeId>)> {
-        let groups: BTreeSet<_> = self.inner.router.groups().iter().skip(1).map(|known| known.group).collect_tree();
+        let groups: BTreeSet<_> =
+            self.inner.core.router().groups().iter().skip(1).map(|known| known.group).collect_tree();
         groups.into_iter().map(|group| (group, self.leader_of(group))).collect()
     }
 
     /// Returns the planned placement of every group, the meta group first, as far as this node knows. The list is empty
     /// until the node belongs to a cluster.
     pub fn placements(&self) -> Vec<GroupPlacement> {
-        let Some(topology) = self.inner.topology() else { return Vec::new() };
+        let Some(topology) = self.inner.core.topology() else { return Vec::new() };
         let name = |node: &NodeKey| topology.nodes().get(node).map(|entry| entry.id.clone());
         let placement = |(group, at): (&GroupId, &Placement)| GroupPlacement {
             group: *group,
@@ -260,15 +262,11 @@ impl Node {
     /// Returns the status of each consensus group that this node follows: the groups of its replicas, and the meta
     /// group.
     pub fn groups(&self) -> Vec<(GroupId, GroupStatus)> {
-        self.inner.host.groups().iter().map(|group| (group.id(), group.status())).collect()
+        self.inner.core.host().groups().iter().map(|group| (group.id(), group.status())).collect()
     }
 
     fn leader_of(&self, group: GroupId) -> Option<NodeId> {
-        self.name_of(self.inner.router.leader(group)?.leader.node)
-    }
-
-    fn name_of(&self, key: NodeKey) -> Option<NodeId> {
-        self.inner.topology()?.nodes().get(&key).map(|entry| entry.id.clone())
+        self.inner.core.name_of(self.inner.core.router().leader(group)?.leader.node)
     }
 }
 
@@ -288,7 +286,7 @@ impl Deref for Node {
     type Target = ActorSystem;
 
     fn deref(&self) -> &ActorSystem {
-        &self.inner.system
+        self.inner.core.system()
     }
 }
 

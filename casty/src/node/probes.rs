@@ -28,9 +28,9 @@ impl Node {
     /// Hands one of the groups that this node leads to another voter. `choice` selects both.
     pub(crate) async fn move_group(&self, choice: usize) {
         let mut moves = Vec::new();
-        for group in self.inner.host.groups() {
+        for group in self.inner.core.host().groups() {
             if group.leadership().borrow().ours.is_some() {
-                let others = group.roster().voters.into_iter().filter(|voter| *voter != self.inner.me);
+                let others = group.roster().voters.into_iter().filter(|voter| *voter != self.inner.core.me());
                 moves.extend(others.map(|to| (group.clone(), to)));
             }
         }
@@ -43,12 +43,12 @@ impl Node {
 
     /// Returns the id of the cluster to which the node belongs.
     pub(crate) fn cluster_id(&self) -> Option<u64> {
-        self.inner.links.cluster_id()
+        self.inner.core.links().cluster_id()
     }
 
     /// Returns the members of each group of which this node has a replica, as far as it knows.
     pub(crate) fn rosters(&self) -> Vec<(GroupId, Roster)> {
-        self.inner.host.groups().iter().map(|group| (group.id(), group.roster())).collect()
+        self.inner.core.host().groups().iter().map(|group| (group.id(), group.roster())).collect()
     }
 
     /// Returns whether another node is a member in the view of this one.
@@ -58,23 +58,23 @@ impl Node {
 
     /// Returns the members of a group, if this node has a replica of it.
     pub(crate) fn roster(&self, group: GroupId) -> Option<Roster> {
-        self.inner.host.group(group).map(|group| group.roster())
+        self.inner.core.host().group(group).map(|group| group.roster())
     }
 
     /// Returns the nodes of the cluster, as far as this node knows.
     pub(crate) fn cluster_nodes(&self) -> Vec<(NodeKey, NodeId)> {
-        let topology = self.inner.topology();
+        let topology = self.inner.core.topology();
         topology.iter().flat_map(|now| now.nodes()).map(|(key, entry)| (*key, entry.id.clone())).collect()
     }
 
     /// Returns whether the node has stopped taking requests.
     pub(crate) fn is_closed(&self) -> bool {
-        self.inner.router.is_closed()
+        self.inner.core.router().is_closed()
     }
 
     /// Returns the planned voters of each group, as far as this node knows.
     pub(crate) fn wanted(&self) -> Vec<(GroupId, Vec<NodeKey>)> {
-        let topology = self.inner.topology();
+        let topology = self.inner.core.topology();
         let placements = topology.iter().flat_map(|topology| topology.placements());
         placements.map(|(group, placement)| (*group, placement.replicas.clone())).collect()
     }
@@ -82,7 +82,8 @@ impl Node {
     /// Returns each group in which these nodes are a majority of the voters, with the term of its last entry on this node.
     pub(crate) fn majorities_of(&self, nodes: &BTreeSet<NodeKey>) -> Vec<(GroupId, u64)> {
         let is_majority = |voters: &BTreeSet<NodeKey>| 2 * voters.intersection(nodes).count() > voters.len();
-        let groups = self.inner.host.groups().into_iter().filter(|group| group.voter_sets().iter().any(is_majority));
+        let groups =
+            self.inner.core.host().groups().into_iter().filter(|group| group.voter_sets().iter().any(is_majority));
         groups.map(|group| (group.id(), group.last().map_or(0, |last| last.term))).collect()
     }
 
@@ -93,7 +94,7 @@ impl Node {
 
     /// Returns how many notes about requests this node keeps for its entities. Without requests there are none.
     pub(crate) fn notes(&self) -> usize {
-        self.inner.replicas.regions.all().iter().map(|region| region.notes()).sum()
+        self.inner.replicas.regions().all().iter().map(|region| region.notes()).sum()
     }
 }
 

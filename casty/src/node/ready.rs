@@ -43,12 +43,12 @@ impl Node {
             loop {
                 period.tick().await;
                 checks = checks.wrapping_add(1);
-                if self.inner.router.is_closed() {
-                    return Err(self.inner.readiness.why_ended().unwrap_or(NotReady::ShutDown));
+                if self.inner.core.router().is_closed() {
+                    return Err(self.inner.core.readiness().why_ended().unwrap_or(NotReady::ShutDown));
                 }
                 match self.missing() {
                     None => {
-                        self.inner.readiness.has_been_ready(|| true);
+                        self.inner.core.readiness().has_been_ready(|| true);
                         return Ok(());
                     }
                     Some(missing) if checks.is_multiple_of(READY_LOG_PERIOD) => {
@@ -67,7 +67,7 @@ impl Node {
     /// down or [ends](Self::ended) by itself. It does not depend on other nodes in between, so the failure of one node does not
     /// take the others out of service.
     pub fn is_serving(&self) -> bool {
-        !self.inner.readiness.stops() && self.inner.has_been_ready()
+        !self.inner.core.readiness().stops() && self.inner.has_been_ready()
     }
 
     /// Returns what [`ready`](Self::ready) still waits for.
@@ -79,7 +79,7 @@ impl Node {
 impl Inner {
     /// Returns whether the node is ready, or has been at an earlier check.
     pub(super) fn has_been_ready(&self) -> bool {
-        self.readiness.has_been_ready(|| self.missing().is_none())
+        self.core.readiness().has_been_ready(|| self.missing().is_none())
     }
 
     /// Tells the other nodes what this one expects, until it has a cluster.
@@ -103,7 +103,7 @@ impl Inner {
                 return;
             }
         }
-        let Some(missing) = self.missing().filter(|_| !self.readiness.is_stopping()) else { return };
+        let Some(missing) = self.missing().filter(|_| !self.core.readiness().is_stopping()) else { return };
         let after = begun.elapsed().as_secs();
         if self.admission.charter().is_some() {
             return tracing::warn!(missing, after, "this node still waits for its cluster");
@@ -122,27 +122,27 @@ impl Inner {
         if self.admission.charter().is_none() {
             return Some(self.admission.missing());
         }
-        let Some(topology) = self.topology().filter(|now| now.nodes().contains_key(&self.me)) else {
+        let Some(topology) = self.core.topology().filter(|now| now.nodes().contains_key(&self.core.me())) else {
             return Some("the cluster to admit this node".to_owned());
         };
-        if let Some(group) = self.router.groups().iter().find(|it| it.leader.is_none()).map(|it| it.group) {
+        if let Some(group) = self.core.router().groups().iter().find(|it| it.leader.is_none()).map(|it| it.group) {
             return Some(format!("a leader of group {group}"));
         }
         // The groups of state machines do not count, because a program may start its machines after the node is ready.
         let counts = |group: &GroupId| *group == GroupId::META || topology.followers(*group).is_none();
         // The other nodes may not know yet that a node has crashed. Then they tell a new node about it, but there is no link.
-        let reaches = |node: &NodeKey| *node == self.me || self.links.reaches(*node);
+        let reaches = |node: &NodeKey| *node == self.core.me() || self.core.links().reaches(*node);
         // The cluster first admits a node, and then places replicas on it.
         let reachable = topology.nodes().keys().copied().filter(reaches).collect_tree();
         if let Some(group) = groups_that_grow(&topology, &reachable).into_iter().find(counts) {
             return Some(format!("group {group} to get more replicas"));
         }
-        let changing = |at: &Placement| !at.is_settled() && at.replicas.contains(&self.me);
+        let changing = |at: &Placement| !at.is_settled() && at.replicas.contains(&self.core.me());
         if let Some((group, _)) = topology.placements().iter().find(|(id, at)| counts(id) && changing(at)) {
             return Some(format!("the replica of group {group} to be in use"));
         }
-        let is_here = |at: &Placement| at.replicas.contains(&self.me);
-        let is_open = |id: &GroupId| self.host.group(*id).is_some();
+        let is_here = |at: &Placement| at.replicas.contains(&self.core.me());
+        let is_open = |id: &GroupId| self.core.host().group(*id).is_some();
         let closed = topology.placements().iter().find(|(id, at)| counts(id) && is_here(at) && !is_open(id));
         if let Some((group, _)) = closed {
             return Some(format!("the replica of group {group} to open"));
@@ -151,7 +151,7 @@ impl Inner {
         // incarnation when it restarts.
         let first = Some(1);
         let behind = |status: &GroupStatus| status.leader.is_none() || status.applied < status.committed.max(first);
-        let groups = self.host.groups();
+        let groups = self.core.host().groups();
         if let Some(behind) = groups.iter().find(|group| behind(&group.status()) || group.has_diverged()) {
             return Some(format!("the replica of group {} to catch up", behind.id()));
         }

@@ -17,7 +17,7 @@ impl Node {
     /// Other nodes then no longer see this node, but its process and its actors continue to run. Shut the node down, and start
     /// it again or exit.
     pub fn ended(&self) -> BoxFuture<'_, NotReady> {
-        async move { self.inner.readiness.ended().await }.boxed()
+        async move { self.inner.core.readiness().ended().await }.boxed()
     }
 
     /// Stops the node. First, other nodes take over the groups that it leads, so that requests continue to be answered. Then the
@@ -36,12 +36,12 @@ impl Node {
     ///
     /// The `data_dir` is free when this returns, so it also waits for a backup that is running.
     pub fn shutdown(&self) -> BoxFuture<'_, ShutdownReport> {
-        self.stop(self.inner.system.shutdown().boxed(), false).boxed()
+        self.stop(self.inner.core.system().shutdown().boxed(), false).boxed()
     }
 
     /// Stops the node as [`shutdown`](Self::shutdown) does, with other settings for its actors.
     pub fn shutdown_with<'a>(&'a self, how: &'a Shutdown) -> BoxFuture<'a, ShutdownReport> {
-        self.stop(self.inner.system.shutdown_with(how).boxed(), how.is_immediate()).boxed()
+        self.stop(self.inner.core.system().shutdown_with(how).boxed(), how.is_immediate()).boxed()
     }
 
     /// Stops the whole node on the signals of [`ActorSystem::shutdown_on_ctrl_c`](crate::ActorSystem::shutdown_on_ctrl_c). A
@@ -59,7 +59,7 @@ impl Node {
             tokio::select! {
                 // A node that has already ended installs no signal handlers.
                 biased;
-                why = self.inner.readiness.ended() => {
+                why = self.inner.core.readiness().ended() => {
                     self.shutdown().await;
                     Err(io::Error::other(why))
                 }
@@ -71,7 +71,7 @@ impl Node {
 
     /// Stops the node. `actors` stops its actors. If it should stop at once, other nodes elect their leaders afterwards.
     async fn stop(&self, actors: BoxFuture<'_, ShutdownReport>, at_once: bool) -> ShutdownReport {
-        self.inner.readiness.begin_to_stop();
+        self.inner.core.readiness().begin_to_stop();
         if !at_once {
             self.inner.hand_over_leaderships().await;
         }
@@ -80,23 +80,23 @@ impl Node {
         let deadline = Instant::now() + LAST_SENDS_MAX;
         if !at_once {
             // Their handlers may need the actors of this node.
-            self.inner.router.open_sends().earlier_ones_ended(deadline).await;
+            self.inner.core.router().open_sends().earlier_ones_ended(deadline).await;
         }
         let time_left = deadline.duration_since(Instant::now());
         let report = actors.await;
-        self.inner.router.begin_to_close(&NotReady::ShutDown.to_string());
+        self.inner.core.router().begin_to_close(&NotReady::ShutDown.to_string());
         let _ended = match &mut drain {
             Some(drain) => Some(self.inner.end_entities(drain, Instant::now() + time_left).await),
             None => None,
         };
         self.inner.hub.close(&NotReady::ShutDown.to_string());
-        self.inner.router.close(&NotReady::ShutDown.to_string());
-        self.inner.host.shutdown().await;
+        self.inner.core.router().close(&NotReady::ShutDown.to_string());
+        self.inner.core.host().shutdown().await;
         self.cluster.shutdown().await;
-        self.inner.tasks.abort_all();
+        self.inner.core.tasks().abort_all();
         // The task that records the end of the incarnation may have been aborted a line above.
         self.inner.record_end().await;
-        self.inner.stores.close().await;
+        self.inner.core.stores().close().await;
         report
     }
 }
@@ -105,11 +105,11 @@ impl Node {
 /// moment later.
 impl Drop for Node {
     fn drop(&mut self) {
-        self.inner.readiness.begin_to_stop();
+        self.inner.core.readiness().begin_to_stop();
         // The links close first. Otherwise the actors, which stop with their system, would notify other nodes.
         self.cluster.cut();
-        self.inner.tasks.abort_all();
-        let (host, stores) = (self.inner.host.clone(), self.inner.stores.clone());
+        self.inner.core.tasks().abort_all();
+        let (host, stores) = (self.inner.core.host().clone(), self.inner.core.stores().clone());
         if let Ok(runtime) = tokio::runtime::Handle::try_current() {
             runtime.spawn(async move {
                 host.shutdown().await;

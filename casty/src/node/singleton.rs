@@ -17,8 +17,8 @@ impl Node {
     /// result may be outdated. Calls find the singleton without it.
     pub fn singleton_node(&self, name: &str) -> Option<NodeId> {
         self.inner.entity_types.named(name).filter(|declaration| declaration.single)?;
-        let router = &self.inner.router;
-        self.name_of(router.leader_at(home_of(name, 0, name, router.families()?))?.leader.node)
+        let router = self.inner.core.router();
+        self.inner.core.name_of(router.leader_at(home_of(name, 0, name, router.families()?))?.leader.node)
     }
 }
 

@@ -57,7 +57,7 @@ impl Node {
             let member = self.members().into_iter().find(|member| member.id == node);
             let Some(member) = member else { return Err(SpawnOnError::UnknownNode { node }) };
             let within = self.env().ask_timeout();
-            let spawned = match member.key == self.inner.me {
+            let spawned = match member.key == self.inner.core.me() {
                 true => self.inner.hub.spawn_here(actor, &args),
                 false => spawn_on(&self.inner.hub, member.key, actor, args, within).await?,
             };

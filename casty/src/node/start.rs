@@ -9,7 +9,7 @@ use rand::SeedableRng;
 use rand::rngs::StdRng;
 use tokio::runtime::Handle;
 use tokio::task::spawn_blocking;
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 
 use super::cluster::admission::Admission;
 use super::cluster::bootstrap::{Bootstrap, Terms};
@@ -17,22 +17,21 @@ use super::cluster::placement::Reconciler;
 use super::cluster::proposals::Proposals;
 use super::cluster::replicas::Replicas;
 use super::config::DEFAULT_NAME;
+use super::core::Core;
 use super::inbound::Dispatch;
 use super::inner::Inner;
 use super::links::NodeLinks;
-use super::readiness::Readiness;
 use super::record::NodeRecord;
 use super::services::crowding::share_crowding;
 use super::services::machines::Machines;
 use super::services::names::NodeNaming;
 use super::services::polls::Polls;
-use super::tasks::Tasks;
 use super::{Node, NodeConfig, StartError};
 use crate::actor::ActorSystem;
 use crate::actor::entity::HandlerThreads;
 use crate::actor::registration::Registry;
 use crate::base::{label, line};
-use crate::entity::{EntityTypes, ExternalStore, LiveEntities, Origins, Regions, Router, RouterRoutes, RouterSettings};
+use crate::entity::{EntityTypes, ExternalStore, Regions, Router, RouterRoutes, RouterSettings};
 use crate::net::{Cluster, Listening, Role, Settings, Tls};
 use crate::raft::{Host, RaftSettings};
 use crate::remote::Hub;
@@ -102,7 +101,7 @@ impl Node {
             let dispatch = Arc::new(Dispatch::default());
             let node = listening.start(dispatch.clone(), |cluster| {
                 let inner = assemble(&config, &cluster, system, seed, stores, record);
-                inner.system.env().set_node(Arc::downgrade(&inner) as _);
+                inner.core.env().set_node(Arc::downgrade(&inner) as _);
                 dispatch.connect(&inner);
                 start_tasks(&inner, &config);
                 Node::new(inner, cluster)
@@ -115,33 +114,33 @@ impl Node {
 
 /// Continues with the stored state of the node, if it has any, and starts its tasks.
 fn start_tasks(inner: &Arc<Inner>, config: &NodeConfig) {
-    inner.system.env().set_naming(Box::new(NodeNaming(Arc::downgrade(inner))));
+    inner.core.env().set_naming(Box::new(NodeNaming(Arc::downgrade(inner))));
     if inner.admission.record.has_lost_storage() {
         tracing::warn!(
-            node = %label(&inner.id),
+            node = %label(inner.core.id()),
             "the machine stopped before this node's data was synced, so the data cannot be used; the node waits until a \
              cluster admits it, and founds none. If a majority of the nodes has lost its data, `casty recover` builds the \
              cluster again from what is left"
         );
     }
     if let Some(membership) = inner.admission.record.membership() {
-        tracing::info!(node = %label(&inner.id), restarts = inner.admission.record.restarts(), "the node continues with its stored state");
+        tracing::info!(node = %label(inner.core.id()), restarts = inner.admission.record.restarts(), "the node continues with its stored state");
         inner.follow(membership);
     }
-    inner.tasks.spawn(inner.router.clone().run());
-    inner.tasks.spawn(inner.clone().run(config.founding_delay()));
-    inner.tasks.spawn(inner.clone().reconcile());
-    inner.tasks.spawn(inner.clone().measure());
-    inner.tasks.spawn(inner.clone().report_load());
-    inner.tasks.spawn(inner.clone().split_large_tables(config.table_bytes_max()));
-    inner.tasks.spawn(inner.clone().publish_level());
-    inner.tasks.spawn(inner.clone().share_clock());
-    inner.tasks.spawn(share_crowding(inner.replicas.crowding.clone(), inner.links.clone()));
-    inner.tasks.spawn(inner.clone().end_on_store_failure());
-    inner.tasks.spawn(inner.clone().complete_declarations());
-    inner.tasks.spawn(inner.clone().tell_expectations());
-    inner.tasks.spawn(inner.clone().warn_if_waiting());
-    inner.tasks.spawn(inner.clone().expire_machine_senders());
+    inner.core.tasks().spawn(inner.core.router().clone().run());
+    inner.core.tasks().spawn(inner.clone().run(config.founding_delay()));
+    inner.core.tasks().spawn(inner.clone().reconcile());
+    inner.core.tasks().spawn(inner.clone().measure());
+    inner.core.tasks().spawn(inner.clone().report_load());
+    inner.core.tasks().spawn(inner.clone().split_large_tables(config.table_bytes_max()));
+    inner.core.tasks().spawn(inner.clone().publish_level());
+    inner.core.tasks().spawn(inner.clone().share_clock());
+    inner.core.tasks().spawn(share_crowding(inner.replicas.crowding().clone(), inner.core.links().clone()));
+    inner.core.tasks().spawn(inner.clone().end_on_store_failure());
+    inner.core.tasks().spawn(inner.clone().complete_declarations());
+    inner.core.tasks().spawn(inner.clone().tell_expectations());
+    inner.core.tasks().spawn(inner.clone().warn_if_waiting());
+    inner.core.tasks().spawn(inner.clone().expire_machine_senders());
 }
 
 fn assemble(
@@ -174,55 +173,24 @@ fn assemble(
         Terms { size: config.founders(), groups: config.groups_per_founder, replicas: replication.replicas as u8 };
     let may_found = !(config.observer || record.has_lost_storage() || terms.size == 1 && record.had_peers());
     let bootstrap = Bootstrap::new(me, terms, may_found).with_groups(config.wanted_groups());
-    let admission = Admission::new(links.clone(), host.clone(), record, bootstrap);
-    let (id, (tasks, readiness, origins)) =
-        (cluster.me().id.clone(), <(Tasks, Arc<Readiness>, Arc<Origins>)>::default());
-    let proposals = Arc::new(Proposals::new(links.clone(), host.clone(), router.clone(), tasks.clone(), first_number));
-    let polls = Arc::new(Polls::new(links.clone(), proposals.clone()));
-    let replicas = Arc::new(Replicas {
-        me,
-        id: id.clone(),
-        system: system.clone(),
-        links: links.clone(),
-        stores: stores.clone(),
-        host: host.clone(),
-        router: router.clone(),
-        entity_types: entity_types.clone(),
-        origins: origins.clone(),
-        tasks: tasks.clone(),
-        readiness: readiness.clone(),
-        proposals: proposals.clone(),
-        regions,
-        tables: Default::default(),
-        live: Arc::new(LiveEntities::new(config.live_entities_max)),
-        replies: Arc::default(),
-        crowding: Arc::default(),
-        holds_reminders: config.holds_reminders,
-        drain_timeout: config.drain_timeout,
-        placing: Default::default(),
-    });
+    let core = Core::new(cluster.me().id.clone(), first_number, system, links, stores, host, router);
+    let admission = Admission::new(core.clone(), record, bootstrap);
+    let proposals = Arc::new(Proposals::new(core.clone()));
+    let replicas = Arc::new(Replicas::new(core.clone(), proposals.clone(), entity_types.clone(), regions, config));
+    let remove_after = config.effective_remove_after();
+    let reconciler = Arc::new(Reconciler::new(core.clone(), proposals.clone(), replicas.clone(), remove_after));
+    let polls = Arc::new(Polls::new(core.clone()));
     Arc::new(Inner {
-        me,
-        id,
-        started: Instant::now(),
+        core,
         levels: config.levels,
         leave_patience: config.leave_patience,
-        system,
-        links,
-        stores,
-        host,
-        router,
         hub,
         entity_types,
-        origins,
-        tasks,
         admission,
-        readiness,
         proposals,
         polls,
-        reconciler: Arc::new(Reconciler::new(replicas.clone(), config.effective_remove_after())),
+        reconciler,
         replicas,
-        meta: Default::default(),
         released: Default::default(),
         gateway: Default::default(),
         names: Arc::default(),

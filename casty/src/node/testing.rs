@@ -21,8 +21,8 @@ impl Node {
     /// Ends the entities as a hand-over does, and opens their groups again from the stores. The router stays, and repeats its requests.
     pub(crate) async fn reopen_groups(&self) -> Result<(), RaftError> {
         let replicas = &self.inner.replicas;
-        let _placing = replicas.placing.lock().await;
-        let regions = replicas.regions.all();
+        let _placing = replicas.lock_placing().await;
+        let regions = replicas.regions().all();
         let _settled = join_all(regions.iter().map(|region| region.settle(replicas.time_to_drain()))).await;
         for region in &regions {
             replicas.close_data_group(region.group()).await;
@@ -56,7 +56,7 @@ impl Node {
 
     /// Returns the number of sends that are not handled yet.
     pub(crate) fn open_sends(&self) -> u64 {
-        self.inner.router.open_sends().count()
+        self.inner.core.router().open_sends().count()
     }
 
     /// Returns the reminders and posts that are due or have failed, within the limits of [`Entities::stuck`](crate::entity::Entities::stuck).
@@ -66,13 +66,15 @@ impl Node {
         for (entity_type, name, shards) in self.inner.entity_types.all_shards() {
             for table in self.tables() {
                 let rows = table.stuck(entity_type, later)?;
-                work.extend(rows.into_iter().map(|row| Stuck::of_row(self.inner.router.clone(), &name, shards, row)));
+                work.extend(
+                    rows.into_iter().map(|row| Stuck::of_row(self.inner.core.router().clone(), &name, shards, row)),
+                );
             }
         }
         Ok(work)
     }
 
     fn tables(&self) -> Vec<SharedState> {
-        self.inner.replicas.tables.lock().values().cloned().collect()
+        self.inner.replicas.tables()
     }
 }

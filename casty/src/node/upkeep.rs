@@ -20,7 +20,7 @@ const LOAD_PERIOD: Duration = Duration::from_secs(1);
 impl Inner {
     /// Looks after the groups until the node stops.
     pub(super) async fn reconcile(self: Arc<Self>) {
-        let mut agreed = self.watch_topology();
+        let mut agreed = self.core.watch_topology();
         let mut changed_at = Instant::now();
         loop {
             let topology = agreed.borrow_and_update().clone();
@@ -34,14 +34,14 @@ impl Inner {
 
     /// Takes the next step of every group that this node leads. Returns whether there is more to do.
     fn reconcile_all(self: &Arc<Self>, topology: &Topology) -> bool {
-        if self.readiness.is_stopping() && !self.reconciler.rescues() {
+        if self.core.readiness().is_stopping() && !self.reconciler.rescues() {
             return false;
         }
-        let (members, mut busy) = (self.links.members(), false);
+        let (members, mut busy) = (self.core.links().members(), false);
         self.reconciler.observe(topology, &members);
-        for group in self.host.groups() {
+        for group in self.core.host().groups() {
             // A group that was closed in the meantime is no longer in the host.
-            let is_open = || self.host.group(group.id()).is_some_and(|open| Arc::ptr_eq(&open, &group));
+            let is_open = || self.core.host().group(group.id()).is_some_and(|open| Arc::ptr_eq(&open, &group));
             if let Some(error) = group.failure().filter(|_| is_open()) {
                 // The other nodes cannot see the failure, and the replica falls behind. The node stops, so that others replace
                 // the replica.
@@ -65,7 +65,7 @@ impl Inner {
         for child in self.replicas.missing_children(topology) {
             self.reconciler.begin_step(child, self.replicas.clone().open_child(child).boxed());
         }
-        if !self.leads_meta() {
+        if !self.core.leads_meta() {
             self.reconciler.follow_meta();
             return busy;
         }
@@ -78,16 +78,16 @@ impl Inner {
     /// Tells the voters of the meta group how many entities this node has in memory, until it stops. Each of them may plan next.
     pub(super) async fn report_load(self: Arc<Self>) {
         loop {
-            sleep(self.system.env().idle_period(LOAD_PERIOD)).await;
-            let Some(topology) = self.topology() else { continue };
+            sleep(self.core.env().idle_period(LOAD_PERIOD)).await;
+            let Some(topology) = self.core.topology() else { continue };
             let counts = self.entity_types.all_meters().into_iter().map(|it| (tag(it.in_memory().0), it.in_memory().1));
             let live: Vec<_> = counts.filter(|(_, entities)| *entities > 0).collect();
             for voter in topology.placements().get(&GroupId::META).into_iter().flat_map(|at| &at.replicas) {
-                if *voter == self.me {
-                    self.reconciler.loads.hear(self.me, live.clone());
+                if *voter == self.core.me() {
+                    self.reconciler.loads.hear(self.core.me(), live.clone());
                     self.reconciler.loads.weigh(&self.entity_types, topology.families(), Instant::now());
-                } else if !live.is_empty() && self.links.common_level(*voter) >= Some(Level::SPLITS) {
-                    self.links.control(*voter, &ControlMessage::Live(live.clone()));
+                } else if !live.is_empty() && self.core.links().common_level(*voter) >= Some(Level::SPLITS) {
+                    self.core.links().control(*voter, &ControlMessage::Live(live.clone()));
                 }
             }
         }
@@ -96,18 +96,18 @@ impl Inner {
     /// Splits each group that this node leads when its table has more than `bytes_max` bytes, until the node stops.
     pub(super) async fn split_large_tables(self: Arc<Self>, bytes_max: u64) {
         loop {
-            sleep(self.system.env().idle_period(LOAD_PERIOD)).await;
+            sleep(self.core.env().idle_period(LOAD_PERIOD)).await;
             let led = self
                 .replicas
-                .regions
+                .regions()
                 .all()
                 .into_iter()
-                .filter(|region| region.is_open() && self.level() >= Level::SPLITS);
+                .filter(|region| region.is_open() && self.core.level() >= Level::SPLITS);
             for group in led.map(|region| region.group()).collect::<Vec<_>>() {
                 let Some(table) = self.replicas.table(group) else { continue };
                 let Some(first) = group.until(table.end()).middle() else { continue };
                 // A store that fails stops the node in another place.
-                if self.on_disk(move || table.is_larger_than(bytes_max)).await.unwrap_or(false) {
+                if self.core.on_disk(move || table.is_larger_than(bytes_max)).await.unwrap_or(false) {
                     self.reconciler.want_split(group, first);
                 }
             }
@@ -123,7 +123,7 @@ impl Inner {
         };
         match self.replicas.start_over(&group, machine).await {
             Ok(Some(group)) if id != GroupId::META => self.machines.replace_group(group),
-            Err(error) if !self.readiness.stops() => {
+            Err(error) if !self.core.readiness().stops() => {
                 tracing::error!(group = %id, error = %line(&error), "cannot start a group again; this node stops its part in the cluster");
                 self.end(NotReady::GroupFailed);
             }

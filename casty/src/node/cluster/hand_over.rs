@@ -39,11 +39,11 @@ impl Inner {
     pub(crate) async fn hand_over_leaderships(self: &Arc<Self>) {
         // Other nodes do not transfer leaderships back to a node that announces that it stops.
         self.announce(None);
-        if self.readiness.why_ended().is_some() {
+        if self.core.readiness().why_ended().is_some() {
             return;
         }
         let deadline = Instant::now() + self.replicas.transfer_max() + SUCCESSION_MAX;
-        let groups = self.host.groups();
+        let groups = self.core.host().groups();
         join_all(groups.iter().map(|group| timeout_at(deadline, self.hand_over_group(group)))).await;
         if !self.admission.record.outlives_process() {
             self.give_up_replicas().await;
@@ -52,7 +52,7 @@ impl Inner {
 
     /// Waits for the calls and the handlers that run in the groups which this node still leads. They may need its actors.
     pub(crate) async fn drain_regions(&self) -> Drain {
-        let drain = Drain::begin_beside_others(self.replicas.regions.all(), self.replicas.time_to_drain()).await;
+        let drain = Drain::begin_beside_others(self.replicas.regions().all(), self.replicas.time_to_drain()).await;
         // No other node would handle the sends that are still open.
         drain.open();
         drain
@@ -61,14 +61,14 @@ impl Inner {
     /// Ends the entities of the groups that this node still leads, because there was no successor, and waits for all open sends. The
     /// entities continue when the result is dropped, unless the groups are closed by then.
     pub(crate) async fn end_entities(&self, drain: &mut Drain, deadline: Instant) -> (Vec<Hold>, Vec<Pause>) {
-        let sends = self.router.open_sends();
+        let sends = self.core.router().open_sends();
         sends.all_ended(deadline).await;
         // A closed region may open meanwhile, after a split or an election.
-        let pauses: Vec<_> = self.replicas.regions.all().iter().map(|region| region.pause(Leaving::Stop)).collect();
+        let pauses: Vec<_> = self.replicas.regions().all().iter().map(|region| region.pause(Leaving::Stop)).collect();
         // No region is held before all entities have ended, because an `on_stop` may ask entities of other groups.
         join_all(pauses.iter().map(Pause::ended)).await;
         // A region that was splitting joins when it has finished, and its child after it.
-        while drain.add(self.replicas.regions.all(), self.replicas.time_to_drain()).await {}
+        while drain.add(self.replicas.regions().all(), self.replicas.time_to_drain()).await {}
         let deadline = deadline.max(Instant::now() + LAST_SENDS_MIN);
         loop {
             drain.finish().await;
@@ -99,26 +99,29 @@ impl Inner {
     /// Returns the voter that should lead a group next: the first one in its placement that has everything and is fit to lead.
     fn successor(&self, group: &Group, tried: &BTreeSet<NodeKey>) -> Option<NodeKey> {
         let (roster, unfit) = (group.roster(), self.reconciler.unfit());
-        let topology = self.topology();
+        let topology = self.core.topology();
         let planned = topology.iter().filter_map(|topology| topology.placements().get(&group.id()));
         let planned: Vec<_> = planned.flat_map(|placement| placement.replicas.clone()).collect();
         let can_lead = |node: &NodeKey| {
-            *node != self.me
+            *node != self.core.me()
                 && !tried.contains(node)
                 && !unfit.contains(node)
                 && roster.voters.contains(node)
                 && roster.caught_up.contains(node)
-                && self.links.reaches(*node)
+                && self.core.links().reaches(*node)
         };
         planned.into_iter().chain(roster.voters.iter().copied()).find(can_lead)
     }
 
     /// Lets other nodes take over the replicas of this node at once, because its state ends with its process.
     async fn give_up_replicas(&self) {
-        let reaches = |node| self.links.reaches(node);
-        let has_heir = self.topology().is_some_and(|topology| has_replacement(&topology, self.me, reaches));
+        let reaches = |node| self.core.links().reaches(node);
+        let has_heir = self.core.topology().is_some_and(|topology| has_replacement(&topology, self.core.me(), reaches));
         // With this mark, the removal does not end the node while its actors still drain.
-        if has_heir && !self.readiness.set_leaving(true) && timeout(RESCUE_MAX, self.rescue_groups()).await.is_err() {
+        if has_heir
+            && !self.core.readiness().set_leaving(true)
+            && timeout(RESCUE_MAX, self.rescue_groups()).await.is_err()
+        {
             tracing::error!(
                 "other nodes have not taken over in time, so groups end with this node; `Node::leave` waits longer"
             );
@@ -127,21 +130,21 @@ impl Inner {
 
     /// Asks to leave, and waits until no group needs this node for its majority, or no other node can take over any more.
     async fn rescue_groups(&self) {
-        let reaches = |node| node == self.me || self.links.reaches(node);
+        let reaches = |node| node == self.core.me() || self.core.links().reaches(node);
         let waits = |topology: Arc<Topology>| {
             let can_decide = topology.placements().get(&GroupId::META).is_some_and(|at| has_majority(at, reaches));
             can_decide
                 && topology
                     .placements()
                     .iter()
-                    .any(|(group, at)| can_be_rescued(&topology, *group, at, self.me, reaches))
+                    .any(|(group, at)| can_be_rescued(&topology, *group, at, self.core.me(), reaches))
         };
-        let leave = Command::Leave { node: self.me };
+        let leave = Command::Leave { node: self.core.me() };
         // Without a verdict, the cluster removes the node after a while.
         let mut verdict = self.proposals.agree(&leave, Instant::now() + FAREWELL_MAX).await;
         let (mut period, mut possible_at) = (interval(RESCUE_PERIOD), Instant::now());
-        while self.readiness.why_ended().is_none() && self.topology().is_some_and(waits) {
-            if !self.topology().is_some_and(|topology| is_blocked_by_absence(&topology, self.me, reaches)) {
+        while self.core.readiness().why_ended().is_none() && self.core.topology().is_some_and(waits) {
+            if !self.core.topology().is_some_and(|topology| is_blocked_by_absence(&topology, self.core.me(), reaches)) {
                 possible_at = Instant::now();
             } else if possible_at.elapsed() >= ABSENT_MAX {
                 return tracing::warn!("groups lose their majority with this node, because another one is unreachable");
@@ -151,7 +154,7 @@ impl Inner {
                 verdict = self.proposals.agree(&leave, Instant::now() + FAREWELL_MAX).await;
             }
             tokio::select! {
-                () = self.readiness.has_left.notified() => return,
+                () = self.core.readiness().has_left.notified() => return,
                 _ = period.tick() => {}
             }
         }

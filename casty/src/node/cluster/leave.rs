@@ -97,9 +97,9 @@ impl Patience {
     }
 
     fn look(inner: &Inner) -> (usize, u64, u64) {
-        let topology = inner.topology();
+        let topology = inner.core.topology();
         let placements = topology.iter().flat_map(|topology| topology.placements().values());
-        let ours: Vec<_> = placements.filter(|placement| placement.has(inner.me)).collect();
+        let ours: Vec<_> = placements.filter(|placement| placement.has(inner.core.me())).collect();
         (ours.len(), ours.iter().map(|placement| placement.epoch).sum(), inner.reconciler.copies.reports())
     }
 
@@ -121,7 +121,7 @@ impl Inner {
     /// Waits until the node can stop without a loss. Returns whether other nodes have taken over, so that the cluster no longer
     /// needs the data of this node.
     async fn hand_over(&self) -> Result<bool, LeaveError> {
-        let mut leaving = Leaving::begin(&self.readiness);
+        let mut leaving = Leaving::begin(self.core.readiness());
         let mut patience = Patience::begin(self);
         let answer = self.ask_to_leave(&mut patience).await?;
         if matches!(answer, Answer::Leaves) {
@@ -135,22 +135,22 @@ impl Inner {
     /// Asks the cluster whether this node may leave, until there is an answer. The last node waits until no other node hands
     /// over to it any more.
     async fn ask_to_leave(&self, patience: &mut Patience) -> Result<Answer, LeaveError> {
-        let leave = Command::Leave { node: self.me };
+        let leave = Command::Leave { node: self.core.me() };
         let mut period = interval(ASK_PERIOD);
         period.set_missed_tick_behavior(MissedTickBehavior::Delay);
         // A node that has just started may know its cluster, but not yet the topology.
         while self.admission.charter().is_some() {
             period.tick().await;
-            let leads = self.leads_meta();
+            let leads = self.core.leads_meta();
             match timeout(self.leave_patience, self.proposals.propose(&leave)).await {
                 Ok(Verdict::Agreed) => return Ok(Answer::Leaves),
                 Ok(Verdict::Overtaken) => return Ok(Answer::Gone),
-                _ if self.readiness.why_ended() == Some(NotReady::Removed) => return Ok(Answer::Gone),
+                _ if self.core.readiness().why_ended() == Some(NotReady::Removed) => return Ok(Answer::Gone),
                 _ => {}
             }
             // Only the leader knows that it has the latest topology. The last node becomes the leader.
-            let latest = self.topology().filter(|_| leads && self.leads_meta());
-            let last = latest.filter(|topology| !has_replacement(topology, self.me, |_| true));
+            let latest = self.core.topology().filter(|_| leads && self.core.leads_meta());
+            let last = latest.filter(|topology| !has_replacement(topology, self.core.me(), |_| true));
             if last.as_ref().is_some_and(|topology| !self.is_taking_over(topology)) {
                 return Ok(Answer::Last);
             }
@@ -167,12 +167,12 @@ impl Inner {
 
     /// Waits until no group counts on this node, after the cluster has marked it as leaving.
     async fn wait_for_replacement(&self, patience: &mut Patience) -> Result<(), LeaveError> {
-        let mut agreed = self.watch_topology();
+        let mut agreed = self.core.watch_topology();
         // The topology of this node may be older than the decision. It can then lack replicas that were placed here in the
         // meantime, or even the node itself.
-        let is_replaced = |topology: &Topology| match topology.nodes().get(&self.me) {
-            Some(me) => me.stay == Stay::Leaves && !topology.needs(self.me),
-            None => topology.is_over(&self.id, self.admission.record.incarnation()),
+        let is_replaced = |topology: &Topology| match topology.nodes().get(&self.core.me()) {
+            Some(me) => me.stay == Stay::Leaves && !topology.needs(self.core.me()),
+            None => topology.is_over(self.core.id(), self.admission.record.incarnation()),
         };
         let mut period = interval(LOOK_PERIOD);
         while patience.lasts(self) {
@@ -181,11 +181,11 @@ impl Inner {
                     drop(replaced);
                     return Ok(());
                 }
-                () = self.readiness.has_left.notified() => return Ok(()),
+                () = self.core.readiness().has_left.notified() => return Ok(()),
                 _ = period.tick() => {}
             }
         }
-        Err(LeaveError::TimedOut { after: self.leave_patience, holds: self.host.groups().len() })
+        Err(LeaveError::TimedOut { after: self.leave_patience, holds: self.core.host().groups().len() })
     }
 
     /// Returns whether other nodes are leaving, and still run.
@@ -194,8 +194,8 @@ impl Inner {
             Some(entry) => entry.stay == Stay::Leaves,
             None => topology.is_over(&member.id, member.incarnation),
         };
-        let members = self.links.members();
-        members.iter().any(|member| member.key != self.me && leaves(member))
+        let members = self.core.links().members();
+        members.iter().any(|member| member.key != self.core.me() && leaves(member))
     }
 }
 

@@ -13,14 +13,12 @@ use tokio::sync::{Semaphore, oneshot};
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::leave::has_replacement;
-use super::meta::{Agreed, Command, Stay, Topology, Verdict};
+use super::meta::{Command, Stay, Verdict};
 use crate::base::{Backoff, GroupId, NodeKey, StableMap};
-use crate::entity::Router;
 use crate::net::Role;
 use crate::node::control::ControlMessage;
-use crate::node::links::NodeLinks;
-use crate::node::tasks::Tasks;
-use crate::raft::{Group, Host};
+use crate::node::core::Core;
+use crate::raft::Group;
 
 /// How long one attempt may take.
 const ATTEMPT_MAX: Duration = Duration::from_secs(1);
@@ -28,14 +26,9 @@ const ATTEMPT_MAX: Duration = Duration::from_secs(1);
 /// How many proposals of other nodes are decided at one time. Further ones get [`Verdict::Again`].
 const DECISIONS_MAX: usize = 64;
 
-/// A node's access to the meta group: its proposals, and the decisions that it knows.
+/// The proposals of a node to the meta group, and those that it decides for other nodes.
 pub(crate) struct Proposals {
-    links: Arc<NodeLinks>,
-    host: Arc<Host>,
-    router: Arc<Router>,
-    tasks: Tasks,
-    /// The cluster's nodes and placements, as the meta group has decided them.
-    pub(crate) agreed: Arc<Agreed>,
+    core: Arc<Core>,
     waiting: Mutex<StableMap<u64, oneshot::Sender<Verdict>>>,
     next: AtomicU64,
     /// Limits the proposals of other nodes that this node decides at one time.
@@ -57,21 +50,20 @@ impl Drop for Forget<'_> {
 }
 
 impl Proposals {
-    /// Creates the part of a node whose numbers start at `first`.
-    pub(crate) fn new(links: Arc<NodeLinks>, host: Arc<Host>, router: Arc<Router>, tasks: Tasks, first: u64) -> Self {
-        let ((agreed, waiting, leaving), decisions) = (Default::default(), Arc::new(Semaphore::new(DECISIONS_MAX)));
-        Self { links, host, router, tasks, agreed, waiting, next: first.into(), decisions, leaving }
-    }
-
-    /// Returns the decisions of the meta group, as far as this node knows.
-    pub(crate) fn topology(&self) -> Option<Arc<Topology>> {
-        self.agreed.borrow().clone()
+    pub(crate) fn new(core: Arc<Core>) -> Self {
+        Self {
+            next: core.first_number().into(),
+            core,
+            waiting: Mutex::default(),
+            decisions: Arc::new(Semaphore::new(DECISIONS_MAX)),
+            leaving: tokio::sync::Mutex::default(),
+        }
     }
 
     /// Asks the meta group to decide, and repeats the proposal until there is a verdict. `None` after the deadline.
     pub(crate) fn agree<'a>(&'a self, command: &'a Command, deadline: Instant) -> BoxFuture<'a, Option<Verdict>> {
         async move {
-            let mut rng = StdRng::seed_from_u64(self.links.me.0);
+            let mut rng = StdRng::seed_from_u64(self.core.me().0);
             let mut backoff = Backoff::new(Duration::from_millis(5), Duration::from_millis(200));
             while Instant::now() < deadline {
                 match timeout_at(deadline, self.propose(command)).await.ok()? {
@@ -86,21 +78,22 @@ impl Proposals {
 
     /// Asks the leader of the meta group once. A proposal without an answer may still be accepted.
     pub(crate) async fn propose(&self, command: &Command) -> Verdict {
-        let Some(leader) = self.router.leader(GroupId::META) else { return Verdict::Again };
-        if leader.leader.node == self.links.me {
+        let Some(leader) = self.core.router().leader(GroupId::META) else { return Verdict::Again };
+        if leader.leader.node == self.core.me() {
             return self.decide(command).await;
         }
         let (id, (answer, verdict)) = (self.next.fetch_add(1, Ordering::Relaxed), oneshot::channel());
         self.waiting.lock().insert(id, answer);
         let _forgotten = Forget { proposals: self, id };
-        let sent = self.links.control(leader.leader.node, &ControlMessage::Propose { id, command: command.clone() });
+        let sent =
+            self.core.links().control(leader.leader.node, &ControlMessage::Propose { id, command: command.clone() });
         let verdict = if sent { timeout(ATTEMPT_MAX, verdict).await.ok().and_then(Result::ok) } else { None };
         verdict.unwrap_or(Verdict::Again)
     }
 
     /// Asks the meta group to decide, if this node leads it.
     async fn decide(&self, command: &Command) -> Verdict {
-        let Some(group) = self.host.group(GroupId::META) else { return Verdict::Again };
+        let Some(group) = self.core.host().group(GroupId::META) else { return Verdict::Again };
         let Command::Leave { node } = command else { return write(&group, command).await.unwrap_or(Verdict::Again) };
         let _one_at_a_time = self.leaving.lock().await;
         match self.can_spare(&group, *node).await {
@@ -116,8 +109,8 @@ impl Proposals {
         if write(group, &Command::Check { group: GroupId::META, epoch: 0 }).await.is_none() {
             return false;
         }
-        let Some(topology) = self.topology() else { return false };
-        let is_reachable = |node| self.links.cluster().is_some_and(|cluster| cluster.is_member(node));
+        let Some(topology) = self.core.topology() else { return false };
+        let is_reachable = |node| self.core.links().cluster().is_some_and(|cluster| cluster.is_member(node));
         match topology.nodes().get(&node) {
             Some(entry) if entry.role == Role::Replica && entry.stay != Stay::Leaves => {
                 has_replacement(&topology, node, is_reachable)
@@ -130,20 +123,20 @@ impl Proposals {
     pub(crate) fn proposed(self: &Arc<Self>, from: NodeKey, id: u64, command: Command) {
         // Only `recover` writes this command, into a folder. It removes all other nodes.
         if matches!(command, Command::Recovered { .. }) {
-            self.links.control(from, &ControlMessage::Decided { id, verdict: Verdict::Overtaken });
+            self.core.links().control(from, &ControlMessage::Decided { id, verdict: Verdict::Overtaken });
             return;
         }
         // A link alone makes no member. A new node asks again after gossip has reported it.
-        let is_known = self.topology().is_some_and(|topology| topology.nodes().contains_key(&from))
-            || self.links.cluster().is_some_and(|cluster| cluster.is_member(from));
+        let is_known = self.core.topology().is_some_and(|topology| topology.nodes().contains_key(&from))
+            || self.core.links().cluster().is_some_and(|cluster| cluster.is_member(from));
         let Some(permit) = self.decisions.clone().try_acquire_owned().ok().filter(|_| is_known) else {
-            self.links.control(from, &ControlMessage::Decided { id, verdict: Verdict::Again });
+            self.core.links().control(from, &ControlMessage::Decided { id, verdict: Verdict::Again });
             return;
         };
         let proposals = self.clone();
-        self.tasks.spawn(async move {
+        self.core.tasks().spawn(async move {
             let verdict = proposals.decide(&command).await;
-            proposals.links.control(from, &ControlMessage::Decided { id, verdict });
+            proposals.core.links().control(from, &ControlMessage::Decided { id, verdict });
             drop(permit);
         });
     }

@@ -9,16 +9,14 @@ use tokio::time::{Instant, sleep};
 use super::meta::{Command, Topology, Verdict};
 use super::proposals::Proposals;
 use super::splitting::Splitter;
-use crate::actor::ActorSystem;
-use crate::base::{BoxError, GroupId, NodeId, NodeKey, StableMap, line};
+use crate::base::{BoxError, GroupId, NodeKey, StableMap, line};
 use crate::entity::region::{ENDINGS_MAX, RegionParts, SETTLING_MAX};
 use crate::entity::table::{GroupState, SharedState};
-use crate::entity::{Crowding, EntityTypes, Leading, LiveEntities, Origins, Region, Regions, Replies, Router};
-use crate::node::links::NodeLinks;
-use crate::node::readiness::Readiness;
-use crate::node::tasks::Tasks;
-use crate::raft::{self, Birth, Group, Host, Machine, RaftError, Start};
-use crate::storage::{LogStore, Stores, durably};
+use crate::entity::{Crowding, EntityTypes, Leading, LiveEntities, Origins, Region, Regions, Replies};
+use crate::node::NodeConfig;
+use crate::node::core::Core;
+use crate::raft::{self, Birth, Group, Machine, RaftError, Start};
+use crate::storage::{LogStore, durably};
 
 /// How long a node tries to report a deleted replica. After the next change of the topology, it tries again.
 const LET_GO_MAX: Duration = Duration::from_secs(30);
@@ -28,33 +26,71 @@ const REOPEN_PERIOD: Duration = Duration::from_secs(1);
 
 /// The replicas of a node, and their regions.
 pub(crate) struct Replicas {
-    pub(crate) me: NodeKey,
-    pub(crate) id: NodeId,
-    pub(crate) system: ActorSystem,
-    pub(crate) links: Arc<NodeLinks>,
-    pub(crate) stores: Arc<dyn Stores>,
-    pub(crate) host: Arc<Host>,
-    pub(crate) router: Arc<Router>,
-    pub(crate) entity_types: EntityTypes,
-    pub(crate) origins: Arc<Origins>,
-    pub(crate) tasks: Tasks,
-    pub(crate) readiness: Arc<Readiness>,
-    pub(crate) proposals: Arc<Proposals>,
-    pub(crate) regions: Arc<Regions>,
-    pub(crate) tables: Mutex<StableMap<GroupId, SharedState>>,
-    pub(crate) live: Arc<LiveEntities>,
-    pub(crate) replies: Arc<Replies>,
-    pub(crate) crowding: Arc<Crowding>,
-    pub(crate) holds_reminders: bool,
-    pub(crate) drain_timeout: Duration,
-    /// Locked while data groups are opened or closed.
-    pub(crate) placing: tokio::sync::Mutex<()>,
+    core: Arc<Core>,
+    proposals: Arc<Proposals>,
+    entity_types: EntityTypes,
+    origins: Arc<Origins>,
+    regions: Arc<Regions>,
+    tables: Mutex<StableMap<GroupId, SharedState>>,
+    live: Arc<LiveEntities>,
+    replies: Arc<Replies>,
+    crowding: Arc<Crowding>,
+    holds_reminders: bool,
+    drain_timeout: Duration,
+    placing: tokio::sync::Mutex<()>,
 }
 
 impl Replicas {
+    /// Creates the part of a node without replicas. The router has the same `regions`.
+    pub(crate) fn new(
+        core: Arc<Core>,
+        proposals: Arc<Proposals>,
+        entity_types: EntityTypes,
+        regions: Arc<Regions>,
+        config: &NodeConfig,
+    ) -> Self {
+        Self {
+            core,
+            proposals,
+            entity_types,
+            origins: Arc::default(),
+            regions,
+            tables: Mutex::default(),
+            live: Arc::new(LiveEntities::new(config.live_entities_max)),
+            replies: Arc::default(),
+            crowding: Arc::default(),
+            holds_reminders: config.holds_reminders,
+            drain_timeout: config.drain_timeout,
+            placing: tokio::sync::Mutex::default(),
+        }
+    }
+
+    pub(crate) fn regions(&self) -> &Regions {
+        &self.regions
+    }
+
+    /// Returns the origins whose recorded answers the replicas keep.
+    pub(crate) fn origins(&self) -> &Arc<Origins> {
+        &self.origins
+    }
+
+    pub(crate) fn crowding(&self) -> &Arc<Crowding> {
+        &self.crowding
+    }
+
+    /// Returns the tables of all data groups of which this node has a replica.
+    pub(crate) fn tables(&self) -> Vec<SharedState> {
+        self.tables.lock().values().cloned().collect()
+    }
+
+    /// Keeps other tasks from opening or closing data groups until the guard is dropped.
+    pub(crate) async fn lock_placing(&self) -> tokio::sync::MutexGuard<'_, ()> {
+        self.placing.lock().await
+    }
+
     /// Returns whether other nodes should lead, because the disk is full or handlers hold all threads.
     pub(crate) fn cannot_serve(&self) -> bool {
-        self.stores.is_full() || self.system.env().entities_are_blocked()
+        self.core.stores().is_full() || self.core.env().entities_are_blocked()
     }
 
     /// Returns how long a region may wait for its calls and handlers. On a node that cannot serve, they would not end.
@@ -76,40 +112,40 @@ impl Replicas {
         machine: impl FnOnce(&Topology) -> Option<Box<dyn Machine>>,
     ) -> Result<Option<Arc<Group>>, BoxError> {
         let (_held, id) = (self.placing.lock().await, group.id());
-        let is_open = self.host.group(id).is_some_and(|open| Arc::ptr_eq(&open, group));
-        let Some(topology) = self.proposals.topology().filter(|_| is_open) else { return Ok(None) };
+        let is_open = self.core.host().group(id).is_some_and(|open| Arc::ptr_eq(&open, group));
+        let Some(topology) = self.core.topology().filter(|_| is_open) else { return Ok(None) };
         tracing::warn!(group = %id, "the group has lost changes that this node has applied; the node drops its copy and gets another one");
         let has_entities = topology.followers(id).is_none();
         self.remove_region(id);
-        self.host.give_up(group, !has_entities).await?;
-        durably(|done| self.stores.forget(id, done)).await?;
+        self.core.host().give_up(group, !has_entities).await?;
+        durably(|done| self.core.stores().forget(id, done)).await?;
         if has_entities {
             self.try_open(id, &[]).await?;
             return Ok(None);
         }
         let Some(machine) = machine(&topology) else { return Ok(None) };
-        Ok(Some(self.host.open(id, self.log(id)?, machine, &[]).await?))
+        Ok(Some(self.core.host().open(id, self.log(id)?, machine, &[]).await?))
     }
 
     /// Opens the data groups that are placed here, and drops those that have moved.
     pub(crate) async fn apply_topology(self: &Arc<Self>, topology: &Topology) {
         let children = topology.placements().keys().copied().filter(|group| group.is_child());
-        self.router.learn(&children.map(Leading::unknown).collect::<Vec<_>>());
+        self.core.router().learn(&children.map(Leading::unknown).collect::<Vec<_>>());
         // Every node follows the meta group, and every node with a state machine follows the group of that machine.
         let data = topology.placements().iter().filter(|(group, _)| topology.followers(**group).is_none());
         for (group, placement) in data {
             let _held = self.placing.lock().await;
-            let (group, open) = (*group, self.host.group(*group));
+            let (group, open) = (*group, self.core.host().group(*group));
             match open {
-                None if placement.has(self.me) && !group.is_child() => {
+                None if placement.has(self.core.me()) && !group.is_child() => {
                     tracing::info!(%group, "this node takes a replica of the group");
                     self.open(group).await;
                 }
                 // The node opened the group because of an outdated topology from its own store. No leader has sent an entry, so
                 // there is nothing to delete.
                 Some(open)
-                    if !placement.has(self.me)
-                        && !placement.leaving.contains(&self.me)
+                    if !placement.has(self.core.me())
+                        && !placement.leaving.contains(&self.core.me())
                         && open.status().last_index.is_none() =>
                 {
                     self.close_data_group(group).await;
@@ -118,8 +154,8 @@ impl Replicas {
             }
             // Only a placement that names this node as leaving allows the node to delete its replica. If the placement does not
             // mention the node at all, the topology may be outdated, and others may count on the replica.
-            if placement.leaving.contains(&self.me) {
-                self.tasks.spawn(self.clone().drop_replica(group, placement.epoch));
+            if placement.leaving.contains(&self.core.me()) {
+                self.core.tasks().spawn(self.clone().drop_replica(group, placement.epoch));
             }
         }
     }
@@ -134,24 +170,25 @@ impl Replicas {
         }
         {
             let _held = self.placing.lock().await;
-            let leaves = |now: &Topology| now.placements().get(&group).is_some_and(|at| at.leaving.contains(&self.me));
-            if !self.proposals.topology().is_some_and(|now| leaves(&now)) {
+            let leaves =
+                |now: &Topology| now.placements().get(&group).is_some_and(|at| at.leaving.contains(&self.core.me()));
+            if !self.core.topology().is_some_and(|now| leaves(&now)) {
                 return;
             }
-            if self.host.group(group).is_some() {
+            if self.core.host().group(group).is_some() {
                 tracing::info!(%group, "this node drops its replica of the group");
                 self.close_data_group(group).await;
             }
-            if let Err(error) = durably(|done| self.stores.forget(group, done)).await {
+            if let Err(error) = durably(|done| self.core.stores().forget(group, done)).await {
                 return tracing::error!(%group, error = %line(&error), "cannot delete a replica that is no longer needed");
             }
         }
-        self.proposals.agree(&Command::LetGo { group, node: self.me }, deadline).await;
+        self.proposals.agree(&Command::LetGo { group, node: self.core.me() }, deadline).await;
     }
 
     pub(crate) async fn close_data_group(&self, group: GroupId) {
         self.remove_region(group);
-        self.host.close(group).await;
+        self.core.host().close(group).await;
     }
 
     fn remove_region(&self, group: GroupId) {
@@ -172,11 +209,11 @@ impl Replicas {
     /// Returns the children that this node has to open without a state, because none of its replicas will create them.
     pub(crate) fn missing_children(&self, topology: &Topology) -> Vec<GroupId> {
         let reaches: Vec<_> = self.tables.lock().iter().map(|(group, table)| (*group, table.reach())).collect();
-        let is_here = |group: &GroupId| topology.placements().get(group).map(|at| at.has(self.me));
+        let is_here = |group: &GroupId| topology.placements().get(group).map(|at| at.has(self.core.me()));
         // A parent that is empty, has no leader or has moved away may never apply the split.
         let is_current = |parent: GroupId| {
-            self.host.group(parent).is_some_and(|it| it.status().applied.is_some())
-                && self.router.leader(parent).is_some()
+            self.core.host().group(parent).is_some_and(|it| it.status().applied.is_some())
+                && self.core.router().leader(parent).is_some()
                 && is_here(&parent) == Some(true)
         };
         let is_expected = |child: &GroupId| {
@@ -188,21 +225,23 @@ impl Replicas {
             .copied()
             .filter(|it| it.is_child() && is_here(it) == Some(true) && !is_expected(it));
         // This replica has got a snapshot instead of the split, and the child may need its vote.
-        let votes = |group: GroupId| self.host.group(group).is_some_and(|it| it.roster().voters.contains(&self.me));
+        let votes = |group: GroupId| {
+            self.core.host().group(group).is_some_and(|it| it.roster().voters.contains(&self.core.me()))
+        };
         let skipped = reaches
             .iter()
             .filter_map(|(it, reach)| it.at(*reach).filter(|child| is_here(child).is_none() && votes(*it)));
-        placed.chain(skipped).filter(|child| self.host.group(*child).is_none()).collect()
+        placed.chain(skipped).filter(|child| self.core.host().group(*child).is_none()).collect()
     }
 
     /// Opens a child if it is still [missing](Self::missing_children).
     pub(crate) async fn open_child(self: Arc<Self>, child: GroupId) {
         let held = self.placing.lock().await;
-        if self.proposals.topology().is_some_and(|topology| self.missing_children(&topology).contains(&child)) {
+        if self.core.topology().is_some_and(|topology| self.missing_children(&topology).contains(&child)) {
             tracing::info!(group = %child, "this node takes a replica of the group");
             self.open(child).await;
             drop(held);
-            if self.host.group(child).is_none() {
+            if self.core.host().group(child).is_none() {
                 sleep(REOPEN_PERIOD).await;
             }
         }
@@ -212,7 +251,7 @@ impl Replicas {
     async fn open(self: &Arc<Self>, id: GroupId) {
         // A node that stops opens no groups any more.
         if let Err(error) = self.try_open(id, &[]).await
-            && !self.readiness.stops()
+            && !self.core.readiness().stops()
         {
             tracing::error!(group = %id, error = %line(&error), "cannot start a group; the node tries again later");
         }
@@ -220,7 +259,7 @@ impl Replicas {
 
     /// Opens a data group from the stores. If it has no log, it starts with these voters.
     pub(crate) async fn try_open(self: &Arc<Self>, id: GroupId, voters: &[NodeKey]) -> Result<Arc<Group>, RaftError> {
-        let rows = self.stores.state(id).map_err(|source| RaftError::Store { group: id, source })?;
+        let rows = self.core.stores().state(id).map_err(|source| RaftError::Store { group: id, source })?;
         self.start(id, self.log(id)?, SharedState::new(GroupState::new(rows)), voters, None).await
     }
 
@@ -233,33 +272,38 @@ impl Replicas {
         voters: &[NodeKey],
         birth: Option<Birth>,
     ) -> Result<Arc<Group>, RaftError> {
-        let parent = Arc::new(Splitter { replicas: Arc::downgrade(self), group: id, table: table.clone() });
+        let parent = Arc::new(Splitter {
+            core: Arc::downgrade(&self.core),
+            replicas: Arc::downgrade(self),
+            group: id,
+            table: table.clone(),
+        });
         let start = Start { log, machine: Box::new(table.clone()), voters, parent: Some(parent), birth };
-        let group = self.host.start(id, start).await?;
+        let group = self.core.host().start(id, start).await?;
         self.tables.lock().insert(id, table.clone());
         self.campaign_if_first(group.clone(), voters);
-        let (region, task) = Region::new(self.region_parts(group.clone(), table), self.router.clone());
+        let (region, task) = Region::new(self.region_parts(group.clone(), table), self.core.router().clone());
         self.regions.insert(region);
         // The region announces itself to the router when it opens.
-        self.tasks.spawn(task);
+        self.core.tasks().spawn(task);
         Ok(group)
     }
 
     /// At the leader of a group, gives its buckets from `first` on to a new group. Returns whether it has done so.
     pub(crate) async fn split(&self, group: &Group, first: u8, patience: Duration) -> bool {
         let Some(region) = self.regions.get(group.id()) else { return false };
-        self.host.prepare_split(group).await && region.split(group, first, patience, self.time_to_drain()).await
+        self.core.host().prepare_split(group).await && region.split(group, first, patience, self.time_to_drain()).await
     }
 
     /// Returns how long a [`transfer`](Self::transfer) can take. One that is cancelled would let the region answer early again.
     pub(crate) fn transfer_max(&self) -> Duration {
         // The successor may take two election timeouts to apply the log, and two more to win.
-        self.drain_timeout * 3 / 2 + ENDINGS_MAX + SETTLING_MAX + 4 * self.host.settings().election_max
+        self.drain_timeout * 3 / 2 + ENDINGS_MAX + SETTLING_MAX + 4 * self.core.host().settings().election_max
     }
 
     /// Transfers the leadership of a group to another voter, after it has applied the log and the region has settled.
     pub(crate) async fn transfer(&self, group: &Group, to: NodeKey) -> Result<(), RaftError> {
-        if !self.host.is_applied_on(group, to).await {
+        if !self.core.host().is_applied_on(group, to).await {
             let why = "it has not applied the log yet".to_owned();
             return Err(RaftError::NotTransferred { group: group.id(), to, why });
         }
@@ -272,26 +316,26 @@ impl Replicas {
     /// Campaigns for the leadership of a new group if this node is its first voter. So the leaderships are spread from the
     /// start.
     pub(crate) fn campaign_if_first(&self, group: Arc<Group>, voters: &[NodeKey]) {
-        if voters.first() == Some(&self.me) {
-            self.tasks.spawn(async move { group.campaign().await });
+        if voters.first() == Some(&self.core.me()) {
+            self.core.tasks().spawn(async move { group.campaign().await });
         }
     }
 
     pub(crate) fn log(&self, group: GroupId) -> Result<Arc<dyn LogStore>, RaftError> {
-        self.stores.log(group).map_err(|source| RaftError::Store { group, source })
+        self.core.stores().log(group).map_err(|source| RaftError::Store { group, source })
     }
 
     fn region_parts(&self, group: Arc<Group>, state: SharedState) -> RegionParts {
         RegionParts {
-            me: self.me,
-            node: self.id.clone(),
-            cluster_id: self.links.cluster_id().unwrap_or_default(),
+            me: self.core.me(),
+            node: self.core.id().clone(),
+            cluster_id: self.core.links().cluster_id().unwrap_or_default(),
             group,
             state,
             entity_types: self.entity_types.clone(),
             origins: self.origins.clone(),
-            post: self.links.clone(),
-            system: self.system.clone(),
+            post: self.core.links().clone(),
+            system: self.core.system().clone(),
             live: self.live.clone(),
             replies: self.replies.clone(),
             crowding: self.crowding.clone(),

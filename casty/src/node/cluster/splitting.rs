@@ -10,11 +10,13 @@ use super::meta::Topology;
 use super::replicas::Replicas;
 use crate::base::{BoxError, GroupId};
 use crate::entity::table::{Child, GroupState, SharedState, is_split};
+use crate::node::core::Core;
 use crate::raft::{Birth, Group, Machine, Parent};
 use crate::storage::{ChildGroup, Stores, durably};
 
 /// The owner of a data group's table on a running node.
 pub(crate) struct Splitter {
+    pub(crate) core: Weak<Core>,
     pub(crate) replicas: Weak<Replicas>,
     pub(crate) group: GroupId,
     pub(crate) table: SharedState,
@@ -31,26 +33,26 @@ impl Parent for Splitter {
 
     fn split(&self, birth: Birth) -> BoxFuture<'_, Result<(), BoxError>> {
         async move {
-            let Some(replicas) = self.replicas.upgrade() else { return Ok(()) };
+            let (Some(core), Some(replicas)) = (self.core.upgrade(), self.replicas.upgrade()) else { return Ok(()) };
             // Until the child is taken, no other task opens its group without a state.
-            let _held = replicas.placing.lock().await;
+            let _held = replicas.lock_placing().await;
             let Some(child) = self.table.take_child() else { return Ok(()) };
-            let Some((id, parent)) = self.group.at(child.first).zip(replicas.host.group(self.group)) else {
+            let Some((id, parent)) = self.group.at(child.first).zip(core.host().group(self.group)) else {
                 return Ok(());
             };
-            let has_moved = |it: Arc<Topology>| it.placements().get(&id).is_some_and(|at| !at.has(replicas.me));
+            let has_moved = |it: Arc<Topology>| it.placements().get(&id).is_some_and(|at| !at.has(core.me()));
             // A new replica may apply the log from its start, long after the split.
-            if !birth.has_voter(replicas.me)
-                || replicas.proposals.topology().is_some_and(has_moved)
-                || replicas.host.has_had(id)
-                || has_had(&*replicas.stores, id)?
+            if !birth.has_voter(core.me())
+                || core.topology().is_some_and(has_moved)
+                || core.host().has_had(id)
+                || has_had(&**core.stores(), id)?
             {
                 return Ok(());
             }
-            let child = self.create(&replicas, id, child, birth).await?;
+            let child = self.create(&core, &replicas, id, child, birth).await?;
             tracing::debug!(group = %self.group, child = %id, "this node has split its replica of the group");
-            if parent.status().leader.is_some_and(|leader| leader.node == replicas.me) {
-                replicas.campaign_if_first(child, &[replicas.me]);
+            if parent.status().leader.is_some_and(|leader| leader.node == core.me()) {
+                replicas.campaign_if_first(child, &[core.me()]);
             }
             Ok(())
         }
@@ -58,7 +60,7 @@ impl Parent for Splitter {
     }
 
     fn may_purge(&self) -> BoxFuture<'_, ()> {
-        let agreed = self.replicas.upgrade().map(|replicas| replicas.proposals.agreed.subscribe());
+        let agreed = self.core.upgrade().map(|core| core.watch_topology());
         async move {
             let Some((child, mut agreed)) = self.group.at(self.table.end()).zip(agreed) else { return };
             // This fails if the node has stopped.
@@ -73,13 +75,14 @@ impl Parent for Splitter {
 impl Splitter {
     async fn create(
         &self,
+        core: &Core,
         replicas: &Arc<Replicas>,
         id: GroupId,
         mut child: Child,
         birth: Birth,
     ) -> Result<Arc<Group>, BoxError> {
         let Some(rows) = child.rows.take() else {
-            store_child(&*replicas.stores, (self.group, &self.table), id, child, &birth).await?;
+            store_child(&**core.stores(), (self.group, &self.table), id, child, &birth).await?;
             return Ok(replicas.try_open(id, &[]).await?);
         };
         let (log, (snapshot, vote)) = (replicas.log(id)?, birth.child(child.head)?);

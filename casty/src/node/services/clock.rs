@@ -50,13 +50,13 @@ impl Clocks {
 impl Inner {
     /// Sends the clock of this node to the others, until the node stops.
     pub(crate) async fn share_clock(self: Arc<Self>) {
-        let mut ticks = interval(self.system.env().idle_period(CLOCK_PERIOD));
+        let mut ticks = interval(self.core.env().idle_period(CLOCK_PERIOD));
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             ticks.tick().await;
             let linked = self.linked_nodes();
             linked.iter().for_each(|node| self.tell_clock(node.key));
-            let topology = self.topology();
+            let topology = self.core.topology();
             let agreed = topology.iter().flat_map(|topology| topology.nodes().values()).map(|node| &node.id);
             let known: BTreeSet<_> = linked.iter().map(|node| &node.id).chain(agreed).collect_tree();
             self.clocks.0.lock().retain(|node, _| known.contains(node));
@@ -71,9 +71,9 @@ impl Inner {
     }
 
     fn tell_clock(&self, node: NodeKey) {
-        if self.links.common_level(node) >= Some(Level::OPERATIONS) {
-            let time = self.system.env().own_time().duration_since(UNIX_EPOCH).unwrap_or_default();
-            self.links.control(node, &ControlMessage::Clock { time: time.as_micros() as u64 });
+        if self.core.links().common_level(node) >= Some(Level::OPERATIONS) {
+            let time = self.core.env().own_time().duration_since(UNIX_EPOCH).unwrap_or_default();
+            self.core.links().control(node, &ControlMessage::Clock { time: time.as_micros() as u64 });
         }
     }
 
@@ -81,7 +81,7 @@ impl Inner {
     pub(crate) fn hear_clock(&self, node: NodeKey, time: u64) {
         // Far later times could overflow.
         let time = UNIX_EPOCH + Duration::from_micros(time.min(1 << 58));
-        if let Some(member) = self.links.cluster().and_then(|cluster| cluster.member(node))
+        if let Some(member) = self.core.links().cluster().and_then(|cluster| cluster.member(node))
             && self.clocks.hear(&member.id, time, Instant::now())
         {
             // The node has dropped an earlier clock if it did not know this one as a member yet.
@@ -91,13 +91,17 @@ impl Inner {
 
     fn agree_on_time(&self) {
         let (env, linked): (_, Vec<_>) =
-            (self.system.env(), self.linked_nodes().into_iter().map(|node| node.id).collect());
+            (self.core.env(), self.linked_nodes().into_iter().map(|node| node.id).collect());
         env.set_cluster_time(self.clocks.median(env.own_time(), &linked, Instant::now()));
     }
 
     fn linked_nodes(&self) -> Vec<Member> {
-        let Some(cluster) = self.links.cluster() else { return Vec::new() };
-        cluster.members().into_iter().filter(|member| member.key != self.me && cluster.is_linked(member.key)).collect()
+        let Some(cluster) = self.core.links().cluster() else { return Vec::new() };
+        cluster
+            .members()
+            .into_iter()
+            .filter(|member| member.key != self.core.me() && cluster.is_linked(member.key))
+            .collect()
     }
 }
 

@@ -81,7 +81,7 @@ impl Inner {
         let (mut indexes, until) = (Indexes::new(), Instant::now() + LEADERLESS_MAX);
         loop {
             indexes.extend(self.purge_everywhere(&Indexes::new()).await?.into_iter().flatten());
-            let topology = self.topology().ok_or(CompactError::NoCluster)?;
+            let topology = self.core.topology().ok_or(CompactError::NoCluster)?;
             let is_missing = |group: &GroupId| topology.has_begun(*group) && !indexes.contains_key(group);
             match topology.placements().keys().copied().find(is_missing) {
                 None => return Ok(indexes),
@@ -92,7 +92,7 @@ impl Inner {
     }
 
     async fn purge_everywhere(&self, through: &Indexes) -> Result<Vec<Indexes>, CompactError> {
-        let topology = self.topology().filter(|it| !it.nodes().is_empty()).ok_or(CompactError::NoCluster)?;
+        let topology = self.core.topology().filter(|it| !it.nodes().is_empty()).ok_or(CompactError::NoCluster)?;
         let purges = topology.nodes().iter().map(|(key, entry)| {
             let failed = |reason| CompactError::Node { node: entry.id.clone(), reason };
             self.purge_on(*key, through).map(move |purged| purged.map_err(failed)).boxed()
@@ -102,18 +102,18 @@ impl Inner {
 
     async fn purge_on(&self, node: NodeKey, through: &Indexes) -> Purged {
         const UNREACHABLE: &str = "it is unreachable; start it, or wait until the cluster has removed it";
-        if node == self.me {
+        if node == self.core.me() {
             return self.purge(through).await;
         }
-        if self.links.common_level(node).is_none_or(|level| level == 0) {
-            return Err(
-                if self.links.reaches(node) { "it runs casty 0.1.0; upgrade it" } else { UNREACHABLE }.to_owned()
-            );
+        if self.core.links().common_level(node).is_none_or(|level| level == 0) {
+            return Err(if self.core.links().reaches(node) { "it runs casty 0.1.0; upgrade it" } else { UNREACHABLE }
+                .to_owned());
         }
-        let asked =
-            self.purges.ask(|id| self.links.control(node, &ControlMessage::Purge { id, through: through.clone() }));
+        let asked = self
+            .purges
+            .ask(|id| self.core.links().control(node, &ControlMessage::Purge { id, through: through.clone() }));
         let lost = async {
-            while self.links.reaches(node) {
+            while self.core.links().reaches(node) {
                 sleep(PERIOD).await;
             }
         };
@@ -130,14 +130,14 @@ impl Inner {
     /// Purges the logs of this node for another one.
     pub(crate) fn purge_for(self: &Arc<Self>, node: NodeKey, id: u64, through: Indexes) {
         let inner = self.clone();
-        self.tasks.spawn(async move {
+        self.core.tasks().spawn(async move {
             let purged = inner.purge(&through).await;
-            inner.links.control(node, &ControlMessage::Purged { id, purged });
+            inner.core.links().control(node, &ControlMessage::Purged { id, purged });
         });
     }
 
     async fn purge(&self, through: &Indexes) -> Purged {
-        let groups = self.host.groups();
+        let groups = self.core.host().groups();
         let all = async {
             for some in groups.chunks(GROUPS_AT_ONCE) {
                 let purges = some.iter().filter_map(|group| Some(group.purge(*through.get(&group.id())?)));

@@ -189,14 +189,14 @@ impl StartType {
                 schemas: Schemas::new(),
             };
             let needs = TypeNeeds { entity_type: declaration.tag(), values: needs };
-            let needs = inner.entity_types.needs().start(needs, inner.system.env().provided());
-            for member in inner.links.members() {
+            let needs = inner.entity_types.needs().start(needs, inner.core.env().provided());
+            for member in inner.core.links().members() {
                 inner.report_needs(member.key, vec![needs.clone()]);
             }
             inner.declare(&declaration, options).await?;
             inner.polls.wait_for_type(declaration.tag()).await;
             Registry::get_or_load().get(actor).into_iter().for_each(|actor| warn_of_types(&declaration.name, actor));
-            Ok((inner.router.clone(), declaration.name))
+            Ok((inner.core.router().clone(), declaration.name))
         }
         .boxed()
     }
@@ -205,8 +205,8 @@ impl StartType {
 impl Inner {
     /// Sends a peer the needs with which this node has started entity types.
     pub(crate) fn report_needs(&self, peer: NodeKey, needs: Vec<TypeNeeds>) {
-        if peer != self.me && !needs.is_empty() && self.links.is_later(peer) {
-            self.links.control(peer, &ControlMessage::Needs(needs));
+        if peer != self.core.me() && !needs.is_empty() && self.core.links().is_later(peer) {
+            self.core.links().control(peer, &ControlMessage::Needs(needs));
         }
     }
 
@@ -264,9 +264,9 @@ impl Inner {
     /// Declares what the cluster lacks of this program's state, until the node stops: a newer version, or the schemas after the level
     /// has risen. This node can run the entities of a newer version only after the cluster has agreed.
     pub(crate) async fn complete_declarations(self: Arc<Self>) {
-        let (mut learned, mut agreed) = (self.entity_types.learned(), self.watch_topology());
+        let (mut learned, mut agreed) = (self.entity_types.learned(), self.core.watch_topology());
         loop {
-            let (with_schemas, mut is_complete) = (self.level() >= Level::SCHEMAS, true);
+            let (with_schemas, mut is_complete) = (self.core.level() >= Level::SCHEMAS, true);
             for declaration in self.entity_types.incomplete(with_schemas) {
                 match self.declare(&declaration, EntityOptions::default()).await {
                     Ok(()) => {

@@ -142,8 +142,8 @@ impl Inner {
             ClientMessage::RecoverGroup { id, group } => {
                 // A client that asks more often than it may has not waited for the answers.
                 let Some((place, _)) = self.gateway.start_lookup(client) else { return };
-                let (inner, may_manage) = (self.clone(), self.links.may_manage(client));
-                self.tasks.spawn(async move {
+                let (inner, may_manage) = (self.clone(), self.core.links().may_manage(client));
+                self.core.tasks().spawn(async move {
                     let recovered = match may_manage {
                         true => inner.recover_group(group).await,
                         false => Err(RecoverGroupError::OnlyClient),
@@ -157,7 +157,7 @@ impl Inner {
 
     /// Sends the clients the leaders of the groups, and each change, until the node stops.
     pub(crate) async fn publish_leaders(self: Arc<Self>) {
-        let mut leaders = self.router.watch_leaders();
+        let mut leaders = self.core.router().watch_leaders();
         // These clients connected before the node belonged to a cluster.
         self.gateway.all().into_iter().for_each(|client| self.welcome(client));
         while leaders.changed().await.is_ok() {
@@ -171,10 +171,10 @@ impl Inner {
 
     fn send_leaders(&self, clients: &[NodeKey]) {
         let _held = self.gateway.sending.lock();
-        let groups = self.router.groups().into_iter();
+        let groups = self.core.router().groups().into_iter();
         let all =
             groups.filter_map(|it| it.leader.or(it.group.is_child().then(|| Leading::unknown(it.group)))).collect();
-        let [all, families] = [all, older_clients::leaders(&self.router)].map(GatewayMessage::Leading);
+        let [all, families] = [all, older_clients::leaders(self.core.router())].map(GatewayMessage::Leading);
         clients
             .iter()
             .for_each(|client| self.send_to_client(*client, if self.has_levels(*client) { &all } else { &families }));
@@ -182,14 +182,14 @@ impl Inner {
 
     /// Returns whether a client can read level 1.
     fn has_levels(&self, client: NodeKey) -> bool {
-        self.links.cluster().is_some_and(|cluster| cluster.level_of_client(client) > 0)
+        self.core.links().cluster().is_some_and(|cluster| cluster.level_of_client(client) > 0)
     }
 
     /// Tells the clients when the level of the cluster rises, until the node stops.
     pub(crate) async fn publish_level(self: Arc<Self>) {
-        let (mut agreed, mut level) = (self.watch_topology(), 0);
+        let (mut agreed, mut level) = (self.core.watch_topology(), 0);
         loop {
-            if std::mem::replace(&mut level, self.level()) != level {
+            if std::mem::replace(&mut level, self.core.level()) != level {
                 self.gateway.all().into_iter().for_each(|client| self.send_level(client));
             }
             if agreed.changed().await.is_err() {
@@ -199,18 +199,21 @@ impl Inner {
     }
 
     fn send_level(&self, client: NodeKey) {
-        let level = self.links.cluster().map_or(0, |cluster| cluster.level_of_client(client)).min(self.level());
+        let level =
+            self.core.links().cluster().map_or(0, |cluster| cluster.level_of_client(client)).min(self.core.level());
         if level > 0 {
             self.send_to_client(client, &GatewayMessage::Level(level));
         }
     }
 
     fn welcome(&self, client: NodeKey) {
-        let (Some(cluster_id), Some(groups)) = (self.links.cluster_id(), self.router.families()) else { return };
+        let (Some(cluster_id), Some(groups)) = (self.core.links().cluster_id(), self.core.router().families()) else {
+            return;
+        };
         self.send_level(client);
         self.send_to_client(client, &GatewayMessage::Welcome { cluster_id, groups });
-        if self.links.cluster().is_some_and(|cluster| cluster.level_of_client(client) >= Level::PATIENCE) {
-            let millis = u64::try_from(self.router.patience().as_millis()).unwrap_or(u64::MAX);
+        if self.core.links().cluster().is_some_and(|cluster| cluster.level_of_client(client) >= Level::PATIENCE) {
+            let millis = u64::try_from(self.core.router().patience().as_millis()).unwrap_or(u64::MAX);
             self.send_to_client(client, &GatewayMessage::Patience { millis });
         }
         self.send_leaders(&[client]);
@@ -225,7 +228,7 @@ impl Inner {
             return self.send_to_client(client, &GatewayMessage::LookupResult { id, found: LookupResult::Nothing });
         }
         let inner = self.clone();
-        self.tasks.spawn(async move {
+        self.core.tasks().spawn(async move {
             let deadline = Instant::now() + Duration::from_millis(within_ms).min(QUESTION_MAX);
             tokio::select! {
                 found = inner.find(&target, deadline) => inner.send_to_client(client, &GatewayMessage::LookupResult { id, found }),
@@ -255,9 +258,9 @@ impl Inner {
 
     fn send_to_client(&self, client: NodeKey, message: &GatewayMessage) {
         let encoded = crate::codec::encode(message).unwrap_or_default();
-        if !self.links.send(client, Lane::Bulk, Kind::DESK, &mut |out| out.extend_from_slice(&encoded)) {
+        if !self.core.links().send(client, Lane::Bulk, Kind::DESK, &mut |out| out.extend_from_slice(&encoded)) {
             // The client would use outdated leaders, or wait for an answer that never comes.
-            self.links.disconnect(client);
+            self.core.links().disconnect(client);
         }
     }
 }

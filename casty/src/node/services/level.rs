@@ -66,35 +66,31 @@ impl Node {
     /// Returns the level of the cluster, as far as this node knows. Every release can read level 0.
     /// [`NodeConfig::level_max`] says what levels are for.
     pub fn level(&self) -> u16 {
-        self.inner.level()
+        self.inner.core.level()
     }
 }
 
 impl Inner {
-    pub(crate) fn level(&self) -> u16 {
-        self.topology().map_or(0, |topology| topology.level().number)
-    }
-
     /// Returns the highest level that the log of the meta group may contain. Without a leader, this node may not have applied it.
     pub(crate) fn prepared_level(&self) -> u16 {
-        self.stores.level().map_or(0, |(level, _)| level).max(self.level())
+        self.core.stores().level().map_or(0, |(level, _)| level).max(self.core.level())
     }
 
     /// Returns the level, after the cluster has begun. If the cluster is about to rise for the first time, waits for that.
     pub(crate) async fn first_rise(&self) -> u16 {
-        let mut agreed = self.watch_topology();
+        let mut agreed = self.core.watch_topology();
         let _ = agreed.wait_for(Option::is_some).await;
         // A node of an earlier release does not say that it has set `level_max`.
         let until = *self.reconciler.first_rise_by.get_or_init(|| Instant::now() + FIRST_RISE_MAX);
         let holds_back = |node: &NodeKey| {
-            self.links.reaches(*node) && self.links.allowed_level(*node).is_none_or(|level| level == 0)
+            self.core.links().reaches(*node) && self.core.links().allowed_level(*node).is_none_or(|level| level == 0)
         };
         let may_rise = self.levels.newest.min(self.levels.max) > 0 && self.rise_after().is_zero();
         let is_over = |it: &Arc<Topology>| it.level().number > 0 || it.nodes().keys().any(holds_back);
         if may_rise {
             let _ = timeout_at(until, agreed.wait_for(|topology| topology.as_ref().is_none_or(is_over))).await;
         }
-        self.level()
+        self.core.level()
     }
 
     /// Returns how long all nodes must have been able to read a level before the cluster rises to it. If this process has
@@ -105,34 +101,34 @@ impl Inner {
 
     /// Asks a node to [prepare](Self::prepare) for a level.
     pub(crate) fn ask_to_prepare(self: &Arc<Self>, node: NodeKey, level: Level) {
-        if node == self.me {
+        if node == self.core.me() {
             self.prepare(node, level);
         } else {
-            self.links.control(node, &ControlMessage::Prepare(level));
+            self.core.links().control(node, &ControlMessage::Prepare(level));
         }
     }
 
     /// Closes the node's files to releases that cannot read a level, and then answers the leader that asked for it.
     pub(crate) fn prepare(self: &Arc<Self>, leader: NodeKey, level: Level) {
         // A joining node must not hold back a cluster that has already risen.
-        let belongs = self.topology().is_some_and(|topology| topology.nodes().contains_key(&self.me));
+        let belongs = self.core.topology().is_some_and(|topology| topology.nodes().contains_key(&self.core.me()));
         if level.number > self.levels.newest || belongs && level.number > self.levels.max {
             return;
         }
         let inner = self.clone();
-        self.tasks.spawn(async move {
+        self.core.tasks().spawn(async move {
             let Level { number, release } = &level;
-            if inner.stores.level().is_none_or(|(stored, _)| stored < *number) {
+            if inner.core.stores().level().is_none_or(|(stored, _)| stored < *number) {
                 tracing::info!(level = number, release = %label(release), "closing the files of this node to earlier releases of casty");
-                if let Err(error) = durably(|done| inner.stores.rise(*number, release, done)).await {
+                if let Err(error) = durably(|done| inner.core.stores().rise(*number, release, done)).await {
                     tracing::error!(error = %line(&error), "cannot write the level of the cluster into the files of this node");
                     return;
                 }
             }
-            if leader == inner.me {
+            if leader == inner.core.me() {
                 inner.reconciler.prepared(leader, *number);
             } else {
-                inner.links.control(leader, &ControlMessage::Prepared { level: *number });
+                inner.core.links().control(leader, &ControlMessage::Prepared { level: *number });
             }
         });
     }

@@ -69,8 +69,8 @@ impl Meters {
 impl Inner {
     /// Updates the metrics of the node until it stops.
     pub(crate) async fn measure(self: Arc<Self>) {
-        let meters = Meters::new(self.system.name());
-        let mut period = interval(self.system.env().idle_period(PERIOD));
+        let meters = Meters::new(self.core.system().name());
+        let mut period = interval(self.core.env().idle_period(PERIOD));
         period.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             period.tick().await;
@@ -80,45 +80,52 @@ impl Inner {
     }
 
     fn measure_once(self: &Arc<Self>, meters: &Meters) {
-        let topology = self.topology();
+        let topology = self.core.topology();
         meters.ready.set(f64::from(u8::from(self.missing().is_none())));
         let states = topology.as_deref().map(|topology| self.count_nodes(topology)).unwrap_or_default();
         meters.nodes.iter().zip(states).for_each(|(gauge, nodes)| gauge.set(nodes as f64));
-        let reaches = |node: NodeKey| node == self.me || self.links.reaches(node);
+        let reaches = |node: NodeKey| node == self.core.me() || self.core.links().reaches(node);
         let roster = |group| {
-            self.host.group(group).filter(|open| open.leadership().borrow().ours.is_some()).map(|led| led.roster())
+            self.core
+                .host()
+                .group(group)
+                .filter(|open| open.leadership().borrow().ours.is_some())
+                .map(|led| led.roster())
         };
         let losses = topology.as_deref().map_or(0, |topology| losses_tolerated(topology, roster, reaches));
         meters.losses.set(losses as f64);
-        let groups = self.host.groups();
+        let groups = self.core.host().groups();
         let led = groups.iter().filter(|group| group.leadership().borrow().ours.is_some()).count();
         meters.groups.iter().zip([led, groups.len() - led]).for_each(|(gauge, groups)| gauge.set(groups as f64));
         let placements = || topology.iter().flat_map(|topology| topology.placements());
         let has_no_leader = |group: GroupId| {
-            self.router.leader(group).is_none()
-                && self.host.group(group).is_none_or(|group| group.leadership().borrow().leader.is_none())
+            self.core.router().leader(group).is_none()
+                && self.core.host().group(group).is_none_or(|group| group.leadership().borrow().leader.is_none())
         };
         meters.leaderless.set(placements().filter(|(group, _)| has_no_leader(**group)).count() as f64);
         meters.unsettled.set(placements().filter(|(_, placement)| !placement.is_settled()).count() as f64);
         for group in groups {
             let labels =
-                [("system", Cow::from(self.system.name().to_owned())), ("group", group.id().to_string().into())];
+                [("system", Cow::from(self.core.system().name().to_owned())), ("group", group.id().to_string().into())];
             Gauge::new(LAG, &labels).set(group.replica_lag().unwrap_or(0) as f64);
         }
-        meters.transfers.set(self.host.transfers() as f64);
-        meters.clients.set(self.links.cluster().map_or(0, |cluster| cluster.clients()) as f64);
+        meters.transfers.set(self.core.host().transfers() as f64);
+        meters.clients.set(self.core.links().cluster().map_or(0, |cluster| cluster.clients()) as f64);
         // One node counts for the whole cluster. While a group does not answer, the last count stays.
-        let stuck = if self.leads_meta() && self.monitoring.has_monitor() { self.count_stuck() } else { Some(0) };
+        let stuck = if self.core.leads_meta() && self.monitoring.has_monitor() { self.count_stuck() } else { Some(0) };
         stuck.into_iter().for_each(|stuck| meters.stuck.set(stuck as f64));
-        self.stores.measure();
-        self.links.control_all_newer(&ControlMessage::Ping { sent: self.started.elapsed().as_micros() as u64 });
+        self.core.stores().measure();
+        self.core
+            .links()
+            .control_all_newer(&ControlMessage::Ping { sent: self.core.started().elapsed().as_micros() as u64 });
     }
 
     /// Records the answer of a peer to the ping that was `sent` this many microseconds after the start of this node.
     pub(crate) fn record_round_trip(&self, peer: NodeKey, sent: u64) {
-        let Some(peer) = self.links.cluster().and_then(|cluster| cluster.member(peer)) else { return };
-        let Some(took) = self.started.elapsed().checked_sub(Duration::from_micros(sent)) else { return };
-        let labels = [("system", Cow::from(self.system.name().to_owned())), ("peer", peer.id.to_string().into())];
+        let Some(peer) = self.core.links().cluster().and_then(|cluster| cluster.member(peer)) else { return };
+        let Some(took) = self.core.started().elapsed().checked_sub(Duration::from_micros(sent)) else { return };
+        let labels =
+            [("system", Cow::from(self.core.system().name().to_owned())), ("peer", peer.id.to_string().into())];
         Histogram::new(ROUND_TRIP, &labels).record(took.as_secs_f64());
     }
 
@@ -126,7 +133,7 @@ impl Inner {
     fn count_nodes(&self, topology: &Topology) -> [usize; 3] {
         let mut states = [0; 3];
         for (node, entry) in topology.nodes() {
-            let is_up = *node == self.me || self.links.reaches(*node);
+            let is_up = *node == self.core.me() || self.core.links().reaches(*node);
             states[match entry.stay {
                 Stay::Leaves => 2,
                 _ if is_up => 0,

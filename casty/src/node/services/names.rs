@@ -76,9 +76,9 @@ impl Naming for NodeNaming {
             return std::future::ready(Err(SpawnError::ShutDown { system })).boxed();
         };
         let (answer, answered) = oneshot::channel();
-        let (claimed, after) = (name.clone(), inner.system.env().ask_timeout());
+        let (claimed, after) = (name.clone(), inner.core.env().ask_timeout());
         // The proposal runs in its own task, because the cluster may accept it after the caller has stopped waiting.
-        inner.clone().tasks.spawn(async move {
+        inner.clone().core.tasks().spawn(async move {
             let register = Command::Register { name: name.clone(), address: address.clone() };
             let deadline = deadline(after);
             // The name may belong to an actor from an earlier run of this node.
@@ -103,17 +103,17 @@ impl Naming for NodeNaming {
         if let Some(inner) = self.0.upgrade() {
             let name = name.clone();
             let node = inner.clone();
-            inner.tasks.spawn(async move { node.release_name(&name, number).await });
+            inner.core.tasks().spawn(async move { node.release_name(&name, number).await });
         }
     }
 
     fn released(&self, name: Arc<str>, node: Option<NodeKey>, number: u64) -> BoxFuture<'static, ()> {
-        let inner = self.0.upgrade().filter(|inner| !inner.readiness.is_stopping());
+        let inner = self.0.upgrade().filter(|inner| !inner.core.readiness().is_stopping());
         async move {
             let Some(inner) = inner else { return };
             // The release is under way. This node may learn of it late, but the cluster decides in order.
-            let release = Command::Unregister { name, node: node.unwrap_or(inner.me), number };
-            inner.proposals.agree(&release, deadline(inner.system.env().ask_timeout())).await;
+            let release = Command::Unregister { name, node: node.unwrap_or(inner.core.me()), number };
+            inner.proposals.agree(&release, deadline(inner.core.env().ask_timeout())).await;
         }
         .boxed()
     }
@@ -121,7 +121,7 @@ impl Naming for NodeNaming {
 
 impl Inner {
     async fn release_name(&self, name: &Arc<str>, number: u64) {
-        let release = Command::Unregister { name: name.clone(), node: self.me, number };
+        let release = Command::Unregister { name: name.clone(), node: self.core.me(), number };
         if self.proposals.agree(&release, Instant::now() + RELEASE_MAX).await.is_none() {
             tracing::warn!(name = %label(&name), "cannot release the name of a stopped actor; it stays taken until this node leaves or restarts");
         }
@@ -139,7 +139,7 @@ pub struct Lookup<A> {
 
 impl<A: Addressed> Lookup<A> {
     pub(crate) fn new(inner: Arc<Inner>, name: String) -> Self {
-        let within = inner.system.env().ask_timeout();
+        let within = inner.core.env().ask_timeout();
         Self { inner, name, within, actor: PhantomData }
     }
 
@@ -167,13 +167,14 @@ impl<A: Addressed> Lookup<A> {
 
     /// Checks once: first the actors of this node, which may have local names, then the names of the cluster.
     fn look(&self) -> Result<ActorRef<A>, LookupError> {
-        let (name, system) = (self.name.as_str(), &self.inner.system);
+        let (name, system) = (self.name.as_str(), self.inner.core.system());
         match system.lookup(name) {
             Err(LookupError::NotFound { .. }) => {}
             found => return found,
         }
         let missing = || LookupError::NotFound { name: name.to_owned(), system: system.name().to_owned() };
-        let address = self.inner.names.get(name).filter(|address| address.node != self.inner.me).ok_or_else(missing)?;
+        let address =
+            self.inner.names.get(name).filter(|address| address.node != self.inner.core.me()).ok_or_else(missing)?;
         if *address.actor != *A::NAME {
             let found = address.actor.to_string();
             return Err(LookupError::WrongType { name: name.to_owned(), expected: A::NAME, found });
@@ -211,7 +212,7 @@ impl NameWatch {
     /// Returns the node whose actor has the name, or `None` while the name is free.
     pub fn node(&self) -> Option<NodeId> {
         let address = self.address.as_ref()?;
-        self.inner.topology()?.nodes().get(&address.node).map(|entry| entry.id.clone())
+        self.inner.core.topology()?.nodes().get(&address.node).map(|entry| entry.id.clone())
     }
 
     /// Waits until the name belongs to another actor or to none, and returns the node of the new actor. A new actor on the same

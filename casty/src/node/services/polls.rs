@@ -11,10 +11,9 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
 use crate::base::{Level, NodeKey, Questions};
-use crate::node::cluster::proposals::Proposals;
 use crate::node::control::ControlMessage;
+use crate::node::core::Core;
 use crate::node::inner::Inner;
-use crate::node::links::NodeLinks;
 
 /// How long a poll waits for a node that is connected.
 const POLL_MAX: Duration = Duration::from_secs(2);
@@ -33,16 +32,15 @@ pub(crate) enum Poll {
 
 /// The polls of a node. Nodes of releases before level 2 and unreachable nodes are left out.
 pub(crate) struct Polls {
-    links: Arc<NodeLinks>,
-    proposals: Arc<Proposals>,
+    core: Arc<Core>,
     pub(crate) answers: Questions<u64>,
     /// The tags of the declared types for which this node has waited.
     spread: Mutex<BTreeSet<u32>>,
 }
 
 impl Polls {
-    pub(crate) fn new(links: Arc<NodeLinks>, proposals: Arc<Proposals>) -> Self {
-        Self { links, proposals, answers: Questions::default(), spread: Mutex::default() }
+    pub(crate) fn new(core: Arc<Core>) -> Self {
+        Self { core, answers: Questions::default(), spread: Mutex::default() }
     }
 
     /// Waits until the other nodes know a declared entity type, once for each type. A node that has not applied the declaration
@@ -72,21 +70,21 @@ impl Polls {
     }
 
     fn others(&self) -> Vec<NodeKey> {
-        let Some(topology) = self.proposals.topology() else { return Vec::new() };
-        topology.nodes().keys().copied().filter(|node| *node != self.links.me).collect()
+        let Some(topology) = self.core.topology() else { return Vec::new() };
+        topology.nodes().keys().copied().filter(|node| *node != self.core.me()).collect()
     }
 
     /// Returns the answer of a node. `None` if it takes no polls, if its link breaks, or after the deadline.
     async fn ask(&self, node: NodeKey, poll: Poll, deadline: Instant) -> Option<u64> {
         let is_over = async {
-            while Instant::now() < deadline && self.links.common_level(node) >= Some(Level::POLLS) {
+            while Instant::now() < deadline && self.core.links().common_level(node) >= Some(Level::POLLS) {
                 sleep(PERIOD).await;
             }
         };
         tokio::select! {
             biased;
             () = is_over => None,
-            answer = self.answers.ask(|id| self.links.control(node, &ControlMessage::Poll { id, poll })) => answer,
+            answer = self.answers.ask(|id| self.core.links().control(node, &ControlMessage::Poll { id, poll })) => answer,
         }
     }
 }
@@ -97,9 +95,9 @@ impl Inner {
         match poll {
             Poll::KnowsType(tag) => self.entity_types.shards(tag).is_some().into(),
             Poll::HighestTerm => {
-                let tables: Vec<_> = self.replicas.tables.lock().values().cloned().collect();
+                let tables = self.replicas.tables();
                 let handled = tables.iter().map(|table| table.lock().highest_handled_term());
-                let announced = self.router.groups().into_iter().map(|group| group.newest.0);
+                let announced = self.core.router().groups().into_iter().map(|group| group.newest.0);
                 handled.chain(announced).max().unwrap_or(0)
             }
         }

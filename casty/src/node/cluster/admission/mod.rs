@@ -22,9 +22,8 @@ use crate::base::{GroupId, NodeKey, label};
 use crate::net::Role;
 use crate::node::NotReady;
 use crate::node::control::ControlMessage;
-use crate::node::links::NodeLinks;
+use crate::node::core::Core;
 use crate::node::record::{Membership, NodeRecord};
-use crate::raft::Host;
 
 /// How long a node tells the others that the state is lost before it ends. They must hear it from a node that has had the state.
 const FAREWELL: Duration = Duration::from_secs(1);
@@ -34,8 +33,7 @@ const FAREWELL_PERIOD: Duration = Duration::from_millis(200);
 
 /// The relation of a node to its cluster, before and after it has one.
 pub(crate) struct Admission {
-    links: Arc<NodeLinks>,
-    host: Arc<Host>,
+    core: Arc<Core>,
     pub(crate) record: NodeRecord,
     bootstrap: Mutex<Bootstrap>,
     expectations: Expectations,
@@ -55,10 +53,18 @@ pub(crate) enum Outcome {
 
 impl Admission {
     /// Creates the part of a node. It continues with the cluster in the record, if there is one.
-    pub(crate) fn new(links: Arc<NodeLinks>, host: Arc<Host>, record: NodeRecord, mut bootstrap: Bootstrap) -> Self {
-        record.membership().into_iter().for_each(|membership| bootstrap.restore(membership.charter));
-        let (expectations, returned, is_state_lost) = Default::default();
-        Self { links, host, record, bootstrap: bootstrap.into(), expectations, returned, is_state_lost }
+    pub(crate) fn new(core: Arc<Core>, record: NodeRecord, mut bootstrap: Bootstrap) -> Self {
+        if let Some(membership) = record.membership() {
+            bootstrap.restore(membership.charter);
+        }
+        Self {
+            core,
+            record,
+            bootstrap: Mutex::new(bootstrap),
+            expectations: Expectations::default(),
+            returned: Returned::default(),
+            is_state_lost: AtomicBool::new(false),
+        }
     }
 
     /// Returns the charter of the cluster, if this node knows one.
@@ -73,7 +79,7 @@ impl Admission {
 
     /// Returns whether this process has founded the cluster.
     pub(crate) fn has_founded(&self) -> bool {
-        self.charter().is_some_and(|charter| charter.has(self.links.me)) && self.record.first_number() == 0
+        self.charter().is_some_and(|charter| charter.has(self.core.me())) && self.record.first_number() == 0
     }
 
     /// Looks for the other founders.
@@ -86,7 +92,7 @@ impl Admission {
     pub(crate) fn check_viability(&self) -> Option<Outcome> {
         // A node that continues with stored state has taken part before. Index 0 is the entry that every founder writes itself.
         let is_untouched = self.record.first_number() == 0
-            && self.host.groups().iter().all(|group| group.status().last_index.unwrap_or(0) == 0);
+            && self.core.host().groups().iter().all(|group| group.status().last_index.unwrap_or(0) == 0);
         let candidates = self.candidates();
         self.advance(|bootstrap| bootstrap.check_viability(&candidates, is_untouched))
     }
@@ -106,7 +112,7 @@ impl Admission {
             }
             None => return self.advance(|bootstrap| bootstrap.promised(from, charter)),
         };
-        self.links.control(from, &answer);
+        self.core.links().control(from, &answer);
         None
     }
 
@@ -119,9 +125,9 @@ impl Admission {
             (bootstrap.is_abandoned(&charter), bootstrap.refuses(&charter))
         };
         if abandoned {
-            self.links.control(from, &ControlMessage::Abandoned { cluster_id });
+            self.core.links().control(from, &ControlMessage::Abandoned { cluster_id });
         } else if refused {
-            self.links.control(from, &ControlMessage::Refused { cluster_id });
+            self.core.links().control(from, &ControlMessage::Refused { cluster_id });
         }
         self.advance(|bootstrap| bootstrap.learn_charter(from, charter))
     }
@@ -129,7 +135,7 @@ impl Admission {
     /// Handles the refusal of a cluster by one of its founders. If it is this node's cluster, the operator should know.
     pub(crate) fn refused(&self, from: NodeKey, cluster_id: u64) {
         self.bootstrap.lock().withdrawn(from, cluster_id);
-        if self.links.is_ours(cluster_id) {
+        if self.core.links().is_ours(cluster_id) {
             tracing::warn!(founder = %label(&from), "a founder of this cluster withdrew before the founding, and has no replicas");
         }
     }
@@ -147,8 +153,8 @@ impl Admission {
 
     fn take(&self, step: Step) -> Option<Outcome> {
         let tell_founders = |charter: &Charter, message| {
-            let others = charter.keys().into_iter().filter(|key| *key != self.links.me);
-            others.for_each(|key| _ = self.links.control(key, &message));
+            let others = charter.keys().into_iter().filter(|key| *key != self.core.me());
+            others.for_each(|key| _ = self.core.links().control(key, &message));
             None
         };
         match step {
@@ -162,7 +168,7 @@ impl Admission {
             }
             Step::Found(charter) => {
                 // Nodes whose links come up later get the charter in their greeting.
-                self.links.control_all(&ControlMessage::Founded(charter.clone()));
+                self.core.links().control_all(&ControlMessage::Founded(charter.clone()));
                 tracing::info!(
                     cluster = format!("{:016x}", charter.cluster_id()),
                     founders = charter.founders.len(),
@@ -178,7 +184,7 @@ impl Admission {
                     cluster = format!("{cluster_id:016x}"),
                     "this cluster is abandoned, because its other founders withdrew; restart the node, and it founds another with them"
                 );
-                self.links.control_all(&ControlMessage::Abandoned { cluster_id });
+                self.core.links().control_all(&ControlMessage::Abandoned { cluster_id });
                 Some(Outcome::End(NotReady::Abandoned))
             }
         }
@@ -186,7 +192,7 @@ impl Admission {
 
     /// Returns the reachable nodes that could found a cluster.
     fn candidates(&self) -> Vec<Founder> {
-        let members = self.links.members().into_iter();
+        let members = self.core.links().members().into_iter();
         let may_found =
             members.filter(|member| member.role == Role::Replica && !self.expectations.only_joins(member.key));
         may_found.map(|member| Founder { id: member.id, incarnation: member.incarnation }).collect()
@@ -194,7 +200,7 @@ impl Admission {
 
     /// Returns what a node without a cluster waits for.
     pub(crate) fn missing(&self) -> String {
-        let (nodes, size) = (self.links.members().len(), self.bootstrap.lock().terms().size);
+        let (nodes, size) = (self.core.links().members().len(), self.bootstrap.lock().terms().size);
         match size {
             _ if self.record.has_lost_storage() => format!(
                 "a cluster that admits this node; it lost its stored state and cannot found one (reachable nodes: {nodes}). If a \
@@ -214,17 +220,17 @@ impl Admission {
 
     /// Tells the other nodes what this one expects of the founding.
     pub(crate) fn tell_expectation(&self) {
-        self.links.control_all_newer(&ControlMessage::Expects(self.expected()));
+        self.core.links().control_all_newer(&ControlMessage::Expects(self.expected()));
     }
 
     /// Records what another node without a cluster expects.
     pub(crate) fn learn_expectation(&self, from: NodeKey, expected: Expected) {
-        self.expectations.learn(from, expected, &self.links.members());
+        self.expectations.learn(from, expected, &self.core.links().members());
     }
 
     /// Describes what the nodes without a cluster expect.
     pub(crate) fn describe_expectations(&self) -> String {
-        self.expectations.describe((self.links.me, self.expected()), &self.links.members())
+        self.expectations.describe((self.core.me(), self.expected()), &self.core.links().members())
     }
 
     fn expected(&self) -> Expected {
@@ -235,10 +241,10 @@ impl Admission {
     /// Says that this node has returned without its state, or looks for others that have. Called at regular intervals.
     pub(crate) fn check_loss(&self, topology: &Topology, has_meta_leader: bool) -> Option<Outcome> {
         let (cluster_id, me, in_memory) =
-            (self.charter()?.cluster_id(), self.links.me, !self.record.outlives_process());
+            (self.charter()?.cluster_id(), self.core.me(), !self.record.outlives_process());
         if !topology.nodes().contains_key(&me) {
             if in_memory {
-                self.links.control_all_newer(&ControlMessage::Returned { cluster_id });
+                self.core.links().control_all_newer(&ControlMessage::Returned { cluster_id });
             }
             return None;
         }
@@ -246,8 +252,9 @@ impl Admission {
         if !in_memory || self.is_state_lost.load(Ordering::Acquire) {
             return None;
         }
-        let voters = |group: GroupId| self.host.group(group).map(|group| group.voter_sets());
-        let view = loss::View { lost: &lost, voters: &voters, reaches: &|node| node == me || self.links.reaches(node) };
+        let voters = |group: GroupId| self.core.host().group(group).map(|group| group.voter_sets());
+        let view =
+            loss::View { lost: &lost, voters: &voters, reaches: &|node| node == me || self.core.links().reaches(node) };
         self.returned.is_confirmed(!has_meta_leader && loss::is_lost(topology, &view)).then(|| {
             tracing::error!(
                 returned = lost.len(),
@@ -262,7 +269,7 @@ impl Admission {
 
     /// Handles the message of a node that has returned without its state.
     pub(crate) fn has_returned(&self, node: NodeKey, cluster_id: u64, topology: Option<&Topology>) {
-        if self.links.is_ours(cluster_id) {
+        if self.core.links().is_ours(cluster_id) {
             self.returned.add(node);
             topology.map(|topology| self.update_lost(topology));
         }
@@ -270,8 +277,8 @@ impl Admission {
 
     /// Finds the nodes that have lost their state for good, and tells the consensus groups.
     pub(crate) fn update_lost(&self, topology: &Topology) -> BTreeSet<NodeKey> {
-        let lost = self.returned.lost(topology, self.links.members());
-        self.links.set_lost(lost.clone());
+        let lost = self.returned.lost(topology, self.core.links().members());
+        self.core.links().set_lost(lost.clone());
         lost
     }
 
@@ -280,7 +287,7 @@ impl Admission {
         let Some(charter) = self.charter() else { return };
         let (lost, begun) = (ControlMessage::StateLost { cluster_id: charter.cluster_id() }, Instant::now());
         while begun.elapsed() < FAREWELL {
-            self.links.control_all_newer(&lost);
+            self.core.links().control_all_newer(&lost);
             sleep(FAREWELL_PERIOD).await;
         }
     }
@@ -288,8 +295,8 @@ impl Admission {
     /// Handles the message of a node that has had the state of this cluster and knows that it is lost. A node that has state itself
     /// finds out on its own.
     pub(crate) fn hear_of_loss(&self, cluster_id: u64, topology: Option<&Topology>) -> Option<Outcome> {
-        let is_admitted = topology.is_some_and(|topology| topology.nodes().contains_key(&self.links.me));
-        let is_lost = self.links.is_ours(cluster_id) && !is_admitted && !self.record.outlives_process();
+        let is_admitted = topology.is_some_and(|topology| topology.nodes().contains_key(&self.core.me()));
+        let is_lost = self.core.links().is_ours(cluster_id) && !is_admitted && !self.record.outlives_process();
         is_lost.then_some(Outcome::End(NotReady::StateLost))
     }
 }

@@ -39,8 +39,7 @@ use crate::base::{CollectTree, GroupId, Level, NodeKey, StableMap, line};
 use crate::entity::allocation::{Load, Zones};
 use crate::net::Member;
 use crate::node::control::ControlMessage;
-use crate::node::links::NodeLinks;
-use crate::node::tasks::Tasks;
+use crate::node::core::Core;
 use crate::raft::{Group, RosterChange};
 
 /// How often the reconciler checks while something is in progress.
@@ -65,10 +64,9 @@ const HAND_OVER_PAUSE: Duration = Duration::from_secs(1);
 
 /// The state of a node's reconciler.
 pub(crate) struct Reconciler {
-    links: Arc<NodeLinks>,
+    core: Arc<Core>,
     proposals: Arc<Proposals>,
     replicas: Arc<Replicas>,
-    tasks: Tasks,
     /// How long a node may be unreachable before the cluster removes it.
     pub(crate) remove_after: Duration,
     pub(crate) copies: Copies,
@@ -104,22 +102,24 @@ struct UnderWay {
 }
 
 impl Reconciler {
-    pub(crate) fn new(replicas: Arc<Replicas>, remove_after: Duration) -> Self {
-        let (links, proposals, tasks) = (replicas.links.clone(), replicas.proposals.clone(), replicas.tasks.clone());
-        let (copies, loads, wake, under_way, unfit, first_rise_by, rescues) = Default::default();
+    pub(crate) fn new(
+        core: Arc<Core>,
+        proposals: Arc<Proposals>,
+        replicas: Arc<Replicas>,
+        remove_after: Duration,
+    ) -> Self {
         Self {
-            links,
+            core,
             proposals,
             replicas,
-            tasks,
             remove_after,
-            copies,
-            loads,
-            wake,
-            under_way,
-            unfit,
-            first_rise_by,
-            rescues,
+            copies: Copies::default(),
+            loads: Loads::default(),
+            wake: Notify::new(),
+            under_way: Mutex::default(),
+            unfit: Mutex::default(),
+            first_rise_by: OnceLock::new(),
+            rescues: AtomicBool::new(false),
         }
     }
 
@@ -162,10 +162,10 @@ impl Reconciler {
 
     /// Asks the leader of a group to give the buckets from `first` on to a new group.
     pub(crate) fn ask_to_split(&self, group: GroupId, first: u8) {
-        match self.replicas.router.leader(group).map(|leading| leading.leader.node) {
-            Some(leader) if leader == self.links.me => self.want_split(group, first),
-            Some(leader) if self.links.common_level(leader) >= Some(Level::SPLITS) => {
-                self.links.control(leader, &ControlMessage::Split { group, first });
+        match self.core.router().leader(group).map(|leading| leading.leader.node) {
+            Some(leader) if leader == self.core.me() => self.want_split(group, first),
+            Some(leader) if self.core.links().common_level(leader) >= Some(Level::SPLITS) => {
+                self.core.links().control(leader, &ControlMessage::Split { group, first });
             }
             _ => {}
         }
@@ -179,7 +179,7 @@ impl Reconciler {
     }
 
     fn can_split(&self, group: GroupId, first: u8) -> bool {
-        self.proposals.topology().is_some_and(|topology| topology.level().number >= Level::SPLITS)
+        self.core.topology().is_some_and(|topology| topology.level().number >= Level::SPLITS)
             && group.at(first).is_some_and(|child| child.follows(group))
             && self.replicas.table(group).is_some_and(|table| first < table.end() && table.can_split())
     }
@@ -199,7 +199,7 @@ impl Reconciler {
     /// Waits until the next check is due. That is earlier if something `is_under_way`. `changed_at` is the time of the last decision.
     pub(crate) async fn next_check(&self, is_under_way: bool, changed_at: Instant) {
         // In a test cluster, only a decision causes steps, so the checks become ever rarer after it.
-        let calm_period = changed_at.elapsed().clamp(CALM_PERIOD, self.replicas.system.env().idle_period(CALM_PERIOD));
+        let calm_period = changed_at.elapsed().clamp(CALM_PERIOD, self.core.env().idle_period(CALM_PERIOD));
         tokio::select! {
             () = self.wake.notified() => {}
             () = sleep(if is_under_way { BUSY_PERIOD } else { calm_period }) => {}
@@ -227,7 +227,7 @@ impl Reconciler {
     pub(crate) fn begin_step(self: &Arc<Self>, group: GroupId, work: BoxFuture<'static, ()>) -> bool {
         let (is_free, reconciler) = (self.under_way.lock().groups.insert(group), self.clone());
         if is_free {
-            self.tasks.spawn(async move {
+            self.core.tasks().spawn(async move {
                 work.await;
                 // The next check may find the same step again, whatever the outcome was.
                 sleep(BUSY_PERIOD).await;
@@ -242,7 +242,7 @@ impl Reconciler {
     pub(crate) fn reconcile_group(self: &Arc<Self>, topology: &Topology, group: &Arc<Group>) -> bool {
         let id = group.id();
         let Some(placement) = topology.placements().get(&id) else { return id.is_child() && self.add_group(group) };
-        self.copies.report(&self.links, &self.replicas.host, id, placement);
+        self.copies.report(self.core.links(), self.core.host(), id, placement);
         let voters = placement.replicas.clone();
         let followers = topology.followers(id).unwrap_or_default();
         let learners = followers.into_iter().filter(|node| !voters.contains(node)).collect_tree();
@@ -252,7 +252,7 @@ impl Reconciler {
             (placement.is_settled() && topology.has_begun(id), self.replicas.unplaced_child(id, topology));
         let wanted = Wanted { learners, settled, voters, split, has_unplaced_child: child.is_some() };
         let unfit = self.unfit();
-        let reaches = |node| self.links.reaches(node);
+        let reaches = |node| self.core.links().reaches(node);
         let (unfit_since, absent) = {
             let under_way = self.under_way.lock();
             (under_way.unfit_since, under_way.absent.clone())
@@ -260,8 +260,8 @@ impl Reconciler {
         let silent_after = SILENT_AFTER.min(self.remove_after / 4);
         let is_silent = |node| absent.get(&node).is_some_and(|since| since.elapsed() >= silent_after);
         let is_unfit = unfit_since.is_some_and(|since| since.elapsed() >= UNFIT_PATIENCE);
-        let may_lead = |node| if node == self.links.me { !is_unfit } else { !unfit.contains(&node) };
-        let view = next::View { me: self.links.me, reaches: &reaches, is_silent: &is_silent, may_lead: &may_lead };
+        let may_lead = |node| if node == self.core.me() { !is_unfit } else { !unfit.contains(&node) };
+        let view = next::View { me: self.core.me(), reaches: &reaches, is_silent: &is_silent, may_lead: &may_lead };
         let Some(step) = next(&view, &group.roster(), &wanted) else { return !wanted.settled };
         let (epoch, now, hands_over) = (placement.epoch, Instant::now(), matches!(step, Step::HandOver(_)));
         let pauses_callers = hands_over || matches!(step, Step::Split(_));
@@ -283,7 +283,7 @@ impl Reconciler {
 
     /// Has the meta group place a child that this node leads. A leader has committed an entry, so a majority has the child.
     fn add_group(self: &Arc<Self>, group: &Group) -> bool {
-        let (me, proposals) = (self.links.me, self.proposals.clone());
+        let (me, proposals) = (self.core.me(), self.proposals.clone());
         let voters = [me].into_iter().chain(group.roster().voters.into_iter().filter(|node| *node != me)).collect();
         let add = Command::AddGroup { group: group.id(), voters };
         let work = async move {
@@ -352,11 +352,11 @@ impl Reconciler {
         let leads_since = *under_way.leads_since.get_or_insert(now);
         let absent = under_way.absent.iter().map(|(node, since)| (*node, (*since).max(leads_since))).collect_tree();
         let reachable = members.iter().map(|member| member.key).collect_tree();
-        let belongs = |member: &Member| self.replicas.origins.is_known(member.key);
-        let joined = members.into_iter().filter(|member| belongs(member) || member.key == self.links.me).collect();
+        let belongs = |member: &Member| self.replicas.origins().is_known(member.key);
+        let joined = members.into_iter().filter(|member| belongs(member) || member.key == self.core.me()).collect();
         let zones = under_way.zones.clone();
         let leaders =
-            self.replicas.router.groups().iter().filter_map(|it| Some((it.group, it.leader?.leader.node))).collect();
+            self.core.router().groups().iter().filter_map(|it| Some((it.group, it.leader?.leader.node))).collect();
         let may_split = topology.level().number >= Level::SPLITS;
         let view = View {
             members: joined,
@@ -373,9 +373,9 @@ impl Reconciler {
                 splits.into_iter().for_each(|(group, first)| self.ask_to_split(group, first))
             });
         }
-        let common_level = |node| self.links.common_level(node);
-        let allowed_level = |node| self.links.allowed_level(node);
-        let reaches = |node| self.links.reaches(node);
+        let common_level = |node| self.core.links().common_level(node);
+        let allowed_level = |node| self.core.links().allowed_level(node);
+        let reaches = |node| self.core.links().reaches(node);
         let view = rise::View {
             common_level: &common_level,
             allowed_level: &allowed_level,
@@ -388,7 +388,7 @@ impl Reconciler {
             return (!commands.is_empty(), ask);
         }
         let reconciler = self.clone();
-        self.tasks.spawn(async move {
+        self.core.tasks().spawn(async move {
             for command in commands {
                 tracing::info!(command = %line(&format_args!("{command:?}")), "proposing a decision for the cluster");
                 reconciler.proposals.propose(&command).await;

@@ -46,7 +46,7 @@ impl BackupCluster {
                 Err(ClusterBackupError::Interrupted { node, reason }) if attempts < BACKUP_ATTEMPTS_MAX => {
                     tracing::info!(node = %label(&node), reason = %line(&reason), "the backup of the cluster starts over");
                     // Callers may have waited for as long.
-                    sleep(inner.host.settings().election_max * timeouts).await;
+                    sleep(inner.core.host().settings().election_max * timeouts).await;
                 }
                 Ok(backup) => {
                     let (folder, ClusterBackup { groups, bytes, pause, .. }) = (self.folder.display(), &backup);
@@ -96,16 +96,17 @@ impl Attempt<'_> {
 
     /// Waits until each group has a leader that answers. No group is stopped for a backup that cannot succeed.
     async fn find_leaders(&self) -> Result<Leaders, ClusterBackupError> {
-        let (inner, settings) = (self.inner, self.inner.host.settings());
+        let (inner, settings) = (self.inner, self.inner.core.host().settings());
         let until = Instant::now() + settings.election_max * LEADERLESS_TIMEOUTS_MAX;
         let is_older = |node: &NodeKey| {
-            inner.links.reaches(*node) && inner.links.common_level(*node).is_none_or(|level| level == 0)
+            inner.core.links().reaches(*node) && inner.core.links().common_level(*node).is_none_or(|level| level == 0)
         };
-        while !inner.readiness.stops() {
-            let topology = inner.topology().filter(|it| !it.nodes().is_empty()).ok_or(ClusterBackupError::NoCluster)?;
+        while !inner.core.readiness().stops() {
+            let topology =
+                inner.core.topology().filter(|it| !it.nodes().is_empty()).ok_or(ClusterBackupError::NoCluster)?;
             let (mut missing, mut leaders) = (groups_of(&topology), Leaders::new());
             let patience = settings.election_max * HOLD_TIMEOUTS_MAX;
-            let asked = topology.nodes().keys().filter(|node| inner.links.common_level(**node) >= Some(1));
+            let asked = topology.nodes().keys().filter(|node| inner.core.links().common_level(**node) >= Some(1));
             let ask = |node: &NodeKey| self.ask(*node, Step::Survey, patience);
             let mut answers: FuturesUnordered<_> = asked.map(|node| ask(node).map(|it| (*node, it))).collect();
             while !missing.is_empty()
@@ -118,8 +119,8 @@ impl Attempt<'_> {
             }
             let Some(&group) = missing.first() else { return Ok(leaders) };
             let leader_of = |group: &GroupId| {
-                let announced = inner.router.leader(*group).map(|leading| leading.leader);
-                Some(announced.or_else(|| inner.host.group(*group)?.status().leader)?.node)
+                let announced = inner.core.router().leader(*group).map(|leading| leading.leader);
+                Some(announced.or_else(|| inner.core.host().group(*group)?.status().leader)?.node)
             };
             if let Some(node) = missing.iter().filter_map(leader_of).find(is_older) {
                 return Err(ClusterBackupError::OlderNode { node: self.name_of(node) });
@@ -135,11 +136,11 @@ impl Attempt<'_> {
     /// Stops all groups, and lets them continue. Returns a time at which all of them had their frozen states, and the longest hold.
     async fn freeze(&self, timeouts: u32) -> Result<(SystemTime, Duration), ClusterBackupError> {
         let hold = |groups: &[GroupId]| Step::Hold { groups: groups.to_vec(), timeouts };
-        let held = self.ask_all(hold, self.inner.host.settings().election_max * timeouts).await?;
+        let held = self.ask_all(hold, self.inner.core.host().settings().election_max * timeouts).await?;
         if let Some((node, _)) = self.leaders.keys().zip(held).find(|(_, it)| !matches!(it, Answer::Held)) {
             return Err(self.unexpected(*node));
         }
-        let (time, mut pause) = (rounded(self.inner.system.env().now()), Duration::ZERO);
+        let (time, mut pause) = (rounded(self.inner.core.env().now()), Duration::ZERO);
         for (node, answer) in self.leaders.keys().zip(self.ask_all(|_| Step::Continue, PART_WAIT_MAX).await?) {
             let Answer::Continued { held_micros } = answer else { return Err(self.unexpected(*node)) };
             pause = pause.max(Duration::from_micros(held_micros));
@@ -162,7 +163,7 @@ impl Attempt<'_> {
                 answer = match part {
                     Part::Head(bytes) => {
                         head.extend_from_slice(&bytes);
-                        if head.len() as u64 > self.inner.host.settings().snapshot_bytes_max {
+                        if head.len() as u64 > self.inner.core.host().settings().snapshot_bytes_max {
                             return Err(self.interrupted(node, &format!("the state of group {group} is too large")));
                         }
                         read().await
@@ -192,14 +193,15 @@ impl Attempt<'_> {
     async fn finish(&self, time: SystemTime, pause: Duration) -> Result<ClusterBackup, ClusterBackupError> {
         let (inner, charter) = (self.inner, self.inner.admission.charter().ok_or(ClusterBackupError::NoCluster)?);
         let meta = Decisions::decode(&self.meta.lock());
-        let meta = meta.map_err(|why| self.interrupted(inner.me, &format!("cannot read the meta group: {why}")))?;
+        let meta =
+            meta.map_err(|why| self.interrupted(inner.core.me(), &format!("cannot read the meta group: {why}")))?;
         let groups = groups_of(&meta.topology);
         if groups != self.leaders.values().flatten().copied().collect_tree() {
-            return Err(self.interrupted(inner.me, "a group has split, or a state machine has begun meanwhile"));
+            return Err(self.interrupted(inner.core.me(), "a group has split, or a state machine has begun meanwhile"));
         }
         let in_databases = meta.declared.values().filter(|declared| declared.store.is_some());
         let mut backup = ClusterBackup {
-            cluster: inner.system.name().to_owned(),
+            cluster: inner.core.system().name().to_owned(),
             time,
             groups: groups.len(),
             bytes: 0,
@@ -233,8 +235,8 @@ impl Attempt<'_> {
         async move {
             let send = |id| inner.send_backup_message(node, &BackupMessage::Ask { attempt, id, step });
             let lost = async {
-                while !inner.readiness.stops() && (node == inner.me || inner.links.reaches(node)) {
-                    sleep(inner.host.settings().heartbeat).await;
+                while !inner.core.readiness().stops() && (node == inner.core.me() || inner.core.links().reaches(node)) {
+                    sleep(inner.core.host().settings().heartbeat).await;
                 }
             };
             let answer = tokio::select! {
@@ -244,7 +246,7 @@ impl Attempt<'_> {
                 () = sleep(within) => return Err(self.interrupted(node, &format!("it has not answered within {within:?}"))),
             };
             match answer {
-                _ if inner.readiness.stops() => Err(ClusterBackupError::Stopped),
+                _ if inner.core.readiness().stops() => Err(ClusterBackupError::Stopped),
                 None => Err(self.interrupted(node, "it is unreachable")),
                 // An earlier process of this node has used the same ids.
                 Some((from, of, _)) if (from, of) != (node, attempt) => Err(self.unexpected(node)),
@@ -270,7 +272,7 @@ impl Attempt<'_> {
     }
 
     fn name_of(&self, node: NodeKey) -> NodeId {
-        let known = self.inner.topology().and_then(|topology| Some(topology.nodes().get(&node)?.id.clone()));
+        let known = self.inner.core.topology().and_then(|topology| Some(topology.nodes().get(&node)?.id.clone()));
         known.unwrap_or_else(|| node.to_string().into())
     }
 }

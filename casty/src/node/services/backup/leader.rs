@@ -66,13 +66,14 @@ impl Inner {
     pub(super) fn backup_step(self: &Arc<Self>, coordinator: NodeKey, attempt: u64, id: u64, step: Step) {
         let answer = match step {
             Step::Survey => {
-                let led = self.host.groups().into_iter().filter(|group| group.leadership().borrow().ours.is_some());
+                let led =
+                    self.core.host().groups().into_iter().filter(|group| group.leadership().borrow().ours.is_some());
                 Answer::Leads(led.map(|group| group.id()).collect())
             }
             Step::Hold { groups, timeouts } => match self.backups.sessions.begin(coordinator, attempt) {
                 Some(steps) => {
                     let task = Task { inner: self.clone(), coordinator, attempt, question: id, steps };
-                    return self.tasks.spawn(task.run(groups, timeouts.min(HOLD_TIMEOUTS_MAX)));
+                    return self.core.tasks().spawn(task.run(groups, timeouts.min(HOLD_TIMEOUTS_MAX)));
                 }
                 None => Answer::Failed(format!("it takes part in {COORDINATORS_MAX} other backups")),
             },
@@ -86,14 +87,14 @@ impl Inner {
 
     /// Stops a group that this node leads, after the results that callers may know are committed.
     async fn hold_group(&self, id: GroupId) -> Result<Held, String> {
-        let group = self.host.group(id).ok_or_else(|| deposed(id))?;
+        let group = self.core.host().group(id).ok_or_else(|| deposed(id))?;
         let leader = group.leadership().borrow().ours.ok_or_else(|| deposed(id))?;
-        let results = match self.replicas.regions.get(id) {
+        let results = match self.replicas.regions().get(id) {
             Some(region) => Some(region.commit_and_hold().await),
             None => None,
         };
-        let (proposals, freezing) = self.host.freeze(&group).await.ok_or_else(|| deposed(id))?;
-        if self.topology().is_none_or(|topology| self.replicas.unplaced_child(id, &topology).is_some()) {
+        let (proposals, freezing) = self.core.host().freeze(&group).await.ok_or_else(|| deposed(id))?;
+        if self.core.topology().is_none_or(|topology| self.replicas.unplaced_child(id, &topology).is_some()) {
             return Err(format!("group {id} is splitting"));
         }
         Ok(Held { led: Led { group, leader, freezing }, _proposals: proposals, _results: results })
@@ -141,7 +142,7 @@ impl Task {
     async fn serve(&mut self, groups: Vec<GroupId>, timeouts: u32) -> Result<(), String> {
         let (inner, begun) = (self.inner.clone(), Instant::now());
         let (limit, chunk_bytes) =
-            (inner.host.settings().election_max * timeouts, inner.host.settings().snapshot_chunk_bytes);
+            (inner.core.host().settings().election_max * timeouts, inner.core.host().settings().snapshot_chunk_bytes);
         let held = timeout(limit, self.hold(groups)).await;
         let held = held.map_err(|_| format!("the groups have not stopped together within {limit:?}"))??;
         let confirms: Vec<_> = held.into_iter().map(|held| held.continued().confirm().boxed()).collect();
@@ -152,7 +153,7 @@ impl Task {
             self.answer(answer).await;
             let Ok(Some(Step::Read(group))) = timeout(FROZEN_IDLE_MAX, self.next()).await else { return Ok(()) };
             let mut source = sources.remove(&group).ok_or_else(|| deposed(group))?;
-            let read = inner.on_disk(move || Ok((source.next(chunk_bytes)?, source))).await;
+            let read = inner.core.on_disk(move || Ok((source.next(chunk_bytes)?, source))).await;
             let (part, source) = read.map_err(|error| format!("cannot read group {group}: {error}"))?;
             if !matches!(part, Part::End { .. }) {
                 sources.insert(group, source);
@@ -190,11 +191,11 @@ impl Task {
         let message = BackupMessage::Answer { attempt: *attempt, id: *question, answer };
         let until = Instant::now() + FROZEN_IDLE_MAX;
         while !inner.send_backup_message(*coordinator, &message)
-            && inner.links.is_linked(*coordinator)
+            && inner.core.links().is_linked(*coordinator)
             && !steps.is_closed()
             && Instant::now() < until
         {
-            sleep(inner.host.settings().heartbeat).await;
+            sleep(inner.core.host().settings().heartbeat).await;
         }
     }
 }

@@ -12,7 +12,6 @@ pub(crate) mod protocol;
 
 use std::fmt;
 use std::future::IntoFuture;
-use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -141,7 +140,7 @@ impl Inner {
 
     /// Sends a message to a node, which may be this one. Returns whether it was queued.
     fn send_backup_message(self: &Arc<Self>, to: NodeKey, message: &BackupMessage) -> bool {
-        if to == self.me {
+        if to == self.core.me() {
             self.backup_message(to, message.clone());
             return true;
         }
@@ -150,17 +149,6 @@ impl Inner {
             _ => Lane::Control,
         };
         let Ok(bytes) = encode(message) else { return false };
-        self.links.send(to, lane, Kind::BACKUP, &mut |out| out.extend_from_slice(&bytes))
-    }
-
-    /// Begins work that uses a disk, on a blocking thread unless this is a simulation.
-    pub(crate) fn on_disk<T: Send + 'static>(
-        &self,
-        work: impl FnOnce() -> io::Result<T> + Send + 'static,
-    ) -> BoxFuture<'static, io::Result<T>> {
-        match self.host.settings().snapshot_threads {
-            true => tokio::task::spawn_blocking(work).map(|done| done?).boxed(),
-            false => std::future::ready(work()).boxed(),
-        }
+        self.core.links().send(to, lane, Kind::BACKUP, &mut |out| out.extend_from_slice(&bytes))
     }
 }

@@ -22,8 +22,10 @@ pub(super) struct Output<'a> {
 impl<'a> Output<'a> {
     pub(super) async fn create(inner: &'a Inner, folder: &'a Path) -> Result<Self, ClusterBackupError> {
         let output = Self { inner, folder, file: Arc::default() };
-        let (path, identity) =
-            (folder.to_owned(), Identity { node: inner.id.clone(), cluster: inner.system.name().to_owned() });
+        let (path, identity) = (
+            folder.to_owned(),
+            Identity { node: inner.core.id().clone(), cluster: inner.core.system().name().to_owned() },
+        );
         let create = move |file: &mut Option<ClusterFile>| {
             *file = ClusterFile::create(&path, &identity)?;
             Ok(file.is_some())
@@ -52,7 +54,7 @@ impl<'a> Output<'a> {
         work: impl FnOnce(&mut Option<ClusterFile>) -> io::Result<T> + Send + 'static,
     ) -> Result<T, ClusterBackupError> {
         let file = self.file.clone();
-        let done = self.inner.on_disk(move || work(&mut file.lock())).await;
+        let done = self.inner.core.on_disk(move || work(&mut file.lock())).await;
         done.map_err(|source| ClusterBackupError::Write { folder: self.folder.to_owned(), source })
     }
 }
@@ -62,7 +64,7 @@ impl Drop for Output<'_> {
         // Removing a large file takes long.
         if Handle::try_current().is_ok() {
             let file = std::mem::take(&mut self.file);
-            drop(self.inner.on_disk(move || Ok(file.lock().take().is_some())));
+            drop(self.inner.core.on_disk(move || Ok(file.lock().take().is_some())));
         }
     }
 }

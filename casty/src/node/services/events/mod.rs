@@ -87,15 +87,15 @@ pub(crate) fn topic() -> Topic<ClusterEvent> {
 impl Inner {
     /// Publishes changes of the cluster, from when this node follows the meta group until it leaves the cluster.
     pub(crate) async fn publish_events(self: Arc<Self>, mut leadership: watch::Receiver<Leadership>) {
-        let Some(cluster) = self.links.cluster() else { return };
-        let (mut agreed, mut nodes) = (self.watch_topology(), cluster.watch());
+        let Some(cluster) = self.core.links().cluster() else { return };
+        let (mut agreed, mut nodes) = (self.core.watch_topology(), cluster.watch());
         drop(cluster);
         let mut published = Published::default();
         loop {
             let topology = agreed.borrow_and_update().clone();
             let (members, leader) = (nodes.borrow_and_update().clone(), *leadership.borrow_and_update());
             if let Some(topology) = topology {
-                let now = Current { me: self.me, topology: &topology, reachable: &members, leadership: leader };
+                let now = Current { me: self.core.me(), topology: &topology, reachable: &members, leadership: leader };
                 for event in published.advance(&now) {
                     self.events.publish(event);
                 }
@@ -104,7 +104,7 @@ impl Inner {
                 changed = agreed.changed() => changed,
                 changed = nodes.changed() => changed,
                 changed = leadership.changed() => changed,
-                _ = self.readiness.ended() => return,
+                _ = self.core.readiness().ended() => return,
             };
             if changed.is_err() {
                 return;

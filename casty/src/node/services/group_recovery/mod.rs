@@ -99,10 +99,10 @@ impl Inner {
     /// Continues a group without its unreachable voters.
     pub(crate) async fn recover_group(self: &Arc<Self>, group: GroupId) -> Result<GroupRecovery, RecoverGroupError> {
         let deadline = Instant::now() + RECOVERY_MAX;
-        let topology = self.topology().filter(|now| now.placements().contains_key(&group) && now.has_begun(group));
+        let topology = self.core.topology().filter(|now| now.placements().contains_key(&group) && now.has_begun(group));
         let topology = topology.ok_or(RecoverGroupError::NoSuchGroup { group })?;
         let elected_by = Instant::now() + ELECTION_MAX;
-        while group != GroupId::META && self.router.leader(GroupId::META).is_none() {
+        while group != GroupId::META && self.core.router().leader(GroupId::META).is_none() {
             if Instant::now() >= elected_by {
                 return Err(RecoverGroupError::NoMeta);
             }
@@ -118,8 +118,8 @@ impl Inner {
         // The leaders of state machines do not announce themselves.
         let announces = group == GroupId::META || topology.followers(group).is_none();
         let has_gone =
-            || self.topology().is_some_and(|now| plan.gone.iter().all(|node| !now.nodes().contains_key(node)));
-        while !has_gone() || announces && self.router.leader(group).is_none() {
+            || self.core.topology().is_some_and(|now| plan.gone.iter().all(|node| !now.nodes().contains_key(node)));
+        while !has_gone() || announces && self.core.router().leader(group).is_none() {
             if Instant::now() >= deadline {
                 return Err(interrupted(group, "its leader has not announced itself"));
             }
@@ -147,17 +147,17 @@ impl Inner {
         topology: &Topology,
     ) -> Result<BTreeMap<NodeKey, ReplicaReport>, RecoverGroupError> {
         let others = || {
-            let mut members = self.links.members();
-            members.retain(|member| member.key != self.me && topology.nodes().contains_key(&member.key));
+            let mut members = self.core.links().members();
+            members.retain(|member| member.key != self.core.me() && topology.nodes().contains_key(&member.key));
             members
         };
         let asked = others();
         let mut answers = self.recoveries.ask(asked.len());
         // A node of an earlier release would not understand the question.
-        for node in asked.iter().filter(|member| self.links.common_level(member.key).is_some()) {
-            self.links.control(node.key, &ControlMessage::DescribeReplica { id: answers.id, group });
+        for node in asked.iter().filter(|member| self.core.links().common_level(member.key).is_some()) {
+            self.core.links().control(node.key, &ControlMessage::DescribeReplica { id: answers.id, group });
         }
-        let mut replicas = BTreeMap::from([(self.me, self.replica_report(group))]);
+        let mut replicas = BTreeMap::from([(self.core.me(), self.replica_report(group))]);
         let deadline = Instant::now() + SURVEY_MAX;
         loop {
             while let Ok((from, answer)) = answers.answers.try_recv() {
@@ -168,7 +168,9 @@ impl Inner {
             let reachable = others();
             match reachable.iter().find(|member| !replicas.contains_key(&member.key)) {
                 None => {
-                    replicas.retain(|node, _| *node == self.me || reachable.iter().any(|member| member.key == *node));
+                    replicas.retain(|node, _| {
+                        *node == self.core.me() || reachable.iter().any(|member| member.key == *node)
+                    });
                     return Ok(replicas);
                 }
                 Some(silent) if Instant::now() >= deadline => {
@@ -181,10 +183,10 @@ impl Inner {
 
     /// Describes this node's replica of a group.
     pub(crate) fn replica_report(&self, group: GroupId) -> ReplicaReport {
-        let Some(open) = self.host.group(group) else { return ReplicaReport::default() };
+        let Some(open) = self.core.host().group(group) else { return ReplicaReport::default() };
         let last = open.last().map(|last| (last.term, last.index));
         let mut voters = open.voter_sets();
-        voters.extend(open.abstains(|leader| self.links.reaches(leader)).then(BTreeSet::new));
+        voters.extend(open.abstains(|leader| self.core.links().reaches(leader)).then(BTreeSet::new));
         ReplicaReport { open: !open.awaits_snapshot(), last, voters }
     }
 
@@ -192,13 +194,14 @@ impl Inner {
     /// the plan.
     async fn give_up(&self, group: GroupId, plan: &Plan, deadline: Instant) -> Result<u64, RecoverGroupError> {
         let undecided = || interrupted(group, "the meta group has not decided in time");
-        let evicted = self.topology().map(|now| evict(&now, self.prepared_level(), &plan.gone)).unwrap_or_default();
+        let evicted =
+            self.core.topology().map(|now| evict(&now, self.prepared_level(), &plan.gone)).unwrap_or_default();
         for command in evicted {
             self.proposals.agree(&command, deadline).await.ok_or_else(undecided)?;
         }
         while Instant::now() < deadline {
             // The leader of the meta group may have planned other replicas in the meantime.
-            let place = self.topology().and_then(|now| plan.place(group, &now));
+            let place = self.core.topology().and_then(|now| plan.place(group, &now));
             if let Some(place @ Command::Place { epoch, .. }) = place
                 && self.proposals.agree(&place, deadline).await.ok_or_else(undecided)? == Verdict::Agreed
             {
@@ -217,12 +220,12 @@ impl Inner {
         deadline: Instant,
     ) -> Result<(), RecoverGroupError> {
         let failed = |why: String| RecoverGroupError::Interrupted { group, why };
-        if plan.node == self.me {
+        if plan.node == self.core.me() {
             return self.take_over(group, epoch, &plan.gone).await.map_err(failed);
         }
         let mut answers = self.recoveries.ask(1);
         let gone = plan.gone.iter().copied().collect();
-        self.links.control(plan.node, &ControlMessage::TakeOver { id: answers.id, group, epoch, gone });
+        self.core.links().control(plan.node, &ControlMessage::TakeOver { id: answers.id, group, epoch, gone });
         match timeout_at(deadline, answers.answers.recv()).await {
             Ok(Some((_, RecoveryAnswer::TookOver(done)))) => done.map_err(failed),
             _ => Err(interrupted(group, "the node with the most recent replica has not answered")),
@@ -233,14 +236,14 @@ impl Inner {
     pub(crate) async fn take_over(&self, group: GroupId, epoch: u64, gone: &BTreeSet<NodeKey>) -> Result<(), String> {
         let deadline = Instant::now() + RECOVERY_MAX / 2;
         let commands = match group {
-            GroupId::META => self.topology().map(|now| self.first_decisions(&now, gone)).unwrap_or_default(),
+            GroupId::META => self.core.topology().map(|now| self.first_decisions(&now, gone)).unwrap_or_default(),
             _ => match self.proposals.agree(&Command::Check { group, epoch }, deadline).await {
                 Some(Verdict::Agreed) => Vec::new(),
                 _ => return Err("the cluster has planned other replicas in the meantime".to_owned()),
             },
         };
         let open = loop {
-            match self.host.group(group) {
+            match self.core.host().group(group) {
                 Some(open) => break open,
                 None if Instant::now() >= deadline => {
                     return Err("the node has not opened the group in time".to_owned());
@@ -256,16 +259,22 @@ impl Inner {
         let mut commands = commands.map_err(|error| error.to_string())?;
         // An old or empty table may still have buckets of groups that run on other nodes.
         let placed =
-            self.topology().map(|now| now.placements().keys().copied().collect::<Vec<_>>()).unwrap_or_default();
-        let end = group.buckets_among(self.router.groups().iter().map(|it| it.group).chain(placed)).end;
+            self.core.topology().map(|now| now.placements().keys().copied().collect::<Vec<_>>()).unwrap_or_default();
+        let end = group.buckets_among(self.core.router().groups().iter().map(|it| it.group).chain(placed)).end;
         commands.extend((end < BUCKETS).then(|| encode_split(end, false)));
-        let voters =
-            open.roster().voters.union(gone).copied().filter(|node| *node != self.me).chain([self.me]).collect();
+        let voters = open
+            .roster()
+            .voters
+            .union(gone)
+            .copied()
+            .filter(|node| *node != self.core.me())
+            .chain([self.core.me()])
+            .collect();
         // Posts are numbered by terms. Their targets would take a number that was used before for a repetition.
         let seen = self.polls.highest(Poll::HighestTerm).await.max(self.answer_poll(Poll::HighestTerm));
         open.take_over(seen, commands).await.map_err(|error| error.to_string())?;
         // A child that has had no leader yet has lost the same voters. With a placement, it can be recovered like any group.
-        if let Some(group) = self.topology().and_then(|now| self.replicas.unplaced_child(group, &now)) {
+        if let Some(group) = self.core.topology().and_then(|now| self.replicas.unplaced_child(group, &now)) {
             self.proposals.agree(&Command::AddGroup { group, voters }, deadline).await;
         }
         Ok(())
@@ -275,7 +284,7 @@ impl Inner {
     fn first_decisions(&self, topology: &Topology, gone: &BTreeSet<NodeKey>) -> Vec<Command> {
         let group = GroupId::META;
         let epoch = topology.placements().get(&group).map_or(0, |placement| placement.epoch);
-        let place = Command::Place { group, epoch, replicas: vec![self.me] };
+        let place = Command::Place { group, epoch, replicas: vec![self.core.me()] };
         evict(topology, self.prepared_level(), gone).into_iter().chain([place]).collect()
     }
 }

@@ -62,7 +62,7 @@ impl Access {
     /// Asks the leader to apply an encoded command, and returns the encoded output.
     pub(super) fn apply(&self, command: Bytes) -> BoxFuture<'_, Result<Bytes, ApplyError>> {
         async move {
-            let after = self.inner.system.env().ask_timeout();
+            let after = self.inner.core.env().ask_timeout();
             let deadline = deadline(after);
             let unavailable = || ApplyError::Unavailable { name: self.name.to_string(), after };
             if command.len() > COMMAND_BYTES_MAX {
@@ -101,7 +101,7 @@ impl Access {
                     Applied::Expired(origin) if !sent => {
                         // The cluster has removed this node. The node sends its requests under a new origin from now on, also
                         // those to entities.
-                        self.inner.router.renew_origin(origin);
+                        self.inner.core.router().renew_origin(origin);
                         request = self.number();
                     }
                     Applied::Over | Applied::Expired(_) => break,
@@ -117,7 +117,7 @@ impl Access {
     /// Waits until this node's copy has applied every command that was answered before the call.
     pub(super) fn catch_up(&self) -> BoxFuture<'_, Result<(), ApplyError>> {
         async move {
-            let after = self.inner.system.env().ask_timeout();
+            let after = self.inner.core.env().ask_timeout();
             let deadline = deadline(after);
             while Instant::now() < deadline {
                 let Some(leader) = self.leader(deadline).await? else { break };
@@ -159,7 +159,7 @@ impl Access {
 
     async fn ask_to_apply(&self, leader: NodeKey, entry: &Bytes) -> Asked<Applied> {
         let group = self.group().id();
-        if leader == self.inner.me {
+        if leader == self.inner.core.me() {
             return Asked::Answered(self.inner.apply_here(group, entry.clone()).await);
         }
         let (sender, receiver) = oneshot::channel();
@@ -169,7 +169,7 @@ impl Access {
 
     async fn ask_read_index(&self, leader: NodeKey) -> Option<Needed> {
         let group = self.group().id();
-        if leader == self.inner.me {
+        if leader == self.inner.core.me() {
             return self.inner.read_index_here(group).await;
         }
         let (sender, receiver) = oneshot::channel();
@@ -207,7 +207,7 @@ impl Access {
         let sequence = requests.next;
         requests.next += 1;
         requests.open.insert(sequence);
-        let session = SessionId { origin: self.inner.router.origin(), entity_type: tag(&self.name), shard: 0 };
+        let session = SessionId { origin: self.inner.core.router().origin(), entity_type: tag(&self.name), shard: 0 };
         Numbered { requests: &self.requests, id: RequestId { session, sequence } }
     }
 }

@@ -152,7 +152,7 @@ impl Inner {
         let open: Vec<_> = self.machines.copies.lock().keys().copied().collect();
         for group in open.into_iter().filter(|group| topology.followers(*group).is_none()) {
             self.machines.remove(group);
-            self.host.close(group).await;
+            self.core.host().close(group).await;
         }
     }
 
@@ -169,7 +169,7 @@ impl Inner {
                 let inner = self.clone();
                 self.serve(from, async move {
                     match inner.read_index_here(group).await {
-                        Some(Needed { term, index }) if inner.links.knows_catching_up(from) => {
+                        Some(Needed { term, index }) if inner.core.links().knows_catching_up(from) => {
                             MachineMessage::ReadInTerm { id, term, index }
                         }
                         needed => MachineMessage::ReadFrom { id, index: needed.map(|needed| needed.index) },
@@ -200,7 +200,7 @@ impl Inner {
     fn serve(self: &Arc<Self>, from: NodeKey, answer: impl Future<Output = MachineMessage> + Send + 'static) {
         let Ok(permit) = self.machines.served.clone().try_acquire_owned() else { return };
         let inner = self.clone();
-        self.tasks.spawn(async move {
+        self.core.tasks().spawn(async move {
             let message = answer.await;
             inner.send_machine_message(from, &message);
             drop(permit);
@@ -216,14 +216,14 @@ impl Inner {
     /// Sends a message about a state machine. Returns whether it was queued.
     pub(super) fn send_machine_message(&self, to: NodeKey, message: &MachineMessage) -> bool {
         let Ok(bytes) = encode(message) else { return false };
-        self.links.send(to, Lane::Bulk, Kind::MACHINE, &mut |out| out.extend_from_slice(&bytes))
+        self.core.links().send(to, Lane::Bulk, Kind::MACHINE, &mut |out| out.extend_from_slice(&bytes))
     }
 
     /// Applies a log entry, if this node leads the group.
     pub(super) async fn apply_here(&self, group: GroupId, entry: Bytes) -> Applied {
         let Some(machine) = self.machines.get(group) else { return Applied::NotProposed };
         // Before the machine has begun, it may still move to another group. A command that was applied here would then be lost.
-        if !self.topology().is_some_and(|topology| topology.has_begun(group)) {
+        if !self.core.topology().is_some_and(|topology| topology.has_begun(group)) {
             return Applied::NotProposed;
         }
         if machine.group.is_full() {
@@ -249,7 +249,7 @@ impl Inner {
 
     /// Expires the kept answers of removed senders in the machines that this node leads, until the node stops.
     pub(crate) async fn expire_machine_senders(self: Arc<Self>) {
-        let mut period = interval(self.system.env().idle_period(EXPIRY_PERIOD));
+        let mut period = interval(self.core.env().idle_period(EXPIRY_PERIOD));
         period.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut expiries = BTreeMap::<GroupId, Expiry>::new();
         loop {
@@ -261,7 +261,7 @@ impl Inner {
                     expiry.clear();
                     continue;
                 };
-                for origin in expiry.overdue(&copy.origins(), &self.origins.live(), Instant::now()) {
+                for origin in expiry.overdue(&copy.origins(), &self.replicas.origins().live(), Instant::now()) {
                     if let Ok(entry) = encode(&Entry::Expire { origin }) {
                         group.propose(leader, entry.into(), Box::new(|_| {}));
                     }

@@ -66,7 +66,7 @@ impl Inner {
                     return Err(ReplicateError::Taken { name });
                 }
                 let group = access.group().id();
-                if self.topology().is_some_and(|now| now.machine(&name) == Some(group) && now.has_begun(group)) {
+                if self.core.topology().is_some_and(|now| now.machine(&name) == Some(group) && now.has_begun(group)) {
                     return Ok(access);
                 }
             }
@@ -96,13 +96,13 @@ impl Starting {
     async fn start(&self, copy: AnyCopy, within: Duration) -> Result<Arc<Access>, ReplicateError> {
         let (inner, name, deadline) = (&self.inner, self.name.as_str(), deadline(within));
         let unavailable = || ReplicateError::Unavailable { name: name.to_owned(), after: within };
-        let offer = Command::Offer { name: name.to_owned(), node: inner.me, attempt: self.attempt };
+        let offer = Command::Offer { name: name.to_owned(), node: inner.core.me(), attempt: self.attempt };
         match inner.proposals.agree(&offer, deadline).await {
             Some(Verdict::Agreed) => {}
             Some(_) => return Err(ReplicateError::TooMany { name: name.to_owned(), max: MACHINES_MAX }),
             None => return Err(unavailable()),
         }
-        let mut agreed = inner.watch_topology();
+        let mut agreed = inner.core.watch_topology();
         let access = loop {
             let (id, topology) = timeout_at(deadline, placed(&mut agreed, name)).await.map_err(|_| unavailable())?;
             let opened = open(inner, name, id, &copy, &topology).await?;
@@ -135,10 +135,10 @@ impl Drop for Starting {
         inner.machines.end_start(&name);
         if !self.succeeded {
             let (node, attempt) = (inner.clone(), self.attempt);
-            inner.tasks.spawn(async move {
+            inner.core.tasks().spawn(async move {
                 // This has no effect after the machine has begun. The copy of this node then stays, and a later call returns
                 // it.
-                let withdraw = Command::Withdraw { name, node: node.me, attempt };
+                let withdraw = Command::Withdraw { name, node: node.core.me(), attempt };
                 node.proposals.agree(&withdraw, Instant::now() + START_MAX).await;
             });
         }
@@ -169,10 +169,10 @@ async fn open(
 ) -> Result<Arc<Access>, ReplicateError> {
     let failed = |why: String| ReplicateError::NotStarted { name: name.to_owned(), why };
     // Each of the first voters writes the same first entry to its own log. Every other node waits for entries from the leader.
-    let founds = |placement: &&Placement| !topology.has_begun(id) && placement.has(inner.me);
+    let founds = |placement: &&Placement| !topology.has_begun(id) && placement.has(inner.core.me());
     let voters = topology.placements().get(&id).filter(founds).map_or(&[][..], |placement| &placement.replicas);
-    let log = inner.stores.log(id).map_err(|error| failed(error.to_string()))?;
-    let group = inner.host.open(id, log, Box::new(Adapter(copy.encoded.clone())), voters).await;
+    let log = inner.core.stores().log(id).map_err(|error| failed(error.to_string()))?;
+    let group = inner.core.host().open(id, log, Box::new(Adapter(copy.encoded.clone())), voters).await;
     let group = group.map_err(|error| failed(error.to_string()))?;
     inner.replicas.campaign_if_first(group.clone(), voters);
     inner.machines.insert(AnyMachine { group: group.clone(), copy: copy.encoded.clone() });

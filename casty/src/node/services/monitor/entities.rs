@@ -257,7 +257,7 @@ impl Inner {
     pub(super) fn inspector(&self, entity_type: &str) -> Result<Inspector, MonitorError> {
         let unknown = || MonitorError::NotFound(format!("the entity type `{}`", label(&entity_type)));
         let declaration = self.entity_types.named(entity_type).ok_or_else(unknown)?;
-        Ok(Inspector::new(self.router.clone(), &self.entity_types, declaration))
+        Ok(Inspector::new(self.core.router().clone(), &self.entity_types, declaration))
     }
 
     pub(super) async fn entity_report(
@@ -270,7 +270,7 @@ impl Inner {
         let Committed { records, bytes, state, reminders } =
             inspector.committed(&id).await.map_err(unread)?.ok_or_else(stateless)?;
         let (read_ms, group, actor) =
-            (millis(self.system.env().now()), inspector.group_of(&id), &inspector.declaration.actor);
+            (millis(self.core.env().now()), inspector.group_of(&id), &inspector.declaration.actor);
         let live = inspector.activity(&id).await.map(|activity| live(actor, activity));
         let decoded =
             state.as_ref().and_then(|(state, events)| Some((StateBytes::decode(state).ok()?, events.is_empty())));
@@ -287,7 +287,7 @@ impl Inner {
             entity_type: entity_type.to_owned(),
             actor: actor.clone(),
             group,
-            node: self.known_leader(group).and_then(|node| Some(self.topology()?.nodes().get(&node)?.id.clone())),
+            node: self.known_leader(group).and_then(|node| Some(self.core.topology()?.nodes().get(&node)?.id.clone())),
             read_ms,
             records,
             bytes,
@@ -301,7 +301,7 @@ impl Inner {
                 .map(|(name, due_ms, repeats)| ReminderReport { name, due_ms, repeats })
                 .collect(),
             stuck: stuck.map(report_of).collect(),
-            state: Encoded(state, self.system.env().clone()),
+            state: Encoded(state, self.core.env().clone()),
             id,
         })
     }
@@ -310,9 +310,9 @@ impl Inner {
     pub(super) async fn list_stuck(&self) -> (Arc<[Stuck]>, Vec<String>) {
         let (mut stuck, mut errors, mut declared) = (Vec::new(), Vec::new(), self.entity_types.declared());
         // Entities have no reminders or posts in a database, or at level 0.
-        declared.retain(|declaration| declaration.store.is_none() && self.level() > 0);
+        declared.retain(|declaration| declaration.store.is_none() && self.core.level() > 0);
         for declaration in declared {
-            match Inspector::new(self.router.clone(), &self.entity_types, declaration).stuck().await {
+            match Inspector::new(self.core.router().clone(), &self.entity_types, declaration).stuck().await {
                 Ok(more) => stuck.extend(more),
                 Err(error) => errors.push(line(&error).to_string()),
             }
@@ -332,11 +332,11 @@ impl Inner {
         let (mut listing, begun) = (self.monitoring.listing.lock(), Instant::now());
         if !listing.is_counting
             && (listing.is_outdated || listing.next.is_none_or(|next| next <= begun))
-            && !self.readiness.stops()
+            && !self.core.readiness().stops()
         {
             (listing.is_counting, listing.is_outdated) = (true, false);
             let inner = self.clone();
-            self.tasks.spawn(async move {
+            self.core.tasks().spawn(async move {
                 let (_, errors) = inner.list_stuck().await;
                 // A count that has waited for a group in vain was no work.
                 let pause = if errors.is_empty() { PAUSE_FACTOR * begun.elapsed() } else { Duration::ZERO };

@@ -138,18 +138,18 @@ impl History {
 impl Inner {
     /// Records the changes since the last call.
     pub(crate) fn record_history(&self) {
-        let (Some(topology), Some(cluster)) = (self.topology(), self.links.cluster()) else { return };
-        let member = |key| match key == self.me {
+        let (Some(topology), Some(cluster)) = (self.core.topology(), self.core.links().cluster()) else { return };
+        let member = |key| match key == self.core.me() {
             true => Some(cluster.me().clone()),
             false => cluster.member(key).filter(|_| cluster.is_linked(key)),
         };
         let nodes = topology.nodes().iter().map(|(key, entry)| (*key, entry.id.clone(), member(*key))).collect();
-        let leader = |group: &GroupId| Some((*group, self.router.leader(*group)?.leader.node));
+        let leader = |group: &GroupId| Some((*group, self.core.router().leader(*group)?.leader.node));
         let leaders = topology.placements().keys().filter_map(leader).collect();
-        let (now, mut history) = (millis(self.system.env().now()), self.monitoring.history.lock());
+        let (now, mut history) = (millis(self.core.env().now()), self.monitoring.history.lock());
         history.see_nodes(now, nodes);
         history.see_groups(now, topology.placements().keys().copied().collect());
         history.see_leaders(now, leaders);
-        history.see_dead_letters(now, &self.id);
+        history.see_dead_letters(now, self.core.id());
     }
 }

@@ -106,7 +106,7 @@ impl Monitoring {
 impl Node {
     /// Returns a handle that reports the health of the cluster, and reads its entities without calling them.
     pub fn monitor(&self) -> Monitor {
-        let subscribe = || self.inner.system.env().dead_letters().subscribe();
+        let subscribe = || self.inner.core.env().dead_letters().subscribe();
         self.inner.monitoring.history.lock().subscription.get_or_insert_with(subscribe);
         Monitor { inner: Arc::downgrade(&self.inner), cluster: self.name().into(), id: self.id() }
     }
@@ -115,12 +115,12 @@ impl Node {
 impl Monitor {
     /// Returns whether the node has not [ended](Node::ended) by itself, and was not dropped. It does not depend on other nodes.
     pub fn is_alive(&self) -> bool {
-        self.inner.upgrade().is_some_and(|inner| inner.readiness.why_ended().is_none())
+        self.inner.upgrade().is_some_and(|inner| inner.core.readiness().why_ended().is_none())
     }
 
     /// Returns [`Node::is_serving`].
     pub fn is_serving(&self) -> bool {
-        self.inner.upgrade().is_some_and(|inner| !inner.readiness.stops() && inner.has_been_ready())
+        self.inner.upgrade().is_some_and(|inner| !inner.core.readiness().stops() && inner.has_been_ready())
     }
 
     /// Has this node count as stopping in the reports of all nodes. Call it if the program still has work to finish before
@@ -225,10 +225,10 @@ impl Monitor {
     pub fn ask_to_leave<'a>(&'a self, node: &'a str) -> BoxFuture<'a, Result<(), MonitorError>> {
         async move {
             let (inner, cannot) = (self.admitted()?, |why| format!("cannot make {} leave: {why}", label(&node)));
-            let topology = inner.topology().ok_or_else(|| unknown_node(node))?;
+            let topology = inner.core.topology().ok_or_else(|| unknown_node(node))?;
             let (&key, _) =
                 topology.nodes().iter().find(|(_, it)| it.id.as_str() == node).ok_or_else(|| unknown_node(node))?;
-            let reaches = |other| other == inner.me || inner.links.reaches(other);
+            let reaches = |other| other == inner.core.me() || inner.core.links().reaches(other);
             let refusal = if !reaches(key) {
                 "it is unreachable; start it, or wait until the cluster removes it"
             } else if !has_replacement(&topology, key, reaches) {
@@ -236,7 +236,7 @@ impl Monitor {
             } else {
                 match inner.query(key, Question::Leave, LEAVE_ANSWER_MAX).await {
                     Some(Answer::Leaves(true)) => return Ok(()),
-                    None if inner.links.common_level(key).is_some_and(|level| level > 0) => {
+                    None if inner.core.links().common_level(key).is_some_and(|level| level > 0) => {
                         return Err(MonitorError::Unavailable(cannot("it has not answered; look whether it leaves")));
                     }
                     _ => "its program does not take this request; use `casty_http::run`, or call `Node::leave` there",
@@ -268,7 +268,7 @@ impl Monitor {
     /// Returns the node if it belongs to a cluster.
     fn admitted(&self) -> Result<Arc<Inner>, MonitorError> {
         let inner = self.running()?;
-        if inner.topology().is_none_or(|topology| !topology.nodes().contains_key(&inner.me)) {
+        if inner.core.topology().is_none_or(|topology| !topology.nodes().contains_key(&inner.core.me())) {
             let why = format!("cannot answer: {} is in no cluster yet; wait, or ask another node", label(&self.id));
             return Err(MonitorError::Unavailable(why));
         }
@@ -278,7 +278,7 @@ impl Monitor {
     fn running(&self) -> Result<Arc<Inner>, MonitorError> {
         let stopped =
             || MonitorError::Unavailable(format!("cannot answer: {} has stopped; ask another node", label(&self.id)));
-        self.inner.upgrade().filter(|inner| !inner.readiness.stops()).ok_or_else(stopped)
+        self.inner.upgrade().filter(|inner| !inner.core.readiness().stops()).ok_or_else(stopped)
     }
 }
 

@@ -77,10 +77,10 @@ impl Led {
 impl Inner {
     /// Returns the answer of a node. `None` if it is unreachable, runs casty 0.1.0, or does not answer in time.
     pub(super) async fn query(&self, node: NodeKey, question: Question, patience: Duration) -> Option<Answer> {
-        if node == self.me {
+        if node == self.core.me() {
             return Some(self.answer(question));
         }
-        self.links.common_level(node).filter(|level| *level > 0)?;
+        self.core.links().common_level(node).filter(|level| *level > 0)?;
         let asked = self.monitoring.questions.ask(|id| self.send_query(node, &Query::Ask { id, question }));
         timeout(patience, asked).await.ok()?
     }
@@ -96,13 +96,15 @@ impl Inner {
 
     fn send_query(&self, to: NodeKey, query: &Query) -> bool {
         let encoded = crate::codec::encode(query).unwrap_or_default();
-        self.links.send(to, Lane::Bulk, Kind::QUERY, &mut |out| out.extend_from_slice(&encoded))
+        self.core.links().send(to, Lane::Bulk, Kind::QUERY, &mut |out| out.extend_from_slice(&encoded))
     }
 
     fn answer(&self, question: Question) -> Answer {
         match question {
             Question::Vitals => Answer::Vitals(Box::new(self.vitals())),
-            Question::Leave => Answer::Leaves(self.readiness.is_leaving() || self.monitoring.leave.send(()).is_ok()),
+            Question::Leave => {
+                Answer::Leaves(self.core.readiness().is_leaving() || self.monitoring.leave.send(()).is_ok())
+            }
         }
     }
 
@@ -120,10 +122,10 @@ impl Inner {
         }
         let calls = |handler: &HandlerReport| handler.time.counts.iter().sum::<u64>();
         let (env, disk, (repeated, unknown_outcomes)) =
-            (self.system.env(), self.stores.vitals(), self.router.troubles());
+            (self.core.env(), self.core.stores().vitals(), self.core.router().troubles());
         let details = NodeDetails {
             release: env!("CARGO_PKG_VERSION").to_owned(),
-            started_ms: *self.monitoring.started_ms.get_or_init(|| millis(env.now() - self.started.elapsed())),
+            started_ms: *self.monitoring.started_ms.get_or_init(|| millis(env.now() - self.core.started().elapsed())),
             waits_for: if self.has_been_ready() { None } else { self.missing() },
             entities: types.iter().map(|it| it.in_memory).sum(),
             disk: disk
@@ -134,15 +136,15 @@ impl Inner {
             unknown_outcomes,
             repeated,
             dead_letters: env.dead_letters().total(),
-            commit_time: Histogram { counts: self.host.commit_times() },
+            commit_time: Histogram { counts: self.core.host().commit_times() },
             sync_time: Histogram { counts: disk.map_or_else(|| Tally::default().counts(), |disk| disk.sync_times) },
         };
         Vitals {
             details,
-            is_stopping: self.readiness.stops() || self.monitoring.will_stop.load(Ordering::Acquire),
-            is_full: self.stores.is_full(),
+            is_stopping: self.core.readiness().stops() || self.monitoring.will_stop.load(Ordering::Acquire),
+            is_full: self.core.stores().is_full(),
             is_blocked: env.entities_are_blocked(),
-            led: self.host.groups().iter().filter_map(|group| self.led(group)).collect(),
+            led: self.core.host().groups().iter().filter_map(|group| self.led(group)).collect(),
             types: busiest(types, |it| it.in_memory),
             handlers: busiest(handlers, calls),
             dead_letters: self.monitoring.history.lock().dead_letters(),
@@ -153,8 +155,8 @@ impl Inner {
         let term = group.leadership().borrow().ours?.term;
         let (voters, mut answering, mut caught_up) = (group.voter_sets(), group.answering(), group.roster().caught_up);
         let votes = |node: &NodeKey| voters.iter().any(|set| set.contains(node));
-        answering.retain(|node| votes(node) && (*node == self.me || self.links.reaches(*node)));
-        caught_up.insert(self.me);
+        answering.retain(|node| votes(node) && (*node == self.core.me() || self.core.links().reaches(*node)));
+        caught_up.insert(self.core.me());
         caught_up.retain(votes);
         Some(Led { group: group.id(), term, voters, answering, caught_up })
     }

@@ -31,7 +31,8 @@ impl ClusterReport {
 impl Inner {
     /// Returns the report of a node that has not stopped.
     pub(super) async fn report(self: &Arc<Self>) -> ClusterReport {
-        let Some(topology) = self.topology().filter(|topology| topology.nodes().contains_key(&self.me)) else {
+        let Some(topology) = self.core.topology().filter(|topology| topology.nodes().contains_key(&self.core.me()))
+        else {
             return self.report_alone();
         };
         let survey = self.ask_all(&topology).await;
@@ -55,16 +56,18 @@ impl Inner {
     }
 
     fn empty_report(&self, health: Health) -> ClusterReport {
-        ClusterReport::empty(self.system.name(), &self.id, millis(self.system.env().now()), health)
+        ClusterReport::empty(self.core.system().name(), self.core.id(), millis(self.core.env().now()), health)
     }
 
     /// Returns the report of a node that is in no cluster.
     fn report_alone(&self) -> ClusterReport {
-        let (details, member) = (self.vitals().details, self.links.cluster().map(|cluster| cluster.me().clone()));
+        let (details, member) =
+            (self.vitals().details, self.core.links().cluster().map(|cluster| cluster.me().clone()));
         let advice = format!("It waits for {}.", line(&details.waits_for.as_deref().unwrap_or("its shutdown")));
-        let mut report = self.empty_report(Health::unknown(format!("{} is in no cluster.", label(&self.id)), &advice));
+        let mut report =
+            self.empty_report(Health::unknown(format!("{} is in no cluster.", label(self.core.id())), &advice));
         report.nodes.push(NodeReport {
-            id: self.id.clone(),
+            id: self.core.id().clone(),
             zone: member.as_ref().and_then(|member| member.zone()).map(str::to_owned),
             address: member.map(|member| member.addr),
             state: NodeState::Up,
@@ -81,7 +84,7 @@ impl Inner {
     }
 
     async fn ask_all<'a>(&self, topology: &'a Topology) -> Survey<'a> {
-        let reaches = |node: &NodeKey| *node == self.me || self.links.reaches(*node);
+        let reaches = |node: &NodeKey| *node == self.core.me() || self.core.links().reaches(*node);
         let ask = |&node| self.query(node, Question::Vitals, VITALS_MAX).map(move |answer| (node, answer)).boxed();
         let answers = join_all(topology.nodes().keys().filter(|node| reaches(node)).map(ask).collect::<Vec<_>>()).await;
         let vitals = answers.into_iter().filter_map(|(node, answer)| match answer? {
@@ -89,16 +92,17 @@ impl Inner {
             Answer::Leaves(_) => None,
         });
         let reachable: BTreeSet<_> = topology.nodes().keys().copied().filter(reaches).collect_tree();
-        let is_older =
-            |node: &NodeKey| *node != self.me && self.links.common_level(*node).is_none_or(|level| level == 0);
+        let is_older = |node: &NodeKey| {
+            *node != self.core.me() && self.core.links().common_level(*node).is_none_or(|level| level == 0)
+        };
         let older = reachable.iter().copied().filter(is_older).collect_tree();
         Survey::new(topology, reachable, older, vitals.collect_tree(), &|group| self.known_leader(group))
     }
 
     /// Returns the leader of a group from its announcement, or from the replica on this node.
     pub(super) fn known_leader(&self, group: GroupId) -> Option<NodeKey> {
-        let followed = || self.host.group(group)?.leadership().borrow().leader;
-        self.router.leader(group).map(|leading| leading.leader).or_else(followed).map(|leader| leader.node)
+        let followed = || self.core.host().group(group)?.leadership().borrow().leader;
+        self.core.router().leader(group).map(|leading| leading.leader).or_else(followed).map(|leader| leader.node)
     }
 
     fn node_report(&self, node: NodeKey, survey: &Survey<'_>, history: &History, status: Status) -> NodeReport {
