@@ -47,12 +47,6 @@ impl Level {
     /// The level from which routers name their sessions in use, and a group forgets the others.
     pub(crate) const SESSION_ENDS: u16 = 2;
 
-    /// Clients that can read this level learn how long their node waits for a leader.
-    pub(crate) const PATIENCE: u16 = 2;
-
-    /// Nodes that can read this level answer polls.
-    pub(crate) const POLLS: u16 = 2;
-
     /// Returns the level with this number.
     pub(crate) fn of(number: u16) -> Self {
         let release = RELEASES.get(usize::from(number)).copied().unwrap_or(THIS);

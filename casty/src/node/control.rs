@@ -33,7 +33,7 @@ pub(crate) enum ControlMessage {
     /// The cluster has removed this incarnation of the receiver, or replaced it by a newer one.
     Over { incarnation: u64 },
     /// The leader of the meta group asks the receiver to close its files to releases that cannot read this level. Only nodes
-    /// that [can read it](crate::net::Cluster::common_level) get this message.
+    /// that can read it get this message.
     Prepare(Level),
     /// The sender has closed its files to releases that cannot read this level.
     Prepared { level: u16 },

@@ -7,8 +7,9 @@ use futures_util::future::BoxFuture;
 use parking_lot::RwLock;
 
 use super::control::ControlMessage;
+use super::peers::Capability;
 use super::services::level::Levels;
-use crate::base::{Level, NodeKey, label, line};
+use crate::base::{NodeKey, label, line};
 use crate::entity::FrameTransport;
 use crate::net::wire::Kind;
 use crate::net::{Cluster, Lane, Member};
@@ -86,28 +87,14 @@ impl NodeLinks {
         }
     }
 
-    /// Sends a control frame to every other member whose release has levels.
-    pub(crate) fn control_all_newer(&self, control: &ControlMessage) {
-        for member in self.members().into_iter().filter(|member| member.key != self.me && self.is_later(member.key)) {
-            self.control(member.key, control);
-        }
-    }
-
     /// Returns the reachable nodes, including this one.
     pub(crate) fn members(&self) -> Vec<Member> {
         self.cluster().map(|cluster| cluster.members()).unwrap_or_default()
     }
 
-    /// Returns the newest level that both this node and `node` can read. `None` if there is no link to `node`, or its release has
-    /// no levels.
-    pub(crate) fn common_level(&self, node: NodeKey) -> Option<u16> {
-        if node == self.me { Some(self.levels.newest) } else { self.cluster()?.common_level(node) }
-    }
-
-    /// Returns the highest level to which both this node and another one let the cluster rise.
-    pub(crate) fn allowed_level(&self, node: NodeKey) -> Option<u16> {
-        let own = self.levels.newest.min(self.levels.max);
-        if node == self.me { Some(own) } else { Some(self.cluster()?.allowed_level(node)?.min(own)) }
+    /// Returns the levels that this node can read and allows.
+    pub(crate) fn levels(&self) -> Levels {
+        self.levels
     }
 
     /// Returns whether this is the key of a client, not of a node.
@@ -157,11 +144,11 @@ impl Links for NodeLinks {
     }
 
     fn knows_log_ends(&self, peer: NodeKey) -> bool {
-        self.is_later(peer)
+        self.supports(peer, Capability::LogEnds)
     }
 
     fn knows_catching_up(&self, peer: NodeKey) -> bool {
-        self.cluster().is_some_and(|cluster| cluster.common_level(peer) >= Some(1))
+        self.supports(peer, Capability::CatchingUp)
     }
 }
 
@@ -175,15 +162,15 @@ impl FrameTransport for NodeLinks {
     }
 
     fn is_later(&self, to: NodeKey) -> bool {
-        self.cluster().is_some_and(|cluster| cluster.common_level(to).is_some())
+        self.supports(to, Capability::NestedCalls)
     }
 
     fn reads_traces(&self, to: NodeKey) -> bool {
-        self.cluster().is_some_and(|cluster| cluster.common_level(to) >= Some(1))
+        self.supports(to, Capability::Traces)
     }
 
     fn ends_sessions(&self, to: NodeKey) -> bool {
-        self.common_level(to) >= Some(Level::SESSION_ENDS)
+        self.supports(to, Capability::SessionEnds)
     }
 
     fn room(&self, to: NodeKey) -> BoxFuture<'static, ()> {

@@ -12,6 +12,7 @@ mod inbound;
 mod inner;
 mod links;
 mod offline;
+mod peers;
 #[cfg(feature = "sim-core")]
 mod probes;
 mod readiness;

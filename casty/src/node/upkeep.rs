@@ -10,6 +10,7 @@ use super::NotReady;
 use super::cluster::meta::Topology;
 use super::control::ControlMessage;
 use super::inner::Inner;
+use super::peers::Capability;
 use crate::base::{GroupId, Level, label, line};
 use crate::codec::tag;
 use crate::raft::{Group, Machine};
@@ -86,7 +87,7 @@ impl Inner {
                 if *voter == self.core.me() {
                     self.reconciler.loads.hear(self.core.me(), live.clone());
                     self.reconciler.loads.weigh(&self.entity_types, topology.families(), Instant::now());
-                } else if !live.is_empty() && self.core.links().common_level(*voter) >= Some(Level::SPLITS) {
+                } else if !live.is_empty() && self.core.links().supports(*voter, Capability::Splits) {
                     self.core.links().control(*voter, &ControlMessage::Live(live.clone()));
                 }
             }

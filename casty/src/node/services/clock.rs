@@ -7,10 +7,11 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use parking_lot::Mutex;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
-use crate::base::{CollectTree, Level, NodeId, NodeKey, StableMap};
+use crate::base::{CollectTree, NodeId, NodeKey, StableMap};
 use crate::net::Member;
 use crate::node::control::ControlMessage;
 use crate::node::inner::Inner;
+use crate::node::peers::Capability;
 
 /// How often a node sends its clock.
 const CLOCK_PERIOD: Duration = Duration::from_secs(1);
@@ -71,7 +72,7 @@ impl Inner {
     }
 
     fn tell_clock(&self, node: NodeKey) {
-        if self.core.links().common_level(node) >= Some(Level::OPERATIONS) {
+        if self.core.links().supports(node, Capability::Clock) {
             let time = self.core.env().own_time().duration_since(UNIX_EPOCH).unwrap_or_default();
             self.core.links().control(node, &ControlMessage::Clock { time: time.as_micros() as u64 });
         }

@@ -15,6 +15,7 @@ use crate::base::{GroupId, NodeId, NodeKey, label, line};
 use crate::node::Node;
 use crate::node::control::ControlMessage;
 use crate::node::inner::Inner;
+use crate::node::peers::Capability;
 
 /// How long a node may take to purge its logs.
 const PURGE_MAX: Duration = Duration::from_secs(300);
@@ -105,7 +106,7 @@ impl Inner {
         if node == self.core.me() {
             return self.purge(through).await;
         }
-        if self.core.links().common_level(node).is_none_or(|level| level == 0) {
+        if !self.core.links().supports(node, Capability::Compaction) {
             return Err(if self.core.links().reaches(node) { "it runs casty 0.1.0; upgrade it" } else { UNREACHABLE }
                 .to_owned());
         }

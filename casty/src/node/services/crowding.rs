@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use tokio::time::timeout;
 
-use crate::base::Level;
 use crate::entity::Crowding;
 use crate::node::control::ControlMessage;
 use crate::node::links::NodeLinks;
+use crate::node::peers::Capability;
 
 /// How often a node repeats its crowded chains.
 const CROWDED_PERIOD: Duration = Duration::from_secs(1);
@@ -19,12 +19,7 @@ pub(crate) async fn share_crowding(crowding: Arc<Crowding>, links: Arc<NodeLinks
     loop {
         let origins = crowding.own();
         let is_crowded = !origins.is_empty();
-        let news = ControlMessage::Crowded(origins);
-        for member in links.members() {
-            if member.key != links.me && links.common_level(member.key) >= Some(Level::CHAINS) {
-                links.control(member.key, &news);
-            }
-        }
+        links.control_all_with(Capability::Crowding, &ControlMessage::Crowded(origins));
         if is_crowded {
             _ = timeout(CROWDED_PERIOD, crowding.changed()).await;
         } else {

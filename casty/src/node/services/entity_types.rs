@@ -13,12 +13,13 @@ use crate::actor::registration::Registry;
 use crate::base::{Level, NodeKey, label, line};
 use crate::codec::encode;
 use crate::entity::{
-    Acknowledge, Declaration, ENTITY_TYPES_MAX, Entities, EntityOptions, EntityTypeError, FrameTransport, Router,
-    SLOTS, TypeNeeds, warn_of_types,
+    Acknowledge, Declaration, ENTITY_TYPES_MAX, Entities, EntityOptions, EntityTypeError, Router, SLOTS, TypeNeeds,
+    warn_of_types,
 };
 use crate::node::cluster::meta::{Command, Verdict};
 use crate::node::control::{ControlMessage, WORD_BYTES_MAX};
 use crate::node::inner::Inner;
+use crate::node::peers::Capability;
 use crate::state::Schemas;
 
 /// How long `start` tries to reach the meta group.
@@ -205,7 +206,7 @@ impl StartType {
 impl Inner {
     /// Sends a peer the needs with which this node has started entity types.
     pub(crate) fn report_needs(&self, peer: NodeKey, needs: Vec<TypeNeeds>) {
-        if peer != self.core.me() && !needs.is_empty() && self.core.links().is_later(peer) {
+        if peer != self.core.me() && !needs.is_empty() && self.core.links().supports(peer, Capability::Needs) {
             self.core.links().control(peer, &ControlMessage::Needs(needs));
         }
     }

@@ -11,11 +11,12 @@ use tokio_util::sync::CancellationToken;
 
 use super::group_recovery::{GroupRecovery, RecoverGroupError};
 use crate::actor::remote::Address;
-use crate::base::{GroupId, Level, NodeKey, StableMap};
+use crate::base::{GroupId, NodeKey, StableMap};
 use crate::entity::{Declaration, Leading, older_clients};
 use crate::net::Lane;
 use crate::net::wire::Kind;
 use crate::node::inner::Inner;
+use crate::node::peers::Capability;
 
 /// How many look-ups of one client may wait for an answer.
 const QUESTIONS_MAX: usize = 256;
@@ -175,14 +176,12 @@ impl Inner {
         let all =
             groups.filter_map(|it| it.leader.or(it.group.is_child().then(|| Leading::unknown(it.group)))).collect();
         let [all, families] = [all, older_clients::leaders(self.core.router())].map(GatewayMessage::Leading);
-        clients
-            .iter()
-            .for_each(|client| self.send_to_client(*client, if self.has_levels(*client) { &all } else { &families }));
-    }
-
-    /// Returns whether a client can read level 1.
-    fn has_levels(&self, client: NodeKey) -> bool {
-        self.core.links().cluster().is_some_and(|cluster| cluster.level_of_client(client) > 0)
+        clients.iter().for_each(|client| {
+            self.send_to_client(
+                *client,
+                if self.core.links().client_supports(*client, Capability::Splits) { &all } else { &families },
+            )
+        });
     }
 
     /// Tells the clients when the level of the cluster rises, until the node stops.
@@ -199,8 +198,7 @@ impl Inner {
     }
 
     fn send_level(&self, client: NodeKey) {
-        let level =
-            self.core.links().cluster().map_or(0, |cluster| cluster.level_of_client(client)).min(self.core.level());
+        let level = self.core.links().level_for_client(client, self.core.level());
         if level > 0 {
             self.send_to_client(client, &GatewayMessage::Level(level));
         }
@@ -212,7 +210,7 @@ impl Inner {
         };
         self.send_level(client);
         self.send_to_client(client, &GatewayMessage::Welcome { cluster_id, groups });
-        if self.core.links().cluster().is_some_and(|cluster| cluster.level_of_client(client) >= Level::PATIENCE) {
+        if self.core.links().client_supports(client, Capability::Patience) {
             let millis = u64::try_from(self.core.router().patience().as_millis()).unwrap_or(u64::MAX);
             self.send_to_client(client, &GatewayMessage::Patience { millis });
         }

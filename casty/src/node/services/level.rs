@@ -82,9 +82,7 @@ impl Inner {
         let _ = agreed.wait_for(Option::is_some).await;
         // A node of an earlier release does not say that it has set `level_max`.
         let until = *self.reconciler.first_rise_by.get_or_init(|| Instant::now() + FIRST_RISE_MAX);
-        let holds_back = |node: &NodeKey| {
-            self.core.links().reaches(*node) && self.core.links().allowed_level(*node).is_none_or(|level| level == 0)
-        };
+        let holds_back = |node: &NodeKey| self.core.links().reaches(*node) && !self.core.links().allows_rise(*node);
         let may_rise = self.levels.newest.min(self.levels.max) > 0 && self.rise_after().is_zero();
         let is_over = |it: &Arc<Topology>| it.level().number > 0 || it.nodes().keys().any(holds_back);
         if may_rise {

@@ -12,6 +12,7 @@ use crate::entity::allocation::Placement;
 use crate::node::cluster::meta::{Stay, Topology};
 use crate::node::control::ControlMessage;
 use crate::node::inner::Inner;
+use crate::node::peers::Capability;
 use crate::raft::Roster;
 
 const READY: &str = "casty_ready";
@@ -115,9 +116,10 @@ impl Inner {
         let stuck = if self.core.leads_meta() && self.monitoring.has_monitor() { self.count_stuck() } else { Some(0) };
         stuck.into_iter().for_each(|stuck| meters.stuck.set(stuck as f64));
         self.core.stores().measure();
-        self.core
-            .links()
-            .control_all_newer(&ControlMessage::Ping { sent: self.core.started().elapsed().as_micros() as u64 });
+        self.core.links().control_all_with(
+            Capability::Pings,
+            &ControlMessage::Ping { sent: self.core.started().elapsed().as_micros() as u64 },
+        );
     }
 
     /// Records the answer of a peer to the ping that was `sent` this many microseconds after the start of this node.

@@ -10,10 +10,11 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
-use crate::base::{Level, NodeKey, Questions};
+use crate::base::{NodeKey, Questions};
 use crate::node::control::ControlMessage;
 use crate::node::core::Core;
 use crate::node::inner::Inner;
+use crate::node::peers::Capability;
 
 /// How long a poll waits for a node that is connected.
 const POLL_MAX: Duration = Duration::from_secs(2);
@@ -77,7 +78,7 @@ impl Polls {
     /// Returns the answer of a node. `None` if it takes no polls, if its link breaks, or after the deadline.
     async fn ask(&self, node: NodeKey, poll: Poll, deadline: Instant) -> Option<u64> {
         let is_over = async {
-            while Instant::now() < deadline && self.core.links().common_level(node) >= Some(Level::POLLS) {
+            while Instant::now() < deadline && self.core.links().supports(node, Capability::Polls) {
                 sleep(PERIOD).await;
             }
         };

@@ -23,6 +23,7 @@ use crate::net::Role;
 use crate::node::NotReady;
 use crate::node::control::ControlMessage;
 use crate::node::core::Core;
+use crate::node::peers::Capability;
 use crate::node::record::{Membership, NodeRecord};
 
 /// How long a node tells the others that the state is lost before it ends. They must hear it from a node that has had the state.
@@ -220,7 +221,7 @@ impl Admission {
 
     /// Tells the other nodes what this one expects of the founding.
     pub(crate) fn tell_expectation(&self) {
-        self.core.links().control_all_newer(&ControlMessage::Expects(self.expected()));
+        self.core.links().control_all_with(Capability::Admission, &ControlMessage::Expects(self.expected()));
     }
 
     /// Records what another node without a cluster expects.
@@ -244,7 +245,7 @@ impl Admission {
             (self.charter()?.cluster_id(), self.core.me(), !self.record.outlives_process());
         if !topology.nodes().contains_key(&me) {
             if in_memory {
-                self.core.links().control_all_newer(&ControlMessage::Returned { cluster_id });
+                self.core.links().control_all_with(Capability::Admission, &ControlMessage::Returned { cluster_id });
             }
             return None;
         }
@@ -287,7 +288,7 @@ impl Admission {
         let Some(charter) = self.charter() else { return };
         let (lost, begun) = (ControlMessage::StateLost { cluster_id: charter.cluster_id() }, Instant::now());
         while begun.elapsed() < FAREWELL {
-            self.core.links().control_all_newer(&lost);
+            self.core.links().control_all_with(Capability::Admission, &lost);
             sleep(FAREWELL_PERIOD).await;
         }
     }

@@ -10,6 +10,7 @@ use crate::base::{GroupId, NodeKey, StableMap};
 use crate::entity::allocation::Placement;
 use crate::node::control::ControlMessage;
 use crate::node::links::NodeLinks;
+use crate::node::peers::Capability;
 use crate::raft::Host;
 
 /// How often the leader of a group reports that a copy has grown.
@@ -57,8 +58,7 @@ impl Copies {
         }
         self.grow();
         let nodes = placement.replicas.iter().chain(&placement.before).copied();
-        // Release 0.1.0 does not know the message.
-        let informed = |node: &NodeKey| *node != links.me && links.common_level(*node).is_some();
+        let informed = |node: &NodeKey| *node != links.me && links.supports(*node, Capability::Copies);
         for node in nodes.filter(informed) {
             links.control(node, &ControlMessage::Copying { group });
         }

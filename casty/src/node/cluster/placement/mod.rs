@@ -40,6 +40,7 @@ use crate::entity::allocation::{Load, Zones};
 use crate::net::Member;
 use crate::node::control::ControlMessage;
 use crate::node::core::Core;
+use crate::node::peers::Capability;
 use crate::raft::{Group, RosterChange};
 
 /// How often the reconciler checks while something is in progress.
@@ -164,7 +165,7 @@ impl Reconciler {
     pub(crate) fn ask_to_split(&self, group: GroupId, first: u8) {
         match self.core.router().leader(group).map(|leading| leading.leader.node) {
             Some(leader) if leader == self.core.me() => self.want_split(group, first),
-            Some(leader) if self.core.links().common_level(leader) >= Some(Level::SPLITS) => {
+            Some(leader) if self.core.links().supports(leader, Capability::Splits) => {
                 self.core.links().control(leader, &ControlMessage::Split { group, first });
             }
             _ => {}
@@ -373,17 +374,7 @@ impl Reconciler {
                 splits.into_iter().for_each(|(group, first)| self.ask_to_split(group, first))
             });
         }
-        let common_level = |node| self.core.links().common_level(node);
-        let allowed_level = |node| self.core.links().allowed_level(node);
-        let reaches = |node| self.core.links().reaches(node);
-        let view = rise::View {
-            common_level: &common_level,
-            allowed_level: &allowed_level,
-            reaches: &reaches,
-            now,
-            after: rise_after,
-        };
-        let (commands, ask) = under_way.rise.plan(topology, commands, &view);
+        let (commands, ask) = under_way.rise.plan_now(topology, commands, self.core.links(), rise_after);
         if commands.is_empty() || std::mem::replace(&mut under_way.plan, true) {
             return (!commands.is_empty(), ask);
         }

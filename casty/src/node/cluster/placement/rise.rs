@@ -12,6 +12,7 @@ use tokio::time::Instant;
 use crate::base::{Level, NodeKey, StableMap, label};
 use crate::net::Member;
 use crate::node::cluster::meta::{Command, Topology};
+use crate::node::links::NodeLinks;
 
 /// How long the leader waits for an answer before it asks a node again.
 const ASK_PERIOD: Duration = Duration::from_secs(1);
@@ -30,17 +31,17 @@ pub(super) struct Rise {
 }
 
 /// The state of the cluster as the leader sees it at one moment.
-pub(super) struct View<'a> {
+struct View<'a> {
     /// Returns the newest level that both this node and another one can read. `None` if there is no link to the other node, or
     /// its release has no levels.
-    pub(super) common_level: &'a dyn Fn(NodeKey) -> Option<u16>,
+    common_level: &'a dyn Fn(NodeKey) -> Option<u16>,
     /// Returns the highest of these levels that the `level_max` of both nodes allows.
-    pub(super) allowed_level: &'a dyn Fn(NodeKey) -> Option<u16>,
+    allowed_level: &'a dyn Fn(NodeKey) -> Option<u16>,
     /// Returns whether there is a link to a node.
-    pub(super) reaches: &'a dyn Fn(NodeKey) -> bool,
-    pub(super) now: Instant,
+    reaches: &'a dyn Fn(NodeKey) -> bool,
+    now: Instant,
     /// How long all nodes must have been able to read a level before the cluster rises to it.
-    pub(super) after: Duration,
+    after: Duration,
 }
 
 impl Rise {
@@ -49,9 +50,27 @@ impl Rise {
         self.prepared.insert(node, level);
     }
 
+    /// Returns the [plan](Self::plan) for the present links of this node.
+    pub(super) fn plan_now(
+        &mut self,
+        topology: &Topology,
+        commands: Vec<Command>,
+        links: &NodeLinks,
+        after: Duration,
+    ) -> (Vec<Command>, Vec<(NodeKey, Level)>) {
+        let view = View {
+            common_level: &|node| links.common_level(node),
+            allowed_level: &|node| links.allowed_level(node),
+            reaches: &|node| links.reaches(node),
+            now: Instant::now(),
+            after,
+        };
+        self.plan(topology, commands, &view)
+    }
+
     /// Returns the commands to propose, and the nodes to ask to prepare. `commands` are those that the cluster needs anyway.
     /// Above level 0, a node is admitted only after it has prepared.
-    pub(super) fn plan(
+    fn plan(
         &mut self,
         topology: &Topology,
         commands: Vec<Command>,

@@ -19,6 +19,7 @@ use super::{BackupCluster, BackupProgress, ClusterBackup, ClusterBackupError, HO
 use crate::base::{CollectTree, GroupId, NodeId, NodeKey, label, line};
 use crate::node::cluster::meta::{Decisions, Topology};
 use crate::node::inner::Inner;
+use crate::node::peers::Capability;
 use crate::node::record::NodeRecord;
 use crate::storage::{ClusterFile, LogPosition, RowBatch, StoredSnapshot};
 
@@ -99,14 +100,14 @@ impl Attempt<'_> {
         let (inner, settings) = (self.inner, self.inner.core.host().settings());
         let until = Instant::now() + settings.election_max * LEADERLESS_TIMEOUTS_MAX;
         let is_older = |node: &NodeKey| {
-            inner.core.links().reaches(*node) && inner.core.links().common_level(*node).is_none_or(|level| level == 0)
+            inner.core.links().reaches(*node) && !inner.core.links().supports(*node, Capability::Backup)
         };
         while !inner.core.readiness().stops() {
             let topology =
                 inner.core.topology().filter(|it| !it.nodes().is_empty()).ok_or(ClusterBackupError::NoCluster)?;
             let (mut missing, mut leaders) = (groups_of(&topology), Leaders::new());
             let patience = settings.election_max * HOLD_TIMEOUTS_MAX;
-            let asked = topology.nodes().keys().filter(|node| inner.core.links().common_level(**node) >= Some(1));
+            let asked = topology.nodes().keys().filter(|node| inner.core.links().supports(**node, Capability::Backup));
             let ask = |node: &NodeKey| self.ask(*node, Step::Survey, patience);
             let mut answers: FuturesUnordered<_> = asked.map(|node| ask(node).map(|it| (*node, it))).collect();
             while !missing.is_empty()

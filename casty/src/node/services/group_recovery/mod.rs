@@ -31,6 +31,7 @@ use crate::node::Node;
 use crate::node::cluster::meta::{Command, Topology, Verdict};
 use crate::node::control::ControlMessage;
 use crate::node::inner::Inner;
+use crate::node::peers::Capability;
 
 /// How long the nodes have to describe their replicas. A node that has crashed is known to be unreachable by then.
 const SURVEY_MAX: Duration = Duration::from_secs(10);
@@ -154,7 +155,7 @@ impl Inner {
         let asked = others();
         let mut answers = self.recoveries.ask(asked.len());
         // A node of an earlier release would not understand the question.
-        for node in asked.iter().filter(|member| self.core.links().common_level(member.key).is_some()) {
+        for node in asked.iter().filter(|member| self.core.links().supports(member.key, Capability::GroupRecovery)) {
             self.core.links().control(node.key, &ControlMessage::DescribeReplica { id: answers.id, group });
         }
         let mut replicas = BTreeMap::from([(self.core.me(), self.replica_report(group))]);

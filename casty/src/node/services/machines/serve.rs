@@ -20,7 +20,8 @@ use crate::net::Lane;
 use crate::net::wire::Kind;
 use crate::node::cluster::meta::Topology;
 use crate::node::inner::Inner;
-use crate::raft::{Group, Links, Machine, ProposeError};
+use crate::node::peers::Capability;
+use crate::raft::{Group, Machine, ProposeError};
 
 /// How many requests of other nodes are served at one time. The callers repeat further ones.
 const SERVED_MAX: usize = 4_096;
@@ -169,7 +170,7 @@ impl Inner {
                 let inner = self.clone();
                 self.serve(from, async move {
                     match inner.read_index_here(group).await {
-                        Some(Needed { term, index }) if inner.core.links().knows_catching_up(from) => {
+                        Some(Needed { term, index }) if inner.core.links().supports(from, Capability::CatchingUp) => {
                             MachineMessage::ReadInTerm { id, term, index }
                         }
                         needed => MachineMessage::ReadFrom { id, index: needed.map(|needed| needed.index) },

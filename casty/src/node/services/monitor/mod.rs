@@ -35,6 +35,7 @@ use crate::entity::{Ids, ScanError, Stuck};
 use crate::node::Node;
 use crate::node::cluster::leave::has_replacement;
 use crate::node::inner::Inner;
+use crate::node::peers::Capability;
 
 /// How long callers share one report.
 const REPORT_LIFETIME: Duration = Duration::from_millis(500);
@@ -236,7 +237,7 @@ impl Monitor {
             } else {
                 match inner.query(key, Question::Leave, LEAVE_ANSWER_MAX).await {
                     Some(Answer::Leaves(true)) => return Ok(()),
-                    None if inner.core.links().common_level(key).is_some_and(|level| level > 0) => {
+                    None if inner.core.links().supports(key, Capability::Queries) => {
                         return Err(MonitorError::Unavailable(cannot("it has not answered; look whether it leaves")));
                     }
                     _ => "its program does not take this request; use `casty_http::run`, or call `Node::leave` there",

@@ -14,6 +14,7 @@ use crate::base::{GroupId, NodeKey, Tally};
 use crate::net::Lane;
 use crate::net::wire::Kind;
 use crate::node::inner::Inner;
+use crate::node::peers::Capability;
 use crate::raft::Group;
 
 /// The most entity types, and the most handlers, in the answer of a node. These are the busiest ones.
@@ -80,7 +81,9 @@ impl Inner {
         if node == self.core.me() {
             return Some(self.answer(question));
         }
-        self.core.links().common_level(node).filter(|level| *level > 0)?;
+        if !self.core.links().supports(node, Capability::Queries) {
+            return None;
+        }
         let asked = self.monitoring.questions.ask(|id| self.send_query(node, &Query::Ask { id, question }));
         timeout(patience, asked).await.ok()?
     }

@@ -15,6 +15,7 @@ use crate::actor::stored::millis;
 use crate::base::{CollectTree, GroupId, NodeId, NodeKey, Tally, label, line};
 use crate::node::cluster::meta::{Stay, Topology};
 use crate::node::inner::Inner;
+use crate::node::peers::Capability;
 
 /// How long a report waits for the figures of a node.
 const VITALS_MAX: Duration = Duration::from_millis(500);
@@ -92,9 +93,8 @@ impl Inner {
             Answer::Leaves(_) => None,
         });
         let reachable: BTreeSet<_> = topology.nodes().keys().copied().filter(reaches).collect_tree();
-        let is_older = |node: &NodeKey| {
-            *node != self.core.me() && self.core.links().common_level(*node).is_none_or(|level| level == 0)
-        };
+        let is_older =
+            |node: &NodeKey| *node != self.core.me() && !self.core.links().supports(*node, Capability::Queries);
         let older = reachable.iter().copied().filter(is_older).collect_tree();
         Survey::new(topology, reachable, older, vitals.collect_tree(), &|group| self.known_leader(group))
     }

@@ -1,0 +1,98 @@
+//! What the release of another node or of a client supports.
+
+use super::control::ControlMessage;
+use super::links::NodeLinks;
+use crate::base::NodeKey;
+
+/// Messages that not every release can read. A peer without the capability would drop them with a warning.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Capability {
+    /// The expectations of nodes without a cluster, and the news that state is lost.
+    Admission,
+    /// The news that the state of a group is being copied.
+    Copies,
+    GroupRecovery,
+    /// The end of a follower's log, in the answers of consensus.
+    LogEnds,
+    /// The values that entity types need.
+    Needs,
+    /// The callers of a request from a handler.
+    NestedCalls,
+    Pings,
+    Backup,
+    /// The term in the answer to a read of a state machine, and the news that a replica catches up.
+    CatchingUp,
+    Clock,
+    Compaction,
+    /// The questions of a monitor.
+    Queries,
+    /// Requests to split, the counts of entities that lead to them, and the leaders of children.
+    Splits,
+    Traces,
+    /// The chains of posts that are crowded.
+    Crowding,
+    /// How long a node waits for a leader.
+    Patience,
+    Polls,
+    /// The sessions that a router uses.
+    SessionEnds,
+}
+
+impl Capability {
+    /// Returns the [level](crate::base::Level) of the first release that has the capability. The very first release has no level.
+    fn level(self) -> u16 {
+        use Capability::*;
+        match self {
+            Admission | Copies | GroupRecovery | LogEnds | Needs | NestedCalls | Pings => 0,
+            Backup | CatchingUp | Clock | Compaction | Queries | Splits | Traces => 1,
+            Crowding | Patience | Polls | SessionEnds => 2,
+        }
+    }
+}
+
+impl NodeLinks {
+    /// Returns whether both this node and `node` have a capability. Without a link to `node`, that is unknown, and the answer is `false`.
+    pub(crate) fn supports(&self, node: NodeKey, capability: Capability) -> bool {
+        self.common_level(node).is_some_and(|level| level >= capability.level())
+    }
+
+    /// Returns whether both this node and a client that is connected to it have a capability.
+    pub(crate) fn client_supports(&self, client: NodeKey, capability: Capability) -> bool {
+        self.level_of_client(client) >= capability.level()
+    }
+
+    /// Returns the highest level up to `level` that a client can read.
+    pub(crate) fn level_for_client(&self, client: NodeKey, level: u16) -> u16 {
+        self.level_of_client(client).min(level)
+    }
+
+    /// Sends a control frame to every other member that has a capability.
+    pub(crate) fn control_all_with(&self, capability: Capability, control: &ControlMessage) {
+        for member in self.members() {
+            if member.key != self.me && self.supports(member.key, capability) {
+                self.control(member.key, control);
+            }
+        }
+    }
+
+    /// Returns whether both this node and `node` let the cluster rise above level 0.
+    pub(crate) fn allows_rise(&self, node: NodeKey) -> bool {
+        self.allowed_level(node).is_some_and(|level| level > 0)
+    }
+
+    /// Returns the newest level that both this node and `node` can read. `None` if there is no link to `node`, or its release has
+    /// no levels.
+    pub(crate) fn common_level(&self, node: NodeKey) -> Option<u16> {
+        if node == self.me { Some(self.levels().newest) } else { self.cluster()?.common_level(node) }
+    }
+
+    /// Returns the highest level to which both this node and another one let the cluster rise.
+    pub(crate) fn allowed_level(&self, node: NodeKey) -> Option<u16> {
+        let own = self.levels().newest.min(self.levels().max);
+        if node == self.me { Some(own) } else { Some(self.cluster()?.allowed_level(node)?.min(own)) }
+    }
+
+    fn level_of_client(&self, client: NodeKey) -> u16 {
+        self.cluster().map_or(0, |cluster| cluster.level_of_client(client))
+    }
+}
