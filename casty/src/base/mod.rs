@@ -14,8 +14,6 @@ mod level;
 mod lineage;
 pub(crate) mod meters;
 mod patience;
-#[cfg(feature = "cluster")]
-mod questions;
 mod request;
 mod rng;
 #[cfg(feature = "cluster")]
@@ -41,8 +39,6 @@ pub(crate) use level::{LaterEntry, Level};
 pub(crate) use lineage::Lineage;
 pub use lineage::TraceContext;
 pub(crate) use patience::{Elapsed, ReusableTimeout};
-#[cfg(feature = "cluster")]
-pub(crate) use questions::Questions;
 pub use request::{Caller, Callers, RequestId, SessionId};
 pub(crate) use rng::ThreadRng;
 #[cfg(feature = "cluster")]

@@ -45,7 +45,7 @@ impl Inner {
         let Some(node) = connected_node.borrow_and_update().as_ref().map(|member| member.key) else { return };
         let question = |id| ClientMessage::Find { id, sought: LookupTarget::Type(String::new()), within_ms: 0 };
         tokio::select! {
-            _ = self.lookups.ask(|id| self.send_message(node, &question(id))) => {}
+            _ = self.calls.ask::<LookupResult>(node, deadline(Duration::MAX), |id| self.send_message(node, &question(id))) => {}
             _ = connected_node.changed() => {}
         }
     }
@@ -55,9 +55,10 @@ impl Inner {
         let left = deadline.saturating_duration_since(Instant::now()).saturating_sub(ANSWER_MARGIN);
         let within_ms = u64::try_from(left.as_millis()).unwrap_or(u64::MAX);
         let question = |id| ClientMessage::Find { id, sought: target.clone(), within_ms };
-        match self.lookups.ask(|id| self.send_message(node, &question(id))).await {
-            Some(found) => found,
-            None => std::future::pending().await,
+        match self.calls.ask(node, deadline, |id| self.send_message(node, &question(id))).await {
+            Ok(found) => found,
+            // The caller has the same deadline, and notices a lost node itself.
+            Err(_) => std::future::pending().await,
         }
     }
 }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use tokio::time::timeout;
+use tokio::time::Instant;
 
 use super::Client;
 use crate::base::GroupId;
@@ -25,11 +25,8 @@ pub fn recover_group(client: &Client, group: GroupId) -> BoxFuture<'_, Result<Gr
         // The client would leave a node that knows no leader of the meta group, but this may be the group to recover.
         inner.knows_leader.send_replace(true);
         let send = |id| inner.send_message(node.key, &ClientMessage::RecoverGroup { id, group });
-        let answer = timeout(ANSWER_MAX, inner.recoveries.ask(send)).await;
-        answer
-            .ok()
-            .flatten()
-            .unwrap_or_else(|| Err(interrupted("the node has not answered; it must run this release of casty")))
+        let answer = inner.calls.ask(node.key, Instant::now() + ANSWER_MAX, send).await;
+        answer.unwrap_or_else(|_| Err(interrupted("the node has not answered; it must run this release of casty")))
     }
     .boxed()
 }

@@ -13,12 +13,12 @@ use super::ClientEnded;
 use super::cluster::{Arrival, ClusterChoice};
 use super::links::ClientLinks;
 use crate::actor::ActorSystem;
-use crate::base::{GroupId, NodeKey, Questions, label, line};
+use crate::base::{GroupId, NodeKey, label, line};
 use crate::codec::DecodeError;
 use crate::entity::{Router, decode_to_router};
 use crate::net::wire::Kind;
 use crate::net::{Inbound, PeerEvent};
-use crate::node::{ClientMessage, GatewayMessage, GroupRecovery, LookupResult, RecoverGroupError, decode_control};
+use crate::node::{Calls, ClientMessage, GatewayMessage, decode_control};
 use crate::remote::{Hub, Links};
 
 /// The parts of a client.
@@ -27,8 +27,7 @@ pub(super) struct Inner {
     pub(super) links: Arc<ClientLinks>,
     pub(super) router: Arc<Router>,
     pub(super) hub: Arc<Hub>,
-    pub(super) lookups: Questions<LookupResult>,
-    pub(super) recoveries: Questions<Result<GroupRecovery, RecoverGroupError>>,
+    pub(super) calls: Calls,
     /// The cluster to which the client has connected.
     pub(super) cluster: Mutex<ClusterChoice>,
     /// Why the client can never connect again.
@@ -90,7 +89,7 @@ impl Inner {
         self.ended.send_if_modified(|ended| ended.replace(why).is_none());
     }
 
-    fn gateway_message(&self, message: GatewayMessage) {
+    fn gateway_message(&self, from: NodeKey, message: GatewayMessage) {
         match message {
             GatewayMessage::Welcome { cluster_id, groups } => self.welcome(cluster_id, groups),
             // These are the leaders of another cluster, which must not get this client's requests.
@@ -103,8 +102,8 @@ impl Inner {
             }
             GatewayMessage::Patience { millis } => self.router.set_patience(Duration::from_millis(millis)),
             GatewayMessage::Level(level) => self.links.level.store(level, Ordering::Release),
-            GatewayMessage::LookupResult { id, found } => self.lookups.answered(id, found),
-            GatewayMessage::GroupRecovered { id, recovered } => self.recoveries.answered(id, recovered),
+            GatewayMessage::LookupResult { id, found } => self.calls.answered(from, id, found),
+            GatewayMessage::GroupRecovered { id, recovered } => self.calls.answered(from, id, recovered),
         }
     }
 }
@@ -130,7 +129,7 @@ impl Inbound for Dispatch {
                     inner.introduce();
                 }
             }),
-            Kind::DESK => decode_control(&body).map(|message| inner.gateway_message(message)),
+            Kind::DESK => decode_control(&body).map(|message| inner.gateway_message(from, message)),
             Kind::CALL | Kind::ANSWER | Kind::ACTOR | Kind::ITEM | Kind::TOPIC => {
                 inner.hub.handle_frame(from, kind, &body)
             }

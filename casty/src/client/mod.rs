@@ -35,7 +35,7 @@ use crate::base::NodeId;
 use crate::codec::{DecodeError, EncodeError, decode, encode};
 use crate::entity::{Declaration, Entities, EntityRef, LAST_SENDS_MAX, Regions, Router, RouterSettings};
 use crate::net::{GatewayLink, Member, Settings};
-use crate::node::{LookupResult, LookupTarget, incarnation};
+use crate::node::{Calls, LookupResult, LookupTarget, incarnation};
 use crate::remote::Hub;
 use crate::state::Persistent;
 
@@ -132,8 +132,8 @@ impl Client {
             links,
             router,
             hub,
-            lookups: Default::default(),
-            recoveries: Default::default(),
+            // Each process of a client has another key.
+            calls: Calls::counting_from(0),
             cluster: Default::default(),
             ended: watch::Sender::new(None),
             welcomed: watch::Sender::new(false),

@@ -11,6 +11,7 @@ use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
+use super::calls::Calls;
 use super::cluster::meta::{Agreed, Topology};
 use super::links::NodeLinks;
 use super::readiness::Readiness;
@@ -31,6 +32,7 @@ pub(crate) struct Core {
     started: Instant,
     system: ActorSystem,
     links: Arc<NodeLinks>,
+    calls: Calls,
     stores: Arc<dyn Stores>,
     host: Arc<Host>,
     router: Arc<Router>,
@@ -57,6 +59,7 @@ impl Core {
             started: Instant::now(),
             system,
             links,
+            calls: Calls::counting_from(first_number),
             stores,
             host,
             router,
@@ -96,6 +99,10 @@ impl Core {
 
     pub(super) fn links(&self) -> &Arc<NodeLinks> {
         &self.links
+    }
+
+    pub(super) fn calls(&self) -> &Calls {
+        &self.calls
     }
 
     pub(super) fn stores(&self) -> &Arc<dyn Stores> {

@@ -83,7 +83,7 @@ impl Inbound for Dispatch {
             PeerEvent::LinkDown(peer) => {
                 inner.core.router().peer_lost(peer);
                 inner.replicas.regions().all().iter().for_each(|region| region.peer_lost(peer));
-                inner.machines.peer_lost(peer);
+                inner.core.calls().link_lost(peer);
                 inner.core.host().link_down(peer);
                 inner.gateway.left(peer);
             }
@@ -97,6 +97,7 @@ impl Inbound for Dispatch {
                 inner.core.router().peer_unreachable(member.key);
                 inner.replicas.origins().forget(member.key);
                 inner.reconciler.forget(member.key);
+                inner.core.calls().node_down(member.key);
             }
             PeerEvent::ClientGone(_) | PeerEvent::Detached => {}
             PeerEvent::Superseded(me) => {
@@ -199,7 +200,7 @@ impl Inner {
             ControlMessage::Founded(charter) => self.founded(from, charter),
             ControlMessage::Abandoned { cluster_id } => self.carry_out(self.admission.abandoned(cluster_id)),
             ControlMessage::Propose { id, command } => self.proposals.proposed(from, id, command),
-            ControlMessage::Decided { id, verdict } => self.proposals.decided(id, verdict),
+            ControlMessage::Decided { id, verdict } => self.core.calls().answered(from, id, verdict),
             ControlMessage::Over { incarnation } => self.over(incarnation),
             ControlMessage::Prepare(level) => self.prepare(from, level),
             ControlMessage::Prepared { level } => self.reconciler.prepared(from, level),
@@ -220,9 +221,9 @@ impl Inner {
                     inner.core.links().control(from, &ControlMessage::RecoveryAnswer { id, answer });
                 });
             }
-            ControlMessage::RecoveryAnswer { id, answer } => self.recoveries.answered(from, id, answer),
+            ControlMessage::RecoveryAnswer { id, answer } => self.core.calls().answered(from, id, answer),
             ControlMessage::Purge { id, through } => self.purge_for(from, id, through),
-            ControlMessage::Purged { id, purged } => self.purges.answered(id, purged),
+            ControlMessage::Purged { id, purged } => self.core.calls().answered(from, id, purged),
             ControlMessage::Expects(expected) => self.admission.learn_expectation(from, expected),
             ControlMessage::Copying { .. } => self.reconciler.copies.grow(),
             ControlMessage::Ping { sent } => {
@@ -235,7 +236,7 @@ impl Inner {
             ControlMessage::Poll { id, poll } => {
                 self.core.links().control(from, &ControlMessage::Polled { id, answer: self.answer_poll(poll) });
             }
-            ControlMessage::Polled { id, answer } => self.polls.answers.answered(id, answer),
+            ControlMessage::Polled { id, answer } => self.core.calls().answered(from, id, answer),
             ControlMessage::Pong { sent } => self.record_round_trip(from, sent),
             ControlMessage::Needs(types) => {
                 for needs in &types {

@@ -15,17 +15,15 @@ use super::cluster::replicas::Replicas;
 use super::core::Core;
 use super::services::backup::Backups;
 use super::services::clock::Clocks;
-use super::services::compaction::Purged;
 use super::services::events::ClusterEvent;
 use super::services::gateway::Gateway;
-use super::services::group_recovery::Recoveries;
 use super::services::level::Levels;
 use super::services::machines::Machines;
 use super::services::monitor::Monitoring;
 use super::services::names::Names;
 use super::services::polls::Polls;
 use crate::actor::Topic;
-use crate::base::{GroupId, NodeKey, Questions, line};
+use crate::base::{GroupId, NodeKey, line};
 use crate::entity::{Announcement, EntityTypes, Leading};
 use crate::net::Lane;
 use crate::net::wire::Kind;
@@ -64,8 +62,6 @@ pub(crate) struct Inner {
     pub(super) machines: Machines,
     pub(super) events: Topic<ClusterEvent>,
     pub(super) clocks: Clocks,
-    pub(super) recoveries: Recoveries,
-    pub(super) purges: Questions<Purged>,
     pub(super) backups: Backups,
     pub(super) monitoring: Monitoring,
 }
@@ -126,6 +122,7 @@ impl Inner {
             if let Some(cluster) = inner.core.links().cluster() {
                 cluster.shutdown().await;
             }
+            inner.core.calls().links_closed();
         });
     }
 

@@ -1,5 +1,6 @@
 //! Nodes of a cluster.
 
+mod calls;
 mod cluster;
 mod config;
 mod context;
@@ -37,6 +38,7 @@ use std::ops::Deref;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+pub(crate) use calls::Calls;
 #[cfg(feature = "sim")]
 pub(crate) use cluster::admission::Expected;
 #[cfg(feature = "sim")]

@@ -3,6 +3,7 @@
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use tokio::sync::{Notify, watch};
+use tokio_util::sync::CancellationToken;
 
 use super::NotReady;
 
@@ -13,7 +14,7 @@ pub(crate) struct Readiness {
     is_leaving: AtomicBool,
     /// Notified when the cluster has removed this node after it asked to leave.
     pub(crate) has_left: Notify,
-    is_stopping: AtomicBool,
+    is_stopping: CancellationToken,
     /// Why the node stopped by itself. `None` while it runs, and after a shutdown.
     ended: watch::Sender<Option<NotReady>>,
 }
@@ -39,16 +40,25 @@ impl Readiness {
 
     /// Records that the node begins to shut down. It then takes no leaderships.
     pub(crate) fn begin_to_stop(&self) {
-        self.is_stopping.store(true, Ordering::Release);
+        self.is_stopping.cancel();
     }
 
     pub(crate) fn is_stopping(&self) -> bool {
-        self.is_stopping.load(Ordering::Acquire)
+        self.is_stopping.is_cancelled()
     }
 
     /// Returns whether the node has begun to shut down, or has [ended](Self::end).
     pub(crate) fn stops(&self) -> bool {
         self.is_stopping() || self.why_ended().is_some()
+    }
+
+    /// Waits until the node [stops](Self::stops).
+    pub(crate) async fn stopping(&self) {
+        tokio::select! {
+            biased;
+            () = self.is_stopping.cancelled() => {}
+            _ = self.ended() => {}
+        }
     }
 
     /// Records that the node stops its part in the cluster by itself. Returns `false` if it has already done so.

@@ -93,6 +93,7 @@ impl Node {
         self.inner.core.router().close(&NotReady::ShutDown.to_string());
         self.inner.core.host().shutdown().await;
         self.cluster.shutdown().await;
+        self.inner.core.calls().links_closed();
         self.inner.core.tasks().abort_all();
         // The task that records the end of the incarnation may have been aborted a line above.
         self.inner.record_end().await;
@@ -108,6 +109,7 @@ impl Drop for Node {
         self.inner.core.readiness().begin_to_stop();
         // The links close first. Otherwise the actors, which stop with their system, would notify other nodes.
         self.cluster.cut();
+        self.inner.core.calls().links_closed();
         self.inner.core.tasks().abort_all();
         let (host, stores) = (self.inner.core.host().clone(), self.inner.core.stores().clone());
         if let Ok(runtime) = tokio::runtime::Handle::try_current() {

@@ -197,8 +197,6 @@ fn assemble(
         machines: Machines::counting_from(first_number),
         events: super::services::events::topic(),
         clocks: Default::default(),
-        recoveries: Default::default(),
-        purges: Default::default(),
         backups: Default::default(),
         monitoring: Default::default(),
     })

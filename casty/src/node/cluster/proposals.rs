@@ -1,20 +1,18 @@
 //! Sends proposals from any node to the meta group, and returns the verdicts.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use parking_lot::Mutex;
 use rand::SeedableRng;
 use rand::rngs::StdRng;
-use tokio::sync::{Semaphore, oneshot};
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, sleep, timeout_at};
 
 use super::leave::has_replacement;
 use super::meta::{Command, Stay, Verdict};
-use crate::base::{Backoff, GroupId, NodeKey, StableMap};
+use crate::base::{Backoff, GroupId, NodeKey};
 use crate::net::Role;
 use crate::node::control::ControlMessage;
 use crate::node::core::Core;
@@ -29,35 +27,15 @@ const DECISIONS_MAX: usize = 64;
 /// The proposals of a node to the meta group, and those that it decides for other nodes.
 pub(crate) struct Proposals {
     core: Arc<Core>,
-    waiting: Mutex<StableMap<u64, oneshot::Sender<Verdict>>>,
-    next: AtomicU64,
     /// Limits the proposals of other nodes that this node decides at one time.
     decisions: Arc<Semaphore>,
     /// Locked while the cluster decides whether a node may leave.
     leaving: tokio::sync::Mutex<()>,
 }
 
-/// Removes a waiting proposal when it is dropped, however the wait ends.
-struct Forget<'a> {
-    proposals: &'a Proposals,
-    id: u64,
-}
-
-impl Drop for Forget<'_> {
-    fn drop(&mut self) {
-        self.proposals.waiting.lock().remove(&self.id);
-    }
-}
-
 impl Proposals {
     pub(crate) fn new(core: Arc<Core>) -> Self {
-        Self {
-            next: core.first_number().into(),
-            core,
-            waiting: Mutex::default(),
-            decisions: Arc::new(Semaphore::new(DECISIONS_MAX)),
-            leaving: tokio::sync::Mutex::default(),
-        }
+        Self { core, decisions: Arc::new(Semaphore::new(DECISIONS_MAX)), leaving: tokio::sync::Mutex::default() }
     }
 
     /// Asks the meta group to decide, and repeats the proposal until there is a verdict. `None` after the deadline.
@@ -82,13 +60,9 @@ impl Proposals {
         if leader.leader.node == self.core.me() {
             return self.decide(command).await;
         }
-        let (id, (answer, verdict)) = (self.next.fetch_add(1, Ordering::Relaxed), oneshot::channel());
-        self.waiting.lock().insert(id, answer);
-        let _forgotten = Forget { proposals: self, id };
-        let sent =
-            self.core.links().control(leader.leader.node, &ControlMessage::Propose { id, command: command.clone() });
-        let verdict = if sent { timeout(ATTEMPT_MAX, verdict).await.ok().and_then(Result::ok) } else { None };
-        verdict.unwrap_or(Verdict::Again)
+        let leader = leader.leader.node;
+        let send = |id| self.core.links().control(leader, &ControlMessage::Propose { id, command: command.clone() });
+        self.core.calls().ask(leader, Instant::now() + ATTEMPT_MAX, send).await.unwrap_or(Verdict::Again)
     }
 
     /// Asks the meta group to decide, if this node leads it.
@@ -139,14 +113,6 @@ impl Proposals {
             proposals.core.links().control(from, &ControlMessage::Decided { id, verdict });
             drop(permit);
         });
-    }
-
-    /// Handles the verdict on a proposal of this node.
-    pub(crate) fn decided(&self, id: u64, verdict: Verdict) {
-        if let Some(waiting) = self.waiting.lock().remove(&id) {
-            // The caller may have stopped waiting.
-            let _ = waiting.send(verdict);
-        }
     }
 }
 

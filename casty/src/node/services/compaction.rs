@@ -13,6 +13,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::base::{GroupId, NodeId, NodeKey, label, line};
 use crate::node::Node;
+use crate::node::calls::CallError;
 use crate::node::control::ControlMessage;
 use crate::node::inner::Inner;
 use crate::node::peers::Capability;
@@ -23,7 +24,7 @@ const PURGE_MAX: Duration = Duration::from_secs(300);
 /// How long the caller waits for a group without a leader.
 const LEADERLESS_MAX: Duration = Duration::from_secs(10);
 
-/// How often the caller looks whether a node is still reachable, and whether a group has a leader.
+/// How often the caller looks whether a group has a leader.
 const PERIOD: Duration = Duration::from_millis(100);
 
 /// The number of groups that a node purges at a time. Each needs a snapshot.
@@ -102,29 +103,21 @@ impl Inner {
     }
 
     async fn purge_on(&self, node: NodeKey, through: &Indexes) -> Purged {
-        const UNREACHABLE: &str = "it is unreachable; start it, or wait until the cluster has removed it";
         if node == self.core.me() {
             return self.purge(through).await;
         }
-        if !self.core.links().supports(node, Capability::Compaction) {
-            return Err(if self.core.links().reaches(node) { "it runs casty 0.1.0; upgrade it" } else { UNREACHABLE }
-                .to_owned());
+        let links = self.core.links();
+        if links.reaches(node) && !links.supports(node, Capability::Compaction) {
+            return Err("it runs casty 0.1.0; upgrade it".to_owned());
         }
-        let asked = self
-            .purges
-            .ask(|id| self.core.links().control(node, &ControlMessage::Purge { id, through: through.clone() }));
-        let lost = async {
-            while self.core.links().reaches(node) {
-                sleep(PERIOD).await;
-            }
-        };
-        tokio::select! {
-            biased;
-            () = lost => Err(UNREACHABLE.to_owned()),
-            answer = timeout(PURGE_MAX + PURGE_MAX / 10, asked) => match answer {
-                Ok(answer) => answer.unwrap_or_else(|| Err(UNREACHABLE.to_owned())),
-                Err(_) => Err("its answer has not arrived; try again".to_owned()),
-            },
+        let send =
+            |id| links.reaches(node) && links.control(node, &ControlMessage::Purge { id, through: through.clone() });
+        // The node answers by itself after `PURGE_MAX`.
+        let deadline = Instant::now() + PURGE_MAX + PURGE_MAX / 10;
+        match self.core.calls().ask::<Purged>(node, deadline, send).await {
+            Ok(purged) => purged,
+            Err(CallError::TimedOut) => Err("its answer has not arrived; try again".to_owned()),
+            Err(_) => Err("it is unreachable; start it, or wait until the cluster has removed it".to_owned()),
         }
     }
 

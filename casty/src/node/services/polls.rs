@@ -10,7 +10,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
-use crate::base::{NodeKey, Questions};
+use crate::base::NodeKey;
 use crate::node::control::ControlMessage;
 use crate::node::core::Core;
 use crate::node::inner::Inner;
@@ -19,7 +19,7 @@ use crate::node::peers::Capability;
 /// How long a poll waits for a node that is connected.
 const POLL_MAX: Duration = Duration::from_secs(2);
 
-/// How soon a node is asked again, or its link is checked again.
+/// How soon a node is asked again.
 const PERIOD: Duration = Duration::from_millis(5);
 
 /// A question whose answer is a number.
@@ -34,14 +34,13 @@ pub(crate) enum Poll {
 /// The polls of a node. Nodes of releases before level 2 and unreachable nodes are left out.
 pub(crate) struct Polls {
     core: Arc<Core>,
-    pub(crate) answers: Questions<u64>,
     /// The tags of the declared types for which this node has waited.
     spread: Mutex<BTreeSet<u32>>,
 }
 
 impl Polls {
     pub(crate) fn new(core: Arc<Core>) -> Self {
-        Self { core, answers: Questions::default(), spread: Mutex::default() }
+        Self { core, spread: Mutex::default() }
     }
 
     /// Waits until the other nodes know a declared entity type, once for each type. A node that has not applied the declaration
@@ -77,16 +76,11 @@ impl Polls {
 
     /// Returns the answer of a node. `None` if it takes no polls, if its link breaks, or after the deadline.
     async fn ask(&self, node: NodeKey, poll: Poll, deadline: Instant) -> Option<u64> {
-        let is_over = async {
-            while Instant::now() < deadline && self.core.links().supports(node, Capability::Polls) {
-                sleep(PERIOD).await;
-            }
-        };
-        tokio::select! {
-            biased;
-            () = is_over => None,
-            answer = self.answers.ask(|id| self.core.links().control(node, &ControlMessage::Poll { id, poll })) => answer,
+        let links = self.core.links();
+        if Instant::now() >= deadline || !links.supports(node, Capability::Polls) {
+            return None;
         }
+        self.core.calls().ask(node, deadline, |id| links.control(node, &ControlMessage::Poll { id, poll })).await.ok()
     }
 }
 

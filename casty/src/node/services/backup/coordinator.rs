@@ -17,6 +17,7 @@ use super::output::Output;
 use super::protocol::{Answer, BackupMessage, Part, Step};
 use super::{BackupCluster, BackupProgress, ClusterBackup, ClusterBackupError, HOLD_TIMEOUTS_MAX};
 use crate::base::{CollectTree, GroupId, NodeId, NodeKey, label, line};
+use crate::node::calls::CallError;
 use crate::node::cluster::meta::{Decisions, Topology};
 use crate::node::inner::Inner;
 use crate::node::peers::Capability;
@@ -232,27 +233,22 @@ impl Attempt<'_> {
 
     /// Asks a node, and waits for its answer as long as it is reachable.
     fn ask(&self, node: NodeKey, step: Step, within: Duration) -> BoxFuture<'_, Result<Answer, ClusterBackupError>> {
-        let (inner, attempt) = (self.inner, self.number);
         async move {
-            let send = |id| inner.send_backup_message(node, &BackupMessage::Ask { attempt, id, step });
-            let lost = async {
-                while !inner.core.readiness().stops() && (node == inner.core.me() || inner.core.links().reaches(node)) {
-                    sleep(inner.core.host().settings().heartbeat).await;
-                }
-            };
+            let core = &self.inner.core;
+            let question = |id| BackupMessage::Ask { attempt: self.number, id, step };
+            let send = |id| core.reaches(node) && self.inner.send_backup_message(node, &question(id));
             let answer = tokio::select! {
                 biased;
-                answer = inner.backups.questions.ask(send) => answer,
-                () = lost => None,
-                () = sleep(within) => return Err(self.interrupted(node, &format!("it has not answered within {within:?}"))),
+                () = core.readiness().stopping() => return Err(ClusterBackupError::Stopped),
+                answer = core.calls().ask(node, Instant::now() + within, send) => answer,
             };
             match answer {
-                _ if inner.core.readiness().stops() => Err(ClusterBackupError::Stopped),
-                None => Err(self.interrupted(node, "it is unreachable")),
-                // An earlier process of this node has used the same ids.
-                Some((from, of, _)) if (from, of) != (node, attempt) => Err(self.unexpected(node)),
-                Some((.., Answer::Failed(reason))) => Err(self.interrupted(node, &reason)),
-                Some((.., answer)) => Ok(answer),
+                Ok(Answer::Failed(reason)) => Err(self.interrupted(node, &reason)),
+                Ok(answer) => Ok(answer),
+                Err(CallError::TimedOut) => {
+                    Err(self.interrupted(node, &format!("it has not answered within {within:?}")))
+                }
+                Err(_) => Err(self.interrupted(node, "it is unreachable")),
             }
         }
         .boxed()

@@ -24,7 +24,7 @@ pub use self::error::ClusterBackupError;
 use self::leader::Sessions;
 pub use self::manifest::ClusterBackup;
 use self::protocol::{Answer, BackupMessage, Part};
-use crate::base::{NodeKey, Questions};
+use crate::base::NodeKey;
 use crate::codec::{DecodeError, decode, encode};
 use crate::net::Lane;
 use crate::net::wire::Kind;
@@ -42,8 +42,6 @@ pub(crate) struct Backups {
     running: tokio::sync::Mutex<()>,
     /// The number of attempts that this process has begun.
     attempts: AtomicU64,
-    /// Each answer comes with its sender and its attempt.
-    questions: Questions<(NodeKey, u64, Answer)>,
     sessions: Sessions,
 }
 
@@ -131,9 +129,7 @@ impl Inner {
     fn backup_message(self: &Arc<Self>, from: NodeKey, message: BackupMessage) {
         match message {
             BackupMessage::Ask { attempt, id, step } => self.backup_step(from, attempt, id, step),
-            BackupMessage::Answer { attempt, id, answer } => {
-                self.backups.questions.answered(id, (from, attempt, answer))
-            }
+            BackupMessage::Answer { id, answer, .. } => self.core.calls().answered(from, id, answer),
             BackupMessage::End { attempt } => self.backups.sessions.end(from, attempt),
         }
     }

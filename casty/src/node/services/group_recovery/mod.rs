@@ -12,21 +12,19 @@ mod report;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use futures_util::future::BoxFuture;
-use parking_lot::Mutex;
-use tokio::sync::mpsc;
-use tokio::time::{Instant, sleep, timeout_at};
+use futures_util::future::{BoxFuture, join_all};
+use tokio::time::{Instant, sleep};
 
 use self::plan::{Plan, evict};
 pub use self::report::{GroupRecovery, RecoverGroupError};
 pub(crate) use self::report::{RecoveryAnswer, ReplicaReport};
 use super::polls::Poll;
-use crate::base::{BUCKETS, GroupId, NodeKey, StableMap, line};
+use crate::base::{BUCKETS, GroupId, NodeKey, line};
 use crate::entity::table::encode_split;
+use crate::net::Member;
 use crate::node::Node;
 use crate::node::cluster::meta::{Command, Topology, Verdict};
 use crate::node::control::ControlMessage;
@@ -44,43 +42,6 @@ const RECOVERY_MAX: Duration = Duration::from_secs(30);
 
 /// How often the node checks whether a condition has become true.
 const PERIOD: Duration = Duration::from_millis(10);
-
-/// The attempts of this node that wait for answers.
-#[derive(Default)]
-pub(crate) struct Recoveries {
-    waiting: Mutex<StableMap<u64, mpsc::Sender<(NodeKey, RecoveryAnswer)>>>,
-    next: AtomicU64,
-}
-
-/// The answers to one question. Later ones are dropped together with this.
-struct Answers<'a> {
-    recoveries: &'a Recoveries,
-    id: u64,
-    answers: mpsc::Receiver<(NodeKey, RecoveryAnswer)>,
-}
-
-impl Recoveries {
-    /// Prepares for the answers of this many nodes.
-    fn ask(&self, nodes: usize) -> Answers<'_> {
-        let (id, (sender, answers)) = (self.next.fetch_add(1, Ordering::Relaxed), mpsc::channel(nodes.max(1)));
-        self.waiting.lock().insert(id, sender);
-        Answers { recoveries: self, id, answers }
-    }
-
-    /// Passes on the answer of a node.
-    pub(crate) fn answered(&self, from: NodeKey, id: u64, answer: RecoveryAnswer) {
-        if let Some(waiting) = self.waiting.lock().get(&id) {
-            // The caller may have stopped waiting.
-            let _ = waiting.try_send((from, answer));
-        }
-    }
-}
-
-impl Drop for Answers<'_> {
-    fn drop(&mut self) {
-        self.recoveries.waiting.lock().remove(&self.id);
-    }
-}
 
 impl Node {
     /// Continues a group that has lost the majority of its replicas, from the most recent replica that is reachable. If there is
@@ -143,43 +104,39 @@ impl Inner {
 
     /// Asks all reachable nodes for their replicas of a group. A node that becomes unreachable meanwhile does not count.
     async fn survey(
-        self: &Arc<Self>,
+        &self,
         group: GroupId,
         topology: &Topology,
     ) -> Result<BTreeMap<NodeKey, ReplicaReport>, RecoverGroupError> {
-        let others = || {
-            let mut members = self.core.links().members();
-            members.retain(|member| member.key != self.core.me() && topology.nodes().contains_key(&member.key));
+        let links = self.core.links();
+        let deadline = Instant::now() + SURVEY_MAX;
+        let reachable = || {
+            let mut members = links.members();
+            members.retain(|member| topology.nodes().contains_key(&member.key));
             members
         };
-        let asked = others();
-        let mut answers = self.recoveries.ask(asked.len());
-        // A node of an earlier release would not understand the question.
-        for node in asked.iter().filter(|member| self.core.links().supports(member.key, Capability::GroupRecovery)) {
-            self.core.links().control(node.key, &ControlMessage::DescribeReplica { id: answers.id, group });
+        let mut asks = Vec::new();
+        for Member { key: node, .. } in reachable() {
+            if node != self.core.me() && links.supports(node, Capability::GroupRecovery) {
+                let send = move |id| links.control(node, &ControlMessage::DescribeReplica { id, group });
+                asks.push(self.core.calls().ask(node, deadline, send).map(move |answer| (node, answer)));
+            }
         }
         let mut replicas = BTreeMap::from([(self.core.me(), self.replica_report(group))]);
-        let deadline = Instant::now() + SURVEY_MAX;
-        loop {
-            while let Ok((from, answer)) = answers.answers.try_recv() {
-                if let RecoveryAnswer::Replica(replica) = answer {
-                    replicas.insert(from, replica);
-                }
-            }
-            let reachable = others();
-            match reachable.iter().find(|member| !replicas.contains_key(&member.key)) {
-                None => {
-                    replicas.retain(|node, _| {
-                        *node == self.core.me() || reachable.iter().any(|member| member.key == *node)
-                    });
-                    return Ok(replicas);
-                }
-                Some(silent) if Instant::now() >= deadline => {
-                    return Err(RecoverGroupError::Silent { node: silent.id.clone() });
-                }
-                Some(_) => sleep(PERIOD).await,
+        for (node, answer) in join_all(asks).await {
+            if let Ok(RecoveryAnswer::Replica(replica)) = answer {
+                replicas.insert(node, replica);
             }
         }
+        // A member without an answer may have the most recent replica. If it has crashed, gossip notices that before the deadline.
+        let silent = || reachable().into_iter().find(|member| !replicas.contains_key(&member.key));
+        self.core.wait_until(deadline, || silent().is_none()).await;
+        if let Some(member) = silent() {
+            return Err(RecoverGroupError::Silent { node: member.id });
+        }
+        let reachable = reachable();
+        replicas.retain(|node, _| *node == self.core.me() || reachable.iter().any(|member| member.key == *node));
+        Ok(replicas)
     }
 
     /// Describes this node's replica of a group.
@@ -224,11 +181,10 @@ impl Inner {
         if plan.node == self.core.me() {
             return self.take_over(group, epoch, &plan.gone).await.map_err(failed);
         }
-        let mut answers = self.recoveries.ask(1);
-        let gone = plan.gone.iter().copied().collect();
-        self.core.links().control(plan.node, &ControlMessage::TakeOver { id: answers.id, group, epoch, gone });
-        match timeout_at(deadline, answers.answers.recv()).await {
-            Ok(Some((_, RecoveryAnswer::TookOver(done)))) => done.map_err(failed),
+        let question = |id| ControlMessage::TakeOver { id, group, epoch, gone: plan.gone.clone() };
+        let send = |id| self.core.links().control(plan.node, &question(id));
+        match self.core.calls().ask(plan.node, deadline, send).await {
+            Ok(RecoveryAnswer::TookOver(done)) => done.map_err(failed),
             _ => Err(interrupted(group, "the node with the most recent replica has not answered")),
         }
     }

@@ -8,14 +8,15 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
-use tokio::sync::{Semaphore, oneshot};
-use tokio::time::{Instant, sleep, timeout, timeout_at};
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, sleep, timeout_at};
 
 use super::adapter::{AnyCopy, Entry};
-use super::serve::{Answer, Needed, Waiting};
+use super::serve::Needed;
 use super::{Applied, ApplyError, MachineMessage};
 use crate::base::{NodeKey, RequestId, SessionId, deadline};
 use crate::codec::{encode, tag};
+use crate::node::calls::CallError;
 use crate::node::inner::Inner;
 use crate::raft::{Group, LeaderId, LostLeaders};
 
@@ -82,14 +83,14 @@ impl Access {
                 let entry = Entry::Command { id: request.id(), floor: request.floor(), command: command.clone() };
                 let entry = Bytes::from(encode(&entry).map_err(|error| self.codec_error(error.to_string()))?);
                 let asked = timeout_at(deadline, self.ask_to_apply(leader.node, &entry)).await;
-                let applied = match asked.unwrap_or(Asked::NotAnswered) {
-                    Asked::Answered(applied) => applied,
-                    Asked::NotSent => Applied::NotProposed,
-                    Asked::NotAnswered => Applied::Lost,
-                    Asked::LeaderLost if lost.add(leader) => {
+                let applied = match asked.unwrap_or(Err(CallError::TimedOut)) {
+                    Ok(applied) => applied,
+                    Err(CallError::NotSent) => Applied::NotProposed,
+                    // The command may have crashed both leaders.
+                    Err(CallError::LinkLost) if lost.add(leader) => {
                         return Err(ApplyError::LeadersLost { name: self.name.to_string() });
                     }
-                    Asked::LeaderLost => Applied::Lost,
+                    Err(_) => Applied::Lost,
                 };
                 match applied {
                     Applied::Value(output) => return Ok(output),
@@ -157,14 +158,12 @@ impl Access {
         }
     }
 
-    async fn ask_to_apply(&self, leader: NodeKey, entry: &Bytes) -> Asked<Applied> {
+    async fn ask_to_apply(&self, leader: NodeKey, entry: &Bytes) -> Result<Applied, CallError> {
         let group = self.group().id();
         if leader == self.inner.core.me() {
-            return Asked::Answered(self.inner.apply_here(group, entry.clone()).await);
+            return Ok(self.inner.apply_here(group, entry.clone()).await);
         }
-        let (sender, receiver) = oneshot::channel();
-        let message = |id| MachineMessage::Apply { group, id, entry: entry.clone() };
-        self.ask(leader, Answer::Applied(sender), receiver, message).await
+        self.ask(leader, |id| MachineMessage::Apply { group, id, entry: entry.clone() }).await
     }
 
     async fn ask_read_index(&self, leader: NodeKey) -> Option<Needed> {
@@ -172,33 +171,16 @@ impl Access {
         if leader == self.inner.core.me() {
             return self.inner.read_index_here(group).await;
         }
-        let (sender, receiver) = oneshot::channel();
-        match self.ask(leader, Answer::Index(sender), receiver, |id| MachineMessage::Read { group, id }).await {
-            Asked::Answered(index) => index,
-            Asked::NotSent | Asked::NotAnswered | Asked::LeaderLost => None,
-        }
+        self.ask::<Option<Needed>>(leader, |id| MachineMessage::Read { group, id }).await.ok()?
     }
 
-    async fn ask<T>(
+    async fn ask<T: 'static>(
         &self,
         leader: NodeKey,
-        answer: Answer,
-        receiver: oneshot::Receiver<T>,
         message: impl FnOnce(u64) -> MachineMessage,
-    ) -> Asked<T> {
-        let machines = &self.inner.machines;
-        let id = machines.wait(Waiting { from: leader, answer });
-        if !self.inner.send_machine_message(leader, &message(id)) {
-            machines.forget(id);
-            return Asked::NotSent;
-        }
-        let answered = timeout(ATTEMPT_MAX, receiver).await;
-        machines.forget(id);
-        match answered {
-            Ok(Ok(answer)) => Asked::Answered(answer),
-            Ok(Err(_)) => Asked::LeaderLost,
-            Err(_) => Asked::NotAnswered,
-        }
+    ) -> Result<T, CallError> {
+        let send = |id| self.inner.send_machine_message(leader, &message(id));
+        self.inner.core.calls().ask(leader, Instant::now() + ATTEMPT_MAX, send).await
     }
 
     /// Assigns the next number to a command.
@@ -210,15 +192,6 @@ impl Access {
         let session = SessionId { origin: self.inner.core.router().origin(), entity_type: tag(&self.name), shard: 0 };
         Numbered { requests: &self.requests, id: RequestId { session, sequence } }
     }
-}
-
-enum Asked<T> {
-    Answered(T),
-    /// No answer arrived in time.
-    NotAnswered,
-    /// The connection to the leader broke before an answer arrived.
-    LeaderLost,
-    NotSent,
 }
 
 /// A numbered command of this node. When it is dropped, the node no longer waits for its answer.

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use parking_lot::Mutex;
-use tokio::sync::{Semaphore, oneshot};
+use tokio::sync::Semaphore;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use super::access::Access;
@@ -35,7 +35,6 @@ pub(crate) struct Machines {
     /// The program's access to each machine, by name.
     accesses: Mutex<StableMap<String, Arc<Access>>>,
     starting: Mutex<BTreeSet<String>>,
-    waiting: Mutex<BTreeMap<u64, Waiting>>,
     next: AtomicU64,
     served: Arc<Semaphore>,
 }
@@ -47,18 +46,6 @@ pub(crate) struct AnyMachine {
     pub(super) copy: Arc<MachineCopy>,
 }
 
-/// A request that waits for the answer of another node.
-pub(super) struct Waiting {
-    pub(super) from: NodeKey,
-    pub(super) answer: Answer,
-}
-
-/// The kind of the answer, and where it goes.
-pub(super) enum Answer {
-    Applied(oneshot::Sender<Applied>),
-    Index(oneshot::Sender<Option<Needed>>),
-}
-
 /// The state that a copy needs for a read: an entry of the leader's term, and the command at this index.
 #[derive(Clone, Copy)]
 pub(super) struct Needed {
@@ -67,13 +54,12 @@ pub(super) struct Needed {
 }
 
 impl Machines {
-    /// Creates an empty set. The numbers of its attempts and requests start at `first`.
+    /// Creates an empty set. The numbers of its attempts start at `first`.
     pub(crate) fn counting_from(first: u64) -> Self {
         Self {
             copies: Mutex::default(),
             accesses: Mutex::default(),
             starting: Mutex::default(),
-            waiting: Mutex::default(),
             next: AtomicU64::new(first),
             served: Arc::new(Semaphore::new(SERVED_MAX)),
         }
@@ -125,23 +111,6 @@ impl Machines {
         self.copies.lock().entry(group.id()).and_modify(|machine| machine.group = group);
     }
 
-    /// Adds a waiting request, and returns its number.
-    pub(super) fn wait(&self, waiting: Waiting) -> u64 {
-        let id = self.next.fetch_add(1, Ordering::Relaxed);
-        self.waiting.lock().insert(id, waiting);
-        id
-    }
-
-    /// Removes a request that no longer waits.
-    pub(super) fn forget(&self, id: u64) {
-        self.waiting.lock().remove(&id);
-    }
-
-    /// Drops the requests that wait for the answer of a lost node, so that their callers try again.
-    pub(crate) fn peer_lost(&self, peer: NodeKey) {
-        self.waiting.lock().retain(|_, waiting| waiting.from != peer);
-    }
-
     fn get(&self, group: GroupId) -> Option<AnyMachine> {
         self.copies.lock().get(&group).cloned()
     }
@@ -177,23 +146,13 @@ impl Inner {
                     }
                 });
             }
-            MachineMessage::Applied { id, applied } => {
-                if let Some(Answer::Applied(waiting)) = self.take_machine_request(from, id) {
-                    // The caller may have stopped waiting.
-                    let _ = waiting.send(applied);
-                }
-            }
+            MachineMessage::Applied { id, applied } => self.core.calls().answered(from, id, applied),
             MachineMessage::ReadFrom { id, index } => {
-                self.read_from(from, id, index.map(|index| Needed { term: 0, index }))
+                self.core.calls().answered(from, id, index.map(|index| Needed { term: 0, index }));
             }
-            MachineMessage::ReadInTerm { id, term, index } => self.read_from(from, id, Some(Needed { term, index })),
-        }
-    }
-
-    fn read_from(&self, from: NodeKey, id: u64, needed: Option<Needed>) {
-        if let Some(Answer::Index(waiting)) = self.take_machine_request(from, id) {
-            // The caller may have stopped waiting.
-            let _ = waiting.send(needed);
+            MachineMessage::ReadInTerm { id, term, index } => {
+                self.core.calls().answered(from, id, Some(Needed { term, index }));
+            }
         }
     }
 
@@ -206,12 +165,6 @@ impl Inner {
             inner.send_machine_message(from, &message);
             drop(permit);
         });
-    }
-
-    fn take_machine_request(&self, from: NodeKey, id: u64) -> Option<Answer> {
-        let mut waiting = self.machines.waiting.lock();
-        let asked = waiting.get(&id).is_some_and(|waiting| waiting.from == from);
-        if asked { waiting.remove(&id).map(|waiting| waiting.answer) } else { None }
     }
 
     /// Sends a message about a state machine. Returns whether it was queued.

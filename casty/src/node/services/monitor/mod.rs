@@ -30,7 +30,7 @@ use self::query::{Answer, Question};
 use self::view::{ClusterReport, Health, Status, Stop};
 use super::backup::BackupCluster;
 use crate::actor::stored::millis;
-use crate::base::{EntityId, NodeId, Questions, label, line};
+use crate::base::{EntityId, NodeId, label, line};
 use crate::entity::{Ids, ScanError, Stuck};
 use crate::node::Node;
 use crate::node::cluster::leave::has_replacement;
@@ -46,7 +46,6 @@ const LEAVE_ANSWER_MAX: Duration = Duration::from_secs(5);
 /// The part of a node that its monitors share.
 #[derive(Default)]
 pub(crate) struct Monitoring {
-    questions: Questions<Answer>,
     /// The last report, with its begin and its end. It is locked while the next one is made.
     last: tokio::sync::Mutex<Option<(Arc<ClusterReport>, Instant, Instant)>>,
     history: Mutex<History>,

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use tokio::time::timeout;
+use tokio::time::Instant;
 
 use super::view::{Disk, Event, HandlerReport, Histogram, NodeDetails, TypeReport};
 use crate::actor::stored::millis;
@@ -84,8 +84,8 @@ impl Inner {
         if !self.core.links().supports(node, Capability::Queries) {
             return None;
         }
-        let asked = self.monitoring.questions.ask(|id| self.send_query(node, &Query::Ask { id, question }));
-        timeout(patience, asked).await.ok()?
+        let send = |id| self.send_query(node, &Query::Ask { id, question });
+        self.core.calls().ask(node, Instant::now() + patience, send).await.ok()
     }
 
     pub(crate) fn query_received(&self, from: NodeKey, query: Query) {
@@ -93,7 +93,7 @@ impl Inner {
             Query::Ask { id, question } => {
                 _ = self.send_query(from, &Query::Answer { id, answer: self.answer(question) })
             }
-            Query::Answer { id, answer } => self.monitoring.questions.answered(id, answer),
+            Query::Answer { id, answer } => self.core.calls().answered(from, id, answer),
         }
     }
 
