@@ -222,7 +222,7 @@ impl Inner {
                 });
             }
             ControlMessage::RecoveryAnswer { id, answer } => self.core.calls().answered(from, id, answer),
-            ControlMessage::Purge { id, through } => self.purge_for(from, id, through),
+            ControlMessage::Purge { id, through } => self.compaction.purge_for(from, id, through),
             ControlMessage::Purged { id, purged } => self.core.calls().answered(from, id, purged),
             ControlMessage::Expects(expected) => self.admission.learn_expectation(from, expected),
             ControlMessage::Copying { .. } => self.reconciler.copies.grow(),

@@ -15,6 +15,7 @@ use super::cluster::replicas::Replicas;
 use super::core::Core;
 use super::services::backup::Backups;
 use super::services::clock::Clocks;
+use super::services::compaction::Compaction;
 use super::services::events::ClusterEvent;
 use super::services::gateway::Gateway;
 use super::services::level::Levels;
@@ -48,7 +49,7 @@ pub(crate) struct Inner {
     pub(super) entity_types: EntityTypes,
 
     // The part of the node in its cluster.
-    pub(super) admission: Admission,
+    pub(super) admission: Arc<Admission>,
     pub(super) proposals: Arc<Proposals>,
     pub(super) polls: Arc<Polls>,
     pub(super) replicas: Arc<Replicas>,
@@ -64,6 +65,7 @@ pub(crate) struct Inner {
     pub(super) clocks: Clocks,
     pub(super) backups: Backups,
     pub(super) monitoring: Monitoring,
+    pub(super) compaction: Arc<Compaction>,
 }
 
 impl Inner {

@@ -13,6 +13,7 @@ mod inbound;
 mod inner;
 mod links;
 mod offline;
+mod operations;
 mod peers;
 #[cfg(feature = "sim-core")]
 mod probes;

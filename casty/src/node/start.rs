@@ -22,6 +22,7 @@ use super::inbound::Dispatch;
 use super::inner::Inner;
 use super::links::NodeLinks;
 use super::record::NodeRecord;
+use super::services::compaction::Compaction;
 use super::services::crowding::share_crowding;
 use super::services::machines::Machines;
 use super::services::names::NodeNaming;
@@ -174,12 +175,13 @@ fn assemble(
     let may_found = !(config.observer || record.has_lost_storage() || terms.size == 1 && record.had_peers());
     let bootstrap = Bootstrap::new(me, terms, may_found).with_groups(config.wanted_groups());
     let core = Core::new(cluster.me().id.clone(), first_number, system, links, stores, host, router);
-    let admission = Admission::new(core.clone(), record, bootstrap);
+    let admission = Arc::new(Admission::new(core.clone(), record, bootstrap));
     let proposals = Arc::new(Proposals::new(core.clone()));
     let replicas = Arc::new(Replicas::new(core.clone(), proposals.clone(), entity_types.clone(), regions, config));
     let remove_after = config.effective_remove_after();
     let reconciler = Arc::new(Reconciler::new(core.clone(), proposals.clone(), replicas.clone(), remove_after));
     let polls = Arc::new(Polls::new(core.clone()));
+    let compaction = Compaction::new(core.clone());
     Arc::new(Inner {
         core,
         levels: config.levels,
@@ -199,6 +201,7 @@ fn assemble(
         clocks: Default::default(),
         backups: Default::default(),
         monitoring: Default::default(),
+        compaction,
     })
 }
 

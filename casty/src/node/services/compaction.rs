@@ -12,10 +12,9 @@ use futures_util::future::{BoxFuture, join_all, try_join_all};
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::base::{GroupId, NodeId, NodeKey, label, line};
-use crate::node::Node;
 use crate::node::calls::CallError;
 use crate::node::control::ControlMessage;
-use crate::node::inner::Inner;
+use crate::node::core::Core;
 use crate::node::peers::Capability;
 
 /// How long a node may take to purge its logs.
@@ -36,7 +35,7 @@ pub(crate) type Indexes = BTreeMap<GroupId, u64>;
 /// The indexes that a node has applied in the groups that it leads, or why it cannot purge its logs.
 pub(crate) type Purged = Result<Indexes, String>;
 
-/// Why [`Node::compact_logs`] has failed. Some logs may be purged. The call can be repeated.
+/// Why [`Node::compact_logs`](crate::cluster::Node::compact_logs) has failed. Some logs may be purged. The call can be repeated.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum CompactError {
@@ -59,29 +58,30 @@ pub enum CompactError {
     },
 }
 
-impl Node {
-    /// Takes a snapshot of every group on every node, and removes all log entries that were committed before this call. This is one
-    /// step of [erasing deleted entities](crate::guide::entities#deleting-and-listing). Calls continue meanwhile.
-    ///
-    /// # Errors
-    ///
-    /// Fails if a node of the cluster is unreachable, runs casty 0.1.0, or takes longer than five minutes, and if a group has no leader.
-    pub fn compact_logs(&self) -> BoxFuture<'_, Result<(), CompactError>> {
-        async move {
-            let through = self.inner.committed_indexes().await?;
-            self.inner.purge_everywhere(&through).await?;
-            tracing::info!(groups = through.len(), "all nodes have compacted their logs");
-            Ok(())
-        }
-        .boxed()
-    }
+/// Purges the logs of the cluster for a caller on this node, and those of this node for any caller.
+pub(crate) struct Compaction {
+    core: Arc<Core>,
 }
 
-impl Inner {
+impl Compaction {
+    pub(crate) fn new(core: Arc<Core>) -> Arc<Self> {
+        Arc::new(Self { core })
+    }
+
+    /// Removes all log entries that were committed before the call, on all nodes.
+    pub(crate) async fn compact(&self) -> Result<(), CompactError> {
+        let through = self.committed_indexes().await?;
+        self.purge_everywhere(&through).await?;
+        tracing::info!(groups = through.len(), "all nodes have compacted their logs");
+        Ok(())
+    }
+
     /// Returns an index for each group that includes all entries that were committed before.
     async fn committed_indexes(&self) -> Result<Indexes, CompactError> {
-        let (mut indexes, until) = (Indexes::new(), Instant::now() + LEADERLESS_MAX);
+        let mut indexes = Indexes::new();
+        let until = Instant::now() + LEADERLESS_MAX;
         loop {
+            // Without indexes, the nodes purge nothing, and only report.
             indexes.extend(self.purge_everywhere(&Indexes::new()).await?.into_iter().flatten());
             let topology = self.core.topology().ok_or(CompactError::NoCluster)?;
             let is_missing = |group: &GroupId| topology.has_begun(*group) && !indexes.contains_key(group);
@@ -123,10 +123,10 @@ impl Inner {
 
     /// Purges the logs of this node for another one.
     pub(crate) fn purge_for(self: &Arc<Self>, node: NodeKey, id: u64, through: Indexes) {
-        let inner = self.clone();
+        let compaction = self.clone();
         self.core.tasks().spawn(async move {
-            let purged = inner.purge(&through).await;
-            inner.core.links().control(node, &ControlMessage::Purged { id, purged });
+            let purged = compaction.purge(&through).await;
+            compaction.core.links().control(node, &ControlMessage::Purged { id, purged });
         });
     }
 
@@ -141,6 +141,7 @@ impl Inner {
             }
             let applied = groups.iter().cloned().map(|group| async move {
                 let leader = group.leadership().borrow().ours?;
+                // A leader that was deposed may lack committed entries.
                 group.confirm(leader).await.ok()?;
                 Some((group.id(), group.status().applied?))
             });
