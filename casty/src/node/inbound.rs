@@ -185,7 +185,7 @@ impl Inner {
         if self.core.host().group(GroupId::META).is_some_and(|meta| meta.roster().voters.contains(&self.core.me())) {
             self.notify_removed();
         }
-        self.greet_clock(peer);
+        self.clock.greet(peer);
         self.report_needs(peer, self.entity_types.needs().own());
         if let Some(charter) = self.admission.offered_charter() {
             self.core.links().control(peer, &ControlMessage::Founded(charter));
@@ -229,7 +229,7 @@ impl Inner {
             ControlMessage::Ping { sent } => {
                 self.core.links().control(from, &ControlMessage::Pong { sent });
             }
-            ControlMessage::Clock { time } => self.hear_clock(from, time),
+            ControlMessage::Clock { time } => self.clock.hear(from, time),
             ControlMessage::Crowded(origins) => self.replicas.crowding().hear(from, origins),
             ControlMessage::Live(entities) => self.reconciler.loads.hear(from, entities),
             ControlMessage::Split { group, first } => self.reconciler.want_split(group, first),

@@ -14,7 +14,7 @@ use super::cluster::proposals::Proposals;
 use super::cluster::replicas::Replicas;
 use super::core::Core;
 use super::services::backup::Backups;
-use super::services::clock::Clocks;
+use super::services::clock::ClockExchange;
 use super::services::compaction::Compaction;
 use super::services::events::ClusterEvent;
 use super::services::gateway::Gateway;
@@ -62,10 +62,10 @@ pub(crate) struct Inner {
     pub(super) names: Arc<Names>,
     pub(super) machines: Machines,
     pub(super) events: Topic<ClusterEvent>,
-    pub(super) clocks: Clocks,
     pub(super) backups: Backups,
     pub(super) monitoring: Monitoring,
     pub(super) compaction: Arc<Compaction>,
+    pub(super) clock: Arc<ClockExchange>,
 }
 
 impl Inner {

@@ -22,6 +22,7 @@ use super::inbound::Dispatch;
 use super::inner::Inner;
 use super::links::NodeLinks;
 use super::record::NodeRecord;
+use super::services::clock::ClockExchange;
 use super::services::compaction::Compaction;
 use super::services::crowding::share_crowding;
 use super::services::machines::Machines;
@@ -135,7 +136,7 @@ fn start_tasks(inner: &Arc<Inner>, config: &NodeConfig) {
     inner.core.tasks().spawn(inner.clone().report_load());
     inner.core.tasks().spawn(inner.clone().split_large_tables(config.table_bytes_max()));
     inner.core.tasks().spawn(inner.clone().publish_level());
-    inner.core.tasks().spawn(inner.clone().share_clock());
+    inner.core.tasks().spawn(inner.clock.clone().run());
     inner.core.tasks().spawn(share_crowding(inner.replicas.crowding().clone(), inner.core.links().clone()));
     inner.core.tasks().spawn(inner.clone().end_on_store_failure());
     inner.core.tasks().spawn(inner.clone().complete_declarations());
@@ -182,6 +183,7 @@ fn assemble(
     let reconciler = Arc::new(Reconciler::new(core.clone(), proposals.clone(), replicas.clone(), remove_after));
     let polls = Arc::new(Polls::new(core.clone()));
     let compaction = Compaction::new(core.clone());
+    let clock = ClockExchange::new(core.clone());
     Arc::new(Inner {
         core,
         levels: config.levels,
@@ -198,10 +200,10 @@ fn assemble(
         names: Arc::default(),
         machines: Machines::counting_from(first_number),
         events: super::services::events::topic(),
-        clocks: Default::default(),
         backups: Default::default(),
         monitoring: Default::default(),
         compaction,
+        clock,
     })
 }
 

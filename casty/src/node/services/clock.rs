@@ -10,7 +10,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval};
 use crate::base::{CollectTree, NodeId, NodeKey, StableMap};
 use crate::net::Member;
 use crate::node::control::ControlMessage;
-use crate::node::inner::Inner;
+use crate::node::core::Core;
 use crate::node::peers::Capability;
 
 /// How often a node sends its clock.
@@ -21,7 +21,7 @@ const SET_BACK_AFTER: Duration = Duration::from_secs(3);
 
 /// The clocks of the other nodes. That of an unreachable node continues to count. A node keeps its name when it restarts.
 #[derive(Default)]
-pub(crate) struct Clocks(Mutex<StableMap<NodeId, Reading>>);
+struct Clocks(Mutex<StableMap<NodeId, Reading>>);
 
 struct Reading {
     time: SystemTime,
@@ -33,9 +33,16 @@ impl Clocks {
     /// Takes the clock of a node. Returns whether it is the first one of that node.
     fn hear(&self, node: &NodeId, time: SystemTime, now: Instant) -> bool {
         let mut readings = self.0.lock();
-        let known = readings.get_mut(node).filter(|known| time < known.time + (now - known.at));
-        known.is_none_or(|known| now - *known.behind_since.get_or_insert(now) >= SET_BACK_AFTER)
-            && readings.insert(node.clone(), Reading { time, at: now, behind_since: None }).is_none()
+        if let Some(known) = readings.get_mut(node)
+            && time < known.time + (now - known.at)
+        {
+            let behind_since = *known.behind_since.get_or_insert(now);
+            if now - behind_since < SET_BACK_AFTER {
+                // The frame has probably waited.
+                return false;
+            }
+        }
+        readings.insert(node.clone(), Reading { time, at: now, behind_since: None }).is_none()
     }
 
     /// Returns the median, or the earlier of the middle two. Returns `None` without the clocks of most of this and the `linked` nodes.
@@ -48,15 +55,27 @@ impl Clocks {
     }
 }
 
-impl Inner {
+/// Exchanges clocks with the other nodes, and sets the time of this one.
+pub(crate) struct ClockExchange {
+    core: Arc<Core>,
+    clocks: Clocks,
+}
+
+impl ClockExchange {
+    pub(crate) fn new(core: Arc<Core>) -> Arc<Self> {
+        Arc::new(Self { core, clocks: Clocks::default() })
+    }
+
     /// Sends the clock of this node to the others, until the node stops.
-    pub(crate) async fn share_clock(self: Arc<Self>) {
+    pub(crate) async fn run(self: Arc<Self>) {
         let mut ticks = interval(self.core.env().idle_period(CLOCK_PERIOD));
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             ticks.tick().await;
             let linked = self.linked_nodes();
-            linked.iter().for_each(|node| self.tell_clock(node.key));
+            for node in &linked {
+                self.tell_clock(node.key);
+            }
             let topology = self.core.topology();
             let agreed = topology.iter().flat_map(|topology| topology.nodes().values()).map(|node| &node.id);
             let known: BTreeSet<_> = linked.iter().map(|node| &node.id).chain(agreed).collect_tree();
@@ -66,7 +85,7 @@ impl Inner {
     }
 
     /// Exchanges clocks with a node that was linked just now. Until its clock arrives, this node may no longer have most of them.
-    pub(crate) fn greet_clock(&self, node: NodeKey) {
+    pub(crate) fn greet(&self, node: NodeKey) {
         self.tell_clock(node);
         self.agree_on_time();
     }
@@ -79,20 +98,20 @@ impl Inner {
     }
 
     /// Takes the clock of a node, in microseconds since 1970.
-    pub(crate) fn hear_clock(&self, node: NodeKey, time: u64) {
+    pub(crate) fn hear(&self, node: NodeKey, time: u64) {
         // Far later times could overflow.
         let time = UNIX_EPOCH + Duration::from_micros(time.min(1 << 58));
         if let Some(member) = self.core.links().cluster().and_then(|cluster| cluster.member(node))
             && self.clocks.hear(&member.id, time, Instant::now())
         {
             // The node has dropped an earlier clock if it did not know this one as a member yet.
-            self.greet_clock(node);
+            self.greet(node);
         }
     }
 
     fn agree_on_time(&self) {
-        let (env, linked): (_, Vec<_>) =
-            (self.core.env(), self.linked_nodes().into_iter().map(|node| node.id).collect());
+        let env = self.core.env();
+        let linked: Vec<_> = self.linked_nodes().into_iter().map(|node| node.id).collect();
         env.set_cluster_time(self.clocks.median(env.own_time(), &linked, Instant::now()));
     }
 
