@@ -88,7 +88,7 @@ impl Inner {
             .open(GroupId::META, self.replicas.log(GroupId::META)?, self.meta_machine(topology), voters)
             .await?;
         self.core.tasks().spawn(self.clone().watch_meta(group.leadership()));
-        self.core.tasks().spawn(self.clone().publish_events(group.leadership()));
+        self.core.tasks().spawn(self.events.clone().run(group.leadership()));
         self.replicas.campaign_if_first(group, voters);
         Ok(())
     }

@@ -17,6 +17,7 @@ use super::services::backup::Backups;
 use super::services::clock::ClockExchange;
 use super::services::compaction::Compaction;
 use super::services::events::ClusterEvent;
+use super::services::events::Events;
 use super::services::gateway::Gateway;
 use super::services::level::Levels;
 use super::services::machines::Machines;
@@ -61,11 +62,11 @@ pub(crate) struct Inner {
     pub(super) gateway: Gateway,
     pub(super) names: Arc<Names>,
     pub(super) machines: Machines,
-    pub(super) events: Topic<ClusterEvent>,
     pub(super) backups: Backups,
     pub(super) monitoring: Monitoring,
     pub(super) compaction: Arc<Compaction>,
     pub(super) clock: Arc<ClockExchange>,
+    pub(super) events: Arc<Events>,
 }
 
 impl Inner {

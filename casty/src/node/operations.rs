@@ -3,8 +3,10 @@
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 
+use super::ClusterEvent;
 use super::CompactError;
 use super::Node;
+use crate::actor::Topic;
 
 impl Node {
     /// Takes a snapshot of every group on every node, and removes all log entries that were committed before this call. This is one
@@ -15,5 +17,41 @@ impl Node {
     /// Fails if a node of the cluster is unreachable, runs casty 0.1.0, or takes longer than five minutes, and if a group has no leader.
     pub fn compact_logs(&self) -> BoxFuture<'_, Result<(), CompactError>> {
         self.inner.compaction.compact().boxed()
+    }
+
+    /// Returns the topic on which this node publishes changes of the cluster: nodes that are up, unreachable or gone, and the
+    /// leader of the meta group.
+    ///
+    /// Each node publishes the changes that it sees to its own actors, each change once and in order. All nodes agree on which
+    /// nodes belong to the cluster, so their events lead to the same members in the end. Nodes may see the reachability of
+    /// another node differently for a while. A short change may not be published at all. A node that the cluster has removed
+    /// publishes nothing more.
+    ///
+    /// A new subscriber does not get earlier events. Subscribe first, and then read [`members`](Self::members). They include
+    /// reachable nodes that the cluster has not admitted yet.
+    ///
+    /// ```no_run
+    /// use casty::cluster::ClusterEvent;
+    /// use casty::prelude::*;
+    ///
+    /// struct Pager;
+    ///
+    /// #[actor(local)]
+    /// impl Pager {
+    ///     #[handler]
+    ///     fn page(&mut self, event: ClusterEvent) {
+    ///         if let ClusterEvent::MemberUnreachable(member) = event {
+    ///             println!("{} at {} is unreachable", member.id, member.addr);
+    ///         }
+    ///     }
+    /// }
+    ///
+    /// # async fn example(node: casty::cluster::Node) -> Result<(), BoxError> {
+    /// let pager = node.spawn(Pager).await?;
+    /// node.events().subscribe(&pager);
+    /// # Ok(()) }
+    /// ```
+    pub fn events(&self) -> &Topic<ClusterEvent> {
+        self.inner.events.topic()
     }
 }

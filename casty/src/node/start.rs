@@ -25,6 +25,7 @@ use super::record::NodeRecord;
 use super::services::clock::ClockExchange;
 use super::services::compaction::Compaction;
 use super::services::crowding::share_crowding;
+use super::services::events::Events;
 use super::services::machines::Machines;
 use super::services::names::NodeNaming;
 use super::services::polls::Polls;
@@ -184,6 +185,7 @@ fn assemble(
     let polls = Arc::new(Polls::new(core.clone()));
     let compaction = Compaction::new(core.clone());
     let clock = ClockExchange::new(core.clone());
+    let events = Events::new(core.clone());
     Arc::new(Inner {
         core,
         levels: config.levels,
@@ -199,11 +201,11 @@ fn assemble(
         gateway: Default::default(),
         names: Arc::default(),
         machines: Machines::counting_from(first_number),
-        events: super::services::events::topic(),
         backups: Default::default(),
         monitoring: Default::default(),
         compaction,
         clock,
+        events,
     })
 }
 

@@ -10,8 +10,7 @@ use self::changes::{Current, Published};
 use crate::actor::{Message, Topic};
 use crate::base::NodeId;
 use crate::net::Member;
-use crate::node::Node;
-use crate::node::inner::Inner;
+use crate::node::core::Core;
 use crate::raft::Leadership;
 
 /// The name of the topic in printed output. Programs do not look it up.
@@ -41,63 +40,37 @@ pub enum ClusterEvent {
 
 impl Message for ClusterEvent {}
 
-impl Node {
-    /// Returns the topic on which this node publishes changes of the cluster: nodes that are up, unreachable or gone, and the
-    /// leader of the meta group.
-    ///
-    /// Each node publishes the changes that it sees to its own actors, each change once and in order. All nodes agree on which
-    /// nodes belong to the cluster, so their events lead to the same members in the end. Nodes may see the reachability of
-    /// another node differently for a while. A short change may not be published at all. A node that the cluster has removed
-    /// publishes nothing more.
-    ///
-    /// A new subscriber does not get earlier events. Subscribe first, and then read [`members`](Self::members). They include
-    /// reachable nodes that the cluster has not admitted yet.
-    ///
-    /// ```no_run
-    /// use casty::cluster::ClusterEvent;
-    /// use casty::prelude::*;
-    ///
-    /// struct Pager;
-    ///
-    /// #[actor(local)]
-    /// impl Pager {
-    ///     #[handler]
-    ///     fn page(&mut self, event: ClusterEvent) {
-    ///         if let ClusterEvent::MemberUnreachable(member) = event {
-    ///             println!("{} at {} is unreachable", member.id, member.addr);
-    ///         }
-    ///     }
-    /// }
-    ///
-    /// # async fn example(node: casty::cluster::Node) -> Result<(), BoxError> {
-    /// let pager = node.spawn(Pager).await?;
-    /// node.events().subscribe(&pager);
-    /// # Ok(()) }
-    /// ```
-    pub fn events(&self) -> &Topic<ClusterEvent> {
-        &self.inner.events
+/// Publishes the changes of the cluster to the actors of this node.
+pub(crate) struct Events {
+    core: Arc<Core>,
+    topic: Topic<ClusterEvent>,
+}
+
+impl Events {
+    pub(crate) fn new(core: Arc<Core>) -> Arc<Self> {
+        Arc::new(Self { core, topic: Topic::new(NAME.into()) })
     }
-}
 
-/// Creates the topic of a node.
-pub(crate) fn topic() -> Topic<ClusterEvent> {
-    Topic::new(NAME.into())
-}
+    pub(crate) fn topic(&self) -> &Topic<ClusterEvent> {
+        &self.topic
+    }
 
-impl Inner {
     /// Publishes changes of the cluster, from when this node follows the meta group until it leaves the cluster.
-    pub(crate) async fn publish_events(self: Arc<Self>, mut leadership: watch::Receiver<Leadership>) {
+    pub(crate) async fn run(self: Arc<Self>, mut leadership: watch::Receiver<Leadership>) {
         let Some(cluster) = self.core.links().cluster() else { return };
-        let (mut agreed, mut nodes) = (self.core.watch_topology(), cluster.watch());
+        let mut agreed = self.core.watch_topology();
+        let mut nodes = cluster.watch();
+        // This task must not keep the links open.
         drop(cluster);
         let mut published = Published::default();
         loop {
             let topology = agreed.borrow_and_update().clone();
-            let (members, leader) = (nodes.borrow_and_update().clone(), *leadership.borrow_and_update());
+            let members = nodes.borrow_and_update().clone();
+            let leader = *leadership.borrow_and_update();
             if let Some(topology) = topology {
                 let now = Current { me: self.core.me(), topology: &topology, reachable: &members, leadership: leader };
                 for event in published.advance(&now) {
-                    self.events.publish(event);
+                    self.topic.publish(event);
                 }
             }
             let changed = tokio::select! {
