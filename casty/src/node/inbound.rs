@@ -234,7 +234,7 @@ impl Inner {
             ControlMessage::Live(entities) => self.reconciler.loads.hear(from, entities),
             ControlMessage::Split { group, first } => self.reconciler.want_split(group, first),
             ControlMessage::Poll { id, poll } => {
-                self.core.links().control(from, &ControlMessage::Polled { id, answer: self.answer_poll(poll) });
+                self.core.links().control(from, &ControlMessage::Polled { id, answer: self.polls.answer(poll) });
             }
             ControlMessage::Polled { id, answer } => self.core.calls().answered(from, id, answer),
             ControlMessage::Pong { sent } => self.record_round_trip(from, sent),

@@ -52,7 +52,6 @@ pub(crate) struct Inner {
     // The part of the node in its cluster.
     pub(super) admission: Arc<Admission>,
     pub(super) proposals: Arc<Proposals>,
-    pub(super) polls: Arc<Polls>,
     pub(super) replicas: Arc<Replicas>,
     pub(super) reconciler: Arc<Reconciler>,
     /// Set when the cluster has released the names and machines of the node's earlier runs.
@@ -67,6 +66,7 @@ pub(crate) struct Inner {
     pub(super) compaction: Arc<Compaction>,
     pub(super) clock: Arc<ClockExchange>,
     pub(super) events: Arc<Events>,
+    pub(super) polls: Arc<Polls>,
 }
 
 impl Inner {

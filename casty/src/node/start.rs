@@ -182,10 +182,10 @@ fn assemble(
     let replicas = Arc::new(Replicas::new(core.clone(), proposals.clone(), entity_types.clone(), regions, config));
     let remove_after = config.effective_remove_after();
     let reconciler = Arc::new(Reconciler::new(core.clone(), proposals.clone(), replicas.clone(), remove_after));
-    let polls = Arc::new(Polls::new(core.clone()));
     let compaction = Compaction::new(core.clone());
     let clock = ClockExchange::new(core.clone());
     let events = Events::new(core.clone());
+    let polls = Polls::new(core.clone(), entity_types.clone(), replicas.clone());
     Arc::new(Inner {
         core,
         levels: config.levels,
@@ -194,7 +194,6 @@ fn assemble(
         entity_types,
         admission,
         proposals,
-        polls,
         reconciler,
         replicas,
         released: Default::default(),
@@ -206,6 +205,7 @@ fn assemble(
         compaction,
         clock,
         events,
+        polls,
     })
 }
 

@@ -11,9 +11,10 @@ use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
 use crate::base::NodeKey;
+use crate::entity::EntityTypes;
+use crate::node::cluster::replicas::Replicas;
 use crate::node::control::ControlMessage;
 use crate::node::core::Core;
-use crate::node::inner::Inner;
 use crate::node::peers::Capability;
 
 /// How long a poll waits for a node that is connected.
@@ -34,13 +35,28 @@ pub(crate) enum Poll {
 /// The polls of a node. Nodes of releases before level 2 and unreachable nodes are left out.
 pub(crate) struct Polls {
     core: Arc<Core>,
+    entity_types: EntityTypes,
+    replicas: Arc<Replicas>,
     /// The tags of the declared types for which this node has waited.
     spread: Mutex<BTreeSet<u32>>,
 }
 
 impl Polls {
-    pub(crate) fn new(core: Arc<Core>) -> Self {
-        Self { core, spread: Mutex::default() }
+    pub(crate) fn new(core: Arc<Core>, entity_types: EntityTypes, replicas: Arc<Replicas>) -> Arc<Self> {
+        Arc::new(Self { core, entity_types, replicas, spread: Mutex::default() })
+    }
+
+    /// Returns this node's answer to a poll.
+    pub(crate) fn answer(&self, poll: Poll) -> u64 {
+        match poll {
+            Poll::KnowsType(tag) => self.entity_types.shards(tag).is_some().into(),
+            Poll::HighestTerm => {
+                let tables = self.replicas.tables();
+                let handled = tables.iter().map(|table| table.lock().highest_handled_term());
+                let announced = self.core.router().groups().into_iter().map(|group| group.newest.0);
+                handled.chain(announced).max().unwrap_or(0)
+            }
+        }
     }
 
     /// Waits until the other nodes know a declared entity type, once for each type. A node that has not applied the declaration
@@ -62,11 +78,11 @@ impl Polls {
         .boxed()
     }
 
-    /// Returns the highest answer of the other nodes.
+    /// Returns the highest answer of this node and the others.
     pub(crate) async fn highest(&self, poll: Poll) -> u64 {
         let deadline = Instant::now() + POLL_MAX;
         let answers = join_all(self.others().into_iter().map(|node| self.ask(node, poll, deadline))).await;
-        answers.into_iter().flatten().max().unwrap_or(0)
+        answers.into_iter().flatten().fold(self.answer(poll), u64::max)
     }
 
     fn others(&self) -> Vec<NodeKey> {
@@ -81,20 +97,5 @@ impl Polls {
             return None;
         }
         self.core.calls().ask(node, deadline, |id| links.control(node, &ControlMessage::Poll { id, poll })).await.ok()
-    }
-}
-
-impl Inner {
-    /// Returns this node's answer to a poll.
-    pub(crate) fn answer_poll(&self, poll: Poll) -> u64 {
-        match poll {
-            Poll::KnowsType(tag) => self.entity_types.shards(tag).is_some().into(),
-            Poll::HighestTerm => {
-                let tables = self.replicas.tables();
-                let handled = tables.iter().map(|table| table.lock().highest_handled_term());
-                let announced = self.core.router().groups().into_iter().map(|group| group.newest.0);
-                handled.chain(announced).max().unwrap_or(0)
-            }
-        }
     }
 }

@@ -228,7 +228,7 @@ impl Inner {
             .chain([self.core.me()])
             .collect();
         // Posts are numbered by terms. Their targets would take a number that was used before for a repetition.
-        let seen = self.polls.highest(Poll::HighestTerm).await.max(self.answer_poll(Poll::HighestTerm));
+        let seen = self.polls.highest(Poll::HighestTerm).await;
         open.take_over(seen, commands).await.map_err(|error| error.to_string())?;
         // A child that has had no leader yet has lost the same voters. With a placement, it can be recovered like any group.
         if let Some(group) = self.core.topology().and_then(|now| self.replicas.unplaced_child(group, &now)) {
