@@ -202,7 +202,7 @@ impl Inner {
             ControlMessage::Propose { id, command } => self.proposals.proposed(from, id, command),
             ControlMessage::Decided { id, verdict } => self.core.calls().answered(from, id, verdict),
             ControlMessage::Over { incarnation } => self.over(incarnation),
-            ControlMessage::Prepare(level) => self.prepare(from, level),
+            ControlMessage::Prepare(level) => self.upgrades.prepare(from, level),
             ControlMessage::Prepared { level } => self.reconciler.prepared(from, level),
             ControlMessage::Returned { cluster_id } => {
                 self.admission.has_returned(from, cluster_id, self.core.topology().as_deref())

@@ -19,7 +19,7 @@ use super::services::compaction::Compaction;
 use super::services::events::ClusterEvent;
 use super::services::events::Events;
 use super::services::gateway::Gateway;
-use super::services::level::Levels;
+use super::services::level::Upgrades;
 use super::services::machines::Machines;
 use super::services::monitor::Monitoring;
 use super::services::names::Names;
@@ -41,7 +41,6 @@ const ANNOUNCE_PERIOD: Duration = Duration::from_secs(1);
 /// The parts of a node. Each part owns its state, and none of them knows this type. Its methods pass events between them.
 pub(crate) struct Inner {
     pub(super) core: Arc<Core>,
-    pub(super) levels: Levels,
     /// How long this node waits for progress when it leaves.
     pub(super) leave_patience: Duration,
 
@@ -67,6 +66,7 @@ pub(crate) struct Inner {
     pub(super) clock: Arc<ClockExchange>,
     pub(super) events: Arc<Events>,
     pub(super) polls: Arc<Polls>,
+    pub(super) upgrades: Arc<Upgrades>,
 }
 
 impl Inner {

@@ -6,9 +6,9 @@ use std::sync::{Arc, OnceLock, Weak};
 use futures_util::future::BoxFuture;
 use parking_lot::RwLock;
 
+use super::config::Levels;
 use super::control::ControlMessage;
 use super::peers::Capability;
-use super::services::level::Levels;
 use crate::base::{NodeKey, label, line};
 use crate::entity::FrameTransport;
 use crate::net::wire::Kind;

@@ -54,4 +54,10 @@ impl Node {
     pub fn events(&self) -> &Topic<ClusterEvent> {
         self.inner.events.topic()
     }
+
+    /// Returns the level of the cluster, as far as this node knows. Every release can read level 0.
+    /// [`NodeConfig::level_max`](super::NodeConfig::level_max) says what levels are for.
+    pub fn level(&self) -> u16 {
+        self.inner.core.level()
+    }
 }

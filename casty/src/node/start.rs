@@ -26,6 +26,7 @@ use super::services::clock::ClockExchange;
 use super::services::compaction::Compaction;
 use super::services::crowding::share_crowding;
 use super::services::events::Events;
+use super::services::level::Upgrades;
 use super::services::machines::Machines;
 use super::services::names::NodeNaming;
 use super::services::polls::Polls;
@@ -186,9 +187,9 @@ fn assemble(
     let clock = ClockExchange::new(core.clone());
     let events = Events::new(core.clone());
     let polls = Polls::new(core.clone(), entity_types.clone(), replicas.clone());
+    let upgrades = Upgrades::new(core.clone(), admission.clone(), reconciler.clone());
     Arc::new(Inner {
         core,
-        levels: config.levels,
         leave_patience: config.leave_patience,
         hub,
         entity_types,
@@ -206,6 +207,7 @@ fn assemble(
         clock,
         events,
         polls,
+        upgrades,
     })
 }
 

@@ -71,8 +71,10 @@ impl Inner {
             return busy;
         }
         self.notify_removed();
-        let (has_more, unprepared) = self.reconciler.reconcile_cluster(topology, members, self.rise_after());
-        unprepared.into_iter().for_each(|(node, level)| self.ask_to_prepare(node, level));
+        let (has_more, unprepared) = self.reconciler.reconcile_cluster(topology, members, self.upgrades.rise_after());
+        for (node, level) in unprepared {
+            self.upgrades.ask_to_prepare(node, level);
+        }
         busy || has_more
     }
 

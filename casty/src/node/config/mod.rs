@@ -2,6 +2,7 @@
 
 mod check;
 mod groups;
+mod levels;
 #[cfg(feature = "testkit")]
 mod testing;
 
@@ -16,8 +17,8 @@ use std::time::{Duration, SystemTime};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+pub(crate) use self::levels::Levels;
 use super::Durability;
-use super::services::level::Levels;
 use crate::actor::Provided;
 use crate::base::NodeId;
 use crate::entity::{ExternalStore, GROUPS_PER_NODE, Propagator, Tracer};

@@ -224,7 +224,7 @@ impl Inner {
             }
             self.entity_types.settings(ours.tag()).apply(options);
             let until = Instant::now() + DECLARE_MAX;
-            let mut with_schemas = timeout_at(until, self.first_rise()).await.unwrap_or(0) >= Level::SCHEMAS;
+            let mut with_schemas = timeout_at(until, self.upgrades.first_rise()).await.unwrap_or(0) >= Level::SCHEMAS;
             let mut stored = Declaration { state: Vec::new(), schemas: Schemas::new(), ..ours.clone() };
             loop {
                 let refused = |why| EntityTypeError::State { name: ours.name.clone(), actor: ours.actor.clone(), why };

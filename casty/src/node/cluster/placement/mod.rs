@@ -76,8 +76,6 @@ pub(crate) struct Reconciler {
     under_way: Mutex<UnderWay>,
     /// The nodes that should not lead, because their program lacks an entity type of the cluster or their disk is full.
     unfit: Mutex<BTreeSet<NodeKey>>,
-    /// Until when this node expects a new cluster to rise above level 0.
-    pub(crate) first_rise_by: OnceLock<Instant>,
     rescues: AtomicBool,
 }
 
@@ -119,7 +117,6 @@ impl Reconciler {
             wake: Notify::new(),
             under_way: Mutex::default(),
             unfit: Mutex::default(),
-            first_rise_by: OnceLock::new(),
             rescues: AtomicBool::new(false),
         }
     }

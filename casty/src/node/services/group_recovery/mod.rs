@@ -237,6 +237,11 @@ impl Inner {
         Ok(())
     }
 
+    /// Returns the highest level that the log of the meta group may contain. Without a leader, this node may not have applied it.
+    fn prepared_level(&self) -> u16 {
+        self.core.stores().level().map_or(0, |(level, _)| level).max(self.core.level())
+    }
+
     /// Returns what the meta group decides when it continues on this node.
     fn first_decisions(&self, topology: &Topology, gone: &BTreeSet<NodeKey>) -> Vec<Command> {
         let group = GroupId::META;
