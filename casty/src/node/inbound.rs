@@ -186,7 +186,7 @@ impl Inner {
             self.notify_removed();
         }
         self.clock.greet(peer);
-        self.report_needs(peer, self.entity_types.needs().own());
+        self.declarations.report_needs(peer, self.entity_types.needs().own());
         if let Some(charter) = self.admission.offered_charter() {
             self.core.links().control(peer, &ControlMessage::Founded(charter));
         }

@@ -16,6 +16,7 @@ use super::core::Core;
 use super::services::backup::Backups;
 use super::services::clock::ClockExchange;
 use super::services::compaction::Compaction;
+use super::services::entity_types::Declarations;
 use super::services::events::ClusterEvent;
 use super::services::events::Events;
 use super::services::gateway::Gateway;
@@ -67,6 +68,7 @@ pub(crate) struct Inner {
     pub(super) events: Arc<Events>,
     pub(super) polls: Arc<Polls>,
     pub(super) upgrades: Arc<Upgrades>,
+    pub(super) declarations: Arc<Declarations>,
 }
 
 impl Inner {

@@ -118,7 +118,7 @@ impl Node {
     /// # Ok(()) }
     /// ```
     pub fn entities<A: Registered + Persistent + FromId>(&self, name: impl Into<String>) -> StartEntities<A> {
-        StartEntities::new(self.inner.clone(), name.into())
+        StartEntities::new(self.inner.declarations.clone(), name.into())
     }
 
     /// Finds the actor with this name on any node of the cluster. The actor was spawned with
@@ -162,7 +162,7 @@ impl Node {
     /// # Ok(()) }
     /// ```
     pub fn singleton<A: Registered + FromId>(&self, name: impl Into<String>) -> StartSingleton<A> {
-        StartSingleton::new(self.inner.clone(), name.into())
+        StartSingleton::new(self.inner.declarations.clone(), name.into())
     }
 
     /// Replicates a state machine. It gets its own consensus group, with a copy on every node that calls this method

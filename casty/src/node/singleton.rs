@@ -4,8 +4,7 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 
 use super::Node;
-use super::inner::Inner;
-use super::services::entity_types::StartType;
+use super::services::entity_types::{Declarations, StartType};
 use crate::actor::{FromId, Registered};
 use crate::base::NodeId;
 use crate::entity::{Acknowledge, Entities, EntityRef, EntityTypeError, home_of};
@@ -31,8 +30,8 @@ pub struct StartSingleton<A> {
 
 // As with `StartEntities`, only `Node::singleton` has the full bounds on `A`.
 impl<A: Registered + FromId> StartSingleton<A> {
-    pub(super) fn new(inner: Arc<Inner>, name: String) -> Self {
-        Self { start: StartType::new(inner, name, 1), actor: PhantomData }
+    pub(super) fn new(declarations: Arc<Declarations>, name: String) -> Self {
+        Self { start: StartType::new(declarations, name, 1), actor: PhantomData }
     }
 
     /// Sets when requests that change the singleton are acknowledged, as

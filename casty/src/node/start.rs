@@ -25,6 +25,7 @@ use super::record::NodeRecord;
 use super::services::clock::ClockExchange;
 use super::services::compaction::Compaction;
 use super::services::crowding::share_crowding;
+use super::services::entity_types::Declarations;
 use super::services::events::Events;
 use super::services::level::Upgrades;
 use super::services::machines::Machines;
@@ -141,7 +142,7 @@ fn start_tasks(inner: &Arc<Inner>, config: &NodeConfig) {
     inner.core.tasks().spawn(inner.clock.clone().run());
     inner.core.tasks().spawn(share_crowding(inner.replicas.crowding().clone(), inner.core.links().clone()));
     inner.core.tasks().spawn(inner.clone().end_on_store_failure());
-    inner.core.tasks().spawn(inner.clone().complete_declarations());
+    inner.core.tasks().spawn(inner.declarations.clone().run());
     inner.core.tasks().spawn(inner.clone().tell_expectations());
     inner.core.tasks().spawn(inner.clone().warn_if_waiting());
     inner.core.tasks().spawn(inner.clone().expire_machine_senders());
@@ -188,6 +189,8 @@ fn assemble(
     let events = Events::new(core.clone());
     let polls = Polls::new(core.clone(), entity_types.clone(), replicas.clone());
     let upgrades = Upgrades::new(core.clone(), admission.clone(), reconciler.clone());
+    let declarations =
+        Declarations::new(core.clone(), proposals.clone(), entity_types.clone(), upgrades.clone(), polls.clone());
     Arc::new(Inner {
         core,
         leave_patience: config.leave_patience,
@@ -208,6 +211,7 @@ fn assemble(
         events,
         polls,
         upgrades,
+        declarations,
     })
 }
 

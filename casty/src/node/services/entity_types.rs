@@ -12,14 +12,18 @@ use crate::actor::Actor;
 use crate::actor::registration::Registry;
 use crate::base::{Level, NodeKey, label, line};
 use crate::codec::encode;
+use crate::entity::EntityTypes;
 use crate::entity::{
     Acknowledge, Declaration, ENTITY_TYPES_MAX, Entities, EntityOptions, EntityTypeError, Router, SLOTS, TypeNeeds,
     warn_of_types,
 };
 use crate::node::cluster::meta::{Command, Verdict};
+use crate::node::cluster::proposals::Proposals;
 use crate::node::control::{ControlMessage, WORD_BYTES_MAX};
-use crate::node::inner::Inner;
+use crate::node::core::Core;
 use crate::node::peers::Capability;
+use crate::node::services::level::Upgrades;
+use crate::node::services::polls::Polls;
 use crate::state::Schemas;
 
 /// How long `start` tries to reach the meta group.
@@ -45,8 +49,8 @@ pub struct StartEntities<A> {
 // Only `Node::entities` has the full bounds on `A`. With the same bounds here, the compiler would repeat its errors at each
 // call.
 impl<A: Actor> StartEntities<A> {
-    pub(crate) fn new(inner: Arc<Inner>, name: String) -> Self {
-        Self { start: StartType::new(inner, name, SHARDS_DEFAULT), actor: PhantomData }
+    pub(crate) fn new(declarations: Arc<Declarations>, name: String) -> Self {
+        Self { start: StartType::new(declarations, name, SHARDS_DEFAULT), actor: PhantomData }
     }
 
     /// Sets the number of shards of the type. It cannot change later. Default: 100.
@@ -156,7 +160,7 @@ impl<A: Actor> StartEntities<A> {
 
 /// The start of an entity type or a singleton. It is not generic, so that it is compiled with casty.
 pub(crate) struct StartType {
-    inner: Arc<Inner>,
+    declarations: Arc<Declarations>,
     name: String,
     shards: u32,
     pub(crate) options: EntityOptions,
@@ -165,8 +169,8 @@ pub(crate) struct StartType {
 }
 
 impl StartType {
-    pub(crate) fn new(inner: Arc<Inner>, name: String, shards: u32) -> Box<Self> {
-        Box::new(Self { inner, name, shards, options: EntityOptions::default(), needs: Vec::new(), store: None })
+    pub(crate) fn new(declarations: Arc<Declarations>, name: String, shards: u32) -> Box<Self> {
+        Box::new(Self { declarations, name, shards, options: EntityOptions::default(), needs: Vec::new(), store: None })
     }
 
     /// Reports the needs of the type to all nodes, and then declares the type. Returns the node's router and the name.
@@ -176,7 +180,7 @@ impl StartType {
         single: bool,
     ) -> BoxFuture<'static, Result<(Arc<Router>, String), EntityTypeError>> {
         async move {
-            let Self { inner, name, shards, options, needs, store } = *self;
+            let Self { declarations, name, shards, options, needs, store } = *self;
             if shards == 0 || shards > SLOTS {
                 return Err(EntityTypeError::Shards { name, shards, max: SLOTS });
             }
@@ -190,20 +194,41 @@ impl StartType {
                 schemas: Schemas::new(),
             };
             let needs = TypeNeeds { entity_type: declaration.tag(), values: needs };
-            let needs = inner.entity_types.needs().start(needs, inner.core.env().provided());
-            for member in inner.core.links().members() {
-                inner.report_needs(member.key, vec![needs.clone()]);
+            let needs = declarations.entity_types.needs().start(needs, declarations.core.env().provided());
+            for member in declarations.core.links().members() {
+                declarations.report_needs(member.key, vec![needs.clone()]);
             }
-            inner.declare(&declaration, options).await?;
-            inner.polls.wait_for_type(declaration.tag()).await;
-            Registry::get_or_load().get(actor).into_iter().for_each(|actor| warn_of_types(&declaration.name, actor));
-            Ok((inner.core.router().clone(), declaration.name))
+            declarations.declare(&declaration, options).await?;
+            declarations.polls.wait_for_type(declaration.tag()).await;
+            if let Some(actor) = Registry::get_or_load().get(actor) {
+                warn_of_types(&declaration.name, actor);
+            }
+            Ok((declarations.core.router().clone(), declaration.name))
         }
         .boxed()
     }
 }
 
-impl Inner {
+/// Declares the entity types of this node's program in the cluster.
+pub(crate) struct Declarations {
+    core: Arc<Core>,
+    proposals: Arc<Proposals>,
+    entity_types: EntityTypes,
+    upgrades: Arc<Upgrades>,
+    polls: Arc<Polls>,
+}
+
+impl Declarations {
+    pub(crate) fn new(
+        core: Arc<Core>,
+        proposals: Arc<Proposals>,
+        entity_types: EntityTypes,
+        upgrades: Arc<Upgrades>,
+        polls: Arc<Polls>,
+    ) -> Arc<Self> {
+        Arc::new(Self { core, proposals, entity_types, upgrades, polls })
+    }
+
     /// Sends a peer the needs with which this node has started entity types.
     pub(crate) fn report_needs(&self, peer: NodeKey, needs: Vec<TypeNeeds>) {
         if peer != self.core.me() && !needs.is_empty() && self.core.links().supports(peer, Capability::Needs) {
@@ -234,10 +259,7 @@ impl Inner {
                     tracing::warn!(entity_type = %label(&ours.name), "the schemas of a state are too large to store, so edits of nested types may not be noticed");
                     proposed.schemas.clone_from(&stored.schemas);
                 }
-                let command = match with_schemas {
-                    true => Command::DeclareSchemas(proposed.clone(), proposed.schemas.clone()),
-                    false => Command::Declare(proposed.clone()),
-                };
+                let command = if with_schemas { Command::DeclareSchemas(proposed.clone(), proposed.schemas.clone()) } else { Command::Declare(proposed.clone()) };
                 stored = match self.proposals.agree(&command, until).await {
                     Some(Verdict::Agreed) => {
                         self.entity_types.learn([proposed]);
@@ -245,6 +267,7 @@ impl Inner {
                     }
                     Some(Verdict::Conflict(theirs)) => theirs,
                     Some(Verdict::Declared(theirs, schemas)) => {
+                        // The level has risen meanwhile.
                         with_schemas = true;
                         Declaration { schemas, ..theirs }
                     }
@@ -264,16 +287,19 @@ impl Inner {
 
     /// Declares what the cluster lacks of this program's state, until the node stops: a newer version, or the schemas after the level
     /// has risen. This node can run the entities of a newer version only after the cluster has agreed.
-    pub(crate) async fn complete_declarations(self: Arc<Self>) {
-        let (mut learned, mut agreed) = (self.entity_types.learned(), self.core.watch_topology());
+    pub(crate) async fn run(self: Arc<Self>) {
+        let mut learned = self.entity_types.learned();
+        let mut agreed = self.core.watch_topology();
         loop {
-            let (with_schemas, mut is_complete) = (self.core.level() >= Level::SCHEMAS, true);
+            let with_schemas = self.core.level() >= Level::SCHEMAS;
+            let mut is_complete = true;
             for declaration in self.entity_types.incomplete(with_schemas) {
                 match self.declare(&declaration, EntityOptions::default()).await {
                     Ok(()) => {
                         tracing::info!(entity_type = %label(&declaration.name), "the cluster has stored the shape of this program's state")
                     }
                     Err(error) => {
+                        // Other errors would only repeat.
                         is_complete &= !matches!(error, EntityTypeError::Unavailable { .. });
                         tracing::warn!(entity_type = %label(&declaration.name), error = %line(&error), "cannot declare the state of this program");
                     }
@@ -298,7 +324,8 @@ impl Inner {
 fn fits(declaration: &Declaration) -> Result<(), EntityTypeError> {
     let bytes = encode(declaration).map_or(usize::MAX, |encoded| encoded.len());
     if bytes > DECLARATION_BYTES_MAX {
-        let (name, versions) = (declaration.name.clone(), declaration.state.len());
+        let name = declaration.name.clone();
+        let versions = declaration.state.len();
         return Err(EntityTypeError::TooLong { name, versions, bytes, max: DECLARATION_BYTES_MAX });
     }
     Ok(())
