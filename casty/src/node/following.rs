@@ -13,9 +13,6 @@ use super::record::Membership;
 use crate::base::{BoxError, GroupId, line};
 use crate::raft::RaftError;
 
-/// How long a node tries to report its restart. A later caller tries again.
-const FREE_MAX: Duration = Duration::from_secs(60);
-
 impl Inner {
     /// Starts to follow the cluster of this charter. A founder starts the groups that are placed on it, with the same first
     /// entry as the other founders. A node that joins later waits for entries. A restarted node continues with its stored
@@ -31,7 +28,7 @@ impl Inner {
         let inner = self.clone();
         self.core.tasks().spawn(async move {
             match inner.open_groups(membership).await {
-                Ok(()) => _ = tokio::join!(inner.follow_topology(), inner.release_earlier_runs()),
+                Ok(()) => _ = tokio::join!(inner.follow_topology(), inner.names.release_earlier_runs()),
                 // The node causes this error itself when it stops, so it is not a failure.
                 Err(_) if inner.core.readiness().stops() => {}
                 Err(error) => {
@@ -94,7 +91,12 @@ impl Inner {
     }
 
     pub(super) fn meta_machine(&self, topology: &Topology) -> Box<Meta> {
-        Box::new(Meta::new(topology.clone(), self.entity_types.clone(), self.core.agreed().clone(), self.names.clone()))
+        Box::new(Meta::new(
+            topology.clone(),
+            self.entity_types.clone(),
+            self.core.agreed().clone(),
+            self.names.assigned().clone(),
+        ))
     }
 
     /// Opens and closes groups until the node stops.
@@ -111,20 +113,5 @@ impl Inner {
                 return;
             }
         }
-    }
-
-    /// Asks the cluster to release what earlier runs of this incarnation had: names of actors, and state machines that have not
-    /// begun. Returns whether the cluster has done so. After the first success, this method returns at once.
-    pub(super) async fn release_earlier_runs(&self) -> bool {
-        let below = self.admission.record.first_number();
-        if below == 0 {
-            return true;
-        }
-        let restarted = Command::Restarted { node: self.core.me(), below };
-        let free = async || match self.proposals.agree(&restarted, Instant::now() + FREE_MAX).await {
-            Some(_) => Ok(()),
-            None => Err(()),
-        };
-        self.released.get_or_try_init(free).await.is_ok()
     }
 }

@@ -23,7 +23,7 @@ use super::services::gateway::Gateway;
 use super::services::level::Upgrades;
 use super::services::machines::Machines;
 use super::services::monitor::Monitoring;
-use super::services::names::Names;
+use super::services::names::NameService;
 use super::services::polls::Polls;
 use crate::actor::Topic;
 use crate::base::{GroupId, NodeKey, line};
@@ -54,12 +54,9 @@ pub(crate) struct Inner {
     pub(super) proposals: Arc<Proposals>,
     pub(super) replicas: Arc<Replicas>,
     pub(super) reconciler: Arc<Reconciler>,
-    /// Set when the cluster has released the names and machines of the node's earlier runs.
-    pub(super) released: OnceCell<()>,
 
     // Services for programs, clients and operators.
     pub(super) gateway: Gateway,
-    pub(super) names: Arc<Names>,
     pub(super) machines: Machines,
     pub(super) backups: Backups,
     pub(super) monitoring: Monitoring,
@@ -69,6 +66,7 @@ pub(crate) struct Inner {
     pub(super) polls: Arc<Polls>,
     pub(super) upgrades: Arc<Upgrades>,
     pub(super) declarations: Arc<Declarations>,
+    pub(super) names: Arc<NameService>,
 }
 
 impl Inner {

@@ -136,12 +136,12 @@ impl Node {
     /// # Ok(()) }
     /// ```
     pub fn lookup<A: Addressed>(&self, name: impl Into<String>) -> Lookup<A> {
-        Lookup::new(self.inner.clone(), name.into())
+        Lookup::new(self.inner.names.clone(), name.into())
     }
 
     /// Watches which node has the actor with this name.
     pub fn watch_name(&self, name: impl Into<String>) -> NameWatch {
-        NameWatch::new(self.inner.clone(), name.into())
+        NameWatch::new(self.inner.names.clone(), name.into())
     }
 
     /// Returns a builder that starts a singleton: an actor with one instance in the whole cluster. A singleton is

@@ -29,6 +29,7 @@ use super::services::entity_types::Declarations;
 use super::services::events::Events;
 use super::services::level::Upgrades;
 use super::services::machines::Machines;
+use super::services::names::NameService;
 use super::services::names::NodeNaming;
 use super::services::polls::Polls;
 use super::{Node, NodeConfig, StartError};
@@ -119,7 +120,7 @@ impl Node {
 
 /// Continues with the stored state of the node, if it has any, and starts its tasks.
 fn start_tasks(inner: &Arc<Inner>, config: &NodeConfig) {
-    inner.core.env().set_naming(Box::new(NodeNaming(Arc::downgrade(inner))));
+    inner.core.env().set_naming(Box::new(NodeNaming(Arc::downgrade(&inner.names))));
     if inner.admission.record.has_lost_storage() {
         tracing::warn!(
             node = %label(inner.core.id()),
@@ -191,6 +192,7 @@ fn assemble(
     let upgrades = Upgrades::new(core.clone(), admission.clone(), reconciler.clone());
     let declarations =
         Declarations::new(core.clone(), proposals.clone(), entity_types.clone(), upgrades.clone(), polls.clone());
+    let names = NameService::new(core.clone(), proposals.clone());
     Arc::new(Inner {
         core,
         leave_patience: config.leave_patience,
@@ -200,9 +202,7 @@ fn assemble(
         proposals,
         reconciler,
         replicas,
-        released: Default::default(),
         gateway: Default::default(),
-        names: Arc::default(),
         machines: Machines::counting_from(first_number),
         backups: Default::default(),
         monitoring: Default::default(),
@@ -212,6 +212,7 @@ fn assemble(
         polls,
         upgrades,
         declarations,
+        names,
     })
 }
 

@@ -239,8 +239,8 @@ impl Inner {
     async fn find(&self, target: &LookupTarget, deadline: Instant) -> LookupResult {
         match target {
             LookupTarget::Actor(name) => {
-                let look = || self.names.get(name).map(LookupResult::Actor);
-                until(self.names.subscribe(), deadline, look).await
+                let look = || self.names.assigned().get(name).map(LookupResult::Actor);
+                until(self.names.assigned().subscribe(), deadline, look).await
             }
             LookupTarget::Type(name) => {
                 let look = || self.entity_types.named(name).map(LookupResult::Type);

@@ -11,79 +11,43 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use parking_lot::RwLock;
-use tokio::sync::{oneshot, watch};
+use tokio::sync::{OnceCell, oneshot, watch};
 use tokio::time::{Instant, timeout_at};
 
 use crate::actor::remote::{Address, Addressed, Naming};
 use crate::actor::{ActorRef, LookupError, SpawnError};
 use crate::base::{CollectTree, NodeId, NodeKey, deadline, label};
 use crate::codec::{decode, encode};
+use crate::node::cluster::meta::Names;
 use crate::node::cluster::meta::{Command, Verdict};
-use crate::node::inner::Inner;
+use crate::node::cluster::proposals::Proposals;
+use crate::node::core::Core;
+
+/// How long a node tries to report its restart. A later caller tries again.
+const FREE_MAX: Duration = Duration::from_secs(60);
 
 /// How long a node tries to release a name. After that, the name is free when the node leaves the cluster or starts again.
 const RELEASE_MAX: Duration = Duration::from_secs(60);
 
-/// The assigned names, as far as this node knows.
-pub(crate) struct Names {
-    assigned: RwLock<BTreeMap<Arc<str>, Address>>,
-    changed: watch::Sender<()>,
-}
-
-impl Default for Names {
-    fn default() -> Self {
-        Self { assigned: RwLock::default(), changed: watch::Sender::new(()) }
-    }
-}
-
-impl Names {
-    /// Records that an actor has a name, or with `None` that the name is free.
-    pub(crate) fn set(&self, name: Arc<str>, address: Option<Address>) {
-        let mut assigned = self.assigned.write();
-        match address {
-            Some(address) => assigned.insert(name, address),
-            None => assigned.remove(&name),
-        };
-        drop(assigned);
-        self.changed.send_replace(());
-    }
-
-    /// Replaces all names.
-    pub(crate) fn replace(&self, names: impl IntoIterator<Item = (Arc<str>, Address)>) {
-        *self.assigned.write() = names.into_iter().collect_tree();
-        self.changed.send_replace(());
-    }
-
-    /// Returns a receiver that is notified when a name is assigned or released.
-    pub(crate) fn subscribe(&self) -> watch::Receiver<()> {
-        self.changed.subscribe()
-    }
-
-    /// Returns the address of the actor that has a name.
-    pub(crate) fn get(&self, name: &str) -> Option<Address> {
-        self.assigned.read().get(name).cloned()
-    }
-}
-
-/// Claims and releases names for the actors of this node. It holds the node weakly, because the node holds its actor
-/// system, which holds this value.
-pub(crate) struct NodeNaming(pub(crate) Weak<Inner>);
+/// The names, as the actor system uses them. It holds the service weakly, because the service holds the system, which holds this value.
+pub(crate) struct NodeNaming(pub(crate) Weak<NameService>);
 
 impl Naming for NodeNaming {
     fn claim(&self, name: Arc<str>, address: Address) -> BoxFuture<'static, Result<(), SpawnError>> {
-        let Some(inner) = self.0.upgrade() else {
+        let Some(names) = self.0.upgrade() else {
             let system = "the node".to_owned();
             return std::future::ready(Err(SpawnError::ShutDown { system })).boxed();
         };
         let (answer, answered) = oneshot::channel();
-        let (claimed, after) = (name.clone(), inner.core.env().ask_timeout());
+        let claimed = name.clone();
+        let after = names.core.env().ask_timeout();
         // The proposal runs in its own task, because the cluster may accept it after the caller has stopped waiting.
-        inner.clone().core.tasks().spawn(async move {
+        names.clone().core.tasks().spawn(async move {
             let register = Command::Register { name: name.clone(), address: address.clone() };
             let deadline = deadline(after);
             // The name may belong to an actor from an earlier run of this node.
-            let _ = timeout_at(deadline, inner.release_earlier_runs()).await;
-            let verdict = match inner.proposals.agree(&register, deadline).await {
+            let _ = timeout_at(deadline, names.release_earlier_runs()).await;
+            let verdict = match names.proposals.agree(&register, deadline).await {
                 Some(Verdict::Agreed) => Ok(()),
                 Some(Verdict::Taken { node }) => {
                     Err(SpawnError::NameTakenElsewhere { name: name.to_string(), node: node.to_string() })
@@ -91,8 +55,9 @@ impl Naming for NodeNaming {
                 _ => Err(SpawnError::NameUnavailable { name: name.to_string(), after }),
             };
             let may_be_registered = !matches!(verdict, Err(SpawnError::NameTakenElsewhere { .. }));
+            // Without a caller, no actor would ever release the name.
             if answer.send(verdict).is_err() && may_be_registered {
-                inner.release_name(&name, address.number).await;
+                names.release_name(&name, address.number).await;
             }
         });
         let gone = move |_| SpawnError::NameUnavailable { name: claimed.to_string(), after };
@@ -100,26 +65,59 @@ impl Naming for NodeNaming {
     }
 
     fn release(&self, name: &Arc<str>, number: u64) {
-        if let Some(inner) = self.0.upgrade() {
+        if let Some(names) = self.0.upgrade() {
             let name = name.clone();
-            let node = inner.clone();
-            inner.core.tasks().spawn(async move { node.release_name(&name, number).await });
+            let service = names.clone();
+            names.core.tasks().spawn(async move { service.release_name(&name, number).await });
         }
     }
 
     fn released(&self, name: Arc<str>, node: Option<NodeKey>, number: u64) -> BoxFuture<'static, ()> {
-        let inner = self.0.upgrade().filter(|inner| !inner.core.readiness().is_stopping());
+        let names = self.0.upgrade().filter(|names| !names.core.readiness().is_stopping());
         async move {
-            let Some(inner) = inner else { return };
+            let Some(names) = names else { return };
             // The release is under way. This node may learn of it late, but the cluster decides in order.
-            let release = Command::Unregister { name, node: node.unwrap_or(inner.core.me()), number };
-            inner.proposals.agree(&release, deadline(inner.core.env().ask_timeout())).await;
+            let release = Command::Unregister { name, node: node.unwrap_or(names.core.me()), number };
+            names.proposals.agree(&release, deadline(names.core.env().ask_timeout())).await;
         }
         .boxed()
     }
 }
 
-impl Inner {
+/// Claims and releases names for the actors of this node, and finds the actors of other nodes.
+pub(crate) struct NameService {
+    core: Arc<Core>,
+    proposals: Arc<Proposals>,
+    assigned: Arc<Names>,
+    /// Set when the cluster has released the names and machines of the node's earlier runs.
+    released: OnceCell<()>,
+}
+
+impl NameService {
+    pub(crate) fn new(core: Arc<Core>, proposals: Arc<Proposals>) -> Arc<Self> {
+        Arc::new(Self { core, proposals, assigned: Arc::default(), released: OnceCell::new() })
+    }
+
+    /// Returns the assigned names, as far as this node knows.
+    pub(crate) fn assigned(&self) -> &Arc<Names> {
+        &self.assigned
+    }
+
+    /// Asks the cluster to release what earlier runs of this incarnation had: names of actors, and state machines that have not
+    /// begun. Returns whether the cluster has done so. After the first success, this method returns at once.
+    pub(crate) async fn release_earlier_runs(&self) -> bool {
+        let below = self.core.first_number();
+        if below == 0 {
+            return true;
+        }
+        let restarted = Command::Restarted { node: self.core.me(), below };
+        let free = async || match self.proposals.agree(&restarted, Instant::now() + FREE_MAX).await {
+            Some(_) => Ok(()),
+            None => Err(()),
+        };
+        self.released.get_or_try_init(free).await.is_ok()
+    }
+
     async fn release_name(&self, name: &Arc<str>, number: u64) {
         let release = Command::Unregister { name: name.clone(), node: self.core.me(), number };
         if self.proposals.agree(&release, Instant::now() + RELEASE_MAX).await.is_none() {
@@ -131,16 +129,16 @@ impl Inner {
 /// A look-up by name, which runs when you await it. [`Node::lookup`](crate::node::Node::lookup) returns it.
 #[must_use = "nothing is looked up until it is awaited"]
 pub struct Lookup<A> {
-    inner: Arc<Inner>,
+    names: Arc<NameService>,
     name: String,
     within: Duration,
     actor: PhantomData<fn() -> A>,
 }
 
 impl<A: Addressed> Lookup<A> {
-    pub(crate) fn new(inner: Arc<Inner>, name: String) -> Self {
-        let within = inner.core.env().ask_timeout();
-        Self { inner, name, within, actor: PhantomData }
+    pub(crate) fn new(names: Arc<NameService>, name: String) -> Self {
+        let within = names.core.env().ask_timeout();
+        Self { names, name, within, actor: PhantomData }
     }
 
     /// Sets how long to wait for a name that does not exist yet. With zero, the look-up checks once. Default: the node's
@@ -152,7 +150,7 @@ impl<A: Addressed> Lookup<A> {
 
     async fn find(self) -> Result<ActorRef<A>, LookupError> {
         let deadline = deadline(self.within);
-        let mut changed = self.inner.names.subscribe();
+        let mut changed = self.names.assigned.subscribe();
         loop {
             changed.borrow_and_update();
             match self.look() {
@@ -167,14 +165,15 @@ impl<A: Addressed> Lookup<A> {
 
     /// Checks once: first the actors of this node, which may have local names, then the names of the cluster.
     fn look(&self) -> Result<ActorRef<A>, LookupError> {
-        let (name, system) = (self.name.as_str(), self.inner.core.system());
+        let name = self.name.as_str();
+        let system = self.names.core.system();
         match system.lookup(name) {
             Err(LookupError::NotFound { .. }) => {}
             found => return found,
         }
         let missing = || LookupError::NotFound { name: name.to_owned(), system: system.name().to_owned() };
         let address =
-            self.inner.names.get(name).filter(|address| address.node != self.inner.core.me()).ok_or_else(missing)?;
+            self.names.assigned.get(name).filter(|address| address.node != self.names.core.me()).ok_or_else(missing)?;
         if *address.actor != *A::NAME {
             let found = address.actor.to_string();
             return Err(LookupError::WrongType { name: name.to_owned(), expected: A::NAME, found });
@@ -196,23 +195,23 @@ impl<A: Addressed> IntoFuture for Lookup<A> {
 
 /// Watches which actor has a name. [`Node::watch_name`](crate::node::Node::watch_name) returns it.
 pub struct NameWatch {
-    inner: Arc<Inner>,
+    names: Arc<NameService>,
     name: String,
     changed: watch::Receiver<()>,
     address: Option<Address>,
 }
 
 impl NameWatch {
-    pub(crate) fn new(inner: Arc<Inner>, name: String) -> Self {
-        let changed = inner.names.subscribe();
-        let address = inner.names.get(&name);
-        Self { inner, name, changed, address }
+    pub(crate) fn new(names: Arc<NameService>, name: String) -> Self {
+        let changed = names.assigned.subscribe();
+        let address = names.assigned.get(&name);
+        Self { names, name, changed, address }
     }
 
     /// Returns the node whose actor has the name, or `None` while the name is free.
     pub fn node(&self) -> Option<NodeId> {
         let address = self.address.as_ref()?;
-        self.inner.core.topology()?.nodes().get(&address.node).map(|entry| entry.id.clone())
+        self.names.core.name_of(address.node)
     }
 
     /// Waits until the name belongs to another actor or to none, and returns the node of the new actor. A new actor on the same
@@ -225,7 +224,7 @@ impl NameWatch {
         async move {
             loop {
                 self.changed.borrow_and_update();
-                let now = self.inner.names.get(&self.name);
+                let now = self.names.assigned.get(&self.name);
                 if now != self.address {
                     self.address = now;
                     return self.node();

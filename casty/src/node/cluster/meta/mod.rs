@@ -2,6 +2,7 @@
 
 mod command;
 mod machines;
+mod names;
 mod topology;
 
 use std::collections::BTreeMap;
@@ -14,12 +15,12 @@ use tokio::sync::watch;
 
 pub(crate) use self::command::{Command, Verdict};
 pub(crate) use self::machines::MACHINES_MAX;
+pub(crate) use self::names::Names;
 pub(crate) use self::topology::{Stay, Topology};
 use crate::actor::remote::Address;
 use crate::base::{BoxError, LaterEntry, Level, NodeKey, line};
 use crate::codec::{decode, decode_prefix, encode, encode_into};
 use crate::entity::{Declaration, ENTITY_TYPES_MAX, EntityTypes};
-use crate::node::services::names::Names;
 use crate::raft::{Machine, MachineSnapshot};
 use crate::storage::StagedRows;
 
