@@ -8,7 +8,7 @@ use std::time::Duration;
 use axum::response::Response;
 use bytes::Bytes;
 use casty::BoxError;
-use casty::base::line;
+use casty::text::line;
 use http::header::{CACHE_CONTROL, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
 use http::{HeaderMap, HeaderValue, StatusCode};
 use http_body::{Body as HttpBody, Frame, SizeHint};

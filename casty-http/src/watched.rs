@@ -5,7 +5,7 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use casty::base::line;
+use casty::text::line;
 use parking_lot::Mutex;
 use tokio::time::Instant;
 

@@ -50,6 +50,7 @@ pub mod state;
 pub mod storage;
 #[cfg(feature = "testkit")]
 pub mod testkit;
+pub mod text;
 
 pub use actor::{
     ActorId, ActorRef, ActorSystem, AskError, Ctx, DeadLetter, Deferred, Directive, Failure, LookupError, Overflow,

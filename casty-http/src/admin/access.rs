@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use casty::base::label;
+use casty::text::label;
 use futures_util::future::BoxFuture;
 use http::request::Parts;
 

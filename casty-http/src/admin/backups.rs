@@ -7,8 +7,8 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use std::{fs, io};
 
 use casty::admin::ClusterBackup;
-use casty::base::line;
 use casty::monitor::Monitor;
+use casty::text::line;
 use parking_lot::Mutex;
 use serde::Serialize;
 use tokio::task::spawn_blocking;

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use axum::extract::OriginalUri;
 use axum::response::{IntoResponse, Redirect, Response};
-use casty::base::{label, line};
 use casty::monitor::{ClusterReport, MonitorError};
+use casty::text::{label, line};
 use futures_util::{StreamExt, TryStreamExt};
 use http::header::{
     ALLOW, CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS,

@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use casty::actor::{FromId, Registered};
-use casty::base::label;
 use casty::monitor::{EntityReport, MonitorError};
 use casty::state::{Persistent, ShowFields};
+use casty::text::label;
 use serde::Serialize;
 use serde_json::value::RawValue;
 

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::sync::Arc;
 
-use casty::base::label;
+use casty::text::label;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use http::header::HOST;

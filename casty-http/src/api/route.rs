@@ -5,8 +5,8 @@ use std::fmt;
 use std::time::Duration;
 
 use casty::AskError;
-use casty::base::{label, line};
 use casty::durable::Key;
+use casty::text::{label, line};
 use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
 use http::{Method, StatusCode};

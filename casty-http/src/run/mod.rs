@@ -12,9 +12,9 @@ use std::rc::Rc;
 
 use bytes::Bytes;
 use casty::BoxError;
-use casty::base::line;
 use casty::cluster::{Node, NodeConfig};
 use casty::config::{Settings, SettingsError};
+use casty::text::line;
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, LocalBoxFuture};
 use http::{Request, Response};

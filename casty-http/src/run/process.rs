@@ -3,7 +3,7 @@
 use std::io::{self, IsTerminal, Write};
 
 #[cfg(unix)]
-use casty::base::line;
+use casty::text::line;
 #[cfg(unix)]
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tracing_subscriber::EnvFilter;

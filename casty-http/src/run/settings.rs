@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use casty::BoxError;
-use casty::base::label;
+use casty::text::label;
 use serde::Deserialize;
 
 use crate::tokens::Tokens;

@@ -15,7 +15,7 @@ use std::{fmt, io};
 use axum::response::IntoResponse;
 use bytes::Bytes;
 use casty::BoxError;
-use casty::base::{label, line};
+use casty::text::{label, line};
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, ready};
 use http::header::CONNECTION;

@@ -65,7 +65,7 @@ mod weak;
 #[cfg(test)]
 mod tests;
 
-pub use actor::{Actor, FromId, Handles};
+pub use actor::{Access, Actor, FromId, Handles};
 pub use builder::SystemBuilder;
 #[doc(hidden)]
 pub use context::Undo;
@@ -75,7 +75,7 @@ pub use context::{Ctx, WatchError};
 pub use dead_letters::{DeadLetter, DeadLetters, DeadReason};
 pub use error::{AskError, LookupError, SendError, SpawnError, TopicError};
 pub use mailbox::Overflow;
-pub use message::{Message, WireMessage};
+pub use message::{Message, WireMessage, WireReply};
 pub use pool::{Pool, Routing, SpawnPool, SpawningPool};
 pub use recipient::Recipient;
 pub use reference::ActorRef;
@@ -106,12 +106,11 @@ pub(crate) use shutdown::on_shutdown_signal;
 // Generated code and the modules above use these. They are public for tests and benches.
 #[doc(hidden)]
 pub use self::{
-    actor::{Access, SentTo, WatchesOthers},
+    actor::{SentTo, WatchesOthers},
     cell::Local,
     env::{ASK_TIMEOUT, Env},
     error::AskFailure,
     mailbox::MAILBOX_CAPACITY,
-    message::WireReply,
     pool::PoolTarget,
     reply::Port,
     route::{ByteTarget, Routed},

@@ -26,6 +26,7 @@ pub use by_hand::State;
 pub(crate) use emitted::Emitted;
 pub use error::StateError;
 pub use events::EventSourced;
+pub use layout::{FieldOf, Layout};
 pub use old::OldState;
 pub use persistent::Persistent;
 pub(crate) use recorded::{RecordError, RecordLimits, RecordedState};
@@ -39,7 +40,7 @@ pub use shown::{ShowFields, hidden};
 #[doc(hidden)]
 pub use self::{
     events::{Emits, read_event},
-    layout::{EventsOf, FieldOf, Layout, Migration},
+    layout::{EventsOf, Migration},
     saver::Saver,
     shape::StateShape,
 };

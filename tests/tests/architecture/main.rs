@@ -2,6 +2,7 @@
 
 #![cfg(test)]
 
+mod http;
 mod limits;
 mod logs;
 mod pages;
@@ -27,7 +28,7 @@ const RANKS: &[&[&str]] = &[
 
 /// The crate's front: it re-exports, and nobody inside imports from it.
 const FRONT: &[&str] =
-    &["lib", "prelude", "__private", "admin", "cluster", "compat", "durable", "guide", "machine", "monitor"];
+    &["lib", "prelude", "__private", "admin", "cluster", "compat", "durable", "guide", "machine", "monitor", "text"];
 
 /// The test kit's actors are written as users write theirs.
 const AS_USERS_DO: &[(&str, &str)] = &[("testkit", "prelude")];
