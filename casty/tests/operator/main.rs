@@ -1,11 +1,15 @@
-//! Tests what an operator uses: settings, and the commands for a running cluster.
+//! Tests what an operator uses: settings, and the commands of the program `casty`.
 
 #![cfg(test)]
 
+mod certs;
 mod commands;
+mod contract;
 mod keys;
 mod mock;
+mod recover;
 mod sections;
+mod sim;
 mod spellings;
 
 use std::fs;

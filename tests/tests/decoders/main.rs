@@ -4,6 +4,7 @@
 #![cfg(test)]
 
 mod damaged;
+mod decoding;
 mod foreign;
 mod pinned;
 mod support;

@@ -1,8 +1,9 @@
 //! Tests the harness for real processes: its faults have an effect, everything else keeps working, and nothing is left
-//! over.
+//! over. `chaos` tests casty with this harness.
 
 #![cfg(test)]
 
+mod chaos;
 mod cleanup;
 mod faults;
 mod network;

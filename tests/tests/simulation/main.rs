@@ -5,8 +5,10 @@
 mod backups;
 mod determinism;
 mod findings;
+mod history;
 mod losses;
 mod mixed;
+mod porcupine;
 mod program;
 mod reminders;
 mod remote;

@@ -1,20 +1,16 @@
 //! Short rounds of the program `chaos`.
 
-#![cfg(test)]
-
 use std::time::Duration;
 
 use casty_tests::chaos::{Plan, Wires, round};
 use casty_tests::processes::Setup;
 use casty_tests::thorough::repetitions;
-use tokio::sync::Mutex;
 
-/// Only one cluster runs at a time, because clusters share the cores of the machine.
-static ALONE: Mutex<()> = Mutex::const_new(());
+use super::alone;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_promise_holds_while_processes_are_killed_paused_and_partitioned() {
-    let _alone = ALONE.lock().await;
+    let _alone = alone().await;
     let setup = Setup::new(env!("CARGO_BIN_EXE_casty-test-node"), 5);
     let plan =
         Plan { seed: 1, clients: 2, spares: 0, faults_for: Duration::from_secs(repetitions(9, 18)), evidence: None };
@@ -26,7 +22,7 @@ async fn every_promise_holds_while_processes_are_killed_paused_and_partitioned()
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn every_promise_holds_while_any_number_of_durable_processes_is_killed() {
-    let _alone = ALONE.lock().await;
+    let _alone = alone().await;
     let setup = Setup { durable: true, ..Setup::new(env!("CARGO_BIN_EXE_casty-test-node"), 3) };
     let plan =
         Plan { seed: 2, clients: 2, spares: 2, faults_for: Duration::from_secs(repetitions(9, 18)), evidence: None };

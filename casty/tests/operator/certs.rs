@@ -1,7 +1,5 @@
 //! Tests the command `casty certs`: the output, the files that it writes, and a cluster that uses them.
 
-#![cfg(test)]
-
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 use std::sync::atomic::{AtomicU32, Ordering};

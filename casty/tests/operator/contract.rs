@@ -1,7 +1,5 @@
 //! Tests the command `casty contract`.
 
-#![cfg(test)]
-
 use std::process::{Command, Output};
 use std::{env, fs, process};
 

@@ -1,7 +1,5 @@
 //! Histories in the format in which processes write them.
 
-#![cfg(test)]
-
 use std::time::Duration;
 
 use casty::testkit::history::{History, Operation};

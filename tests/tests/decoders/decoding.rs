@@ -1,7 +1,5 @@
 //! Decoding of messages to registered actors: bytes from the network can only reach the handlers of the actor.
 
-#![cfg(test)]
-
 use casty::actor::registration::Origin;
 use casty::actor::{Registered, WireMessage};
 use casty::codec::DecodeError;

@@ -1,7 +1,5 @@
 //! Tests the command `casty sim`.
 
-#![cfg(test)]
-
 use std::process::Command;
 
 /// Returns the exit code and the output.

@@ -1,7 +1,5 @@
 //! Tests the command `casty recover`. The tests of `casty::admin` cover the details of recovery from folders.
 
-#![cfg(test)]
-
 use std::process::{Command, Output};
 use std::time::Duration;
 

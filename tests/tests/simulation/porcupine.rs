@@ -1,7 +1,5 @@
 //! Compares the linearizability checker with an independent one, `porcupine-rs`.
 
-#![cfg(test)]
-
 use std::fmt::Debug;
 use std::marker::PhantomData;
 use std::time::Duration;
