@@ -1,7 +1,8 @@
 //! The core of a region: its state in one epoch, without I/O and without a clock.
 //!
 //! A message takes one way: [`sessions`] → [`cells`] → handler → [`log`] or [`external`] → [`reads`], if needed → `complete`. A scan
-//! goes through [`scans`] instead of a cell, and [`starts`] decides whether there is one. The parts return values and never call each other. Only this file moves requests between them.
+//! goes through [`scans`] instead of a cell, and [`starts`] decides whether there is one. The parts return values and never call each other.
+//! Only this file moves requests between them. It lends them to [`results`] for the step after a handler.
 
 mod activity;
 mod cell;
@@ -15,6 +16,7 @@ mod log;
 mod notes;
 mod reads;
 mod reasons;
+mod results;
 mod scans;
 mod sends;
 mod sessions;
@@ -33,6 +35,7 @@ pub(super) use self::log::Batch;
 use self::log::Log;
 use self::notes::Notes;
 use self::reads::Reads;
+use self::results::{EarlyAnswer, Results};
 use self::scans::Scans;
 pub(super) use self::sends::HeldSends;
 use self::sessions::{Admitted, Sessions};
@@ -44,9 +47,9 @@ pub(super) use self::types::{
 };
 use super::replies::Charge;
 use super::search::LeaderSearch;
-use crate::actor::entity::{Cause, GIVEN_UP, HOOK_SHARD, Handled, Reply, Report};
+use crate::actor::entity::{GIVEN_UP, HOOK_SHARD, Handled, Report};
 use crate::actor::stored::Number;
-use crate::base::{BoxError, Caller, EntityId, NodeKey, RequestId, label, line};
+use crate::base::{Caller, EntityId, NodeKey, RequestId, label, line};
 use crate::codec::tag;
 use crate::entity::external::SaveError;
 use crate::entity::orders::{FORBIDDEN, Order};
@@ -471,65 +474,35 @@ impl OpenRegion {
     /// Passes the result of a handler or hook to the part in which it waits until it is safe.
     fn handled(&mut self, now: Instant, key: CellKey, handled: Handled, charge: Option<Charge>, ready: &mut Ready) {
         let Some((cell, entity_type, entity)) = self.cells.get(key).and_then(|entity| entity.live()) else { return };
-        let Handled { cause, mut write, reply, sends, is_guarded } = handled;
-        if cause == Cause::Timer || cause.request().is_some() && write.is_some() {
-            cell.changed();
-        }
-        if cause == Cause::Timer {
-            cell.ticked(now);
-            if write.is_none() {
-                // It may have changed a field that is not persistent.
-                self.notes.changed(entity_type, entity, &mut ready.answers);
-            }
-            if write.is_none() && sends.is_empty() {
-                return;
-            }
-        }
-        let (request, is_external) = (cause.request(), self.external.get(key).is_some());
-        // Changes in an external store are always saved first.
-        let is_early = !is_external && !is_guarded && cell.settings().answers_early();
-        let session = request.inspect(|_| cell.handled(now)).and_then(|id| self.sessions.handled(id, charge));
-        let is_safe = matches!(reply, Reply::Refused(_) | Reply::Full | Reply::Unknown(_))
-            || is_early && write.is_none() && sends.is_empty();
-        let outcome = reasons::outcome_of(reply);
-        if let Some(id) = request.filter(|_| is_safe) {
-            return self.sessions.finish(id, outcome, &mut ready.answers);
-        }
-        // The request stays open. Until the record is committed, no replica can tell that it was answered.
-        let sent_in = session.filter(|_| is_early && write.is_some()).map(|(_, counter)| counter);
-        let early = request.zip(sent_in).map(|(id, _)| (id, outcome.clone()));
-        let (answer, version) =
-            (request.map(|id| Answer { id, outcome, sent_in }), write.as_ref().map(|it| it.version));
-        let completion =
-            Completion { cell: key, version, answer, sends: cell.expect(sends, &self.starts.opening.open_sends) };
-        let (entity, floor) = (entity.as_str(), session.map_or(0, |(floor, _)| floor));
-        let operations = write.as_mut().map(|it| std::mem::take(&mut it.operations)).unwrap_or_default();
-        let change = write.as_ref().map(|it| Change {
+        let request = handled.cause.request();
+        let results = Results {
+            key,
+            cell,
             entity_type,
             entity,
-            // A database keeps the row of a deleted entity, with its replies and its version.
-            version: if is_external { it.version } else { cell.version_in_table(it) },
-            floor,
-            change: it.change.as_deref(),
-        });
-        let pushed = match (is_external, &change) {
-            (true, change) => self.external.push(change.as_ref(), completion),
-            (false, Some(change)) => self
-                .log
-                .push(change, operations, completion)
-                .map(|batch| cell.recorded_in(batch))
-                .map_err(BoxError::from),
-            (false, None) => return self.reads.push(completion, cell.last_batch(), self.log.committed()),
+            sessions: &mut self.sessions,
+            log: &mut self.log,
+            external: &mut self.external,
+            reads: &mut self.reads,
+            notes: &mut self.notes,
+            open_sends: &self.starts.opening.open_sends,
         };
-        if let Err(error) = pushed {
-            // The cell has a change that cannot be committed. Only a restart from the committed state corrects it.
-            tracing::error!(entity = %label(&entity), error = %line(&error), "cannot commit a change; the region reopens");
-            ready.must_close = true;
-            let outcome = Outcome::Unavailable(format!("cannot commit the change: {error}"));
-            request.into_iter().for_each(|id| self.sessions.finish(id, outcome.clone(), &mut ready.answers));
-        } else if let Some((id, outcome)) = early {
-            self.early += 1;
-            self.sessions.answer(id, outcome, &mut ready.answers);
+        match results.push(now, handled, charge, &mut ready.answers) {
+            Ok(None) => {}
+            Ok(Some(EarlyAnswer { id, outcome })) => {
+                // The request stays open. Until the record is committed, no replica can tell that it was answered.
+                self.early += 1;
+                self.sessions.answer(id, outcome, &mut ready.answers);
+            }
+            Err(error) => {
+                // The cell has a change that cannot be committed. Only a restart from the committed state corrects it.
+                tracing::error!(entity = %label(&entity.as_str()), error = %line(&error), "cannot commit a change; the region reopens");
+                ready.must_close = true;
+                if let Some(id) = request {
+                    let outcome = Outcome::Unavailable(format!("cannot commit the change: {error}"));
+                    self.sessions.finish(id, outcome, &mut ready.answers);
+                }
+            }
         }
     }
 

@@ -9,10 +9,10 @@ use parking_lot::Mutex;
 use super::*;
 use crate::actor::Access;
 use crate::actor::entity::{
-    Cause, CellHandle, CellSpec, Delivery, EntityCell, EntityType, Progress, Undelivered, Write,
+    Cause, CellHandle, CellSpec, Delivery, EntityCell, EntityType, Progress, Reply, Undelivered, Write,
 };
 use crate::actor::stored::{Operation, Space};
-use crate::base::{Buckets, GroupId, RequestId, SessionId, bucket_of};
+use crate::base::{BoxError, Buckets, GroupId, RequestId, SessionId, bucket_of};
 use crate::entity::meters::EntityMeters;
 use crate::entity::protocol::{ARRIVED, Call, RegionMessage, Request, RouterMessage};
 use crate::entity::settings::EntityTypeSettings;
