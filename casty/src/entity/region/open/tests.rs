@@ -1,141 +1,25 @@
 //! Tests the core with lists of inputs. The invariants are checked after each of them.
 
-use std::collections::BTreeMap;
+mod played;
+
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use parking_lot::Mutex;
-
+use self::played::{Kind, Node, PlayedCells};
 use super::*;
 use crate::actor::Access;
-use crate::actor::entity::{
-    Cause, CellHandle, CellSpec, Delivery, EntityCell, EntityType, Progress, Reply, Undelivered, Write,
-};
+use crate::actor::entity::{Cause, CellHandle, Reply, Write};
 use crate::actor::stored::{Operation, Space};
-use crate::base::{BoxError, Buckets, GroupId, RequestId, SessionId, bucket_of};
-use crate::entity::meters::EntityMeters;
+use crate::base::{Buckets, GroupId, RequestId, SessionId, bucket_of};
 use crate::entity::protocol::{ARRIVED, Call, RegionMessage, Request, RouterMessage};
-use crate::entity::settings::EntityTypeSettings;
 use crate::entity::table::{GroupState, Row, SharedState};
-use crate::entity::{Acknowledge, EntityTypes, ExternalStore, LiveEntities};
-use crate::state::Layout;
-use crate::storage::{MemoryEntityStore, MemoryState};
+use crate::entity::{Acknowledge, EntityTypes, LiveEntities};
+use crate::storage::MemoryState;
 
 const LEADER: LeaderId = LeaderId { term: 1, node: NodeKey(1) };
 const ROUTER: NodeKey = NodeKey(2);
 const SESSION: SessionId = SessionId { origin: ROUTER, entity_type: 7, shard: 0 };
 const GROUP: GroupId = GroupId(1);
-
-/// The one entity type of a test.
-#[derive(Clone, Copy, PartialEq)]
-enum Kind {
-    Plain,
-    Early,
-    WithOnStop,
-    InDatabase,
-    Undeclared,
-    Missing,
-}
-
-impl EntityType for Kind {
-    fn layout(&self) -> Option<&'static Layout> {
-        None
-    }
-
-    fn has_on_stop(&self) -> bool {
-        *self == Self::WithOnStop
-    }
-
-    fn activate(&self, _: CellSpec) -> Result<Arc<dyn EntityCell>, BoxError> {
-        Err("the test plays the cells".into())
-    }
-}
-
-/// A cell that records its calls.
-struct Played {
-    calls: Mutex<Vec<String>>,
-    progress: Progress,
-}
-
-impl CellHandle for Played {
-    fn deliver(&self, delivery: Delivery<'_>, _: bool) -> Result<(), Undelivered> {
-        self.calls.lock().push(delivery.request.sequence.to_string());
-        Ok(())
-    }
-
-    fn progress(&self) -> &Progress {
-        &self.progress
-    }
-
-    fn passivate(&self) {
-        self.calls.lock().push("passivate".into());
-    }
-
-    fn finish(&self) {
-        self.calls.lock().push("finish".into());
-    }
-
-    fn stop(&self) {
-        self.calls.lock().push("stop".into());
-    }
-
-    fn holds_thread(&self) -> Option<RequestId> {
-        None
-    }
-}
-
-type PlayedCells = Arc<Mutex<BTreeMap<CellKey, Arc<Played>>>>;
-
-struct Node(Kind, EntityTypes, PlayedCells);
-
-impl Surroundings for Node {
-    fn types(&self) -> &EntityTypes {
-        &self.1
-    }
-
-    fn status(&self, _: u32) -> TypeStatus {
-        let (name, run) = ("type".to_owned(), &*Box::leak(Box::new(self.0)));
-        let store = ExternalStore { name: "rows".into(), store: Arc::new(MemoryEntityStore::new()) };
-        match self.0 {
-            Kind::Undeclared => TypeStatus::Undeclared,
-            Kind::Missing => TypeStatus::Missing { name, why: "no actor".to_owned() },
-            kind => TypeStatus::Known {
-                name,
-                run,
-                store: (kind == Kind::InDatabase).then_some(store),
-                single: false,
-                shards: 1,
-            },
-        }
-    }
-
-    fn is_full(&self) -> bool {
-        false
-    }
-
-    fn is_blocked(&self) -> bool {
-        false
-    }
-
-    fn other_voters(&self) -> Vec<NodeKey> {
-        vec![ROUTER]
-    }
-
-    fn time_of_moves(&self) -> Option<u64> {
-        Some(0)
-    }
-
-    fn start(&self, starting: &Starting, row: Row, _: Requests) -> Result<Started, BoxError> {
-        let handle = Arc::new(Played { calls: Mutex::default(), progress: Progress::new(row.version) });
-        self.2.lock().insert(starting.key, handle.clone());
-        let acknowledge = if self.0 == Kind::Early { Acknowledge::Leader } else { Acknowledge::Quorum };
-        Ok(Started {
-            handle,
-            meters: Arc::new(EntityMeters::new("", "type")),
-            settings: EntityTypeSettings::new(acknowledge),
-        })
-    }
-}
 
 /// A core with one open session. The test plays the task and the cells.
 struct Test {
