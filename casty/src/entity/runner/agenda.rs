@@ -51,7 +51,12 @@ impl Agenda {
 
     /// Takes the timing that a commit has given a row.
     pub(super) fn add(&mut self, row: &RowName, timing: Timing) {
-        self.keys.extend(row.order_key(timing).filter(|key| self.until.as_ref().is_none_or(|until| key < until)));
+        // A key from `until` on is read from the table later.
+        if let Some(key) = row.order_key(timing)
+            && self.until.as_ref().is_none_or(|until| key < *until)
+        {
+            self.keys.insert(key);
+        }
         if self.keys.len() > AGENDA_ROWS_MAX {
             self.until = self.keys.pop_last();
         }
@@ -86,7 +91,11 @@ impl Agenda {
     }
 
     fn first(&mut self, now: u64, table: &SharedState) -> io::Result<Option<Due>> {
-        if let Some(from) = self.until.as_ref().filter(|until| self.keys.is_empty() && due_of(until) <= now) {
+        // The next page is read only when its first row may be due.
+        if self.keys.is_empty()
+            && let Some(from) = &self.until
+            && due_of(from) <= now
+        {
             let (keys, until) = table.keys(&order_prefix(self.space), from)?;
             let is_wanted = |key: &Vec<u8>| self.entity_type.is_none_or(|wanted| type_of(key) == Some(wanted));
             self.keys.extend(keys.into_iter().filter(is_wanted));

@@ -88,10 +88,12 @@ impl Core {
         let share = setting.groups.len().clamp(POST_SHARE, POST_SHARE_MAX);
         let mut posts = Posts::new(group, families, window.div_ceil(share));
         posts.set_groups(setting.groups.clone());
-        let mut add = |key: &[u8]| {
+        let mut add = |key: &[u8]| -> io::Result<()> {
             let name = RowName::of_key(Space::Posts, key).ok_or(io::ErrorKind::InvalidData)?;
             let row = turn.table.entity_row(&name)?.ok_or(io::ErrorKind::InvalidData)?;
-            posts.add(name, &row, true, turn).map(|claim| outbox.lock().add(&claim))
+            let claim = posts.add(name, &row, true, turn)?;
+            outbox.lock().add(&claim);
+            Ok(())
         };
         turn.table.visit_keys(&rows_prefix(Space::Posts, None), &mut |key| {
             // If the store has failed, the next page fails too.

@@ -26,7 +26,11 @@ impl Keys {
     }
 
     pub(super) fn next_time(&self) -> Option<u64> {
-        self.agenda.next_time().filter(|_| self.removing < REMOVALS_MAX)
+        if self.removing >= REMOVALS_MAX {
+            // Only the commit of a removal makes room, and that commit begins a turn.
+            return None;
+        }
+        self.agenda.next_time()
     }
 
     pub(super) fn run(&mut self, turn: &mut Turn<'_>) -> io::Result<()> {

@@ -45,8 +45,9 @@ impl RunnerMeters {
         let labels = [("system", Cow::from(system.to_owned()))];
         let by_kind =
             |name| ["reminder", "post"].map(|kind| Counter::new(name, &[labels[0].clone(), ("kind", kind.into())]));
-        let (delay, expired, outbox) =
-            (Histogram::new(DELAY, &labels), Counter::new(EXPIRED, &labels), Gauge::new(OUTBOX, &labels));
+        let delay = Histogram::new(DELAY, &labels);
+        let expired = Counter::new(EXPIRED, &labels);
+        let outbox = Gauge::new(OUTBOX, &labels);
         Self {
             group,
             attempts: by_kind(ATTEMPTS),
@@ -74,13 +75,21 @@ impl RunnerMeters {
     /// Records a turn after which the outbox has this many posts.
     pub(super) fn record(&mut self, turn: &Turn<'_>, posts: usize, types: &EntityTypes) {
         let kind = |space| usize::from(space == Space::Posts);
-        turn.requests.iter().for_each(|request| self.attempts[kind(request.row.space)].increment(1));
-        turn.failures.iter().for_each(|(row, _)| self.failures[kind(row.space)].increment(1));
-        turn.delays.iter().for_each(|millis| self.delay.record(*millis as f64 / 1e3));
+        for request in &turn.requests {
+            self.attempts[kind(request.row.space)].increment(1);
+        }
+        for (row, _) in &turn.failures {
+            self.failures[kind(row.space)].increment(1);
+        }
+        for millis in &turn.delays {
+            self.delay.record(*millis as f64 / 1e3);
+        }
         self.expired.increment(turn.moves.iter().filter(|it| it.row.space == Space::Keys).count() as u64);
-        self.outbox.increment(posts as f64 - std::mem::replace(&mut self.posts, posts) as f64);
-        if let Some((row, why)) =
-            turn.failures.first().filter(|_| self.silent_until.is_none_or(|until| until <= Instant::now()))
+        // The runners of a node share the gauge, so each adds only its difference.
+        self.outbox.increment(posts as f64 - self.posts as f64);
+        self.posts = posts;
+        if let Some((row, why)) = turn.failures.first()
+            && self.silent_until.is_none_or(|until| until <= Instant::now())
         {
             self.silent_until = Some(Instant::now() + FAILURE_LOG_PERIOD);
             let entity_type = types.name(row.entity_type).unwrap_or_default();

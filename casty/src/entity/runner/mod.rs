@@ -129,7 +129,9 @@ impl Rows for Shared {
         let prefix = rows_prefix(Space::Reminders, Some((entity_type, Some(id.as_str()))));
         let mut names = BTreeSet::new();
         let mut add = |key: &[u8]| {
-            names.extend(key.get(prefix.len()..key.len() - 1).map(|name| String::from_utf8_lossy(name).into_owned()));
+            if let Some(name) = key.get(prefix.len()..key.len() - 1) {
+                names.insert(String::from_utf8_lossy(name).into_owned());
+            }
             Ok(true)
         };
         self.table.visit_keys(&prefix, &mut add).map_err(unreadable)?;

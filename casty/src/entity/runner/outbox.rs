@@ -164,8 +164,12 @@ impl Outbox {
 
     /// Returns the origins of the crowded chains, if they have changed since the last call.
     pub(super) fn take_crowded(&mut self) -> Option<Vec<u64>> {
+        if !self.has_news {
+            return None;
+        }
+        self.has_news = false;
         let crowded = self.chains.iter().filter(|(_, chain)| chain.is_crowded);
-        std::mem::take(&mut self.has_news).then(|| crowded.map(|(origin, _)| *origin).collect())
+        Some(crowded.map(|(origin, _)| *origin).collect())
     }
 }
 

@@ -179,6 +179,7 @@ impl Posts {
         self.posts.insert(number, post);
         let new = || Queue { sender, target, posts: VecDeque::new(), forced: None, phase: Phase::Ready };
         self.queues.entry(queue).or_insert_with(new).posts.push_back(number);
+        // A queue has the number of the post that has begun it, so this queue is new.
         if queue == number {
             self.schedule(queue);
         }
@@ -187,6 +188,7 @@ impl Posts {
 
     /// Takes the commit of a move. Returns the room of a post that has left the table.
     pub(super) fn moved(&mut self, Move { number, to, .. }: &Move, turn: &mut Turn<'_>) -> io::Result<Option<Claim>> {
+        // A flight still waits for the mark of a post that was discarded meanwhile.
         let queue = self.posts.get(number).map(|post| post.queue).or_else(|| self.awaited.get(number).copied());
         let mut removed = None;
         match to {
@@ -198,7 +200,9 @@ impl Posts {
             }
             // A retry has no cause. The runner knows its own moves.
             Some((timing, why)) => {
-                if let Some(post) = self.posts.get_mut(number).filter(|_| why.is_empty()) {
+                if why.is_empty()
+                    && let Some(post) = self.posts.get_mut(number)
+                {
                     post.timing = *timing;
                     // The posts that would free room may wait behind this one, so the whole queue passes.
                     if std::mem::take(&mut post.waits_for_room)
@@ -211,10 +215,12 @@ impl Posts {
             }
         }
         match queue.and_then(|id| Some((id, &mut self.queues.get_mut(&id)?.phase))) {
+            // The move may have removed or retried the post that delays the queue.
             Some((id, &mut Phase::Delayed(due))) => {
                 self.delayed.remove(&(due, id));
                 self.schedule(id);
             }
+            // Moves are committed in order, so the flight may leave after its last mark.
             Some((id, Phase::Marking(flight)))
                 if to.as_ref().is_some_and(|(timing, _)| timing.lost > 0) && self.awaited.remove(number).is_some() =>
             {
@@ -238,15 +244,15 @@ impl Posts {
 
     /// Takes the answer to a post.
     pub(super) fn answered(&mut self, row: RowName, number: Number, answer: Result<(), Setback>, turn: &mut Turn<'_>) {
-        let Some((id, queue)) = self.awaited.remove(&number).and_then(|id| Some((id, self.queues.get_mut(&id)?)))
-        else {
-            return;
-        };
+        let Some(id) = self.awaited.remove(&number) else { return };
+        let Some(queue) = self.queues.get_mut(&id) else { return };
         let Phase::Flying { unanswered, setbacks, .. } = &mut queue.phase else { return };
         *unanswered -= 1;
         match answer {
             Ok(()) => {
-                queue.posts.iter().position(|it| *it == number).map(|place| queue.posts.remove(place));
+                if let Some(place) = queue.posts.iter().position(|it| *it == number) {
+                    queue.posts.remove(place);
+                }
                 turn.moves.push(Move { row, number, to: None });
             }
             Err(setback) => _ = setbacks.insert(number, setback),
@@ -267,6 +273,7 @@ impl Posts {
             let answered = Timing { lost: 0, ..unmarked.unwrap_or(post.timing) };
             match (place, setback) {
                 (0, Setback::NoRoom) => {
+                    // A post that keeps waiting needs no move for each attempt.
                     if !post.waits_for_room || post.timing != answered {
                         turn.shift(post.row.clone(), number, answered, POST_WAITS);
                     }
@@ -278,6 +285,7 @@ impl Posts {
                 (0, Setback::Failed(failure)) => {
                     post.timing = turn.fail(post.row.clone(), number, post.timing, failure)
                 }
+                // A later post without an answer may have crashed a node too, so its next attempt is marked.
                 (_, Setback::Failed(Failed { is_lost: true, .. })) => post.timing = Timing { lost: 1, ..answered },
                 _ => {
                     if unmarked.is_some() {
@@ -309,7 +317,11 @@ impl Posts {
                 self.delayed.insert((first.ready_at, id));
             }
             Some(_) => self.make_ready(id),
-            None => _ = self.queues.remove(&id).map(|it| self.ids.remove(&(it.sender.0, it.sender.1, it.target))),
+            None => {
+                if let Some(Queue { sender, target, .. }) = self.queues.remove(&id) {
+                    self.ids.remove(&(sender.0, sender.1, target));
+                }
+            }
         }
     }
 
@@ -326,6 +338,7 @@ impl Posts {
         let Some(turns) = self.targets.get_mut(&target).filter(|turns| !turns.is_listed) else { return };
         if !turns.waiting.is_empty() {
             turns.is_listed = true;
+            // Flights give their places back to the lane of the target, so the lane changes only between flights.
             if turns.under_way == 0 {
                 turns.lane = group_of(&self.groups, target.home);
             }
@@ -346,8 +359,8 @@ impl Posts {
 
     /// Begins the flights for which there is room.
     pub(super) fn run(&mut self, has_leader: &dyn Fn(GroupId) -> bool, turn: &mut Turn<'_>) -> io::Result<()> {
-        while let Some((_, id)) =
-            self.next_time(turn).filter(|due| *due <= turn.now).and_then(|_| self.delayed.pop_first())
+        while self.next_time(turn).is_some_and(|due| due <= turn.now)
+            && let Some((_, id)) = self.delayed.pop_first()
         {
             self.make_ready(id);
         }
@@ -376,7 +389,9 @@ impl Posts {
 
     fn take_off(&mut self, id: QueueId, room: usize, turn: &mut Turn<'_>) -> io::Result<()> {
         let Some(queue) = self.queues.get_mut(&id) else { return Ok(()) };
-        let (mut flight, mut bytes, mut last_marked) = (Vec::new(), 0, None);
+        let mut flight = Vec::new();
+        let mut bytes = 0;
+        let mut last_marked = None;
         for number in &queue.posts {
             let Some(post) = self.posts.get_mut(number) else { continue };
             let is_alone = post.is_delayed();
@@ -384,7 +399,9 @@ impl Posts {
                 break;
             }
             flight.push(*number);
+            // A post that flies alone counts as a full flight, so no later post joins it.
             bytes += if is_alone { FLIGHT_BYTES } else { post.claim.bytes };
+            // An earlier attempt may have crashed a node, so this attempt is marked before it begins.
             if std::mem::take(&mut post.is_inherited) || post.timing.lost > 0 {
                 post.unmarked = Some(post.timing);
                 post.timing = turn.mark(post.row.clone(), *number, post.timing);
@@ -404,20 +421,24 @@ impl Posts {
 
     fn fly(&mut self, id: QueueId, flight: &[Number], turn: &mut Turn<'_>) -> io::Result<()> {
         let Some(queue) = self.queues.get_mut(&id) else { return Ok(()) };
-        let (mut behind, mut unanswered) = (None, 0);
-        for (&number, post) in flight.iter().filter_map(|number| Some((number, self.posts.get(number)?))) {
+        let mut behind = None;
+        let mut unanswered = 0;
+        for &number in flight {
+            let Some(post) = self.posts.get(&number) else { continue };
             let Some(stored) = turn.table.entity_row(&post.row)? else {
                 // It was discarded a moment ago.
                 queue.posts.retain(|it| *it != number);
                 continue;
             };
             let StoredPost { message, .. } = unpack(&stored.content).map_err(io::Error::other)?;
-            let (bucket, group) = (post.row.bucket(), group_of(&self.groups, post.home));
+            let bucket = post.row.bucket();
+            let group = group_of(&self.groups, post.home);
             let earlier = self.order.range((bucket, group, Number::default())..(bucket, group, number)).next_back();
             let after = earlier.map_or_else(Number::default, |it| it.2);
             let range = PostRange { source: Source { family: self.family, bucket }, after, number };
-            let guard = PostGuard { range, behind: behind.replace(number), message };
-            let is_forced = Some(number) <= queue.forced;
+            let guard = PostGuard { range, behind, message };
+            behind = Some(number);
+            let is_forced = queue.forced.is_some_and(|last| number <= last);
             let (tag, body) = if post.claim.is_follow_up || is_forced {
                 (FOLLOW_UP, encode(&(guard, FollowUp { chain: post.claim.chain, is_forced })))
             } else {
@@ -429,6 +450,7 @@ impl Posts {
                 to: Some(queue.target.clone()),
                 tag,
                 body: body.map_err(io::Error::other)?,
+                // The mark of this attempt counts as one loss.
                 is_suspect: post.timing.lost > 1,
             });
             self.awaited.insert(number, id);
@@ -436,6 +458,7 @@ impl Posts {
         }
         queue.phase = Phase::Flying { places: flight.len(), unanswered, setbacks: BTreeMap::new() };
         if unanswered == 0 {
+            // All posts of the flight were discarded, so no answer will end it.
             self.land(id, turn);
         }
         Ok(())

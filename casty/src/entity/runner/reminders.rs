@@ -113,9 +113,13 @@ impl Reminders {
             for row in keys.iter().filter_map(|key| RowName::of_key(Space::Reminders, key)) {
                 reminders.lane(row.entity_type);
                 // The other rows of this type need not be read.
-                let after =
-                    row.entity_type.checked_add(1).map(|next| rows_prefix(Space::Reminders, Some((next, None))));
-                from = from.zip(after).map(|(from, after)| from.max(after));
+                from = match (from, row.entity_type.checked_add(1)) {
+                    (Some(from), Some(next_type)) => {
+                        Some(from.max(rows_prefix(Space::Reminders, Some((next_type, None)))))
+                    }
+                    // This is the last page, or the last possible type.
+                    _ => None,
+                };
             }
         }
         for lane in reminders.lanes.values_mut() {
@@ -153,6 +157,7 @@ impl Reminders {
             if self.has_room(entity.0) && may_fire(self.lane(entity.0)) {
                 self.begin_first(waiting, turn)?;
             } else {
+                // The entity is no longer busy, so its other reminders wait in the agenda again.
                 for due in waiting {
                     self.lane(entity.0).agenda.add(&due.row, due.timing);
                 }
@@ -189,6 +194,7 @@ impl Reminders {
             let Some(row) = RowName::of_key(Space::Reminders, &key) else { continue };
             let is_waiting = |firing: &&mut Firing| matches!(firing.phase, Phase::Waiting(at) if at == until);
             let Some(firing) = self.firings.get_mut(&row).filter(is_waiting) else { continue };
+            // A result is passed to the entity again. A firing without one ends, and its row returns to the agenda.
             if firing.result.is_some() {
                 firing.phase = Phase::Completing;
                 ask(self.opening, &row, firing, turn);
@@ -230,6 +236,7 @@ impl Reminders {
                 turn.shift(row, stored.number, Timing { due: planned, ..Timing::default() }, "");
                 continue;
             }
+            // A row without a cause is tried for the first time.
             if stored.why.is_empty() {
                 turn.delays.push(turn.now.saturating_sub(timing.due));
             }
@@ -277,6 +284,7 @@ impl Reminders {
         self.changed(row, timing, turn)?;
         let Some(firing) = self.firings.get_mut(row) else { return Ok(()) };
         match firing.phase {
+            // The mark is committed, so the attempt may begin.
             Phase::Marking if timing.is_some_and(|timing| timing.lost > 0) => {
                 firing.phase = Phase::Asked(None);
                 ask(self.opening, row, firing, turn);

@@ -30,6 +30,7 @@ impl Sweep {
         let prefix = order_prefix(Space::Reminders);
         let tolerance = TOLERANCE.as_millis() as u64;
         let started_at = turn.now.saturating_sub(turn.uptime);
+        // The uptime never jumps, so an earlier start shows that the time of the cluster has gone back.
         if self.started_at.is_none_or(|earlier| started_at + tolerance < earlier) {
             self.started_at = Some(started_at);
             self.next = Some(([&prefix[..], &turn.now.to_be_bytes()].concat(), turn.uptime));
@@ -40,6 +41,7 @@ impl Sweep {
             self.next = next.map(|next| (next, turn.uptime + PAGE_PERIOD.as_millis() as u64));
             for (name, timing) in keys.iter().filter_map(|key| RowName::of_order_key(Space::Reminders, key)) {
                 let latest = turn.now + longest_delay(timing);
+                // Only retries are brought back. Any other reminder has the time that its handler has set.
                 if (timing.failed > 0 || timing.lost > 0)
                     && timing.due > latest + tolerance
                     && let Some(row) = turn.table.entity_row(&name)?.filter(|row| row.timing == timing)

@@ -58,7 +58,8 @@ pub(super) struct Task {
 
 impl Task {
     pub(super) fn new(parts: RunnerParts, shared: Arc<Shared>) -> io::Result<Self> {
-        let (group, router) = (parts.group.id(), &parts.router);
+        let group = parts.group.id();
+        let router = &parts.router;
         let families = router.families().unwrap_or(1);
         let setting = Setting {
             group,
@@ -101,6 +102,7 @@ impl Task {
             tokio::select! {
                 biased;
                 _ = received.recv_many(&mut events, TURN_EVENTS) => {}
+                // Only posts wait for leaders. `changed` marks the value as seen, so it is marked again for the check above.
                 Ok(()) = leaders.changed(), if self.core.posts() > 0 => leaders.mark_changed(),
                 () = paused, if pause.is_some() => {}
             }
@@ -109,7 +111,8 @@ impl Task {
 
     /// Handles events, and begins what is due. Returns the time until the next turn, if one is needed without an event.
     fn turn(&mut self, events: &mut Vec<Event>) -> io::Result<Option<Duration>> {
-        let (table, router) = (self.parts.table.clone(), self.parts.router.clone());
+        let table = self.parts.table.clone();
+        let router = self.parts.router.clone();
         let time = router.env().cluster_time().map(millis);
         let uptime = self.started.elapsed().as_millis() as u64;
         if let Some(time) = time {
@@ -195,6 +198,7 @@ impl Task {
             self.parts.crowding.set((self.parts.group.id(), self.parts.opening.1), origins);
         }
         if self.reached.is_some() && self.core.has_reached_course() {
+            // Dropping the sender notifies the region, which has the moves of this turn by now.
             self.reached = None;
         }
     }

@@ -179,9 +179,11 @@ impl<'a> Turn<'a> {
         let Failed { mut why, is_lost } = failure;
         let failed = before.failed.saturating_add(1);
         let due = self.now + failure_delay(failed);
-        let timing = match is_lost {
-            true => Timing { due: due.max(before.due), failed, lost: before.lost.max(1) },
-            false => Timing { due, failed, lost: 0 },
+        let timing = if is_lost {
+            // The attempt may have crashed a node, so the row keeps the delay of its mark, if it has one.
+            Timing { due: due.max(before.due), failed, lost: before.lost.max(1) }
+        } else {
+            Timing { due, failed, lost: 0 }
         };
         why.truncate(why.floor_char_boundary(CAUSE_BYTES_MAX));
         self.shift(row.clone(), number, timing, &why);
