@@ -1,13 +1,11 @@
 //! Opens the groups of a node when it has a cluster, and passes the decisions of the meta group to its parts.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures_util::future::try_join_all;
-use tokio::time::Instant;
 
 use super::NotReady;
-use super::cluster::meta::{Command, Meta, Topology};
+use super::cluster::meta::{Meta, Topology};
 use super::inner::Inner;
 use super::record::Membership;
 use crate::base::{BoxError, GroupId, line};

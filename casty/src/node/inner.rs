@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use tokio::sync::{OnceCell, watch};
+use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior};
 
 use super::NotReady;
@@ -17,7 +17,6 @@ use super::services::backup::Backups;
 use super::services::clock::ClockExchange;
 use super::services::compaction::Compaction;
 use super::services::entity_types::Declarations;
-use super::services::events::ClusterEvent;
 use super::services::events::Events;
 use super::services::gateway::Gateway;
 use super::services::level::Upgrades;
@@ -25,7 +24,6 @@ use super::services::machines::Machines;
 use super::services::monitor::Monitoring;
 use super::services::names::NameService;
 use super::services::polls::Polls;
-use crate::actor::Topic;
 use crate::base::{GroupId, NodeKey, line};
 use crate::entity::{Announcement, EntityTypes, Leading};
 use crate::net::Lane;

@@ -1,6 +1,5 @@
 //! Names of actors. The meta group assigns them, and each node looks them up in its own copy.
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::future::{Future, IntoFuture};
 use std::marker::PhantomData;
@@ -10,13 +9,12 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use parking_lot::RwLock;
 use tokio::sync::{OnceCell, oneshot, watch};
 use tokio::time::{Instant, timeout_at};
 
 use crate::actor::remote::{Address, Addressed, Naming};
 use crate::actor::{ActorRef, LookupError, SpawnError};
-use crate::base::{CollectTree, NodeId, NodeKey, deadline, label};
+use crate::base::{NodeId, NodeKey, deadline, label};
 use crate::codec::{decode, encode};
 use crate::node::cluster::meta::Names;
 use crate::node::cluster::meta::{Command, Verdict};
