@@ -43,7 +43,7 @@ impl Inbound for Dispatch {
                 decode_to_router(&body).map(|(group, messages)| inner.core.router().receive(from, group, messages))
             }
             Kind::ROUTE => decode_control(&body).map(|announcement| inner.learn(from, announcement)),
-            Kind::MACHINE => crate::codec::decode(&body).map(|message| inner.machine_message(from, message)),
+            Kind::MACHINE => crate::codec::decode(&body).map(|message| inner.machines.copies().receive(from, message)),
             Kind::DESK => decode_control(&body).map(|message| inner.client_message(from, message)),
             Kind::NODE => decode_control(&body).map(|control| inner.control_received(from, control)),
             Kind::QUERY => decode_control(&body).map(|query| inner.query_received(from, query)),

@@ -55,7 +55,6 @@ pub(crate) struct Inner {
 
     // Services for programs, clients and operators.
     pub(super) gateway: Gateway,
-    pub(super) machines: Machines,
     pub(super) backups: Backups,
     pub(super) monitoring: Monitoring,
     pub(super) compaction: Arc<Compaction>,
@@ -65,6 +64,7 @@ pub(crate) struct Inner {
     pub(super) upgrades: Arc<Upgrades>,
     pub(super) declarations: Arc<Declarations>,
     pub(super) names: Arc<NameService>,
+    pub(super) machines: Arc<Machines>,
 }
 
 impl Inner {

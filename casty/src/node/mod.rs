@@ -201,7 +201,7 @@ impl Node {
     /// # Ok(()) }
     /// ```
     pub fn replicate<M: StateMachine>(&self, name: impl Into<String>, machine: M) -> Replicate<M> {
-        Replicate::new(self.inner.clone(), name.into(), machine)
+        Replicate::new(self.inner.machines.clone(), name.into(), machine)
     }
 
     /// Copies the `data_dir` of this node, as it is at one moment, to a folder that has no copy yet. The node continues

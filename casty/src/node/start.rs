@@ -146,7 +146,7 @@ fn start_tasks(inner: &Arc<Inner>, config: &NodeConfig) {
     inner.core.tasks().spawn(inner.declarations.clone().run());
     inner.core.tasks().spawn(inner.clone().tell_expectations());
     inner.core.tasks().spawn(inner.clone().warn_if_waiting());
-    inner.core.tasks().spawn(inner.clone().expire_machine_senders());
+    inner.core.tasks().spawn(inner.machines.copies().clone().expire_senders());
 }
 
 fn assemble(
@@ -193,6 +193,7 @@ fn assemble(
     let declarations =
         Declarations::new(core.clone(), proposals.clone(), entity_types.clone(), upgrades.clone(), polls.clone());
     let names = NameService::new(core.clone(), proposals.clone());
+    let machines = Machines::new(core.clone(), proposals.clone(), replicas.clone(), reconciler.clone());
     Arc::new(Inner {
         core,
         leave_patience: config.leave_patience,
@@ -203,7 +204,6 @@ fn assemble(
         reconciler,
         replicas,
         gateway: Default::default(),
-        machines: Machines::counting_from(first_number),
         backups: Default::default(),
         monitoring: Default::default(),
         compaction,
@@ -213,6 +213,7 @@ fn assemble(
         upgrades,
         declarations,
         names,
+        machines,
     })
 }
 

@@ -122,7 +122,7 @@ impl Inner {
         let id = group.id();
         let machine = |topology: &Topology| match id {
             GroupId::META => Some(self.meta_machine(topology) as Box<dyn Machine>),
-            _ => self.machines.adapter(id),
+            _ => self.machines.copies().adapter(id),
         };
         match self.replicas.start_over(&group, machine).await {
             Ok(Some(group)) if id != GroupId::META => self.machines.replace_group(group),

@@ -12,12 +12,12 @@ use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::adapter::{AnyCopy, Entry};
-use super::serve::Needed;
+use super::serve::{Copies, Needed};
 use super::{Applied, ApplyError, MachineMessage};
 use crate::base::{NodeKey, RequestId, SessionId, deadline};
 use crate::codec::{encode, tag};
 use crate::node::calls::CallError;
-use crate::node::inner::Inner;
+use crate::node::core::Core;
 use crate::raft::{Group, LeaderId, LostLeaders};
 
 /// How many commands of one node to one machine may be in progress. Further commands wait.
@@ -35,9 +35,10 @@ const NO_LEADER_PAUSE: Duration = Duration::from_millis(10);
 /// This node's copy of a state machine, and the connection to its leader.
 pub(crate) struct Access {
     pub(super) name: Arc<str>,
-    pub(super) inner: Arc<Inner>,
+    pub(super) core: Arc<Core>,
+    copies: Arc<Copies>,
     /// Replaced when the group starts over.
-    pub(super) group: Mutex<Arc<Group>>,
+    group: Mutex<Arc<Group>>,
     pub(super) copy: AnyCopy,
     window: Semaphore,
     requests: Mutex<Requests>,
@@ -51,9 +52,19 @@ struct Requests {
 }
 
 impl Access {
-    pub(super) fn new(name: Arc<str>, inner: Arc<Inner>, group: Arc<Group>, copy: AnyCopy) -> Arc<Self> {
-        let (window, requests) = (Semaphore::new(WINDOW), Mutex::default());
-        Arc::new(Self { name, inner, group: group.into(), copy, window, requests })
+    pub(super) fn new(
+        name: Arc<str>,
+        core: Arc<Core>,
+        copies: Arc<Copies>,
+        group: Arc<Group>,
+        copy: AnyCopy,
+    ) -> Arc<Self> {
+        let window = Semaphore::new(WINDOW);
+        Arc::new(Self { name, core, copies, group: group.into(), copy, window, requests: Mutex::default() })
+    }
+
+    pub(super) fn replace_group(&self, group: Arc<Group>) {
+        *self.group.lock() = group;
     }
 
     pub(super) fn group(&self) -> Arc<Group> {
@@ -63,12 +74,12 @@ impl Access {
     /// Asks the leader to apply an encoded command, and returns the encoded output.
     pub(super) fn apply(&self, command: Bytes) -> BoxFuture<'_, Result<Bytes, ApplyError>> {
         async move {
-            let after = self.inner.core.env().ask_timeout();
+            let after = self.core.env().ask_timeout();
             let deadline = deadline(after);
             let unavailable = || ApplyError::Unavailable { name: self.name.to_string(), after };
             if command.len() > COMMAND_BYTES_MAX {
-                let (name, bytes) = (self.name.to_string(), command.len());
-                return Err(ApplyError::TooLarge { name, bytes, max: COMMAND_BYTES_MAX });
+                let name = self.name.to_string();
+                return Err(ApplyError::TooLarge { name, bytes: command.len(), max: COMMAND_BYTES_MAX });
             }
             let Ok(Ok(_place)) = timeout_at(deadline, self.window.acquire()).await else { return Err(unavailable()) };
             let mut request = self.number();
@@ -102,7 +113,7 @@ impl Access {
                     Applied::Expired(origin) if !sent => {
                         // The cluster has removed this node. The node sends its requests under a new origin from now on, also
                         // those to entities.
-                        self.inner.core.router().renew_origin(origin);
+                        self.core.router().renew_origin(origin);
                         request = self.number();
                     }
                     Applied::Over | Applied::Expired(_) => break,
@@ -118,7 +129,7 @@ impl Access {
     /// Waits until this node's copy has applied every command that was answered before the call.
     pub(super) fn catch_up(&self) -> BoxFuture<'_, Result<(), ApplyError>> {
         async move {
-            let after = self.inner.core.env().ask_timeout();
+            let after = self.core.env().ask_timeout();
             let deadline = deadline(after);
             while Instant::now() < deadline {
                 let Some(leader) = self.leader(deadline).await? else { break };
@@ -160,16 +171,16 @@ impl Access {
 
     async fn ask_to_apply(&self, leader: NodeKey, entry: &Bytes) -> Result<Applied, CallError> {
         let group = self.group().id();
-        if leader == self.inner.core.me() {
-            return Ok(self.inner.apply_here(group, entry.clone()).await);
+        if leader == self.core.me() {
+            return Ok(self.copies.apply_here(group, entry.clone()).await);
         }
         self.ask(leader, |id| MachineMessage::Apply { group, id, entry: entry.clone() }).await
     }
 
     async fn ask_read_index(&self, leader: NodeKey) -> Option<Needed> {
         let group = self.group().id();
-        if leader == self.inner.core.me() {
-            return self.inner.read_index_here(group).await;
+        if leader == self.core.me() {
+            return self.copies.read_index_here(group).await;
         }
         self.ask::<Option<Needed>>(leader, |id| MachineMessage::Read { group, id }).await.ok()?
     }
@@ -179,8 +190,8 @@ impl Access {
         leader: NodeKey,
         message: impl FnOnce(u64) -> MachineMessage,
     ) -> Result<T, CallError> {
-        let send = |id| self.inner.send_machine_message(leader, &message(id));
-        self.inner.core.calls().ask(leader, Instant::now() + ATTEMPT_MAX, send).await
+        let send = |id| self.copies.send(leader, &message(id));
+        self.core.calls().ask(leader, Instant::now() + ATTEMPT_MAX, send).await
     }
 
     /// Assigns the next number to a command.
@@ -189,7 +200,7 @@ impl Access {
         let sequence = requests.next;
         requests.next += 1;
         requests.open.insert(sequence);
-        let session = SessionId { origin: self.inner.core.router().origin(), entity_type: tag(&self.name), shard: 0 };
+        let session = SessionId { origin: self.core.router().origin(), entity_type: tag(&self.name), shard: 0 };
         Numbered { requests: &self.requests, id: RequestId { session, sequence } }
     }
 }

@@ -65,7 +65,7 @@ impl<M> Replicated<M> {
     /// Returns the node that leads the machine's group, as far as this node knows.
     pub fn leader_id(&self) -> Option<NodeId> {
         let leader = self.access.group().leadership().borrow().leader?;
-        self.access.inner.core.topology()?.nodes().get(&leader.node).map(|entry| entry.id.clone())
+        self.access.core.name_of(leader.node)
     }
 
     /// Returns a receiver with the current leader of the machine's group, which is notified of changes.

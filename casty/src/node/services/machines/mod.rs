@@ -11,7 +11,7 @@ mod start;
 pub use self::error::{ApplyError, ReplicateError};
 pub use self::handle::Replicated;
 pub(crate) use self::messages::{Applied, MachineMessage};
-pub(crate) use self::serve::{AnyMachine, Machines};
+pub(crate) use self::start::Machines;
 pub use self::start::Replicate;
 
 use serde::Serialize;

@@ -1,8 +1,7 @@
 //! Serves the requests of other nodes to this node's state machines, and expires the answers that the machines keep.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -10,16 +9,16 @@ use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
-use super::access::Access;
 use super::adapter::{Adapter, Entry, MachineCopy};
 use super::{Applied, MachineMessage};
-use crate::base::{GroupId, NodeKey, StableMap};
+use crate::base::{GroupId, NodeKey};
 use crate::codec::{decode, encode};
 use crate::entity::Expiry;
 use crate::net::Lane;
 use crate::net::wire::Kind;
 use crate::node::cluster::meta::Topology;
-use crate::node::inner::Inner;
+use crate::node::cluster::replicas::Replicas;
+use crate::node::core::Core;
 use crate::node::peers::Capability;
 use crate::raft::{Group, Machine, ProposeError};
 
@@ -29,19 +28,17 @@ const SERVED_MAX: usize = 4_096;
 /// How often a leader looks for senders that the cluster has removed.
 const EXPIRY_PERIOD: Duration = Duration::from_secs(10);
 
-/// The state machines of a node.
-pub(crate) struct Machines {
-    copies: Mutex<BTreeMap<GroupId, AnyMachine>>,
-    /// The program's access to each machine, by name.
-    accesses: Mutex<StableMap<String, Arc<Access>>>,
-    starting: Mutex<BTreeSet<String>>,
-    next: AtomicU64,
+/// The copies of state machines on this node.
+pub(crate) struct Copies {
+    core: Arc<Core>,
+    replicas: Arc<Replicas>,
+    open: Mutex<BTreeMap<GroupId, AnyMachine>>,
     served: Arc<Semaphore>,
 }
 
 /// A state machine of any type.
 #[derive(Clone)]
-pub(crate) struct AnyMachine {
+pub(super) struct AnyMachine {
     pub(super) group: Arc<Group>,
     pub(super) copy: Arc<MachineCopy>,
 }
@@ -53,49 +50,13 @@ pub(super) struct Needed {
     pub(super) index: u64,
 }
 
-impl Machines {
-    /// Creates an empty set. The numbers of its attempts start at `first`.
-    pub(crate) fn counting_from(first: u64) -> Self {
-        Self {
-            copies: Mutex::default(),
-            accesses: Mutex::default(),
-            starting: Mutex::default(),
-            next: AtomicU64::new(first),
-            served: Arc::new(Semaphore::new(SERVED_MAX)),
-        }
-    }
-
-    /// Returns the program's access to the machine with this name, if the program has started it.
-    pub(super) fn access(&self, name: &str) -> Option<Arc<Access>> {
-        self.accesses.lock().get(name).cloned()
-    }
-
-    /// Records that the program starts a machine. Returns `false` if it is already starting one with this name.
-    pub(super) fn begin_start(&self, name: &str) -> bool {
-        self.starting.lock().insert(name.to_owned())
-    }
-
-    /// Returns the number of the next attempt to start a machine.
-    pub(super) fn next_attempt(&self) -> u64 {
-        self.next.fetch_add(1, Ordering::Relaxed)
-    }
-
-    /// Records that the start of a machine has ended, with or without success.
-    pub(super) fn end_start(&self, name: &str) {
-        self.starting.lock().remove(name);
-    }
-
-    /// Stores the program's access to a machine.
-    pub(super) fn keep(&self, name: &str, access: Arc<Access>) {
-        self.accesses.lock().insert(name.to_owned(), access);
-    }
-
-    pub(super) fn remove(&self, group: GroupId) {
-        self.copies.lock().remove(&group);
+impl Copies {
+    pub(super) fn new(core: Arc<Core>, replicas: Arc<Replicas>) -> Arc<Self> {
+        Arc::new(Self { core, replicas, open: Mutex::default(), served: Arc::new(Semaphore::new(SERVED_MAX)) })
     }
 
     pub(super) fn insert(&self, machine: AnyMachine) {
-        self.copies.lock().insert(machine.group.id(), machine);
+        self.open.lock().insert(machine.group.id(), machine);
     }
 
     /// Returns the machine for a group that starts over.
@@ -103,43 +64,39 @@ impl Machines {
         Some(Box::new(Adapter(self.get(group)?.copy)))
     }
 
-    /// Gives a machine its group after that has started over.
-    pub(crate) fn replace_group(&self, group: Arc<Group>) {
-        for access in self.accesses.lock().values().filter(|access| access.group().id() == group.id()) {
-            *access.group.lock() = group.clone();
+    pub(super) fn replace_group(&self, group: Arc<Group>) {
+        if let Some(machine) = self.open.lock().get_mut(&group.id()) {
+            machine.group = group;
         }
-        self.copies.lock().entry(group.id()).and_modify(|machine| machine.group = group);
     }
 
     fn get(&self, group: GroupId) -> Option<AnyMachine> {
-        self.copies.lock().get(&group).cloned()
+        self.open.lock().get(&group).cloned()
     }
-}
 
-impl Inner {
     /// Closes the groups of machines that have moved to another group before they began. Nothing was applied in them.
-    pub(crate) async fn close_moved_machines(&self, topology: &Topology) {
-        let open: Vec<_> = self.machines.copies.lock().keys().copied().collect();
+    pub(crate) async fn close_moved(&self, topology: &Topology) {
+        let open: Vec<_> = self.open.lock().keys().copied().collect();
         for group in open.into_iter().filter(|group| topology.followers(*group).is_none()) {
-            self.machines.remove(group);
+            self.open.lock().remove(&group);
             self.core.host().close(group).await;
         }
     }
 
     /// Handles a message about a state machine from another node.
-    pub(crate) fn machine_message(self: &Arc<Self>, from: NodeKey, message: MachineMessage) {
+    pub(crate) fn receive(self: &Arc<Self>, from: NodeKey, message: MachineMessage) {
         match message {
             MachineMessage::Apply { group, id, entry } => {
-                let inner = self.clone();
+                let copies = self.clone();
                 self.serve(from, async move {
-                    MachineMessage::Applied { id, applied: inner.apply_here(group, entry).await }
+                    MachineMessage::Applied { id, applied: copies.apply_here(group, entry).await }
                 });
             }
             MachineMessage::Read { group, id } => {
-                let inner = self.clone();
+                let copies = self.clone();
                 self.serve(from, async move {
-                    match inner.read_index_here(group).await {
-                        Some(Needed { term, index }) if inner.core.links().supports(from, Capability::CatchingUp) => {
+                    match copies.read_index_here(group).await {
+                        Some(Needed { term, index }) if copies.core.links().supports(from, Capability::CatchingUp) => {
                             MachineMessage::ReadInTerm { id, term, index }
                         }
                         needed => MachineMessage::ReadFrom { id, index: needed.map(|needed| needed.index) },
@@ -158,24 +115,24 @@ impl Inner {
 
     /// Answers a request in its own task. If too many requests are being served, there is no answer, and the caller asks again.
     fn serve(self: &Arc<Self>, from: NodeKey, answer: impl Future<Output = MachineMessage> + Send + 'static) {
-        let Ok(permit) = self.machines.served.clone().try_acquire_owned() else { return };
-        let inner = self.clone();
+        let Ok(permit) = self.served.clone().try_acquire_owned() else { return };
+        let copies = self.clone();
         self.core.tasks().spawn(async move {
             let message = answer.await;
-            inner.send_machine_message(from, &message);
+            copies.send(from, &message);
             drop(permit);
         });
     }
 
     /// Sends a message about a state machine. Returns whether it was queued.
-    pub(super) fn send_machine_message(&self, to: NodeKey, message: &MachineMessage) -> bool {
+    pub(super) fn send(&self, to: NodeKey, message: &MachineMessage) -> bool {
         let Ok(bytes) = encode(message) else { return false };
         self.core.links().send(to, Lane::Bulk, Kind::MACHINE, &mut |out| out.extend_from_slice(&bytes))
     }
 
     /// Applies a log entry, if this node leads the group.
     pub(super) async fn apply_here(&self, group: GroupId, entry: Bytes) -> Applied {
-        let Some(machine) = self.machines.get(group) else { return Applied::NotProposed };
+        let Some(machine) = self.get(group) else { return Applied::NotProposed };
         // Before the machine has begun, it may still move to another group. A command that was applied here would then be lost.
         if !self.core.topology().is_some_and(|topology| topology.has_begun(group)) {
             return Applied::NotProposed;
@@ -195,21 +152,21 @@ impl Inner {
 
     /// Returns the state that a copy needs for a read that begins now, if this node leads the group.
     pub(super) async fn read_index_here(&self, group: GroupId) -> Option<Needed> {
-        let machine = self.machines.get(group)?;
+        let machine = self.get(group)?;
         let leader = machine.group.leadership().borrow().ours?;
         machine.group.confirm(leader).await.ok()?;
         Some(Needed { term: leader.term, index: machine.copy.applied() })
     }
 
     /// Expires the kept answers of removed senders in the machines that this node leads, until the node stops.
-    pub(crate) async fn expire_machine_senders(self: Arc<Self>) {
+    pub(crate) async fn expire_senders(self: Arc<Self>) {
         let mut period = interval(self.core.env().idle_period(EXPIRY_PERIOD));
         period.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut expiries = BTreeMap::<GroupId, Expiry>::new();
         loop {
             period.tick().await;
-            let machines: Vec<_> = self.machines.copies.lock().values().cloned().collect();
-            for AnyMachine { group, copy, .. } in machines {
+            let machines: Vec<_> = self.open.lock().values().cloned().collect();
+            for AnyMachine { group, copy } in machines {
                 let expiry = expiries.entry(group.id()).or_default();
                 let Some(leader) = group.leadership().borrow().ours else {
                     expiry.clear();

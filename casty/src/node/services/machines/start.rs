@@ -1,22 +1,30 @@
 //! Starts state machines. The meta group places the group of a machine as soon as enough nodes have offered the machine.
 
+use std::collections::BTreeSet;
 use std::future::{Future, IntoFuture};
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
 use super::access::Access;
 use super::adapter::{Adapter, AnyCopy};
-use super::{AnyMachine, ReplicateError, Replicated, StateMachine};
-use crate::base::{GroupId, deadline, label};
+use super::serve::{AnyMachine, Copies};
+use super::{ReplicateError, Replicated, StateMachine};
+use crate::base::{GroupId, StableMap, deadline, label};
 use crate::entity::allocation::Placement;
 use crate::node::cluster::meta::{Command, MACHINES_MAX, Topology, Verdict};
-use crate::node::inner::Inner;
+use crate::node::cluster::placement::Reconciler;
+use crate::node::cluster::proposals::Proposals;
+use crate::node::cluster::replicas::Replicas;
+use crate::node::core::Core;
+use crate::raft::Group;
 
 /// How long the other nodes have to start the machine.
 const START_MAX: Duration = Duration::from_secs(30);
@@ -27,15 +35,15 @@ const COMPANY_MAX: Duration = Duration::from_secs(1);
 /// Starts a replicated state machine when you await it. [`Node::replicate`](crate::cluster::Node::replicate) returns it.
 #[must_use = "nothing is replicated until it is awaited"]
 pub struct Replicate<M> {
-    inner: Arc<Inner>,
+    machines: Arc<Machines>,
     name: String,
     machine: M,
     within: Duration,
 }
 
 impl<M: StateMachine> Replicate<M> {
-    pub(crate) fn new(inner: Arc<Inner>, name: String, machine: M) -> Self {
-        Self { inner, name, machine, within: START_MAX }
+    pub(crate) fn new(machines: Arc<Machines>, name: String, machine: M) -> Self {
+        Self { machines, name, machine, within: START_MAX }
     }
 
     /// Sets how long to wait for the other nodes. Default: 30 s.
@@ -45,23 +53,68 @@ impl<M: StateMachine> Replicate<M> {
     }
 
     async fn start(self) -> Result<Replicated<M>, ReplicateError> {
-        let Self { inner, name, machine, within } = self;
+        let Self { machines, name, machine, within } = self;
         let taken = ReplicateError::Taken { name: name.clone() };
-        let access = inner.start_machine(name, AnyCopy::new(machine), within).await?;
+        let access = machines.start(name, AnyCopy::new(machine), within).await?;
         Replicated::new(access).ok_or(taken)
     }
 }
 
-impl Inner {
+/// The state machines of a node.
+pub(crate) struct Machines {
+    core: Arc<Core>,
+    proposals: Arc<Proposals>,
+    replicas: Arc<Replicas>,
+    reconciler: Arc<Reconciler>,
+    copies: Arc<Copies>,
+    /// The program's access to each machine, by name.
+    accesses: Mutex<StableMap<String, Arc<Access>>>,
+    /// The names of the machines that the program is starting.
+    starting: Mutex<BTreeSet<String>>,
+    next_attempt: AtomicU64,
+}
+
+impl Machines {
+    pub(crate) fn new(
+        core: Arc<Core>,
+        proposals: Arc<Proposals>,
+        replicas: Arc<Replicas>,
+        reconciler: Arc<Reconciler>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            copies: Copies::new(core.clone(), replicas.clone()),
+            accesses: Mutex::default(),
+            starting: Mutex::default(),
+            next_attempt: AtomicU64::new(core.first_number()),
+            core,
+            proposals,
+            replicas,
+            reconciler,
+        })
+    }
+
+    pub(crate) fn copies(&self) -> &Arc<Copies> {
+        &self.copies
+    }
+
+    /// Gives a machine its group after that has started over.
+    pub(crate) fn replace_group(&self, group: Arc<Group>) {
+        for access in self.accesses.lock().values().filter(|access| access.group().id() == group.id()) {
+            access.replace_group(group.clone());
+        }
+        self.copies.replace_group(group);
+    }
+
     /// Starts a machine, or returns the running one if it has this name and type.
-    fn start_machine(
+    fn start(
         self: Arc<Self>,
         name: String,
         copy: AnyCopy,
         within: Duration,
     ) -> BoxFuture<'static, Result<Arc<Access>, ReplicateError>> {
         async move {
-            if let Some(access) = self.machines.access(&name) {
+            let running = self.accesses.lock().get(&name).cloned();
+            if let Some(access) = running {
                 if !access.copy.is_like(&copy) {
                     return Err(ReplicateError::Taken { name });
                 }
@@ -70,11 +123,11 @@ impl Inner {
                     return Ok(access);
                 }
             }
-            if !self.machines.begin_start(&name) {
+            if !self.starting.lock().insert(name.clone()) {
                 return Err(ReplicateError::Taken { name });
             }
-            let attempt = self.machines.next_attempt();
-            let mut starting = Starting { inner: self, name, attempt, succeeded: false };
+            let attempt = self.next_attempt.fetch_add(1, Ordering::Relaxed);
+            let mut starting = Starting { machines: self, name, attempt, succeeded: false };
             let access = starting.start(copy, within).await?;
             starting.succeeded = true;
             Ok(access)
@@ -86,7 +139,7 @@ impl Inner {
 /// A machine that is being started. When it is dropped, the program can start a machine with this name again. If the start has
 /// failed, the node also withdraws its offer from the cluster.
 struct Starting {
-    inner: Arc<Inner>,
+    machines: Arc<Machines>,
     name: String,
     attempt: u64,
     succeeded: bool,
@@ -94,19 +147,21 @@ struct Starting {
 
 impl Starting {
     async fn start(&self, copy: AnyCopy, within: Duration) -> Result<Arc<Access>, ReplicateError> {
-        let (inner, name, deadline) = (&self.inner, self.name.as_str(), deadline(within));
+        let machines = &self.machines;
+        let name = self.name.as_str();
+        let deadline = deadline(within);
         let unavailable = || ReplicateError::Unavailable { name: name.to_owned(), after: within };
-        let offer = Command::Offer { name: name.to_owned(), node: inner.core.me(), attempt: self.attempt };
-        match inner.proposals.agree(&offer, deadline).await {
+        let offer = Command::Offer { name: name.to_owned(), node: machines.core.me(), attempt: self.attempt };
+        match machines.proposals.agree(&offer, deadline).await {
             Some(Verdict::Agreed) => {}
             Some(_) => return Err(ReplicateError::TooMany { name: name.to_owned(), max: MACHINES_MAX }),
             None => return Err(unavailable()),
         }
-        let mut agreed = inner.core.watch_topology();
+        let mut agreed = machines.core.watch_topology();
         let access = loop {
             let (id, topology) = timeout_at(deadline, placed(&mut agreed, name)).await.map_err(|_| unavailable())?;
-            let opened = open(inner, name, id, &copy, &topology).await?;
-            inner.machines.keep(name, opened.clone());
+            let opened = open(machines, name, id, &copy, &topology).await?;
+            machines.accesses.lock().insert(name.to_owned(), opened.clone());
             // If a voter of the new group leaves before the machine has begun, the machine moves to another group.
             let settled = |now: &Topology| now.machine(name) != Some(id) || now.has_begun(id);
             let now = timeout_at(deadline, agreed.wait_for(|now| now.as_deref().is_some_and(settled))).await;
@@ -120,7 +175,7 @@ impl Starting {
         let led = timeout_at(deadline, leadership.wait_for(|now| now.leader.is_some())).await;
         led.map_err(|_| unavailable())?.map_err(|_| unavailable())?;
         // A machine that began with a bare majority cannot lose any of its nodes. The other nodes will most likely call soon.
-        let whole = |topology: &Topology| topology.has_all_voters(group, &inner.reconciler.zones());
+        let whole = |topology: &Topology| topology.has_all_voters(group, &machines.reconciler.zones());
         let whole = agreed.wait_for(|now| now.as_deref().is_some_and(whole));
         if timeout_at(deadline.min(Instant::now() + COMPANY_MAX), whole).await.is_err() {
             tracing::warn!(name = %label(&name), "a state machine has fewer voters than it could have: start it on every node");
@@ -131,17 +186,18 @@ impl Starting {
 
 impl Drop for Starting {
     fn drop(&mut self) {
-        let (inner, name) = (self.inner.clone(), std::mem::take(&mut self.name));
-        inner.machines.end_start(&name);
-        if !self.succeeded {
-            let (node, attempt) = (inner.clone(), self.attempt);
-            inner.core.tasks().spawn(async move {
-                // This has no effect after the machine has begun. The copy of this node then stays, and a later call returns
-                // it.
-                let withdraw = Command::Withdraw { name, node: node.core.me(), attempt };
-                node.proposals.agree(&withdraw, Instant::now() + START_MAX).await;
-            });
+        self.machines.starting.lock().remove(&self.name);
+        if self.succeeded {
+            return;
         }
+        let core = &self.machines.core;
+        let proposals = self.machines.proposals.clone();
+        // This has no effect after the machine has begun. The copy of this node then stays, and a later call returns it.
+        let withdraw =
+            Command::Withdraw { name: std::mem::take(&mut self.name), node: core.me(), attempt: self.attempt };
+        core.tasks().spawn(async move {
+            proposals.agree(&withdraw, Instant::now() + START_MAX).await;
+        });
     }
 }
 
@@ -161,7 +217,7 @@ async fn placed(agreed: &mut watch::Receiver<Option<Arc<Topology>>>, name: &str)
 }
 
 async fn open(
-    inner: &Arc<Inner>,
+    machines: &Machines,
     name: &str,
     id: GroupId,
     copy: &AnyCopy,
@@ -169,15 +225,15 @@ async fn open(
 ) -> Result<Arc<Access>, ReplicateError> {
     let failed = |why: String| ReplicateError::NotStarted { name: name.to_owned(), why };
     // Each of the first voters writes the same first entry to its own log. Every other node waits for entries from the leader.
-    let founds = |placement: &&Placement| !topology.has_begun(id) && placement.has(inner.core.me());
+    let founds = |placement: &&Placement| !topology.has_begun(id) && placement.has(machines.core.me());
     let voters = topology.placements().get(&id).filter(founds).map_or(&[][..], |placement| &placement.replicas);
-    let log = inner.core.stores().log(id).map_err(|error| failed(error.to_string()))?;
-    let group = inner.core.host().open(id, log, Box::new(Adapter(copy.encoded.clone())), voters).await;
+    let log = machines.core.stores().log(id).map_err(|error| failed(error.to_string()))?;
+    let group = machines.core.host().open(id, log, Box::new(Adapter(copy.encoded.clone())), voters).await;
     let group = group.map_err(|error| failed(error.to_string()))?;
-    inner.replicas.campaign_if_first(group.clone(), voters);
-    inner.machines.insert(AnyMachine { group: group.clone(), copy: copy.encoded.clone() });
-    inner.reconciler.wake();
-    Ok(Access::new(name.into(), inner.clone(), group, copy.clone()))
+    machines.replicas.campaign_if_first(group.clone(), voters);
+    machines.copies.insert(AnyMachine { group: group.clone(), copy: copy.encoded.clone() });
+    machines.reconciler.wake();
+    Ok(Access::new(name.into(), machines.core.clone(), machines.copies.clone(), group, copy.clone()))
 }
 
 impl<M: StateMachine> IntoFuture for Replicate<M> {
