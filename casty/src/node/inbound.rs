@@ -8,7 +8,6 @@ use super::NotReady;
 use super::cluster::bootstrap::Charter;
 use super::control::{ControlMessage, decode_control};
 use super::inner::Inner;
-use super::services::group_recovery::RecoveryAnswer;
 use crate::base::{GroupId, NodeId, NodeKey, label, line};
 use crate::codec::DecodeError;
 use crate::entity::{Announcement, decode_to_region, decode_to_router, older_clients};
@@ -210,16 +209,9 @@ impl Inner {
             ControlMessage::StateLost { cluster_id } => {
                 self.carry_out(self.admission.hear_of_loss(cluster_id, self.core.topology().as_deref()))
             }
-            ControlMessage::DescribeReplica { id, group } => {
-                let answer = RecoveryAnswer::Replica(self.replica_report(group));
-                self.core.links().control(from, &ControlMessage::RecoveryAnswer { id, answer });
-            }
+            ControlMessage::DescribeReplica { id, group } => self.recoveries.describe_for(from, id, group),
             ControlMessage::TakeOver { id, group, epoch, gone } => {
-                let inner = self.clone();
-                self.core.tasks().spawn(async move {
-                    let answer = RecoveryAnswer::TookOver(inner.take_over(group, epoch, &gone).await);
-                    inner.core.links().control(from, &ControlMessage::RecoveryAnswer { id, answer });
-                });
+                self.recoveries.take_over_for(from, id, group, epoch, gone)
             }
             ControlMessage::RecoveryAnswer { id, answer } => self.core.calls().answered(from, id, answer),
             ControlMessage::Purge { id, through } => self.compaction.purge_for(from, id, through),

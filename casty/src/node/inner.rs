@@ -19,6 +19,7 @@ use super::services::compaction::Compaction;
 use super::services::entity_types::Declarations;
 use super::services::events::Events;
 use super::services::gateway::Gateway;
+use super::services::group_recovery::Recoveries;
 use super::services::level::Upgrades;
 use super::services::machines::Machines;
 use super::services::monitor::Monitoring;
@@ -65,6 +66,7 @@ pub(crate) struct Inner {
     pub(super) declarations: Arc<Declarations>,
     pub(super) names: Arc<NameService>,
     pub(super) machines: Arc<Machines>,
+    pub(super) recoveries: Arc<Recoveries>,
 }
 
 impl Inner {

@@ -6,7 +6,9 @@ use futures_util::future::BoxFuture;
 use super::ClusterEvent;
 use super::CompactError;
 use super::Node;
+use super::{GroupRecovery, RecoverGroupError};
 use crate::actor::Topic;
+use crate::base::GroupId;
 
 impl Node {
     /// Takes a snapshot of every group on every node, and removes all log entries that were committed before this call. This is one
@@ -59,5 +61,17 @@ impl Node {
     /// [`NodeConfig::level_max`](super::NodeConfig::level_max) says what levels are for.
     pub fn level(&self) -> u16 {
         self.inner.core.level()
+    }
+
+    /// Continues a group that has lost the majority of its replicas, from the most recent replica that is reachable. If there is
+    /// none, the group starts empty. The command `casty recover --running` does the same.
+    ///
+    /// **The unreachable replicas are given up**, and may contain acknowledged changes that are then lost. Therefore, start their
+    /// nodes instead if that is possible. They must not run anywhere any more: this method removes them from the cluster, and a node
+    /// that only cannot be reached would continue without the others.
+    ///
+    /// The [meta group](GroupId::META) has to continue before all others. [`placements`](Self::placements) lists the groups.
+    pub fn recover_group(&self, group: GroupId) -> BoxFuture<'_, Result<GroupRecovery, RecoverGroupError>> {
+        self.inner.recoveries.recover(group).boxed()
     }
 }

@@ -27,6 +27,7 @@ use super::services::compaction::Compaction;
 use super::services::crowding::share_crowding;
 use super::services::entity_types::Declarations;
 use super::services::events::Events;
+use super::services::group_recovery::Recoveries;
 use super::services::level::Upgrades;
 use super::services::machines::Machines;
 use super::services::names::NameService;
@@ -194,6 +195,7 @@ fn assemble(
         Declarations::new(core.clone(), proposals.clone(), entity_types.clone(), upgrades.clone(), polls.clone());
     let names = NameService::new(core.clone(), proposals.clone());
     let machines = Machines::new(core.clone(), proposals.clone(), replicas.clone(), reconciler.clone());
+    let recoveries = Recoveries::new(core.clone(), proposals.clone(), replicas.clone(), polls.clone());
     Arc::new(Inner {
         core,
         leave_patience: config.leave_patience,
@@ -214,6 +216,7 @@ fn assemble(
         declarations,
         names,
         machines,
+        recoveries,
     })
 }
 

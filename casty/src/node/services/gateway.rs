@@ -146,7 +146,7 @@ impl Inner {
                 let (inner, may_manage) = (self.clone(), self.core.links().may_manage(client));
                 self.core.tasks().spawn(async move {
                     let recovered = match may_manage {
-                        true => inner.recover_group(group).await,
+                        true => inner.recoveries.recover(group).await,
                         false => Err(RecoverGroupError::OnlyClient),
                     };
                     inner.send_to_client(client, &GatewayMessage::GroupRecovered { id, recovered });

@@ -15,20 +15,21 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use futures_util::future::{BoxFuture, join_all};
+use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
 
 use self::plan::{Plan, evict};
 pub use self::report::{GroupRecovery, RecoverGroupError};
 pub(crate) use self::report::{RecoveryAnswer, ReplicaReport};
-use super::polls::Poll;
+use super::polls::{Poll, Polls};
 use crate::base::{BUCKETS, GroupId, NodeKey, line};
 use crate::entity::table::encode_split;
 use crate::net::Member;
-use crate::node::Node;
 use crate::node::cluster::meta::{Command, Topology, Verdict};
+use crate::node::cluster::proposals::Proposals;
+use crate::node::cluster::replicas::Replicas;
 use crate::node::control::ControlMessage;
-use crate::node::inner::Inner;
+use crate::node::core::Core;
 use crate::node::peers::Capability;
 
 /// How long the nodes have to describe their replicas. A node that has crashed is known to be unreachable by then.
@@ -40,35 +41,36 @@ const ELECTION_MAX: Duration = Duration::from_secs(2);
 /// How long a group may take to continue.
 const RECOVERY_MAX: Duration = Duration::from_secs(30);
 
-/// How often the node checks whether a condition has become true.
+/// How soon the node proposes a placement again.
 const PERIOD: Duration = Duration::from_millis(10);
 
-impl Node {
-    /// Continues a group that has lost the majority of its replicas, from the most recent replica that is reachable. If there is
-    /// none, the group starts empty. The command `casty recover --running` does the same.
-    ///
-    /// **The unreachable replicas are given up**, and may contain acknowledged changes that are then lost. Therefore, start their
-    /// nodes instead if that is possible. They must not run anywhere any more: this method removes them from the cluster, and a node
-    /// that only cannot be reached would continue without the others.
-    ///
-    /// The [meta group](GroupId::META) has to continue before all others. [`placements`](Self::placements) lists the groups.
-    pub fn recover_group(&self, group: GroupId) -> BoxFuture<'_, Result<GroupRecovery, RecoverGroupError>> {
-        self.inner.recover_group(group).boxed()
-    }
+/// Continues groups for a caller on this node, and does the part of this node for any caller.
+pub(crate) struct Recoveries {
+    core: Arc<Core>,
+    proposals: Arc<Proposals>,
+    replicas: Arc<Replicas>,
+    polls: Arc<Polls>,
 }
 
-impl Inner {
+impl Recoveries {
+    pub(crate) fn new(
+        core: Arc<Core>,
+        proposals: Arc<Proposals>,
+        replicas: Arc<Replicas>,
+        polls: Arc<Polls>,
+    ) -> Arc<Self> {
+        Arc::new(Self { core, proposals, replicas, polls })
+    }
+
     /// Continues a group without its unreachable voters.
-    pub(crate) async fn recover_group(self: &Arc<Self>, group: GroupId) -> Result<GroupRecovery, RecoverGroupError> {
+    pub(crate) async fn recover(&self, group: GroupId) -> Result<GroupRecovery, RecoverGroupError> {
         let deadline = Instant::now() + RECOVERY_MAX;
         let topology = self.core.topology().filter(|now| now.placements().contains_key(&group) && now.has_begun(group));
         let topology = topology.ok_or(RecoverGroupError::NoSuchGroup { group })?;
         let elected_by = Instant::now() + ELECTION_MAX;
-        while group != GroupId::META && self.core.router().leader(GroupId::META).is_none() {
-            if Instant::now() >= elected_by {
-                return Err(RecoverGroupError::NoMeta);
-            }
-            sleep(PERIOD).await;
+        let has_leader = |group| self.core.router().leader(group).is_some();
+        if group != GroupId::META && !self.core.wait_until(elected_by, || has_leader(GroupId::META)).await {
+            return Err(RecoverGroupError::NoMeta);
         }
         let replicas = self.survey(group, &topology).await?;
         let plan = Plan::new(group, &topology, &replicas)?;
@@ -81,11 +83,8 @@ impl Inner {
         let announces = group == GroupId::META || topology.followers(group).is_none();
         let has_gone =
             || self.core.topology().is_some_and(|now| plan.gone.iter().all(|node| !now.nodes().contains_key(node)));
-        while !has_gone() || announces && self.core.router().leader(group).is_none() {
-            if Instant::now() >= deadline {
-                return Err(interrupted(group, "its leader has not announced itself"));
-            }
-            sleep(PERIOD).await;
+        if !self.core.wait_until(deadline, || has_gone() && (!announces || has_leader(group))).await {
+            return Err(interrupted(group, "its leader has not announced itself"));
         }
         let name = |node: &NodeKey| topology.nodes().get(node).map(|entry| entry.id.clone());
         let mut removed: Vec<_> = plan.gone.iter().filter_map(name).collect();
@@ -139,12 +138,36 @@ impl Inner {
         Ok(replicas)
     }
 
-    /// Describes this node's replica of a group.
-    pub(crate) fn replica_report(&self, group: GroupId) -> ReplicaReport {
+    /// Describes this node's replica of a group to another node.
+    pub(crate) fn describe_for(&self, node: NodeKey, id: u64, group: GroupId) {
+        let answer = RecoveryAnswer::Replica(self.replica_report(group));
+        self.core.links().control(node, &ControlMessage::RecoveryAnswer { id, answer });
+    }
+
+    /// Takes a group over for another node.
+    pub(crate) fn take_over_for(
+        self: &Arc<Self>,
+        node: NodeKey,
+        id: u64,
+        group: GroupId,
+        epoch: u64,
+        gone: BTreeSet<NodeKey>,
+    ) {
+        let recoveries = self.clone();
+        self.core.tasks().spawn(async move {
+            let answer = RecoveryAnswer::TookOver(recoveries.take_over(group, epoch, &gone).await);
+            recoveries.core.links().control(node, &ControlMessage::RecoveryAnswer { id, answer });
+        });
+    }
+
+    fn replica_report(&self, group: GroupId) -> ReplicaReport {
         let Some(open) = self.core.host().group(group) else { return ReplicaReport::default() };
         let last = open.last().map(|last| (last.term, last.index));
         let mut voters = open.voter_sets();
-        voters.extend(open.abstains(|leader| self.core.links().reaches(leader)).then(BTreeSet::new));
+        if open.abstains(|leader| self.core.links().reaches(leader)) {
+            // The replica does not vote now. An empty set has no majority.
+            voters.push(BTreeSet::new());
+        }
         ReplicaReport { open: !open.awaits_snapshot(), last, voters }
     }
 
@@ -171,7 +194,7 @@ impl Inner {
     }
 
     async fn ask_to_take_over(
-        self: &Arc<Self>,
+        &self,
         plan: &Plan,
         group: GroupId,
         epoch: u64,
@@ -190,7 +213,7 @@ impl Inner {
     }
 
     /// Makes this node the only voter of a group, if the plan of this epoch still holds.
-    pub(crate) async fn take_over(&self, group: GroupId, epoch: u64, gone: &BTreeSet<NodeKey>) -> Result<(), String> {
+    async fn take_over(&self, group: GroupId, epoch: u64, gone: &BTreeSet<NodeKey>) -> Result<(), String> {
         let deadline = Instant::now() + RECOVERY_MAX / 2;
         let commands = match group {
             GroupId::META => self.core.topology().map(|now| self.first_decisions(&now, gone)).unwrap_or_default(),
@@ -199,15 +222,9 @@ impl Inner {
                 _ => return Err("the cluster has planned other replicas in the meantime".to_owned()),
             },
         };
-        let open = loop {
-            match self.core.host().group(group) {
-                Some(open) => break open,
-                None if Instant::now() >= deadline => {
-                    return Err("the node has not opened the group in time".to_owned());
-                }
-                None => sleep(PERIOD).await,
-            }
-        };
+        // A node without a replica opens the group when it applies the new placement.
+        self.core.wait_until(deadline, || self.core.host().group(group).is_some()).await;
+        let open = self.core.host().group(group).ok_or("the node has not opened the group in time")?;
         if open.leadership().borrow().ours.is_some() {
             return Ok(());
         }
@@ -218,7 +235,9 @@ impl Inner {
         let placed =
             self.core.topology().map(|now| now.placements().keys().copied().collect::<Vec<_>>()).unwrap_or_default();
         let end = group.buckets_among(self.core.router().groups().iter().map(|it| it.group).chain(placed)).end;
-        commands.extend((end < BUCKETS).then(|| encode_split(end, false)));
+        if end < BUCKETS {
+            commands.push(encode_split(end, false));
+        }
         let voters = open
             .roster()
             .voters
