@@ -46,7 +46,7 @@ impl Inbound for Dispatch {
             Kind::DESK => decode_control(&body).map(|message| inner.client_message(from, message)),
             Kind::NODE => decode_control(&body).map(|control| inner.control_received(from, control)),
             Kind::QUERY => decode_control(&body).map(|query| inner.query_received(from, query)),
-            Kind::BACKUP => inner.backup_frame(from, body),
+            Kind::BACKUP => inner.backups.receive(from, body),
             Kind::CALL | Kind::ANSWER | Kind::ACTOR | Kind::ITEM | Kind::TOPIC => {
                 inner.hub.handle_frame(from, kind, &body)
             }

@@ -56,7 +56,6 @@ pub(crate) struct Inner {
 
     // Services for programs, clients and operators.
     pub(super) gateway: Gateway,
-    pub(super) backups: Backups,
     pub(super) monitoring: Monitoring,
     pub(super) compaction: Arc<Compaction>,
     pub(super) clock: Arc<ClockExchange>,
@@ -67,6 +66,7 @@ pub(crate) struct Inner {
     pub(super) names: Arc<NameService>,
     pub(super) machines: Arc<Machines>,
     pub(super) recoveries: Arc<Recoveries>,
+    pub(super) backups: Arc<Backups>,
 }
 
 impl Inner {

@@ -1,11 +1,14 @@
 //! The methods of a node for operators. Its services do the work.
 
+use std::path::PathBuf;
+
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 
 use super::ClusterEvent;
 use super::CompactError;
 use super::Node;
+use super::services::backup::BackupCluster;
 use super::{GroupRecovery, RecoverGroupError};
 use crate::actor::Topic;
 use crate::base::GroupId;
@@ -73,5 +76,31 @@ impl Node {
     /// The [meta group](GroupId::META) has to continue before all others. [`placements`](Self::placements) lists the groups.
     pub fn recover_group(&self, group: GroupId) -> BoxFuture<'_, Result<GroupRecovery, RecoverGroupError>> {
         self.inner.recoveries.recover(group).boxed()
+    }
+
+    /// Returns a builder that stores all entities, reminders, posts and state machines in a folder of this node, as they were at one
+    /// moment. The backup has every write that was answered before the call, and no effect without its cause.
+    /// [`recover`](crate::admin::recover) builds a cluster from the folder.
+    ///
+    /// Calls wait while the groups agree on the moment, usually for some milliseconds, and continue while the state is copied. The
+    /// nodes need no `data_dir`, and a minority of them may be down. Entities in a database are not in the backup.
+    ///
+    /// ```no_run
+    /// # async fn example(node: casty::cluster::Node) -> Result<(), Box<dyn std::error::Error>> {
+    /// let backup = node.backup_cluster("/var/backups/shop/monday").await?;
+    /// println!("{} bytes; calls have waited for {:?}", backup.bytes, backup.pause);
+    /// # Ok(()) }
+    /// ```
+    ///
+    /// # Errors
+    ///
+    /// Fails if the folder is in use or cannot be written, if a group has no leader, or if a leader runs casty 0.1.0. If a leader
+    /// changes or fails meanwhile, the backup starts over, and fails after five attempts.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future ends the backup, and removes its unfinished file a moment later.
+    pub fn backup_cluster(&self, folder: impl Into<PathBuf>) -> BackupCluster {
+        BackupCluster::new(self.inner.backups.clone(), folder.into())
     }
 }

@@ -22,6 +22,7 @@ use super::inbound::Dispatch;
 use super::inner::Inner;
 use super::links::NodeLinks;
 use super::record::NodeRecord;
+use super::services::backup::Backups;
 use super::services::clock::ClockExchange;
 use super::services::compaction::Compaction;
 use super::services::crowding::share_crowding;
@@ -196,6 +197,7 @@ fn assemble(
     let names = NameService::new(core.clone(), proposals.clone());
     let machines = Machines::new(core.clone(), proposals.clone(), replicas.clone(), reconciler.clone());
     let recoveries = Recoveries::new(core.clone(), proposals.clone(), replicas.clone(), polls.clone());
+    let backups = Backups::new(core.clone(), replicas.clone(), admission.clone());
     Arc::new(Inner {
         core,
         leave_patience: config.leave_patience,
@@ -206,7 +208,6 @@ fn assemble(
         reconciler,
         replicas,
         gateway: Default::default(),
-        backups: Default::default(),
         monitoring: Default::default(),
         compaction,
         clock,
@@ -217,6 +218,7 @@ fn assemble(
         names,
         machines,
         recoveries,
+        backups,
     })
 }
 

@@ -15,11 +15,10 @@ use tokio::time::{Instant, sleep};
 use super::manifest::{MANIFEST, rounded};
 use super::output::Output;
 use super::protocol::{Answer, BackupMessage, Part, Step};
-use super::{BackupCluster, BackupProgress, ClusterBackup, ClusterBackupError, HOLD_TIMEOUTS_MAX};
+use super::{BackupCluster, BackupProgress, Backups, ClusterBackup, ClusterBackupError, HOLD_TIMEOUTS_MAX};
 use crate::base::{CollectTree, GroupId, NodeId, NodeKey, label, line};
 use crate::node::calls::CallError;
 use crate::node::cluster::meta::{Decisions, Topology};
-use crate::node::inner::Inner;
 use crate::node::peers::Capability;
 use crate::node::record::NodeRecord;
 use crate::storage::{ClusterFile, LogPosition, RowBatch, StoredSnapshot};
@@ -38,8 +37,9 @@ type Leaders = BTreeMap<NodeKey, Vec<GroupId>>;
 
 impl BackupCluster {
     pub(super) async fn run(&self) -> Result<ClusterBackup, ClusterBackupError> {
-        let (inner, mut attempts) = (&self.inner, 0);
-        let _running = inner.backups.running.try_lock().map_err(|_| ClusterBackupError::Running)?;
+        let backups = &self.backups;
+        let mut attempts = 0;
+        let _running = backups.running.try_lock().map_err(|_| ClusterBackupError::Running)?;
         loop {
             attempts += 1;
             // A busy cluster gets more time with each attempt.
@@ -48,10 +48,11 @@ impl BackupCluster {
                 Err(ClusterBackupError::Interrupted { node, reason }) if attempts < BACKUP_ATTEMPTS_MAX => {
                     tracing::info!(node = %label(&node), reason = %line(&reason), "the backup of the cluster starts over");
                     // Callers may have waited for as long.
-                    sleep(inner.core.host().settings().election_max * timeouts).await;
+                    sleep(backups.core.host().settings().election_max * timeouts).await;
                 }
                 Ok(backup) => {
-                    let (folder, ClusterBackup { groups, bytes, pause, .. }) = (self.folder.display(), &backup);
+                    let folder = self.folder.display();
+                    let ClusterBackup { groups, bytes, pause, .. } = &backup;
                     tracing::info!(folder = %line(&folder), groups, bytes, ?pause, "the cluster is backed up");
                     return Ok(backup);
                 }
@@ -61,10 +62,19 @@ impl BackupCluster {
     }
 
     async fn attempt(&self, timeouts: u32) -> Result<ClusterBackup, ClusterBackupError> {
-        let (inner, output) = (&self.inner, &Output::create(&self.inner, &self.folder).await?);
-        let number = inner.admission.record.first_number() + inner.backups.attempts.fetch_add(1, Ordering::Relaxed);
-        let (leaders, progress, meta) = Default::default();
-        let result = Attempt { backup: self, inner, output, number, leaders, progress, meta }.run(timeouts).await;
+        let backups = &self.backups;
+        let output = &Output::create(&backups.core, &self.folder).await?;
+        let number = backups.core.first_number() + backups.attempts.fetch_add(1, Ordering::Relaxed);
+        let attempt = Attempt {
+            backup: self,
+            backups,
+            output,
+            number,
+            leaders: Leaders::new(),
+            progress: Mutex::default(),
+            meta: Mutex::default(),
+        };
+        let result = attempt.run(timeouts).await;
         if result.is_err() {
             // The next attempt needs an empty folder. This fails if the file is already removed.
             _ = output.close(|_unfinished| Ok(())).await;
@@ -76,7 +86,7 @@ impl BackupCluster {
 /// One attempt. Dropping it ends the part of all leaders.
 struct Attempt<'a> {
     backup: &'a BackupCluster,
-    inner: &'a Arc<Inner>,
+    backups: &'a Arc<Backups>,
     output: &'a Output<'a>,
     number: u64,
     leaders: Leaders,
@@ -98,17 +108,20 @@ impl Attempt<'_> {
 
     /// Waits until each group has a leader that answers. No group is stopped for a backup that cannot succeed.
     async fn find_leaders(&self) -> Result<Leaders, ClusterBackupError> {
-        let (inner, settings) = (self.inner, self.inner.core.host().settings());
+        let backups = self.backups;
+        let settings = backups.core.host().settings();
         let until = Instant::now() + settings.election_max * LEADERLESS_TIMEOUTS_MAX;
         let is_older = |node: &NodeKey| {
-            inner.core.links().reaches(*node) && !inner.core.links().supports(*node, Capability::Backup)
+            backups.core.links().reaches(*node) && !backups.core.links().supports(*node, Capability::Backup)
         };
-        while !inner.core.readiness().stops() {
+        while !backups.core.readiness().stops() {
             let topology =
-                inner.core.topology().filter(|it| !it.nodes().is_empty()).ok_or(ClusterBackupError::NoCluster)?;
-            let (mut missing, mut leaders) = (groups_of(&topology), Leaders::new());
+                backups.core.topology().filter(|it| !it.nodes().is_empty()).ok_or(ClusterBackupError::NoCluster)?;
+            let mut missing = groups_of(&topology);
+            let mut leaders = Leaders::new();
             let patience = settings.election_max * HOLD_TIMEOUTS_MAX;
-            let asked = topology.nodes().keys().filter(|node| inner.core.links().supports(**node, Capability::Backup));
+            let asked =
+                topology.nodes().keys().filter(|node| backups.core.links().supports(**node, Capability::Backup));
             let ask = |node: &NodeKey| self.ask(*node, Step::Survey, patience);
             let mut answers: FuturesUnordered<_> = asked.map(|node| ask(node).map(|it| (*node, it))).collect();
             while !missing.is_empty()
@@ -121,8 +134,8 @@ impl Attempt<'_> {
             }
             let Some(&group) = missing.first() else { return Ok(leaders) };
             let leader_of = |group: &GroupId| {
-                let announced = inner.core.router().leader(*group).map(|leading| leading.leader);
-                Some(announced.or_else(|| inner.core.host().group(*group)?.status().leader)?.node)
+                let announced = backups.core.router().leader(*group).map(|leading| leading.leader);
+                Some(announced.or_else(|| backups.core.host().group(*group)?.status().leader)?.node)
             };
             if let Some(node) = missing.iter().filter_map(leader_of).find(is_older) {
                 return Err(ClusterBackupError::OlderNode { node: self.name_of(node) });
@@ -138,11 +151,12 @@ impl Attempt<'_> {
     /// Stops all groups, and lets them continue. Returns a time at which all of them had their frozen states, and the longest hold.
     async fn freeze(&self, timeouts: u32) -> Result<(SystemTime, Duration), ClusterBackupError> {
         let hold = |groups: &[GroupId]| Step::Hold { groups: groups.to_vec(), timeouts };
-        let held = self.ask_all(hold, self.inner.core.host().settings().election_max * timeouts).await?;
+        let held = self.ask_all(hold, self.backups.core.host().settings().election_max * timeouts).await?;
         if let Some((node, _)) = self.leaders.keys().zip(held).find(|(_, it)| !matches!(it, Answer::Held)) {
             return Err(self.unexpected(*node));
         }
-        let (time, mut pause) = (rounded(self.inner.core.env().now()), Duration::ZERO);
+        let time = rounded(self.backups.core.env().now());
+        let mut pause = Duration::ZERO;
         for (node, answer) in self.leaders.keys().zip(self.ask_all(|_| Step::Continue, PART_WAIT_MAX).await?) {
             let Answer::Continued { held_micros } = answer else { return Err(self.unexpected(*node)) };
             pause = pause.max(Duration::from_micros(held_micros));
@@ -154,7 +168,8 @@ impl Attempt<'_> {
     async fn copy(&self, node: NodeKey, groups: &[GroupId]) -> Result<(), ClusterBackupError> {
         let damaged = || self.interrupted(node, "its state has arrived damaged");
         for &group in groups {
-            let (mut head, mut hashed) = (Vec::new(), 0);
+            let mut head = Vec::new();
+            let mut hashed = 0;
             let read = || self.ask(node, Step::Read(group), PART_WAIT_MAX);
             let mut answer = read().await;
             let snapshot = loop {
@@ -165,7 +180,7 @@ impl Attempt<'_> {
                 answer = match part {
                     Part::Head(bytes) => {
                         head.extend_from_slice(&bytes);
-                        if head.len() as u64 > self.inner.core.host().settings().snapshot_bytes_max {
+                        if head.len() as u64 > self.backups.core.host().settings().snapshot_bytes_max {
                             return Err(self.interrupted(node, &format!("the state of group {group} is too large")));
                         }
                         read().await
@@ -193,24 +208,28 @@ impl Attempt<'_> {
 
     /// Checks that the file has all groups of its meta group, and completes the backup.
     async fn finish(&self, time: SystemTime, pause: Duration) -> Result<ClusterBackup, ClusterBackupError> {
-        let (inner, charter) = (self.inner, self.inner.admission.charter().ok_or(ClusterBackupError::NoCluster)?);
+        let backups = self.backups;
+        let charter = backups.admission.charter().ok_or(ClusterBackupError::NoCluster)?;
         let meta = Decisions::decode(&self.meta.lock());
         let meta =
-            meta.map_err(|why| self.interrupted(inner.core.me(), &format!("cannot read the meta group: {why}")))?;
+            meta.map_err(|why| self.interrupted(backups.core.me(), &format!("cannot read the meta group: {why}")))?;
         let groups = groups_of(&meta.topology);
         if groups != self.leaders.values().flatten().copied().collect_tree() {
-            return Err(self.interrupted(inner.core.me(), "a group has split, or a state machine has begun meanwhile"));
+            return Err(
+                self.interrupted(backups.core.me(), "a group has split, or a state machine has begun meanwhile")
+            );
         }
         let in_databases = meta.declared.values().filter(|declared| declared.store.is_some());
         let mut backup = ClusterBackup {
-            cluster: inner.core.system().name().to_owned(),
+            cluster: backups.core.system().name().to_owned(),
             time,
             groups: groups.len(),
             bytes: 0,
             pause,
             types_in_databases: in_databases.map(|declared| declared.name.clone()).collect(),
         };
-        let (incarnation, level) = (inner.admission.record.incarnation(), meta.topology.level().clone());
+        let incarnation = backups.admission.record.incarnation();
+        let level = meta.topology.level().clone();
         let finish = move |file: ClusterFile| {
             file.finish(NodeRecord::of_member(incarnation, charter)?, level, MANIFEST, &mut |bytes| {
                 backup.bytes = bytes;
@@ -234,9 +253,9 @@ impl Attempt<'_> {
     /// Asks a node, and waits for its answer as long as it is reachable.
     fn ask(&self, node: NodeKey, step: Step, within: Duration) -> BoxFuture<'_, Result<Answer, ClusterBackupError>> {
         async move {
-            let core = &self.inner.core;
+            let core = &self.backups.core;
             let question = |id| BackupMessage::Ask { attempt: self.number, id, step };
-            let send = |id| core.reaches(node) && self.inner.send_backup_message(node, &question(id));
+            let send = |id| core.reaches(node) && self.backups.send(node, &question(id));
             let answer = tokio::select! {
                 biased;
                 () = core.readiness().stopping() => return Err(ClusterBackupError::Stopped),
@@ -269,15 +288,14 @@ impl Attempt<'_> {
     }
 
     fn name_of(&self, node: NodeKey) -> NodeId {
-        let known = self.inner.core.topology().and_then(|topology| Some(topology.nodes().get(&node)?.id.clone()));
-        known.unwrap_or_else(|| node.to_string().into())
+        self.backups.core.name_of(node).unwrap_or_else(|| node.to_string().into())
     }
 }
 
 impl Drop for Attempt<'_> {
     fn drop(&mut self) {
         for node in self.leaders.keys() {
-            self.inner.send_backup_message(*node, &BackupMessage::End { attempt: self.number });
+            self.backups.send(*node, &BackupMessage::End { attempt: self.number });
         }
     }
 }

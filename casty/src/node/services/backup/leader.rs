@@ -10,11 +10,10 @@ use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::HOLD_TIMEOUTS_MAX;
 use super::protocol::{Answer, BackupMessage, Part, Step};
+use super::{Backups, HOLD_TIMEOUTS_MAX};
 use crate::base::{GroupId, NodeKey, StableMap};
 use crate::entity::{FrameTransport, region};
-use crate::node::inner::Inner;
 use crate::raft::{self, Freezing, Frozen, Group, LeaderId};
 use crate::storage::StoredSnapshot;
 
@@ -42,12 +41,14 @@ struct Session {
 impl Sessions {
     /// Begins an attempt, and ends an earlier one of the same coordinator. Returns `None` if there are too many.
     fn begin(&self, coordinator: NodeKey, attempt: u64) -> Option<Steps> {
-        let (mut sessions, (steps, receiver)) = (self.0.lock(), mpsc::channel(1));
+        let mut sessions = self.0.lock();
         sessions.retain(|node, session| *node != coordinator && !session.steps.is_closed());
-        (sessions.len() < COORDINATORS_MAX).then(|| {
-            sessions.insert(coordinator, Session { attempt, steps });
-            receiver
-        })
+        if sessions.len() >= COORDINATORS_MAX {
+            return None;
+        }
+        let (steps, receiver) = mpsc::channel(1);
+        sessions.insert(coordinator, Session { attempt, steps });
+        Some(receiver)
     }
 
     /// Passes a step to its attempt. Returns `false` if the attempt is over.
@@ -61,28 +62,28 @@ impl Sessions {
     }
 }
 
-impl Inner {
+impl Backups {
     /// Handles a question of a coordinator.
-    pub(super) fn backup_step(self: &Arc<Self>, coordinator: NodeKey, attempt: u64, id: u64, step: Step) {
+    pub(super) fn take_step(self: &Arc<Self>, coordinator: NodeKey, attempt: u64, id: u64, step: Step) {
         let answer = match step {
             Step::Survey => {
                 let led =
                     self.core.host().groups().into_iter().filter(|group| group.leadership().borrow().ours.is_some());
                 Answer::Leads(led.map(|group| group.id()).collect())
             }
-            Step::Hold { groups, timeouts } => match self.backups.sessions.begin(coordinator, attempt) {
+            Step::Hold { groups, timeouts } => match self.sessions.begin(coordinator, attempt) {
                 Some(steps) => {
-                    let task = Task { inner: self.clone(), coordinator, attempt, question: id, steps };
+                    let task = Task { backups: self.clone(), coordinator, attempt, question: id, steps };
                     return self.core.tasks().spawn(task.run(groups, timeouts.min(HOLD_TIMEOUTS_MAX)));
                 }
                 None => Answer::Failed(format!("it takes part in {COORDINATORS_MAX} other backups")),
             },
-            step => match self.backups.sessions.pass(coordinator, attempt, id, step) {
+            step => match self.sessions.pass(coordinator, attempt, id, step) {
                 true => return,
                 false => Answer::Failed("it has continued by itself, because the backup took too long".to_owned()),
             },
         };
-        self.send_backup_message(coordinator, &BackupMessage::Answer { attempt, id, answer });
+        self.send(coordinator, &BackupMessage::Answer { attempt, id, answer });
     }
 
     /// Stops a group that this node leads, after the results that callers may know are committed.
@@ -103,7 +104,7 @@ impl Inner {
 
 /// The part of this node in one attempt.
 struct Task {
-    inner: Arc<Inner>,
+    backups: Arc<Backups>,
     coordinator: NodeKey,
     attempt: u64,
     /// The id of the last question.
@@ -140,9 +141,10 @@ impl Task {
     }
 
     async fn serve(&mut self, groups: Vec<GroupId>, timeouts: u32) -> Result<(), String> {
-        let (inner, begun) = (self.inner.clone(), Instant::now());
-        let (limit, chunk_bytes) =
-            (inner.core.host().settings().election_max * timeouts, inner.core.host().settings().snapshot_chunk_bytes);
+        let backups = self.backups.clone();
+        let begun = Instant::now();
+        let limit = backups.core.host().settings().election_max * timeouts;
+        let chunk_bytes = backups.core.host().settings().snapshot_chunk_bytes;
         let held = timeout(limit, self.hold(groups)).await;
         let held = held.map_err(|_| format!("the groups have not stopped together within {limit:?}"))??;
         let confirms: Vec<_> = held.into_iter().map(|held| held.continued().confirm().boxed()).collect();
@@ -153,7 +155,7 @@ impl Task {
             self.answer(answer).await;
             let Ok(Some(Step::Read(group))) = timeout(FROZEN_IDLE_MAX, self.next()).await else { return Ok(()) };
             let mut source = sources.remove(&group).ok_or_else(|| deposed(group))?;
-            let read = inner.core.on_disk(move || Ok((source.next(chunk_bytes)?, source))).await;
+            let read = backups.core.on_disk(move || Ok((source.next(chunk_bytes)?, source))).await;
             let (part, source) = read.map_err(|error| format!("cannot read group {group}: {error}"))?;
             if !matches!(part, Part::End { .. }) {
                 sources.insert(group, source);
@@ -164,8 +166,9 @@ impl Task {
 
     /// Stops the groups, and waits until the coordinator says that all others have stopped too.
     async fn hold(&mut self, groups: Vec<GroupId>) -> Result<Vec<Held>, String> {
-        let (inner, over) = (self.inner.clone(), || "the coordinator has given up".to_owned());
-        let holds: Vec<_> = groups.into_iter().map(|group| inner.hold_group(group).boxed()).collect();
+        let backups = self.backups.clone();
+        let over = || "the coordinator has given up".to_owned();
+        let holds: Vec<_> = groups.into_iter().map(|group| backups.hold_group(group).boxed()).collect();
         let held = tokio::select! {
             biased;
             _ = self.steps.recv() => return Err(over()),
@@ -187,15 +190,15 @@ impl Task {
 
     /// Answers the last question. Waits while the link is full, until the attempt is over.
     async fn answer(&self, answer: Answer) {
-        let Self { inner, coordinator, attempt, question, steps } = self;
+        let Self { backups, coordinator, attempt, question, steps } = self;
         let message = BackupMessage::Answer { attempt: *attempt, id: *question, answer };
         let until = Instant::now() + FROZEN_IDLE_MAX;
-        while !inner.send_backup_message(*coordinator, &message)
-            && inner.core.links().is_linked(*coordinator)
+        while !backups.send(*coordinator, &message)
+            && backups.core.links().is_linked(*coordinator)
             && !steps.is_closed()
             && Instant::now() < until
         {
-            sleep(inner.core.host().settings().heartbeat).await;
+            sleep(backups.core.host().settings().heartbeat).await;
         }
     }
 }

@@ -28,16 +28,19 @@ use crate::base::NodeKey;
 use crate::codec::{DecodeError, decode, encode};
 use crate::net::Lane;
 use crate::net::wire::Kind;
-use crate::node::Node;
-use crate::node::inner::Inner;
+use crate::node::cluster::admission::Admission;
+use crate::node::cluster::replicas::Replicas;
+use crate::node::core::Core;
 pub use crate::node::offline::recovery::recover_as;
 
 /// The longest time for which a backup stops a group, in election timeouts.
 const HOLD_TIMEOUTS_MAX: u32 = 8;
 
 /// The backups in which a node takes part.
-#[derive(Default)]
 pub(crate) struct Backups {
+    core: Arc<Core>,
+    replicas: Arc<Replicas>,
+    admission: Arc<Admission>,
     /// Locked while this node writes a backup.
     running: tokio::sync::Mutex<()>,
     /// The number of attempts that this process has begun.
@@ -45,7 +48,7 @@ pub(crate) struct Backups {
     sessions: Sessions,
 }
 
-/// How far a [backup of the cluster](Node::backup_cluster) has come. It begins again at zero if the backup has to start over.
+/// How far a [backup of the cluster](crate::cluster::Node::backup_cluster) has come. It begins again at zero if the backup has to start over.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct BackupProgress {
@@ -57,45 +60,17 @@ pub struct BackupProgress {
     pub bytes: u64,
 }
 
-/// Backs up the cluster when you await it. [`Node::backup_cluster`] returns it.
+/// Backs up the cluster when you await it. [`Node::backup_cluster`](crate::cluster::Node::backup_cluster) returns it.
 #[must_use = "nothing is backed up until it is awaited"]
 pub struct BackupCluster {
-    inner: Arc<Inner>,
+    backups: Arc<Backups>,
     folder: PathBuf,
     on_progress: Box<dyn Fn(BackupProgress) + Send + Sync>,
 }
 
-impl Node {
-    /// Returns a builder that stores all entities, reminders, posts and state machines in a folder of this node, as they were at one
-    /// moment. The backup has every write that was answered before the call, and no effect without its cause.
-    /// [`recover`](crate::admin::recover) builds a cluster from the folder.
-    ///
-    /// Calls wait while the groups agree on the moment, usually for some milliseconds, and continue while the state is copied. The
-    /// nodes need no `data_dir`, and a minority of them may be down. Entities in a database are not in the backup.
-    ///
-    /// ```no_run
-    /// # async fn example(node: casty::cluster::Node) -> Result<(), Box<dyn std::error::Error>> {
-    /// let backup = node.backup_cluster("/var/backups/shop/monday").await?;
-    /// println!("{} bytes; calls have waited for {:?}", backup.bytes, backup.pause);
-    /// # Ok(()) }
-    /// ```
-    ///
-    /// # Errors
-    ///
-    /// Fails if the folder is in use or cannot be written, if a group has no leader, or if a leader runs casty 0.1.0. If a leader
-    /// changes or fails meanwhile, the backup starts over, and fails after five attempts.
-    ///
-    /// # Cancel safety
-    ///
-    /// Dropping the future ends the backup, and removes its unfinished file a moment later.
-    pub fn backup_cluster(&self, folder: impl Into<PathBuf>) -> BackupCluster {
-        BackupCluster::new(self.inner.clone(), folder.into())
-    }
-}
-
 impl BackupCluster {
-    pub(crate) fn new(inner: Arc<Inner>, folder: PathBuf) -> Self {
-        Self { inner, folder, on_progress: Box::new(|_| {}) }
+    pub(crate) fn new(backups: Arc<Backups>, folder: PathBuf) -> Self {
+        Self { backups, folder, on_progress: Box::new(|_| {}) }
     }
 
     /// Calls `report` when the groups are known, and after each part of their state. It must not block.
@@ -120,24 +95,35 @@ impl fmt::Debug for BackupCluster {
     }
 }
 
-impl Inner {
-    /// Handles a step of a backup.
-    pub(crate) fn backup_frame(self: &Arc<Self>, from: NodeKey, body: Bytes) -> Result<(), DecodeError> {
-        decode(&body).map(|message| self.backup_message(from, message))
+impl Backups {
+    pub(crate) fn new(core: Arc<Core>, replicas: Arc<Replicas>, admission: Arc<Admission>) -> Arc<Self> {
+        Arc::new(Self {
+            core,
+            replicas,
+            admission,
+            running: tokio::sync::Mutex::default(),
+            attempts: AtomicU64::new(0),
+            sessions: Sessions::default(),
+        })
     }
 
-    fn backup_message(self: &Arc<Self>, from: NodeKey, message: BackupMessage) {
+    /// Handles a step of a backup.
+    pub(crate) fn receive(self: &Arc<Self>, from: NodeKey, body: Bytes) -> Result<(), DecodeError> {
+        decode(&body).map(|message| self.handle(from, message))
+    }
+
+    fn handle(self: &Arc<Self>, from: NodeKey, message: BackupMessage) {
         match message {
-            BackupMessage::Ask { attempt, id, step } => self.backup_step(from, attempt, id, step),
+            BackupMessage::Ask { attempt, id, step } => self.take_step(from, attempt, id, step),
             BackupMessage::Answer { id, answer, .. } => self.core.calls().answered(from, id, answer),
-            BackupMessage::End { attempt } => self.backups.sessions.end(from, attempt),
+            BackupMessage::End { attempt } => self.sessions.end(from, attempt),
         }
     }
 
     /// Sends a message to a node, which may be this one. Returns whether it was queued.
-    fn send_backup_message(self: &Arc<Self>, to: NodeKey, message: &BackupMessage) -> bool {
+    fn send(self: &Arc<Self>, to: NodeKey, message: &BackupMessage) -> bool {
         if to == self.core.me() {
-            self.backup_message(to, message.clone());
+            self.handle(to, message.clone());
             return true;
         }
         let lane = match message {

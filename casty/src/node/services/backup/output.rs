@@ -8,24 +8,22 @@ use parking_lot::Mutex;
 use tokio::runtime::Handle;
 
 use super::ClusterBackupError;
-use crate::node::inner::Inner;
+use crate::node::core::Core;
 use crate::storage::{ClusterFile, Identity};
 
 /// The data file, which is only used on blocking threads. Dropping this removes an unfinished file in the background.
 pub(super) struct Output<'a> {
-    inner: &'a Inner,
+    core: &'a Core,
     folder: &'a Path,
     /// `None` after the file was finished or removed.
     file: Arc<Mutex<Option<ClusterFile>>>,
 }
 
 impl<'a> Output<'a> {
-    pub(super) async fn create(inner: &'a Inner, folder: &'a Path) -> Result<Self, ClusterBackupError> {
-        let output = Self { inner, folder, file: Arc::default() };
-        let (path, identity) = (
-            folder.to_owned(),
-            Identity { node: inner.core.id().clone(), cluster: inner.core.system().name().to_owned() },
-        );
+    pub(super) async fn create(core: &'a Core, folder: &'a Path) -> Result<Self, ClusterBackupError> {
+        let output = Self { core, folder, file: Arc::default() };
+        let path = folder.to_owned();
+        let identity = Identity { node: core.id().clone(), cluster: core.system().name().to_owned() };
         let create = move |file: &mut Option<ClusterFile>| {
             *file = ClusterFile::create(&path, &identity)?;
             Ok(file.is_some())
@@ -54,7 +52,7 @@ impl<'a> Output<'a> {
         work: impl FnOnce(&mut Option<ClusterFile>) -> io::Result<T> + Send + 'static,
     ) -> Result<T, ClusterBackupError> {
         let file = self.file.clone();
-        let done = self.inner.core.on_disk(move || work(&mut file.lock())).await;
+        let done = self.core.on_disk(move || work(&mut file.lock())).await;
         done.map_err(|source| ClusterBackupError::Write { folder: self.folder.to_owned(), source })
     }
 }
@@ -64,7 +62,7 @@ impl Drop for Output<'_> {
         // Removing a large file takes long.
         if Handle::try_current().is_ok() {
             let file = std::mem::take(&mut self.file);
-            drop(self.inner.core.on_disk(move || Ok(file.lock().take().is_some())));
+            drop(self.core.on_disk(move || Ok(file.lock().take().is_some())));
         }
     }
 }

@@ -262,7 +262,7 @@ impl Monitor {
 
     /// Returns the builder of [`Node::backup_cluster`].
     pub fn backup_cluster(&self, folder: impl Into<PathBuf>) -> Result<BackupCluster, MonitorError> {
-        Ok(BackupCluster::new(self.admitted()?, folder.into()))
+        Ok(BackupCluster::new(self.admitted()?.backups.clone(), folder.into()))
     }
 
     /// Returns the node if it belongs to a cluster.
