@@ -22,7 +22,7 @@ impl Inner {
             self.core.links().close_to_other_clusters();
         }
         self.core.router().set_families(membership.charter.groups);
-        self.core.tasks().spawn(self.clone().publish_leaders());
+        self.core.tasks().spawn(self.gateway.clone().publish_leaders());
         let inner = self.clone();
         self.core.tasks().spawn(async move {
             match inner.open_groups(membership).await {

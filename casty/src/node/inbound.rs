@@ -43,7 +43,7 @@ impl Inbound for Dispatch {
             }
             Kind::ROUTE => decode_control(&body).map(|announcement| inner.learn(from, announcement)),
             Kind::MACHINE => crate::codec::decode(&body).map(|message| inner.machines.copies().receive(from, message)),
-            Kind::DESK => decode_control(&body).map(|message| inner.client_message(from, message)),
+            Kind::DESK => decode_control(&body).map(|message| inner.gateway.receive(from, message)),
             Kind::NODE => decode_control(&body).map(|control| inner.control_received(from, control)),
             Kind::QUERY => decode_control(&body).map(|query| inner.query_received(from, query)),
             Kind::BACKUP => inner.backups.receive(from, body),
@@ -81,7 +81,9 @@ impl Inbound for Dispatch {
             PeerEvent::LinkUp(peer) => inner.greet(peer),
             PeerEvent::LinkDown(peer) => {
                 inner.core.router().peer_lost(peer);
-                inner.replicas.regions().all().iter().for_each(|region| region.peer_lost(peer));
+                for region in inner.replicas.regions().all() {
+                    region.peer_lost(peer);
+                }
                 inner.core.calls().link_lost(peer);
                 inner.core.host().link_down(peer);
                 inner.gateway.left(peer);

@@ -55,7 +55,6 @@ pub(crate) struct Inner {
     pub(super) reconciler: Arc<Reconciler>,
 
     // Services for programs, clients and operators.
-    pub(super) gateway: Gateway,
     pub(super) monitoring: Monitoring,
     pub(super) compaction: Arc<Compaction>,
     pub(super) clock: Arc<ClockExchange>,
@@ -67,6 +66,7 @@ pub(crate) struct Inner {
     pub(super) machines: Arc<Machines>,
     pub(super) recoveries: Arc<Recoveries>,
     pub(super) backups: Arc<Backups>,
+    pub(super) gateway: Arc<Gateway>,
 }
 
 impl Inner {

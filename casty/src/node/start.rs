@@ -28,6 +28,7 @@ use super::services::compaction::Compaction;
 use super::services::crowding::share_crowding;
 use super::services::entity_types::Declarations;
 use super::services::events::Events;
+use super::services::gateway::Gateway;
 use super::services::group_recovery::Recoveries;
 use super::services::level::Upgrades;
 use super::services::machines::Machines;
@@ -141,7 +142,7 @@ fn start_tasks(inner: &Arc<Inner>, config: &NodeConfig) {
     inner.core.tasks().spawn(inner.clone().measure());
     inner.core.tasks().spawn(inner.clone().report_load());
     inner.core.tasks().spawn(inner.clone().split_large_tables(config.table_bytes_max()));
-    inner.core.tasks().spawn(inner.clone().publish_level());
+    inner.core.tasks().spawn(inner.gateway.clone().publish_level());
     inner.core.tasks().spawn(inner.clock.clone().run());
     inner.core.tasks().spawn(share_crowding(inner.replicas.crowding().clone(), inner.core.links().clone()));
     inner.core.tasks().spawn(inner.clone().end_on_store_failure());
@@ -198,6 +199,7 @@ fn assemble(
     let machines = Machines::new(core.clone(), proposals.clone(), replicas.clone(), reconciler.clone());
     let recoveries = Recoveries::new(core.clone(), proposals.clone(), replicas.clone(), polls.clone());
     let backups = Backups::new(core.clone(), replicas.clone(), admission.clone());
+    let gateway = Gateway::new(core.clone(), entity_types.clone(), names.clone(), polls.clone(), recoveries.clone());
     Arc::new(Inner {
         core,
         leave_patience: config.leave_patience,
@@ -207,7 +209,6 @@ fn assemble(
         proposals,
         reconciler,
         replicas,
-        gateway: Default::default(),
         monitoring: Default::default(),
         compaction,
         clock,
@@ -219,6 +220,7 @@ fn assemble(
         machines,
         recoveries,
         backups,
+        gateway,
     })
 }
 

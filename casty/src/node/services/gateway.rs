@@ -9,13 +9,15 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
 use tokio::time::{Instant, timeout_at};
 use tokio_util::sync::CancellationToken;
 
-use super::group_recovery::{GroupRecovery, RecoverGroupError};
+use super::group_recovery::{GroupRecovery, RecoverGroupError, Recoveries};
+use super::names::NameService;
+use super::polls::Polls;
 use crate::actor::remote::Address;
 use crate::base::{GroupId, NodeKey, StableMap};
-use crate::entity::{Declaration, Leading, older_clients};
+use crate::entity::{Declaration, EntityTypes, Leading, older_clients};
 use crate::net::Lane;
 use crate::net::wire::Kind;
-use crate::node::inner::Inner;
+use crate::node::core::Core;
 use crate::node::peers::Capability;
 
 /// How many look-ups of one client may wait for an answer.
@@ -77,8 +79,12 @@ pub(crate) enum LookupResult {
 }
 
 /// The clients that are connected to this node.
-#[derive(Default)]
 pub(crate) struct Gateway {
+    core: Arc<Core>,
+    entity_types: EntityTypes,
+    names: Arc<NameService>,
+    polls: Arc<Polls>,
+    recoveries: Arc<Recoveries>,
     clients: Mutex<StableMap<NodeKey, ConnectedClient>>,
     /// Locked while the leaders are sent to clients, so that an older list never follows a newer one.
     sending: Mutex<()>,
@@ -94,12 +100,29 @@ struct ConnectedClient {
 
 impl Default for ConnectedClient {
     fn default() -> Self {
-        let (lookups, left) = (Arc::new(Semaphore::new(QUESTIONS_MAX)), CancellationToken::new());
-        Self { origin: None, lookups, left }
+        Self { origin: None, lookups: Arc::new(Semaphore::new(QUESTIONS_MAX)), left: CancellationToken::new() }
     }
 }
 
 impl Gateway {
+    pub(crate) fn new(
+        core: Arc<Core>,
+        entity_types: EntityTypes,
+        names: Arc<NameService>,
+        polls: Arc<Polls>,
+        recoveries: Arc<Recoveries>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            core,
+            entity_types,
+            names,
+            polls,
+            recoveries,
+            clients: Mutex::default(),
+            sending: Mutex::default(),
+        })
+    }
+
     /// Returns the origins of the clients' requests.
     pub(crate) fn origins(&self) -> Vec<NodeKey> {
         self.clients.lock().values().filter_map(|connected| connected.origin).collect()
@@ -129,27 +152,26 @@ impl Gateway {
         all.sort_unstable();
         all
     }
-}
 
-impl Inner {
     /// Handles a message from a client.
-    pub(crate) fn client_message(self: &Arc<Self>, client: NodeKey, message: ClientMessage) {
+    pub(crate) fn receive(self: &Arc<Self>, client: NodeKey, message: ClientMessage) {
         match message {
             ClientMessage::Hello { origin } => {
-                self.gateway.introduced(client, origin);
+                self.introduced(client, origin);
                 self.welcome(client);
             }
             ClientMessage::Find { id, sought, within_ms } => self.look_up(client, id, sought, within_ms),
             ClientMessage::RecoverGroup { id, group } => {
                 // A client that asks more often than it may has not waited for the answers.
-                let Some((place, _)) = self.gateway.start_lookup(client) else { return };
-                let (inner, may_manage) = (self.clone(), self.core.links().may_manage(client));
+                let Some((place, _)) = self.start_lookup(client) else { return };
+                let gateway = self.clone();
+                let may_manage = self.core.links().may_manage(client);
                 self.core.tasks().spawn(async move {
                     let recovered = match may_manage {
-                        true => inner.recoveries.recover(group).await,
+                        true => gateway.recoveries.recover(group).await,
                         false => Err(RecoverGroupError::OnlyClient),
                     };
-                    inner.send_to_client(client, &GatewayMessage::GroupRecovered { id, recovered });
+                    gateway.send_to_client(client, &GatewayMessage::GroupRecovered { id, recovered });
                     drop(place);
                 });
             }
@@ -160,9 +182,11 @@ impl Inner {
     pub(crate) async fn publish_leaders(self: Arc<Self>) {
         let mut leaders = self.core.router().watch_leaders();
         // These clients connected before the node belonged to a cluster.
-        self.gateway.all().into_iter().for_each(|client| self.welcome(client));
+        for client in self.all() {
+            self.welcome(client);
+        }
         while leaders.changed().await.is_ok() {
-            let clients = self.gateway.all();
+            let clients = self.all();
             if clients.is_empty() {
                 continue;
             }
@@ -171,25 +195,28 @@ impl Inner {
     }
 
     fn send_leaders(&self, clients: &[NodeKey]) {
-        let _held = self.gateway.sending.lock();
+        let _held = self.sending.lock();
         let groups = self.core.router().groups().into_iter();
         let all =
             groups.filter_map(|it| it.leader.or(it.group.is_child().then(|| Leading::unknown(it.group)))).collect();
         let [all, families] = [all, older_clients::leaders(self.core.router())].map(GatewayMessage::Leading);
-        clients.iter().for_each(|client| {
-            self.send_to_client(
-                *client,
-                if self.core.links().client_supports(*client, Capability::Splits) { &all } else { &families },
-            )
-        });
+        for &client in clients {
+            let knows_splits = self.core.links().client_supports(client, Capability::Splits);
+            self.send_to_client(client, if knows_splits { &all } else { &families });
+        }
     }
 
     /// Tells the clients when the level of the cluster rises, until the node stops.
     pub(crate) async fn publish_level(self: Arc<Self>) {
-        let (mut agreed, mut level) = (self.core.watch_topology(), 0);
+        let mut agreed = self.core.watch_topology();
+        let mut published = 0;
         loop {
-            if std::mem::replace(&mut level, self.core.level()) != level {
-                self.gateway.all().into_iter().for_each(|client| self.send_level(client));
+            let level = self.core.level();
+            if level != published {
+                published = level;
+                for client in self.all() {
+                    self.send_level(client);
+                }
             }
             if agreed.changed().await.is_err() {
                 return;
@@ -218,18 +245,18 @@ impl Inner {
     }
 
     fn look_up(self: &Arc<Self>, client: NodeKey, id: u64, target: LookupTarget, within_ms: u64) {
-        let Some((place, left)) = self.gateway.start_lookup(client) else {
+        let Some((place, left)) = self.start_lookup(client) else {
             return self.send_to_client(client, &GatewayMessage::LookupResult { id, found: LookupResult::TooMany });
         };
         let (LookupTarget::Actor(name) | LookupTarget::Type(name)) = &target;
         if name.len() > NAME_BYTES_MAX {
             return self.send_to_client(client, &GatewayMessage::LookupResult { id, found: LookupResult::Nothing });
         }
-        let inner = self.clone();
+        let gateway = self.clone();
         self.core.tasks().spawn(async move {
             let deadline = Instant::now() + Duration::from_millis(within_ms).min(QUESTION_MAX);
             tokio::select! {
-                found = inner.find(&target, deadline) => inner.send_to_client(client, &GatewayMessage::LookupResult { id, found }),
+                found = gateway.find(&target, deadline) => gateway.send_to_client(client, &GatewayMessage::LookupResult { id, found }),
                 () = left.cancelled() => {}
             }
             drop(place);
