@@ -11,6 +11,7 @@ use super::NotReady;
 use super::cluster::admission::{Admission, Outcome};
 use super::cluster::placement::Reconciler;
 use super::cluster::proposals::Proposals;
+use super::cluster::ready::ReadyCheck;
 use super::cluster::replicas::Replicas;
 use super::core::Core;
 use super::services::backup::Backups;
@@ -67,6 +68,7 @@ pub(crate) struct Inner {
     pub(super) recoveries: Arc<Recoveries>,
     pub(super) backups: Arc<Backups>,
     pub(super) gateway: Arc<Gateway>,
+    pub(super) ready: Arc<ReadyCheck>,
 }
 
 impl Inner {

@@ -12,13 +12,13 @@ mod following;
 mod inbound;
 mod inner;
 mod links;
+mod membership;
 mod offline;
 mod operations;
 mod peers;
 #[cfg(feature = "sim-core")]
 mod probes;
 mod readiness;
-mod ready;
 mod record;
 mod references;
 mod remote;

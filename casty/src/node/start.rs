@@ -15,6 +15,7 @@ use super::cluster::admission::Admission;
 use super::cluster::bootstrap::{Bootstrap, Terms};
 use super::cluster::placement::Reconciler;
 use super::cluster::proposals::Proposals;
+use super::cluster::ready::ReadyCheck;
 use super::cluster::replicas::Replicas;
 use super::config::DEFAULT_NAME;
 use super::core::Core;
@@ -147,8 +148,8 @@ fn start_tasks(inner: &Arc<Inner>, config: &NodeConfig) {
     inner.core.tasks().spawn(share_crowding(inner.replicas.crowding().clone(), inner.core.links().clone()));
     inner.core.tasks().spawn(inner.clone().end_on_store_failure());
     inner.core.tasks().spawn(inner.declarations.clone().run());
-    inner.core.tasks().spawn(inner.clone().tell_expectations());
-    inner.core.tasks().spawn(inner.clone().warn_if_waiting());
+    inner.core.tasks().spawn(inner.ready.clone().tell_expectations());
+    inner.core.tasks().spawn(inner.ready.clone().warn_if_waiting());
     inner.core.tasks().spawn(inner.machines.copies().clone().expire_senders());
 }
 
@@ -200,6 +201,7 @@ fn assemble(
     let recoveries = Recoveries::new(core.clone(), proposals.clone(), replicas.clone(), polls.clone());
     let backups = Backups::new(core.clone(), replicas.clone(), admission.clone());
     let gateway = Gateway::new(core.clone(), entity_types.clone(), names.clone(), polls.clone(), recoveries.clone());
+    let ready = ReadyCheck::new(core.clone(), admission.clone());
     Arc::new(Inner {
         core,
         leave_patience: config.leave_patience,
@@ -221,6 +223,7 @@ fn assemble(
         recoveries,
         backups,
         gateway,
+        ready,
     })
 }
 

@@ -7,5 +7,6 @@ pub(super) mod leave;
 pub(super) mod meta;
 pub(super) mod placement;
 pub(super) mod proposals;
+pub(super) mod ready;
 pub(super) mod replicas;
 pub(super) mod splitting;

@@ -82,7 +82,7 @@ impl Inner {
 
     fn measure_once(self: &Arc<Self>, meters: &Meters) {
         let topology = self.core.topology();
-        meters.ready.set(f64::from(u8::from(self.missing().is_none())));
+        meters.ready.set(f64::from(u8::from(self.ready.missing().is_none())));
         let states = topology.as_deref().map(|topology| self.count_nodes(topology)).unwrap_or_default();
         meters.nodes.iter().zip(states).for_each(|(gauge, nodes)| gauge.set(nodes as f64));
         let reaches = |node: NodeKey| node == self.core.me() || self.core.links().reaches(node);

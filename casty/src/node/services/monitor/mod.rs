@@ -120,7 +120,7 @@ impl Monitor {
 
     /// Returns [`Node::is_serving`].
     pub fn is_serving(&self) -> bool {
-        self.inner.upgrade().is_some_and(|inner| !inner.core.readiness().stops() && inner.has_been_ready())
+        self.inner.upgrade().is_some_and(|inner| inner.ready.is_serving())
     }
 
     /// Has this node count as stopping in the reports of all nodes. Call it if the program still has work to finish before

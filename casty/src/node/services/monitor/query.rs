@@ -129,7 +129,7 @@ impl Inner {
         let details = NodeDetails {
             release: env!("CARGO_PKG_VERSION").to_owned(),
             started_ms: *self.monitoring.started_ms.get_or_init(|| millis(env.now() - self.core.started().elapsed())),
-            waits_for: if self.has_been_ready() { None } else { self.missing() },
+            waits_for: if self.ready.has_been_ready() { None } else { self.ready.missing() },
             entities: types.iter().map(|it| it.in_memory).sum(),
             disk: disk
                 .as_ref()
