@@ -56,7 +56,6 @@ pub(crate) struct Inner {
     pub(super) reconciler: Arc<Reconciler>,
 
     // Services for programs, clients and operators.
-    pub(super) monitoring: Monitoring,
     pub(super) compaction: Arc<Compaction>,
     pub(super) clock: Arc<ClockExchange>,
     pub(super) events: Arc<Events>,
@@ -69,6 +68,7 @@ pub(crate) struct Inner {
     pub(super) backups: Arc<Backups>,
     pub(super) gateway: Arc<Gateway>,
     pub(super) ready: Arc<ReadyCheck>,
+    pub(super) monitoring: Arc<Monitoring>,
 }
 
 impl Inner {

@@ -9,6 +9,7 @@ use super::ClusterEvent;
 use super::CompactError;
 use super::Node;
 use super::services::backup::BackupCluster;
+use super::services::monitor::Monitor;
 use super::{GroupRecovery, RecoverGroupError};
 use crate::actor::Topic;
 use crate::base::GroupId;
@@ -102,5 +103,10 @@ impl Node {
     /// Dropping the future ends the backup, and removes its unfinished file a moment later.
     pub fn backup_cluster(&self, folder: impl Into<PathBuf>) -> BackupCluster {
         BackupCluster::new(self.inner.backups.clone(), folder.into())
+    }
+
+    /// Returns a handle that reports the health of the cluster, and reads its entities without calling them.
+    pub fn monitor(&self) -> Monitor {
+        self.inner.monitoring.monitor()
     }
 }

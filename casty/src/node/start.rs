@@ -33,6 +33,7 @@ use super::services::gateway::Gateway;
 use super::services::group_recovery::Recoveries;
 use super::services::level::Upgrades;
 use super::services::machines::Machines;
+use super::services::monitor::Monitoring;
 use super::services::names::NameService;
 use super::services::names::NodeNaming;
 use super::services::polls::Polls;
@@ -202,6 +203,8 @@ fn assemble(
     let backups = Backups::new(core.clone(), replicas.clone(), admission.clone());
     let gateway = Gateway::new(core.clone(), entity_types.clone(), names.clone(), polls.clone(), recoveries.clone());
     let ready = ReadyCheck::new(core.clone(), admission.clone());
+    let monitoring =
+        Monitoring::new(core.clone(), entity_types.clone(), reconciler.clone(), ready.clone(), backups.clone());
     Arc::new(Inner {
         core,
         leave_patience: config.leave_patience,
@@ -211,7 +214,6 @@ fn assemble(
         proposals,
         reconciler,
         replicas,
-        monitoring: Default::default(),
         compaction,
         clock,
         events,
@@ -224,6 +226,7 @@ fn assemble(
         backups,
         gateway,
         ready,
+        monitoring,
     })
 }
 

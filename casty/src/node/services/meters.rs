@@ -76,7 +76,7 @@ impl Inner {
         loop {
             period.tick().await;
             self.measure_once(&meters);
-            self.record_history();
+            self.monitoring.record_history();
         }
     }
 
@@ -113,7 +113,11 @@ impl Inner {
         meters.transfers.set(self.core.host().transfers() as f64);
         meters.clients.set(self.core.links().cluster().map_or(0, |cluster| cluster.clients()) as f64);
         // One node counts for the whole cluster. While a group does not answer, the last count stays.
-        let stuck = if self.core.leads_meta() && self.monitoring.has_monitor() { self.count_stuck() } else { Some(0) };
+        let stuck = if self.core.leads_meta() && self.monitoring.has_monitor() {
+            self.monitoring.count_stuck()
+        } else {
+            Some(0)
+        };
         stuck.into_iter().for_each(|stuck| meters.stuck.set(stuck as f64));
         self.core.stores().measure();
         self.core.links().control_all_with(

@@ -10,6 +10,7 @@ use serde::Serialize;
 use tokio::time::Instant;
 
 use super::MonitorError;
+use super::Monitoring;
 use crate::actor::entity::EFFECT_BYTES_MAX;
 use crate::actor::registration::Registry;
 use crate::actor::stored::{FOLLOW_UP, KEYED, POST, REMINDER, millis};
@@ -20,7 +21,6 @@ use crate::codec::stack;
 use crate::entity::orders::Activity;
 use crate::entity::table::Committed;
 use crate::entity::{Inspector, ScanError, Stuck, StuckKind};
-use crate::node::inner::Inner;
 use crate::state::{self, Persistent, ShowFields};
 
 /// The shortest time between two counts of the stuck work.
@@ -253,7 +253,7 @@ fn unread(error: ScanError) -> MonitorError {
     }
 }
 
-impl Inner {
+impl Monitoring {
     pub(super) fn inspector(&self, entity_type: &str) -> Result<Inspector, MonitorError> {
         let unknown = || MonitorError::NotFound(format!("the entity type `{}`", label(&entity_type)));
         let declaration = self.entity_types.named(entity_type).ok_or_else(unknown)?;
@@ -269,8 +269,9 @@ impl Inner {
         let stateless = || MonitorError::NotFound(format!("stored state of `{}/{}`", label(&entity_type), label(&id)));
         let Committed { records, bytes, state, reminders } =
             inspector.committed(&id).await.map_err(unread)?.ok_or_else(stateless)?;
-        let (read_ms, group, actor) =
-            (millis(self.core.env().now()), inspector.group_of(&id), &inspector.declaration.actor);
+        let read_ms = millis(self.core.env().now());
+        let group = inspector.group_of(&id);
+        let actor = &inspector.declaration.actor;
         let live = inspector.activity(&id).await.map(|activity| live(actor, activity));
         let decoded =
             state.as_ref().and_then(|(state, events)| Some((StateBytes::decode(state).ok()?, events.is_empty())));
@@ -287,7 +288,7 @@ impl Inner {
             entity_type: entity_type.to_owned(),
             actor: actor.clone(),
             group,
-            node: self.known_leader(group).and_then(|node| Some(self.core.topology()?.nodes().get(&node)?.id.clone())),
+            node: self.known_leader(group).and_then(|node| self.core.name_of(node)),
             read_ms,
             records,
             bytes,
@@ -308,7 +309,9 @@ impl Inner {
 
     /// Lists the stuck work of all types, the oldest first. Also returns why types are missing.
     pub(super) async fn list_stuck(&self) -> (Arc<[Stuck]>, Vec<String>) {
-        let (mut stuck, mut errors, mut declared) = (Vec::new(), Vec::new(), self.entity_types.declared());
+        let mut stuck = Vec::new();
+        let mut errors = Vec::new();
+        let mut declared = self.entity_types.declared();
         // Entities have no reminders or posts in a database, or at level 0.
         declared.retain(|declaration| declaration.store.is_none() && self.core.level() > 0);
         for declaration in declared {
@@ -319,29 +322,32 @@ impl Inner {
         }
         stuck.sort_unstable_by_key(|stuck| (stuck.since(), stuck.key()));
         let stuck = Arc::<[Stuck]>::from(stuck);
-        self.monitoring.listing.lock().stuck = errors.is_empty().then(|| stuck.clone());
+        self.listing.lock().stuck = errors.is_empty().then(|| stuck.clone());
         (stuck, errors)
     }
 
     pub(super) fn last_stuck(&self) -> Arc<[Stuck]> {
-        self.monitoring.listing.lock().stuck.clone().unwrap_or_default()
+        self.listing.lock().stuck.clone().unwrap_or_default()
     }
 
     /// Returns the size of the last listing, and begins the next one if it is due.
     pub(crate) fn count_stuck(self: &Arc<Self>) -> Option<usize> {
-        let (mut listing, begun) = (self.monitoring.listing.lock(), Instant::now());
+        let mut listing = self.listing.lock();
+        let begun = Instant::now();
         if !listing.is_counting
             && (listing.is_outdated || listing.next.is_none_or(|next| next <= begun))
             && !self.core.readiness().stops()
         {
-            (listing.is_counting, listing.is_outdated) = (true, false);
-            let inner = self.clone();
+            listing.is_counting = true;
+            listing.is_outdated = false;
+            let monitoring = self.clone();
             self.core.tasks().spawn(async move {
-                let (_, errors) = inner.list_stuck().await;
+                let (_, errors) = monitoring.list_stuck().await;
                 // A count that has waited for a group in vain was no work.
                 let pause = if errors.is_empty() { PAUSE_FACTOR * begun.elapsed() } else { Duration::ZERO };
-                let mut listing = inner.monitoring.listing.lock();
-                (listing.is_counting, listing.next) = (false, Some(Instant::now() + pause.max(COUNT_PERIOD)));
+                let mut listing = monitoring.listing.lock();
+                listing.is_counting = false;
+                listing.next = Some(Instant::now() + pause.max(COUNT_PERIOD));
             });
         }
         listing.stuck.as_ref().map(|stuck| stuck.len())
@@ -349,6 +355,6 @@ impl Inner {
 
     /// Has the next report count again.
     pub(super) fn stuck_has_changed(&self) {
-        self.monitoring.listing.lock().is_outdated = true;
+        self.listing.lock().is_outdated = true;
     }
 }

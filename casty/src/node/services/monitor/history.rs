@@ -5,13 +5,13 @@ use std::collections::{BTreeMap, VecDeque};
 use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::TryRecvError;
 
+use super::Monitoring;
 use super::view::{Event, Status};
 use super::words::{form, list};
 use crate::actor::stored::millis;
 use crate::actor::{DeadLetter, DeadReason};
 use crate::base::{GroupId, NodeId, NodeKey, StableMap, label};
 use crate::net::Member;
-use crate::node::inner::Inner;
 
 /// The most events in a report.
 pub(super) const EVENTS_MAX: usize = 100;
@@ -135,7 +135,7 @@ impl History {
     }
 }
 
-impl Inner {
+impl Monitoring {
     /// Records the changes since the last call.
     pub(crate) fn record_history(&self) {
         let (Some(topology), Some(cluster)) = (self.core.topology(), self.core.links().cluster()) else { return };
@@ -146,7 +146,8 @@ impl Inner {
         let nodes = topology.nodes().iter().map(|(key, entry)| (*key, entry.id.clone(), member(*key))).collect();
         let leader = |group: &GroupId| Some((*group, self.core.router().leader(*group)?.leader.node));
         let leaders = topology.placements().keys().filter_map(leader).collect();
-        let (now, mut history) = (millis(self.core.env().now()), self.monitoring.history.lock());
+        let now = millis(self.core.env().now());
+        let mut history = self.history.lock();
         history.see_nodes(now, nodes);
         history.see_groups(now, topology.placements().keys().copied().collect());
         history.see_leaders(now, leaders);

@@ -28,13 +28,14 @@ use self::entities::{EntityReport, LastListing, StuckList, key_of, report_of};
 use self::history::History;
 use self::query::{Answer, Question};
 use self::view::{ClusterReport, Health, Status, Stop};
-use super::backup::BackupCluster;
+use super::backup::{BackupCluster, Backups};
 use crate::actor::stored::millis;
 use crate::base::{EntityId, NodeId, label, line};
-use crate::entity::{Ids, ScanError, Stuck};
-use crate::node::Node;
+use crate::entity::{EntityTypes, Ids, ScanError, Stuck};
 use crate::node::cluster::leave::has_replacement;
-use crate::node::inner::Inner;
+use crate::node::cluster::placement::Reconciler;
+use crate::node::cluster::ready::ReadyCheck;
+use crate::node::core::Core;
 use crate::node::peers::Capability;
 
 /// How long callers share one report.
@@ -44,8 +45,12 @@ const REPORT_LIFETIME: Duration = Duration::from_millis(500);
 const LEAVE_ANSWER_MAX: Duration = Duration::from_secs(5);
 
 /// The part of a node that its monitors share.
-#[derive(Default)]
 pub(crate) struct Monitoring {
+    core: Arc<Core>,
+    entity_types: EntityTypes,
+    reconciler: Arc<Reconciler>,
+    ready: Arc<ReadyCheck>,
+    backups: Arc<Backups>,
     /// The last report, with its begin and its end. It is locked while the next one is made.
     last: tokio::sync::Mutex<Option<(Arc<ClusterReport>, Instant, Instant)>>,
     history: Mutex<History>,
@@ -67,7 +72,7 @@ pub(crate) struct Monitoring {
 /// ```
 #[derive(Clone)]
 pub struct Monitor {
-    inner: Weak<Inner>,
+    monitoring: Weak<Monitoring>,
     cluster: Arc<str>,
     id: NodeId,
 }
@@ -97,36 +102,61 @@ impl From<ScanError> for MonitorError {
 }
 
 impl Monitoring {
+    pub(crate) fn new(
+        core: Arc<Core>,
+        entity_types: EntityTypes,
+        reconciler: Arc<Reconciler>,
+        ready: Arc<ReadyCheck>,
+        backups: Arc<Backups>,
+    ) -> Arc<Self> {
+        Arc::new(Self {
+            core,
+            entity_types,
+            reconciler,
+            ready,
+            backups,
+            last: tokio::sync::Mutex::default(),
+            history: Mutex::default(),
+            listing: Mutex::default(),
+            leave: watch::Sender::default(),
+            started_ms: OnceLock::new(),
+            will_stop: AtomicBool::new(false),
+        })
+    }
+
+    /// Returns a handle for the program. From now on, the history has the dead letters.
+    pub(crate) fn monitor(self: &Arc<Self>) -> Monitor {
+        self.history.lock().subscription.get_or_insert_with(|| self.core.env().dead_letters().subscribe());
+        Monitor {
+            monitoring: Arc::downgrade(self),
+            cluster: self.core.system().name().into(),
+            id: self.core.id().clone(),
+        }
+    }
+
     /// Returns whether the program has asked for a monitor.
     pub(crate) fn has_monitor(&self) -> bool {
         self.history.lock().subscription.is_some()
     }
 }
 
-impl Node {
-    /// Returns a handle that reports the health of the cluster, and reads its entities without calling them.
-    pub fn monitor(&self) -> Monitor {
-        let subscribe = || self.inner.core.env().dead_letters().subscribe();
-        self.inner.monitoring.history.lock().subscription.get_or_insert_with(subscribe);
-        Monitor { inner: Arc::downgrade(&self.inner), cluster: self.name().into(), id: self.id() }
-    }
-}
-
 impl Monitor {
-    /// Returns whether the node has not [ended](Node::ended) by itself, and was not dropped. It does not depend on other nodes.
+    /// Returns whether the node has not [ended](crate::cluster::Node::ended) by itself, and was not dropped. It does not depend on other nodes.
     pub fn is_alive(&self) -> bool {
-        self.inner.upgrade().is_some_and(|inner| inner.core.readiness().why_ended().is_none())
+        self.monitoring.upgrade().is_some_and(|monitoring| monitoring.core.readiness().why_ended().is_none())
     }
 
-    /// Returns [`Node::is_serving`].
+    /// Returns [`Node::is_serving`](crate::cluster::Node::is_serving).
     pub fn is_serving(&self) -> bool {
-        self.inner.upgrade().is_some_and(|inner| inner.ready.is_serving())
+        self.monitoring.upgrade().is_some_and(|monitoring| monitoring.ready.is_serving())
     }
 
     /// Has this node count as stopping in the reports of all nodes. Call it if the program still has work to finish before
-    /// [`Node::shutdown`], so that [`can_stop`](Self::can_stop) refuses a second node meanwhile.
+    /// [`Node::shutdown`](crate::cluster::Node::shutdown), so that [`can_stop`](Self::can_stop) refuses a second node meanwhile.
     pub fn announce_stop(&self) {
-        self.inner.upgrade().inspect(|inner| inner.monitoring.will_stop.store(true, Ordering::Release));
+        if let Some(monitoring) = self.monitoring.upgrade() {
+            monitoring.will_stop.store(true, Ordering::Release);
+        }
     }
 
     /// Returns the report of the cluster. It waits half a second at most for other nodes, and needs no majority. Callers share a report
@@ -137,17 +167,18 @@ impl Monitor {
 
     /// Returns a report that has begun after `since`, or else a recent one.
     async fn report(&self, since: Option<Instant>) -> Arc<ClusterReport> {
-        let Ok(inner) = self.running() else {
+        let Ok(monitoring) = self.running() else {
             let health = Health::unknown(format!("{} has stopped.", label(&self.id)), "Ask another node.");
             return Arc::new(ClusterReport::empty(&self.cluster, &self.id, millis(SystemTime::now()), health));
         };
-        let mut last = inner.monitoring.last.lock().await;
+        let mut last = monitoring.last.lock().await;
         if let Some((report, begun, ended)) = &*last
             && since.map_or_else(|| ended.elapsed() < REPORT_LIFETIME, |since| *begun > since)
         {
             return report.clone();
         }
-        let (begun, report) = (Instant::now(), Arc::new(inner.report().await));
+        let begun = Instant::now();
+        let report = Arc::new(monitoring.report().await);
         *last = Some((report.clone(), begun, Instant::now()));
         report
     }
@@ -208,35 +239,36 @@ impl Monitor {
     }
 
     async fn repair(&self, key: &str, discards: bool) -> Result<(), MonitorError> {
-        let inner = self.admitted()?;
-        let (listed, errors) = inner.list_stuck().await;
+        let monitoring = self.admitted()?;
+        let (listed, errors) = monitoring.list_stuck().await;
         let Some(stuck) = listed.iter().find(|stuck: &&Stuck| key_of(stuck) == key) else {
             let gone =
                 || MonitorError::NotFound(format!("stuck work with the key `{}`; it may have succeeded", label(&key)));
             return Err(errors.into_iter().next().map_or_else(gone, MonitorError::Unavailable));
         };
         let repaired = if discards { stuck.discard().await } else { stuck.retry().await };
-        inner.stuck_has_changed();
+        monitoring.stuck_has_changed();
         repaired.map_err(|error| MonitorError::Unavailable(format!("cannot change the stuck work: {}", line(&error))))
     }
 
-    /// Asks the program of a node to [leave](Node::leave) the cluster, and returns when it has agreed. Only a program that waits in
+    /// Asks the program of a node to [leave](crate::cluster::Node::leave) the cluster, and returns when it has agreed. Only a program that waits in
     /// [`asked_to_leave`](Self::asked_to_leave) agrees. The last node that can hold replicas is not asked.
     pub fn ask_to_leave<'a>(&'a self, node: &'a str) -> BoxFuture<'a, Result<(), MonitorError>> {
         async move {
-            let (inner, cannot) = (self.admitted()?, |why| format!("cannot make {} leave: {why}", label(&node)));
-            let topology = inner.core.topology().ok_or_else(|| unknown_node(node))?;
+            let monitoring = self.admitted()?;
+            let cannot = |why| format!("cannot make {} leave: {why}", label(&node));
+            let topology = monitoring.core.topology().ok_or_else(|| unknown_node(node))?;
             let (&key, _) =
                 topology.nodes().iter().find(|(_, it)| it.id.as_str() == node).ok_or_else(|| unknown_node(node))?;
-            let reaches = |other| other == inner.core.me() || inner.core.links().reaches(other);
+            let reaches = |other| monitoring.core.reaches(other);
             let refusal = if !reaches(key) {
                 "it is unreachable; start it, or wait until the cluster removes it"
             } else if !has_replacement(&topology, key, reaches) {
                 "no other node could take over its replicas; start one first"
             } else {
-                match inner.query(key, Question::Leave, LEAVE_ANSWER_MAX).await {
+                match monitoring.query(key, Question::Leave, LEAVE_ANSWER_MAX).await {
                     Some(Answer::Leaves(true)) => return Ok(()),
-                    None if inner.core.links().supports(key, Capability::Queries) => {
+                    None if monitoring.core.links().supports(key, Capability::Queries) => {
                         return Err(MonitorError::Unavailable(cannot("it has not answered; look whether it leaves")));
                     }
                     _ => "its program does not take this request; use `casty_http::run`, or call `Node::leave` there",
@@ -247,10 +279,10 @@ impl Monitor {
         .boxed()
     }
 
-    /// Waits until an operator [asks](Self::ask_to_leave) this node to leave. Then call [`Node::leave`]. The node agrees to such requests
+    /// Waits until an operator [asks](Self::ask_to_leave) this node to leave. Then call [`Node::leave`](crate::cluster::Node::leave). The node agrees to such requests
     /// from this call until the future is dropped.
     pub fn asked_to_leave(&self) -> BoxFuture<'static, ()> {
-        let requests = self.inner.upgrade().map(|inner| inner.monitoring.leave.subscribe());
+        let requests = self.monitoring.upgrade().map(|monitoring| monitoring.leave.subscribe());
         async move {
             let Some(mut requests) = requests else { return std::future::pending().await };
             if requests.changed().await.is_err() {
@@ -260,25 +292,25 @@ impl Monitor {
         .boxed()
     }
 
-    /// Returns the builder of [`Node::backup_cluster`].
+    /// Returns the builder of [`Node::backup_cluster`](crate::cluster::Node::backup_cluster).
     pub fn backup_cluster(&self, folder: impl Into<PathBuf>) -> Result<BackupCluster, MonitorError> {
         Ok(BackupCluster::new(self.admitted()?.backups.clone(), folder.into()))
     }
 
     /// Returns the node if it belongs to a cluster.
-    fn admitted(&self) -> Result<Arc<Inner>, MonitorError> {
-        let inner = self.running()?;
-        if inner.core.topology().is_none_or(|topology| !topology.nodes().contains_key(&inner.core.me())) {
+    fn admitted(&self) -> Result<Arc<Monitoring>, MonitorError> {
+        let monitoring = self.running()?;
+        if monitoring.core.topology_if_admitted().is_none() {
             let why = format!("cannot answer: {} is in no cluster yet; wait, or ask another node", label(&self.id));
             return Err(MonitorError::Unavailable(why));
         }
-        Ok(inner)
+        Ok(monitoring)
     }
 
-    fn running(&self) -> Result<Arc<Inner>, MonitorError> {
+    fn running(&self) -> Result<Arc<Monitoring>, MonitorError> {
         let stopped =
             || MonitorError::Unavailable(format!("cannot answer: {} has stopped; ask another node", label(&self.id)));
-        self.inner.upgrade().filter(|inner| !inner.core.readiness().stops()).ok_or_else(stopped)
+        self.monitoring.upgrade().filter(|monitoring| !monitoring.core.readiness().stops()).ok_or_else(stopped)
     }
 }
 

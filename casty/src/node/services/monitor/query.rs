@@ -8,12 +8,12 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
+use super::Monitoring;
 use super::view::{Disk, Event, HandlerReport, Histogram, NodeDetails, TypeReport};
 use crate::actor::stored::millis;
 use crate::base::{GroupId, NodeKey, Tally};
 use crate::net::Lane;
 use crate::net::wire::Kind;
-use crate::node::inner::Inner;
 use crate::node::peers::Capability;
 use crate::raft::Group;
 
@@ -75,7 +75,7 @@ impl Led {
     }
 }
 
-impl Inner {
+impl Monitoring {
     /// Returns the answer of a node. `None` if it is unreachable, runs casty 0.1.0, or does not answer in time.
     pub(super) async fn query(&self, node: NodeKey, question: Question, patience: Duration) -> Option<Answer> {
         if node == self.core.me() {
@@ -88,7 +88,7 @@ impl Inner {
         self.core.calls().ask(node, Instant::now() + patience, send).await.ok()
     }
 
-    pub(crate) fn query_received(&self, from: NodeKey, query: Query) {
+    pub(crate) fn receive(&self, from: NodeKey, query: Query) {
         match query {
             Query::Ask { id, question } => {
                 _ = self.send_query(from, &Query::Answer { id, answer: self.answer(question) })
@@ -105,14 +105,13 @@ impl Inner {
     fn answer(&self, question: Question) -> Answer {
         match question {
             Question::Vitals => Answer::Vitals(Box::new(self.vitals())),
-            Question::Leave => {
-                Answer::Leaves(self.core.readiness().is_leaving() || self.monitoring.leave.send(()).is_ok())
-            }
+            Question::Leave => Answer::Leaves(self.core.readiness().is_leaving() || self.leave.send(()).is_ok()),
         }
     }
 
     pub(super) fn vitals(&self) -> Vitals {
-        let (mut types, mut handlers) = (Vec::new(), Vec::new());
+        let mut types = Vec::new();
+        let mut handlers = Vec::new();
         for meters in self.entity_types.all_meters() {
             let (name, in_memory) = meters.in_memory();
             types.push(TypeReport { name: name.to_owned(), in_memory });
@@ -124,11 +123,12 @@ impl Inner {
             }));
         }
         let calls = |handler: &HandlerReport| handler.time.counts.iter().sum::<u64>();
-        let (env, disk, (repeated, unknown_outcomes)) =
-            (self.core.env(), self.core.stores().vitals(), self.core.router().troubles());
+        let env = self.core.env();
+        let disk = self.core.stores().vitals();
+        let (repeated, unknown_outcomes) = self.core.router().troubles();
         let details = NodeDetails {
             release: env!("CARGO_PKG_VERSION").to_owned(),
-            started_ms: *self.monitoring.started_ms.get_or_init(|| millis(env.now() - self.core.started().elapsed())),
+            started_ms: *self.started_ms.get_or_init(|| millis(env.now() - self.core.started().elapsed())),
             waits_for: if self.ready.has_been_ready() { None } else { self.ready.missing() },
             entities: types.iter().map(|it| it.in_memory).sum(),
             disk: disk
@@ -144,21 +144,23 @@ impl Inner {
         };
         Vitals {
             details,
-            is_stopping: self.core.readiness().stops() || self.monitoring.will_stop.load(Ordering::Acquire),
+            is_stopping: self.core.readiness().stops() || self.will_stop.load(Ordering::Acquire),
             is_full: self.core.stores().is_full(),
             is_blocked: env.entities_are_blocked(),
             led: self.core.host().groups().iter().filter_map(|group| self.led(group)).collect(),
             types: busiest(types, |it| it.in_memory),
             handlers: busiest(handlers, calls),
-            dead_letters: self.monitoring.history.lock().dead_letters(),
+            dead_letters: self.history.lock().dead_letters(),
         }
     }
 
     fn led(&self, group: &Arc<Group>) -> Option<Led> {
         let term = group.leadership().borrow().ours?.term;
-        let (voters, mut answering, mut caught_up) = (group.voter_sets(), group.answering(), group.roster().caught_up);
+        let voters = group.voter_sets();
+        let mut answering = group.answering();
+        let mut caught_up = group.roster().caught_up;
         let votes = |node: &NodeKey| voters.iter().any(|set| set.contains(node));
-        answering.retain(|node| votes(node) && (*node == self.core.me() || self.core.links().reaches(*node)));
+        answering.retain(|node| votes(node) && self.core.reaches(*node));
         caught_up.insert(self.core.me());
         caught_up.retain(votes);
         Some(Led { group: group.id(), term, voters, answering, caught_up })

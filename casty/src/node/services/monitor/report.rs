@@ -7,6 +7,7 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use futures_util::future::join_all;
 
+use super::Monitoring;
 use super::history::{EVENTS_MAX, History};
 use super::query::{Answer, Question, Vitals};
 use super::survey::Survey;
@@ -14,7 +15,6 @@ use super::view::{ClusterReport, HandlerReport, Health, NodeReport, NodeState, S
 use crate::actor::stored::millis;
 use crate::base::{CollectTree, GroupId, NodeId, NodeKey, Tally, label, line};
 use crate::node::cluster::meta::{Stay, Topology};
-use crate::node::inner::Inner;
 use crate::node::peers::Capability;
 
 /// How long a report waits for the figures of a node.
@@ -23,24 +23,33 @@ const VITALS_MAX: Duration = Duration::from_millis(500);
 impl ClusterReport {
     /// Returns a report without nodes.
     pub(super) fn empty(name: &str, served_by: &NodeId, time_ms: u64, health: Health) -> Self {
-        let (nodes, groups, types, handlers, stuck, events) = Default::default();
-        let (name, served_by, bucket_bounds_us) = (name.to_owned(), served_by.clone(), Tally::bounds().collect());
-        Self { name, served_by, time_ms, health, nodes, groups, types, handlers, stuck, events, bucket_bounds_us }
+        Self {
+            name: name.to_owned(),
+            served_by: served_by.clone(),
+            time_ms,
+            health,
+            nodes: Vec::new(),
+            groups: Vec::new(),
+            types: Vec::new(),
+            handlers: Vec::new(),
+            stuck: None,
+            events: Vec::new(),
+            bucket_bounds_us: Tally::bounds().collect(),
+        }
     }
 }
 
-impl Inner {
+impl Monitoring {
     /// Returns the report of a node that has not stopped.
     pub(super) async fn report(self: &Arc<Self>) -> ClusterReport {
-        let Some(topology) = self.core.topology().filter(|topology| topology.nodes().contains_key(&self.core.me()))
-        else {
+        let Some(topology) = self.core.topology_if_admitted() else {
             return self.report_alone();
         };
         let survey = self.ask_all(&topology).await;
         self.record_history();
         let stuck = self.count_stuck();
         let mut report = self.empty_report(survey.health(stuck.unwrap_or(0)));
-        let history = self.monitoring.history.lock();
+        let history = self.history.lock();
         let nodes =
             topology.nodes().keys().map(|node| self.node_report(*node, &survey, &history, report.health.status));
         report.nodes = nodes.collect();
@@ -51,8 +60,9 @@ impl Inner {
         report.events.truncate(EVENTS_MAX);
         report.groups = survey.groups.iter().map(|group| survey.report_of(group)).collect();
         let declared = self.entity_types.declared().into_iter().map(|declaration| declaration.name);
-        (report.types, report.handlers, report.stuck) =
-            (types(declared, &survey.vitals), handlers(survey.vitals), stuck);
+        report.types = types(declared, &survey.vitals);
+        report.handlers = handlers(survey.vitals);
+        report.stuck = stuck;
         report
     }
 
@@ -62,8 +72,8 @@ impl Inner {
 
     /// Returns the report of a node that is in no cluster.
     fn report_alone(&self) -> ClusterReport {
-        let (details, member) =
-            (self.vitals().details, self.core.links().cluster().map(|cluster| cluster.me().clone()));
+        let details = self.vitals().details;
+        let member = self.core.links().cluster().map(|cluster| cluster.me().clone());
         let advice = format!("It waits for {}.", line(&details.waits_for.as_deref().unwrap_or("its shutdown")));
         let mut report =
             self.empty_report(Health::unknown(format!("{} is in no cluster.", label(self.core.id())), &advice));
@@ -85,7 +95,7 @@ impl Inner {
     }
 
     async fn ask_all<'a>(&self, topology: &'a Topology) -> Survey<'a> {
-        let reaches = |node: &NodeKey| *node == self.core.me() || self.core.links().reaches(*node);
+        let reaches = |node: &NodeKey| self.core.reaches(*node);
         let ask = |&node| self.query(node, Question::Vitals, VITALS_MAX).map(move |answer| (node, answer)).boxed();
         let answers = join_all(topology.nodes().keys().filter(|node| reaches(node)).map(ask).collect::<Vec<_>>()).await;
         let vitals = answers.into_iter().filter_map(|(node, answer)| match answer? {
@@ -106,9 +116,10 @@ impl Inner {
     }
 
     fn node_report(&self, node: NodeKey, survey: &Survey<'_>, history: &History, status: Status) -> NodeReport {
-        let (entry, seen) = (&survey.topology.nodes()[&node], history.node(node));
-        let (member, since) =
-            (seen.and_then(|seen| seen.member.as_ref()), seen.and_then(|seen| seen.unreachable_since_ms));
+        let entry = &survey.topology.nodes()[&node];
+        let seen = history.node(node);
+        let member = seen.and_then(|seen| seen.member.as_ref());
+        let since = seen.and_then(|seen| seen.unreachable_since_ms);
         let state = match entry.stay {
             _ if !survey.reachable.contains(&node) => NodeState::Unreachable,
             Stay::Leaves => NodeState::Leaving,
@@ -133,7 +144,9 @@ impl Inner {
 fn types(declared: impl Iterator<Item = String>, vitals: &BTreeMap<NodeKey, Vitals>) -> Vec<TypeReport> {
     let mut sums: BTreeMap<String, u64> = declared.map(|name| (name, 0)).collect_tree();
     for TypeReport { name, in_memory } in vitals.values().flat_map(|vitals| &vitals.types) {
-        sums.get_mut(name).into_iter().for_each(|sum| *sum = sum.saturating_add(*in_memory));
+        if let Some(sum) = sums.get_mut(name) {
+            *sum = sum.saturating_add(*in_memory);
+        }
     }
     sums.into_iter().map(|(name, in_memory)| TypeReport { name, in_memory }).collect()
 }
@@ -145,11 +158,9 @@ fn handlers(vitals: BTreeMap<NodeKey, Vitals>) -> Vec<HandlerReport> {
         let is_same = (&next.entity_type, &next.message) == (&sum.entity_type, &sum.message);
         if is_same {
             sum.panics = sum.panics.saturating_add(next.panics);
-            sum.time
-                .counts
-                .iter_mut()
-                .zip(&next.time.counts)
-                .for_each(|(sum, count)| *sum = sum.saturating_add(*count));
+            for (sum, count) in sum.time.counts.iter_mut().zip(&next.time.counts) {
+                *sum = sum.saturating_add(*count);
+            }
         }
         is_same
     });
