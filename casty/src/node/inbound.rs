@@ -231,7 +231,7 @@ impl Inner {
                 self.core.links().control(from, &ControlMessage::Polled { id, answer: self.polls.answer(poll) });
             }
             ControlMessage::Polled { id, answer } => self.core.calls().answered(from, id, answer),
-            ControlMessage::Pong { sent } => self.record_round_trip(from, sent),
+            ControlMessage::Pong { sent } => self.meters.record_round_trip(from, sent),
             ControlMessage::Needs(types) => {
                 for needs in &types {
                     self.entity_types.needs().learn(needs, self.core.env().provided());

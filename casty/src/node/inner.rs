@@ -23,6 +23,7 @@ use super::services::gateway::Gateway;
 use super::services::group_recovery::Recoveries;
 use super::services::level::Upgrades;
 use super::services::machines::Machines;
+use super::services::meters::Meters;
 use super::services::monitor::Monitoring;
 use super::services::names::NameService;
 use super::services::polls::Polls;
@@ -69,6 +70,7 @@ pub(crate) struct Inner {
     pub(super) gateway: Arc<Gateway>,
     pub(super) ready: Arc<ReadyCheck>,
     pub(super) monitoring: Arc<Monitoring>,
+    pub(super) meters: Arc<Meters>,
 }
 
 impl Inner {

@@ -33,6 +33,7 @@ use super::services::gateway::Gateway;
 use super::services::group_recovery::Recoveries;
 use super::services::level::Upgrades;
 use super::services::machines::Machines;
+use super::services::meters::Meters;
 use super::services::monitor::Monitoring;
 use super::services::names::NameService;
 use super::services::names::NodeNaming;
@@ -141,7 +142,7 @@ fn start_tasks(inner: &Arc<Inner>, config: &NodeConfig) {
     inner.core.tasks().spawn(inner.core.router().clone().run());
     inner.core.tasks().spawn(inner.clone().run(config.founding_delay()));
     inner.core.tasks().spawn(inner.clone().reconcile());
-    inner.core.tasks().spawn(inner.clone().measure());
+    inner.core.tasks().spawn(inner.meters.clone().run());
     inner.core.tasks().spawn(inner.clone().report_load());
     inner.core.tasks().spawn(inner.clone().split_large_tables(config.table_bytes_max()));
     inner.core.tasks().spawn(inner.gateway.clone().publish_level());
@@ -205,6 +206,7 @@ fn assemble(
     let ready = ReadyCheck::new(core.clone(), admission.clone());
     let monitoring =
         Monitoring::new(core.clone(), entity_types.clone(), reconciler.clone(), ready.clone(), backups.clone());
+    let meters = Meters::new(core.clone(), ready.clone(), monitoring.clone());
     Arc::new(Inner {
         core,
         leave_patience: config.leave_patience,
@@ -227,6 +229,7 @@ fn assemble(
         gateway,
         ready,
         monitoring,
+        meters,
     })
 }
 

@@ -10,9 +10,11 @@ use crate::base::meters::{Gauge, Histogram, describe_gauge, describe_seconds};
 use crate::base::{GroupId, NodeKey};
 use crate::entity::allocation::Placement;
 use crate::node::cluster::meta::{Stay, Topology};
+use crate::node::cluster::ready::ReadyCheck;
 use crate::node::control::ControlMessage;
-use crate::node::inner::Inner;
+use crate::node::core::Core;
 use crate::node::peers::Capability;
+use crate::node::services::monitor::Monitoring;
 use crate::raft::Roster;
 
 const READY: &str = "casty_ready";
@@ -32,7 +34,7 @@ const ROUND_TRIP: &str = "casty_link_round_trip_seconds";
 const PERIOD: Duration = Duration::from_secs(1);
 
 /// The metrics of a node. They have the label `system`.
-struct Meters {
+struct Gauges {
     ready: Gauge,
     nodes: [Gauge; 3],
     losses: Gauge,
@@ -44,7 +46,7 @@ struct Meters {
     stuck: Gauge,
 }
 
-impl Meters {
+impl Gauges {
     fn new(system: &str) -> Self {
         describe();
         let gauge = |name, more: &[(&'static str, &'static str)]| {
@@ -67,25 +69,38 @@ impl Meters {
     }
 }
 
-impl Inner {
+/// Measures a node and its cluster.
+pub(crate) struct Meters {
+    core: Arc<Core>,
+    ready: Arc<ReadyCheck>,
+    monitoring: Arc<Monitoring>,
+}
+
+impl Meters {
+    pub(crate) fn new(core: Arc<Core>, ready: Arc<ReadyCheck>, monitoring: Arc<Monitoring>) -> Arc<Self> {
+        Arc::new(Self { core, ready, monitoring })
+    }
+
     /// Updates the metrics of the node until it stops.
-    pub(crate) async fn measure(self: Arc<Self>) {
-        let meters = Meters::new(self.core.system().name());
+    pub(crate) async fn run(self: Arc<Self>) {
+        let gauges = Gauges::new(self.core.system().name());
         let mut period = interval(self.core.env().idle_period(PERIOD));
         period.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             period.tick().await;
-            self.measure_once(&meters);
+            self.measure_once(&gauges);
             self.monitoring.record_history();
         }
     }
 
-    fn measure_once(self: &Arc<Self>, meters: &Meters) {
+    fn measure_once(&self, gauges: &Gauges) {
         let topology = self.core.topology();
-        meters.ready.set(f64::from(u8::from(self.ready.missing().is_none())));
+        gauges.ready.set(f64::from(u8::from(self.ready.missing().is_none())));
         let states = topology.as_deref().map(|topology| self.count_nodes(topology)).unwrap_or_default();
-        meters.nodes.iter().zip(states).for_each(|(gauge, nodes)| gauge.set(nodes as f64));
-        let reaches = |node: NodeKey| node == self.core.me() || self.core.links().reaches(node);
+        for (gauge, nodes) in gauges.nodes.iter().zip(states) {
+            gauge.set(nodes as f64);
+        }
+        let reaches = |node| self.core.reaches(node);
         let roster = |group| {
             self.core
                 .host()
@@ -94,31 +109,35 @@ impl Inner {
                 .map(|led| led.roster())
         };
         let losses = topology.as_deref().map_or(0, |topology| losses_tolerated(topology, roster, reaches));
-        meters.losses.set(losses as f64);
+        gauges.losses.set(losses as f64);
         let groups = self.core.host().groups();
         let led = groups.iter().filter(|group| group.leadership().borrow().ours.is_some()).count();
-        meters.groups.iter().zip([led, groups.len() - led]).for_each(|(gauge, groups)| gauge.set(groups as f64));
+        let [leading, following] = &gauges.groups;
+        leading.set(led as f64);
+        following.set((groups.len() - led) as f64);
         let placements = || topology.iter().flat_map(|topology| topology.placements());
         let has_no_leader = |group: GroupId| {
             self.core.router().leader(group).is_none()
                 && self.core.host().group(group).is_none_or(|group| group.leadership().borrow().leader.is_none())
         };
-        meters.leaderless.set(placements().filter(|(group, _)| has_no_leader(**group)).count() as f64);
-        meters.unsettled.set(placements().filter(|(_, placement)| !placement.is_settled()).count() as f64);
+        gauges.leaderless.set(placements().filter(|(group, _)| has_no_leader(**group)).count() as f64);
+        gauges.unsettled.set(placements().filter(|(_, placement)| !placement.is_settled()).count() as f64);
         for group in groups {
             let labels =
                 [("system", Cow::from(self.core.system().name().to_owned())), ("group", group.id().to_string().into())];
             Gauge::new(LAG, &labels).set(group.replica_lag().unwrap_or(0) as f64);
         }
-        meters.transfers.set(self.core.host().transfers() as f64);
-        meters.clients.set(self.core.links().cluster().map_or(0, |cluster| cluster.clients()) as f64);
+        gauges.transfers.set(self.core.host().transfers() as f64);
+        gauges.clients.set(self.core.links().cluster().map_or(0, |cluster| cluster.clients()) as f64);
         // One node counts for the whole cluster. While a group does not answer, the last count stays.
         let stuck = if self.core.leads_meta() && self.monitoring.has_monitor() {
             self.monitoring.count_stuck()
         } else {
             Some(0)
         };
-        stuck.into_iter().for_each(|stuck| meters.stuck.set(stuck as f64));
+        if let Some(stuck) = stuck {
+            gauges.stuck.set(stuck as f64);
+        }
         self.core.stores().measure();
         self.core.links().control_all_with(
             Capability::Pings,
@@ -139,7 +158,7 @@ impl Inner {
     fn count_nodes(&self, topology: &Topology) -> [usize; 3] {
         let mut states = [0; 3];
         for (node, entry) in topology.nodes() {
-            let is_up = *node == self.core.me() || self.core.links().reaches(*node);
+            let is_up = self.core.reaches(*node);
             states[match entry.stay {
                 Stay::Leaves => 2,
                 _ if is_up => 0,
