@@ -9,6 +9,8 @@ use tokio::time::{Instant, MissedTickBehavior};
 
 use super::NotReady;
 use super::cluster::admission::{Admission, Outcome};
+use super::cluster::hand_over::HandOver;
+use super::cluster::leave::Departure;
 use super::cluster::placement::Reconciler;
 use super::cluster::proposals::Proposals;
 use super::cluster::ready::ReadyCheck;
@@ -43,8 +45,6 @@ const ANNOUNCE_PERIOD: Duration = Duration::from_secs(1);
 /// The parts of a node. Each part owns its state, and none of them knows this type. Its methods pass events between them.
 pub(crate) struct Inner {
     pub(super) core: Arc<Core>,
-    /// How long this node waits for progress when it leaves.
-    pub(super) leave_patience: Duration,
 
     // The lower layers.
     pub(super) hub: Arc<Hub>,
@@ -55,6 +55,9 @@ pub(crate) struct Inner {
     pub(super) proposals: Arc<Proposals>,
     pub(super) replicas: Arc<Replicas>,
     pub(super) reconciler: Arc<Reconciler>,
+    pub(super) ready: Arc<ReadyCheck>,
+    pub(super) departure: Arc<Departure>,
+    pub(super) hand_over: Arc<HandOver>,
 
     // Services for programs, clients and operators.
     pub(super) compaction: Arc<Compaction>,
@@ -68,7 +71,6 @@ pub(crate) struct Inner {
     pub(super) recoveries: Arc<Recoveries>,
     pub(super) backups: Arc<Backups>,
     pub(super) gateway: Arc<Gateway>,
-    pub(super) ready: Arc<ReadyCheck>,
     pub(super) monitoring: Arc<Monitoring>,
     pub(super) meters: Arc<Meters>,
 }

@@ -3,7 +3,9 @@
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 
+use super::LeaveError;
 use super::{Node, NotReady};
+use crate::actor::ShutdownReport;
 
 impl Node {
     /// Waits until the node can take its full part in the cluster: the cluster has admitted it, no group lacks a replica
@@ -30,5 +32,30 @@ impl Node {
     /// Returns what [`ready`](Self::ready) still waits for.
     pub(crate) fn missing(&self) -> Option<String> {
         self.inner.ready.missing()
+    }
+
+    /// Leaves the cluster permanently, and stops the node. Before that, the node transfers its leaderships, and other nodes
+    /// take over its replicas, so no request fails. If this is the last node, the state of the cluster is lost, unless the node
+    /// has a `data_dir`.
+    ///
+    /// After other nodes have taken over, the next start of this node clears its `data_dir` and joins as a new node. For a
+    /// restart, use [`shutdown`](Self::shutdown), which keeps the data.
+    ///
+    /// If all nodes leave at the same time, one of them takes over from the others and stops last. Only its `data_dir` then has
+    /// the state of the cluster.
+    ///
+    /// This takes as long as it takes to copy the state. Every ten seconds, the log says how many groups are left.
+    /// [`placements`](Self::placements) shows them too.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the other nodes have made no progress for one minute. The node then continues to run, and the other nodes
+    /// continue to take over. Call `leave` again, or stop the node with [`shutdown`](Self::shutdown).
+    pub fn leave(&self) -> BoxFuture<'_, Result<ShutdownReport, LeaveError>> {
+        async move {
+            self.inner.departure.leave().await?;
+            Ok(self.shutdown().await)
+        }
+        .boxed()
     }
 }

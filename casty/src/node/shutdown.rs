@@ -73,10 +73,12 @@ impl Node {
     async fn stop(&self, actors: BoxFuture<'_, ShutdownReport>, at_once: bool) -> ShutdownReport {
         self.inner.core.readiness().begin_to_stop();
         if !at_once {
-            self.inner.hand_over_leaderships().await;
+            // Other nodes do not transfer leaderships back to a node that announces that it stops.
+            self.inner.announce(None);
+            self.inner.hand_over.transfer_leaderships().await;
         }
         self.inner.reconciler.set_rescues(false);
-        let mut drain = if at_once { None } else { Some(self.inner.drain_regions().await) };
+        let mut drain = if at_once { None } else { Some(self.inner.hand_over.drain_regions().await) };
         let deadline = Instant::now() + LAST_SENDS_MAX;
         if !at_once {
             // Their handlers may need the actors of this node.
@@ -86,7 +88,7 @@ impl Node {
         let report = actors.await;
         self.inner.core.router().begin_to_close(&NotReady::ShutDown.to_string());
         let _ended = match &mut drain {
-            Some(drain) => Some(self.inner.end_entities(drain, Instant::now() + time_left).await),
+            Some(drain) => Some(self.inner.hand_over.end_entities(drain, Instant::now() + time_left).await),
             None => None,
         };
         self.inner.hub.close(&NotReady::ShutDown.to_string());

@@ -13,6 +13,8 @@ use tokio::time::timeout;
 
 use super::cluster::admission::Admission;
 use super::cluster::bootstrap::{Bootstrap, Terms};
+use super::cluster::hand_over::HandOver;
+use super::cluster::leave::Departure;
 use super::cluster::placement::Reconciler;
 use super::cluster::proposals::Proposals;
 use super::cluster::ready::ReadyCheck;
@@ -207,9 +209,12 @@ fn assemble(
     let monitoring =
         Monitoring::new(core.clone(), entity_types.clone(), reconciler.clone(), ready.clone(), backups.clone());
     let meters = Meters::new(core.clone(), ready.clone(), monitoring.clone());
+    let departure =
+        Departure::new(core.clone(), admission.clone(), proposals.clone(), reconciler.clone(), config.leave_patience);
+    let hand_over =
+        HandOver::new(core.clone(), admission.clone(), proposals.clone(), replicas.clone(), reconciler.clone());
     Arc::new(Inner {
         core,
-        leave_patience: config.leave_patience,
         hub,
         entity_types,
         admission,
@@ -230,6 +235,8 @@ fn assemble(
         ready,
         monitoring,
         meters,
+        departure,
+        hand_over,
     })
 }
 

@@ -7,12 +7,16 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use tokio::time::{Instant, interval, timeout, timeout_at};
 
+use super::admission::Admission;
 use super::leave::has_replacement;
 use super::meta::{Command, Topology};
+use super::placement::Reconciler;
+use super::proposals::Proposals;
+use super::replicas::Replicas;
 use crate::base::{GroupId, NodeKey, line};
 use crate::entity::allocation::Placement;
 use crate::entity::region::{Drain, Hold, Leaving, Pause};
-use crate::node::inner::Inner;
+use crate::node::core::Core;
 use crate::raft::Group;
 
 /// How long other nodes may take to become the leaders, after the regions have settled.
@@ -33,12 +37,29 @@ const ABSENT_MAX: Duration = Duration::from_secs(2);
 /// How often the node checks whether they have.
 const RESCUE_PERIOD: Duration = Duration::from_millis(20);
 
-impl Inner {
+/// Passes the work of a stopping node to others.
+pub(crate) struct HandOver {
+    core: Arc<Core>,
+    admission: Arc<Admission>,
+    proposals: Arc<Proposals>,
+    replicas: Arc<Replicas>,
+    reconciler: Arc<Reconciler>,
+}
+
+impl HandOver {
+    pub(crate) fn new(
+        core: Arc<Core>,
+        admission: Arc<Admission>,
+        proposals: Arc<Proposals>,
+        replicas: Arc<Replicas>,
+        reconciler: Arc<Reconciler>,
+    ) -> Arc<Self> {
+        Arc::new(Self { core, admission, proposals, replicas, reconciler })
+    }
+
     /// Transfers every leadership of this stopping node to another voter of its group. Groups without a reachable successor stay
     /// here.
-    pub(crate) async fn hand_over_leaderships(self: &Arc<Self>) {
-        // Other nodes do not transfer leaderships back to a node that announces that it stops.
-        self.announce(None);
+    pub(crate) async fn transfer_leaderships(&self) {
         if self.core.readiness().why_ended().is_some() {
             return;
         }
@@ -98,7 +119,8 @@ impl Inner {
 
     /// Returns the voter that should lead a group next: the first one in its placement that has everything and is fit to lead.
     fn successor(&self, group: &Group, tried: &BTreeSet<NodeKey>) -> Option<NodeKey> {
-        let (roster, unfit) = (group.roster(), self.reconciler.unfit());
+        let roster = group.roster();
+        let unfit = self.reconciler.unfit();
         let topology = self.core.topology();
         let planned = topology.iter().filter_map(|topology| topology.placements().get(&group.id()));
         let planned: Vec<_> = planned.flat_map(|placement| placement.replicas.clone()).collect();
@@ -130,7 +152,7 @@ impl Inner {
 
     /// Asks to leave, and waits until no group needs this node for its majority, or no other node can take over any more.
     async fn rescue_groups(&self) {
-        let reaches = |node| node == self.core.me() || self.core.links().reaches(node);
+        let reaches = |node| self.core.reaches(node);
         let waits = |topology: Arc<Topology>| {
             let can_decide = topology.placements().get(&GroupId::META).is_some_and(|at| has_majority(at, reaches));
             can_decide
@@ -142,7 +164,8 @@ impl Inner {
         let leave = Command::Leave { node: self.core.me() };
         // Without a verdict, the cluster removes the node after a while.
         let mut verdict = self.proposals.agree(&leave, Instant::now() + FAREWELL_MAX).await;
-        let (mut period, mut possible_at) = (interval(RESCUE_PERIOD), Instant::now());
+        let mut period = interval(RESCUE_PERIOD);
+        let mut possible_at = Instant::now();
         while self.core.readiness().why_ended().is_none() && self.core.topology().is_some_and(waits) {
             if !self.core.topology().is_some_and(|topology| is_blocked_by_absence(&topology, self.core.me(), reaches)) {
                 possible_at = Instant::now();

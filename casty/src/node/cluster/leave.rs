@@ -1,18 +1,19 @@
 //! Leaves the cluster. Other nodes take over the replicas first.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::FutureExt;
-use futures_util::future::BoxFuture;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 
+use super::admission::Admission;
 use super::meta::{Command, Stay, Topology, Verdict};
-use crate::actor::ShutdownReport;
+use super::placement::Reconciler;
+use super::proposals::Proposals;
 use crate::base::{NodeKey, line};
 use crate::net::{Member, Role};
-use crate::node::inner::Inner;
+use crate::node::core::Core;
 use crate::node::readiness::Readiness;
-use crate::node::{LeaveError, Node, NotReady};
+use crate::node::{LeaveError, NotReady};
 
 /// How often the node asks whether it may leave.
 const ASK_PERIOD: Duration = Duration::from_millis(50);
@@ -22,36 +23,6 @@ const LOOK_PERIOD: Duration = Duration::from_millis(250);
 
 /// How often the node logs how many groups are left.
 const REPORT_PERIOD: Duration = Duration::from_secs(10);
-
-impl Node {
-    /// Leaves the cluster permanently, and stops the node. Before that, the node transfers its leaderships, and other nodes
-    /// take over its replicas, so no request fails. If this is the last node, the state of the cluster is lost, unless the node
-    /// has a `data_dir`.
-    ///
-    /// After other nodes have taken over, the next start of this node clears its `data_dir` and joins as a new node. For a
-    /// restart, use [`shutdown`](Self::shutdown), which keeps the data.
-    ///
-    /// If all nodes leave at the same time, one of them takes over from the others and stops last. Only its `data_dir` then has
-    /// the state of the cluster.
-    ///
-    /// This takes as long as it takes to copy the state. Every ten seconds, the log says how many groups are left.
-    /// [`placements`](Self::placements) shows them too.
-    ///
-    /// # Errors
-    ///
-    /// Fails if the other nodes have made no progress for one minute. The node then continues to run, and the other nodes
-    /// continue to take over. Call `leave` again, or stop the node with [`shutdown`](Self::shutdown).
-    pub fn leave(&self) -> BoxFuture<'_, Result<ShutdownReport, LeaveError>> {
-        async move {
-            let handed_over = self.inner.hand_over().await?;
-            if handed_over && let Err(error) = self.inner.admission.record.end().await {
-                tracing::error!(error = %line(&error), "cannot store that this incarnation has ended; the next start will find out from the cluster");
-            }
-            Ok(self.shutdown().await)
-        }
-        .boxed()
-    }
-}
 
 /// Marks the node as leaving until the attempt has failed or its caller stops waiting. After a success, the mark stays.
 struct Leaving<'a> {
@@ -91,36 +62,57 @@ struct Patience {
 }
 
 impl Patience {
-    fn begin(inner: &Inner) -> Self {
+    fn begin(departure: &Departure) -> Self {
         let now = Instant::now();
-        Self { seen: Self::look(inner), since: now, reported: now }
+        Self { seen: Self::look(departure), since: now, reported: now }
     }
 
-    fn look(inner: &Inner) -> (usize, u64, u64) {
-        let topology = inner.core.topology();
+    fn look(departure: &Departure) -> (usize, u64, u64) {
+        let topology = departure.core.topology();
         let placements = topology.iter().flat_map(|topology| topology.placements().values());
-        let ours: Vec<_> = placements.filter(|placement| placement.has(inner.core.me())).collect();
-        (ours.len(), ours.iter().map(|placement| placement.epoch).sum(), inner.reconciler.copies.reports())
+        let ours: Vec<_> = placements.filter(|placement| placement.has(departure.core.me())).collect();
+        (ours.len(), ours.iter().map(|placement| placement.epoch).sum(), departure.reconciler.copies.reports())
     }
 
     /// Returns whether there was progress recently, and logs it from time to time.
-    fn lasts(&mut self, inner: &Inner) -> bool {
-        let (seen, now) = (Self::look(inner), Instant::now());
+    fn lasts(&mut self, departure: &Departure) -> bool {
+        let seen = Self::look(departure);
+        let now = Instant::now();
         if seen != self.seen {
-            (self.seen, self.since) = (seen, now);
+            self.seen = seen;
+            self.since = now;
         }
         if now.duration_since(self.reported) >= REPORT_PERIOD {
             self.reported = now;
             tracing::info!(groups = seen.0, "leaving the cluster: these groups still count on this node");
         }
-        now.duration_since(self.since) < inner.leave_patience
+        now.duration_since(self.since) < departure.leave_patience
     }
 }
 
-impl Inner {
-    /// Waits until the node can stop without a loss. Returns whether other nodes have taken over, so that the cluster no longer
-    /// needs the data of this node.
-    async fn hand_over(&self) -> Result<bool, LeaveError> {
+/// Takes a node out of its cluster for good.
+pub(crate) struct Departure {
+    core: Arc<Core>,
+    admission: Arc<Admission>,
+    proposals: Arc<Proposals>,
+    reconciler: Arc<Reconciler>,
+    /// How long the node waits for progress.
+    leave_patience: Duration,
+}
+
+impl Departure {
+    pub(crate) fn new(
+        core: Arc<Core>,
+        admission: Arc<Admission>,
+        proposals: Arc<Proposals>,
+        reconciler: Arc<Reconciler>,
+        leave_patience: Duration,
+    ) -> Arc<Self> {
+        Arc::new(Self { core, admission, proposals, reconciler, leave_patience })
+    }
+
+    /// Waits until the node can stop without a loss.
+    pub(crate) async fn leave(&self) -> Result<(), LeaveError> {
         let mut leaving = Leaving::begin(self.core.readiness());
         let mut patience = Patience::begin(self);
         let answer = self.ask_to_leave(&mut patience).await?;
@@ -129,7 +121,13 @@ impl Inner {
             self.wait_for_replacement(&mut patience).await?;
         }
         leaving.succeeded = true;
-        Ok(!matches!(answer, Answer::Last))
+        // The last node has the only state of the cluster, so its next start continues with it.
+        if !matches!(answer, Answer::Last)
+            && let Err(error) = self.admission.record.end().await
+        {
+            tracing::error!(error = %line(&error), "cannot store that this incarnation has ended; the next start will find out from the cluster");
+        }
+        Ok(())
     }
 
     /// Asks the cluster whether this node may leave, until there is an answer. The last node waits until no other node hands
