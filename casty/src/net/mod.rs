@@ -242,4 +242,4 @@ impl Drop for Cluster {
 }
 
 #[cfg(test)]
-mod tests;
+pub(crate) mod tests;

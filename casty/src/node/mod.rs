@@ -22,6 +22,8 @@ mod readiness;
 mod record;
 mod references;
 mod remote;
+#[cfg(test)]
+mod rig;
 pub(crate) mod services;
 mod shutdown;
 mod singleton;

@@ -165,29 +165,18 @@ fn assemble(
     stores: Arc<dyn Stores>,
     record: NodeRecord,
 ) -> Arc<Inner> {
-    let links = NodeLinks::new(cluster, config.levels);
     let entity_types = EntityTypes::new(config.effective_replication().acknowledge);
     let entity_types = entity_types.with_stores(config.entity_stores.iter().cloned());
-    let (me, first_number) = (cluster.me().key, record.first_number());
-    let router_settings = RouterSettings {
-        window: config.window,
-        outbox_posts: config.outbox_posts,
-        ask_timeout: config.ask_timeout,
-        first_number,
-        tracer: config.tracer.clone(),
-        patience: RouterSettings::patience_with(config.effective_raft().election_max),
-    };
+    let me = cluster.me().key;
     let regions = Arc::<Regions>::default();
-    let router = Router::new(me, links.clone(), regions.clone(), router_settings, system.env().clone());
-    let hub = Hub::new(me, links.clone(), &system);
-    hub.set_entity_routes(Arc::new(RouterRoutes::new(router.clone(), entity_types.clone())));
-    let host = Host::of_system(me, links.clone(), RaftSettings { seed, ..config.effective_raft() }, system.name());
+    let core = assemble_core(config, cluster, system, seed, stores, record.first_number(), regions.clone());
+    let hub = Hub::new(me, core.links().clone(), core.system());
+    hub.set_entity_routes(Arc::new(RouterRoutes::new(core.router().clone(), entity_types.clone())));
     let replication = config.effective_replication();
     let terms =
         Terms { size: config.founders(), groups: config.groups_per_founder, replicas: replication.replicas as u8 };
     let may_found = !(config.observer || record.has_lost_storage() || terms.size == 1 && record.had_peers());
     let bootstrap = Bootstrap::new(me, terms, may_found).with_groups(config.wanted_groups());
-    let core = Core::new(cluster.me().id.clone(), first_number, system, links, stores, host, router);
     let admission = Arc::new(Admission::new(core.clone(), record, bootstrap));
     let proposals = Arc::new(Proposals::new(core.clone()));
     let replicas = Arc::new(Replicas::new(core.clone(), proposals.clone(), entity_types.clone(), regions, config));
@@ -238,6 +227,31 @@ fn assemble(
         departure,
         hand_over,
     })
+}
+
+/// Creates the lower layers of a node.
+pub(super) fn assemble_core(
+    config: &NodeConfig,
+    cluster: &Arc<Cluster>,
+    system: ActorSystem,
+    seed: u64,
+    stores: Arc<dyn Stores>,
+    first_number: u64,
+    regions: Arc<Regions>,
+) -> Arc<Core> {
+    let me = cluster.me().key;
+    let links = NodeLinks::new(cluster, config.levels);
+    let router_settings = RouterSettings {
+        window: config.window,
+        outbox_posts: config.outbox_posts,
+        ask_timeout: config.ask_timeout,
+        first_number,
+        tracer: config.tracer.clone(),
+        patience: RouterSettings::patience_with(config.effective_raft().election_max),
+    };
+    let router = Router::new(me, links.clone(), regions, router_settings, system.env().clone());
+    let host = Host::of_system(me, links.clone(), RaftSettings { seed, ..config.effective_raft() }, system.name());
+    Core::new(cluster.me().id.clone(), first_number, system, links, stores, host, router)
 }
 
 /// Reports the actor types that other nodes cannot use.

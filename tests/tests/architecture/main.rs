@@ -5,6 +5,7 @@
 mod http;
 mod limits;
 mod logs;
+mod node;
 mod pages;
 
 use std::collections::BTreeMap;

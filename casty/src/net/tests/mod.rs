@@ -14,4 +14,4 @@ mod neighbours;
 #[cfg(feature = "dns-srv")]
 mod srv;
 mod strangers;
-mod support;
+pub(crate) mod support;

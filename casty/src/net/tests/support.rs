@@ -29,13 +29,13 @@ use crate::net::{
 pub(super) const DEADLINE: Duration = Duration::from_secs(15);
 
 #[derive(Clone, Debug, PartialEq)]
-pub(super) enum Seen {
+pub(crate) enum Seen {
     Frame(NodeKey, Kind, Bytes),
     Event(PeerEvent),
 }
 
 /// Returns a filter for the bodies of frames.
-pub(super) fn frame(from: NodeKey, of: Kind) -> impl FnMut(&Seen) -> Option<Bytes> {
+pub(crate) fn frame(from: NodeKey, of: Kind) -> impl FnMut(&Seen) -> Option<Bytes> {
     move |seen| match seen {
         Seen::Frame(key, kind, body) if (*key, *kind) == (from, of) => Some(body.clone()),
         _ => None,
@@ -54,8 +54,8 @@ impl Inbound for Recorder {
     }
 }
 
-pub(super) struct Node {
-    pub(super) cluster: Arc<Cluster>,
+pub(crate) struct Node {
+    pub(crate) cluster: Arc<Cluster>,
     pub(super) events: Events,
 }
 
@@ -65,7 +65,7 @@ pub(super) struct Client {
 }
 
 /// The recorded frames and events, in order.
-pub(super) struct Events {
+pub(crate) struct Events {
     receiver: mpsc::UnboundedReceiver<Seen>,
     unread: Vec<Seen>,
 }
@@ -86,7 +86,7 @@ impl Node {
         Self { cluster, events }
     }
 
-    pub(super) fn key(&self) -> NodeKey {
+    pub(crate) fn key(&self) -> NodeKey {
         self.cluster.me().key
     }
 
@@ -149,7 +149,7 @@ impl Events {
     }
 
     /// Waits for the first recorded item that fits and removes it.
-    pub(super) async fn until<T>(&mut self, what: &str, fits: impl FnMut(&Seen) -> Option<T>) -> T {
+    pub(crate) async fn until<T>(&mut self, what: &str, fits: impl FnMut(&Seen) -> Option<T>) -> T {
         self.within(DEADLINE, fits)
             .await
             .unwrap_or_else(|| panic!("{what}: not received; unread are {:?}", self.unread))
@@ -228,7 +228,7 @@ pub(super) async fn say_hello_on(
 }
 
 /// Starts nodes, the first of which is the seed of the others. Waits until each has links with all others.
-pub(super) async fn mesh(net: Arc<dyn Net>, names: &[&str]) -> Vec<Node> {
+pub(crate) async fn mesh(net: Arc<dyn Net>, names: &[&str]) -> Vec<Node> {
     let mut nodes = vec![Node::start(net.clone(), settings(names[0], &[])).await];
     let seeds = [nodes[0].addr()];
     for name in &names[1..] {
@@ -260,7 +260,7 @@ pub(super) fn tcp() -> Arc<dyn Net> {
 
 /// A network in memory. Addresses differ only in their ports.
 #[derive(Default)]
-pub(super) struct MemoryNet {
+pub(crate) struct MemoryNet {
     listening: Mutex<StableMap<u16, mpsc::Sender<Box<dyn Stream>>>>,
 }
 

@@ -150,3 +150,73 @@ impl Compaction {
         timeout(PURGE_MAX, all).await.unwrap_or_else(|_| Err(format!("it takes longer than {PURGE_MAX:?}; try again")))
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use tokio::task::JoinHandle;
+
+    use super::*;
+    use crate::net::wire::Kind;
+    use crate::node::rig::Rig;
+
+    fn compact(rig: &Rig) -> JoinHandle<Result<(), CompactError>> {
+        let compaction = Compaction::new(rig.core.clone());
+        tokio::spawn(async move { compaction.compact().await })
+    }
+
+    async fn question(rig: &mut Rig) -> (u64, Indexes) {
+        match rig.sent(Kind::NODE).await {
+            ControlMessage::Purge { id, through } => (id, through),
+            other => panic!("{other:?}"),
+        }
+    }
+
+    fn answer(rig: &Rig, id: u64, purged: Purged) {
+        rig.core.calls().answered(rig.b(), id, purged);
+    }
+
+    /// Lets `b` lead all groups, and returns the id of the question that has it purge them.
+    async fn begin_to_purge(rig: &mut Rig) -> u64 {
+        let applied: Indexes = rig.groups().into_iter().map(|group| (group, 7)).collect();
+        let (id, through) = question(rig).await;
+        assert_eq!(through, Indexes::new());
+        answer(rig, id, Ok(applied.clone()));
+        let (id, through) = question(rig).await;
+        assert_eq!(through, applied);
+        id
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn all_nodes_purge_up_to_the_indexes_of_the_leaders() {
+        let mut rig = Rig::new(&["a", "b"]).await;
+        let compacted = compact(&rig);
+        let id = begin_to_purge(&mut rig).await;
+        answer(&rig, id, Ok(Indexes::new()));
+        assert_eq!(compacted.await.unwrap(), Ok(()));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn the_answer_to_an_earlier_process_completes_no_erasure() {
+        let mut earlier = Rig::new(&["a", "b"]).await;
+        let crashed = compact(&earlier);
+        let late = begin_to_purge(&mut earlier).await;
+        crashed.abort();
+
+        let mut rig = Rig::numbering_from(1 << 44, &["a", "b"]).await;
+        let compacted = compact(&rig);
+        let id = begin_to_purge(&mut rig).await;
+        answer(&rig, late, Ok(Indexes::new()));
+        answer(&rig, id, Err("its disk is full".to_owned()));
+        let failed = CompactError::Node { node: "b".into(), reason: "its disk is full".to_owned() };
+        assert_eq!(compacted.await.unwrap(), Err(failed));
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_node_that_is_down_is_named_at_once() {
+        let rig = Rig::new(&["a", "b", "c"]).await;
+        let begun = Instant::now();
+        let error = compact(&rig).await.unwrap().unwrap_err().to_string();
+        assert!(error.starts_with("cannot compact the logs of c: it is unreachable"), "{error}");
+        assert_eq!(begun.elapsed(), Duration::ZERO);
+    }
+}

@@ -400,14 +400,13 @@ async fn can_complete(group: &Group, change: &RosterChange) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::net::Tls;
-    use crate::node::{Node, NodeConfig};
+    use crate::node::rig::Rig;
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn a_step_that_ends_at_once_is_not_repeated_without_a_pause() {
-        let node = Node::start(NodeConfig::new("127.0.0.1:0").tls(Tls::insecure()).expected_size(3)).await.unwrap();
-        tokio::time::pause();
-        let begins = || node.inner.reconciler.begin_step(GroupId(1), async {}.boxed());
+        let rig = Rig::new(&["a", "b"]).await;
+        let reconciler = Arc::new(Reconciler::new(rig.core, rig.proposals, rig.replicas, Duration::MAX));
+        let begins = || reconciler.begin_step(GroupId(1), async {}.boxed());
         assert!(begins());
         sleep(BUSY_PERIOD / 2).await;
         assert!(!begins());

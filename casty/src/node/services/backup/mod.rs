@@ -9,6 +9,8 @@ mod leader;
 mod manifest;
 mod output;
 pub(crate) mod protocol;
+#[cfg(test)]
+mod tests;
 
 use std::fmt;
 use std::future::IntoFuture;
