@@ -193,6 +193,9 @@ impl Group {
         }
         if let Some(leader) = before {
             self.engine.step_down(leader).await;
+            // The caller would otherwise begin new work under a leadership that is about to end.
+            let ended = leadership.wait_for(|now| now.ours != Some(leader));
+            _ = tokio::time::timeout(self.settings.heartbeat, ended).await;
         }
         Err(failed("the target did not win an election in time; is it connected and caught up?".into()))
     }

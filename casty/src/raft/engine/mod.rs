@@ -217,7 +217,9 @@ impl Engine {
             return;
         }
         let last = self.core.raft.data_metrics().borrow_watched().last_log;
-        let request = VoteRequest::new(EngineVote::new(leader.term + 1, take_over::NOBODY), last);
+        let mut request = VoteRequest::new(EngineVote::new(leader.term + 1, take_over::NOBODY), last);
+        // Followers may have answered lately, and the library refuses any other vote while that lease lasts.
+        request.leadership_transfer = true;
         // This fails only if the group has stopped.
         drop(self.core.unless_closed(self.core.raft.vote(request)).await);
     }

@@ -102,6 +102,28 @@ async fn a_leadership_is_transferred_to_the_given_node() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_leadership_has_ended_when_its_transfer_fails() {
+    let (cluster, leader, id) = Cluster::three(RaftSettings::default()).await;
+    let to = (leader + 1) % 3;
+    cluster.isolate(to);
+    let group = &cluster.nodes[leader].group;
+    // The answers to reads renew the lease of the leader.
+    let reads = async {
+        let mut period = tokio::time::interval(Duration::from_millis(10));
+        loop {
+            period.tick().await;
+            _ = group.confirm(id).await;
+        }
+    };
+    tokio::select! {
+        transferred = group.transfer(key(to)) => assert!(transferred.is_err()),
+        () = reads => {}
+    }
+    assert_ne!(group.leadership().borrow().ours, Some(id));
+    cluster.shutdown().await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_new_group_elects_a_leader_after_its_first_candidate_with_votes_is_lost() {
     let cluster = Cluster::new(3, RaftSettings::default()).await;
     cluster.net.cut(key(1), key(2));
