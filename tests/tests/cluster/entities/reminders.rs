@@ -132,6 +132,19 @@ async fn after_a_crash_a_slow_call_is_counted_before_it_is_repeated_and_is_booke
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_setting_is_not_due_before_the_open_firing_that_it_waits_for() {
+    let cluster = Cluster::start_with(1, steady).await;
+    let clock = cluster.entities::<Clock>("clock").await.remove(0).entity("set back");
+    clock.set(names(["slow"]), When::now()).await.unwrap();
+    eventually(DEADLINE, "the call begins", || Gate::of("set back").entered() == 1).await;
+    let open = clock.pending().await.unwrap()[0].1;
+    // A handler makes such a setting after the time of the cluster has gone back.
+    clock.set(names(["slow"]), When::at(open - Duration::from_secs(3_600))).await.unwrap();
+    let next = clock.pending().await.unwrap()[0].1;
+    assert!(next > open - Duration::from_secs(60), "{next:?} is before {open:?}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_stuck_reminder_is_listed_with_its_cause_and_can_be_retried_or_discarded() {
     let cluster = Cluster::start(1).await;
     let clocks = cluster.entities::<Clock>("clock").await.remove(0);

@@ -64,9 +64,10 @@ impl Ledger {
         let mut reminders = Vec::new();
         for name in self.names(&*table)? {
             let Some(row) = self.row_in(&*table, Space::Reminders, &name)? else { continue };
-            let (_, open) = row.reminder()?;
+            let (firing, open) = row.reminder()?;
             let next = open.and_then(|open| open.next);
-            reminders.push((name, next.map_or(row.due, |next| next.planned)));
+            // A new setting waits for the open firing. That is the later one if the time of the cluster has gone back.
+            reminders.push((name, next.map_or(row.due, |next| next.planned.max(firing.planned))));
         }
         Ok(reminders)
     }
