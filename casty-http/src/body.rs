@@ -24,7 +24,7 @@ const BODY_BYTES_MAX: usize = 1 << 20;
 const BODY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// Some editors and shells of Windows put this before UTF-8.
-pub(crate) const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
+const BYTE_ORDER_MARK: &[u8] = b"\xef\xbb\xbf";
 
 /// The body of a response of [`Api`](crate::Api), or of a request that [`Server`](crate::Server) passes on.
 #[derive(Debug, Default)]

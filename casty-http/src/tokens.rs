@@ -5,17 +5,14 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
+use casty::config::parse::{self, TokenForm};
 use casty::text::label;
 use http::HeaderMap;
 use http::header::AUTHORIZATION;
 use ring::digest::{SHA256, SHA256_OUTPUT_LEN, digest};
 
-use crate::body::BYTE_ORDER_MARK;
 use crate::problem::{Kind, Problem};
 use crate::watched::{FileError, Watched};
-
-/// The shortest token, in bytes.
-const TOKEN_BYTES_MIN: usize = 16;
 
 /// The rights of an operator. Each role includes the ones before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize)]
@@ -53,27 +50,24 @@ pub(crate) struct Holder<R> {
     pub(crate) role: R,
 }
 
-/// The words between the name and the token of a line.
+/// The role in a line of a token file.
 pub(crate) trait Roles: Clone {
-    const LINE: &str;
+    const FORM: TokenForm;
 
-    fn parse(words: &[&str]) -> Option<Self>;
+    fn named(name: Option<&str>) -> Self;
 }
 
 impl Roles for () {
-    const LINE: &str = "`NAME TOKEN`";
+    const FORM: TokenForm = TokenForm::Named;
 
-    fn parse(words: &[&str]) -> Option<Self> {
-        words.is_empty().then_some(())
-    }
+    fn named(_: Option<&str>) -> Self {}
 }
 
 impl Roles for Role {
-    const LINE: &str = "`NAME ROLE TOKEN` with the role `view`, `inspect` or `operate`";
+    const FORM: TokenForm = TokenForm::WithRole;
 
-    fn parse(words: &[&str]) -> Option<Self> {
-        let [word] = words else { return None };
-        [Self::View, Self::Inspect, Self::Operate].into_iter().find(|role| role.name().eq_ignore_ascii_case(word))
+    fn named(name: Option<&str>) -> Self {
+        [Self::Inspect, Self::Operate].into_iter().find(|role| Some(role.name()) == name).unwrap_or(Self::View)
     }
 }
 
@@ -124,28 +118,10 @@ pub(crate) fn bearer(headers: &HeaderMap) -> Option<&str> {
     scheme.eq_ignore_ascii_case("bearer").then_some(token.trim())
 }
 
-/// Parses a token file. No error quotes a word of it, because a token can be in any place of a wrong line.
 fn parse<R: Roles>(path: &Path, content: &[u8]) -> Result<Holders<R>, FileError> {
     let mut holders = HashMap::new();
-    let content = content.strip_prefix(BYTE_ORDER_MARK).unwrap_or(content);
-    for (line, number) in content.split(|byte| *byte == b'\n').zip(1..) {
-        let refuse = |cause: &str| FileError::new(path, Some(number), cause);
-        let text = str::from_utf8(line).ok().filter(|text| !text.contains('\0'));
-        let text = text.ok_or_else(|| refuse("the line is not UTF-8; save the file as UTF-8"))?;
-        let words: Vec<_> = text.split_whitespace().take_while(|word| !word.starts_with('#')).collect();
-        let wrong_form = || refuse(&format!("the line has the wrong form; write {}", R::LINE));
-        let (name, role, token) = match words[..] {
-            [] => continue,
-            [_] => return Err(wrong_form()),
-            [name, ref role @ .., token] => (name, R::parse(role).ok_or_else(wrong_form)?, token),
-        };
-        if token.len() < TOKEN_BYTES_MIN || !token.bytes().all(|byte| byte.is_ascii_graphic()) {
-            let cause = format!("a token needs {TOKEN_BYTES_MIN} or more characters, all ASCII");
-            return Err(refuse(&format!("{cause}; create one with `openssl rand -hex 32`")));
-        }
-        if holders.insert(TokenHash::of(token), Holder { name: name.into(), role }).is_some() {
-            return Err(refuse("an earlier line has the same token; give each line its own"));
-        }
+    for token in parse::tokens(content, R::FORM).map_err(|error| FileError::unreadable(path, &error))? {
+        holders.insert(TokenHash::of(&token.secret), Holder { name: token.name.into(), role: R::named(token.role) });
     }
     if holders.is_empty() {
         tracing::warn!(file = %label(&path.display()), "a token file has no tokens, so it admits nobody");
@@ -170,6 +146,7 @@ mod tests {
         for text in [
             format!("\u{feff}ann view {ANN}\r\n\r\nbob operate {BOB}\r\n"),
             format!("\u{feff}# Operators\n \t\n  ann\tView \t{ANN}  # until May\n\t#x view y\nbob\u{a0}OPERATE {BOB}"),
+            format!("//cyd view {ANN}x\r; cyd view {ANN}y\rann view {ANN}\r\u{feff}bob operate {BOB}"),
         ] {
             assert!(parse(text) == plain);
         }
@@ -186,6 +163,7 @@ mod tests {
             (format!("ann view {ANN} {ANN}").into(), "write `NAME ROLE TOKEN`"),
             (format!("{ANN} view ann").into(), "16 or more characters"),
             (format!("ann view “{ANN}”").into(), "all ASCII"),
+            (format!("ann view \"{ANN}\"").into(), "in quotes"),
             (format!("ann view {BOB}").into(), "the same token"),
             (utf16, "save the file as UTF-8"),
         ] {

@@ -5,6 +5,7 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use casty::config::parse::ParseError;
 use casty::text::line;
 use parking_lot::Mutex;
 use tokio::time::Instant;
@@ -28,6 +29,10 @@ impl FileError {
     /// Creates an error. `cause` ends with the remedy.
     pub(crate) fn new(path: &Path, line_number: Option<usize>, cause: impl Into<String>) -> Self {
         Self { path: path.to_owned(), line_number, cause: cause.into() }
+    }
+
+    pub(crate) fn unreadable(path: &Path, error: &ParseError) -> Self {
+        Self::new(path, error.line(), error.to_string())
     }
 }
 

@@ -1,7 +1,6 @@
 //! A whole `main` for a node in production.
 
 mod process;
-mod settings;
 
 use std::convert::Infallible;
 use std::fmt;
@@ -13,7 +12,7 @@ use std::rc::Rc;
 use bytes::Bytes;
 use casty::BoxError;
 use casty::cluster::{Node, NodeConfig};
-use casty::config::{Settings, SettingsError};
+use casty::config::{HttpSettings, Settings, SettingsError};
 use casty::text::line;
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, LocalBoxFuture};
@@ -25,7 +24,6 @@ use tokio_util::sync::CancellationToken;
 use tower_service::Service;
 
 use self::process::{Signals, install_log, notify_systemd, say};
-use self::settings::{HttpSettings, Mistake};
 use crate::{Admin, Body, FileError, Server, meters};
 
 /// The exit code for wrong settings: `EX_CONFIG` of `sysexits.h`. A supervisor need not start the process again.
@@ -133,7 +131,7 @@ fn run_boxed(config: NodeConfig, setup: Setup<'_>) -> LocalBoxFuture<'_, ExitCod
             }
         }
         text.lines().for_each(|text| say(format_args!("error: {}", line(&text))));
-        let is_of_settings = error.is::<SettingsError>() || error.is::<FileError>() || error.is::<Mistake>();
+        let is_of_settings = error.is::<SettingsError>() || error.is::<FileError>();
         if is_of_settings { ExitCode::from(WRONG_SETTINGS) } else { ExitCode::FAILURE }
     })
 }
@@ -142,10 +140,9 @@ async fn start(config: NodeConfig, setup: Setup<'_>) -> Result<(), BoxError> {
     // The start can wait for long.
     let mut signals = Signals::listen()?;
     let settings = Settings::load()?;
-    let (config, http) = SettingsError::join(settings.node(config), settings.section::<HttpSettings>("http"))?;
-    http.check()?;
+    let (config, http) = SettingsError::join(settings.node(config), settings.http())?;
     let admin_server = match &http.admin {
-        Some(address) => Some(http.bind(address).await?),
+        Some(address) => Some(bind(&http, address).await?),
         None => None,
     };
     let recorder = admin_server.as_ref().and_then(|_| meters::install_recorder());
@@ -173,6 +170,14 @@ async fn start(config: NodeConfig, setup: Setup<'_>) -> Result<(), BoxError> {
         () = process.stop(ended.is_ok()) => ended,
         () = signals.next() => ended.and(Err("stopped at once after a second signal; requests may have failed".into())),
     }
+}
+
+async fn bind(http: &HttpSettings, address: &str) -> Result<Server, BoxError> {
+    let server = Server::bind(address).await?;
+    Ok(match http.cert_file.as_ref().zip(http.key_file.as_ref()) {
+        Some((cert_file, key_file)) => server.tls(cert_file, key_file)?,
+        None => server,
+    })
 }
 
 /// A server that runs.
@@ -211,7 +216,13 @@ impl Process {
     /// Opens the services, and leaves the cluster if an operator asks for that.
     async fn operate(&mut self, admin_server: Option<Server>, setup: Setup<'_>) -> Result<Infallible, BoxError> {
         let app = self.app.clone();
-        self.http.apply(&app.admin)?;
+        app.admin.metrics_need_token(self.http.metrics_need_token);
+        if let Some(path) = &self.http.tokens_file {
+            app.admin.token_file(path)?;
+        }
+        if let Some(folder) = &self.http.backup_dir {
+            app.admin.backups(folder, self.http.backup_keep);
+        }
         match admin_server {
             Some(server) => self.open_admin(server)?,
             None => {
@@ -220,6 +231,7 @@ impl Process {
         }
         app.node.ready().await?;
         setup(app.clone()).await?;
+        app.settings.check_unread()?;
         // The state machines that the setup has started count now.
         app.node.ready().await?;
         self.open_api().await?;
@@ -251,7 +263,8 @@ impl Process {
             admin.admit_link(&token);
             let local = SocketAddr::from((Ipv4Addr::LOCALHOST, address.port()));
             let address = if address.ip().is_unspecified() { local } else { address };
-            say(format_args!("Console: {}://{address}/#token={token}", self.http.scheme()));
+            let scheme = if self.http.cert_file.is_some() { "https" } else { "http" };
+            say(format_args!("Console: {scheme}://{address}/#token={token}"));
         }
         self.admin = Some(Listening::start(
             server,
@@ -264,7 +277,7 @@ impl Process {
         let service = self.app.service.lock().take();
         match (&self.http.api, service) {
             (Some(address), Some(serve)) => {
-                let server = self.http.bind(address).await?;
+                let server = bind(&self.http, address).await?;
                 tracing::info!(address = %server.local_addr(), "listening for calls");
                 self.api = Some(Listening::start(server, serve));
             }

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 
 use super::error::Source;
-use super::file::read_bytes;
 use super::keys::{AcknowledgeBy, Address, DiscoveryKeys, Keys, Preset, TlsKeys};
+use super::paths::{check_folder, read_file};
 use super::reading::Reading;
 use super::spelling;
 use crate::client::ClientConfig;
@@ -27,8 +27,8 @@ macro_rules! set {
 
 pub(super) fn node(reading: &mut Reading<'_>, mut config: NodeConfig) -> NodeConfig {
     let keys: Keys = reading.section("").unwrap_or_default();
-    if keys.data_dir.as_ref().is_some_and(|folder| folder.as_os_str().is_empty()) {
-        reading.refuse("data_dir", "cannot use an empty path; name a folder, or remove the key");
+    if let Some(folder) = &keys.data_dir {
+        check_folder(reading, "data_dir", folder);
     }
     for (key, value) in reading.section::<BTreeMap<String, String>>("metadata").unwrap_or_default() {
         config = config.metadata(key, value);
@@ -150,7 +150,7 @@ fn secret(reading: &mut Reading<'_>, key: &str, value: Option<String>, file: Opt
         (Source::Variable(_), _) => return value.map(String::into_bytes),
         (Source::Program, _) => {}
     }
-    let bytes = read(reading, &file_key, &file?)?;
+    let bytes = read_file(reading, &file_key, &file?)?;
     if let [0xef, 0xbb, 0xbf, ..] | [0xff, 0xfe, _, 0, ..] = *bytes {
         reading.warn(&file_key, "the file starts with a byte-order mark, which counts as a part of the secret");
     }
@@ -171,7 +171,7 @@ fn tls(reading: &mut Reading<'_>, of_program: Option<Tls>) -> Option<Tls> {
         (Some(ca), Some(cert), Some(key), _) => {
             let files = [("tls.ca_file", ca.clone()), ("tls.cert_file", cert.clone()), ("tls.key_file", key.clone())];
             let tls = Tls::from_pem(ca, cert, key);
-            if files.iter().filter(|(key, path)| read(reading, key, path).is_none()).count() == 0
+            if files.iter().filter(|(key, path)| read_file(reading, key, path).is_none()).count() == 0
                 && let Err(error) = tls.reload()
             {
                 let path = match &error {
@@ -207,16 +207,6 @@ fn tls(reading: &mut Reading<'_>, of_program: Option<Tls>) -> Option<Tls> {
         reading.refuse("tls.server_name", error);
     }
     tls.map(|tls| tls.server_name(name))
-}
-
-/// Reads the file that `key` names. If that fails, the path is never shown, because it may be a secret or a private key by mistake.
-fn read(reading: &mut Reading<'_>, key: &str, path: &Path) -> Option<Vec<u8>> {
-    let read = read_bytes(path);
-    if let Err(error) = &read {
-        reading.refuse(key, format!("cannot read the file: {error}"));
-        reading.hide(key);
-    }
-    read.ok()
 }
 
 fn discovery(reading: &mut Reading<'_>) -> Option<Arc<dyn Discovery>> {

@@ -98,7 +98,7 @@ pub(super) enum AcknowledgeBy {
 }
 
 /// Reads a text, and converts it. `expected` describes the texts that `convert` accepts.
-fn converted<'de, D: Deserializer<'de>, T>(
+pub(super) fn converted<'de, D: Deserializer<'de>, T>(
     deserializer: D,
     expected: &str,
     convert: impl FnOnce(&str) -> Option<T>,

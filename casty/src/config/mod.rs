@@ -35,13 +35,17 @@ mod apply;
 mod error;
 mod fault;
 mod file;
+mod http;
 mod keys;
+pub mod parse;
+mod paths;
 mod reader;
 mod reading;
 mod spelling;
 mod units;
 
 pub use error::SettingsError;
+pub use http::HttpSettings;
 pub use units::Size;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -83,6 +87,8 @@ struct Found {
     /// The values by their keys, as they were understood.
     values: BTreeMap<String, (String, Source)>,
     warnings: BTreeSet<Problem>,
+    /// The names of the sections that were read.
+    sections: BTreeSet<String>,
 }
 
 impl Found {
@@ -194,6 +200,42 @@ impl Settings {
         let mut reading = Reading::new(&self.0);
         let section = reading.section(name);
         reading.finish(section)
+    }
+
+    /// Reads the section `http`, which `casty_http::run` applies.
+    ///
+    /// # Errors
+    ///
+    /// Lists all unknown keys, invalid values, and files with tokens or certificates that cannot be read.
+    pub fn http(&self) -> Result<HttpSettings, SettingsError> {
+        let mut reading = Reading::new(&self.0);
+        let http = http::read(&mut reading);
+        reading.finish(http)
+    }
+
+    /// Looks for keys of the node in sections that nothing has read, such as `data_dir` below `[storage]`. Call it after the program has
+    /// read its own sections. `casty_http::run` calls it after the setup.
+    ///
+    /// # Errors
+    ///
+    /// Lists each such key, unless it is also set for the node.
+    pub fn check_unread(&self) -> Result<(), SettingsError> {
+        let mut all = BTreeMap::new();
+        list_keys("", &self.0.file, &mut all);
+        let found = self.0.found.lock();
+        let mut problems = Vec::new();
+        for (key, (_, source)) in all {
+            let Some((section, name)) = key.rsplit_once('.') else { continue };
+            let contains = |read: &String| key.strip_prefix(read).is_some_and(|rest| rest.starts_with('.'));
+            if keys::TOP.contains(&name) && !found.values.contains_key(name) && !found.sections.iter().any(contains) {
+                let text = format!(
+                    "nothing reads the section `{}`, so its `{name}` has no effect; move the key above the first section",
+                    label(&section)
+                );
+                problems.push(Problem { source, text });
+            }
+        }
+        if problems.is_empty() { Ok(()) } else { Err(SettingsError::new(problems)) }
     }
 
     /// Returns the warnings that [`node`](Self::node), [`client`](Self::client) and [`section`](Self::section) have found so far,

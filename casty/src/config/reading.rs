@@ -34,6 +34,7 @@ impl<'a> Reading<'a> {
 
     /// Reads a section, or with an empty name the keys before the first section. Invalid values are reported and left out.
     pub(super) fn section<T: DeserializeOwned>(&mut self, name: &str) -> Option<T> {
+        self.loaded.found.lock().sections.insert(name.to_owned());
         let mut section = None;
         self.attempt(name, &mut |reader| T::deserialize(reader).map(|value| section = Some(value)));
         section

@@ -99,6 +99,7 @@ impl Node {
             let record =
                 NodeRecord::load(stores.clone(), config.incarnation.unwrap_or_else(incarnation).max(next)).await;
             let record = record.map_err(StartError::Record)?;
+            log_stores(&config, &record);
             let first_number = record.first_number();
             (listening.settings.incarnation, listening.settings.first_number) = (record.incarnation(), first_number);
             let system = ActorSystem::builder(config.name.clone()).ask_timeout(config.ask_timeout);
@@ -252,6 +253,16 @@ pub(super) fn assemble_core(
     let router = Router::new(me, links.clone(), regions, router_settings, system.env().clone());
     let host = Host::of_system(me, links.clone(), RaftSettings { seed, ..config.effective_raft() }, system.name());
     Core::new(cluster.me().id.clone(), first_number, system, links, stores, host, router)
+}
+
+/// Says where the state is. A `data_dir` that has not reached the settings would otherwise show only at the next restart.
+fn log_stores(config: &NodeConfig, record: &NodeRecord) {
+    if let Some(folder) = &config.data_dir {
+        let folder = std::path::absolute(folder).unwrap_or_else(|_| folder.clone());
+        tracing::info!(folder = %line(&folder.display()), "this node keeps its state on disk");
+    } else if !record.outlives_process() {
+        tracing::info!("this node keeps its state only in memory; set `data_dir` to keep it through a restart");
+    }
 }
 
 /// Reports the actor types that other nodes cannot use.

@@ -1,14 +1,11 @@
 //! `casty config` checks settings, and prints each value with its source.
 
 use std::env;
-use std::num::NonZeroUsize;
 use std::path::PathBuf;
-use std::time::Duration;
 
 use casty::cluster::NodeConfig;
 use casty::config::{Setting, Settings, SettingsError};
 use clap::Args;
-use serde::Deserialize;
 use serde_json::json;
 
 use crate::output::{self, Exit, Failure, note, print, table};
@@ -22,37 +19,6 @@ pub(crate) struct Options {
     /// Print JSON
     #[arg(long)]
     json: bool,
-}
-
-/// The section that `casty_http::run` reads.
-#[derive(Deserialize)]
-#[expect(dead_code, reason = "reading the section checks it")]
-struct Http {
-    admin: Option<String>,
-    api: Option<String>,
-    tokens_file: Option<PathBuf>,
-    metrics_need_token: Option<bool>,
-    cert_file: Option<PathBuf>,
-    key_file: Option<PathBuf>,
-    shutdown_delay: Option<Duration>,
-    backup_dir: Option<PathBuf>,
-    backup_keep: Option<NonZeroUsize>,
-}
-
-impl Http {
-    fn contradictions(&self) -> Vec<String> {
-        let rules = [
-            (
-                self.cert_file.is_some() != self.key_file.is_some(),
-                "cannot use TLS for HTTP: only one of `http.cert_file` and `http.key_file` is set; set both",
-            ),
-            (
-                self.backup_keep.is_some() && self.backup_dir.is_none(),
-                "cannot keep backups: `http.backup_keep` is set without a folder; set `http.backup_dir`",
-            ),
-        ];
-        rules.iter().filter(|(is_broken, _)| *is_broken).map(|(_, text)| (*text).to_owned()).collect()
-    }
 }
 
 /// Runs the command. The exit code is 1 if the settings have a mistake.
@@ -83,16 +49,15 @@ pub(crate) fn run(options: &Options) -> Result<Exit, Failure> {
 fn check(settings: &Settings) -> (Vec<Setting>, Vec<String>, Vec<String>) {
     let bare = NodeConfig::new("127.0.0.1:0");
     let complete = bare.clone().advertise("127.0.0.1:0").node_id("node").data_dir("data").secret([0; 32]);
-    let checked = SettingsError::join(settings.node(complete), settings.section::<Http>("http"));
+    let checked = SettingsError::join(settings.node(complete), settings.http());
     let mut warnings = settings.warnings();
     if checked.is_ok()
         && let Err(missing) = settings.node(bare)
     {
         warnings.extend(missing.messages().iter().map(|text| format!("{text} (unless the program does that)")));
     }
-    (
-        settings.values(&["http"]),
-        warnings,
-        checked.map_or_else(|error| error.messages(), |(_, http)| http.contradictions()),
-    )
+    if let Err(unread) = settings.check_unread() {
+        warnings.extend(unread.messages().iter().map(|text| format!("{text} (unless the program reads that section)")));
+    }
+    (settings.values(&["http"]), warnings, checked.err().map(|error| error.messages()).unwrap_or_default())
 }

@@ -3,7 +3,7 @@
 
 mod error;
 mod nonces;
-mod tls;
+pub(super) mod tls;
 
 pub use error::TlsError;
 pub use tls::Tls;

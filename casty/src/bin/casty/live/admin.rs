@@ -7,11 +7,12 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 use std::{env, thread};
 
+use casty::config::parse::{self, ParseError, TokenForm};
 use clap::Args;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use ureq::http::{Response, Uri};
-use ureq::tls::{PemItem, TlsConfig, parse_pem};
+use ureq::tls::{Certificate, TlsConfig};
 use ureq::{Agent, Body};
 
 use super::progress::Progress;
@@ -48,8 +49,8 @@ pub(super) struct Access {
 }
 
 /// Parses the duration of an option. A number without a unit means seconds.
-pub(super) fn duration(text: &str) -> Result<Duration, humantime::DurationError> {
-    text.parse().map(Duration::from_secs).or_else(|_| humantime::parse_duration(text))
+pub(super) fn duration(text: &str) -> Result<Duration, ParseError> {
+    text.parse().map(Duration::from_secs).or_else(|_| parse::duration(text))
 }
 
 pub(super) struct Admin {
@@ -118,35 +119,19 @@ fn read(file: &Path, what: &str) -> Result<Vec<u8>, Failure> {
 
 /// Returns the token of a file, whose only line is the token or `NAME ROLE TOKEN`.
 fn token_in(file: &[u8]) -> Result<String, Failure> {
-    let text = String::from_utf8_lossy(file);
-    let lines = text.trim_start_matches('\u{feff}').lines().filter(|line| !line.trim_start().starts_with('#'));
-    let lines: Vec<Vec<_>> =
-        lines.map(|line| line.split_whitespace().collect()).filter(|words: &Vec<_>| !words.is_empty()).collect();
-    let why = match (lines.len(), lines.first().map(Vec::as_slice)) {
-        (1, Some([token] | [_, _, token])) if token.bytes().all(|byte| byte.is_ascii_graphic()) => {
-            return Ok((*token).to_owned());
-        }
-        _ if text.contains('\0') => "the file has zero bytes, as UTF-16 has; save it as UTF-8",
-        (0, _) => "the file is empty",
-        (1, _) => "expected one word of ASCII characters",
-        _ => "the file has several lines; use a file with only one token",
+    let why = match parse::tokens(file, TokenForm::Own).as_deref() {
+        Ok([token]) => return Ok(token.secret.clone()),
+        Ok([]) => "the file is empty".to_owned(),
+        Ok(_) => "the file has several lines; use a file with only one token".to_owned(),
+        Err(error) => format!("{error:?}"),
     };
     Err(Exit::Usage.because(format_args!("cannot read the token: {why}")))
 }
 
-fn certificates(file: &Path) -> Result<Vec<ureq::tls::Certificate<'static>>, Failure> {
-    let pem = read(file, "CA")?;
-    let certificate = |item| if let PemItem::Certificate(certificate) = item { Some(certificate) } else { None };
-    let found: Vec<_> = parse_pem(pem.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&pem))
-        .map_while(Result::ok)
-        .filter_map(certificate)
-        .collect();
-    if found.is_empty() {
-        return Err(
-            Exit::Usage.because(format_args!("cannot use `{}`: it has no certificate in PEM form", file.display()))
-        );
-    }
-    Ok(found)
+fn certificates(file: &Path) -> Result<Vec<Certificate<'static>>, Failure> {
+    let unusable = |error| Exit::Usage.because(format_args!("cannot use `{}`: {error}", file.display()));
+    let all = parse::certificates(&read(file, "CA")?).map_err(unusable)?;
+    Ok(all.iter().map(|der| Certificate::from_der(der).to_owned()).collect())
 }
 
 impl Admin {

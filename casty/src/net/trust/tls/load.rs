@@ -6,14 +6,13 @@ use std::sync::Arc;
 
 use rustls::client::{Resumption, verify_server_cert_signed_by_trust_anchor};
 use rustls::crypto::{CryptoProvider, ring};
-use rustls::pki_types::pem::{Error as PemError, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use rustls::version::TLS13;
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
 
 use super::connect::describe_certificate_error;
-use super::pem::{PemText, describe};
+use super::pem::{self, PemFault};
 use crate::net::TlsError;
 use crate::net::wire::Access;
 
@@ -86,7 +85,7 @@ impl Files {
             roots.add(ca).map_err(invalid)?;
         }
         let chain = certificates(CERTIFICATE, &self.cert, &contents.cert)?;
-        let key = self.private_key(&contents.key)?;
+        let key = pem::private_key(&contents.key).map_err(|fault| unreadable(KEY, &self.key, fault))?;
         let (roots, provider) = (Arc::new(roots), provider());
         let verifier = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone())
             .build()
@@ -116,14 +115,6 @@ impl Files {
         Ok(Loaded { client: Arc::new(client), server: Arc::new(server), roots })
     }
 
-    fn private_key(&self, file: &[u8]) -> Result<PrivateKeyDer<'static>, TlsError> {
-        let text = PemText::new(file);
-        PrivateKeyDer::from_pem_slice(text.sections().as_bytes()).map_err(|error| match text.has_encrypted_key() {
-            true => TlsError::Encrypted { path: self.key.clone() },
-            false => unreadable(KEY, &self.key, &error),
-        })
-    }
-
     fn check_key(
         &self,
         provider: &CryptoProvider,
@@ -144,24 +135,15 @@ impl Files {
     }
 }
 
-/// Reads all certificates of a file. An invalid certificate is an error, because peers may need it.
 fn certificates(what: &'static str, path: &Path, file: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsError> {
-    let text = PemText::new(file);
-    let all: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(text.sections().as_bytes()).collect();
-    let all = all.map_err(|error| unreadable(what, path, &error))?;
-    match (all.len(), text.announced_certificates()) {
-        (read, announced) if read < announced => {
-            Err(malformed(what, path, format!("only {read} of its {announced} certificates are in PEM form")))
-        }
-        (0, _) => Err(empty(what, path)),
-        _ => Ok(all),
-    }
+    pem::certificates(file).map_err(|fault| unreadable(what, path, fault))
 }
 
-fn unreadable(what: &'static str, path: &Path, error: &PemError) -> TlsError {
-    match error {
-        PemError::NoItemsFound => empty(what, path),
-        error => malformed(what, path, describe(error)),
+fn unreadable(what: &'static str, path: &Path, fault: PemFault) -> TlsError {
+    match fault {
+        PemFault::Empty => empty(what, path),
+        PemFault::Encrypted => TlsError::Encrypted { path: path.to_owned() },
+        PemFault::Malformed(why) => malformed(what, path, why),
     }
 }
 

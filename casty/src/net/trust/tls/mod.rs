@@ -3,7 +3,7 @@
 mod connect;
 mod live;
 mod load;
-mod pem;
+pub(crate) mod pem;
 #[cfg(test)]
 mod tests;
 

@@ -1,22 +1,59 @@
 //! Reads PEM files in all forms in which editors and secret stores save them: with a byte-order mark, in UTF-16, on one
 //! line, or with escaped line ends.
 
-use rustls::pki_types::pem::Error;
+use rustls::pki_types::pem::{Error, PemObject};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 
 /// The dashes on both sides of a label.
 const DASHES: &str = "-----";
 
+/// Why a file has no usable certificates, or no usable key.
+pub(crate) enum PemFault {
+    Empty,
+    Encrypted,
+    Malformed(String),
+}
+
+impl From<Error> for PemFault {
+    fn from(error: Error) -> Self {
+        match error {
+            Error::NoItemsFound => Self::Empty,
+            error => Self::Malformed(describe(&error).to_owned()),
+        }
+    }
+}
+
+/// Reads all certificates of a file. An invalid certificate is an error, because peers may need it.
+pub(crate) fn certificates(file: &[u8]) -> Result<Vec<CertificateDer<'static>>, PemFault> {
+    let text = PemText::new(file);
+    let all = CertificateDer::pem_slice_iter(text.sections().as_bytes()).collect::<Result<Vec<_>, _>>()?;
+    match (all.len(), text.announced_certificates()) {
+        (read, announced) if read < announced => {
+            Err(PemFault::Malformed(format!("only {read} of its {announced} certificates are in PEM form")))
+        }
+        (0, _) => Err(PemFault::Empty),
+        _ => Ok(all),
+    }
+}
+
+/// Reads the first private key of a file.
+pub(crate) fn private_key(file: &[u8]) -> Result<PrivateKeyDer<'static>, PemFault> {
+    let text = PemText::new(file);
+    let key = PrivateKeyDer::from_pem_slice(text.sections().as_bytes());
+    key.map_err(|error| if text.has_encrypted_key() { PemFault::Encrypted } else { error.into() })
+}
+
 /// The text of a PEM file.
-pub(super) struct PemText(String);
+struct PemText(String);
 
 impl PemText {
     /// Reads the bytes of a file. Text outside of the sections is skipped.
-    pub(super) fn new(file: &[u8]) -> Self {
+    fn new(file: &[u8]) -> Self {
         Self(text(file).replace("\\r", "\n").replace("\\n", "\n"))
     }
 
     /// Returns the sections, with each label and each word between two labels on a line of its own.
-    pub(super) fn sections(&self) -> String {
+    fn sections(&self) -> String {
         let mut sections = String::with_capacity(self.0.len());
         let mut inside = false;
         for part in self.0.split(DASHES) {
@@ -31,19 +68,19 @@ impl PemText {
     }
 
     /// Returns how many certificates the file announces, whether or not they can be read.
-    pub(super) fn announced_certificates(&self) -> usize {
+    fn announced_certificates(&self) -> usize {
         let labels = self.0.split("BEGIN ").skip(1).filter_map(|rest| rest.split(['-', '\n']).next());
         labels.filter(|label| label.trim_end().ends_with("CERTIFICATE")).count()
     }
 
     /// Returns whether a key in the file needs a password.
-    pub(super) fn has_encrypted_key(&self) -> bool {
+    fn has_encrypted_key(&self) -> bool {
         self.0.contains("BEGIN ENCRYPTED PRIVATE KEY") || self.0.contains("Proc-Type: 4,ENCRYPTED")
     }
 }
 
 /// Describes an error without the content of the file, which may be a private key.
-pub(super) fn describe(error: &Error) -> &'static str {
+fn describe(error: &Error) -> &'static str {
     match error {
         Error::MissingSectionEnd { .. } => "a section has no end: its last line must be `-----END …-----`",
         Error::IllegalSectionStart { .. } => "a section does not begin with `-----BEGIN …-----`",
