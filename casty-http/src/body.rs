@@ -2,6 +2,7 @@
 
 use std::fmt::Display;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -9,16 +10,24 @@ use axum::response::Response;
 use bytes::Bytes;
 use casty::BoxError;
 use casty::text::line;
-use http::header::{CACHE_CONTROL, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
+use http::header::{CACHE_CONTROL, CONTENT_ENCODING, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
 use http::{HeaderMap, HeaderValue, StatusCode};
 use http_body::{Body as HttpBody, Frame, SizeHint};
 use http_body_util::BodyExt;
+use percent_encoding::percent_decode_str;
 use serde::de::DeserializeOwned;
+use tokio::sync::{Semaphore, SemaphorePermit};
 
 use crate::problem::{Kind, Problem};
 
 /// The largest body of a request, in bytes.
 const BODY_BYTES_MAX: usize = 1 << 20;
+
+/// The most bytes that the unfinished bodies of a service have together, beyond their own shares.
+const BODIES_BYTES_MAX: usize = 64 << 20;
+
+/// The bytes of a body that do not count for that limit, so that usual calls pass while large ones wait.
+const BODY_SHARE_BYTES: usize = 16 << 10;
 
 /// How long a client may take to send a body.
 const BODY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -47,21 +56,58 @@ impl HttpBody for Body {
     }
 }
 
+/// The memory for the unfinished bodies of a service. Each permit is a byte.
+#[derive(Clone)]
+pub(crate) struct Budget(Arc<Semaphore>);
+
+impl Default for Budget {
+    fn default() -> Self {
+        Self(Arc::new(Semaphore::new(BODIES_BYTES_MAX)))
+    }
+}
+
+impl Budget {
+    /// Lets a body grow to this size. `taken` has its earlier permits.
+    fn grow<'a>(&'a self, taken: &mut Vec<SemaphorePermit<'a>>, from: usize, to: usize) -> Result<(), Problem> {
+        let more = to.saturating_sub(from.max(BODY_SHARE_BYTES));
+        if more > 0 {
+            let permit = u32::try_from(more).ok().and_then(|more| self.0.try_acquire_many(more).ok());
+            let detail = "cannot read the body: too many large bodies arrive at the same time; try again later";
+            taken.push(permit.ok_or_else(|| Problem::new(Kind::Unavailable, detail))?);
+        }
+        Ok(())
+    }
+}
+
 /// Reads a body that is declared as JSON, within the limits of size and time.
 ///
 /// An empty body needs the content type too, because browsers let any page post other types to any server.
-pub(crate) async fn read_json(headers: &HeaderMap, mut body: axum::body::Body) -> Result<Vec<u8>, Problem> {
+pub(crate) async fn read_json(
+    headers: &HeaderMap,
+    mut body: axum::body::Body,
+    budget: &Budget,
+) -> Result<Vec<u8>, Problem> {
     if !is_json(headers) {
         let detail = "cannot read the body: it is not declared as JSON; send `Content-Type: application/json`";
         return Err(Problem::new(Kind::UnsupportedMediaType, detail));
     }
+    let is_plain = |coding: &HeaderValue| coding.is_empty() || coding.as_bytes().eq_ignore_ascii_case(b"identity");
+    if !headers.get_all(CONTENT_ENCODING).iter().all(is_plain) {
+        let detail = "cannot read the body: it is compressed; send it without `Content-Encoding`";
+        return Err(Problem::new(Kind::UnsupportedMediaType, detail).with_header("accept-encoding", "identity"));
+    }
     let read = async {
         let mut json = Vec::new();
+        let mut taken = Vec::new();
         // The size hint has the rest of a declared length, so a large body is refused before it is sent.
         while (json.len() as u64).saturating_add(body.size_hint().lower()) <= BODY_BYTES_MAX as u64 {
             let Some(frame) = body.frame().await else { return Ok(json) };
             let frame = frame.map_err(|error| invalid("the body", error, "send it again"))?;
-            json.extend_from_slice(frame.data_ref().map_or(&[], |data| data));
+            let data: &[u8] = frame.data_ref().map_or(&[], |data| data);
+            let before = json.capacity();
+            json.reserve(data.len());
+            budget.grow(&mut taken, before, json.capacity())?;
+            json.extend_from_slice(data);
         }
         let detail = format!("cannot read the body: it has more than {BODY_BYTES_MAX} bytes; send less");
         Err(Problem::new(Kind::TooLarge, detail))
@@ -92,6 +138,10 @@ pub(crate) fn parse_json<T: DeserializeOwned>(json: &[u8]) -> Result<T, Problem>
 
 /// Parses a query string. The problem names the wrong parameter.
 pub(crate) fn parse_query<T: DeserializeOwned>(query: &str) -> Result<T, Problem> {
+    // The parser would replace such bytes.
+    if percent_decode_str(query).decode_utf8().is_err() {
+        return Err(invalid("the query", "it is not UTF-8", "percent-encode its UTF-8 bytes"));
+    }
     serde_path_to_error::deserialize(serde_html_form::Deserializer::from_bytes(query.as_bytes()))
         .map_err(|error| invalid("the query", error, "correct it"))
 }
@@ -110,4 +160,25 @@ pub(crate) fn json_response(status: StatusCode, json: impl Into<Bytes>) -> Respo
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
     headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     response
+}
+
+#[cfg(test)]
+mod tests {
+    use futures_util::{FutureExt, StreamExt, stream};
+
+    use super::*;
+
+    #[tokio::test]
+    async fn unfinished_bodies_share_a_budget_that_small_ones_do_not_need() {
+        let headers = HeaderMap::from_iter([(CONTENT_TYPE, HeaderValue::from_static("application/json"))]);
+        let budget = Budget(Arc::new(Semaphore::new(100_000 - BODY_SHARE_BYTES)));
+        let whole = async |bytes| read_json(&headers, vec![b' '; bytes].into(), &budget).await.map(|json| json.len());
+        let begun = stream::iter([Ok::<_, BoxError>(vec![b' '; 100_000])]).chain(stream::pending());
+        let mut unfinished = read_json(&headers, axum::body::Body::from_stream(begun), &budget).boxed();
+        assert!((&mut unfinished).now_or_never().is_none());
+        assert_eq!(whole(BODY_SHARE_BYTES).await.unwrap(), BODY_SHARE_BYTES);
+        assert_eq!(whole(50_000).await.unwrap_err().kind, Kind::Unavailable);
+        drop(unfinished);
+        assert_eq!(whole(50_000).await.unwrap(), 50_000);
+    }
 }

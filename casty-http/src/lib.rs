@@ -11,6 +11,7 @@ mod api;
 mod body;
 mod console;
 mod meters;
+mod open_files;
 mod problem;
 mod run;
 mod server;

@@ -1,10 +1,18 @@
 //! The metrics of this crate, and the recorder that [`run`](crate::run) installs.
 
+use std::sync::OnceLock;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use exporter::{Matcher, PrometheusBuilder, PrometheusHandle};
+use http::StatusCode;
+use metrics::{Counter, Gauge, Histogram};
 
 const LAST_BACKUP: &str = "casty_backup_last_success_timestamp_seconds";
+const REQUESTS: &str = "casty_http_requests_total";
+const REQUEST_TIME: &str = "casty_http_request_seconds";
+const CONNECTIONS: &str = "casty_http_connections";
+const SHED: &str = "casty_http_connections_shed_total";
+const STREAMS: &str = "casty_http_streams";
 
 /// The buckets of all histograms but one. Without buckets, the exporter writes summaries, which cannot be added across nodes.
 const SECONDS: [f64; 17] =
@@ -18,6 +26,54 @@ const UPKEEP_PERIOD: Duration = Duration::from_secs(1);
 pub(crate) fn backed_up(time: SystemTime) {
     metrics::describe_gauge!(LAST_BACKUP, "The time of the newest complete backup in this node's `backup_dir`, or 0.");
     metrics::gauge!(LAST_BACKUP).set(time.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs_f64());
+}
+
+/// Returns the gauge of the open streams of events.
+pub(crate) fn open_streams() -> Gauge {
+    metrics::describe_gauge!(STREAMS, "Open streams of events.");
+    metrics::gauge!(STREAMS)
+}
+
+/// The metrics of one server. They have the label `port`.
+pub(crate) struct ServerMeters {
+    port: String,
+    /// The counter of each status, once a response has had it.
+    requests: Box<[OnceLock<Counter>]>,
+    request_time: Histogram,
+    pub(crate) connections: Gauge,
+    pub(crate) closed_idle: Counter,
+    pub(crate) refused: Counter,
+}
+
+impl ServerMeters {
+    pub(crate) fn new(port: u16) -> Self {
+        metrics::describe_counter!(REQUESTS, "Answered HTTP requests, by status.");
+        metrics::describe_histogram!(
+            REQUEST_TIME,
+            metrics::Unit::Seconds,
+            "The time from the headers of a request to those of its response."
+        );
+        metrics::describe_gauge!(CONNECTIONS, "Open HTTP connections.");
+        metrics::describe_counter!(SHED, "HTTP connections that were closed or refused because of the limit.");
+        let port = port.to_string();
+        Self {
+            requests: (0..1_000).map(|_| OnceLock::new()).collect(),
+            request_time: metrics::histogram!(REQUEST_TIME, "port" => port.clone()),
+            connections: metrics::gauge!(CONNECTIONS, "port" => port.clone()),
+            closed_idle: metrics::counter!(SHED, "port" => port.clone(), "reason" => "idle"),
+            refused: metrics::counter!(SHED, "port" => port.clone(), "reason" => "refused"),
+            port,
+        }
+    }
+
+    pub(crate) fn answered(&self, status: StatusCode, took: Duration) {
+        self.request_time.record(took);
+        if let Some(counter) = self.requests.get(usize::from(status.as_u16())) {
+            let register =
+                || metrics::counter!(REQUESTS, "port" => self.port.clone(), "status" => status.as_str().to_owned());
+            counter.get_or_init(register).increment(1);
+        }
+    }
 }
 
 /// Installs a Prometheus recorder for the rest of the process, unless the program has a recorder.

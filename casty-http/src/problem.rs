@@ -79,11 +79,17 @@ pub(crate) struct Problem {
     pub(crate) applied: Option<Applied>,
     /// The `Err` of a handler.
     pub(crate) error: Option<Box<RawValue>>,
+    /// The name and the value of a header that says how to correct the request.
+    pub(crate) header: Option<(&'static str, &'static str)>,
 }
 
 impl Problem {
     pub(crate) fn new(kind: Kind, detail: impl Into<String>) -> Self {
-        Self { kind, status: kind.describe().0, detail: detail.into(), applied: None, error: None }
+        Self { kind, status: kind.describe().0, detail: detail.into(), applied: None, error: None, header: None }
+    }
+
+    pub(crate) fn with_header(self, name: &'static str, value: &'static str) -> Self {
+        Self { header: Some((name, value)), ..self }
     }
 
     pub(crate) fn applied(self, applied: Applied) -> Self {
@@ -126,6 +132,9 @@ impl IntoResponse for Problem {
             Kind::Unavailable => headers.insert(RETRY_AFTER, HeaderValue::from_static("1")),
             _ => None,
         };
+        if let Some((name, value)) = self.header {
+            headers.insert(name, HeaderValue::from_static(value));
+        }
         response
     }
 }

@@ -34,7 +34,7 @@ pub use self::access::Operator;
 use self::backups::Backups;
 use self::state::Shown;
 pub use self::state::{Show, ShowError};
-use crate::body::Body;
+use crate::body::{Body, Budget};
 use crate::tokens::{TokenHash, Tokens};
 use crate::watched::FileError;
 
@@ -66,6 +66,7 @@ struct Shared {
     cluster: String,
     config: RwLock<Arc<Config>>,
     requests: Arc<Semaphore>,
+    budget: Budget,
 }
 
 #[derive(Clone, Default)]
@@ -84,7 +85,13 @@ impl Admin {
     pub fn new(node: &Node) -> Self {
         let config = RwLock::new(Arc::new(Config { is_ready: true, ..Config::default() }));
         let requests = Arc::new(Semaphore::new(ADMIN_REQUESTS_MAX));
-        Self(Arc::new(Shared { monitor: node.monitor(), cluster: node.name().to_owned(), config, requests }))
+        Self(Arc::new(Shared {
+            monitor: node.monitor(),
+            cluster: node.name().to_owned(),
+            config,
+            requests,
+            budget: Budget::default(),
+        }))
     }
 
     /// Admits the holders of the tokens in a file. Each line has a name, a [role](crate::Role) and a token of at least 16 characters.

@@ -147,7 +147,8 @@ impl Shared {
             Some(needed) => Some(config.access.admit(&head, needed).await?),
             None => None,
         };
-        let body = if method == Method::POST { read_json(&head.headers, body).await? } else { Vec::new() };
+        let body =
+            if method == Method::POST { read_json(&head.headers, body, &self.budget).await? } else { Vec::new() };
         let mut permit = None;
         if let Some(operator) = operator.as_ref().filter(|_| needed > Some(Role::View)) {
             let busy = |_| Problem::new(Kind::Unavailable, "cannot begin the request: too many others run; try again");

@@ -12,6 +12,7 @@ use http::header::HOST;
 use http::request::Parts;
 use http::uri::Authority;
 use http::{Extensions, HeaderMap};
+use serde_json::{Value, json};
 
 use super::route::Route;
 use crate::problem::{Kind, Problem};
@@ -130,8 +131,14 @@ impl Auth {
         ))
     }
 
-    pub(super) fn needs_token(&self) -> bool {
-        matches!(self.0, Check::Tokens(_))
+    /// Returns the security requirements of the OpenAPI document, in which `token` is a bearer token.
+    pub(super) fn security(&self) -> Option<Value> {
+        match self.0 {
+            Check::Hosts(_) => None,
+            Check::Tokens(_) => Some(json!([{ "token": [] }])),
+            // The function may also read a cookie or another header.
+            Check::Custom(_) => Some(json!([{ "token": [] }, {}])),
+        }
     }
 }
 

@@ -5,16 +5,19 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
+use axum::body::Body;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures_util::StreamExt;
 use futures_util::stream::{self, BoxStream};
-use http::header::{CACHE_CONTROL, CONTENT_TYPE};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use http::header::{ACCEPT, CACHE_CONTROL, CONTENT_TYPE};
+use http::{HeaderMap, Method};
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 
 use super::auth::{Auth, Call};
+use super::key::IDEMPOTENCY_KEY;
+use super::places::{Place, Places};
 use super::route::Answer;
 use crate::problem::{Kind, Problem};
 use crate::server::Stopping;
@@ -30,35 +33,69 @@ const COMMENT_PERIOD: Duration = Duration::from_secs(15);
 /// The streams of an `Api`.
 #[derive(Clone)]
 pub(super) struct Streams {
-    limit: usize,
-    room: Arc<Semaphore>,
+    places: Arc<Places>,
     pub(super) closed: CancellationToken,
 }
 
 impl Streams {
     pub(super) fn new(limit: usize, closed: CancellationToken) -> Self {
-        Self { limit, room: Arc::new(Semaphore::new(limit.min(Semaphore::MAX_PERMITS))), closed }
+        Self { places: Places::new(limit), closed }
     }
 
     /// Returns the response that sends the answers of a subscription.
     pub(super) fn open(
         &self,
         auth: &Auth,
+        caller: Arc<str>,
         call: Call,
         answers: BoxStream<'static, Answer>,
     ) -> Result<Response, Problem> {
-        let place = self.room.clone().try_acquire_owned().map_err(|_| {
-            let detail = format!("cannot open the stream: the server has its limit of {}; try again later", self.limit);
+        if call.0.head.method == Method::HEAD {
+            return Ok(response(Body::from_stream(stream::empty::<Result<Bytes, Infallible>>())));
+        }
+        let closed = self.closed.child_token();
+        let place = self.places.take(caller, closed.clone()).ok_or_else(|| {
+            let detail =
+                format!("cannot open the stream: the server has its limit of {}; try again later", self.places.limit);
             Problem::new(Kind::Unavailable, detail)
         })?;
-        let (auth, closed, comment_at) = (auth.clone(), self.closed.child_token(), Instant::now() + COMMENT_PERIOD);
-        let events = Events { answers, auth, call, closed, comment_at, _place: place };
+        let comment_at = Instant::now() + COMMENT_PERIOD;
+        let events = Events { answers, auth: auth.clone(), call, closed, comment_at, _place: place };
         let events =
             stream::unfold(events, async |mut events| Some((Ok::<_, Infallible>(events.next().await?), events)));
-        // The last header stops nginx from collecting events in a buffer.
-        let headers =
-            [(CONTENT_TYPE.as_str(), EVENT_STREAM), (CACHE_CONTROL.as_str(), "no-store"), ("x-accel-buffering", "no")];
-        Ok((headers, axum::body::Body::from_stream(events)).into_response())
+        Ok(response(Body::from_stream(events)))
+    }
+}
+
+fn response(events: Body) -> Response {
+    // The last header stops nginx from collecting events in a buffer.
+    let headers =
+        [(CONTENT_TYPE.as_str(), EVENT_STREAM), (CACHE_CONTROL.as_str(), "no-store"), ("x-accel-buffering", "no")];
+    (headers, events).into_response()
+}
+
+/// The form in which a caller gets a problem.
+#[derive(Clone, Copy)]
+pub(crate) struct Refusal {
+    has_key: bool,
+    takes_only_events: bool,
+}
+
+impl Refusal {
+    pub(crate) fn of(headers: &HeaderMap) -> Self {
+        Self {
+            has_key: headers.contains_key(IDEMPOTENCY_KEY),
+            takes_only_events: headers.get(ACCEPT).is_some_and(|accepted| accepted == EVENT_STREAM),
+        }
+    }
+
+    pub(crate) fn respond(self, problem: Problem) -> Response {
+        let problem = problem.or_not_applied(self.has_key);
+        // An `EventSource` gives up for good at any status but 200. It connects again after a stream that has ended.
+        if self.takes_only_events && problem.kind == Kind::Unavailable {
+            return response(event("retry: 3000\nevent: problem\n", &problem.to_json()).into());
+        }
+        problem.into_response()
     }
 }
 
@@ -68,7 +105,7 @@ struct Events {
     call: Call,
     closed: CancellationToken,
     comment_at: Instant,
-    _place: OwnedSemaphorePermit,
+    _place: Place,
 }
 
 impl Events {

@@ -1,10 +1,13 @@
 //! Calls to entities over HTTP and JSON.
 
 mod auth;
+mod cors;
 mod events;
+mod finite;
 mod integers;
 mod key;
 mod openapi;
+mod places;
 mod route;
 mod routes;
 
@@ -34,11 +37,12 @@ use tracing::{Instrument, Span};
 
 use self::auth::CallParts;
 pub use self::auth::{Auth, Call, Denied};
+use self::cors::Origins;
+pub(crate) use self::events::Refusal;
 use self::events::{EVENT_STREAMS_MAX, Streams};
-pub(crate) use self::key::IDEMPOTENCY_KEY;
 use self::route::{Action, Message, Route};
 pub use self::routes::{JsonReply, Routes};
-use crate::body::{Body, invalid, json_response, read_json};
+use crate::body::{Body, Budget, invalid, json_response, read_json};
 use crate::problem::{Kind, Problem};
 
 /// The longest id of an entity in a path, in bytes.
@@ -57,6 +61,8 @@ struct Config {
     /// The routes of each entity type.
     routes: BTreeMap<String, Vec<Arc<Route>>>,
     streams: Streams,
+    budget: Budget,
+    origins: Origins,
     propagator: Option<Arc<dyn Propagator>>,
     title: String,
     version: String,
@@ -73,6 +79,8 @@ impl Api {
             auth,
             routes: BTreeMap::new(),
             streams,
+            budget: Budget::default(),
+            origins: Origins::default(),
             propagator: None,
             title,
             version,
@@ -94,6 +102,9 @@ impl Api {
                 "a route requires a key, but entities in a database have none; remove `require_key`"
             );
         }
+        if let Some(part) = route.beyond_query() {
+            tracing::error!(route = %line(&format_args!("{route:?}")), part = %line(&part), "a query cannot spell this part of the message of a route; use `post`");
+        }
         let routes = self.change().routes.entry(route.entity_type.clone()).or_default();
         if let Some(at) = routes.iter().position(|other| other.name == route.name && other.method() == route.method()) {
             tracing::warn!(route = %line(&format_args!("{route:?}")), "a route has replaced an earlier one; give each its own name");
@@ -111,7 +122,19 @@ impl Api {
         self
     }
 
-    /// Sets the most open streams. Further ones get 503. Each also takes one of the server's connections. Default: 256.
+    /// Lets the pages of these origins call the service from a browser (CORS), also with cookies. An origin has the form
+    /// `https://shop.example.org`, without a path or a wildcard. Default: only pages of the service's own origin can call it.
+    #[must_use]
+    pub fn allow_origins<S: AsRef<str>>(mut self, origins: impl IntoIterator<Item = S>) -> Self {
+        for origin in origins {
+            self.change().origins.add(origin.as_ref());
+        }
+        self
+    }
+
+    /// Sets the most open streams. Default: 256. With HTTP/1.1, each also takes one of the server's connections.
+    ///
+    /// At the limit, a new stream ends the newest one of a caller who has at least two more. Otherwise it is refused.
     #[must_use]
     pub fn streams_max(mut self, streams: usize) -> Self {
         self.change().streams = Streams::new(streams, self.0.streams.closed.clone());
@@ -182,7 +205,9 @@ impl Config {
         request: Request<axum::body::Body>,
     ) -> BoxFuture<'static, Result<http::Response<Body>, Infallible>> {
         let (head, body) = request.into_parts();
-        let (target, has_key) = (self.find(&head), head.headers.contains_key(IDEMPOTENCY_KEY));
+        let target = self.find(&head);
+        let refusal = Refusal::of(&head.headers);
+        let origin = self.origins.find(&head.headers);
         let span = span(&head, target.as_ref().ok());
         if let Some(propagator) = &self.propagator
             && let Some(parent) = trace_context(&head.headers)
@@ -196,10 +221,13 @@ impl Config {
                     self.call(Call(Arc::new(CallParts { head, route, id })), body).await
                 }
                 Ok(Target::Document) => self.auth.check_host(&head).map(|()| self.document()),
-                Ok(Target::OtherMethod(methods)) => Ok(method_not_allowed(&methods)),
+                Ok(Target::OtherMethod(methods)) => {
+                    self.origins.preflight(&head).unwrap_or_else(|| Ok(method_not_allowed(&methods)))
+                }
                 Err(problem) => Err(problem),
             };
-            let response = response.unwrap_or_else(|problem| problem.or_not_applied(has_key).into_response());
+            let mut response = response.unwrap_or_else(|problem| refusal.respond(problem));
+            self.origins.permit(origin, response.headers_mut());
             own_span.record("status", response.status().as_u16());
             Ok(response.map(Body))
         }
@@ -210,16 +238,18 @@ impl Config {
     fn find(&self, head: &Parts) -> Result<Target, Problem> {
         let not_found =
             || Problem::new(Kind::NotFound, "cannot find the route: the path is unknown; see `openapi.json`");
+        // The server drops the body of the response to a HEAD.
+        let method = if head.method == Method::HEAD { &Method::GET } else { &head.method };
         let mut parts = head.uri.path().split('/').skip(1);
         let (entity_type, id, name) = match [(); 4].map(|()| parts.next()) {
-            [Some("openapi.json"), None, ..] if head.method == Method::GET => return Ok(Target::Document),
+            [Some("openapi.json"), None, ..] if method == Method::GET => return Ok(Target::Document),
             [Some("openapi.json"), None, ..] => return Ok(Target::OtherMethod(vec![Method::GET])),
             [Some(entity_type), Some(id), Some(name), None] if !id.is_empty() => (entity_type, id, name),
             _ => return Err(not_found()),
         };
         let (entity_type, name) = decode(entity_type).zip(decode(name)).ok_or_else(not_found)?;
         let routes = self.routes.get(&*entity_type).into_iter().flatten().filter(|route| route.name == name);
-        let Some(route) = routes.clone().find(|route| route.method() == head.method) else {
+        let Some(route) = routes.clone().find(|route| route.method() == method) else {
             let methods: Vec<_> = routes.map(|route| route.method()).collect();
             return if methods.is_empty() { Err(not_found()) } else { Ok(Target::OtherMethod(methods)) };
         };
@@ -236,12 +266,14 @@ impl Config {
         let query = route.form.query(head.uri.query());
         let answer = match &route.action {
             Action::Post(ask) => {
-                let body = read_json(&head.headers, body).await?;
+                let body = read_json(&head.headers, body, &self.budget).await?;
                 let (header, json) = (key::header(route, &head.headers)?, route.form.json(&body)?);
                 ask(id, header.map(|header| key::key(&caller, header, json)), Message::Json(json))?
             }
             Action::Get(ask) => ask(id, None, query)?,
-            Action::Subscribe(subscribe) => return self.streams.open(&self.auth, call.clone(), subscribe(id, query)?),
+            Action::Subscribe(subscribe) => {
+                return self.streams.open(&self.auth, caller, call.clone(), subscribe(id, query)?);
+            }
         };
         let reply = route.reply(answer.await)?;
         Ok(json_response(StatusCode::OK, Box::<str>::from(reply).into_boxed_bytes()))

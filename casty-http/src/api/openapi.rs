@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use schemars::SchemaGenerator;
 use schemars::generate::SchemaSettings;
+use schemars::transform::{ReplaceBoolSchemas, Transform};
+use schemars::{Schema, SchemaGenerator};
 use serde_json::{Map, Value, json};
 
 use super::events::EVENT_STREAM;
@@ -46,15 +47,15 @@ pub(super) fn document(config: &Config) -> Value {
         "paths": paths,
     });
     schemas.finish(&mut document);
-    if config.auth.needs_token() {
+    if let Some(security) = config.auth.security() {
         document["components"]["securitySchemes"] = json!({ "token": { "type": "http", "scheme": "bearer" } });
-        document["security"] = json!([{ "token": [] }]);
+        document["security"] = security;
     }
     document
 }
 
 fn operation(route: &Route, id: &str, schemas: &mut Generators) -> Value {
-    let mut message = (route.schemas.message)(&mut schemas.reader).to_value();
+    let mut message = plain((route.schemas.message)(&mut schemas.reader));
     let about_id = format!("The id of the entity, of at most {PATH_ID_BYTES_MAX} bytes.");
     let id_schema = json!({ "type": "string", "minLength": 1, "maxLength": PATH_ID_BYTES_MAX });
     let mut parameters =
@@ -69,7 +70,7 @@ fn operation(route: &Route, id: &str, schemas: &mut Generators) -> Value {
     match (&route.action, route.form) {
         (Action::Post(_), Form::Empty(_)) => {
             // Without a body, generated clients would send no content type.
-            operation["requestBody"] = request_body(json!({ "type": ["object", "null"], "default": {} }));
+            operation["requestBody"] = request_body(json!({ "type": ["object", "null"] }));
         }
         (Action::Post(_), _) => operation["requestBody"] = request_body(message),
         (Action::Get(_) | Action::Subscribe(_), _) => {
@@ -93,6 +94,18 @@ fn operation(route: &Route, id: &str, schemas: &mut Generators) -> Value {
     operation
 }
 
+/// Returns a schema with `{}` in place of each `true`, which some generators refuse.
+fn plain(mut schema: Schema) -> Value {
+    without_booleans().transform(&mut schema);
+    schema.to_value()
+}
+
+fn without_booleans() -> ReplaceBoolSchemas {
+    let mut transform = ReplaceBoolSchemas::default();
+    transform.skip_additional_properties = true;
+    transform
+}
+
 fn request_body(schema: Value) -> Value {
     json!({ "required": true, "content": { "application/json": { "schema": schema } } })
 }
@@ -110,13 +123,16 @@ fn query(message: &Value) -> impl Iterator<Item = Value> {
         if let Some(Value::Array(choices)) = schema.get_mut("anyOf") {
             choices.retain(|choice| choice["type"] != "null");
         }
+        if let Some(keywords) = schema.as_object_mut() {
+            keywords.retain(|keyword, value| keyword != "default" || !value.is_null());
+        }
         json!({ "name": name, "in": "query", "required": is_required, "schema": schema })
     })
 }
 
 fn responses(route: &Route, schemas: &mut Generators) -> Value {
     let response = |about: &str, media_type: &str, schema: &Value| json!({ "description": about, "content": { media_type: { "schema": schema } } });
-    let reply = (route.schemas.reply)(&mut schemas.writer).to_value();
+    let reply = plain((route.schemas.reply)(&mut schemas.writer));
     let problem = json!({ "$ref": format!("{SCHEMAS}{PROBLEM}") });
     let mut responses = json!({ "default": response("A problem.", PROBLEM_JSON, &problem) });
     if let Action::Subscribe(_) = route.action {
@@ -126,8 +142,7 @@ fn responses(route: &Route, schemas: &mut Generators) -> Value {
     }
     responses["200"] = response("The reply of the handler.", "application/json", &reply);
     if let Some(error) = route.schemas.error {
-        let schema =
-            json!({ "allOf": [problem, { "type": "object", "properties": { "error": error(&mut schemas.writer) } }] });
+        let schema = json!({ "allOf": [problem, { "type": "object", "properties": { "error": plain(error(&mut schemas.writer)) } }] });
         let status = if route.error_status.is_some() { "default" } else { "422" };
         responses[status] =
             response("A problem. If the handler returned an error, it is in `error`.", PROBLEM_JSON, &schema);
@@ -144,7 +159,9 @@ struct Generators {
 impl Generators {
     fn new() -> Self {
         let at = |path: &'static str| {
-            SchemaSettings::draft2020_12().with(|settings| settings.definitions_path = path.into())
+            SchemaSettings::draft2020_12()
+                .with(|settings| settings.definitions_path = path.into())
+                .with_transform(without_booleans())
         };
         Self {
             reader: at(SCHEMAS).for_deserialize().into_generator(),
@@ -154,7 +171,7 @@ impl Generators {
 
     /// Adds the named schemas to a document. A type whose two schemas differ gets a second name for the written one.
     fn finish(mut self, document: &mut Value) {
-        let (mut schemas, written) = (self.reader.take_definitions(false), self.writer.take_definitions(false));
+        let (mut schemas, written) = (self.reader.take_definitions(true), self.writer.take_definitions(true));
         let mut differing = BTreeSet::new();
         // A type also differs if it contains one that does.
         while let Some((name, _)) = written.iter().find(|(name, schema)| {

@@ -11,8 +11,10 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
 use http::{Method, StatusCode};
 use parking_lot::Mutex;
+use schemars::generate::SchemaSettings;
 use schemars::{Schema, SchemaGenerator};
 use serde::de::{DeserializeOwned, IgnoredAny};
+use serde_json::Value;
 use serde_json::value::RawValue;
 use tokio::time::Instant;
 
@@ -138,6 +140,20 @@ impl Route {
         }
     }
 
+    /// Returns the part of the message that this route cannot read from its query, if there is one.
+    pub(super) fn beyond_query(&self) -> Option<String> {
+        if matches!(self.action, Action::Post(_)) {
+            return None;
+        }
+        let settings = SchemaSettings::draft2020_12().with(|settings| settings.inline_subschemas = true);
+        let message = (self.schemas.message)(&mut settings.into_generator()).to_value();
+        if ["string", "integer", "number", "boolean", "array"].into_iter().any(|name| has_type(&message, name)) {
+            return Some("a message without named fields".to_owned());
+        }
+        let (name, _) = message["properties"].as_object()?.iter().find(|(_, field)| !fits_query(field, true))?;
+        Some(format!("the field `{}`", label(name)))
+    }
+
     /// Returns the reply, or the problem that the caller gets instead.
     pub(super) fn reply(&self, answer: Answer) -> Result<Box<RawValue>, Problem> {
         match answer {
@@ -178,6 +194,22 @@ impl Route {
             tracing::debug!(route = %line(&format_args!("{self:?}")), error = %line(error), "a call over HTTP failed");
         }
     }
+}
+
+/// Returns whether a query can spell a value of this schema.
+fn fits_query(schema: &Value, may_be_list: bool) -> bool {
+    if let Some(choices) = schema["anyOf"].as_array().or(schema["oneOf"].as_array()) {
+        return choices.iter().any(|choice| choice["type"] != "null" && fits_query(choice, may_be_list));
+    }
+    if has_type(schema, "array") {
+        return may_be_list && fits_query(&schema["items"], false);
+    }
+    // Only a recursive type is still a reference.
+    !has_type(schema, "object") && schema.get("$ref").is_none()
+}
+
+fn has_type(schema: &Value, name: &str) -> bool {
+    schema["type"] == name || schema["type"].as_array().is_some_and(|names| names.iter().any(|other| other == name))
 }
 
 impl fmt::Debug for Route {

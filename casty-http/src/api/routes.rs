@@ -13,8 +13,8 @@ use http::StatusCode;
 use schemars::JsonSchema;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde_json::value::to_raw_value;
 
+use super::finite::to_json;
 use super::route::{Action, Answer, Ask, Form, Message, Route, Schemas};
 
 /// The messages of one entity type that an [`Api`](super::Api) accepts. No other message can be reached.
@@ -202,7 +202,7 @@ pub trait Json<T, E> {
 
 impl<T: Serialize + JsonSchema> Json<T, Infallible> for T {
     fn answer(outcome: Result<T, AskError>) -> Answer {
-        outcome.map_or_else(Answer::Failure, |reply| Answer::Reply(to_raw_value(&reply)))
+        outcome.map_or_else(Answer::Failure, |reply| Answer::Reply(to_json(&reply)))
     }
 
     fn schemas<M: JsonSchema>() -> Schemas {
@@ -213,8 +213,8 @@ impl<T: Serialize + JsonSchema> Json<T, Infallible> for T {
 impl<T: Serialize + JsonSchema, E: Serialize + JsonSchema + Send + 'static> Json<T, E> for Result<T, E> {
     fn answer(outcome: Result<T, AskError<E>>) -> Answer {
         match outcome.map_err(AskError::into_handler_error) {
-            Ok(reply) => Answer::Reply(to_raw_value(&reply)),
-            Err(Ok(error)) => Answer::Error(to_raw_value(&error), Box::new(error)),
+            Ok(reply) => Answer::Reply(to_json(&reply)),
+            Err(Ok(error)) => Answer::Error(to_json(&error), Box::new(error)),
             Err(Err(failure)) => Answer::Failure(failure),
         }
     }

@@ -23,8 +23,8 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tower_service::Service;
 
-use self::process::{Signals, install_log, notify_systemd, say};
-use crate::{Admin, Body, FileError, Server, meters};
+use self::process::{Signals, escape_panics, install_log, notify_systemd, say};
+use crate::{Admin, Body, FileError, Server, meters, open_files};
 
 /// The exit code for wrong settings: `EX_CONFIG` of `sysexits.h`. A supervisor need not start the process again.
 const WRONG_SETTINGS: u8 = 78;
@@ -32,6 +32,7 @@ const WRONG_SETTINGS: u8 = 78;
 /// Runs a node as a service, and returns the exit code of the process.
 ///
 /// 1. It writes the log to stderr and records metrics, unless the program has a subscriber or a recorder. `RUST_LOG` sets the filter.
+///    It raises the limit of open files. It prints a panic whose message has control characters on one line, instead of the earlier hook.
 /// 2. It applies the [`Settings`] to `config`, and starts the node. [`Admin`] listens at the setting `http.admin`.
 /// 3. When the node is ready, it calls `setup`. Then the [service](App::serve) listens at `http.api`, `/readyz` passes, and systemd is
 ///    notified.
@@ -122,6 +123,8 @@ impl fmt::Debug for App {
 fn run_boxed(config: NodeConfig, setup: Setup<'_>) -> LocalBoxFuture<'_, ExitCode> {
     Box::pin(async move {
         install_log();
+        escape_panics();
+        open_files::raise_limit();
         let Err(error) = start(config, setup).await else { return ExitCode::SUCCESS };
         let mut text = error.to_string();
         // Most errors have their cause in their own text.

@@ -1,8 +1,8 @@
 //! The surroundings of the process: signals, systemd, and the terminal.
 
+use std::backtrace::{Backtrace, BacktraceStatus};
 use std::io::{self, IsTerminal, Write};
 
-#[cfg(unix)]
 use casty::text::line;
 #[cfg(unix)]
 use tokio::signal::unix::{Signal, SignalKind, signal};
@@ -50,6 +50,22 @@ pub(super) fn install_log() {
     let filter = EnvFilter::builder().with_default_directive(LevelFilter::INFO.into()).from_env_lossy();
     let has_colour = io::stderr().is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
     drop(tracing_subscriber::fmt().with_env_filter(filter).with_writer(io::stderr).with_ansi(has_colour).try_init());
+}
+
+/// Keeps the message of a panic on one line. It may have a caller's text, which could otherwise forge lines of the log.
+pub(super) fn escape_panics() {
+    let earlier = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        let Some(text) = panic.payload_as_str().filter(|text| text.contains(char::is_control)) else {
+            return earlier(panic);
+        };
+        let place = panic.location().map(ToString::to_string).unwrap_or_default();
+        say(format_args!("panicked at {place}: {}", line(&text)));
+        let backtrace = Backtrace::capture();
+        if backtrace.status() == BacktraceStatus::Captured {
+            say(format_args!("{backtrace}"));
+        }
+    }));
 }
 
 /// Prints a line for the operator. Unlike `eprintln!`, it does not panic if stderr is closed.

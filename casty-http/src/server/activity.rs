@@ -3,16 +3,17 @@
 //! hyper has one timer, for the pause before a request and its headers together, and none for a client that does not read. Its graceful
 //! shutdown drops a request whose headers are on their way. So the server observes the bytes of each connection itself.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::task::{Context, Poll, ready};
+use std::task::{Context, Poll, Waker, ready};
 use std::time::Duration;
 
 use bytes::Bytes;
 use http_body::{Body as HttpBody, Frame, SizeHint};
 use parking_lot::Mutex;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
 use tokio::time::Instant;
 
 /// The most bytes of a request line and its headers.
@@ -45,6 +46,18 @@ pub(super) struct Activity {
     stalled_since: Option<Instant>,
     /// Whether the headers of a request have exceeded their limit.
     pub(super) is_head_too_large: bool,
+    /// `None` with HTTP/1.1.
+    http2: Option<Http2>,
+}
+
+/// With HTTP/2, each request has a task of its own, and a client can stop one response without stopping the socket.
+#[derive(Default)]
+struct Http2 {
+    /// Wakes the connection, because the tasks change its deadline.
+    waker: Option<Waker>,
+    /// Since when each response waits for its client, with a number that tells equal times apart.
+    unread: BTreeSet<(Instant, u64)>,
+    next_number: u64,
 }
 
 pub(super) type Shared = Arc<Mutex<Activity>>;
@@ -59,17 +72,37 @@ impl Activity {
             idle_timeout: HEAD_TIMEOUT,
             stalled_since: None,
             is_head_too_large: false,
+            http2: None,
         }))
     }
 
     /// Returns when the connection is to be closed. A service limits the time of its requests itself.
-    pub(super) fn deadline(&self, stopped_at: Option<Instant>) -> Option<Instant> {
-        match (self.stalled_since, stopped_at) {
+    pub(super) fn deadline(&mut self, stopped_at: Option<Instant>, waker: &Waker) -> Option<Instant> {
+        if let Some(http2) = &mut self.http2 {
+            http2.waker.get_or_insert_with(|| waker.clone());
+        }
+        match (self.unread_since(), stopped_at) {
             (Some(stalled_since), _) => Some(stalled_since + WRITE_TIMEOUT),
             _ if self.open > 0 => None,
             _ if self.head_bytes > 0 => Some(self.since + HEAD_TIMEOUT),
             (None, Some(stopped_at)) => Some(self.since.max(stopped_at) + LAST_REQUEST_TIMEOUT),
             (None, None) => Some(self.since + self.idle_timeout),
+        }
+    }
+
+    /// Returns since when the client has had no request under way, or has read nothing of a response.
+    pub(super) fn idle_since(&self) -> Option<Instant> {
+        self.stalled_since.or((self.open == 0).then_some(self.since))
+    }
+
+    fn unread_since(&self) -> Option<Instant> {
+        let of_response = self.http2.as_ref().and_then(|http2| http2.unread.first()).map(|(since, _)| *since);
+        self.stalled_since.into_iter().chain(of_response).min()
+    }
+
+    fn wake(&self) {
+        if let Some(Http2 { waker: Some(waker), .. }) = &self.http2 {
+            waker.wake_by_ref();
         }
     }
 
@@ -105,13 +138,48 @@ impl Drop for OpenRequest {
         let mut activity = self.0.lock();
         (activity.open, activity.may_discard) = (activity.open - 1, true);
         (activity.since, activity.idle_timeout) = (Instant::now(), KEEP_ALIVE_TIMEOUT);
+        activity.wake();
     }
 }
 
 /// The body of a response, which keeps its request open.
 pub(super) struct ObservedBody {
-    pub(super) body: axum::body::Body,
-    pub(super) _request: OpenRequest,
+    body: axum::body::Body,
+    request: OpenRequest,
+    is_http2: bool,
+    /// Its entry in [`Http2::unread`].
+    unread: Option<(Instant, u64)>,
+}
+
+impl ObservedBody {
+    pub(super) fn new(body: axum::body::Body, request: OpenRequest, is_http2: bool) -> Self {
+        let mut body = Self { body, request, is_http2, unread: None };
+        body.set_unread(true);
+        body
+    }
+
+    /// Notes whether the response waits for its client. hyper asks for the next frame only when the client has room for the last one.
+    fn set_unread(&mut self, is_unread: bool) {
+        if !self.is_http2 {
+            return;
+        }
+        let mut activity = self.request.0.lock();
+        let Some(http2) = &mut activity.http2 else { return };
+        if let Some(entry) = self.unread.take() {
+            http2.unread.remove(&entry);
+        }
+        if is_unread {
+            http2.next_number += 1;
+            http2.unread.insert(*self.unread.insert((Instant::now(), http2.next_number)));
+        }
+        activity.wake();
+    }
+}
+
+impl Drop for ObservedBody {
+    fn drop(&mut self) {
+        self.set_unread(false);
+    }
 }
 
 impl HttpBody for ObservedBody {
@@ -119,7 +187,9 @@ impl HttpBody for ObservedBody {
     type Error = axum::Error;
 
     fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
-        Pin::new(&mut self.body).poll_frame(cx)
+        let frame = Pin::new(&mut self.body).poll_frame(cx);
+        self.set_unread(frame.is_ready());
+        frame
     }
 
     fn is_end_stream(&self) -> bool {
@@ -138,14 +208,44 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Io for T {}
 
 /// A connection that notes its activity, and ends headers at their limit.
 pub(super) struct ObservedIo<'a> {
-    pub(super) io: &'a mut dyn Io,
-    pub(super) activity: &'a Mutex<Activity>,
+    io: &'a mut dyn Io,
+    activity: &'a Mutex<Activity>,
+    /// The first bytes, from when they were looked at until hyper has read them.
+    start: Option<[u8; 3]>,
+}
+
+impl<'a> ObservedIo<'a> {
+    pub(super) fn new(io: &'a mut dyn Io, activity: &'a Mutex<Activity>) -> Self {
+        Self { io, activity, start: None }
+    }
+
+    /// Waits for the first bytes, and returns whether they begin the preface of HTTP/2.
+    pub(super) async fn begins_http2(&mut self) -> io::Result<bool> {
+        let mut start = [0; 3];
+        self.read_exact(&mut start).await?;
+        self.start = Some(start);
+        let is_http2 = start == *b"PRI";
+        if is_http2 {
+            let mut activity = self.activity.lock();
+            activity.http2 = Some(Http2::default());
+            activity.head_bytes = 0;
+            // A browser may connect long before its first request.
+            activity.idle_timeout = KEEP_ALIVE_TIMEOUT;
+        }
+        Ok(is_http2)
+    }
 }
 
 impl AsyncRead for ObservedIo<'_> {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        let (mut activity, io) = (self.activity.lock(), Pin::new(&mut *self.io));
-        if activity.open > 0 || std::mem::take(&mut activity.may_discard) {
+        if let Some(start) = self.start.take() {
+            // hyper's first buffer has room for the 24 bytes of the preface at least.
+            buf.put_slice(&start);
+            return Poll::Ready(Ok(()));
+        }
+        let mut activity = self.activity.lock();
+        let io = Pin::new(&mut *self.io);
+        if activity.http2.is_some() || activity.open > 0 || std::mem::take(&mut activity.may_discard) {
             return io.poll_read(cx, buf);
         }
         let (room, filled) = (HEAD_BYTES_MAX - activity.head_bytes, buf.filled().len());
@@ -171,7 +271,12 @@ impl AsyncRead for ObservedIo<'_> {
 impl AsyncWrite for ObservedIo<'_> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         let written = Pin::new(&mut *self.io).poll_write(cx, buf);
-        self.activity.lock().note_write(written)
+        let mut activity = self.activity.lock();
+        // HTTP/2 sends a large response after its request has ended. The answer to a ping is shorter.
+        if activity.http2.is_some() && buf.len() >= 1_024 {
+            activity.since = Instant::now();
+        }
+        activity.note_write(written)
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {

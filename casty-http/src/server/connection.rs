@@ -7,38 +7,40 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
-use axum::response::Response;
+use casty::BoxError;
 use casty::text::line;
-use futures_util::future::BoxFuture;
-use http::header::CONNECTION;
-use http::{HeaderValue, Request};
-use hyper::body::Incoming;
-use hyper::server::conn::http1;
+use futures_util::FutureExt;
+use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
-use hyper_util::rt::TokioIo;
+use hyper_util::rt::{TokioExecutor, TokioIo};
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 
-use super::activity::{Activity, HEAD_BYTES_MAX, HEAD_TIMEOUT, Io, ObservedBody, ObservedIo, OpenRequest, Shared};
-use crate::body::Body;
+use super::activity::{HEAD_BYTES_MAX, HEAD_TIMEOUT, Io, ObservedIo, OpenRequest, Shared};
+use super::requests::{Requests, Stopping};
 use crate::problem::{Applied, Kind, PROBLEM_JSON, Problem};
 
 /// How long the server discards input before it closes a connection. A close with unread input resets the connection, and the client can
 /// then lose the response.
 const LINGER_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A service whose type is erased.
-pub(super) type Handler = Arc<dyn Fn(Request<Body>) -> BoxFuture<'static, Response> + Send + Sync>;
+/// The most bytes that a connection buffers of its requests, in each version of HTTP.
+const READ_BUFFER_BYTES_MAX: u32 = 128 << 10;
 
-/// An extension of each request. It is cancelled when the server stops, so that a stream can end.
-#[derive(Clone)]
-pub(crate) struct Stopping(pub(crate) Arc<CancellationToken>);
+/// The most requests and streams on one connection with HTTP/2. Clients queue further ones.
+const HTTP2_STREAMS_MAX: u32 = 256;
 
 /// Serves a socket until the connection ends.
-pub(super) async fn serve(socket: TcpStream, tls: Option<TlsAcceptor>, handler: Handler, stop: CancellationToken) {
+pub(super) async fn serve(
+    socket: TcpStream,
+    tls: Option<TlsAcceptor>,
+    activity: Shared,
+    requests: Arc<Requests>,
+    stop: CancellationToken,
+) {
     let _ = socket.set_nodelay(true);
     let mut io: Box<dyn Io> = match tls {
         None => Box::new(socket),
@@ -47,12 +49,11 @@ pub(super) async fn serve(socket: TcpStream, tls: Option<TlsAcceptor>, handler: 
             Err(error) => return tracing::debug!(error = %line(&error), "a TLS handshake failed"),
         },
     };
-    serve_io(&mut *io, handler, Stopping(Arc::new(stop))).await;
+    serve_io(&mut *io, activity, requests, Stopping(Arc::new(stop))).await;
 }
 
-async fn serve_io(io: &mut dyn Io, handler: Handler, stopping: Stopping) {
-    let activity = Activity::new();
-    let has_ended = exchange(io, &activity, handler, stopping).await;
+async fn serve_io(io: &mut dyn Io, activity: Shared, requests: Arc<Requests>, stopping: Stopping) {
+    let has_ended = until_deadline(exchange(io, &activity, &requests, &stopping), &activity, &stopping.0).await;
     let problem = match &*activity.lock() {
         activity if activity.is_head_too_large => {
             let detail = format!("cannot read the headers: they have more than {HEAD_BYTES_MAX} bytes; send less");
@@ -80,25 +81,47 @@ async fn serve_io(io: &mut dyn Io, handler: Handler, stopping: Stopping) {
     let _ = timeout(LINGER_TIMEOUT, close).await;
 }
 
-/// Answers requests. Returns `true` when the connection has ended, and `false` at its deadline.
-async fn exchange(io: &mut dyn Io, activity: &Shared, handler: Handler, stopping: Stopping) -> bool {
-    let stop = &stopping.0;
-    let service = service_fn(|mut request: Request<Incoming>| {
-        let open = OpenRequest::new(activity.clone());
-        request.extensions_mut().insert(stopping.clone());
-        let response = handler(request.map(|body| Body(axum::body::Body::new(body))));
-        async move {
-            let mut response = response.await;
-            if stop.is_cancelled() {
-                response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
-            }
-            Ok::<_, Infallible>(response.map(|body| ObservedBody { body, _request: open }))
-        }
+/// Answers requests until the connection ends.
+async fn exchange(
+    io: &mut dyn Io,
+    activity: &Shared,
+    requests: &Arc<Requests>,
+    stopping: &Stopping,
+) -> Result<(), BoxError> {
+    let service = service_fn(|request| {
+        requests.clone().answer(request, OpenRequest::new(activity.clone()), stopping.clone()).map(Ok::<_, Infallible>)
     });
-    let io = TokioIo::new(ObservedIo { io, activity });
-    let mut connection = pin!(http1::Builder::new().header_read_timeout(None).serve_connection(io, service));
-    let (mut stopped, mut stopped_at, mut timer) = (pin!(stop.cancelled()), None, pin!(sleep(HEAD_TIMEOUT)));
-    // The activity changes only while the connection is polled.
+    let mut io = ObservedIo::new(io, activity);
+    // A client begins HTTP/2 with the same bytes, whether it has agreed on it in TLS or knows the server.
+    if !io.begins_http2().await? {
+        let mut builder = http1::Builder::new();
+        builder.header_read_timeout(None).max_buf_size(READ_BUFFER_BYTES_MAX as usize);
+        return Ok(builder.serve_connection(TokioIo::new(io), service).await?);
+    }
+    let mut builder = http2::Builder::new(TokioExecutor::new());
+    builder
+        .max_concurrent_streams(HTTP2_STREAMS_MAX)
+        .max_header_list_size(HEAD_BYTES_MAX as u32)
+        .initial_connection_window_size(READ_BUFFER_BYTES_MAX)
+        .initial_stream_window_size(READ_BUFFER_BYTES_MAX);
+    let mut connection = pin!(builder.serve_connection(TokioIo::new(io), service));
+    tokio::select! {
+        ended = &mut connection => return Ok(ended?),
+        () = stopping.0.cancelled() => connection.as_mut().graceful_shutdown(),
+    }
+    Ok(connection.await?)
+}
+
+/// Runs a connection. Returns `true` when it has ended, and `false` at its deadline.
+async fn until_deadline(
+    connection: impl Future<Output = Result<(), BoxError>>,
+    activity: &Shared,
+    stop: &CancellationToken,
+) -> bool {
+    let mut connection = pin!(connection);
+    let mut stopped = pin!(stop.cancelled());
+    let mut stopped_at = None;
+    let mut timer = pin!(sleep(HEAD_TIMEOUT));
     poll_fn(|cx| {
         if let Poll::Ready(ended) = connection.as_mut().poll(cx) {
             ended.unwrap_or_else(|error| tracing::debug!(error = %line(&error), "an HTTP connection failed"));
@@ -107,7 +130,7 @@ async fn exchange(io: &mut dyn Io, activity: &Shared, handler: Handler, stopping
         if stopped_at.is_none() && stopped.as_mut().poll(cx).is_ready() {
             stopped_at = Some(Instant::now());
         }
-        let Some(deadline) = activity.lock().deadline(stopped_at) else { return Poll::Pending };
+        let Some(deadline) = activity.lock().deadline(stopped_at, cx.waker()) else { return Poll::Pending };
         if timer.deadline() != deadline {
             timer.as_mut().reset(deadline);
         }
@@ -128,31 +151,38 @@ fn last_response(problem: Problem) -> Vec<u8> {
 
 #[cfg(test)]
 mod tests {
-    use axum::response::IntoResponse;
-    use futures_util::FutureExt;
+    use axum::response::{IntoResponse, Response};
     use tokio::io::{AsyncReadExt, DuplexStream};
 
     use super::*;
-    use crate::body::read_json;
+    use crate::body::{Budget, read_json};
+    use crate::meters::ServerMeters;
+    use crate::server::activity::Activity;
+    use crate::server::requests::Handler;
 
     const GET: &str = "GET / HTTP/1.1\r\n\r\n";
 
-    /// Serves a connection in memory, so that the tests can use a paused clock. A POST is echoed, the body of a PUT is ignored, and
-    /// a GET gets 4 KiB.
+    /// Serves a connection in memory, so that the tests can use a paused clock. A POST is echoed, the body of a PUT is ignored,
+    /// a DELETE gets three parts, and a GET gets 4 KiB.
     fn connect(stop: &CancellationToken) -> DuplexStream {
         let handler: Handler = Arc::new(|request| {
             let (head, body) = request.into_parts();
             async move {
                 match head.method {
-                    http::Method::POST => read_json(&head.headers, body.0).await.into_response(),
+                    http::Method::POST => read_json(&head.headers, body.0, &Budget::default()).await.into_response(),
                     http::Method::PUT => sleep(Duration::from_millis(1)).map(|()| Response::default()).await,
+                    http::Method::DELETE => {
+                        let parts = futures_util::stream::iter(["one", "two", "three"].map(Ok::<_, Infallible>));
+                        axum::body::Body::from_stream(parts).into_response()
+                    }
                     _ => "x".repeat(4_096).into_response(),
                 }
             }
             .boxed()
         });
         let ((client, mut server), stopping) = (tokio::io::duplex(1_024), Stopping(Arc::new(stop.clone())));
-        tokio::spawn(async move { serve_io(&mut server, handler, stopping).await });
+        let requests = Requests::served(handler, Arc::new(ServerMeters::new(0)));
+        tokio::spawn(async move { serve_io(&mut server, Activity::new(), requests, stopping).await });
         client
     }
 
@@ -191,6 +221,22 @@ mod tests {
             stop.cancel();
             sleep(Duration::from_secs(pause)).await;
             assert_eq!(rest(client).await.0.len() > 4_096, is_complete);
+        }
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn http2_has_limits_for_idle_clients_and_for_those_that_take_no_response() {
+        for (window, seconds) in [(65_535, 75), (0, 30)] {
+            let mut builder = hyper::client::conn::http2::Builder::new(TokioExecutor::new());
+            builder.initial_stream_window_size(window);
+            let (mut client, connection) =
+                builder.handshake(TokioIo::new(connect(&CancellationToken::new()))).await.unwrap();
+            let connection = tokio::spawn(connection);
+            let started = Instant::now();
+            let request = http::Request::delete("http://localhost/").body(String::new()).unwrap();
+            let _response = client.send_request(request).await.unwrap();
+            let _ = timeout(Duration::from_secs(1_000), connection).await.unwrap();
+            assert_eq!(started.elapsed().as_secs(), seconds);
         }
     }
 

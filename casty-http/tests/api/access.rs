@@ -20,7 +20,11 @@ async fn each_route_needs_a_token_of_the_file_as_it_is_now() {
         {
             let response = call(bank.address, target, &[JSON, wrong], "").await;
             assert_eq!(response.problem(), "401 unauthorized no", "{target} {wrong}");
-            assert_eq!(response.headers["www-authenticate"], "Bearer");
+            let is_unknown = response.detail().contains("the token is unknown");
+            assert_eq!(
+                response.headers["www-authenticate"],
+                if is_unknown { r#"Bearer error="invalid_token""# } else { "Bearer" }
+            );
         }
         call(bank.address, target, &[JSON, old, "host: bank.example"], "").await.ok();
     }

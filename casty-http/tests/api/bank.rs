@@ -125,6 +125,11 @@ impl Account {
     }
 
     #[message(derive(JsonSchema))]
+    fn divide(&self, values: Vec<f64>, by: Option<f64>) -> Vec<Option<f64>> {
+        values.iter().map(|value| Some(value / by?)).collect()
+    }
+
+    #[message(derive(JsonSchema))]
     fn unlisted(&mut self) {}
 }
 

@@ -98,13 +98,24 @@ impl<Io: AsyncRead + AsyncWrite + Unpin> Connection<Io> {
 
     /// Reads a response. Of a stream, it reads only the headers.
     pub async fn response(&mut self) -> Response {
+        let head = self.headers().await;
+        let length = head.headers.get("content-length").map_or(0, |length| length.to_str().unwrap().parse().unwrap());
+        Response { text: self.text(length).await, ..head }
+    }
+
+    /// Sends a request whose response has no body.
+    pub async fn head(&mut self, request: &str) -> Response {
+        self.send(request).await;
+        self.headers().await
+    }
+
+    async fn headers(&mut self) -> Response {
         let status = self.line().await.split(' ').nth(1).expect("no response").parse().unwrap();
         let mut headers = HeaderMap::new();
         while let Some((name, value)) = self.line().await.split_once(": ") {
             headers.append(HeaderName::try_from(name).unwrap(), value.parse().unwrap());
         }
-        let length = headers.get("content-length").map_or(0, |length| length.to_str().unwrap().parse().unwrap());
-        Response { status, headers, text: self.text(length).await }
+        Response { status, headers, text: String::new() }
     }
 
     /// Reads the next event of a stream, which the server sends as one chunk. Returns `None` at an orderly end.

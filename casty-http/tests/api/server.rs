@@ -3,12 +3,13 @@
 use std::io::Write;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use axum::Router;
 use axum::routing::{any, get};
 use casty_http::{Api, Auth, Server};
 use rustls::{ClientConfig, RootCertStore};
-use tokio::io::BufReader;
+use tokio::io::{AsyncReadExt, BufReader};
 use tokio::net::TcpStream;
 use tokio::sync::Barrier;
 use tokio_rustls::TlsConnector;
@@ -16,6 +17,7 @@ use tokio_rustls::client::TlsStream;
 
 use crate::bank::{self, Served, bind, routes};
 use crate::client::{Connection, JSON, call, eventually, in_time, request};
+use crate::http2;
 
 fn echo() -> Router {
     Router::new().route("/", any(async |body: String| body))
@@ -96,14 +98,43 @@ async fn a_request_that_never_ends_does_not_keep_the_server_running() {
 }
 
 #[tokio::test]
-async fn connections_beyond_the_limit_are_refused_until_one_closes() {
-    let served = Served::new(bind().await.connections_max(2), echo());
-    let (first, mut second) = (Connection::open(served.address).await, Connection::open(served.address).await);
+async fn connections_beyond_the_limit_are_refused_until_one_closes_but_probes_pass() {
+    let gate = Arc::new(Barrier::new(2));
+    let in_handler = gate.clone();
+    let hang = async move || {
+        in_handler.wait().await;
+        std::future::pending::<()>().await
+    };
+    let router = echo().route("/hang", get(hang)).route("/livez", get(async || "ok"));
+    let served = Served::new(bind().await.connections_max(1), router);
+    let mut busy = Connection::open(served.address).await;
+    busy.send(&request("GET /hang", &[], "")).await;
+    gate.wait().await;
     assert_eq!(served.get("/").await.problem(), "503 unavailable no");
     assert_eq!(served.post("/", &["idempotency-key: a"], "").await.problem(), "503 unavailable unknown");
-    second.call(&request("GET /", &[], "")).await.ok();
-    drop(first);
+    let mut silent = Vec::new();
+    for _ in 0..40 {
+        silent.push(Connection::open(served.address).await);
+    }
+    assert_eq!(served.get("/livez").await.ok(), "ok");
+    drop(busy);
     eventually(async || (served.get("/").await.status == 200).then_some(())).await;
+}
+
+#[tokio::test]
+async fn at_the_limit_a_new_connection_replaces_the_one_that_is_idle_for_longest() {
+    let served = Served::new(bind().await.connections_max(2), echo());
+    let mut first = Connection::open(served.address).await;
+    let mut second = Connection::open(served.address).await;
+    for connection in [&mut second, &mut first] {
+        connection.call(&request("GET /", &[], "")).await.ok();
+    }
+    tokio::time::pause();
+    tokio::time::advance(Duration::from_secs(2)).await;
+    tokio::time::resume();
+    served.get("/").await.ok();
+    first.call(&request("GET /", &[], "")).await.ok();
+    assert_eq!(in_time(second.0.read(&mut [0])).await.unwrap(), 0);
 }
 
 #[tokio::test]
@@ -137,7 +168,9 @@ async fn requests_in_a_pipeline_are_answered_in_order() {
 fn certify(cert_file: &Path, key_file: &Path) -> TlsConnector {
     let certified = rcgen::generate_simple_self_signed(["localhost".to_owned()]).unwrap();
     std::fs::write(cert_file, format!("\u{feff}{}", certified.cert.pem().replace('\n', "\r\n"))).unwrap();
-    std::fs::write(key_file, certified.signing_key.serialize_pem()).unwrap();
+    // PowerShell writes UTF-16.
+    let key = format!("\u{feff}{}", certified.signing_key.serialize_pem());
+    std::fs::write(key_file, key.encode_utf16().flat_map(u16::to_le_bytes).collect::<Vec<_>>()).unwrap();
     let mut roots = RootCertStore::empty();
     roots.add(certified.cert.der().clone()).unwrap();
     let builder = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
@@ -166,6 +199,12 @@ async fn tls_carries_calls_and_streams_and_its_certificate_can_be_renewed() {
     let mut connection = eventually(async || connect(&served, &client).await).await;
     assert_eq!(connection.call(&request("POST /v1/account/ann/deposit", &[JSON], r#"{"cents":5}"#)).await.ok(), "5");
     assert_eq!(stream.event().await.unwrap(), "data: 5\n\n");
+
+    let mut with_http2 = (**client.config()).clone();
+    with_http2.alpn_protocols = vec![b"http/1.1".to_vec(), b"h2".to_vec()];
+    let io = connect(&served, &Arc::new(with_http2).into()).await.unwrap().0.into_inner();
+    assert_eq!(io.get_ref().1.alpn_protocol(), Some(&b"h2"[..]));
+    http2::send(&mut http2::client(io).await, "GET", "/v1/account/ann/balance", "").await;
     served.stop.cancel();
     assert_eq!(stream.event().await, None);
 }

@@ -5,13 +5,13 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use casty::cluster::Node;
-use casty_http::{Api, Auth, Denied};
+use casty_http::{Api, Auth, Call, Denied};
 use futures_util::future::try_join_all;
 use http_body_util::BodyExt;
 use tower_service::Service;
 
 use crate::bank::{self, Account, Served, routes};
-use crate::client::{Connection, eventually, in_time, request};
+use crate::client::{Connection, call, eventually, in_time, request};
 
 async fn subscribe(bank: &Served, path: &str) -> Connection {
     let mut stream = Connection::open(bank.address).await;
@@ -45,9 +45,29 @@ async fn streams_beyond_the_limit_are_refused_until_one_closes() {
     let (first, _second) =
         (subscribe(&bank, "/account/ann/balances").await, subscribe(&bank, "/account/bob/balances").await);
     assert_eq!(bank.get("/account/ann/balances").await.problem(), "503 unavailable no");
+    let of_browser = call(bank.address, "GET /account/ann/balances", &["accept: text/event-stream"], "").await;
+    assert!(of_browser.ok().starts_with("retry: 3000\nevent: problem\ndata: {"), "{of_browser:?}");
     bank.get("/account/ann/balance").await.ok();
     drop(first);
     eventually(async || (bank.get("/account/ann/balances").await.status == 200).then_some(())).await;
+}
+
+#[tokio::test]
+async fn a_caller_with_all_streams_gives_some_up_to_another() {
+    let (_node, accounts) = bank::start(bank::config()).await;
+    let auth = Auth::custom(async |call: Call| Ok(call.id().to_owned()));
+    let bank = bank::serve(Api::new(auth).add(routes(&accounts)).streams_max(3)).await;
+    let mut of_ann = Vec::new();
+    for _ in 0..3 {
+        let mut stream = subscribe(&bank, "/account/ann/balances").await;
+        stream.event().await.unwrap();
+        of_ann.push(stream);
+    }
+    let _of_bob = subscribe(&bank, "/account/bob/balances").await;
+    assert_eq!(of_ann[2].event().await, None);
+    for id in ["ann", "bob"] {
+        assert_eq!(bank.get(&format!("/account/{id}/balances")).await.status, 503);
+    }
 }
 
 #[tokio::test]

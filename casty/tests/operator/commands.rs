@@ -343,11 +343,12 @@ window         CASTY_WINDOW   64
 }
 
 #[test]
-fn config_knows_the_keys_that_run_reads() {
-    let fields = |file: &str, name: &str| {
-        let source = std::fs::read_to_string(format!("{}/{file}", env!("CARGO_MANIFEST_DIR"))).unwrap();
-        let body = source.split(&format!("struct {name} {{")).nth(1).unwrap().split('}').next().unwrap();
-        body.split_whitespace().filter_map(|word| word.strip_suffix(':')).map(str::to_owned).collect::<Vec<_>>()
-    };
-    assert_eq!(fields("src/bin/casty/config.rs", "Http"), fields("../casty-http/src/run/settings.rs", "HttpSettings"));
+fn config_refuses_the_http_settings_that_run_refuses() {
+    let folder = Folder::new();
+    for (key, value) in [("api", "8080"), ("admin", "http://localhost:9001"), ("shutdown_delay", "5M")] {
+        let file = folder.write("casty.toml", &format!("[http]\n{key} = '{value}'"));
+        let ran = std::process::Command::new(env!("CARGO_BIN_EXE_casty")).arg("config").arg(file).output().unwrap();
+        let errors = String::from_utf8_lossy(&ran.stderr);
+        assert!(ran.status.code() == Some(1) && errors.contains(&format!("http.{key}")), "{errors}");
+    }
 }

@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::time::Duration;
 
-use casty::config::{SettingsError, Size};
+use casty::config::{Settings, SettingsError, Size};
 use serde::Deserialize;
 
-use super::{errors, load};
+use super::{Folder, errors, load};
 
 #[derive(Debug, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -131,4 +131,58 @@ fn an_error_of_the_program_does_not_show_the_value() {
     let settings = load("", &[("CASTY_APP_URL", "pg://me:hunter2@\u{1b}")]);
     let refused = errors(settings.section::<BTreeMap<String, Url>>("app"));
     assert_eq!(refused, [r#"CASTY_APP_URL: cannot read the value: "…://…:…@\…{…}" has no host"#]);
+}
+
+#[test]
+fn a_key_of_the_node_in_a_section_that_nothing_reads_is_refused() {
+    let text = "zone = 'a'\n[storage]\ndata_dir = 'data'\nzone = 'b'\n[app.queue]\nwindow = 3\n";
+    let settings =
+        Settings::load_from(Some(&Folder::new().write("casty.toml", text)), [("CASTY_TLS_INSECURE", "true")]).unwrap();
+    settings.node(casty::cluster::NodeConfig::new("127.0.0.1:0")).unwrap();
+    settings.section::<serde_json::Value>("app").unwrap();
+    let refused = errors(settings.check_unread());
+    assert!(
+        matches!(&refused[..], [one] if one.starts_with("casty.toml:3: ") && one.contains("`data_dir`")),
+        "{refused:?}"
+    );
+}
+
+#[test]
+fn a_folder_that_only_a_shell_would_read_rightly_is_refused_unless_it_has_data() {
+    let http = |path: &str| Settings::load_from(None, [("CASTY_HTTP_BACKUP_DIR", path)]).unwrap();
+    for (path, cause) in [
+        ("\"/data\"", "quotes"),
+        ("'data'", "quotes"),
+        ("~/data", "`~`"),
+        ("data ", "space"),
+        ("data # old", "comment"),
+    ] {
+        let node = Settings::load_from(None, [("CASTY_DATA_DIR", path)])
+            .unwrap()
+            .node(casty::cluster::NodeConfig::new("127.0.0.1:0"));
+        for refused in [errors(node), errors(http(path).http())] {
+            assert!(refused.len() == 1 && refused[0].contains(cause), "{path}: {refused:?}");
+        }
+    }
+    let folder = Folder::new();
+    let used = folder.0.path().join("data ");
+    std::fs::create_dir_all(used.join("monday")).unwrap();
+    let settings = http(used.to_str().unwrap());
+    assert_eq!(settings.http().unwrap().backup_dir, Some(used));
+    assert!(settings.warnings()[0].contains("it has data"));
+}
+
+#[test]
+fn the_section_http_is_checked_with_its_files() {
+    let folder = Folder::new();
+    let tokens = folder.write("tokens", "\nann view 'abcdefghijklmnopqrstuvwxyz'");
+    for (name, value, cause) in [
+        ("CASTY_HTTP_ADMIN", "9001", "a host and a port"),
+        ("CASTY_HTTP_TOKENS_FILE", tokens.to_str().unwrap(), "tokens:2: the token is in quotes"),
+        ("CASTY_HTTP_KEY_FILE", "key.pem", "set both"),
+    ] {
+        let refused = errors(Settings::load_from(None, [(name, value)]).unwrap().http());
+        assert!(refused.len() == 1 && refused[0].contains(cause), "{refused:?}");
+    }
+    Settings::load_from(None, [("CASTY_HTTP_API", ":::8080")]).unwrap().http().unwrap();
 }
