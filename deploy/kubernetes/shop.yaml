@@ -100,8 +100,10 @@ spec:
             - { name: CASTY_BIND, value: "0.0.0.0:8001" }
             - { name: CASTY_ADVERTISE, value: "$(POD).shop-nodes:8001" }
             - { name: CASTY_DISCOVERY_DNS, value: "shop-nodes:8001" }
-            # The number of founders. It stays the same when `replicas` changes later.
+            # The number of founders, and the fewest nodes with which the status is `ok`. It can stay when `replicas` rises.
             - { name: CASTY_EXPECTED_SIZE, value: "3" }
+            # Set this to "true" once the cluster runs. Pods with empty volumes then never found a second cluster.
+            - { name: CASTY_JOIN_ONLY, value: "false" }
             - { name: CASTY_DATA_DIR, value: /var/lib/shop/data }
             - { name: CASTY_SECRET_FILE, value: /etc/shop/secret }
             - { name: CASTY_HTTP_API, value: "0.0.0.0:8080" }

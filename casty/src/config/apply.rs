@@ -57,6 +57,7 @@ pub(super) fn node(reading: &mut Reading<'_>, mut config: NodeConfig) -> NodeCon
     }
     // No setter can undo these.
     config.bind = keys.bind.map_or(config.bind, String::from);
+    config.joins_only = keys.join_only.unwrap_or(config.joins_only);
     config.observer = keys.observer.unwrap_or(config.observer);
     config.holds_reminders = keys.hold_reminders.unwrap_or(config.holds_reminders);
     config.labels.roles = keys.roles.map_or(config.labels.roles, |roles| roles.into_iter().collect());

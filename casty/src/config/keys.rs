@@ -36,6 +36,7 @@ keys! {
     node_id: Name,
     seeds: Vec<Address>,
     expected_size: usize,
+    join_only: bool,
     groups: usize,
     data_dir: PathBuf,
     observer: bool,

@@ -3,6 +3,7 @@
 use std::future::Future;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use parking_lot::{Mutex, MutexGuard};
@@ -22,6 +23,9 @@ use super::{Compression, Inbound, Net, PeerEvent, Settings, Timings};
 use crate::base::{label, stable_hash_parts};
 use crate::net::wire::{ASKING, Member};
 
+/// How long a meeting with another cluster counts. Nodes dial their seeds again after a second.
+const MET_LATELY: Duration = Duration::from_secs(5);
+
 /// The state that all tasks of a node's cluster membership share. Each task keeps it alive, and it is dropped when the
 /// last task has ended.
 pub(crate) struct Mesh {
@@ -31,6 +35,8 @@ pub(crate) struct Mesh {
     cluster_id: Mutex<Option<u64>>,
     /// Set when this node belongs to the cluster. Until then, it may join another one.
     has_joined: AtomicBool,
+    /// The address of the last node of another cluster with the same name, and when this node has met it.
+    other_cluster: Mutex<Option<(String, Instant)>>,
     pub(crate) timings: Timings,
     pub(crate) trust: Trust,
     pub(crate) compression: Compression,
@@ -78,6 +84,7 @@ impl Mesh {
             cluster_name: settings.cluster_name,
             cluster_id: Mutex::default(),
             has_joined: AtomicBool::new(false),
+            other_cluster: Mutex::default(),
             timings: settings.timings,
             compression: settings.compression,
             net,
@@ -153,6 +160,20 @@ impl Mesh {
     /// Returns whether this node belongs to a cluster.
     pub(crate) fn has_joined(&self) -> bool {
         self.has_joined.load(Ordering::Relaxed)
+    }
+
+    /// Records that the node at an address belongs to another cluster with the same name.
+    pub(crate) fn meet_other_cluster(&self, addr: &str) {
+        // A node without a cluster still chooses one.
+        if self.has_joined() {
+            *self.other_cluster.lock() = Some((addr.to_owned(), Instant::now()));
+        }
+    }
+
+    /// Returns the address of a node of another cluster with the same name, if this node has met one lately.
+    pub(crate) fn other_cluster(&self) -> Option<String> {
+        let (addr, met) = self.other_cluster.lock().clone()?;
+        (met.elapsed() < MET_LATELY).then_some(addr)
     }
 
     /// Returns the last incarnation of a node that this node has heard of, if it is later than this one. That node may be gone.

@@ -96,6 +96,18 @@ impl Cluster {
         self.mesh.set_cluster_id(id);
     }
 
+    /// Returns the address of a node of another cluster with the same name, if this node has met one lately.
+    pub(crate) fn other_cluster(&self) -> Option<String> {
+        self.mesh.other_cluster()
+    }
+
+    /// Returns the addresses of the seeds that are no members with a link to this node.
+    pub(crate) fn silent_seeds(&self) -> Vec<String> {
+        let mut linked = self.members();
+        linked.retain(|member| member.key == self.me().key || self.is_linked(member.key));
+        self.mesh.seeds.other_than(&linked)
+    }
+
     /// Returns the members that are believed to be alive, including this node, ordered by id.
     pub fn members(&self) -> Vec<Member> {
         self.mesh.view.borrow().to_vec()

@@ -55,7 +55,7 @@ impl Rig {
         bootstrap.restore(charter);
         let record = NodeRecord::load(config.stores.clone(), incarnation).await.unwrap();
 
-        let admission = Arc::new(Admission::new(core.clone(), record, bootstrap));
+        let admission = Arc::new(Admission::new(core.clone(), record, bootstrap, config.seed_wait()));
         let proposals = Arc::new(Proposals::new(core.clone()));
         let entity_types = EntityTypes::new(config.effective_replication().acknowledge);
         let replicas = Arc::new(Replicas::new(core.clone(), proposals.clone(), entity_types.clone(), regions, &config));

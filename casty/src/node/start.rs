@@ -178,7 +178,7 @@ fn assemble(
         Terms { size: config.founders(), groups: config.groups_per_founder, replicas: replication.replicas as u8 };
     let may_found = !(config.observer || record.has_lost_storage() || terms.size == 1 && record.had_peers());
     let bootstrap = Bootstrap::new(me, terms, may_found).with_groups(config.wanted_groups());
-    let admission = Arc::new(Admission::new(core.clone(), record, bootstrap));
+    let admission = Arc::new(Admission::new(core.clone(), record, bootstrap, config.seed_wait()));
     let proposals = Arc::new(Proposals::new(core.clone()));
     let replicas = Arc::new(Replicas::new(core.clone(), proposals.clone(), entity_types.clone(), regions, config));
     let remove_after = config.effective_remove_after();

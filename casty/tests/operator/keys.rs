@@ -40,6 +40,7 @@ window = 64
 live_entities_max = 1_000
 compression = "4KiB"
 hold_reminders = true
+join_only = true
 drain_timeout = "40s"
 level_max = 7
 level_after = "2h"
@@ -114,6 +115,7 @@ fn each_key_has_the_effect_of_its_setter() {
         .live_entities_max(1_000)
         .compression(Compression::lz4_above(4_096))
         .hold_reminders()
+        .join_only()
         .drain_timeout(seconds(40))
         .level_max(7)
         .level_after(seconds(7_200))

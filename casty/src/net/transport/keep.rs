@@ -82,6 +82,9 @@ impl Connector<'_> {
 
 /// Logs why there is no link, and acts on the information that a refusal contains.
 pub(super) fn handle_link_error(mesh: &Arc<Mesh>, addr: &str, error: &HandshakeError) {
+    if let HandshakeError::OtherCluster { ours: Some(_), theirs: Some(_) } = error {
+        mesh.meet_other_cluster(addr);
+    }
     match error {
         HandshakeError::OtherNode { found, .. } => {
             tracing::debug!(addr = %label(&addr), error = %line(&error), "another node or incarnation answered");

@@ -179,6 +179,9 @@ fn authorize(mesh: &Arc<Mesh>, accepted: &AcceptedConnection) -> Result<Admissio
         return Err(Reason::ClusterName { yours, mine });
     }
     if let (Some(yours), Some(mine)) = (*cluster_id, mesh.cluster_id()) {
+        if yours.is_some_and(|yours| yours != mine) && !matches!(hello.purpose, Purpose::Client { .. }) {
+            mesh.meet_other_cluster(&them.addr);
+        }
         // A dialler without a cluster may join this one, but not because it looks for another node at this address.
         let lost = || matches!(hello.purpose, Purpose::Link { to, .. } | Purpose::Bulk { to, .. } if to != me.key);
         if yours.map_or_else(lost, |yours| yours != mine) {

@@ -43,6 +43,16 @@ impl Seeds {
         self.members.lock().values().cloned().collect()
     }
 
+    /// Returns the addresses of the seeds that are neither this node nor one of these.
+    pub(crate) fn other_than(&self, nodes: &[Member]) -> Vec<String> {
+        let mut addresses: Vec<_> = self.clusters.borrow().keys().cloned().collect();
+        addresses.retain(|addr| {
+            let found = self.members.lock().get(addr).map(|member| member.key);
+            !nodes.iter().any(|node| Some(node.key) == found || node.addr == *addr)
+        });
+        addresses
+    }
+
     /// Asks all seeds again, although there are links with them. They refuse this node if they know a later incarnation.
     pub(crate) fn ask_again(&self) {
         self.ask_again.notify_waiters();

@@ -16,6 +16,9 @@ const EXPECTED_SIZE_MAX: usize = 64;
 /// How long a sole founder waits for the members of an earlier cluster. They dial at least once a second if their attempts are refused.
 const FOUND_AFTER: Duration = Duration::from_millis(1_500);
 
+/// How long nodes that could found a cluster wait for a seed that has not answered. It may have a cluster, for example after a restore.
+const SEED_WAIT_MAX: Duration = Duration::from_secs(10);
+
 impl NodeConfig {
     fn finds_others(&self) -> bool {
         !self.seeds.is_empty() || self.discovery.is_some()
@@ -24,15 +27,24 @@ impl NodeConfig {
     /// Returns with how many founders this node would found a cluster, or 0 if it only joins one. A node with seeds never founds one
     /// alone, because the seeds may have a cluster and be unreachable.
     pub(in crate::node) fn founders(&self) -> usize {
-        if self.expected_size == 1 && self.finds_others() { 0 } else { self.expected_size }
+        if self.joins_only || self.expected_size == 1 && self.finds_others() { 0 } else { self.expected_size }
     }
 
     /// Returns how long this node waits before it founds a cluster. A sole founder may have had one, and its members then dial the address
     /// that they know.
     pub(in crate::node) fn founding_delay(&self) -> Duration {
+        if self.founders() == 1 && self.has_fixed_port() && !self.founds_at_once { FOUND_AFTER } else { Duration::ZERO }
+    }
+
+    /// Returns how long this node waits for a silent seed before it founds a cluster. Nodes with random ports start one after the other,
+    /// and the seed of the first one is often a placeholder.
+    pub(in crate::node) fn seed_wait(&self) -> Duration {
+        if self.has_fixed_port() { SEED_WAIT_MAX } else { Duration::ZERO }
+    }
+
+    fn has_fixed_port(&self) -> bool {
         let has_port = |address: &String| !address.ends_with(":0");
-        let may_be_known = has_port(&self.bind) || self.advertise.as_ref().is_some_and(has_port);
-        if self.founders() == 1 && may_be_known && !self.founds_at_once { FOUND_AFTER } else { Duration::ZERO }
+        has_port(&self.bind) || self.advertise.as_ref().is_some_and(has_port)
     }
 
     /// Checks the settings for contradictions.

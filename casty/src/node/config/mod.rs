@@ -50,6 +50,7 @@ pub struct NodeConfig {
     pub(super) seeds: Vec<String>,
     pub(crate) discovery: Option<Arc<dyn Discovery>>,
     pub(super) expected_size: usize,
+    pub(crate) joins_only: bool,
     /// Set for a simulated node that is known to have no earlier cluster.
     pub(crate) founds_at_once: bool,
     durability: Option<Durability>,
@@ -113,6 +114,7 @@ impl NodeConfig {
             seeds: Vec::new(),
             discovery: None,
             expected_size: 1,
+            joins_only: false,
             founds_at_once: false,
             durability: None,
             observer: false,
@@ -221,8 +223,18 @@ impl NodeConfig {
     /// Sets how many nodes found the cluster together. Set the same number on each of them. Observers do not count.
     /// More nodes can join later, and the [groups](Self::groups) of entities then split and spread over them.
     /// Default: 1. With this size, a node without seeds founds a cluster alone, and a node with seeds only joins one.
+    ///
+    /// Founders with a fixed port wait up to ten seconds for a seed that has not answered, because it may have a cluster. Later, the
+    /// [health](crate::monitor::Health) is degraded while the cluster has fewer nodes than this.
     pub fn expected_size(mut self, nodes: usize) -> Self {
         self.expected_size = nodes;
+        self
+    }
+
+    /// Forbids this node to found a cluster. It continues with its stored state, or waits until a cluster admits it. Set this on all
+    /// nodes once the cluster exists, and at the latest for a restore: nodes with empty folders could otherwise found an empty one.
+    pub fn join_only(mut self) -> Self {
+        self.joins_only = true;
         self
     }
 
@@ -489,6 +501,7 @@ impl fmt::Debug for NodeConfig {
             .field("seeds", &self.seeds)
             .field("discovery", &self.discovery)
             .field("expected_size", &self.expected_size)
+            .field("join_only", &self.joins_only)
             .field("groups", &self.groups)
             .field("durability", &self.effective_replication())
             .field("observer", &self.observer)

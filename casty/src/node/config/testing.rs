@@ -17,6 +17,7 @@ impl NodeConfig {
         self.seeds.clear();
         self.discovery = None;
         self.expected_size = 1;
+        self.joins_only = false;
         self.founds_at_once = true;
         self.observer = false;
         self.durability = None;

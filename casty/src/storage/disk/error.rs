@@ -63,11 +63,7 @@ pub enum StoreError {
         known: u32,
     },
     /// The file is damaged, or is not a file of casty.
-    #[error(
-        "cannot use {}: it is damaged: {why}; move its folder away and start the node as a new node, which gets its data \
-             from the other nodes, or restore a copy of the folder if the node has not run since that copy was made",
-        .file.display()
-    )]
+    #[error("cannot use {}: it is damaged: {why}; {}", .file.display(), remedy_for_damage(.file))]
     Corrupted {
         /// The file.
         file: PathBuf,
@@ -147,4 +143,12 @@ fn process(holder: &Option<u32>) -> String {
         Some(pid) => format!("process {pid}"),
         None => "another process".to_owned(),
     }
+}
+
+fn remedy_for_damage(file: &std::path::Path) -> &'static str {
+    if file.ends_with(super::ClusterFile::NAME) {
+        return "use another backup, or another copy of this one";
+    }
+    "move its folder away and start the node as a new node, which gets its data from the other nodes, or restore a copy of the folder \
+     if the node has not run since that copy was made"
 }

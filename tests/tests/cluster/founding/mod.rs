@@ -6,6 +6,7 @@ mod lost;
 mod preempted;
 mod quiet;
 mod regained;
+mod restored;
 mod start;
 mod stopped;
 mod waiting;

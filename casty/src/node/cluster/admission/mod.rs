@@ -39,6 +39,10 @@ pub(crate) struct Admission {
     bootstrap: Mutex<Bootstrap>,
     expectations: Expectations,
     returned: Returned,
+    /// How long the node waits for a silent seed before it founds a cluster.
+    seed_wait: Duration,
+    /// Since when enough nodes have been there to found a cluster.
+    could_found_since: Mutex<Option<Instant>>,
     /// Set when this node knows that the state of the cluster is lost.
     is_state_lost: AtomicBool,
 }
@@ -54,7 +58,7 @@ pub(crate) enum Outcome {
 
 impl Admission {
     /// Creates the part of a node. It continues with the cluster in the record, if there is one.
-    pub(crate) fn new(core: Arc<Core>, record: NodeRecord, mut bootstrap: Bootstrap) -> Self {
+    pub(crate) fn new(core: Arc<Core>, record: NodeRecord, mut bootstrap: Bootstrap, seed_wait: Duration) -> Self {
         if let Some(membership) = record.membership() {
             bootstrap.restore(membership.charter);
         }
@@ -64,6 +68,8 @@ impl Admission {
             bootstrap: Mutex::new(bootstrap),
             expectations: Expectations::default(),
             returned: Returned::default(),
+            seed_wait,
+            could_found_since: Mutex::default(),
             is_state_lost: AtomicBool::new(false),
         }
     }
@@ -86,7 +92,21 @@ impl Admission {
     /// Looks for the other founders.
     pub(crate) fn search(&self) -> Option<Outcome> {
         let candidates = self.candidates();
+        let size = self.bootstrap.lock().terms().size;
+        if size > 0 && candidates.len() >= size {
+            self.could_found_since.lock().get_or_insert_with(Instant::now);
+        }
+        if !self.awaited_seeds().is_empty() {
+            return None;
+        }
         self.advance(|bootstrap| bootstrap.check(candidates))
+    }
+
+    /// Returns the seeds that keep this node from founding a cluster at the moment.
+    fn awaited_seeds(&self) -> Vec<String> {
+        let is_in_time = self.could_found_since.lock().is_some_and(|since| since.elapsed() < self.seed_wait);
+        let cluster = self.core.links().cluster().filter(|_| is_in_time);
+        cluster.map(|cluster| cluster.silent_seeds()).unwrap_or_default()
     }
 
     /// Checks whether the cluster that this node has founded can still commit anything.
@@ -202,6 +222,13 @@ impl Admission {
     /// Returns what a node without a cluster waits for.
     pub(crate) fn missing(&self) -> String {
         let (nodes, size) = (self.core.links().members().len(), self.bootstrap.lock().terms().size);
+        if let Some(seed) = self.awaited_seeds().first() {
+            let wait = self.seed_wait;
+            return format!(
+                "the seed {}, which may have a cluster; the nodes found one without it after {wait:?}",
+                label(seed)
+            );
+        }
         match size {
             _ if self.record.has_lost_storage() => format!(
                 "a cluster that admits this node; it lost its stored state and cannot found one (reachable nodes: {nodes}). If a \
@@ -213,7 +240,7 @@ impl Admission {
             }
             0 => format!(
                 "a node that belongs to a cluster (reachable nodes: {nodes}); to found one, start a node without seeds, or set \
-                 `expected_size`"
+                 `expected_size`, and leave out `join_only`"
             ),
             _ => format!("enough nodes to found the cluster, or a node that belongs to one (reachable nodes: {nodes})"),
         }
