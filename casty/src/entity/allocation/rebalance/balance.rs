@@ -1,6 +1,6 @@
 //! Evens the load of the nodes by the weights of their groups.
 //!
-//! Leaderships come first, because entities run on the leaders. If no move helps a node that is far from its share, groups split. The
+//! A light node first takes the replicas of unreachable nodes. Leaderships come next, because entities run on the leaders. If no move helps a node that is far from its share, groups split. The
 //! other replicas move last. Each move makes two nodes more equal, so the moves come to an end.
 
 use super::{Changes, NodeStatus, View};
@@ -73,7 +73,8 @@ impl<'a> Balance<'a> {
             self.make(best);
         }
         let mut splits = Vec::new();
-        if !self.copy_to_each(Self::move_leadership) && self.changes.is_empty() {
+        let has_copies = self.copy_to_each(Self::replace_unreachable) || self.copy_to_each(Self::move_leadership);
+        if !has_copies && self.changes.is_empty() {
             splits = self.splits();
             if splits.is_empty() {
                 self.copy_to_each(Self::move_follower);
@@ -122,6 +123,32 @@ impl<'a> Balance<'a> {
         })
     }
 
+    /// Gives the replica of an unreachable node to a node that is light enough to get a replica of this group anyway. A cluster without
+    /// such a spare copies nothing, because the unreachable node may only restart.
+    fn replace_unreachable(&self, group: usize, to: NodeKey) -> Option<Move> {
+        let replicas = &self.free[group].1.replicas;
+        let (mut kept, unreachable): (Vec<_>, Vec<_>) = replicas.iter().partition(|node| self.is_available(**node));
+        // A group without a majority cannot change its replicas.
+        if unreachable.is_empty() || kept.len() <= unreachable.len() {
+            return None;
+        }
+        let weight = self.weight(group);
+        let heaviest = kept.iter().map(|node| self.view.held[node]).fold(0.0, f64::max);
+        let surplus = heaviest - self.view.held[&to];
+        if surplus < CLEAR_GAIN * weight || !self.keeps_zones_even(replicas, unreachable[0], to) {
+            return None;
+        }
+        kept.push(to);
+        kept.extend(&unreachable[1..]);
+        Some(Move { gain: weight * (surplus - weight), group, replicas: kept })
+    }
+
+    /// Returns whether a replica can move without giving a zone more replicas of the group than the other one has.
+    fn keeps_zones_even(&self, replicas: &[NodeKey], from: NodeKey, to: NodeKey) -> bool {
+        let zones = self.view.layout.zones;
+        zones.count(to, &[from]) == 1 || zones.count(to, replicas) < zones.count(from, replicas)
+    }
+
     /// Moves a leadership to a node without a replica. It takes the replica of its own zone, or else of the zone with the most.
     fn move_leadership(&self, group: usize, to: NodeKey) -> Option<Move> {
         let (replicas, zones) = (&self.free[group].1.replicas, self.view.layout.zones);
@@ -138,12 +165,16 @@ impl<'a> Balance<'a> {
         })
     }
 
-    /// Moves a replica that does not lead, unless a zone would get more replicas of the group than the other one has.
+    /// Moves a replica that does not lead.
     fn move_follower(&self, group: usize, to: NodeKey) -> Option<Move> {
-        let (replicas, zones, weight) = (&self.free[group].1.replicas, self.view.layout.zones, self.weight(group));
+        let replicas = &self.free[group].1.replicas;
+        // The group would depend on the new replica before it has one to spare.
+        if !replicas.iter().all(|node| self.is_available(*node)) {
+            return None;
+        }
+        let weight = self.weight(group);
         let surplus = |node: &NodeKey| self.view.held[node] - self.view.held[&to];
-        let is_as_even =
-            |node: &NodeKey| zones.count(to, &[*node]) == 1 || zones.count(to, replicas) < zones.count(*node, replicas);
+        let is_as_even = |node: &NodeKey| self.keeps_zones_even(replicas, *node, to);
         let movable = replicas[1..].iter().filter(|node| surplus(node) >= CLEAR_GAIN * weight && is_as_even(node));
         let from = movable.max_by(|a, b| surplus(a).total_cmp(&surplus(b)))?;
         let replicas = replicas.iter().map(|node| if node == from { to } else { *node }).collect();

@@ -345,3 +345,28 @@ fn each_node_receives_one_copy_and_sends_two_at_a_time() {
     first.into_iter().for_each(|(group, replicas)| placements.get_mut(&group).unwrap().change(replicas));
     assert_eq!(next(&placements), []);
 }
+
+#[test]
+fn only_a_spare_takes_the_replicas_of_an_unreachable_node_and_it_takes_no_others_of_its_groups() {
+    for size in 3..=9 {
+        let mut nodes = nodes(1..=size);
+        let mut placements = initial_placements(&keys(&nodes), 2 * size as u16, 3);
+        settle(&mut placements, &nodes);
+        let before = placements.clone();
+        let holders = |placements: &Placements| loads(placements, |placement| placement.replicas.clone());
+        nodes.insert(NodeKey(1), NodeStatus::Unreachable);
+        settle(&mut placements, &nodes);
+        assert_eq!(holders(&placements), holders(&before), "{size} nodes copy nothing for a restart");
+
+        nodes.insert(NodeKey(99), NodeStatus::Available);
+        let (group, replicas) = changes(&placements, &nodes).remove(0);
+        assert!(
+            before[&group].replicas.contains(&NodeKey(1)) && !replicas.contains(&NodeKey(1)),
+            "{size}: {replicas:?}"
+        );
+        settle(&mut placements, &nodes);
+        for (_, placement) in placements.iter().filter(|(group, _)| **group != GroupId::META) {
+            assert!(!placement.replicas.contains(&NodeKey(1)) || !placement.replicas.contains(&NodeKey(99)));
+        }
+    }
+}

@@ -349,7 +349,8 @@ impl Reconciler {
         let mut under_way = self.under_way.lock();
         let leads_since = *under_way.leads_since.get_or_insert(now);
         let absent = under_way.absent.iter().map(|(node, since)| (*node, (*since).max(leads_since))).collect_tree();
-        let reachable = members.iter().map(|member| member.key).collect_tree();
+        // Gossip lists a crashed node for some more seconds. It must get no replicas, and must not count as having returned.
+        let reachable = members.iter().map(|member| member.key).filter(|node| self.core.reaches(*node)).collect_tree();
         let belongs = |member: &Member| self.replicas.origins().is_known(member.key);
         let joined = members.into_iter().filter(|member| belongs(member) || member.key == self.core.me()).collect();
         let zones = under_way.zones.clone();
