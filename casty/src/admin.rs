@@ -2,9 +2,9 @@
 //!
 //! [`Node::backup_cluster`](crate::cluster::Node::backup_cluster) writes a [`ClusterBackup`].
 //! [`inspect`] lists the contents of a data folder. [`recover`] builds a new cluster from backups or from the data folders that
-//! are left. [`recover_group`] continues a group of a running cluster after the majority of its replicas was lost.
+//! are left. [`recover_lost_groups`] continues the groups of a running cluster that have lost the majority of their replicas.
 
-pub use crate::client::recover_group;
+pub use crate::client::{recover_group, recover_lost_groups};
 pub use crate::node::services::backup::{BackupCluster, BackupProgress, ClusterBackup, ClusterBackupError, recover_as};
 pub use crate::node::{
     CompactError, GroupRecovery, InspectedEntity, InspectedGroup, Inspection, RecoverError, RecoverGroupError,

@@ -103,6 +103,7 @@ impl Inner {
             GatewayMessage::Patience { millis } => self.router.set_patience(Duration::from_millis(millis)),
             GatewayMessage::Level(level) => self.links.level.store(level, Ordering::Release),
             GatewayMessage::LookupResult { id, found } => self.calls.answered(from, id, found),
+            GatewayMessage::Groups { id, groups } => self.calls.answered(from, id, groups),
             GatewayMessage::GroupRecovered { id, recovered } => self.calls.answered(from, id, recovered),
         }
     }

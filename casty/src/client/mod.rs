@@ -25,7 +25,7 @@ use tokio::time::{sleep, timeout};
 pub use config::ClientConfig;
 pub use error::{ClientEnded, ConnectError, FindError};
 pub use find::Find;
-pub use group_recovery::recover_group;
+pub use group_recovery::{recover_group, recover_lost_groups};
 
 use self::inner::{Dispatch, Inner};
 use self::links::ClientLinks;

@@ -34,12 +34,15 @@ async fn the_last_node_of_three_continues_all_groups() {
     std::fs::write(&secret, format!("{SECRET}\n")).unwrap();
     let groups: Vec<String> = first.placements().iter().map(|placement| placement.group.to_string()).collect();
     let mut arguments = vec!["--running", &address, "--cluster", "bank", "--secret", secret.to_str().unwrap()];
-    arguments.extend(groups.iter().map(String::as_str));
-    let done = casty(&arguments).await;
-    let said = String::from_utf8_lossy(&done.stdout).into_owned();
-    assert!(done.status.success(), "{done:?}");
+    arguments.push("meta");
+    let named = casty(&arguments).await;
+    arguments.pop();
+    let found = casty(&arguments).await;
+    assert!(named.status.success() && found.status.success(), "{named:?} {found:?}");
+    let said = String::from_utf8_lossy(&[named.stdout, found.stdout].concat()).into_owned();
     assert_eq!(said.lines().count(), groups.len(), "{said}");
     assert!(said.starts_with("group meta: continues on node-1 up to entry "), "{said}");
+    arguments.extend(groups.iter().map(String::as_str));
     assert!(
         said.contains(
             "1 of 3 replicas found; THE LAST ACKNOWLEDGED CHANGES MAY BE LOST; removed node-2; removed node-3"

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use casty::admin::{RecoverGroupError, recover, recover_as, recover_group};
+use casty::admin::{RecoverGroupError, recover, recover_as, recover_group, recover_lost_groups};
 use casty::cluster::{Client, ClientConfig, GroupId, Tls};
 use clap::Args;
 use tokio::runtime::Runtime;
@@ -21,9 +21,9 @@ use tokio::runtime::Runtime;
 /// from the cluster permanently, so make sure that their nodes do not run any more.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Options {
-    /// The folders of stopped nodes, files that they have set aside (`casty.redb.given-up-N`), or backups. With `--running`, the
-    /// groups to continue: their numbers, or `meta`, which has to be the first
-    #[arg(required = true, value_name = "FOLDER|GROUP")]
+    /// The folders of stopped nodes, files that they have set aside (`casty.redb.given-up-N`), or backups. With `--running`, only
+    /// these groups continue, instead of all lost ones: their numbers, or `meta`, which has to be the first
+    #[arg(required_unless_present = "running", value_name = "FOLDER|GROUP")]
     from: Vec<PathBuf>,
     /// The folder for the only node of the new cluster. The node gets the name of one of the old nodes
     #[arg(long, value_name = "FOLDER", required_unless_present = "running", conflicts_with = "running")]
@@ -31,7 +31,7 @@ pub(crate) struct Options {
     /// Give the new cluster another name, for a copy that runs beside the original
     #[arg(long = "as", value_name = "NAME", conflicts_with = "running")]
     name: Option<String>,
-    /// The address of a node of the running cluster
+    /// The address of a node of the running cluster that has kept its data
     #[arg(long, value_name = "HOST:PORT")]
     running: Option<String>,
     #[command(flatten)]
@@ -100,6 +100,9 @@ fn continue_groups(address: &str, options: &Options) -> Result<(), String> {
     let config = options.access.apply(ClientConfig::new([address]))?;
     runtime()?.block_on(async {
         let client = Client::connect(config).await.map_err(|error| error.to_string())?;
+        if groups.is_empty() {
+            continue_lost_groups(&client).await?;
+        }
         for group in groups {
             match recover_group(&client, group).await {
                 Ok(recovery) => println!("{recovery}"),
@@ -110,6 +113,23 @@ fn continue_groups(address: &str, options: &Options) -> Result<(), String> {
         client.shutdown().await;
         Ok(())
     })
+}
+
+async fn continue_lost_groups(client: &Client) -> Result<(), String> {
+    eprintln!("looking for groups without a majority");
+    let results = recover_lost_groups(client).await;
+    if results.is_empty() {
+        println!("no group needs a recovery: each has a reachable majority");
+    }
+    for result in results {
+        match result {
+            Ok(recovery) => println!("{recovery}"),
+            // The other groups continue. `casty status` names the state machine.
+            Err(error @ RecoverGroupError::NoReplica { .. }) => println!("{error}"),
+            Err(error) => return Err(error.to_string()),
+        }
+    }
+    Ok(())
 }
 
 fn group(name: &Path) -> Result<GroupId, String> {

@@ -38,6 +38,8 @@ pub(crate) enum ClientMessage {
     Find { id: u64, sought: LookupTarget, within_ms: u64 },
     /// Asks to [continue](crate::node::Node::recover_group) a group that has lost its majority. The answer has the same id.
     RecoverGroup { id: u64, group: GroupId },
+    /// Asks for the groups of the cluster. Only nodes that can read level 2 answer.
+    ListGroups { id: u64 },
 }
 
 /// The target of a look-up, by name.
@@ -65,6 +67,8 @@ pub(crate) enum GatewayMessage {
     Level(u16),
     /// The node's requests wait this long for a leader. It follows the welcome. Only clients that can read level 2 get this message.
     Patience { millis: u64 },
+    /// The answer to a [`ClientMessage::ListGroups`]. It is empty if the cluster has not admitted the node.
+    Groups { id: u64, groups: Vec<GroupId> },
 }
 
 /// The result of a look-up.
@@ -161,6 +165,13 @@ impl Gateway {
                 self.welcome(client);
             }
             ClientMessage::Find { id, sought, within_ms } => self.look_up(client, id, sought, within_ms),
+            ClientMessage::ListGroups { id } => {
+                let mut groups = Vec::new();
+                if let Some(topology) = self.core.topology_if_admitted() {
+                    groups.extend(topology.placements().keys().filter(|group| topology.has_begun(**group)));
+                }
+                self.send_to_client(client, &GatewayMessage::Groups { id, groups });
+            }
             ClientMessage::RecoverGroup { id, group } => {
                 // A client that asks more often than it may has not waited for the answers.
                 let Some((place, _)) = self.start_lookup(client) else { return };
