@@ -27,6 +27,8 @@ interface Cluster {
   events: { time_ms: number; status: Status; text: string }[];
   /** How many posts and reminders are stuck, if they have been counted. */
   stuck: number | null;
+  /** Whether more may be stuck. */
+  stuck_is_cut: boolean;
   bucket_bounds_us: number[];
   backup: Backup | null;
 }
@@ -128,5 +130,9 @@ interface Stuck {
 
 interface StuckList {
   stuck: Stuck[];
+  /** The number of all stuck items, also of those that the list lacks. */
+  count: number;
+  /** Whether there may be even more. */
+  is_cut: boolean;
   errors: string[];
 }

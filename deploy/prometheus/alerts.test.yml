@@ -112,3 +112,43 @@ tests:
         exp_samples:
           - { labels: '{alertname="CastyBackupTooOld", job="casty-a"}', value: 1 }
           - { labels: '{alertname="CastyBackupNotConfigured", job="casty-c"}', value: 1 }
+
+  - name: in a job that other programs share, the cluster is down only when no node answers
+    interval: 1m
+    input_series:
+      - { series: 'up{job="pods", instance="1"}', values: "1x10 0x10" }
+      - { series: 'up{job="pods", instance="2"}', values: "0x20" }
+      - { series: 'casty_build_info{job="pods", instance="1"}', values: "1x10 stale" }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 10m
+        exp_samples: []
+      - expr: *firing
+        eval_time: 13m
+        exp_samples: [{ labels: '{alertname="CastyClusterDown"}', value: 1 }]
+
+  - name: the findings about nodes and settings last, but those of a start or a rollout are no alert
+    interval: 1m
+    input_series:
+      - *up
+      - { series: 'casty_nodes{job="casty-a", system="shop", instance="1", state="up"}', values: "2x20" }
+      - { series: 'casty_nodes_expected{job="casty-a", system="shop", instance="1"}', values: "3x20" }
+      - { series: 'casty_nodes{job="casty-b", system="shop", instance="1", state="up"}', values: "2x20" }
+      - { series: 'casty_nodes{job="casty-b", system="shop", instance="1", state="leaving"}', values: "1x20" }
+      - { series: 'casty_nodes_expected{job="casty-b", system="shop", instance="1"}', values: "3x20" }
+      - { series: 'casty_other_cluster_met{job="casty-a", system="shop", instance="1"}', values: "1x20" }
+      - { series: 'casty_certificate_needs_renewal{job="casty-a", instance="1"}', values: "1x20" }
+      - { series: 'casty_certificate_needs_renewal{job="casty-b", instance="1"}', values: "0x19 1" }
+      - { series: 'casty_reminders_held{job="casty-a", instance="1"}', values: "1x20" }
+      - { series: 'casty_machines_not_started{job="casty-a", system="shop", instance="1"}', values: "1x20" }
+      - { series: 'casty_machines_not_started{job="casty-b", system="shop", instance="1"}', values: "1x20" }
+      - { series: 'casty_machines_not_started{job="casty-b", system="shop", instance="2"}', values: "0x20" }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - { labels: '{alertname="CastyTooFewNodes", job="casty-a"}', value: 1 }
+          - { labels: '{alertname="CastyOtherCluster", job="casty-a"}', value: 1 }
+          - { labels: '{alertname="CastyCertificateNeedsRenewal", job="casty-a", instance="1"}', value: 1 }
+          - { labels: '{alertname="CastyRemindersHeld", job="casty-a", instance="1"}', value: 1 }
+          - { labels: '{alertname="CastyMachineNotStarted", job="casty-a"}', value: 1 }

@@ -10,8 +10,9 @@ groups:
           summary: "{{ $labels.instance }} does not answer."
           action: Start the node again. After `remove_after`, the cluster removes it.
 
+      # In a job that other programs share, only the metrics of the nodes show that they answer.
       - alert: CastyClusterDown
-        expr: max by (job) (up{job=~"casty.*"}) == 0 or absent(up{job=~"casty.*"})
+        expr: max by (job) (up{job=~"casty.*"}) == 0 or (absent(up{job=~"casty.*"}) and absent(casty_build_info))
         for: 1m
         labels: { severity: critical }
         annotations:
@@ -25,6 +26,47 @@ groups:
         annotations:
           summary: Some nodes cannot reach each other.
           action: "`casty status` names them. If they run, check the network."
+
+      - alert: CastyTooFewNodes
+        expr: max by (job, system) (sum without (state) (casty_nodes)) < max by (job, system) (casty_nodes_expected)
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: The cluster has fewer nodes than its `expected_size`.
+          action: Start another node with an empty folder, or lower `expected_size` on all nodes.
+
+      - alert: CastyOtherCluster
+        expr: max by (job, system) (casty_other_cluster_met) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: Two clusters have the same name, so callers may write to either of them.
+          action: "`casty status` has the address of the other one. Stop the cluster that does not have your data."
+
+      - alert: CastyCertificateNeedsRenewal
+        expr: max by (job, instance) (casty_certificate_needs_renewal) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The certificate of {{ $labels.instance }} expires soon, or its files are not valid."
+          action: Replace the files. Do not restart the node before that.
+
+      # Remove this alert for a copy that holds its reminders on purpose.
+      - alert: CastyRemindersHeld
+        expr: max by (job, instance) (casty_reminders_held) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $labels.instance }} fires no reminders."
+          action: Remove `hold_reminders`, and restart the node.
+
+      - alert: CastyMachineNotStarted
+        expr: min by (job, system) (casty_machines_not_started) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: No program starts all state machines of the cluster, so backups may lack one.
+          action: "`casty status` names it. Start it again, or run `casty remove-machine`."
 
       # A cluster of one or two nodes never tolerates a loss. Remove this alert for such a cluster.
       - alert: CastyNoLossTolerated

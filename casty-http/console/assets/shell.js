@@ -51,13 +51,14 @@ const outage = (report) => notice('unavailable',
 function header(report) {
   const current = route().screen;
   // The list is more recent than the count of the report.
-  const count = stuck.value?.stuck.length ?? report.stuck;
+  const count = stuck.value?.count ?? report.stuck;
+  const isCut = stuck.value?.is_cut ?? report.stuck_is_cut;
   return html`
     <header><div class="wrap">
       <p class="logo">${logo}<b>casty</b><span class="dim">/</span><span class="cut">${report.name}</span></p>
       <nav aria-label="Screens">${Object.entries(SCREENS).map(([screen, { name, link }]) => html`
         <a href=${link} aria-current=${screen === current ? 'page' : nothing}>
-          ${name} ${screen === 'stuck' && count ? html`<span class="count">${number(count)}</span>` : nothing}
+          ${name} ${screen === 'stuck' && count ? html`<span class="count">${isCut ? 'at least ' : nothing}${number(count)}</span>` : nothing}
         </a>`)}
       </nav>
       ${hasRole('inspect') ? html`

@@ -23,6 +23,9 @@ function list(now) {
   return html`
     ${failure('This list is old.', error)}
     ${value.errors.length ? notice('degraded', 'This list is incomplete.', value.errors.map(sentence).join(' ')) : nothing}
+    ${value.is_cut || value.count > value.stuck.length
+      ? html`<p class="hint">${value.is_cut ? 'At least ' : nothing}${plural(value.count, 'item')} are stuck. The groups list only their first ones.</p>`
+      : nothing}
     ${shown.length ? html`
       <section class="card stuck">
         <ul class="list">${shown.map((item) => html`

@@ -154,8 +154,10 @@ impl Admin {
         self.change(|config| config.backups = Some(backups))
     }
 
-    /// Sets whether the program is ready. `/readyz` passes if it is, and the node [is serving](Node::is_serving). Default: `true`.
+    /// Sets whether the program is ready. `/readyz` passes if it is, and the node [is serving](Node::is_serving). While it is not, the
+    /// health of the cluster is degraded. Default: `true`.
     pub fn set_ready(&self, is_ready: bool) -> &Self {
+        self.0.monitor.set_ready(is_ready);
         self.change(|config| config.is_ready = is_ready)
     }
 

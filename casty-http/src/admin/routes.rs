@@ -47,6 +47,8 @@ enum Route {
     Retry,
     Discard,
     Leave,
+    Remove,
+    RemoveMachine,
     Backup,
 }
 
@@ -66,6 +68,8 @@ impl Route {
             "/api/v1/retry" => (Self::Retry, Some(Role::Operate)),
             "/api/v1/discard" => (Self::Discard, Some(Role::Operate)),
             "/api/v1/leave" => (Self::Leave, Some(Role::Operate)),
+            "/api/v1/remove" => (Self::Remove, Some(Role::Operate)),
+            "/api/v1/remove-machine" => (Self::RemoveMachine, Some(Role::Operate)),
             "/api/v1/backup" => (Self::Backup, Some(Role::Operate)),
             _ => {
                 let &(_, content_type, text) =
@@ -80,6 +84,12 @@ impl Route {
 #[serde(deny_unknown_fields)]
 struct OfNode {
     node: String,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct OfMachine {
+    name: String,
 }
 
 #[derive(Deserialize)]
@@ -197,7 +207,19 @@ impl Shared {
             Route::Stuck => ok(&monitor.stuck().await?),
             Route::Retry => accepted(monitor.retry(&parse_json::<OfStuck>(&body)?.key).await?),
             Route::Discard => accepted(monitor.discard(&parse_json::<OfStuck>(&body)?.key).await?),
-            Route::Leave => accepted(monitor.ask_to_leave(&parse_json::<OfNode>(&body)?.node).await?),
+            Route::Leave | Route::Remove => {
+                let OfNode { node } = parse_json(&body)?;
+                // Afterwards, the report may no longer have the node.
+                let report = monitor.cluster().await;
+                match route {
+                    Route::Leave => monitor.ask_to_leave(&node).await?,
+                    _ => monitor.remove_node(&node).await?,
+                }
+                let warning =
+                    report.nodes.iter().find(|it| it.id.as_str() == node).and_then(|it| it.leave_warning.as_ref());
+                answer(StatusCode::ACCEPTED, &warning.map_or(json!({}), |warning| json!({ "warning": warning })))
+            }
+            Route::RemoveMachine => accepted(monitor.remove_machine(&parse_json::<OfMachine>(&body)?.name).await?),
             Route::Backup => {
                 let Nothing {} = parse_json(if body.is_empty() { b"{}" } else { &body })?;
                 let missing = || {

@@ -20,6 +20,8 @@ async fn each_path_needs_its_role() {
         ("POST /api/v1/retry", r#"{"key": "1"}"#, 2, 404),
         ("POST /api/v1/discard", r#"{"key": "1"}"#, 2, 404),
         ("POST /api/v1/leave", r#"{"node": "node-1"}"#, 2, 409),
+        ("POST /api/v1/remove", r#"{"node": "node-1"}"#, 2, 409),
+        ("POST /api/v1/remove-machine", r#"{"name": "tally"}"#, 2, 404),
         ("POST /api/v1/backup", "{}", 2, 409),
     ];
     assert_eq!(

@@ -6,7 +6,7 @@ use casty::prelude::*;
 use serde_json::{Value, json};
 
 use crate::bank::{Account, Desk, config};
-use crate::client::{eventually, in_time};
+use crate::client::{call, eventually, in_time};
 
 async fn cluster(size: usize, configure: impl Fn(usize, NodeConfig) -> NodeConfig) -> Vec<Node> {
     let mut nodes: Vec<Node> = Vec::new();
@@ -108,6 +108,18 @@ async fn an_older_node_has_no_details_and_only_a_program_that_waits_for_it_leave
         assert!(refused.status == 409 && refused.detail().contains("does not take this request"), "{refused:?}");
     }
     let asked = nodes[1].monitor().asked_to_leave();
-    assert_eq!(desk.post("leave", json!({"node": "node-2"})).await.status, 202);
+    let accepted = desk.post("leave", json!({"node": "node-2"})).await;
+    assert!(accepted.status == 202 && format!("{accepted:?}").contains("2 instead of 3 replicas"), "{accepted:?}");
     in_time(asked).await;
+}
+
+#[tokio::test]
+async fn the_status_is_not_ok_while_the_probe_of_readiness_fails() {
+    let nodes = cluster(1, |_, config| config).await;
+    let desk = Desk::of(&nodes[0]).await;
+    for (is_ready, status, probe) in [(false, "degraded", 503), (true, "ok", 200)] {
+        desk.admin.set_ready(is_ready);
+        desk.until("cluster", |report| report["health"]["status"] == status).await;
+        assert_eq!(call(desk.address, "GET /readyz", &[], "").await.status, probe);
+    }
 }

@@ -47,6 +47,12 @@ impl Level {
     /// The level from which routers name their sessions in use, and a group forgets the others.
     pub(crate) const SESSION_ENDS: u16 = 2;
 
+    /// The level from which the meta group may remove a state machine.
+    pub(crate) const MACHINE_REMOVALS: u16 = 2;
+
+    /// The level from which groups count their stuck work beyond what they list.
+    pub(crate) const STUCK_COUNTS: u16 = 2;
+
     /// Returns the level with this number.
     pub(crate) fn of(number: u16) -> Self {
         let release = RELEASES.get(usize::from(number)).copied().unwrap_or(THIS);

@@ -7,10 +7,10 @@ use futures_util::future::BoxFuture;
 use super::listing::{Ids, ScanError, Scanner};
 use super::orders::{ACTIVITY, Activity};
 use super::scan::{Found, Wanted};
-use super::stuck::{Stuck, stuck};
-use super::table::Committed;
+use super::stuck::{Stuck, stuck_with_count};
+use super::table::{Committed, StuckCount};
 use super::{Declaration, EntityTypes, ExternalStore, Router};
-use crate::base::{EntityId, GroupId, label};
+use crate::base::{EntityId, GroupId, Level, label};
 use crate::storage::EntityKey;
 
 pub(crate) struct Inspector {
@@ -30,8 +30,9 @@ impl Inspector {
         Ids::new(self.scanner.clone(), prefix)
     }
 
-    pub(crate) fn stuck(&self) -> BoxFuture<'static, Result<Vec<Stuck>, ScanError>> {
-        stuck(self.scanner.clone())
+    /// Lists the stuck work of a cluster at this level, and counts all of it.
+    pub(crate) fn stuck(&self, level: u16) -> BoxFuture<'static, Result<(Vec<Stuck>, StuckCount), ScanError>> {
+        stuck_with_count(self.scanner.clone(), level >= Level::STUCK_COUNTS)
     }
 
     pub(crate) fn group_of(&self, id: &EntityId) -> GroupId {

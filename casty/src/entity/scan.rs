@@ -7,7 +7,7 @@ use std::time::SystemTime;
 use serde::{Deserialize, Serialize};
 
 use super::protocol::Outcome;
-use super::table::{Committed, IdPage, IdRange, SharedState, StuckRow};
+use super::table::{Committed, IdPage, IdRange, SharedState, StuckCount, StuckRow};
 use super::{EntityTypes, SLOTS};
 use crate::actor::stored::millis;
 use crate::base::{BoxError, GroupId, SessionId, label, line};
@@ -28,6 +28,8 @@ pub(crate) enum Wanted {
     Stuck,
     /// Only nodes may ask for this.
     Entity(String),
+    /// Level 2.
+    StuckCount,
 }
 
 /// The reply to a scan.
@@ -41,6 +43,7 @@ pub(crate) enum Found {
     Failed(String),
     Stuck(Vec<StuckRow>),
     Entity(Option<Committed>),
+    StuckCount(StuckCount),
 }
 
 /// Returns the shard in the session of scans of a family.
@@ -90,6 +93,7 @@ fn find(
         (None, Wanted::Exists(id)) => Found::Exists(table.exists(entity_type, &id)?),
         (None, Wanted::Ids(range)) => Found::Ids(table.ids(entity_type, &range)?),
         (None, Wanted::Stuck) => Found::Stuck(table.stuck(entity_type, millis(now))?),
+        (None, Wanted::StuckCount) => Found::StuckCount(table.count_stuck(entity_type, millis(now))?),
         (None, Wanted::Entity(id)) => Found::Entity(table.look(entity_type, &id)?),
     })
 }

@@ -10,7 +10,7 @@ use super::handle::EntityPath;
 use super::listing::{GROUPS_AT_ONCE, Part, ScanError, Scanner};
 use super::orders::{REPAIR, Repair};
 use super::scan::{Found, Wanted};
-use super::table::StuckRow;
+use super::table::{StuckCount, StuckRow};
 use crate::actor::AskError;
 use crate::actor::stored::time_of;
 use crate::base::{EntityId, label, line, stable_hash_parts};
@@ -48,17 +48,44 @@ pub enum StuckKind {
 }
 
 pub(super) fn stuck(of: Scanner) -> BoxFuture<'static, Result<Vec<Stuck>, ScanError>> {
-    let lists: Vec<_> = of.parts().into_iter().map(|part| stuck_in(of.clone(), part).boxed()).collect();
-    stream::iter(lists).buffered(GROUPS_AT_ONCE).boxed().try_concat().boxed()
+    stuck_with_count(of, false).map(|listed| Ok(listed?.0)).boxed()
 }
 
-async fn stuck_in(of: Scanner, part: Part) -> Result<Vec<Stuck>, ScanError> {
+/// Also returns the number of all stuck work. If the groups `can_count`, it includes the work that they do not list.
+pub(super) fn stuck_with_count(
+    of: Scanner,
+    can_count: bool,
+) -> BoxFuture<'static, Result<(Vec<Stuck>, StuckCount), ScanError>> {
+    let lists: Vec<_> = of.parts().into_iter().map(|part| stuck_in(of.clone(), part, can_count).boxed()).collect();
+    async move {
+        let mut lists = stream::iter(lists).buffered(GROUPS_AT_ONCE).boxed();
+        let mut stuck = Vec::new();
+        let mut count = StuckCount::default();
+        while let Some((listed, counted)) = lists.try_next().await? {
+            stuck.extend(listed);
+            count.add(counted);
+        }
+        Ok((stuck, count))
+    }
+    .boxed()
+}
+
+async fn stuck_in(of: Scanner, part: Part, can_count: bool) -> Result<(Vec<Stuck>, StuckCount), ScanError> {
     let mut stuck = Vec::new();
+    let mut count = StuckCount::default();
     for (part, found) in of.ask_all(part, Wanted::Stuck).await {
         let Found::Stuck(rows) = found else { return Err(of.error(part.group, found)) };
+        count.add(StuckCount::of(&rows));
         stuck.extend(rows.into_iter().map(|row| Stuck::new(of.clone(), row)));
     }
-    Ok(stuck)
+    if count.is_cut && can_count {
+        count = StuckCount::default();
+        for (part, found) in of.ask_all(part, Wanted::StuckCount).await {
+            let Found::StuckCount(counted) = found else { return Err(of.error(part.group, found)) };
+            count.add(counted);
+        }
+    }
+    Ok((stuck, count))
 }
 
 impl Stuck {

@@ -46,7 +46,7 @@ pub use self::settings::{Compression, Settings, Timings};
 pub use self::sockets::{Halves, Listener, Net, Stream, TcpNet};
 pub use self::transport::Lane;
 #[cfg(feature = "config")]
-pub(crate) use self::trust::tls::pem;
+pub(crate) use self::trust::tls::{CertificateState, pem};
 pub use self::trust::{Tls, TlsError};
 pub use self::wire::{Kind, Member, NAME_BYTES_MAX, Role, SECRET_BYTES_MIN, Secret};
 

@@ -105,7 +105,7 @@ impl Inner {
             if let Some(topology) = topology {
                 self.admission.update_lost(&topology);
                 self.replicas.apply_topology(&topology).await;
-                self.machines.copies().close_moved(&topology).await;
+                self.machines.copies().drop_former(&topology).await;
             }
             if agreed.changed().await.is_err() {
                 return;

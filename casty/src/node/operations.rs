@@ -84,7 +84,8 @@ impl Node {
     /// [`recover`](crate::admin::recover) builds a cluster from the folder.
     ///
     /// Calls wait while the groups agree on the moment, usually for some milliseconds, and continue while the state is copied. The
-    /// nodes need no `data_dir`, and a minority of them may be down. Entities in a database are not in the backup.
+    /// nodes need no `data_dir`, and a minority of them may be down. Entities in a database are not in the backup. A state machine that no
+    /// program starts is left out, after the backup has waited for it.
     ///
     /// ```no_run
     /// # async fn example(node: casty::cluster::Node) -> Result<(), Box<dyn std::error::Error>> {

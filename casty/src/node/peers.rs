@@ -29,6 +29,8 @@ pub(crate) enum Capability {
     /// Requests to split, the counts of entities that lead to them, and the leaders of children.
     Splits,
     Traces,
+    /// The question of a monitor about the concerns of a node.
+    Concerns,
     /// The chains of posts that are crowded.
     Crowding,
     /// How long a node waits for a leader.
@@ -45,7 +47,7 @@ impl Capability {
         match self {
             Admission | Copies | GroupRecovery | LogEnds | Needs | NestedCalls | Pings => 0,
             Backup | CatchingUp | Clock | Compaction | Queries | Splits | Traces => 1,
-            Crowding | Patience | Polls | SessionEnds => 2,
+            Concerns | Crowding | Patience | Polls | SessionEnds => 2,
         }
     }
 }

@@ -11,6 +11,8 @@ use super::NotReady;
 #[derive(Default)]
 pub(crate) struct Readiness {
     has_been_ready: AtomicBool,
+    /// Set while the program says that it is not ready itself.
+    program_is_unready: AtomicBool,
     is_leaving: AtomicBool,
     /// Notified when the cluster has removed this node after it asked to leave.
     pub(crate) has_left: Notify,
@@ -26,6 +28,15 @@ impl Readiness {
             self.has_been_ready.store(true, Ordering::Release);
         }
         self.has_been_ready.load(Ordering::Acquire)
+    }
+
+    /// Returns whether the program is ready, as far as it has said.
+    pub(crate) fn program_is_ready(&self) -> bool {
+        !self.program_is_unready.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn set_program_ready(&self, is_ready: bool) {
+        self.program_is_unready.store(!is_ready, Ordering::Release);
     }
 
     /// Returns whether the node has asked to leave the cluster.

@@ -183,21 +183,28 @@ fn assemble(
     let replicas = Arc::new(Replicas::new(core.clone(), proposals.clone(), entity_types.clone(), regions, config));
     let remove_after = config.effective_remove_after();
     let reconciler = Arc::new(Reconciler::new(core.clone(), proposals.clone(), replicas.clone(), remove_after));
-    let compaction = Compaction::new(core.clone());
     let clock = ClockExchange::new(core.clone());
     let events = Events::new(core.clone());
     let polls = Polls::new(core.clone(), entity_types.clone(), replicas.clone());
+    let compaction = Compaction::new(core.clone(), polls.clone());
     let upgrades = Upgrades::new(core.clone(), admission.clone(), reconciler.clone());
     let declarations =
         Declarations::new(core.clone(), proposals.clone(), entity_types.clone(), upgrades.clone(), polls.clone());
     let names = NameService::new(core.clone(), proposals.clone());
     let machines = Machines::new(core.clone(), proposals.clone(), replicas.clone(), reconciler.clone());
     let recoveries = Recoveries::new(core.clone(), proposals.clone(), replicas.clone(), polls.clone());
-    let backups = Backups::new(core.clone(), replicas.clone(), admission.clone());
+    let backups = Backups::new(core.clone(), replicas.clone(), admission.clone(), polls.clone());
     let gateway = Gateway::new(core.clone(), entity_types.clone(), names.clone(), polls.clone(), recoveries.clone());
     let ready = ReadyCheck::new(core.clone(), admission.clone());
-    let monitoring =
-        Monitoring::new(core.clone(), entity_types.clone(), reconciler.clone(), ready.clone(), backups.clone());
+    let monitoring = Monitoring::new(
+        core.clone(),
+        entity_types.clone(),
+        proposals.clone(),
+        reconciler.clone(),
+        ready.clone(),
+        backups.clone(),
+        config,
+    );
     let meters = Meters::new(core.clone(), ready.clone(), monitoring.clone());
     let departure =
         Departure::new(core.clone(), admission.clone(), proposals.clone(), reconciler.clone(), config.leave_patience);

@@ -349,6 +349,11 @@ impl Group {
         self.log.is_full()
     }
 
+    /// Returns whether the replica has no space even for the entries of its leader.
+    pub(crate) fn has_no_space(&self) -> bool {
+        self.log.has_no_space()
+    }
+
     pub(super) fn log(&self) -> &dyn LogStore {
         &*self.log
     }

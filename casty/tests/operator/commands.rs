@@ -237,6 +237,26 @@ fn leave_follows_the_report_until_the_node_is_gone() {
 }
 
 #[test]
+fn remove_shows_the_warning_and_follows_the_report_until_the_node_is_gone_or_answers() {
+    let accepted = || response(202, r#"{"warning":"No node may fail."}"#);
+    let dead = || ok(with(report(4), [("/nodes/3/state", json!("unreachable"))]));
+    let mock = Mock::new([accepted(), dead(), ok(report(3))]);
+    let ran = mock.run(&["remove", "node-4"]);
+    assert!(
+        ran.code == 0 && ran.err.contains("warning: No node may fail.") && ran.out.contains("is removed"),
+        "{ran:?}"
+    );
+    assert_eq!(mock.requests()[0], r#"POST /api/v1/remove {"node":"node-4"}"#);
+    assert_eq!(Mock::new([accepted(), dead(), ok(report(4))]).run(&["remove", "node-4"]).code, 1);
+    assert_eq!(Mock::new([accepted(), dead()]).run(&["remove", "node-4", "--wait", "0"]).code, 4);
+    assert_eq!(Mock::new([problem(409, "it answers")]).run(&["remove", "node-4"]).code, 1);
+
+    let mock = Mock::new([response(202, "{}")]);
+    assert_eq!(mock.run(&["remove-machine", "tally"]).code, 0);
+    assert_eq!(mock.requests(), [r#"POST /api/v1/remove-machine {"name":"tally"}"#]);
+}
+
+#[test]
 fn backup_succeeds_only_if_its_own_backup_is_complete() {
     let backup = |name: &str, state: &str| {
         let backup = json!({

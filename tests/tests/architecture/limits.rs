@@ -149,6 +149,7 @@ fn written(text: &str) -> Option<u64> {
         "MiB" => 1 << 20,
         "s" => 1_000,
         "min" => 60_000,
+        "days" => 86_400_000,
         _ => return None,
     };
     Some(number.replace(',', "").parse::<u64>().ok()? * factor)

@@ -34,4 +34,4 @@ use row::describe_row;
 pub(crate) use row::{Row, RowInfo};
 pub(crate) use split::Child;
 pub(crate) use state::{BatchOutcome, GroupState, SharedState};
-pub(crate) use stuck::StuckRow;
+pub(crate) use stuck::{StuckCount, StuckRow};

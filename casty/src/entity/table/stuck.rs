@@ -12,6 +12,9 @@ use crate::base::{EntityId, StableMap};
 /// The most reminders, and the most posts, that a group lists.
 const STUCK_ROWS_MAX: usize = 256;
 
+/// The most reminders that a group counts.
+const STUCK_COUNTED_MAX: usize = 1_000_000;
+
 /// A row counts as stuck when it is this late.
 const STUCK_AFTER: Duration = Duration::from_secs(60);
 
@@ -32,6 +35,27 @@ pub(crate) struct StuckRow {
     pub(crate) why: String,
 }
 
+/// A number of stuck reminders and queues of posts.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct StuckCount {
+    pub(crate) count: usize,
+    /// Whether there may be more.
+    pub(crate) is_cut: bool,
+}
+
+impl StuckCount {
+    /// Counts the rows that one group has listed.
+    pub(crate) fn of(rows: &[StuckRow]) -> Self {
+        let posts = rows.iter().filter(|row| row.target.is_some()).count();
+        Self { count: rows.len(), is_cut: posts.max(rows.len() - posts) >= STUCK_ROWS_MAX }
+    }
+
+    pub(crate) fn add(&mut self, other: Self) {
+        self.count = self.count.saturating_add(other.count);
+        self.is_cut |= other.is_cut;
+    }
+}
+
 /// One lost attempt is normal after a failover.
 fn is_stuck(Timing { due, failed, lost }: Timing, now: u64) -> bool {
     failed > 0 || lost > 1 || due.saturating_add(STUCK_AFTER.as_millis() as u64) < now
@@ -40,7 +64,21 @@ fn is_stuck(Timing { due, failed, lost }: Timing, now: u64) -> bool {
 impl SharedState {
     /// Returns the first stuck reminders and posts of an entity type. This may take long, and does not hold the table meanwhile.
     pub(crate) fn stuck(&self, entity_type: u32, now: u64) -> io::Result<Vec<StuckRow>> {
-        Ok([self.stuck_reminders(entity_type, now)?, self.stuck_posts(entity_type, now)?].concat())
+        Ok([self.stuck_reminders(entity_type, now)?, self.stuck_posts(entity_type, now)?.0].concat())
+    }
+
+    /// Counts the stuck reminders and posts of an entity type, also those that [`stuck`](Self::stuck) leaves out.
+    pub(crate) fn count_stuck(&self, entity_type: u32, now: u64) -> io::Result<StuckCount> {
+        let mut reminders = 0;
+        self.visit_keys(&order_prefix(Space::Reminders), &mut |key| {
+            let order = RowName::of_order_key(Space::Reminders, key);
+            if order.is_some_and(|(row, timing)| row.entity_type == entity_type && is_stuck(timing, now)) {
+                reminders += 1;
+            }
+            Ok(reminders < STUCK_COUNTED_MAX && due_of(key) < now + HORIZON.as_millis() as u64)
+        })?;
+        let (_, queues) = self.stuck_posts(entity_type, now)?;
+        Ok(StuckCount { count: reminders + queues, is_cut: reminders == STUCK_COUNTED_MAX })
     }
 
     fn stuck_reminders(&self, entity_type: u32, now: u64) -> io::Result<Vec<StuckRow>> {
@@ -64,7 +102,9 @@ impl SharedState {
         Ok(stuck)
     }
 
-    fn stuck_posts(&self, entity_type: u32, now: u64) -> io::Result<Vec<StuckRow>> {
+    /// Returns the first stuck queues of posts, and the number of all.
+    fn stuck_posts(&self, entity_type: u32, now: u64) -> io::Result<(Vec<StuckRow>, usize)> {
+        let mut count = 0;
         // The posts of a sender are in their order. Each queue has its place in `stuck`, if its first post is stuck.
         let (mut stuck, mut queues) = (Vec::<StuckRow>::new(), StableMap::default());
         self.visit_keys(&rows_prefix(Space::Posts, Some((entity_type, None))), &mut |key| {
@@ -73,6 +113,7 @@ impl SharedState {
             let post: StoredPost = unpack(&content).map_err(io::Error::other)?;
             let place = *queues.entry((row.entity.clone(), post.target())).or_insert_with(|| {
                 let (target, message) = (Some((post.entity_type, post.entity, 0)), Some(post.message.name));
+                count += usize::from(is_stuck(timing, now));
                 let is_listed = is_stuck(timing, now) && stuck.len() < STUCK_ROWS_MAX;
                 stuck.extend(is_listed.then_some(StuckRow {
                     row,
@@ -88,6 +129,6 @@ impl SharedState {
             place.and_then(|place| stuck[place].target.as_mut()).into_iter().for_each(|(.., posts)| *posts += 1);
             Ok(true)
         })?;
-        Ok(stuck)
+        Ok((stuck, count))
     }
 }

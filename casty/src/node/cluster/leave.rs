@@ -9,7 +9,7 @@ use super::admission::Admission;
 use super::meta::{Command, Stay, Topology, Verdict};
 use super::placement::Reconciler;
 use super::proposals::Proposals;
-use crate::base::{NodeKey, line};
+use crate::base::{NodeKey, label, line};
 use crate::net::{Member, Role};
 use crate::node::core::Core;
 use crate::node::readiness::Readiness;
@@ -118,6 +118,9 @@ impl Departure {
         let answer = self.ask_to_leave(&mut patience).await?;
         if matches!(answer, Answer::Leaves) {
             tracing::info!("leaving the cluster; other nodes take over the replicas of this node");
+            if let Some(warning) = self.core.topology().and_then(|now| lost_redundancy(&now, self.core.me())) {
+                tracing::warn!(reason = %line(&warning), "the cluster loses redundancy with this node");
+            }
             self.wait_for_replacement(&mut patience).await?;
         }
         leaving.succeeded = true;
@@ -202,4 +205,21 @@ pub(crate) fn has_replacement(topology: &Topology, node: NodeKey, is_usable: imp
     topology.nodes().iter().any(|(other, entry)| {
         *other != node && entry.role == Role::Replica && entry.stay == Stay::Stays && is_usable(*other)
     })
+}
+
+/// Returns a warning if groups have fewer replicas without a node, because no other node can take its place.
+pub(crate) fn lost_redundancy(topology: &Topology, node: NodeKey) -> Option<String> {
+    let entry = topology.nodes().get(&node).filter(|entry| entry.role == Role::Replica)?;
+    let others = topology.nodes().iter().filter(|(other, _)| **other != node);
+    let left = others.filter(|(_, other)| other.role == Role::Replica && other.stay == Stay::Stays).count();
+    // The meta group has three voters, also if the other groups have one replica.
+    let wanted = topology.replicas().max(3);
+    if left == 0 || left >= wanted {
+        return None;
+    }
+    let may_fail = if left < 3 { "no node may fail" } else { "only one node may fail" };
+    let name = label(&entry.id);
+    Some(format!(
+        "Without {name}, groups have {left} instead of {wanted} replicas, and {may_fail}. Start another node."
+    ))
 }

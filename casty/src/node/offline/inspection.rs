@@ -128,6 +128,8 @@ pub fn inspect(path: impl AsRef<Path>) -> Result<Inspection, RecoverError> {
 pub(crate) struct Known {
     /// The groups that have a placement.
     pub(crate) placed: Vec<GroupId>,
+    /// The groups of the state machines that have begun.
+    pub(crate) machines: Vec<GroupId>,
     nodes: Vec<NodeId>,
     data_groups: u16,
     /// The name and the actor of each entity type, by the type's number on the wire.
@@ -161,6 +163,7 @@ pub(crate) fn known(salvage: &OfflineFile, stored: &StoredGroup) -> Result<Known
     let types = meta.declared().map(|declared| (declared.tag(), (declared.name.clone(), declared.actor.clone())));
     Ok(Known {
         placed: meta.topology().placements().keys().copied().collect(),
+        machines: meta.topology().begun_machines().map(|(_, group)| group).collect(),
         nodes: meta.topology().nodes().values().map(|entry| entry.id.clone()).collect(),
         data_groups: charter.groups,
         types: types.collect_tree(),

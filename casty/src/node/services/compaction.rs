@@ -11,6 +11,7 @@ use futures_util::FutureExt;
 use futures_util::future::{join_all, try_join_all};
 use tokio::time::{Instant, sleep, timeout};
 
+use super::polls::Polls;
 use crate::base::{GroupId, NodeId, NodeKey, label, line};
 use crate::node::calls::CallError;
 use crate::node::control::ControlMessage;
@@ -61,11 +62,12 @@ pub enum CompactError {
 /// Purges the logs of the cluster for a caller on this node, and those of this node for any caller.
 pub(crate) struct Compaction {
     core: Arc<Core>,
+    polls: Arc<Polls>,
 }
 
 impl Compaction {
-    pub(crate) fn new(core: Arc<Core>) -> Arc<Self> {
-        Arc::new(Self { core })
+    pub(crate) fn new(core: Arc<Core>, polls: Arc<Polls>) -> Arc<Self> {
+        Arc::new(Self { core, polls })
     }
 
     /// Removes all log entries that were committed before the call, on all nodes.
@@ -85,11 +87,18 @@ impl Compaction {
             indexes.extend(self.purge_everywhere(&Indexes::new()).await?.into_iter().flatten());
             let topology = self.core.topology().ok_or(CompactError::NoCluster)?;
             let is_missing = |group: &GroupId| topology.has_begun(*group) && !indexes.contains_key(group);
-            match topology.placements().keys().copied().find(is_missing) {
-                None => return Ok(indexes),
-                Some(group) if Instant::now() >= until => return Err(CompactError::NoLeader { group }),
-                Some(_) => sleep(PERIOD).await,
+            let missing: Vec<_> = topology.placements().keys().copied().filter(is_missing).collect();
+            if !missing.is_empty() && Instant::now() < until {
+                sleep(PERIOD).await;
+                continue;
             }
+            for group in missing {
+                // Only its program could take a snapshot of a state machine. Its log has no entities.
+                if !self.polls.is_unstarted_machine(&topology, group).await {
+                    return Err(CompactError::NoLeader { group });
+                }
+            }
+            return Ok(indexes);
         }
     }
 
@@ -117,7 +126,7 @@ impl Compaction {
         match self.core.calls().ask::<Purged>(node, deadline, send).await {
             Ok(purged) => purged,
             Err(CallError::TimedOut) => Err("its answer has not arrived; try again".to_owned()),
-            Err(_) => Err("it is unreachable; start it, or wait until the cluster has removed it".to_owned()),
+            Err(_) => Err("it is unreachable; start it, or remove it with `casty remove`".to_owned()),
         }
     }
 
@@ -160,7 +169,10 @@ mod tests {
     use crate::node::rig::Rig;
 
     fn compact(rig: &Rig) -> JoinHandle<Result<(), CompactError>> {
-        let compaction = Compaction::new(rig.core.clone());
+        let compaction = Compaction::new(
+            rig.core.clone(),
+            Polls::new(rig.core.clone(), rig.entity_types.clone(), rig.replicas.clone()),
+        );
         tokio::spawn(async move { compaction.compact().await })
     }
 

@@ -28,6 +28,12 @@ const LAG: &str = "casty_replica_lag_entries";
 const TRANSFERS: &str = "casty_snapshot_transfers";
 const CLIENTS: &str = "casty_clients";
 const STUCK: &str = "casty_stuck_work";
+const EXPECTED: &str = "casty_nodes_expected";
+const RENEWAL: &str = "casty_certificate_needs_renewal";
+const EXPIRY: &str = "casty_certificate_expiry_timestamp_seconds";
+const HELD: &str = "casty_reminders_held";
+const MACHINES: &str = "casty_machines_not_started";
+const OTHER_CLUSTER: &str = "casty_other_cluster_met";
 const ROUND_TRIP: &str = "casty_link_round_trip_seconds";
 
 /// How often the metrics are updated.
@@ -44,6 +50,11 @@ struct Gauges {
     transfers: Gauge,
     clients: Gauge,
     stuck: Gauge,
+    expected: Gauge,
+    renewal: Gauge,
+    held: Gauge,
+    machines: Gauge,
+    other_cluster: Gauge,
 }
 
 impl Gauges {
@@ -65,6 +76,11 @@ impl Gauges {
             transfers: gauge(TRANSFERS, &[]),
             clients: gauge(CLIENTS, &[]),
             stuck: gauge(STUCK, &[]),
+            expected: gauge(EXPECTED, &[]),
+            renewal: gauge(RENEWAL, &[]),
+            held: gauge(HELD, &[]),
+            machines: gauge(MACHINES, &[]),
+            other_cluster: gauge(OTHER_CLUSTER, &[]),
         }
     }
 }
@@ -88,7 +104,9 @@ impl Meters {
         period.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             period.tick().await;
+            self.monitoring.check_certificate().await;
             self.measure_once(&gauges);
+            self.measure_concerns(&gauges);
             self.monitoring.record_history();
         }
     }
@@ -131,7 +149,7 @@ impl Meters {
         gauges.clients.set(self.core.links().cluster().map_or(0, |cluster| cluster.clients()) as f64);
         // One node counts for the whole cluster. While a group does not answer, the last count stays.
         let stuck = if self.core.leads_meta() && self.monitoring.has_monitor() {
-            self.monitoring.count_stuck()
+            self.monitoring.count_stuck().map(|stuck| stuck.count)
         } else {
             Some(0)
         };
@@ -143,6 +161,21 @@ impl Meters {
             Capability::Pings,
             &ControlMessage::Ping { sent: self.core.started().elapsed().as_micros() as u64 },
         );
+    }
+
+    fn measure_concerns(&self, gauges: &Gauges) {
+        let concerns = self.monitoring.concerns();
+        let flag = |is_set: bool| f64::from(u8::from(is_set));
+        gauges.expected.set(f64::from(concerns.expected_size));
+        gauges.held.set(flag(concerns.holds_reminders));
+        gauges.other_cluster.set(flag(concerns.other_cluster.is_some()));
+        gauges.renewal.set(flag(concerns.certificate.as_ref().is_some_and(|it| it.is_due || it.fault.is_some())));
+        if let Some(certificate) = &concerns.certificate {
+            let labels = [("system", Cow::from(self.core.system().name().to_owned()))];
+            Gauge::new(EXPIRY, &labels).set(certificate.expires as f64);
+        }
+        let machines = self.core.topology().map_or(0, |topology| topology.begun_machines().count());
+        gauges.machines.set(machines.saturating_sub(concerns.machines.len()) as f64);
     }
 
     /// Records the answer of a peer to the ping that was `sent` this many microseconds after the start of this node.
@@ -200,6 +233,12 @@ fn describe() {
     describe_gauge(LAG, "Log entries that the slowest replica of a group lacks, on the leader of the group.");
     describe_gauge(TRANSFERS, "Snapshots that this node sends to other replicas.");
     describe_gauge(STUCK, "Stuck reminders and queues of posts in the cluster, on the leader of the meta group.");
+    describe_gauge(EXPECTED, "The `expected_size` of this node.");
+    describe_gauge(RENEWAL, "Whether the certificate of this node expires soon, or its files are not valid: 1 or 0.");
+    describe_gauge(EXPIRY, "When the certificate of this node expires.");
+    describe_gauge(HELD, "Whether this node has `hold_reminders`: 1 or 0.");
+    describe_gauge(MACHINES, "State machines of the cluster that the program of this node has not started.");
+    describe_gauge(OTHER_CLUSTER, "Whether this node meets another cluster of the same name: 1 or 0.");
     describe_gauge(CLIENTS, "Clients that are connected to this node.");
 }
 

@@ -10,8 +10,9 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::time::{Instant, sleep};
 
-use crate::base::NodeKey;
+use crate::base::{GroupId, NodeKey};
 use crate::entity::EntityTypes;
+use crate::node::cluster::meta::Topology;
 use crate::node::cluster::replicas::Replicas;
 use crate::node::control::ControlMessage;
 use crate::node::core::Core;
@@ -30,6 +31,8 @@ pub(crate) enum Poll {
     KnowsType(u32),
     /// The highest term that the node has seen in the announcement of a leader, or in the number of a handled post.
     HighestTerm,
+    /// 1 if the program has started the state machine of this group, or is not ready and may still start it.
+    RunsMachine(GroupId),
 }
 
 /// The polls of a node. Nodes of releases before level 2 and unreachable nodes are left out.
@@ -55,6 +58,9 @@ impl Polls {
                 let handled = tables.iter().map(|table| table.lock().highest_handled_term());
                 let announced = self.core.router().groups().into_iter().map(|group| group.newest.0);
                 handled.chain(announced).max().unwrap_or(0)
+            }
+            Poll::RunsMachine(group) => {
+                (self.core.host().group(group).is_some() || !self.core.readiness().program_is_ready()).into()
             }
         }
     }
@@ -83,6 +89,24 @@ impl Polls {
         let deadline = Instant::now() + POLL_MAX;
         let answers = join_all(self.others().into_iter().map(|node| self.ask(node, poll, deadline))).await;
         answers.into_iter().flatten().fold(self.answer(poll), u64::max)
+    }
+
+    /// Returns whether a group is that of a state machine which no program starts. A majority of its voters and all other reachable nodes
+    /// must say so.
+    pub(crate) async fn is_unstarted_machine(&self, topology: &Topology, group: GroupId) -> bool {
+        let poll = Poll::RunsMachine(group);
+        let Some(placement) = topology.placements().get(&group) else { return false };
+        if !topology.begun_machines().any(|(_, it)| it == group) || self.answer(poll) > 0 {
+            return false;
+        }
+        let voters = placement.holders();
+        if 2 * voters.iter().filter(|node| self.core.reaches(**node)).count() <= voters.len() {
+            return false;
+        }
+        let deadline = Instant::now() + POLL_MAX;
+        let reachable = self.others().into_iter().filter(|node| self.core.reaches(*node));
+        let answers = join_all(reachable.map(|node| self.ask(node, poll, deadline))).await;
+        answers.into_iter().all(|answer| answer == Some(0))
     }
 
     fn others(&self) -> Vec<NodeKey> {

@@ -52,6 +52,7 @@ pub(super) fn messages() -> Vec<Vec<u8>> {
         ClientMessage::Find { id: 1, sought: LookupTarget::Actor("room".to_owned()), within_ms: 5_000 },
         ClientMessage::Find { id: 2, sought: LookupTarget::Type("account".to_owned()), within_ms: 0 },
         ClientMessage::RecoverGroup { id: 1, group: GroupId(3) },
+        ClientMessage::ListGroups { id: 1 },
     ];
     let declaration = Declaration {
         name: "account".to_owned(),
@@ -70,6 +71,7 @@ pub(super) fn messages() -> Vec<Vec<u8>> {
         GatewayMessage::Welcome { cluster_id: u64::MAX, groups: 12 },
         GatewayMessage::Leading(vec![Leading { group: GroupId(3), leader, epoch: 2, open: true }]),
         GatewayMessage::Level(1),
+        GatewayMessage::Groups { id: 1, groups: vec![GroupId::META, GroupId(300)] },
         GatewayMessage::Patience { millis: 9_000 },
         GatewayMessage::GroupRecovered { id: 1, recovered: Err(RecoverGroupError::NotLost { group: GroupId(3) }) },
     ];

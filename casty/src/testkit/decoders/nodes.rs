@@ -17,6 +17,7 @@ use crate::base::{Caller, GroupId, Level, Lineage, NodeKey, RequestId, SessionId
 use crate::codec::decode;
 use crate::entity::orders::{Activity, Repair, Watch};
 use crate::entity::scan::{Found, Query, Wanted};
+use crate::entity::table::StuckCount;
 use crate::entity::table::{Committed, IdPage, IdRange, RowName, StuckRow, Timing};
 use crate::entity::{
     Announcement, Call, Declaration, Leading, Outcome, RegionMessage, Request, RouterMessage, TypeNeeds,
@@ -186,9 +187,15 @@ pub(super) fn messages() -> Vec<Vec<u8>> {
 
 pub(super) fn queries() -> Vec<Vec<u8>> {
     let range = IdRange { prefix: "a".to_owned(), from: b"al\0".to_vec(), limit: 300 };
-    [Wanted::Exists("alice".to_owned()), Wanted::Ids(range), Wanted::Stuck, Wanted::Entity("alice".to_owned())]
-        .map(|wanted| encoded(&Query { shards: 7, wanted }))
-        .into()
+    [
+        Wanted::Exists("alice".to_owned()),
+        Wanted::Ids(range),
+        Wanted::Stuck,
+        Wanted::StuckCount,
+        Wanted::Entity("alice".to_owned()),
+    ]
+    .map(|wanted| encoded(&Query { shards: 7, wanted }))
+    .into()
 }
 
 pub(super) fn guards() -> Vec<Vec<u8>> {
@@ -242,6 +249,7 @@ pub(super) fn findings() -> Vec<Vec<u8>> {
         .iter()
         .chain(&failures)
         .chain([&Found::Stuck(vec![stuck]), &Found::Entity(Some(committed))])
+        .chain([&Found::StuckCount(StuckCount { count: 300, is_cut: true })])
         .map(encoded)
         .collect()
 }
@@ -292,6 +300,7 @@ pub(super) fn controls() -> Vec<Vec<u8>> {
         Command::Rise { level: Level::of(0), nodes: vec![node] },
         Command::AdmitAt { member: Member::new("d".into(), 7, "127.0.0.1:1", Role::Replica), level: 2 },
         Command::DeclareSchemas(declaration(), schemas()),
+        Command::RemoveMachine { group: GroupId(4) },
         Command::AddGroup { group: GroupId(0x8140), voters: vec![NodeKey(1), NodeKey(300)] },
     ];
     let verdicts = [
@@ -314,6 +323,7 @@ pub(super) fn controls() -> Vec<Vec<u8>> {
         ControlMessage::Split { group: GroupId(3), first: 64 },
         ControlMessage::Poll { id: 4, poll: Poll::KnowsType(7) },
         ControlMessage::Poll { id: 4, poll: Poll::HighestTerm },
+        ControlMessage::Poll { id: 4, poll: Poll::RunsMachine(GroupId(4)) },
         ControlMessage::Polled { id: 4, answer: 300 },
     ];
     controls.iter().chain(&proposals).chain(&answers).chain(&purges).map(encoded).collect()

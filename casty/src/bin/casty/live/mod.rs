@@ -35,6 +35,12 @@ pub(crate) enum Command {
     /// Move the replicas of a node to other nodes, and remove it from the cluster
     #[command(after_help = EXIT_CODES)]
     Leave(operations::Leave),
+    /// Remove a node that is gone for good, and rebuild its replicas on other nodes
+    #[command(after_help = EXIT_CODES)]
+    Remove(operations::Remove),
+    /// Remove a state machine that no program starts any more, and delete its state
+    #[command(after_help = EXIT_CODES)]
+    RemoveMachine(operations::RemoveMachine),
     /// Back up the whole cluster at one moment, into `http.backup_dir` of the node at the URL
     #[command(after_help = EXIT_CODES)]
     Backup(operations::Backup),
@@ -48,6 +54,8 @@ pub(crate) fn run(command: &Command) -> Result<Exit, Failure> {
         Command::Entity(options) => entities::show(options),
         Command::Stuck(options) => stuck::run(options),
         Command::Leave(options) => operations::leave(options),
+        Command::Remove(options) => operations::remove(options),
+        Command::RemoveMachine(options) => operations::remove_machine(options),
         Command::Backup(options) => operations::backup(options),
     }
 }

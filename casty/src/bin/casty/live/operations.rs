@@ -1,4 +1,4 @@
-//! `casty leave` and `casty backup` start an operation, and follow it in the cluster report.
+//! `casty leave`, `remove`, `remove-machine` and `backup` start an operation, and follow it in the cluster report.
 
 use std::ops::ControlFlow::{Break, Continue};
 use std::time::Duration;
@@ -8,9 +8,9 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 use serde_json::json;
 
-use super::admin::{Access, duration};
+use super::admin::{Access, Admin, duration};
 use super::report::{CLUSTER, Cluster};
-use crate::output::{Exit, Failure, Text, count};
+use crate::output::{Exit, Failure, Text, count, note};
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Leave {
@@ -19,6 +19,25 @@ pub(crate) struct Leave {
     /// How long to wait for the end. The node continues to leave after that
     #[arg(long, value_name = "TIME", default_value = "1h", value_parser = duration)]
     wait: Duration,
+    #[command(flatten)]
+    access: Access,
+}
+
+#[derive(Args, Clone, Debug)]
+pub(crate) struct Remove {
+    /// The id of the node
+    node: String,
+    /// How long to wait for the end. The removal continues after that
+    #[arg(long, value_name = "TIME", default_value = "1h", value_parser = duration)]
+    wait: Duration,
+    #[command(flatten)]
+    access: Access,
+}
+
+#[derive(Args, Clone, Debug)]
+pub(crate) struct RemoveMachine {
+    /// The name of the state machine
+    name: String,
     #[command(flatten)]
     access: Access,
 }
@@ -35,7 +54,7 @@ pub(crate) struct Backup {
 pub(super) fn leave(options: &Leave) -> Result<Exit, Failure> {
     let (admin, id) = (options.access.admin()?, options.node.as_str());
     let (progress, node) = (admin.progress(), Text(id.to_owned()));
-    admin.post::<IgnoredAny>("leave", &json!({ "node": id }))?;
+    begin(&admin, "leave", id)?;
     // A node that waits for its cluster knows no groups, and only itself. A node that has left does not even list itself.
     let has_left =
         |cluster: &Cluster| cluster.node(id).is_none() && (cluster.served_by == node || !cluster.groups.is_empty());
@@ -64,6 +83,59 @@ pub(super) fn leave(options: &Leave) -> Result<Exit, Failure> {
     let text =
         format!("{node} has left the cluster. Stop its process now. If it starts again, it joins as a new node.\n");
     admin.print(&json!({ "node": id, "state": "left" }).to_string(), text)?;
+    Ok(Exit::Ok)
+}
+
+pub(super) fn remove(options: &Remove) -> Result<Exit, Failure> {
+    let admin = options.access.admin()?;
+    let id = options.node.as_str();
+    let node = Text(id.to_owned());
+    let progress = admin.progress();
+    begin(&admin, "remove", id)?;
+    // A node that waits for its cluster knows no groups, and no other nodes.
+    let is_removed = |cluster: &Cluster| cluster.node(id).is_none() && !cluster.groups.is_empty();
+    let has_returned = |cluster: &Cluster| cluster.node(id).is_some_and(|node| node.state.0 == "up");
+    let last = admin.watch(&progress, CLUSTER, options.wait, |cluster: &Cluster| {
+        if is_removed(cluster) || has_returned(cluster) {
+            return Break(());
+        }
+        Continue(format!("{node} still has {}", count(cluster.replicas_on(id), "replica")))
+    });
+    drop(progress);
+    let cluster = last.map_err(lost_sight)?.value;
+    if has_returned(&cluster) {
+        return Err(Exit::Refused.because(format_args!("cannot remove {node}: it answers again; use `casty leave`")));
+    }
+    if !is_removed(&cluster) {
+        let replicas = count(cluster.replicas_on(id), "replica");
+        return Err(lost_sight(
+            Exit::Unknown.because(format_args!("`--wait` has passed, and {node} still has {replicas}")),
+        ));
+    }
+    let text = format!("{node} is removed. If it returns, it stops once, and then joins as a new node.\n");
+    admin.print(&json!({ "node": id, "state": "removed" }).to_string(), text)?;
+    Ok(Exit::Ok)
+}
+
+/// Asks the cluster to continue without a node, and shows its warning.
+fn begin(admin: &Admin, path: &str, node: &str) -> Result<(), Failure> {
+    #[derive(Deserialize)]
+    struct Begun {
+        warning: Option<Text>,
+    }
+
+    if let Some(warning) = admin.post::<Begun>(path, &json!({ "node": node }))?.value.warning {
+        note(format_args!("warning: {warning}"));
+    }
+    Ok(())
+}
+
+pub(super) fn remove_machine(options: &RemoveMachine) -> Result<Exit, Failure> {
+    let admin = options.access.admin()?;
+    let name = &options.name;
+    admin.with_progress(|| admin.post::<IgnoredAny>("remove-machine", &json!({ "name": name })))?;
+    let text = format!("The state machine {} is removed.\n", Text(name.clone()));
+    admin.print(&json!({ "machine": name, "state": "removed" }).to_string(), text)?;
     Ok(Exit::Ok)
 }
 

@@ -35,6 +35,10 @@ enum Action {
 #[derive(Deserialize)]
 struct List {
     stuck: Vec<Stuck>,
+    /// Nodes of 0.1.1 send neither this nor the next field.
+    count: Option<usize>,
+    #[serde(default)]
+    is_cut: bool,
     errors: Vec<Text>,
 }
 
@@ -85,13 +89,18 @@ pub(super) fn run(options: &Options) -> Result<Exit, Failure> {
 
 fn list(admin: &Admin) -> Result<Exit, Failure> {
     let answer = admin.with_progress(|| admin.get::<List>("stuck", &[]))?;
-    let List { stuck, errors } = &answer.value;
+    let List { stuck, count, is_cut, errors } = &answer.value;
     let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |time| time.as_millis() as u64);
     let text = match (stuck.is_empty(), errors.is_empty()) {
         (true, true) => "Nothing is stuck.\n".to_owned(),
         (true, false) => String::new(),
         (false, _) => {
-            let items: String = stuck.iter().map(|stuck| stuck.describe(now_ms)).collect();
+            let mut items: String = stuck.iter().map(|stuck| stuck.describe(now_ms)).collect();
+            let count = count.unwrap_or_default().max(stuck.len());
+            if count > stuck.len() || *is_cut {
+                let bound = if *is_cut { "at least " } else { "" };
+                items += &format!("\nThese are {} of {bound}{count}.\n", stuck.len());
+            }
             items
                 + "\nRemove the cause, then use `casty stuck retry KEY`. `casty stuck discard KEY` deletes the message.\n"
         }

@@ -4,6 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
+use rustls::pki_types::UnixTime;
+use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::load::{Contents, Files, Loaded};
@@ -12,6 +14,20 @@ use crate::net::TlsError;
 
 /// The shortest time between two checks of the files, however many links are made.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
+
+/// A certificate is due for renewal this long before it expires, or in the last fifth of its time if that is shorter.
+const RENEWAL_MAX: Duration = Duration::from_secs(14 * 86_400);
+
+/// The state of the certificate of a node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct CertificateState {
+    /// When the certificate in use expires, in seconds since 1970.
+    pub(crate) expires: u64,
+    /// Whether that is soon, or has passed.
+    pub(crate) is_due: bool,
+    /// Why the node could not start with its files.
+    pub(crate) fault: Option<String>,
+}
 
 /// The current certificates, and the files that they came from.
 pub(super) struct Certificates {
@@ -22,7 +38,7 @@ pub(super) struct Certificates {
 #[derive(Default)]
 struct State {
     loaded: Option<Arc<Loaded>>,
-    /// The content that was read last, even if it was invalid.
+    /// The content that was read last, even if it was invalid. `None` if a file could not be read.
     contents: Option<Contents>,
     checked_at: Option<Instant>,
     /// The error of the last check of the files.
@@ -50,6 +66,15 @@ impl Certificates {
         Ok(())
     }
 
+    /// Returns the state of the certificate at the last check of the files.
+    pub(super) fn state(&self) -> Option<CertificateState> {
+        let state = self.state.lock();
+        let (begins, expires) = state.loaded.as_ref()?.validity.clone().into_inner();
+        let lead = (expires.saturating_sub(begins) / 5).min(RENEWAL_MAX.as_secs());
+        let is_due = UnixTime::now().as_secs() + lead >= expires;
+        Some(CertificateState { expires, is_due, fault: state.last_error.clone() })
+    }
+
     /// Returns the certificates in the files if they are valid. Otherwise returns the last valid ones.
     pub(super) async fn current(self: &Arc<Self>) -> Result<Arc<Loaded>, TlsError> {
         if let Some(loaded) = self.state.lock().fresh(Instant::now()) {
@@ -64,30 +89,33 @@ impl Certificates {
         }
     }
 
-    /// Loads the files if they have changed. Logs each error only once.
+    /// Loads the files if they have changed, or were not valid. Logs each error only once.
     fn reload_if_changed(&self) {
-        let loaded = self.files.read().and_then(|contents| {
-            if self.state.lock().contents.as_ref() == Some(&contents) {
-                return Ok(None);
-            }
-            let loaded = self.files.load(&contents);
-            self.state.lock().contents = Some(contents);
-            loaded.map(Some)
-        });
+        let contents = self.files.read();
+        let (has_changed, was_valid) = {
+            let state = self.state.lock();
+            let is_in_time = state.loaded.as_ref().is_some_and(|it| it.validity.contains(&UnixTime::now().as_secs()));
+            (state.contents.as_ref() != contents.as_ref().ok(), is_in_time && state.last_error.is_none())
+        };
+        if was_valid && !has_changed {
+            return;
+        }
+        self.state.lock().contents = contents.as_ref().ok().cloned();
+        let loaded = contents.and_then(|contents| self.files.load(&contents));
         let mut state = self.state.lock();
         match loaded {
-            Ok(None) => {}
-            Ok(Some(loaded)) => {
+            Ok(loaded) => {
                 let cert = self.files.cert.display();
                 tracing::info!(cert = %line(&cert), "reloaded the changed certificates; new links use them");
-                (state.loaded, state.last_error) = (Some(Arc::new(loaded)), None);
+                state.loaded = Some(Arc::new(loaded));
+                state.last_error = None;
             }
             Err(error) => {
-                let text = error.to_string();
-                if state.last_error.as_ref() != Some(&text) {
+                // The text about an expired certificate has the current time, so it does not show whether the error is new.
+                if has_changed || state.last_error.is_none() {
                     tracing::warn!(error = %line(&error), "cannot reload the certificates; the node keeps the current ones");
                 }
-                state.last_error = Some(text);
+                state.last_error = Some(error.to_string());
             }
         }
     }

@@ -1,15 +1,17 @@
 //! Loads the TLS configuration from three files. Errors name the file that is invalid.
 
 use std::fs;
+use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::time::Duration;
 
 use rustls::client::{Resumption, verify_server_cert_signed_by_trust_anchor};
 use rustls::crypto::{CryptoProvider, ring};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
 use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use rustls::version::TLS13;
-use rustls::{ClientConfig, RootCertStore, ServerConfig};
+use rustls::{CertificateError, ClientConfig, RootCertStore, ServerConfig};
 
 use super::connect::describe_certificate_error;
 use super::pem::{self, PemFault};
@@ -37,7 +39,12 @@ pub(super) struct Loaded {
     pub(super) client: Arc<ClientConfig>,
     pub(super) server: Arc<ServerConfig>,
     roots: Arc<RootCertStore>,
+    /// When peers accept the certificate, in seconds since 1970.
+    pub(super) validity: RangeInclusive<u64>,
 }
+
+/// The last time that a certificate can name, in seconds since 1970.
+const END_OF_YEAR_9999: u64 = 253_402_300_799;
 
 const CA: &str = "CA";
 const CERTIFICATE: &str = "certificate";
@@ -94,6 +101,7 @@ impl Files {
         verifier
             .verify_client_cert(own, intermediates, UnixTime::now())
             .map_err(|error| self.invalid_certificate(&error))?;
+        let validity = validity(|time| verifier.verify_client_cert(own, intermediates, time).map(drop));
         self.check_key(&provider, &chain, &key)?;
         let failed = |error| self.invalid_certificate(&error);
         let mut server = ServerConfig::builder_with_provider(provider.clone())
@@ -112,7 +120,7 @@ impl Files {
         // skip the check of an expired certificate.
         server.send_tls13_tickets = 0;
         client.resumption = Resumption::disabled();
-        Ok(Loaded { client: Arc::new(client), server: Arc::new(server), roots })
+        Ok(Loaded { client: Arc::new(client), server: Arc::new(server), roots, validity })
     }
 
     fn check_key(
@@ -133,6 +141,26 @@ impl Files {
     fn invalid_certificate(&self, error: &rustls::Error) -> TlsError {
         TlsError::Worthless { cert: self.cert.clone(), ca: self.ca.clone(), why: describe_certificate_error(error) }
     }
+}
+
+/// Returns when a chain of certificates is valid. The verifier names the limit that a time exceeds, so no second parser is necessary.
+fn validity(verify: impl Fn(UnixTime) -> Result<(), rustls::Error>) -> RangeInclusive<u64> {
+    let fault_at = |seconds| match verify(UnixTime::since_unix_epoch(Duration::from_secs(seconds))) {
+        Err(rustls::Error::InvalidCertificate(fault)) => Some(fault),
+        _ => None,
+    };
+    let first = match fault_at(0) {
+        Some(CertificateError::NotValidYetContext { not_before, .. }) => not_before.as_secs(),
+        _ => 0,
+    };
+    let mut last = END_OF_YEAR_9999;
+    // An intermediate certificate may expire before the node's own one.
+    while let Some(CertificateError::ExpiredContext { not_after, .. }) = fault_at(last)
+        && not_after.as_secs() < last
+    {
+        last = not_after.as_secs();
+    }
+    first..=last
 }
 
 fn certificates(what: &'static str, path: &Path, file: &[u8]) -> Result<Vec<CertificateDer<'static>>, TlsError> {

@@ -8,6 +8,7 @@ pub(crate) mod pem;
 mod tests;
 
 pub(in crate::net) use connect::tls_cause;
+pub(crate) use live::CertificateState;
 
 use std::fmt;
 use std::path::PathBuf;
@@ -24,9 +25,9 @@ use load::Files;
 /// Both sides of a link verify that the CA signed the other's certificate. The dialler also verifies that the
 /// certificate is for the name that it dialled. Only TLS 1.3 is supported.
 ///
-/// To renew a certificate, replace its files. Before the node makes a new link, it checks whether the files have
-/// changed, and reads them again. If the new files are invalid, the node logs a warning and keeps the certificates that
-/// it has. Clones share the certificates.
+/// To renew a certificate, replace its files. The node notices that within seconds, and uses the new files for new links.
+/// If they are invalid, the node logs a warning and keeps the certificates that it has. Its [health](crate::monitor::Health)
+/// reports this, and a certificate that expires soon. Clones share the certificates.
 ///
 /// ```no_run
 /// use casty::cluster::{NodeConfig, Tls};
@@ -76,6 +77,24 @@ impl Tls {
             return Err(TlsError::ServerName { name: name.to_owned() });
         }
         self.certificates.as_ref().map_or(Ok(()), |certificates| certificates.reload())
+    }
+
+    /// Reads the files if a check is due.
+    pub(crate) async fn check_files(&self) {
+        if let Some(certificates) = &self.certificates {
+            // The state has the error.
+            drop(certificates.current().await);
+        }
+    }
+
+    /// Returns the state of the certificate at the last check of the files. `None` if TLS is off.
+    pub(crate) fn certificate_state(&self) -> Option<CertificateState> {
+        self.certificates.as_ref()?.state()
+    }
+
+    /// Returns whether the certificates have another name than the host that is dialled.
+    pub(crate) fn has_server_name(&self) -> bool {
+        self.server_name.is_some()
     }
 
     /// Returns whether TLS is off.

@@ -54,11 +54,13 @@ pub(crate) enum Command {
     DeclareSchemas(Declaration, Schemas),
     /// Places a group that was split off another one, if it has no placement. A majority of these voters has it. Level 1.
     AddGroup { group: GroupId, voters: Vec<NodeKey> },
+    /// Removes the state machine that has this group. Its name is then free for a new one. Level 2.
+    RemoveMachine { group: GroupId },
 }
 
 impl Command {
     /// The number of kinds.
-    const KINDS: u8 = 19;
+    const KINDS: u8 = 20;
 
     /// Returns whether this release knows the kind of an entry. An entry that does not begin with a kind is damaged, not unknown.
     pub(super) fn is_known(entry: &[u8]) -> bool {

@@ -29,6 +29,24 @@ impl Topology {
         self.machines.get(name).map(|offered| offered.group)
     }
 
+    /// Returns the state machines that have begun, each with its group.
+    pub(crate) fn begun_machines(&self) -> impl Iterator<Item = (&str, GroupId)> {
+        let begun = self.machines.iter().filter(|(_, offered)| offered.begun);
+        begun.map(|(name, offered)| (name.as_str(), offered.group))
+    }
+
+    /// Returns whether the offer of a node is of this attempt or a later one.
+    pub(crate) fn has_offer(&self, name: &str, node: NodeKey, attempt: u64) -> bool {
+        let last = self.machines.get(name).and_then(|offered| offered.nodes.get(&node));
+        last.is_some_and(|last| *last >= attempt)
+    }
+
+    /// Returns the groups whose state machines were removed, or have moved before they began. No machine gets them again.
+    pub(crate) fn former_machine_groups(&self) -> Vec<GroupId> {
+        let assigned = (1..=self.machine_groups).map(|number| GroupId(self.groups + number));
+        assigned.filter(|group| self.machines.values().all(|offered| offered.group != *group)).collect()
+    }
+
     /// Returns whether a group may be used and moved. Data groups always may, and those of state machines after they have
     /// begun.
     pub(crate) fn has_begun(&self, group: GroupId) -> bool {
@@ -84,6 +102,12 @@ impl Topology {
         if self.placements.get(&group).is_some_and(|placement| placement.has(node)) {
             self.move_machine(name);
         }
+        Some(())
+    }
+
+    pub(super) fn remove_machine(&mut self, group: GroupId) -> Option<()> {
+        self.machines.extract_if(.., |_, offered| offered.group == group).next()?;
+        self.placements.remove(&group);
         Some(())
     }
 
@@ -163,6 +187,21 @@ mod tests {
         topology.apply(Command::Admit(member("c", 6)));
         assert_eq!(topology.followers(group).unwrap().len(), 2, "the new incarnation has not offered the machine");
         assert_eq!(offer(&mut topology, key("stranger", 1)), Verdict::Overtaken);
+    }
+
+    #[test]
+    fn the_name_of_a_removed_machine_gets_a_new_group() {
+        let mut topology = founded();
+        let offer = |id| Command::Offer { name: "kv".into(), node: key(id, 5), attempt: 1 };
+        topology.apply(offer("a"));
+        topology.apply(offer("b"));
+        let group = topology.machine("kv").unwrap();
+        assert_eq!(topology.apply(Command::RemoveMachine { group: GroupId(1) }), Verdict::Overtaken, "it has entities");
+        assert_eq!(topology.apply(Command::RemoveMachine { group }), Verdict::Agreed);
+        assert!(!topology.placements.contains_key(&group) && topology.placements.contains_key(&GroupId(1)));
+        topology.apply(offer("a"));
+        assert_eq!(topology.apply(Command::RemoveMachine { group }), Verdict::Overtaken, "a repetition does no harm");
+        assert_eq!((topology.machine("kv"), topology.former_machine_groups()), (Some(GroupId(5)), vec![group]));
     }
 
     #[test]

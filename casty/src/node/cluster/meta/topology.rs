@@ -149,6 +149,7 @@ impl Topology {
             }
             Command::Withdraw { name, node, attempt } => self.withdraw(&name, node, Some(attempt)),
             Command::Offer { name, node, attempt } => self.offer(name, node, attempt),
+            Command::RemoveMachine { group } => self.remove_machine(group),
             Command::Recovered { id, incarnation } => {
                 self.recover(&id, incarnation);
                 Some(())

@@ -13,6 +13,7 @@ use futures_util::future::BoxFuture;
 use rand::RngExt;
 use tokio::task::spawn_blocking;
 
+use super::inspection::Known;
 use super::inspection::{commands_after_snapshot, known};
 use crate::base::{CollectTree, GroupId, NodeId, NodeKey, ThreadRng, line};
 use crate::codec::encode;
@@ -262,7 +263,13 @@ fn gather(from: &[PathBuf], into: &Path, name: Option<String>) -> Result<Gathere
         let commands = commands_after_snapshot(&stored);
         seen = Replay::new(&commands).highest_handled_term(head).map_err(io::Error::other)?.max(seen);
     }
-    let placed = known(meta, &meta.group(GroupId::META)?).map_err(io::Error::other)?.placed;
+    let Known { placed, machines, .. } = known(meta, &meta.group(GroupId::META)?).map_err(io::Error::other)?;
+    for group in machines {
+        // Without a log that names a voter, the machine could never start again.
+        if !recovered.iter().any(|report| report.group == group) {
+            recovered.push(RecoveredGroup::lost(group));
+        }
+    }
     // The recovered cluster continues as the node whose file contributes the most groups: that node most likely had replicas.
     let holds = |source: &&Source| held.get(&source.node.key).copied().unwrap_or_default();
     let primary = sources.iter().max_by_key(holds).ok_or(RecoverError::NoMeta)?;
@@ -324,7 +331,7 @@ impl fmt::Display for Recovery {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "recovered the cluster {:?} with the node {}:", self.cluster, self.node)?;
         self.groups.iter().try_for_each(|group| writeln!(f, "  {group}"))?;
-        if self.groups.iter().all(RecoveredGroup::is_of_cluster_backup) {
+        if self.groups.iter().any(RecoveredGroup::is_of_cluster_backup) {
             return writeln!(f, "all groups are of the same moment");
         }
         writeln!(

@@ -71,6 +71,7 @@ impl BackupCluster {
             output,
             number,
             leaders: Leaders::new(),
+            left_out: BTreeSet::new(),
             progress: Mutex::default(),
             meta: Mutex::default(),
         };
@@ -90,6 +91,8 @@ struct Attempt<'a> {
     output: &'a Output<'a>,
     number: u64,
     leaders: Leaders,
+    /// The groups of the state machines that no program starts. Only a program can take a snapshot of its machine.
+    left_out: BTreeSet<GroupId>,
     progress: Mutex<BackupProgress>,
     /// The state of the meta group, once it has arrived.
     meta: Mutex<Bytes>,
@@ -97,7 +100,7 @@ struct Attempt<'a> {
 
 impl Attempt<'_> {
     async fn run(mut self, timeouts: u32) -> Result<ClusterBackup, ClusterBackupError> {
-        self.leaders = self.find_leaders().await?;
+        (self.leaders, self.left_out) = self.find_leaders().await?;
         self.report(|progress| progress.groups = self.leaders.values().map(Vec::len).sum());
         let (time, pause) = self.freeze(timeouts).await?;
         // All leaders are read at the same time, so that none of them gives up while it waits for its turn.
@@ -106,8 +109,9 @@ impl Attempt<'_> {
         self.finish(time, pause).await
     }
 
-    /// Waits until each group has a leader that answers. No group is stopped for a backup that cannot succeed.
-    async fn find_leaders(&self) -> Result<Leaders, ClusterBackupError> {
+    /// Waits until each group has a leader that answers. No group is stopped for a backup that cannot succeed. Also returns the groups
+    /// to leave out.
+    async fn find_leaders(&self) -> Result<(Leaders, BTreeSet<GroupId>), ClusterBackupError> {
         let backups = self.backups;
         let settings = backups.core.host().settings();
         let until = Instant::now() + settings.election_max * LEADERLESS_TIMEOUTS_MAX;
@@ -132,7 +136,9 @@ impl Attempt<'_> {
                     leaders.entry(node).or_default().push(group);
                 }
             }
-            let Some(&group) = missing.first() else { return Ok(leaders) };
+            if missing.is_empty() {
+                return Ok((leaders, missing));
+            }
             let leader_of = |group: &GroupId| {
                 let announced = backups.core.router().leader(*group).map(|leading| leading.leader);
                 Some(announced.or_else(|| backups.core.host().group(*group)?.status().leader)?.node)
@@ -140,8 +146,17 @@ impl Attempt<'_> {
             if let Some(node) = missing.iter().filter_map(leader_of).find(is_older) {
                 return Err(ClusterBackupError::OlderNode { node: self.name_of(node) });
             }
+            // A program that has just started gets all this time to start its state machines.
             if Instant::now() >= until {
-                return Err(ClusterBackupError::NoLeader { group });
+                for &group in &missing {
+                    if !backups.polls.is_unstarted_machine(&topology, group).await {
+                        return Err(ClusterBackupError::NoLeader { group });
+                    }
+                }
+                for (name, _) in topology.begun_machines().filter(|(_, group)| missing.contains(group)) {
+                    tracing::warn!(name = %label(&name), "the backup lacks a state machine, because no program starts it");
+                }
+                return Ok((leaders, missing));
             }
             sleep(settings.heartbeat).await;
         }
@@ -213,7 +228,7 @@ impl Attempt<'_> {
         let meta = Decisions::decode(&self.meta.lock());
         let meta =
             meta.map_err(|why| self.interrupted(backups.core.me(), &format!("cannot read the meta group: {why}")))?;
-        let groups = groups_of(&meta.topology);
+        let groups = &groups_of(&meta.topology) - &self.left_out;
         if groups != self.leaders.values().flatten().copied().collect_tree() {
             return Err(
                 self.interrupted(backups.core.me(), "a group has split, or a state machine has begun meanwhile")

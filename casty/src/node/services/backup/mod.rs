@@ -26,6 +26,7 @@ pub use self::error::ClusterBackupError;
 use self::leader::Sessions;
 pub use self::manifest::ClusterBackup;
 use self::protocol::{Answer, BackupMessage, Part};
+use super::polls::Polls;
 use crate::base::NodeKey;
 use crate::codec::{DecodeError, decode, encode};
 use crate::net::Lane;
@@ -43,6 +44,7 @@ pub(crate) struct Backups {
     core: Arc<Core>,
     replicas: Arc<Replicas>,
     admission: Arc<Admission>,
+    polls: Arc<Polls>,
     /// Locked while this node writes a backup.
     running: tokio::sync::Mutex<()>,
     /// The number of attempts that this process has begun.
@@ -98,11 +100,17 @@ impl fmt::Debug for BackupCluster {
 }
 
 impl Backups {
-    pub(crate) fn new(core: Arc<Core>, replicas: Arc<Replicas>, admission: Arc<Admission>) -> Arc<Self> {
+    pub(crate) fn new(
+        core: Arc<Core>,
+        replicas: Arc<Replicas>,
+        admission: Arc<Admission>,
+        polls: Arc<Polls>,
+    ) -> Arc<Self> {
         Arc::new(Self {
             core,
             replicas,
             admission,
+            polls,
             running: tokio::sync::Mutex::default(),
             attempts: AtomicU64::new(0),
             sessions: Sessions::default(),

@@ -14,7 +14,8 @@ struct Test {
 impl Test {
     async fn new() -> Self {
         let rig = Rig::new(&["a", "b"]).await;
-        let backups = Backups::new(rig.core.clone(), rig.replicas.clone(), rig.admission.clone());
+        let polls = Polls::new(rig.core.clone(), rig.entity_types.clone(), rig.replicas.clone());
+        let backups = Backups::new(rig.core.clone(), rig.replicas.clone(), rig.admission.clone(), polls);
         Self { rig, backups }
     }
 

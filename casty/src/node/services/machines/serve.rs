@@ -1,6 +1,7 @@
 //! Serves the requests of other nodes to this node's state machines, and expires the answers that the machines keep.
 
 use std::collections::BTreeMap;
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,7 +12,7 @@ use tokio::time::{Instant, MissedTickBehavior, interval};
 
 use super::adapter::{Adapter, Entry, MachineCopy};
 use super::{Applied, MachineMessage};
-use crate::base::{GroupId, NodeKey};
+use crate::base::{GroupId, NodeKey, line};
 use crate::codec::{decode, encode};
 use crate::entity::Expiry;
 use crate::net::Lane;
@@ -21,6 +22,7 @@ use crate::node::cluster::replicas::Replicas;
 use crate::node::core::Core;
 use crate::node::peers::Capability;
 use crate::raft::{Group, Machine, ProposeError};
+use crate::storage::durably;
 
 /// How many requests of other nodes are served at one time. The callers repeat further ones.
 const SERVED_MAX: usize = 4_096;
@@ -33,6 +35,8 @@ pub(crate) struct Copies {
     core: Arc<Core>,
     replicas: Arc<Replicas>,
     open: Mutex<BTreeMap<GroupId, AnyMachine>>,
+    /// Locked while a group is opened or dropped. It has the number of former groups whose data this run has deleted.
+    pub(super) changing: tokio::sync::Mutex<usize>,
     served: Arc<Semaphore>,
 }
 
@@ -52,7 +56,13 @@ pub(super) struct Needed {
 
 impl Copies {
     pub(super) fn new(core: Arc<Core>, replicas: Arc<Replicas>) -> Arc<Self> {
-        Arc::new(Self { core, replicas, open: Mutex::default(), served: Arc::new(Semaphore::new(SERVED_MAX)) })
+        Arc::new(Self {
+            core,
+            replicas,
+            open: Mutex::default(),
+            changing: tokio::sync::Mutex::default(),
+            served: Arc::new(Semaphore::new(SERVED_MAX)),
+        })
     }
 
     pub(super) fn insert(&self, machine: AnyMachine) {
@@ -74,13 +84,30 @@ impl Copies {
         self.open.lock().get(&group).cloned()
     }
 
-    /// Closes the groups of machines that have moved to another group before they began. Nothing was applied in them.
-    pub(crate) async fn close_moved(&self, topology: &Topology) {
-        let open: Vec<_> = self.open.lock().keys().copied().collect();
-        for group in open.into_iter().filter(|group| topology.followers(*group).is_none()) {
-            self.open.lock().remove(&group);
-            self.core.host().close(group).await;
+    /// Closes and deletes the groups that no machine has any more.
+    pub(crate) async fn drop_former(&self, topology: &Topology) {
+        let former = topology.former_machine_groups();
+        let mut deleted = self.changing.lock().await;
+        if former.len() == *deleted {
+            return;
         }
+        for group in &former {
+            if self.open.lock().remove(group).is_some() {
+                self.core.host().close(*group).await;
+            }
+        }
+        match self.delete(&former).await {
+            Ok(()) => *deleted = former.len(),
+            // The next change of the topology causes another attempt.
+            Err(error) => tracing::error!(error = %line(&error), "cannot delete the data of a former state machine"),
+        }
+    }
+
+    async fn delete(&self, groups: &[GroupId]) -> io::Result<()> {
+        for group in self.core.stores().groups()?.into_iter().filter(|stored| groups.contains(stored)) {
+            durably(|done| self.core.stores().forget(group, done)).await?;
+        }
+        Ok(())
     }
 
     /// Handles a message about a state machine from another node.

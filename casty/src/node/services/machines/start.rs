@@ -159,8 +159,14 @@ impl Starting {
         }
         let mut agreed = machines.core.watch_topology();
         let access = loop {
-            let (id, topology) = timeout_at(deadline, placed(&mut agreed, name)).await.map_err(|_| unavailable())?;
+            let (id, topology) = timeout_at(deadline, self.placed(&mut agreed)).await.map_err(|_| unavailable())?;
+            let changing = machines.copies.changing.lock().await;
+            // The data of a group that the machine has left meanwhile may already be deleted.
+            if machines.core.topology().is_some_and(|now| now.machine(name) != Some(id)) {
+                continue;
+            }
             let opened = open(machines, name, id, &copy, &topology).await?;
+            drop(changing);
             machines.accesses.lock().insert(name.to_owned(), opened.clone());
             // If a voter of the new group leaves before the machine has begun, the machine moves to another group.
             let settled = |now: &Topology| now.machine(name) != Some(id) || now.has_begun(id);
@@ -182,6 +188,25 @@ impl Starting {
         }
         Ok(access)
     }
+
+    /// Waits until the group of the machine has a placement.
+    async fn placed(&self, agreed: &mut watch::Receiver<Option<Arc<Topology>>>) -> (GroupId, Arc<Topology>) {
+        loop {
+            let now = agreed.borrow_and_update().clone();
+            // A topology from before the offer may still have a removed machine of the same name.
+            if let Some(topology) = now
+                && topology.has_offer(&self.name, self.machines.core.me(), self.attempt)
+                && let Some(group) = topology.machine(&self.name)
+                && topology.placements().contains_key(&group)
+            {
+                return (group, topology);
+            }
+            // The node keeps the sender, and the caller keeps the node.
+            if agreed.changed().await.is_err() {
+                std::future::pending::<()>().await;
+            }
+        }
+    }
 }
 
 impl Drop for Starting {
@@ -198,21 +223,6 @@ impl Drop for Starting {
         core.tasks().spawn(async move {
             proposals.agree(&withdraw, Instant::now() + START_MAX).await;
         });
-    }
-}
-
-/// Waits until the group of the machine has a placement.
-async fn placed(agreed: &mut watch::Receiver<Option<Arc<Topology>>>, name: &str) -> (GroupId, Arc<Topology>) {
-    let group = |topology: &Topology| topology.machine(name).filter(|group| topology.placements().contains_key(group));
-    loop {
-        let now = agreed.borrow_and_update().clone();
-        if let Some((group, topology)) = now.and_then(|topology| Some((group(&topology)?, topology))) {
-            return (group, topology);
-        }
-        // The node keeps the sender, and the caller keeps the node.
-        if agreed.changed().await.is_err() {
-            std::future::pending::<()>().await;
-        }
     }
 }
 

@@ -19,7 +19,7 @@ use crate::base::{EntityId, GroupId, NodeId, label, line};
 use crate::codec::fields::StateBytes;
 use crate::codec::stack;
 use crate::entity::orders::Activity;
-use crate::entity::table::Committed;
+use crate::entity::table::{Committed, StuckCount};
 use crate::entity::{Inspector, ScanError, Stuck, StuckKind};
 use crate::state::{self, Persistent, ShowFields};
 
@@ -127,6 +127,10 @@ pub struct ReminderReport {
 pub struct StuckList {
     /// The stuck reminders and posts, the oldest first.
     pub stuck: Vec<StuckReport>,
+    /// The number of all stuck reminders and posts. It is above the length of the list if a group has more than it lists.
+    pub count: usize,
+    /// Whether there may be even more than `count`.
+    pub is_cut: bool,
     /// Why the work of some types is missing.
     pub errors: Vec<String>,
 }
@@ -165,7 +169,7 @@ pub struct StuckReport {
 /// The result of the last listing of stuck work.
 #[derive(Default)]
 pub(super) struct LastListing {
-    stuck: Option<Arc<[Stuck]>>,
+    stuck: Option<(Arc<[Stuck]>, StuckCount)>,
     /// When the next count may begin, unless one is under way.
     next: Option<Instant>,
     is_counting: bool,
@@ -307,31 +311,38 @@ impl Monitoring {
         })
     }
 
-    /// Lists the stuck work of all types, the oldest first. Also returns why types are missing.
-    pub(super) async fn list_stuck(&self) -> (Arc<[Stuck]>, Vec<String>) {
+    /// Lists the stuck work of all types, the oldest first. Also returns its number, and why types are missing.
+    pub(super) async fn list_stuck(&self) -> (Arc<[Stuck]>, StuckCount, Vec<String>) {
         let mut stuck = Vec::new();
+        let mut count = StuckCount::default();
         let mut errors = Vec::new();
         let mut declared = self.entity_types.declared();
         // Entities have no reminders or posts in a database, or at level 0.
         declared.retain(|declaration| declaration.store.is_none() && self.core.level() > 0);
         for declaration in declared {
-            match Inspector::new(self.core.router().clone(), &self.entity_types, declaration).stuck().await {
-                Ok(more) => stuck.extend(more),
+            match Inspector::new(self.core.router().clone(), &self.entity_types, declaration)
+                .stuck(self.core.level())
+                .await
+            {
+                Ok((listed, counted)) => {
+                    stuck.extend(listed);
+                    count.add(counted);
+                }
                 Err(error) => errors.push(line(&error).to_string()),
             }
         }
         stuck.sort_unstable_by_key(|stuck| (stuck.since(), stuck.key()));
         let stuck = Arc::<[Stuck]>::from(stuck);
-        self.listing.lock().stuck = errors.is_empty().then(|| stuck.clone());
-        (stuck, errors)
+        self.listing.lock().stuck = errors.is_empty().then(|| (stuck.clone(), count));
+        (stuck, count, errors)
     }
 
     pub(super) fn last_stuck(&self) -> Arc<[Stuck]> {
-        self.listing.lock().stuck.clone().unwrap_or_default()
+        self.listing.lock().stuck.clone().unwrap_or_default().0
     }
 
-    /// Returns the size of the last listing, and begins the next one if it is due.
-    pub(crate) fn count_stuck(self: &Arc<Self>) -> Option<usize> {
+    /// Returns the count of the last listing, and begins the next one if it is due.
+    pub(crate) fn count_stuck(self: &Arc<Self>) -> Option<StuckCount> {
         let mut listing = self.listing.lock();
         let begun = Instant::now();
         if !listing.is_counting
@@ -342,7 +353,7 @@ impl Monitoring {
             listing.is_outdated = false;
             let monitoring = self.clone();
             self.core.tasks().spawn(async move {
-                let (_, errors) = monitoring.list_stuck().await;
+                let (.., errors) = monitoring.list_stuck().await;
                 // A count that has waited for a group in vain was no work.
                 let pause = if errors.is_empty() { PAUSE_FACTOR * begun.elapsed() } else { Duration::ZERO };
                 let mut listing = monitoring.listing.lock();
@@ -350,7 +361,7 @@ impl Monitoring {
                 listing.next = Some(Instant::now() + pause.max(COUNT_PERIOD));
             });
         }
-        listing.stuck.as_ref().map(|stuck| stuck.len())
+        listing.stuck.as_ref().map(|(_, count)| *count)
     }
 
     /// Has the next report count again.

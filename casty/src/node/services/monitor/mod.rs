@@ -1,12 +1,15 @@
 //! Shows a cluster to its operators.
 //!
-//! [`report`] asks the nodes with a [`query`], [`survey`] derives the state of each group, and [`health`] judges. Nothing is sent while
+//! [`report`] asks the nodes with a [`query`], [`survey`] derives the state of each group, and [`health`] judges by the [`findings`]. Nothing is sent while
 //! nobody asks.
 
+mod concerns;
 pub(crate) mod entities;
+mod findings;
 mod health;
 mod history;
 pub(crate) mod query;
+mod removal;
 mod report;
 mod survey;
 pub(crate) mod view;
@@ -24,6 +27,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use self::concerns::Setup;
 use self::entities::{EntityReport, LastListing, StuckList, key_of, report_of};
 use self::history::History;
 use self::query::{Answer, Question};
@@ -31,9 +35,12 @@ use self::view::{ClusterReport, Health, Status, Stop};
 use super::backup::{BackupCluster, Backups};
 use crate::actor::stored::millis;
 use crate::base::{EntityId, NodeId, label, line};
+use crate::entity::table::StuckCount;
 use crate::entity::{EntityTypes, Ids, ScanError, Stuck};
+use crate::node::NodeConfig;
 use crate::node::cluster::leave::has_replacement;
 use crate::node::cluster::placement::Reconciler;
+use crate::node::cluster::proposals::Proposals;
 use crate::node::cluster::ready::ReadyCheck;
 use crate::node::core::Core;
 use crate::node::peers::Capability;
@@ -48,9 +55,13 @@ const LEAVE_ANSWER_MAX: Duration = Duration::from_secs(5);
 pub(crate) struct Monitoring {
     core: Arc<Core>,
     entity_types: EntityTypes,
+    proposals: Arc<Proposals>,
     reconciler: Arc<Reconciler>,
     ready: Arc<ReadyCheck>,
     backups: Arc<Backups>,
+    setup: Setup,
+    /// When a link has ended last. Earlier reports may show a node as ready that has restarted since.
+    link_lost: Mutex<Option<Instant>>,
     /// The last report, with its begin and its end. It is locked while the next one is made.
     last: tokio::sync::Mutex<Option<(Arc<ClusterReport>, Instant, Instant)>>,
     history: Mutex<History>,
@@ -59,6 +70,7 @@ pub(crate) struct Monitoring {
     leave: watch::Sender<()>,
     started_ms: OnceLock<u64>,
     will_stop: AtomicBool,
+    will_leave: AtomicBool,
 }
 
 /// Reads the state of a node and its cluster, for operators. It does not keep the node alive.
@@ -105,22 +117,28 @@ impl Monitoring {
     pub(crate) fn new(
         core: Arc<Core>,
         entity_types: EntityTypes,
+        proposals: Arc<Proposals>,
         reconciler: Arc<Reconciler>,
         ready: Arc<ReadyCheck>,
         backups: Arc<Backups>,
+        config: &NodeConfig,
     ) -> Arc<Self> {
         Arc::new(Self {
             core,
             entity_types,
+            proposals,
             reconciler,
             ready,
             backups,
+            setup: Setup::of(config),
+            link_lost: Mutex::default(),
             last: tokio::sync::Mutex::default(),
             history: Mutex::default(),
             listing: Mutex::default(),
             leave: watch::Sender::default(),
             started_ms: OnceLock::new(),
             will_stop: AtomicBool::new(false),
+            will_leave: AtomicBool::new(false),
         })
     }
 
@@ -132,6 +150,11 @@ impl Monitoring {
             cluster: self.core.system().name().into(),
             id: self.core.id().clone(),
         }
+    }
+
+    /// Ends the sharing of the last report, because a link has ended.
+    pub(crate) fn link_lost(&self) {
+        *self.link_lost.lock() = Some(Instant::now());
     }
 
     /// Returns whether the program has asked for a monitor.
@@ -159,6 +182,14 @@ impl Monitor {
         }
     }
 
+    /// Says whether the program is ready for requests. While it is not, the node counts as starting in the reports of all nodes, and its
+    /// state machines are not missed. Default: `true`.
+    pub fn set_ready(&self, is_ready: bool) {
+        if let Some(monitoring) = self.monitoring.upgrade() {
+            monitoring.core.readiness().set_program_ready(is_ready);
+        }
+    }
+
     /// Returns the report of the cluster. It waits half a second at most for other nodes, and needs no majority. Callers share a report
     /// for half a second.
     pub fn cluster(&self) -> BoxFuture<'_, Arc<ClusterReport>> {
@@ -174,6 +205,7 @@ impl Monitor {
         let mut last = monitoring.last.lock().await;
         if let Some((report, begun, ended)) = &*last
             && since.map_or_else(|| ended.elapsed() < REPORT_LIFETIME, |since| *begun > since)
+            && monitoring.link_lost.lock().is_none_or(|lost| *begun > lost)
         {
             return report.clone();
         }
@@ -183,7 +215,7 @@ impl Monitor {
         report
     }
 
-    /// Returns whether all groups continue if this node is stopped now. It asks all nodes again. It reserves nothing, so stop one node at
+    /// Returns whether all groups continue if this node is stopped now, and whether its certificate lets it start again. It asks all nodes again. It reserves nothing, so stop one node at
     /// a time. It fails if this node cannot judge the cluster.
     pub fn can_stop<'a>(&'a self, node: &'a str) -> BoxFuture<'a, Result<Stop, MonitorError>> {
         async move {
@@ -222,8 +254,8 @@ impl Monitor {
     /// Lists the stuck reminders and posts of all entity types, like [`Entities::stuck`](crate::cluster::Entities::stuck).
     pub fn stuck(&self) -> BoxFuture<'_, Result<StuckList, MonitorError>> {
         async move {
-            let (stuck, errors) = self.admitted()?.list_stuck().await;
-            Ok(StuckList { stuck: stuck.iter().map(report_of).collect(), errors })
+            let (stuck, StuckCount { count, is_cut }, errors) = self.admitted()?.list_stuck().await;
+            Ok(StuckList { stuck: stuck.iter().map(report_of).collect(), count, is_cut, errors })
         }
         .boxed()
     }
@@ -240,7 +272,7 @@ impl Monitor {
 
     async fn repair(&self, key: &str, discards: bool) -> Result<(), MonitorError> {
         let monitoring = self.admitted()?;
-        let (listed, errors) = monitoring.list_stuck().await;
+        let (listed, _, errors) = monitoring.list_stuck().await;
         let Some(stuck) = listed.iter().find(|stuck: &&Stuck| key_of(stuck) == key) else {
             let gone =
                 || MonitorError::NotFound(format!("stuck work with the key `{}`; it may have succeeded", label(&key)));
@@ -262,7 +294,7 @@ impl Monitor {
                 topology.nodes().iter().find(|(_, it)| it.id.as_str() == node).ok_or_else(|| unknown_node(node))?;
             let reaches = |other| monitoring.core.reaches(other);
             let refusal = if !reaches(key) {
-                "it is unreachable; start it, or wait until the cluster removes it"
+                "it is unreachable; start it, or use `casty remove`"
             } else if !has_replacement(&topology, key, reaches) {
                 "no other node could take over its replicas; start one first"
             } else {

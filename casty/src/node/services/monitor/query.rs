@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::Monitoring;
+use super::concerns::Concerns;
 use super::view::{Disk, Event, HandlerReport, Histogram, NodeDetails, TypeReport};
 use crate::actor::stored::millis;
 use crate::base::{GroupId, NodeKey, Tally};
@@ -19,6 +20,9 @@ use crate::raft::Group;
 
 /// The most entity types, and the most handlers, in the answer of a node. These are the busiest ones.
 const REPORTED_MAX: usize = 512;
+
+/// How long a report waits for the figures of a node.
+const VITALS_MAX: Duration = Duration::from_millis(500);
 
 /// The content of a frame of the kind [`Kind::QUERY`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -32,6 +36,8 @@ pub(crate) enum Question {
     Vitals,
     /// Asks the program of the node to leave the cluster.
     Leave,
+    /// Asks for the vitals and the concerns. Level 2.
+    Concerns,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -39,6 +45,7 @@ pub(crate) enum Answer {
     Vitals(Box<Vitals>),
     /// Whether the program obeys.
     Leaves(bool),
+    Concerns(Box<Vitals>, Concerns),
 }
 
 /// All that a node says about itself.
@@ -53,6 +60,17 @@ pub(crate) struct Vitals {
     pub(super) types: Vec<TypeReport>,
     pub(super) handlers: Vec<HandlerReport>,
     pub(super) dead_letters: Vec<Event>,
+    /// They travel beside the other fields, whose format is that of an earlier release.
+    #[serde(skip)]
+    pub(super) concerns: Option<Concerns>,
+}
+
+impl Vitals {
+    /// Returns whether the program runs without the state machine of a group. That is unknown while it starts or stops.
+    pub(super) fn lacks_machine(&self, group: GroupId) -> bool {
+        let runs = !self.is_stopping && self.details.waits_for.is_none();
+        runs && self.concerns.as_ref().is_some_and(|concerns| !concerns.machines.contains(&group))
+    }
 }
 
 /// A group, as its leader sees it.
@@ -88,6 +106,17 @@ impl Monitoring {
         self.core.calls().ask(node, Instant::now() + patience, send).await.ok()
     }
 
+    /// Returns the vitals of a node, with its concerns if its release has them.
+    pub(super) async fn vitals_of(&self, node: NodeKey) -> Option<Vitals> {
+        let has_concerns = self.core.links().supports(node, Capability::Concerns);
+        let question = if has_concerns { Question::Concerns } else { Question::Vitals };
+        match self.query(node, question, VITALS_MAX).await? {
+            Answer::Vitals(vitals) => Some(*vitals),
+            Answer::Concerns(vitals, concerns) => Some(Vitals { concerns: Some(concerns), ..*vitals }),
+            Answer::Leaves(_) => None,
+        }
+    }
+
     pub(crate) fn receive(&self, from: NodeKey, query: Query) {
         match query {
             Query::Ask { id, question } => {
@@ -105,8 +134,27 @@ impl Monitoring {
     fn answer(&self, question: Question) -> Answer {
         match question {
             Question::Vitals => Answer::Vitals(Box::new(self.vitals())),
-            Question::Leave => Answer::Leaves(self.core.readiness().is_leaving() || self.leave.send(()).is_ok()),
+            Question::Concerns => Answer::Concerns(Box::new(self.vitals()), self.concerns()),
+            Question::Leave => {
+                let obeys = self.core.readiness().is_leaving() || self.leave.send(()).is_ok();
+                self.will_leave.fetch_or(obeys, Ordering::AcqRel);
+                Answer::Leaves(obeys)
+            }
         }
+    }
+
+    fn is_stopping(&self) -> bool {
+        self.core.readiness().stops() || self.will_stop.load(Ordering::Acquire)
+    }
+
+    /// Returns what keeps this node from taking requests after its start.
+    fn waits_for(&self) -> Option<String> {
+        if !self.ready.has_been_ready() {
+            return self.ready.missing();
+        }
+        // A program also says that it is not ready before its node stops or leaves. These have their own findings.
+        let goes = self.is_stopping() || self.core.readiness().is_leaving() || self.will_leave.load(Ordering::Acquire);
+        (!goes && !self.core.readiness().program_is_ready()).then(|| "its program to become ready".to_owned())
     }
 
     pub(super) fn vitals(&self) -> Vitals {
@@ -129,7 +177,7 @@ impl Monitoring {
         let details = NodeDetails {
             release: env!("CARGO_PKG_VERSION").to_owned(),
             started_ms: *self.started_ms.get_or_init(|| millis(env.now() - self.core.started().elapsed())),
-            waits_for: if self.ready.has_been_ready() { None } else { self.ready.missing() },
+            waits_for: self.waits_for(),
             entities: types.iter().map(|it| it.in_memory).sum(),
             disk: disk
                 .as_ref()
@@ -144,13 +192,14 @@ impl Monitoring {
         };
         Vitals {
             details,
-            is_stopping: self.core.readiness().stops() || self.will_stop.load(Ordering::Acquire),
+            is_stopping: self.is_stopping(),
             is_full: self.core.stores().is_full(),
             is_blocked: env.entities_are_blocked(),
             led: self.core.host().groups().iter().filter_map(|group| self.led(group)).collect(),
             types: busiest(types, |it| it.in_memory),
             handlers: busiest(handlers, calls),
             dead_letters: self.history.lock().dead_letters(),
+            concerns: None,
         }
     }
 
@@ -201,8 +250,16 @@ pub(crate) fn samples() -> Vec<Query> {
         dead_letters: vec![Event { time_ms: 7, status: super::view::Status::Degraded, text: "why".to_owned() }],
         ..Vitals::default()
     };
-    let asks = [Question::Vitals, Question::Leave].map(|question| Query::Ask { id: 1, question });
-    let answers =
-        [Answer::Vitals(Box::new(vitals)), Answer::Leaves(true)].map(|answer| Query::Answer { id: 1, answer });
+    let asks = [Question::Vitals, Question::Leave, Question::Concerns].map(|question| Query::Ask { id: 1, question });
+    let concerns = Concerns {
+        expected_size: 3,
+        holds_reminders: true,
+        certificate: Some(crate::net::CertificateState { expires: 300, is_due: true, fault: Some("why".to_owned()) }),
+        other_cluster: Some("a:1".to_owned()),
+        machines: BTreeSet::from([GroupId(4)]),
+        ..Concerns::default()
+    };
+    let answers = [Answer::Vitals(Box::new(vitals)), Answer::Leaves(true), Answer::Concerns(Box::default(), concerns)];
+    let answers = answers.map(|answer| Query::Answer { id: 1, answer });
     asks.into_iter().chain(answers).collect()
 }

@@ -2,23 +2,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::join_all;
 
 use super::Monitoring;
 use super::history::{EVENTS_MAX, History};
-use super::query::{Answer, Question, Vitals};
+use super::query::Vitals;
 use super::survey::Survey;
-use super::view::{ClusterReport, HandlerReport, Health, NodeReport, NodeState, Status, Stop, TypeReport};
+use super::view::{ClusterReport, Finding, HandlerReport, Health, NodeReport, NodeState, Status, Stop, TypeReport};
 use crate::actor::stored::millis;
 use crate::base::{CollectTree, GroupId, NodeId, NodeKey, Tally, label, line};
+use crate::node::cluster::leave::lost_redundancy;
 use crate::node::cluster::meta::{Stay, Topology};
 use crate::node::peers::Capability;
-
-/// How long a report waits for the figures of a node.
-const VITALS_MAX: Duration = Duration::from_millis(500);
 
 impl ClusterReport {
     /// Returns a report without nodes.
@@ -33,6 +30,7 @@ impl ClusterReport {
             types: Vec::new(),
             handlers: Vec::new(),
             stuck: None,
+            stuck_is_cut: false,
             events: Vec::new(),
             bucket_bounds_us: Tally::bounds().collect(),
         }
@@ -43,12 +41,12 @@ impl Monitoring {
     /// Returns the report of a node that has not stopped.
     pub(super) async fn report(self: &Arc<Self>) -> ClusterReport {
         let Some(topology) = self.core.topology_if_admitted() else {
-            return self.report_alone();
+            return self.report_alone().await;
         };
         let survey = self.ask_all(&topology).await;
         self.record_history();
         let stuck = self.count_stuck();
-        let mut report = self.empty_report(survey.health(stuck.unwrap_or(0)));
+        let mut report = self.empty_report(survey.health(stuck.unwrap_or_default()));
         let history = self.history.lock();
         let nodes =
             topology.nodes().keys().map(|node| self.node_report(*node, &survey, &history, report.health.status));
@@ -58,11 +56,13 @@ impl Monitoring {
         drop(history);
         report.events.sort_by_key(|event| std::cmp::Reverse(event.time_ms));
         report.events.truncate(EVENTS_MAX);
-        report.groups = survey.groups.iter().map(|group| survey.report_of(group)).collect();
+        report.groups = survey.groups.iter().chain(&survey.unused).map(|group| survey.report_of(group)).collect();
+        report.groups.sort_unstable_by_key(|group| group.id);
         let declared = self.entity_types.declared().into_iter().map(|declaration| declaration.name);
         report.types = types(declared, &survey.vitals);
         report.handlers = handlers(survey.vitals);
-        report.stuck = stuck;
+        report.stuck = stuck.map(|stuck| stuck.count);
+        report.stuck_is_cut = stuck.is_some_and(|stuck| stuck.is_cut);
         report
     }
 
@@ -71,7 +71,7 @@ impl Monitoring {
     }
 
     /// Returns the report of a node that is in no cluster.
-    fn report_alone(&self) -> ClusterReport {
+    async fn report_alone(&self) -> ClusterReport {
         let details = self.vitals().details;
         let member = self.core.links().cluster().map(|cluster| cluster.me().clone());
         let advice = format!("It waits for {}.", line(&details.waits_for.as_deref().unwrap_or("its shutdown")));
@@ -89,24 +89,50 @@ impl Monitoring {
                 groups: Vec::new(),
                 reason: "This node is in no cluster. Ask another node.".to_owned(),
             },
+            leave_warning: None,
             details: Some(details),
         });
+        report.health.findings.extend(self.stalled_cluster().await);
         report
     }
 
-    async fn ask_all<'a>(&self, topology: &'a Topology) -> Survey<'a> {
+    /// Returns a finding if this node waits for a cluster that cannot decide anything.
+    async fn stalled_cluster(&self) -> Option<Finding> {
+        let members = self.core.links().members();
+        let answers =
+            join_all(members.iter().map(|member| self.vitals_of(member.key).boxed()).collect::<Vec<_>>()).await;
+        let is_stalled = |vitals: &Option<Vitals>| vitals.iter().flat_map(|it| &it.concerns).any(|it| it.is_stalled);
+        let (member, _) = members.iter().zip(answers).find(|(_, vitals)| is_stalled(vitals))?;
+        Some(Finding {
+            status: Status::Unknown,
+            text: format!("The cluster of {} has no leader, so it admits no node.", label(&member.id)),
+            remedy: format!(
+                "Start its stopped nodes with their data folders. If these are lost, run `{}`.",
+                self.recover_command(&member.addr)
+            ),
+        })
+    }
+
+    pub(super) async fn ask_all<'a>(&self, topology: &'a Topology) -> Survey<'a> {
         let reaches = |node: &NodeKey| self.core.reaches(*node);
-        let ask = |&node| self.query(node, Question::Vitals, VITALS_MAX).map(move |answer| (node, answer)).boxed();
-        let answers = join_all(topology.nodes().keys().filter(|node| reaches(node)).map(ask).collect::<Vec<_>>()).await;
-        let vitals = answers.into_iter().filter_map(|(node, answer)| match answer? {
-            Answer::Vitals(vitals) => Some((node, *vitals)),
-            Answer::Leaves(_) => None,
-        });
+        let ask = |&node| self.vitals_of(node).map(move |vitals| Some((node, vitals?))).boxed();
+        let vitals = join_all(topology.nodes().keys().filter(|node| reaches(node)).map(ask).collect::<Vec<_>>()).await;
         let reachable: BTreeSet<_> = topology.nodes().keys().copied().filter(reaches).collect_tree();
         let is_older =
             |node: &NodeKey| *node != self.core.me() && !self.core.links().supports(*node, Capability::Queries);
         let older = reachable.iter().copied().filter(is_older).collect_tree();
-        Survey::new(topology, reachable, older, vitals.collect_tree(), &|group| self.known_leader(group))
+        let vitals = vitals.into_iter().flatten().collect_tree();
+        let mut survey = Survey::new(topology, reachable, older, vitals, &|group| self.known_leader(group));
+        for member in self.core.links().members() {
+            let mut nodes = topology.nodes().iter();
+            let earlier = nodes.find(|(_, entry)| entry.id == member.id && entry.incarnation < member.incarnation);
+            survey.returned.extend(earlier.map(|(node, _)| *node));
+            if member.key == self.core.me() {
+                survey.recover = self.recover_command(&member.addr);
+            }
+        }
+        survey.now = millis(self.core.env().now()) / 1_000;
+        survey
     }
 
     /// Returns the leader of a group from its announcement, or from the replica on this node.
@@ -136,6 +162,7 @@ impl Monitoring {
             // Without majorities, the cluster replaces no node.
             removal_ms: since.filter(|_| status < Status::Unavailable).and_then(removal),
             stop: survey.stop(node),
+            leave_warning: lost_redundancy(survey.topology, node),
             details: survey.vitals.get(&node).map(|vitals| vitals.details.clone()),
         }
     }

@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::query::Vitals;
+use super::concerns::Concerns;
+use super::query::{Led, Vitals};
 use super::view::{GroupKind, GroupReport, ReplicaReport, ReplicaState, Stop};
-use super::words::{form, list};
-use crate::base::{CollectTree, GroupId, NodeKey, label};
+use super::words::{argument, form, list};
+use crate::base::{CollectTree, GroupId, NodeKey, label, line};
 use crate::entity::allocation::Placement;
 use crate::node::cluster::meta::Topology;
 
@@ -17,7 +18,16 @@ pub(super) struct Survey<'a> {
     /// The reachable nodes that cannot answer, because they run casty 0.1.0.
     pub(super) older: BTreeSet<NodeKey>,
     pub(super) vitals: BTreeMap<NodeKey, Vitals>,
+    /// The groups that should work.
     pub(super) groups: Vec<Standing>,
+    /// The groups of the state machines that no program starts.
+    pub(super) unused: Vec<Standing>,
+    /// The nodes of the cluster that run again without their data, and wait to be admitted.
+    pub(super) returned: BTreeSet<NodeKey>,
+    /// The command that continues lost groups through this node.
+    pub(super) recover: String,
+    /// The time of the survey, in seconds since 1970.
+    pub(super) now: u64,
 }
 
 /// The state of a group. Without an answer of its leader, all reachable replicas count as current.
@@ -31,11 +41,27 @@ pub(super) struct Standing {
     answering: BTreeSet<NodeKey>,
     /// The voters that answer, have caught up, and do not shut down.
     current: BTreeSet<NodeKey>,
+    /// The voters that run, but whose programs have not started the state machine of the group.
+    pub(super) without_machine: BTreeSet<NodeKey>,
 }
 
 impl Standing {
     pub(super) fn has_majority(&self) -> bool {
         self.surplus(&self.answering, None) >= 0
+    }
+
+    /// Returns whether the group has no majority, even if all programs started its state machine.
+    pub(super) fn is_lost(&self) -> bool {
+        self.surplus(&(&self.answering | &self.without_machine), None) < 0
+    }
+
+    /// Returns whether the voters that fulfil a condition are a majority.
+    pub(super) fn has_majority_that(&self, condition: impl Fn(NodeKey) -> bool) -> bool {
+        self.surplus(&self.voters().into_iter().filter(|node| condition(*node)).collect_tree(), None) >= 0
+    }
+
+    pub(super) fn answers(&self, node: NodeKey) -> bool {
+        self.answering.contains(&node)
     }
 
     /// Returns how many more replicas may fail.
@@ -68,6 +94,10 @@ impl<'a> Survey<'a> {
         vitals: BTreeMap<NodeKey, Vitals>,
         announced: &dyn Fn(GroupId) -> Option<NodeKey>,
     ) -> Self {
+        let machines: BTreeSet<_> = topology.begun_machines().map(|(_, group)| group).collect_tree();
+        let lacks_machine = |node: NodeKey, group: GroupId| {
+            machines.contains(&group) && vitals.get(&node).is_some_and(|it| it.lacks_machine(group))
+        };
         let standing = |(&id, placement): (&GroupId, &Placement)| {
             let claims = vitals
                 .iter()
@@ -80,6 +110,7 @@ impl<'a> Survey<'a> {
                     voters: led.voters.clone(),
                     answering: led.answering.clone(),
                     current: led.answering.intersection(&led.caught_up).copied().collect_tree(),
+                    without_machine: BTreeSet::new(),
                 },
                 None => {
                     let voters: BTreeSet<_> = placement.holders().into_iter().collect_tree();
@@ -92,28 +123,68 @@ impl<'a> Survey<'a> {
                         voters: vec![voters],
                         current: answering.clone(),
                         answering,
+                        without_machine: BTreeSet::new(),
                     }
                 }
             };
             standing
                 .current
                 .retain(|node| vitals.get(node).is_none_or(|vitals| !vitals.is_stopping && !vitals.is_full));
+            for node in standing.voters().into_iter().filter(|node| lacks_machine(*node, id)) {
+                standing.answering.remove(&node);
+                standing.current.remove(&node);
+                standing.without_machine.insert(node);
+            }
             standing
         };
-        let groups =
-            topology.placements().iter().filter(|(group, _)| topology.has_begun(**group)).map(standing).collect();
-        Self { topology, reachable, older, vitals, groups }
+        let begun = topology.placements().iter().filter(|(group, _)| topology.has_begun(**group));
+        let is_unused =
+            |group: &Standing| !group.is_lost() && reachable.iter().all(|node| lacks_machine(*node, group.id));
+        let (unused, groups) = begun.map(standing).partition(is_unused);
+        Self {
+            topology,
+            reachable,
+            older,
+            vitals,
+            groups,
+            unused,
+            returned: BTreeSet::new(),
+            recover: String::new(),
+            now: 0,
+        }
+    }
+
+    pub(super) fn concerns(&self, node: NodeKey) -> Option<&Concerns> {
+        self.vitals.get(&node)?.concerns.as_ref()
+    }
+
+    /// Returns the name of the state machine of a group.
+    pub(super) fn machine(&self, group: GroupId) -> &str {
+        self.topology.begun_machines().find(|(_, it)| *it == group).map_or("", |(name, _)| name)
+    }
+
+    /// Returns whether a voter never votes again, because a later incarnation of its node runs.
+    pub(super) fn is_gone(&self, voter: NodeKey) -> bool {
+        self.returned.contains(&voter) || !self.topology.nodes().contains_key(&voter)
+    }
+
+    /// Returns whether a group cannot get a majority even if all stopped nodes start again.
+    pub(super) fn needs_recovery(&self, group: &Standing) -> bool {
+        group.is_lost() && !group.has_majority_that(|node| !self.is_gone(node))
     }
 
     /// Returns whether this node may be the one that is cut off.
     pub(super) fn is_in_minority(&self) -> bool {
         2 * self.reachable.len() <= self.topology.nodes().len()
-            && self.groups.iter().any(|group| group.id == GroupId::META && !group.has_majority())
+            && self
+                .groups
+                .iter()
+                .any(|group| group.id == GroupId::META && !group.has_majority() && !self.needs_recovery(group))
     }
 
     /// Returns whether a node of the cluster is unreachable. A voter can also be an earlier incarnation, which nobody can start again.
     pub(super) fn is_down(&self, node: NodeKey) -> bool {
-        self.topology.nodes().contains_key(&node) && !self.reachable.contains(&node)
+        !self.is_gone(node) && !self.reachable.contains(&node)
     }
 
     /// Returns the names of nodes for a sentence, in their order.
@@ -130,6 +201,12 @@ impl<'a> Survey<'a> {
         if self.is_in_minority() {
             return refused(Vec::new(), "This node reaches too few others to know. Ask another node.".to_owned());
         }
+        if let Some(fault) = self.concerns(node).and_then(|it| it.certificate.as_ref()?.fault.as_ref()) {
+            return refused(
+                Vec::new(),
+                format!("{name} could not start again: {}. Renew its certificate first.", line(fault)),
+            );
+        }
         // A node that only this one cannot reach may lead a group.
         let counts_on_it = |group: &&Standing| {
             group.answering.contains(&node) || !group.is_confirmed && group.voters().contains(&node)
@@ -142,6 +219,10 @@ impl<'a> Survey<'a> {
             let (down, behind): (Vec<_>, Vec<_>) = lacking.partition(|other| self.is_down(*other));
             let remedy = match (self.names(down, "and"), self.names(behind.iter().copied(), "and")) {
                 (down, _) if !down.is_empty() => format!("Start {down} first."),
+                _ if stopped.iter().all(|group| !group.without_machine.is_empty()) => format!(
+                    "Other nodes do not start the state machine `{}`. If the new program no longer has it, stop the node anyway.",
+                    label(&self.machine(stopped[0].id))
+                ),
                 (_, names) if !names.is_empty() => format!("Wait for {names} to catch up."),
                 _ if !behind.is_empty() => "Wait until the restarted nodes have their replicas.".to_owned(),
                 _ => "A group needs three replicas to continue without one.".to_owned(),
@@ -168,6 +249,35 @@ impl<'a> Survey<'a> {
                 reason: format!("No group loses its majority if {name} stops."),
             },
         }
+    }
+
+    /// Returns why the cluster cannot remove a node that does not take part in that.
+    pub(super) fn obstacle_to_removal(&self, node: NodeKey) -> Option<String> {
+        let is_heard = |led: &Led| led.answering.contains(&node);
+        if self.reachable.contains(&node) || self.vitals.values().any(|vitals| vitals.led.iter().any(is_heard)) {
+            return Some("it answers; use `casty leave`, or stop it first".to_owned());
+        }
+        // A state machine that no program starts cannot change its voters.
+        if let Some(group) = self.unused.iter().find(|group| group.voters().contains(&node)) {
+            let name = argument(self.machine(group.id));
+            return Some(format!(
+                "it has a vote in a state machine that no program starts; run `casty remove-machine {name}` first"
+            ));
+        }
+        let depends = |group: &&Standing| {
+            (group.id == GroupId::META || group.voters().contains(&node))
+                && group.surplus(&group.answering, Some(node)) < 0
+        };
+        let groups: Vec<_> = self.groups.iter().filter(depends).map(|group| group.id).collect();
+        if groups.is_empty() {
+            return None;
+        }
+        let (noun, verb) = (form(groups.len(), "group", "groups"), form(groups.len(), "has", "have"));
+        Some(format!(
+            "{noun} {} {verb} no majority without it; start the stopped nodes, or give up their data with `{}`",
+            list(&groups, "and"),
+            self.recover
+        ))
     }
 
     pub(super) fn report_of(&self, group: &Standing) -> GroupReport {

@@ -27,6 +27,8 @@ pub struct ClusterReport {
     /// The number of stuck reminders and queues of posts. It is counted in the background, so it is `None` at first, and while a
     /// group does not answer.
     pub stuck: Option<usize>,
+    /// Whether more may be stuck, because a group has stopped counting.
+    pub stuck_is_cut: bool,
     /// The last events, the newest first.
     pub events: Vec<Event>,
     /// The largest duration in each bucket of a [`Histogram`], in microseconds.
@@ -60,11 +62,11 @@ impl std::fmt::Display for Health {
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum Status {
-    /// All nodes are up, and all replicas are current.
+    /// All expected nodes are up, and all replicas are current.
     Ok,
     /// Each group has a majority, but something is missing.
     Degraded,
-    /// Some groups have no majority, so their entities do not answer.
+    /// Some groups have no majority, or cannot store writes.
     Unavailable,
     /// The node cannot judge the cluster.
     Unknown,
@@ -98,8 +100,10 @@ pub struct NodeReport {
     pub unreachable_since_ms: Option<u64>,
     /// About when the cluster will replace it, unless it returns.
     pub removal_ms: Option<u64>,
-    /// Whether it can be stopped.
+    /// Whether it can be stopped, and could start again.
     pub stop: Stop,
+    /// How the redundancy falls if it leaves or is removed. `None` if other nodes take its place.
+    pub leave_warning: Option<String>,
     /// Its own figures. `None` if it is unreachable, runs casty 0.1.0, or has not answered in time.
     pub details: Option<NodeDetails>,
 }
@@ -137,7 +141,7 @@ pub struct NodeDetails {
     pub release: String,
     /// When it has started.
     pub started_ms: u64,
-    /// The condition that it waits for, until it is ready for the first time.
+    /// The condition that it waits for, until it is ready for the first time, and while its program is not ready.
     pub waits_for: Option<String>,
     /// The entities in its memory.
     pub entities: u64,

@@ -1,0 +1,90 @@
+//! What an operator has to know of a node, beside its figures.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use super::Monitoring;
+use super::words::argument;
+use crate::base::GroupId;
+use crate::net::{CertificateState, Tls};
+use crate::node::NodeConfig;
+
+/// The settings and conditions of a node that can cause a finding. Only nodes that can read level 2 send them.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Concerns {
+    pub(crate) expected_size: u16,
+    pub(crate) holds_reminders: bool,
+    /// Whether the disk has no space even for the entries of other leaders.
+    pub(crate) has_no_space: bool,
+    /// Whether the node belongs to a cluster, and knows no leader of its meta group.
+    pub(crate) is_stalled: bool,
+    pub(crate) certificate: Option<CertificateState>,
+    /// The address of a node of another cluster with the same name.
+    pub(crate) other_cluster: Option<String>,
+    /// The groups of the state machines that its program has started.
+    pub(crate) machines: BTreeSet<GroupId>,
+}
+
+/// The settings of this node that findings and remedies mention.
+pub(super) struct Setup {
+    expected_size: u16,
+    holds_reminders: bool,
+    tls: Option<Tls>,
+    has_secret: bool,
+}
+
+impl Setup {
+    pub(super) fn of(config: &NodeConfig) -> Self {
+        Self {
+            expected_size: u16::try_from(config.expected_size).unwrap_or(u16::MAX),
+            holds_reminders: config.holds_reminders,
+            tls: config.tls.clone(),
+            has_secret: config.secret.is_some(),
+        }
+    }
+
+    /// Returns the options with which `casty recover --running` gets access to this cluster.
+    fn access_options(&self) -> String {
+        let mut options = Vec::new();
+        if self.has_secret {
+            options.push("--secret FILE");
+        }
+        if let Some(tls) = self.tls.as_ref().filter(|tls| !tls.is_insecure()) {
+            options.push("--ca FILE --cert FILE --key FILE");
+            if tls.has_server_name() {
+                options.push("--server-name NAME");
+            }
+        }
+        if options.is_empty() { "--insecure".to_owned() } else { options.join(" ") }
+    }
+}
+
+impl Monitoring {
+    pub(crate) fn concerns(&self) -> Concerns {
+        let topology = self.core.topology_if_admitted();
+        let machines = topology.iter().flat_map(|topology| topology.begun_machines()).map(|(_, group)| group);
+        Concerns {
+            expected_size: self.setup.expected_size,
+            holds_reminders: self.setup.holds_reminders,
+            has_no_space: self.core.host().group(GroupId::META).is_some_and(|meta| meta.has_no_space()),
+            is_stalled: topology.is_some() && self.core.router().leader(GroupId::META).is_none(),
+            certificate: self.setup.tls.as_ref().and_then(Tls::certificate_state),
+            other_cluster: self.core.links().cluster().and_then(|cluster| cluster.other_cluster()),
+            machines: machines.filter(|group| self.core.host().group(*group).is_some()).collect(),
+        }
+    }
+
+    /// Reads the files of the certificate if a check is due. Otherwise only a new link would notice that they have changed.
+    pub(crate) async fn check_certificate(&self) {
+        if let Some(tls) = &self.setup.tls {
+            tls.check_files().await;
+        }
+    }
+
+    /// Returns the command that continues the lost groups of this cluster through the node at an address.
+    pub(super) fn recover_command(&self, address: &str) -> String {
+        let cluster = argument(self.core.system().name());
+        format!("casty recover --running {} --cluster {cluster} {}", argument(address), self.setup.access_options())
+    }
+}
