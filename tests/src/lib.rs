@@ -13,6 +13,7 @@ pub mod fault;
 pub mod fixtures;
 pub mod gates;
 pub mod growth;
+pub mod health;
 pub mod journal;
 pub mod letter;
 pub mod load;

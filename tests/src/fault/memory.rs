@@ -15,7 +15,7 @@ use tokio::io::{AsyncRead, AsyncWrite, DuplexStream, ReadBuf, duplex};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
 /// The port of all nodes. Each has a host name of its own.
-pub(crate) const PORT: u16 = 7000;
+pub const PORT: u16 = 7000;
 
 /// The bytes that a connection holds in each direction.
 const BUFFER_BYTES: usize = 256 << 10;

@@ -7,5 +7,6 @@ mod net;
 mod pace;
 mod stream;
 
-pub(crate) use memory::{MemoryNet, PORT};
+pub(crate) use memory::MemoryNet;
+pub use memory::PORT;
 pub use net::{FaultNet, Network};

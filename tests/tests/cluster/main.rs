@@ -11,6 +11,7 @@ mod founding;
 mod machines;
 mod membership;
 mod names;
+mod remedies;
 mod remote;
 mod singletons;
 mod splits;

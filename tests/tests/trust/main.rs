@@ -4,6 +4,7 @@
 
 mod callers;
 mod certificates;
+mod expiry;
 mod outsiders;
 mod pairs;
 mod recorded;

@@ -1,0 +1,81 @@
+//! State machines that programs no longer start.
+
+use casty::admin::{inspect, recover};
+use casty::monitor::{MonitorError, Status};
+use casty_tests::bank::*;
+use casty_tests::cluster::{Cluster, DEADLINE, Folders, config, eventually, node};
+use casty_tests::fixtures::unpack;
+use casty_tests::health::{all_is_well, finding};
+
+use crate::machines::store::{Names, names, put};
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_machine_is_retired_node_by_node_and_then_removed() {
+    let folders = Folders::new(3);
+    let mut cluster = Cluster::start_in(&folders).await;
+    assert_eq!(put(&names(&cluster, &[0, 1, 2]).await[0], "ann").await, Ok(1));
+    all_is_well(cluster.node(0)).await;
+
+    let steps = [
+        (Status::Degraded, "node-1 does not start the state machine `names`"),
+        (Status::Unavailable, "node-1 and node-2 do not start the state machine `names`"),
+        (Status::Degraded, "No program starts the state machine `names`"),
+    ];
+    for (number, (status, text)) in steps.into_iter().enumerate() {
+        let refused = cluster.node(0).monitor().remove_machine("names").await;
+        assert!(matches!(&refused, Err(MonitorError::Refused(why)) if why.contains("may still use it")), "{refused:?}");
+        cluster.take(number).shutdown().await;
+        cluster.start_again(&folders, [number]).await;
+        let found = finding(cluster.node(0), status, text).await;
+        assert!(found.remedy.contains("`casty remove-machine names`"), "{found:?}");
+    }
+    cluster.node(0).monitor().remove_machine("names").await.unwrap();
+    for (_, node) in cluster.live() {
+        all_is_well(node).await;
+    }
+    assert!(matches!(cluster.node(0).monitor().remove_machine("names").await, Err(MonitorError::NotFound(_))));
+
+    assert_eq!(put(&names(&cluster, &[0, 1, 2]).await[0], "bob").await, Ok(1), "the machine is a new one");
+    cluster.stop().await;
+    let groups: Vec<_> = inspect(folders.path(1)).unwrap().groups.iter().map(|it| it.group.0).collect();
+    assert_eq!(groups, [0, 1, 2, 3, 5], "the state of group 4 is deleted");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_machine_that_no_program_starts_prevents_no_backup_and_keeps_its_state() {
+    let folders = Folders::new(1);
+    let others = Folders::new(2);
+    let mut cluster = Cluster::start_in(&folders).await;
+    assert_eq!(put(&names(&cluster, &[0]).await[0], "ann").await, Ok(1));
+    cluster.stop().await;
+    cluster.start_again(&folders, [0]).await;
+    let accounts = cluster.entities::<Account>("account").await.remove(0);
+    accounts.ask("alice", Deposit { amount: 5 }).await.unwrap();
+    finding(cluster.node(0), Status::Degraded, "No program starts the state machine `names`").await;
+
+    let (backup, compacted) =
+        tokio::join!(cluster.node(0).backup_cluster(others.path(0)), cluster.node(0).compact_logs());
+    assert_eq!((backup.unwrap().groups, compacted), (4, Ok(())));
+    assert_eq!(put(&names(&cluster, &[0]).await[0], "bob").await, Ok(2));
+    all_is_well(cluster.node(0)).await;
+
+    let recovery = recover([others.path(0).to_owned()], others.path(1)).await.unwrap().to_string();
+    assert!(recovery.contains("group 4: in no file; it starts empty"), "{recovery}");
+    let restored = node(config(1, 1).data_dir(others.path(1))).await;
+    eventually(DEADLINE, "the restored node is ready", || restored.is_serving()).await;
+    let accounts = restored.entities::<Account>("account").start().await.unwrap();
+    assert_eq!(accounts.ask("alice", GetBalance).await, Ok(5));
+    let empty = restored.replicate("names", Names::default()).await.unwrap();
+    assert_eq!(put(&empty, "cid").await, Ok(1));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_log_that_removes_a_machine_is_read() {
+    let folders = Folders::new(1);
+    unpack("level-2/machines.redb", &folders.path(0).join("casty.redb"));
+    let cluster = Cluster::start_in(&folders).await;
+    all_is_well(cluster.node(0)).await;
+    assert_eq!(put(&names(&cluster, &[0]).await[0], "bob").await, Ok(1));
+    let groups: Vec<_> = cluster.node(0).placements().iter().map(|it| it.group.0).collect();
+    assert_eq!(groups, [0, 1, 2, 3, 5], "the removed machine had group 4");
+}

@@ -1,0 +1,117 @@
+//! Replicas that the network or their disks keep from working.
+
+use std::io;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use casty::GroupId;
+use casty::cluster::Kind;
+use casty::monitor::Status;
+use casty::storage::{LogStore, MemoryStores, StateStore, Stores};
+use casty_tests::cluster::Cluster;
+use casty_tests::fault::PORT;
+use casty_tests::health::{all_is_well, finding};
+use parking_lot::Mutex;
+
+use super::{add, patient};
+
+/// Holds back the frames of a kind between a node and all others.
+fn hold_all(cluster: &Cluster, number: usize, kind: Kind) {
+    for (other, _) in cluster.live().filter(|(other, _)| *other != number) {
+        cluster.hold(number, other, kind);
+        cluster.hold(other, number, kind);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn replicas_catch_up_and_elect_leaders_when_the_network_works_again() {
+    let cluster = Cluster::start_paused(3, patient).await;
+    hold_all(&cluster, 2, Kind::RAFT);
+    finding(cluster.node(0), Status::Degraded, "node-3 has replicas that are behind").await;
+    hold_all(&cluster, 1, Kind::RAFT);
+    finding(cluster.node(0), Status::Degraded, "4 of 4 groups have no leader").await;
+    hold_all(&cluster, 1, Kind::QUERY);
+    finding(cluster.node(0), Status::Ok, "node-2 has not sent its figures in time").await;
+    cluster.network.heal();
+    all_is_well(cluster.node(0)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_restarted_node_gets_its_replicas_again() {
+    let mut cluster = Cluster::start_paused(3, patient).await;
+    hold_all(&cluster, 2, Kind::RAFT);
+    cluster.crash(2);
+    add(&mut cluster, 3, |config| config).await;
+    finding(cluster.node(0), Status::Degraded, "lack the replicas of restarted nodes").await;
+    finding(cluster.node(0), Status::Ok, "move to other nodes").await;
+    cluster.network.heal();
+    all_is_well(cluster.node(0)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leaving_node_is_listed_until_others_have_its_replicas() {
+    let mut cluster = Cluster::start_paused(3, patient).await;
+    for from in 0..3 {
+        cluster.network.hold(from, &format!("node-4:{PORT}"), Kind::RAFT);
+    }
+    let spare = add(&mut cluster, 4, |config| config).await;
+    hold_all(&cluster, spare, Kind::RAFT);
+    finding(cluster.node(0), Status::Degraded, "node-4 is starting").await;
+    let leaving = cluster.take(2);
+    let follow = async {
+        finding(cluster.node(0), Status::Ok, "node-3 is leaving").await;
+        cluster.network.heal();
+    };
+    tokio::join!(leaving.leave(), follow).0.unwrap();
+    all_is_well(cluster.node(0)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn many_groups_get_more_nodes() {
+    let mut cluster = Cluster::start_paused(1, |config| config.groups(8)).await;
+    cluster.split(1, 64).await;
+    finding(cluster.node(0), Status::Ok, "The cluster has 9 groups for 1 node").await;
+    add(&mut cluster, 2, |config| config).await;
+    all_is_well(cluster.node(0)).await;
+}
+
+/// Stores that say that they are full when the test wants it.
+#[derive(Default)]
+struct Filling(AtomicBool);
+
+impl Stores for Filling {
+    fn log(&self, group: GroupId) -> io::Result<Arc<dyn LogStore>> {
+        MemoryStores.log(group)
+    }
+
+    fn state(&self, group: GroupId) -> io::Result<Box<dyn StateStore>> {
+        MemoryStores.state(group)
+    }
+
+    fn is_full(&self) -> bool {
+        self.0.load(Ordering::Relaxed)
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn one_full_disk_degrades_the_cluster_and_all_make_it_unavailable() {
+    let disks = Mutex::new(Vec::new());
+    let cluster = Cluster::start_paused(3, |config| {
+        let disk = Arc::new(Filling::default());
+        disks.lock().push(disk.clone());
+        config.stores(disk)
+    })
+    .await;
+    let fill = |number: usize, is_full| disks.lock()[number].0.store(is_full, Ordering::Relaxed);
+    fill(2, true);
+    finding(cluster.node(0), Status::Degraded, "node-3 has a full disk").await;
+    assert_eq!(cluster.node(0).monitor().cluster().await.health.status, Status::Degraded);
+    fill(0, true);
+    fill(1, true);
+    let full = finding(cluster.node(0), Status::Unavailable, "3 of 4 groups cannot store writes").await;
+    assert!(full.remedy.starts_with("Enlarge the disk, or delete other files"), "{full:?}");
+    for number in 0..3 {
+        fill(number, false);
+    }
+    all_is_well(cluster.node(0)).await;
+}

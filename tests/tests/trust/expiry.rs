@@ -1,0 +1,48 @@
+//! The findings about certificates, and their remedy.
+
+use std::time::Duration;
+
+use casty::monitor::Status;
+use casty_tests::cluster::{Cluster, config, node, ready};
+use casty_tests::health::{all_is_well, finding};
+
+use crate::certificates::Authority;
+
+/// Starts three nodes with certificates. That of the third one lasts this long.
+async fn cluster(ca: &Authority, lasting: Duration) -> Cluster {
+    let mut cluster = Cluster::empty().await;
+    for number in 1..=3 {
+        let name = format!("node-{number}");
+        let tls = if number == 3 { ca.short_lived(&name, lasting).0 } else { ca.node(&name) };
+        let seeds: Vec<_> = cluster.live().map(|(_, node)| node.address()).collect();
+        cluster.add(node(config(number, 3).tls(tls).seeds(seeds)).await);
+    }
+    for (_, node) in cluster.live() {
+        ready(node).await;
+    }
+    cluster
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_certificate_that_expires_soon_is_renewed_without_a_restart() {
+    let ca = Authority::new();
+    let cluster = cluster(&ca, Duration::from_secs(3 * 86_400 + 600)).await;
+    finding(cluster.node(0), Status::Degraded, "node-3 has a certificate that expires in 3 days").await;
+    ca.node("node-3");
+    all_is_well(cluster.node(0)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_with_an_expired_certificate_or_a_damaged_key_may_not_stop() {
+    let ca = Authority::new();
+    let cluster = cluster(&ca, Duration::from_secs(10)).await;
+    for cause in ["expired", "node-3.key"] {
+        let invalid = finding(cluster.node(0), Status::Degraded, "node-3 has a certificate that is not valid").await;
+        assert!(invalid.remedy.contains(cause), "{invalid:?}");
+        let stop = cluster.node(0).monitor().can_stop("node-3").await.unwrap();
+        assert!(!stop.allowed && stop.reason.starts_with("node-3 could not start again"), "{stop:?}");
+        ca.node("node-3");
+        all_is_well(cluster.node(0)).await;
+        ca.corrupt_key("node-3");
+    }
+}
