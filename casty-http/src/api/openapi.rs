@@ -182,11 +182,73 @@ impl Generators {
             differing.insert(name.as_str());
         }
         schemas.extend(written.iter().map(|(name, schema)| (written_name(name, &differing), schema.clone())));
+        schemas.values_mut().for_each(join_unit_variants);
+        name_variants(&mut schemas);
         schemas.insert(PROBLEM.to_owned(), problem_schema());
         document["components"]["schemas"] = schemas.into();
         visit(document, &|object| resolve(object, &differing));
         visit(document, &bound_integer);
+        visit(document, &restate_keys);
     }
+}
+
+/// Makes one list of the variants without fields. schemars gives each documented one a `const`, and a generated Python client
+/// refuses all variants after the first `const`.
+fn join_unit_variants(schema: &mut Value) {
+    let Some(Value::Array(variants)) = schema.get_mut("oneOf") else { return };
+    let is_unit = |variant: &mut Value| {
+        variant["type"] == "string" && (variant["const"].is_string() || variant["enum"].is_array())
+    };
+    let units: Vec<_> = variants.extract_if(.., is_unit).collect();
+    let mut names = Vec::new();
+    let mut lines = Vec::new();
+    for unit in &units {
+        names.extend(unit.get("const").into_iter().chain(unit["enum"].as_array().into_iter().flatten()));
+        if let Some((name, about)) = unit["const"].as_str().zip(unit["description"].as_str()) {
+            lines.push(format!("- `{name}`: {about}"));
+        }
+    }
+    if names.is_empty() {
+        return;
+    }
+    let mut joined = json!({ "type": "string", "enum": names });
+    if !lines.is_empty() {
+        joined["description"] = lines.join("\n").into();
+    }
+    if !variants.is_empty() {
+        variants.insert(0, joined);
+        return;
+    }
+    if let Some(about) = schema["description"].as_str() {
+        joined["description"] = format!("{about}\n\n{}", lines.join("\n")).trim_end().into();
+    }
+    *schema = joined;
+}
+
+/// Gives each variant with fields a schema of its own, such as `Payment.Card`. Generators fail on an inline variant that has inline fields,
+/// or that contains its own enum.
+fn name_variants(schemas: &mut Map<String, Value>) {
+    let mut taken: BTreeSet<String> = schemas.keys().cloned().collect();
+    let mut named = Map::new();
+    for (enum_name, schema) in schemas.iter_mut() {
+        let keyword = if schema.get("oneOf").is_some() { "oneOf" } else { "anyOf" };
+        let Some(Value::Array(variants)) = schema.get_mut(keyword) else { continue };
+        for (place, variant) in variants.iter_mut().enumerate() {
+            let Some(fields) = variant["properties"].as_object() else { continue };
+            // The name of a variant is the value of its tag, or else its only field.
+            let tag = fields.values().find_map(|field| field["const"].as_str());
+            let only_field = fields.keys().next().filter(|_| fields.len() == 1).map(String::as_str);
+            let is_plain = |name: &&str| name.chars().all(|char| char.is_ascii_alphanumeric() || "-_".contains(char));
+            let own = tag.or(only_field).filter(is_plain).map_or_else(|| place.to_string(), str::to_owned);
+            let mut name = format!("{enum_name}.{own}");
+            while !taken.insert(name.clone()) {
+                name = format!("{name}.{place}");
+            }
+            let reference = json!({ "$ref": format!("{SCHEMAS}{name}") });
+            named.insert(name, std::mem::replace(variant, reference));
+        }
+    }
+    schemas.append(&mut named);
 }
 
 fn written_name(name: &str, differing: &BTreeSet<&str>) -> String {
@@ -213,6 +275,23 @@ fn bound_integer(object: &mut Map<String, Value>) {
     };
     object.entry("minimum").or_insert(minimum.into());
     object.entry("maximum").or_insert(maximum.into());
+}
+
+/// Describes a map with numbers as keys without `patternProperties`, with which generated clients drop all its entries.
+fn restate_keys(object: &mut Map<String, Value>) {
+    let Some(Value::Object(patterns)) = object.get("patternProperties") else { return };
+    let Some((pattern, values)) = patterns.iter().next().map(|(pattern, values)| (pattern.clone(), values.clone()))
+    else {
+        return;
+    };
+    if patterns.len() == 1
+        && object.get("additionalProperties") == Some(&Value::Bool(false))
+        && !object.contains_key("properties")
+    {
+        object.remove("patternProperties");
+        object.insert("propertyNames".to_owned(), json!({ "pattern": pattern }));
+        object.insert("additionalProperties".to_owned(), values);
+    }
 }
 
 /// Calls `change` for each object in a value.

@@ -1,4 +1,4 @@
-"""Runs processes of the example `bank` on this machine."""
+"""Runs processes of a service on this machine."""
 
 import json
 import os
@@ -29,7 +29,7 @@ def wait_until(what: str, condition: Callable[[], bool]) -> None:
 @dataclass
 class Node:
     name: str
-    program: Path
+    command: list[str]
     settings: dict[str, str]
     log: Path
     process: subprocess.Popen[bytes] | None = None
@@ -40,7 +40,7 @@ class Node:
 
     def start(self) -> None:
         with self.log.open("ab") as log:
-            self.process = subprocess.Popen([self.program], env=os.environ | self.settings, stdout=log, stderr=log)
+            self.process = subprocess.Popen(self.command, env=os.environ | self.settings, stdout=log, stderr=log)
 
     def kill(self) -> None:
         """Sends SIGKILL, and waits for the end of the process."""
@@ -81,7 +81,7 @@ def free_addresses(count: int) -> list[str]:
 
 
 @contextmanager
-def cluster(program: Path, size: int) -> Iterator[list[Node]]:
+def cluster(program: Path, size: int, *arguments: str) -> Iterator[list[Node]]:
     """Starts a cluster, and kills it at the end. After an exception, prints the end of each log."""
     addresses = free_addresses(3 * size)
     with tempfile.TemporaryDirectory() as folder:
@@ -93,6 +93,7 @@ def cluster(program: Path, size: int) -> Iterator[list[Node]]:
             settings = {
                 "CASTY_NODE_ID": name,
                 "CASTY_BIND": addresses[number],
+                "CASTY_TLS_INSECURE": "true",
                 "CASTY_EXPECTED_SIZE": str(size),
                 "CASTY_DATA_DIR": str(Path(folder, name)),
                 "CASTY_HTTP_API": addresses[size + number],
@@ -101,7 +102,7 @@ def cluster(program: Path, size: int) -> Iterator[list[Node]]:
             }
             if size > 1:
                 settings["CASTY_SEEDS"] = ",".join(addresses[:size])
-            nodes.append(Node(name, program, settings, Path(folder, f"{name}.log")))
+            nodes.append(Node(name, [str(program), *arguments], settings, Path(folder, f"{name}.log")))
         try:
             for node in nodes:
                 node.start()
