@@ -51,7 +51,7 @@ pub(crate) struct Holder<R> {
 }
 
 /// The role in a line of a token file.
-pub(crate) trait Roles: Clone {
+pub(crate) trait Roles: Clone + 'static {
     const FORM: TokenForm;
 
     fn named(name: Option<&str>) -> Self;

@@ -3,6 +3,7 @@
 use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use casty::config::parse::ParseError;
@@ -14,7 +15,19 @@ use tokio::time::Instant;
 const SECRETS_BYTES_MAX: u64 = 1 << 20;
 
 /// How long a value is used before its files are read again.
-const READ_PERIOD: Duration = Duration::from_secs(1);
+pub(crate) const READ_PERIOD: Duration = Duration::from_secs(1);
+
+/// The watched files of this process. It reads all of them again at its next start.
+static IN_USE: Mutex<Vec<Weak<Check>>> = Mutex::new(Vec::new());
+
+/// Reads and parses the files of one value.
+type Check = dyn Fn() -> Result<(), FileError> + Send + Sync;
+
+/// Checks that all watched files of this process are valid now. This blocks.
+pub(crate) fn check_all() -> Result<(), FileError> {
+    let checks: Vec<_> = IN_USE.lock().iter().filter_map(Weak::upgrade).collect();
+    checks.iter().try_for_each(|check| check())
+}
 
 /// Why a file with tokens, certificates or a key cannot be used. The text has the path and the line, and never a secret.
 #[derive(Clone, PartialEq, Eq, thiserror::Error)]
@@ -49,6 +62,7 @@ pub(crate) struct Watched<T, const N: usize> {
     paths: [PathBuf; N],
     parse: Parse<T, N>,
     last: Mutex<Last<T, N>>,
+    _check: Arc<Check>,
 }
 
 struct Last<T, const N: usize> {
@@ -58,11 +72,29 @@ struct Last<T, const N: usize> {
     contents: Result<[Vec<u8>; N], FileError>,
 }
 
-impl<T: Clone, const N: usize> Watched<T, N> {
+impl<T: Clone + 'static, const N: usize> Watched<T, N> {
     pub(crate) fn open(paths: [PathBuf; N], parse: Parse<T, N>) -> Result<Self, FileError> {
         let contents = read(&paths)?;
-        let last = Last { value: parse(&paths, &contents)?, read_at: Instant::now(), contents: Ok(contents) };
-        Ok(Self { paths, parse, last: Mutex::new(last) })
+        let last = Last { value: parse(&paths, &contents)?, read_at: Instant::now(), contents: Ok(contents.clone()) };
+        let check = Self::register(paths.clone(), parse, contents);
+        Ok(Self { paths, parse, last: Mutex::new(last), _check: check })
+    }
+
+    /// Adds the files to those that [`check_all`] reads, until the result is dropped. Only changed contents are parsed.
+    fn register(paths: [PathBuf; N], parse: Parse<T, N>, valid: [Vec<u8>; N]) -> Arc<Check> {
+        let valid = Mutex::new(valid);
+        let check: Arc<Check> = Arc::new(move || {
+            let contents = read(&paths)?;
+            if contents != *valid.lock() {
+                parse(&paths, &contents)?;
+                *valid.lock() = contents;
+            }
+            Ok(())
+        });
+        let mut in_use = IN_USE.lock();
+        in_use.retain(|check| check.strong_count() > 0);
+        in_use.push(Arc::downgrade(&check));
+        check
     }
 
     /// Returns the value. The caller reads the small files itself, so that the first request after a long pause sees a change too.

@@ -40,6 +40,7 @@ pub(super) struct Backup {
     bytes: u64,
     pause_ms: Option<f64>,
     error: Option<String>,
+    machines_left_out: Vec<String>,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Serialize)]
@@ -129,8 +130,10 @@ impl Backups {
             last.ended_ms = Some(millis(SystemTime::now()));
             match backup {
                 Ok(backup) => {
-                    (last.state, last.bytes, last.pause_ms) =
-                        (State::Done, backup.bytes, Some(backup.pause.as_secs_f64() * 1e3))
+                    last.state = State::Done;
+                    last.bytes = backup.bytes;
+                    last.pause_ms = Some(backup.pause.as_secs_f64() * 1e3);
+                    last.machines_left_out = backup.machines_left_out;
                 }
                 Err(error) => (last.state, last.error) = (State::Failed, Some(error)),
             }

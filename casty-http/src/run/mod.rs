@@ -19,12 +19,12 @@ use futures_util::future::{BoxFuture, LocalBoxFuture};
 use http::{Request, Response};
 use parking_lot::Mutex;
 use ring::rand::{SystemRandom, generate};
-use tokio::task::JoinHandle;
+use tokio::task::{JoinHandle, spawn_blocking};
 use tokio_util::sync::CancellationToken;
 use tower_service::Service;
 
 use self::process::{Signals, escape_panics, install_log, notify_systemd, say};
-use crate::{Admin, Body, FileError, Server, meters, open_files};
+use crate::{Admin, Body, FileError, Server, meters, open_files, watched};
 
 /// The exit code for wrong settings: `EX_CONFIG` of `sysexits.h`. A supervisor need not start the process again.
 const WRONG_SETTINGS: u8 = 78;
@@ -166,12 +166,24 @@ async fn start(config: NodeConfig, setup: Setup<'_>) -> Result<(), BoxError> {
             Ok(())
         }
         Err(error) = process.operate(admin_server, setup) => Err(error),
+        never = report_invalid_files(&app.node) => match never {},
     };
     app.node.monitor().announce_stop();
     notify_systemd(false);
     tokio::select! {
         () = process.stop(ended.is_ok()) => ended,
         () = signals.next() => ended.and(Err("stopped at once after a second signal; requests may have failed".into())),
+    }
+}
+
+/// Tells the operators while a file with tokens or certificates is not valid. The process would refuse it at its next start.
+async fn report_invalid_files(node: &Node) -> Infallible {
+    let monitor = node.monitor();
+    loop {
+        tokio::time::sleep(watched::READ_PERIOD).await;
+        if let Ok(checked) = spawn_blocking(watched::check_all).await {
+            monitor.set_start_fault(checked.err().map(|error| error.to_string()).as_deref());
+        }
     }
 }
 

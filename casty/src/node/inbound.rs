@@ -87,7 +87,7 @@ impl Inbound for Dispatch {
                 inner.core.calls().link_lost(peer);
                 inner.core.host().link_down(peer);
                 inner.gateway.left(peer);
-                inner.monitoring.link_lost();
+                inner.monitoring.outdate_report();
             }
             PeerEvent::MemberUp(member) => {
                 tracing::info!(node = %label(&member.id), addr = %label(&member.addr), "a node is up");

@@ -2,9 +2,9 @@
 
 use std::time::Duration;
 
-use casty::monitor::Status;
+use casty::monitor::{Health, Status};
 use casty_tests::cluster::{Cluster, config, node, ready};
-use casty_tests::health::{all_is_well, finding};
+use casty_tests::health::{all_is_well, finding, health_with};
 
 use crate::certificates::Authority;
 
@@ -33,16 +33,28 @@ async fn a_certificate_that_expires_soon_is_renewed_without_a_restart() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_node_with_an_expired_certificate_or_a_damaged_key_may_not_stop() {
+async fn a_node_may_not_stop_while_its_links_could_not_open_again() {
     let ca = Authority::new();
     let cluster = cluster(&ca, Duration::from_secs(10)).await;
-    for cause in ["expired", "node-3.key"] {
-        let invalid = finding(cluster.node(0), Status::Degraded, "node-3 has a certificate that is not valid").await;
-        assert!(invalid.remedy.contains(cause), "{invalid:?}");
-        let stop = cluster.node(0).monitor().can_stop("node-3").await.unwrap();
+    let monitor = cluster.node(0).monitor();
+    let faults: [(&str, &dyn Fn()); 4] = [
+        ("expired", &|| {}),
+        ("node-3.key", &|| ca.corrupt_key("node-3")),
+        ("only for clients", &|| drop(ca.caller("node-3"))),
+        ("other.example.org", &|| drop(ca.for_host("node-3", "other.example.org"))),
+    ];
+    for (cause, provoke) in faults {
+        provoke();
+        let names_cause = |health: &Health| health.findings.iter().any(|finding| finding.remedy.contains(cause));
+        health_with(cluster.node(0), names_cause).await;
+        finding(cluster.node(0), Status::Degraded, "node-3 has a certificate that is not valid").await;
+        let stop = monitor.can_stop("node-3").await.unwrap();
         assert!(!stop.allowed && stop.reason.starts_with("node-3 could not start again"), "{stop:?}");
+        if cause == "expired" {
+            let stop = monitor.can_stop("node-2").await.unwrap();
+            assert!(!stop.allowed && stop.reason.starts_with("node-2 could not link to node-3"), "{stop:?}");
+        }
         ca.node("node-3");
         all_is_well(cluster.node(0)).await;
-        ca.corrupt_key("node-3");
     }
 }

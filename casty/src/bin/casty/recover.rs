@@ -99,7 +99,9 @@ fn continue_groups(address: &str, options: &Options) -> Result<(), String> {
     let groups = options.from.iter().map(|name| group(name)).collect::<Result<Vec<_>, _>>()?;
     let config = options.access.apply(ClientConfig::new([address]))?;
     runtime()?.block_on(async {
-        let client = Client::connect(config).await.map_err(|error| error.to_string())?;
+        let client = Client::connect(config)
+            .await
+            .map_err(|error| format!("{error}\n`--cluster` must be the `cluster_name` of the nodes"))?;
         if groups.is_empty() {
             continue_lost_groups(&client).await?;
         }
@@ -145,6 +147,9 @@ fn group(name: &Path) -> Result<GroupId, String> {
 
 impl Access {
     fn apply(&self, config: ClientConfig) -> Result<ClientConfig, String> {
+        if self.secret.is_none() && self.cert.is_none() && !self.insecure {
+            return Err("cannot connect without access; set `--secret`, or `--ca`, `--cert` and `--key`, or `--insecure`, as the nodes do".to_owned());
+        }
         let mut config = config.cluster_name(&self.cluster);
         if let Some(file) = &self.secret {
             let read = fs::read(file).map_err(|error| format!("cannot read `{}`: {error}", file.display()))?;

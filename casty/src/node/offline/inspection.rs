@@ -71,7 +71,7 @@ pub struct InspectedEntity {
 /// It reads the whole file, and so finds any damage. It changes nothing. The command `casty inspect` calls this function.
 pub fn inspect(path: impl AsRef<Path>) -> Result<Inspection, RecoverError> {
     let file = OfflineFile::find(path.as_ref())?;
-    let (backup, salvage) = (ClusterBackup::of_file(&file)?, OfflineFile::open(&file)?);
+    let (mut backup, salvage) = (ClusterBackup::of_file(&file)?, OfflineFile::open(&file)?);
     let meta = salvage.group(GroupId::META)?;
     let known = known(&salvage, &meta).map_err(std::io::Error::other)?;
     let name = |tag: u32| known.types.get(&tag).map_or_else(|| format!("{tag:08x}"), |(name, _)| name.clone());
@@ -111,6 +111,10 @@ pub fn inspect(path: impl AsRef<Path>) -> Result<Inspection, RecoverError> {
             entities,
         });
     }
+    if let Some(backup) = &mut backup {
+        let left_out = known.machines.into_iter().filter(|(_, group)| !all.contains(group));
+        backup.machines_left_out = left_out.map(|(name, _)| name).collect();
+    }
     let identity = salvage.identity().clone();
     Ok(Inspection {
         file: salvage.file().to_owned(),
@@ -128,8 +132,8 @@ pub fn inspect(path: impl AsRef<Path>) -> Result<Inspection, RecoverError> {
 pub(crate) struct Known {
     /// The groups that have a placement.
     pub(crate) placed: Vec<GroupId>,
-    /// The groups of the state machines that have begun.
-    pub(crate) machines: Vec<GroupId>,
+    /// The state machines that have begun, with their groups.
+    pub(crate) machines: Vec<(String, GroupId)>,
     nodes: Vec<NodeId>,
     data_groups: u16,
     /// The name and the actor of each entity type, by the type's number on the wire.
@@ -163,7 +167,7 @@ pub(crate) fn known(salvage: &OfflineFile, stored: &StoredGroup) -> Result<Known
     let types = meta.declared().map(|declared| (declared.tag(), (declared.name.clone(), declared.actor.clone())));
     Ok(Known {
         placed: meta.topology().placements().keys().copied().collect(),
-        machines: meta.topology().begun_machines().map(|(_, group)| group).collect(),
+        machines: meta.topology().begun_machines().map(|(name, group)| (name.to_owned(), group)).collect(),
         nodes: meta.topology().nodes().values().map(|entry| entry.id.clone()).collect(),
         data_groups: charter.groups,
         types: types.collect_tree(),

@@ -116,6 +116,22 @@ async fn a_node_says_what_it_waits_for_until_a_signal() {
 }
 
 #[tokio::test]
+async fn the_status_is_degraded_while_a_file_of_tokens_would_prevent_the_next_start() {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("api.tokens");
+    let valid = "ann 0123456789abcdef0123";
+    std::fs::write(&file, valid).unwrap();
+    let alone = [("CASTY_EXPECTED_SIZE", "1"), ("CASTY_SEEDS", ""), ("CASTY_SHOP_TOKENS_FILE", "api.tokens")];
+    let node = Process::start(folder.path(), 0, &[], &alone).await;
+    node.ready().await;
+    for (content, status, text) in [("ann", "degraded", "api.tokens:1"), (valid, "ok", "")] {
+        std::fs::write(&file, content).unwrap();
+        let fits = |health: &serde_json::Value| health["status"] == status && health.to_string().contains(text);
+        eventually(async || fits(&node.report().await["health"]).then_some(())).await;
+    }
+}
+
+#[tokio::test]
 async fn a_node_that_the_cluster_has_removed_exits_with_an_error() {
     let folder = tempfile::tempdir().unwrap();
     let alone = [("CASTY_EXPECTED_SIZE", "1"), ("CASTY_SEEDS", ""), ("CASTY_REMOVE_AFTER", "5s")];

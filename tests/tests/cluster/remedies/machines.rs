@@ -1,13 +1,28 @@
 //! State machines that programs no longer start.
 
 use casty::admin::{inspect, recover};
-use casty::monitor::{MonitorError, Status};
+use casty::monitor::{Finding, MonitorError, Status};
 use casty_tests::bank::*;
 use casty_tests::cluster::{Cluster, DEADLINE, Folders, config, eventually, node};
 use casty_tests::fixtures::unpack;
-use casty_tests::health::{all_is_well, finding};
+use casty_tests::health::{all_is_well, finding, health_with};
 
 use crate::machines::store::{Names, names, put};
+
+#[tokio::test(start_paused = true)]
+async fn the_first_node_with_a_new_machine_asks_for_the_next_one() {
+    let cluster = Cluster::start_paused(3, |config| config).await;
+    cluster.node(0).monitor().set_ready(false);
+    let others = async {
+        let asks = |finding: &Finding| finding.remedy.contains("state machine `names`; deploy the next node");
+        health_with(cluster.node(1), |health| health.findings.iter().any(asks)).await;
+        assert!(cluster.node(1).monitor().can_stop("node-2").await.unwrap().allowed);
+        names(&cluster, &[1, 2]).await
+    };
+    tokio::join!(names(&cluster, &[0]), others);
+    cluster.node(0).monitor().set_ready(true);
+    all_is_well(cluster.node(1)).await;
+}
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_machine_is_retired_node_by_node_and_then_removed() {
@@ -30,6 +45,7 @@ async fn a_machine_is_retired_node_by_node_and_then_removed() {
         assert!(found.remedy.contains("`casty remove-machine names`"), "{found:?}");
     }
     cluster.node(0).monitor().remove_machine("names").await.unwrap();
+    assert!(!format!("{:?}", cluster.node(0).monitor().cluster().await.health).contains("names"));
     for (_, node) in cluster.live() {
         all_is_well(node).await;
     }
@@ -55,12 +71,14 @@ async fn a_machine_that_no_program_starts_prevents_no_backup_and_keeps_its_state
 
     let (backup, compacted) =
         tokio::join!(cluster.node(0).backup_cluster(others.path(0)), cluster.node(0).compact_logs());
-    assert_eq!((backup.unwrap().groups, compacted), (4, Ok(())));
+    assert_eq!((backup.as_ref().unwrap().groups, compacted), (4, Ok(())));
+    assert_eq!(backup.as_ref().unwrap().machines_left_out, ["names"]);
+    assert_eq!(inspect(others.path(0)).unwrap().backup, backup.ok());
     assert_eq!(put(&names(&cluster, &[0]).await[0], "bob").await, Ok(2));
     all_is_well(cluster.node(0)).await;
 
     let recovery = recover([others.path(0).to_owned()], others.path(1)).await.unwrap().to_string();
-    assert!(recovery.contains("group 4: in no file; it starts empty"), "{recovery}");
+    assert!(recovery.contains(r#"the state machine "names" is in no file"#), "{recovery}");
     let restored = node(config(1, 1).data_dir(others.path(1))).await;
     eventually(DEADLINE, "the restored node is ready", || restored.is_serving()).await;
     let accounts = restored.entities::<Account>("account").start().await.unwrap();

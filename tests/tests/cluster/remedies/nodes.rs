@@ -103,8 +103,21 @@ async fn a_node_counts_as_starting_until_its_program_is_ready() {
     let cluster = Cluster::start_paused(3, patient).await;
     cluster.node(2).monitor().set_ready(false);
     let starting = finding(cluster.node(0), Status::Degraded, "node-3 is starting").await;
-    assert_eq!(starting.remedy, "Wait for its program to become ready.");
+    assert_eq!(starting.remedy, "Wait for the program to become ready.");
     cluster.node(2).monitor().set_ready(true);
+    all_is_well(cluster.node(0)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_whose_program_could_not_start_again_may_not_stop() {
+    let cluster = Cluster::start_paused(3, patient).await;
+    cluster.node(2).monitor().set_start_fault(Some("no\ntokens"));
+    finding(cluster.node(0), Status::Degraded, "node-3 could not start again").await;
+    let monitor = cluster.node(0).monitor();
+    let stop = monitor.can_stop("node-3").await.unwrap();
+    assert!(!stop.allowed && stop.reason.contains("tokens") && !stop.reason.contains('\n'), "{stop:?}");
+    assert!(monitor.can_stop("node-2").await.unwrap().allowed);
+    cluster.node(2).monitor().set_start_fault(None);
     all_is_well(cluster.node(0)).await;
 }
 

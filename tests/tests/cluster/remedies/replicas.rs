@@ -67,6 +67,19 @@ async fn a_leaving_node_is_listed_until_others_have_its_replicas() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn groups_have_too_few_replicas_until_a_new_node_has_its_copies() {
+    let mut cluster = Cluster::start_paused(2, patient).await;
+    for from in 0..2 {
+        cluster.network.hold(from, &format!("node-3:{PORT}"), Kind::RAFT);
+    }
+    let new = add(&mut cluster, 3, |config| config).await;
+    hold_all(&cluster, new, Kind::RAFT);
+    finding(cluster.node(0), Status::Degraded, "4 of 4 groups have too few replicas").await;
+    cluster.network.heal();
+    all_is_well(cluster.node(0)).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn many_groups_get_more_nodes() {
     let mut cluster = Cluster::start_paused(1, |config| config.groups(8)).await;
     cluster.split(1, 64).await;

@@ -99,7 +99,7 @@ pub(super) fn remove(options: &Remove) -> Result<Exit, Failure> {
         if is_removed(cluster) || has_returned(cluster) {
             return Break(());
         }
-        Continue(format!("{node} still has {}", count(cluster.replicas_on(id), "replica")))
+        Continue(format!("{node} is being removed, and has {}", count(cluster.replicas_on(id), "replica")))
     });
     drop(progress);
     let cluster = last.map_err(lost_sight)?.value;

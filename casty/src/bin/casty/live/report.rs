@@ -129,6 +129,8 @@ pub(super) struct Backup {
     pub(super) bytes: u64,
     pub(super) pause_ms: Option<f64>,
     pub(super) error: Option<Text>,
+    #[serde(default)]
+    machines_left_out: Vec<Text>,
 }
 
 impl Backup {
@@ -138,7 +140,9 @@ impl Backup {
         match self.state.0.as_str() {
             "done" => {
                 let pause = self.pause_ms.map(|pause| format!(" Writes waited {pause:.1} ms.")).unwrap_or_default();
-                format!("Backup {name} is complete: {groups} groups, {bytes}.{pause}")
+                let lacks = |machine| format!(" It lacks the state machine {machine}, which no program starts.");
+                let lacks: String = self.machines_left_out.iter().map(lacks).collect();
+                format!("Backup {name} is complete: {groups} groups, {bytes}.{pause}{lacks}")
             }
             "failed" => format!("Backup {name} failed: {}", self.error.clone().unwrap_or_default()),
             "running" if *groups == 0 => format!("Backup {name} waits for the leaders of all groups."),

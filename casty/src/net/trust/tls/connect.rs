@@ -21,6 +21,11 @@ const CHANNEL_LABEL: &[u8] = b"EXPORTER-casty-handshake";
 const UNREAD_BYTES_MAX: usize = 64 << 10;
 
 impl Tls {
+    /// Returns the name that the certificate of the node at an address must have.
+    pub(super) fn name_at(&self, addr: &str) -> Result<ServerName<'static>, HandshakeError> {
+        name_of(self.server_name.as_deref().unwrap_or_else(|| host(addr)))
+    }
+
     /// Starts TLS as the dialler of a connection to `addr`.
     pub(in crate::net::trust) async fn connect(
         &self,
@@ -28,7 +33,7 @@ impl Tls {
         addr: &str,
     ) -> Result<HandshakeStream, HandshakeError> {
         let Some(certificates) = &self.certificates else { return Ok(HandshakeStream::plain(stream)) };
-        let name = name_of(self.server_name.as_deref().unwrap_or_else(|| host(addr)))?;
+        let name = self.name_at(addr)?;
         let loaded = certificates.current().await.map_err(|error| HandshakeError::Tls { why: error.to_string() })?;
         match TlsConnector::from(loaded.client.clone()).connect(name, stream).into_fallible().await {
             Ok(stream) => handshake_stream(stream.into()),

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use parking_lot::Mutex;
-use rustls::pki_types::UnixTime;
+use rustls::pki_types::{ServerName, UnixTime};
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
@@ -25,7 +25,7 @@ pub(crate) struct CertificateState {
     pub(crate) expires: u64,
     /// Whether that is soon, or has passed.
     pub(crate) is_due: bool,
-    /// Why the node could not start with its files.
+    /// Why the node could not start with its files, or its peers would refuse it.
     pub(crate) fault: Option<String>,
 }
 
@@ -66,13 +66,15 @@ impl Certificates {
         Ok(())
     }
 
-    /// Returns the state of the certificate at the last check of the files.
-    pub(super) fn state(&self) -> Option<CertificateState> {
+    /// Returns the state of the certificate at the last check of the files. Peers dial the node by this `name`.
+    pub(super) fn state(&self, name: Option<ServerName<'_>>) -> Option<CertificateState> {
         let state = self.state.lock();
-        let (begins, expires) = state.loaded.as_ref()?.validity.clone().into_inner();
+        let loaded = state.loaded.as_ref()?;
+        let (begins, expires) = loaded.validity.clone().into_inner();
         let lead = (expires.saturating_sub(begins) / 5).min(RENEWAL_MAX.as_secs());
         let is_due = UnixTime::now().as_secs() + lead >= expires;
-        Some(CertificateState { expires, is_due, fault: state.last_error.clone() })
+        let fault = state.last_error.clone().or_else(|| loaded.refusal_as(&name?));
+        Some(CertificateState { expires, is_due, fault })
     }
 
     /// Returns the certificates in the files if they are valid. Otherwise returns the last valid ones.

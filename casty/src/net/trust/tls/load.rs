@@ -6,9 +6,9 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
-use rustls::client::{Resumption, verify_server_cert_signed_by_trust_anchor};
+use rustls::client::{Resumption, verify_server_cert_signed_by_trust_anchor, verify_server_name};
 use rustls::crypto::{CryptoProvider, ring};
-use rustls::pki_types::{CertificateDer, PrivateKeyDer, UnixTime};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::{ParsedCertificate, WebPkiClientVerifier};
 use rustls::version::TLS13;
 use rustls::{CertificateError, ClientConfig, RootCertStore, ServerConfig};
@@ -41,6 +41,9 @@ pub(super) struct Loaded {
     roots: Arc<RootCertStore>,
     /// When peers accept the certificate, in seconds since 1970.
     pub(super) validity: RangeInclusive<u64>,
+    own: CertificateDer<'static>,
+    /// The rights that peers give this node.
+    own_access: Access,
 }
 
 /// The last time that a certificate can name, in seconds since 1970.
@@ -60,18 +63,30 @@ pub(super) fn provider() -> Arc<CryptoProvider> {
 }
 
 impl Loaded {
-    /// Returns the rights of a dialler with this certificate, which TLS has already accepted. A node accepts connections too, so its
-    /// certificate must be valid for a server.
+    /// Returns the rights of a dialler with this certificate, which TLS has already accepted.
     pub(super) fn access(&self, chain: &[CertificateDer<'_>]) -> Access {
-        let is_for_servers = chain.split_first().is_some_and(|(own, intermediates)| {
-            let algorithms = provider().signature_verification_algorithms.all;
-            ParsedCertificate::try_from(own).is_ok_and(|own| {
-                verify_server_cert_signed_by_trust_anchor(&own, &self.roots, intermediates, UnixTime::now(), algorithms)
-                    .is_ok()
-            })
-        });
-        if is_for_servers { Access::Node } else { Access::Client }
+        access(&self.roots, chain)
     }
+
+    /// Returns why a peer that dials this node by a name would refuse its certificate.
+    pub(super) fn refusal_as(&self, name: &ServerName<'_>) -> Option<String> {
+        if self.own_access != Access::Node {
+            return Some("the certificate is only for clients; issue one that also has `serverAuth`".to_owned());
+        }
+        let checked = ParsedCertificate::try_from(&self.own).and_then(|own| verify_server_name(&own, name));
+        checked.err().map(|error| describe_certificate_error(&error))
+    }
+}
+
+/// A node accepts connections too, so its certificate must be valid for a server.
+fn access(roots: &RootCertStore, chain: &[CertificateDer<'_>]) -> Access {
+    let is_for_servers = chain.split_first().is_some_and(|(own, intermediates)| {
+        let algorithms = provider().signature_verification_algorithms.all;
+        ParsedCertificate::try_from(own).is_ok_and(|own| {
+            verify_server_cert_signed_by_trust_anchor(&own, roots, intermediates, UnixTime::now(), algorithms).is_ok()
+        })
+    });
+    if is_for_servers { Access::Node } else { Access::Client }
 }
 
 impl Files {
@@ -114,13 +129,14 @@ impl Files {
             .with_protocol_versions(&[&TLS13])
             .map_err(failed)?
             .with_root_certificates(roots.clone())
-            .with_client_auth_cert(chain, key)
+            .with_client_auth_cert(chain.clone(), key)
             .map_err(failed)?;
         // There are few links, and they last long, so session resumption gains little. A resumed session would also
         // skip the check of an expired certificate.
         server.send_tls13_tickets = 0;
         client.resumption = Resumption::disabled();
-        Ok(Loaded { client: Arc::new(client), server: Arc::new(server), roots, validity })
+        let (own, own_access) = (own.clone(), access(&roots, &chain));
+        Ok(Loaded { client: Arc::new(client), server: Arc::new(server), roots, validity, own, own_access })
     }
 
     fn check_key(

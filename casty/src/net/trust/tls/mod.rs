@@ -87,9 +87,10 @@ impl Tls {
         }
     }
 
-    /// Returns the state of the certificate at the last check of the files. `None` if TLS is off.
-    pub(crate) fn certificate_state(&self) -> Option<CertificateState> {
-        self.certificates.as_ref()?.state()
+    /// Returns the state of the certificate at the last check of the files. `None` if TLS is off. If the node has peers, `dialled` is
+    /// its address.
+    pub(crate) fn certificate_state(&self, dialled: Option<&str>) -> Option<CertificateState> {
+        self.certificates.as_ref()?.state(dialled.and_then(|addr| self.name_at(addr).ok()))
     }
 
     /// Returns whether the certificates have another name than the host that is dialled.

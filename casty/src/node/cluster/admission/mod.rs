@@ -239,8 +239,8 @@ impl Admission {
                     .to_owned()
             }
             0 => format!(
-                "a node that belongs to a cluster (reachable nodes: {nodes}); to found one, start a node without seeds, or set \
-                 `expected_size`, and leave out `join_only`"
+                "a node that belongs to a cluster (reachable nodes: {nodes}); start the nodes that have its data. Only a new, empty \
+                 cluster needs founders: nodes without `join_only`, with an `expected_size` above 1 or without seeds"
             ),
             _ => format!("enough nodes to found the cluster, or a node that belongs to one (reachable nodes: {nodes})"),
         }

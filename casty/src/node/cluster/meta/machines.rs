@@ -35,6 +35,12 @@ impl Topology {
         begun.map(|(name, offered)| (name.as_str(), offered.group))
     }
 
+    /// Returns the name of a state machine that a node has offered, and that has not begun.
+    pub(crate) fn machine_awaited_by(&self, node: NodeKey) -> Option<&str> {
+        let mut machines = self.machines.iter();
+        machines.find(|(_, offered)| !offered.begun && offered.nodes.contains_key(&node)).map(|(name, _)| name.as_str())
+    }
+
     /// Returns whether the offer of a node is of this attempt or a later one.
     pub(crate) fn has_offer(&self, name: &str, node: NodeKey, attempt: u64) -> bool {
         let last = self.machines.get(name).and_then(|offered| offered.nodes.get(&node));

@@ -38,6 +38,8 @@ pub struct Recovery {
     pub cluster: String,
     /// The groups of the cluster.
     pub groups: Vec<RecoveredGroup>,
+    /// The state machines that are in no file, and start empty.
+    pub lost_machines: Vec<String>,
 }
 
 /// The recovered data of a group.
@@ -264,10 +266,12 @@ fn gather(from: &[PathBuf], into: &Path, name: Option<String>) -> Result<Gathere
         seen = Replay::new(&commands).highest_handled_term(head).map_err(io::Error::other)?.max(seen);
     }
     let Known { placed, machines, .. } = known(meta, &meta.group(GroupId::META)?).map_err(io::Error::other)?;
-    for group in machines {
+    let mut lost_machines = Vec::new();
+    for (name, group) in machines {
         // Without a log that names a voter, the machine could never start again.
         if !recovered.iter().any(|report| report.group == group) {
             recovered.push(RecoveredGroup::lost(group));
+            lost_machines.push(name);
         }
     }
     // The recovered cluster continues as the node whose file contributes the most groups: that node most likely had replicas.
@@ -276,7 +280,8 @@ fn gather(from: &[PathBuf], into: &Path, name: Option<String>) -> Result<Gathere
     let Identity { node, cluster } = primary.salvage.identity().clone();
     let identity = Identity { node, cluster: name.unwrap_or(cluster) };
     OfflineFile::gather(into, &identity, best)?;
-    let recovery = Recovery { node: identity.node.clone(), cluster: identity.cluster.clone(), groups: recovered };
+    let recovery =
+        Recovery { node: identity.node.clone(), cluster: identity.cluster.clone(), groups: recovered, lost_machines };
     let (last_incarnation, charter) = (primary.node.incarnation, primary.charter.clone());
     let level = sources.iter().filter_map(|source| source.level.clone()).max();
     Ok(Gathered { identity, last_incarnation, charter, level, placed, seen, recovery })
@@ -331,6 +336,9 @@ impl fmt::Display for Recovery {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "recovered the cluster {:?} with the node {}:", self.cluster, self.node)?;
         self.groups.iter().try_for_each(|group| writeln!(f, "  {group}"))?;
+        for name in &self.lost_machines {
+            writeln!(f, "the state machine {name:?} is in no file, and starts empty")?;
+        }
         if self.groups.iter().any(RecoveredGroup::is_of_cluster_backup) {
             return writeln!(f, "all groups are of the same moment");
         }

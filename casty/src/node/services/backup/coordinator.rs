@@ -235,6 +235,7 @@ impl Attempt<'_> {
             );
         }
         let in_databases = meta.declared.values().filter(|declared| declared.store.is_some());
+        let left_out = meta.topology.begun_machines().filter(|(_, group)| self.left_out.contains(group));
         let mut backup = ClusterBackup {
             cluster: backups.core.system().name().to_owned(),
             time,
@@ -242,6 +243,7 @@ impl Attempt<'_> {
             bytes: 0,
             pause,
             types_in_databases: in_databases.map(|declared| declared.name.clone()).collect(),
+            machines_left_out: left_out.map(|(name, _)| name.to_owned()).collect(),
         };
         let incarnation = backups.admission.record.incarnation();
         let level = meta.topology.level().clone();

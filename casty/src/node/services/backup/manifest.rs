@@ -40,6 +40,9 @@ pub struct ClusterBackup {
     pub pause: Duration,
     /// The entity types whose entities are in a database, and not in the backup.
     pub types_in_databases: Vec<String>,
+    /// The state machines that the backup lacks, because no program had started them. The manifest does not name them, so
+    /// [`read`](Self::read) leaves this empty. [`inspect`](crate::admin::inspect) finds them.
+    pub machines_left_out: Vec<String>,
 }
 
 impl ClusterBackup {
@@ -77,7 +80,7 @@ impl ClusterBackup {
         }
         let time = UNIX_EPOCH.checked_add(Duration::from_micros(time)).ok_or_else(damaged)?;
         let (groups, pause) = (groups as usize, Duration::from_micros(pause));
-        Ok(Self { cluster, time, groups, bytes, pause, types_in_databases })
+        Ok(Self { cluster, time, groups, bytes, pause, types_in_databases, machines_left_out: Vec::new() })
     }
 
     /// Reads the manifest that belongs to a file. Returns `None` if the file is not that of a backup of the cluster.
@@ -86,7 +89,7 @@ impl ClusterBackup {
     }
 
     pub(super) fn encode(&self) -> io::Result<Vec<u8>> {
-        let Self { cluster, time, groups, bytes, pause, types_in_databases } = self.clone();
+        let Self { cluster, time, groups, bytes, pause, types_in_databases, .. } = self.clone();
         let [time, pause] = [since_1970(time), pause].map(|it| it.as_micros() as u64);
         let (fields, mut file): (Fields, _) =
             ((cluster, time, groups as u64, bytes, pause, types_in_databases), [SIGNATURE, FORMAT].concat());
@@ -109,6 +112,9 @@ impl fmt::Display for ClusterBackup {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { cluster, groups, bytes, types_in_databases, .. } = self;
         write!(f, "a complete backup of the cluster {cluster:?}: {groups} groups in {bytes} bytes")?;
+        for name in &self.machines_left_out {
+            write!(f, "; THE STATE MACHINE {name:?} IS LEFT OUT, because no program had started it")?;
+        }
         types_in_databases.iter().try_for_each(|name| write!(f, "; the entities of {name:?} are in a database instead"))
     }
 }

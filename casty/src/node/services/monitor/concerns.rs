@@ -20,6 +20,8 @@ pub(crate) struct Concerns {
     /// Whether the node belongs to a cluster, and knows no leader of its meta group.
     pub(crate) is_stalled: bool,
     pub(crate) certificate: Option<CertificateState>,
+    /// Why the program could not start again, as it says itself.
+    pub(crate) start_fault: Option<String>,
     /// The address of a node of another cluster with the same name.
     pub(crate) other_cluster: Option<String>,
     /// The groups of the state machines that its program has started.
@@ -64,12 +66,15 @@ impl Monitoring {
     pub(crate) fn concerns(&self) -> Concerns {
         let topology = self.core.topology_if_admitted();
         let machines = topology.iter().flat_map(|topology| topology.begun_machines()).map(|(_, group)| group);
+        let has_peers = topology.as_ref().is_some_and(|topology| topology.nodes().len() > 1);
+        let dialled = self.core.links().cluster().filter(|_| has_peers).map(|cluster| cluster.me().addr.clone());
         Concerns {
             expected_size: self.setup.expected_size,
             holds_reminders: self.setup.holds_reminders,
             has_no_space: self.core.host().group(GroupId::META).is_some_and(|meta| meta.has_no_space()),
             is_stalled: topology.is_some() && self.core.router().leader(GroupId::META).is_none(),
-            certificate: self.setup.tls.as_ref().and_then(Tls::certificate_state),
+            certificate: self.setup.tls.as_ref().and_then(|tls| tls.certificate_state(dialled.as_deref())),
+            start_fault: self.start_fault.lock().clone(),
             other_cluster: self.core.links().cluster().and_then(|cluster| cluster.other_cluster()),
             machines: machines.filter(|group| self.core.host().group(*group).is_some()).collect(),
         }

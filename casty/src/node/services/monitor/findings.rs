@@ -37,6 +37,7 @@ impl Survey<'_> {
         findings.extend(self.missing_nodes());
         findings.extend(self.other_cluster());
         findings.extend(self.certificates());
+        findings.extend(self.start_faults());
         findings.extend(self.held_reminders());
         findings.extend(self.notes(stuck));
         findings.sort_by_key(|finding| Reverse(finding.status));
@@ -81,8 +82,7 @@ impl Survey<'_> {
             let has_followers = group.has_majority_that(|node| group.answers(node) && takes_entries(node));
             group.id != GroupId::META && group.has_majority() && !(has_fit_leader && has_followers)
         };
-        let verbs = ["cannot store writes, because disks are full", "cannot store writes, because disks are full"];
-        self.group_finding(Unavailable, is_unwritable, verbs, FREE_SPACE)
+        self.group_finding(Unavailable, is_unwritable, ["cannot store writes, because disks are full"; 2], FREE_SPACE)
     }
 
     fn unreachable_nodes(&self) -> Vec<Finding> {
@@ -91,10 +91,13 @@ impl Survey<'_> {
             [only] => argument(self.topology.nodes()[&only].id.as_str()),
             _ => "NODE".to_owned(),
         };
-        let remedy = format!(
-            "Start each stopped node again with the same `node_id`. If one is gone for good, run `casty remove {name}`. Otherwise the \
-             cluster replaces it after `remove_after`."
-        );
+        let mut remedy = "Start each stopped node again with the same `node_id`.".to_owned();
+        // A group without a majority cannot replace a replica.
+        if !self.groups.iter().any(Standing::is_lost) {
+            remedy += &format!(
+                " If one is gone for good, run `casty remove {name}`. Otherwise the cluster replaces it after `remove_after`."
+            );
+        }
         let findings = [
             self.finding(Degraded, &down, ["is unreachable", "are unreachable"], &remedy),
             self.finding(
@@ -161,6 +164,12 @@ impl Survey<'_> {
             ),
             self.group_finding(
                 Degraded,
+                |group| group.has_majority() && group.votes() < self.votes_due(group.id),
+                ["has too few replicas", "have too few replicas"],
+                "Stop no node until the replicas are copied.",
+            ),
+            self.group_finding(
+                Degraded,
                 |group| group.has_majority() && group.leader.is_none(),
                 ["has no leader", "have no leader"],
                 "An election takes about a second. If it lasts longer, check the network between the nodes.",
@@ -204,7 +213,7 @@ impl Survey<'_> {
         (nodes < usize::from(expected)).then(|| Finding {
             status: Degraded,
             text: format!("The cluster has {nodes} of the {expected} nodes that `expected_size` asks for."),
-            remedy: "Start another node with an empty folder. To keep a smaller cluster, lower `expected_size` on all nodes.".to_owned(),
+            remedy: "Start another node with an empty folder. To keep a smaller cluster, lower `expected_size` on all nodes. This finding lasts until the last of them has restarted.".to_owned(),
         })
     }
 
@@ -235,6 +244,13 @@ impl Survey<'_> {
             findings.extend(self.finding(Degraded, &due, [&one, &many], remedy));
         }
         findings
+    }
+
+    fn start_faults(&self) -> Option<Finding> {
+        let nodes = self.nodes_concerned(|it| it.start_fault.is_some());
+        let fault = line(self.concerns(*nodes.first()?)?.start_fault.as_ref()?);
+        let remedy = format!("Remove the cause, and restart no such node before that. The cause: {fault}.");
+        self.finding(Degraded, &nodes, ["could not start again"; 2], &remedy)
     }
 
     fn held_reminders(&self) -> Option<Finding> {

@@ -60,8 +60,9 @@ pub(crate) struct Monitoring {
     ready: Arc<ReadyCheck>,
     backups: Arc<Backups>,
     setup: Setup,
-    /// When a link has ended last. Earlier reports may show a node as ready that has restarted since.
-    link_lost: Mutex<Option<Instant>>,
+    start_fault: Mutex<Option<String>>,
+    /// Reports that have begun before this time are not shared.
+    outdated: Mutex<Option<Instant>>,
     /// The last report, with its begin and its end. It is locked while the next one is made.
     last: tokio::sync::Mutex<Option<(Arc<ClusterReport>, Instant, Instant)>>,
     history: Mutex<History>,
@@ -131,7 +132,8 @@ impl Monitoring {
             ready,
             backups,
             setup: Setup::of(config),
-            link_lost: Mutex::default(),
+            start_fault: Mutex::default(),
+            outdated: Mutex::default(),
             last: tokio::sync::Mutex::default(),
             history: Mutex::default(),
             listing: Mutex::default(),
@@ -152,9 +154,9 @@ impl Monitoring {
         }
     }
 
-    /// Ends the sharing of the last report, because a link has ended.
-    pub(crate) fn link_lost(&self) {
-        *self.link_lost.lock() = Some(Instant::now());
+    /// Ends the sharing of the last report. It may show a node as ready that has restarted since, or something that was removed.
+    pub(crate) fn outdate_report(&self) {
+        *self.outdated.lock() = Some(Instant::now());
     }
 
     /// Returns whether the program has asked for a monitor.
@@ -190,6 +192,14 @@ impl Monitor {
         }
     }
 
+    /// Says why the program could not start again, for example because a file that it reads at its start is no longer valid. The health is
+    /// then degraded, and [`can_stop`](Self::can_stop) refuses this node. `None` ends that. All operators see the text.
+    pub fn set_start_fault(&self, fault: Option<&str>) {
+        if let Some(monitoring) = self.monitoring.upgrade() {
+            *monitoring.start_fault.lock() = fault.map(|fault| line(&fault).to_string());
+        }
+    }
+
     /// Returns the report of the cluster. It waits half a second at most for other nodes, and needs no majority. Callers share a report
     /// for half a second.
     pub fn cluster(&self) -> BoxFuture<'_, Arc<ClusterReport>> {
@@ -205,7 +215,7 @@ impl Monitor {
         let mut last = monitoring.last.lock().await;
         if let Some((report, begun, ended)) = &*last
             && since.map_or_else(|| ended.elapsed() < REPORT_LIFETIME, |since| *begun > since)
-            && monitoring.link_lost.lock().is_none_or(|lost| *begun > lost)
+            && monitoring.outdated.lock().is_none_or(|outdated| *begun > outdated)
         {
             return report.clone();
         }
@@ -215,7 +225,7 @@ impl Monitor {
         report
     }
 
-    /// Returns whether all groups continue if this node is stopped now, and whether its certificate lets it start again. It asks all nodes again. It reserves nothing, so stop one node at
+    /// Returns whether all groups continue if this node is stopped now, and whether it could start again. It asks all nodes again. It reserves nothing, so stop one node at
     /// a time. It fails if this node cannot judge the cluster.
     pub fn can_stop<'a>(&'a self, node: &'a str) -> BoxFuture<'a, Result<Stop, MonitorError>> {
         async move {

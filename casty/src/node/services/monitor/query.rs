@@ -12,7 +12,7 @@ use super::Monitoring;
 use super::concerns::Concerns;
 use super::view::{Disk, Event, HandlerReport, Histogram, NodeDetails, TypeReport};
 use crate::actor::stored::millis;
-use crate::base::{GroupId, NodeKey, Tally};
+use crate::base::{GroupId, NodeKey, Tally, label};
 use crate::net::Lane;
 use crate::net::wire::Kind;
 use crate::node::peers::Capability;
@@ -154,7 +154,16 @@ impl Monitoring {
         }
         // A program also says that it is not ready before its node stops or leaves. These have their own findings.
         let goes = self.is_stopping() || self.core.readiness().is_leaving() || self.will_leave.load(Ordering::Acquire);
-        (!goes && !self.core.readiness().program_is_ready()).then(|| "its program to become ready".to_owned())
+        if goes || self.core.readiness().program_is_ready() {
+            return None;
+        }
+        let topology = self.core.topology();
+        Some(match topology.as_ref().and_then(|topology| topology.machine_awaited_by(self.core.me())) {
+            Some(name) => {
+                format!("a majority of the nodes to start the state machine `{}`; deploy the next node", label(&name))
+            }
+            None => "the program to become ready".to_owned(),
+        })
     }
 
     pub(super) fn vitals(&self) -> Vitals {

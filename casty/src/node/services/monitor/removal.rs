@@ -70,6 +70,9 @@ impl Monitor {
                 return Err(MonitorError::Refused(cannot(&why)));
             }
             monitoring.decide(Command::RemoveMachine { group }, cannot).await?;
+            let is_removed = || monitoring.core.topology().is_some_and(|now| now.machine(name) != Some(group));
+            monitoring.core.wait_until(Instant::now() + REMOVAL_MAX, is_removed).await;
+            monitoring.outdate_report();
             tracing::warn!(name = %label(&name), "an operator has removed a state machine");
             Ok(())
         }

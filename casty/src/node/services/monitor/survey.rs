@@ -8,7 +8,8 @@ use super::view::{GroupKind, GroupReport, ReplicaReport, ReplicaState, Stop};
 use super::words::{argument, form, list};
 use crate::base::{CollectTree, GroupId, NodeKey, label, line};
 use crate::entity::allocation::Placement;
-use crate::node::cluster::meta::Topology;
+use crate::net::Role;
+use crate::node::cluster::meta::{Stay, Topology};
 
 /// All that one node has learned about its cluster.
 pub(super) struct Survey<'a> {
@@ -58,6 +59,11 @@ impl Standing {
     /// Returns whether the voters that fulfil a condition are a majority.
     pub(super) fn has_majority_that(&self, condition: impl Fn(NodeKey) -> bool) -> bool {
         self.surplus(&self.voters().into_iter().filter(|node| condition(*node)).collect_tree(), None) >= 0
+    }
+
+    /// Returns the number of voters. While they change, it is that of the smaller set.
+    pub(super) fn votes(&self) -> usize {
+        self.voters.iter().map(BTreeSet::len).min().unwrap_or(0)
     }
 
     pub(super) fn answers(&self, node: NodeKey) -> bool {
@@ -163,6 +169,22 @@ impl<'a> Survey<'a> {
         self.topology.begun_machines().find(|(_, it)| *it == group).map_or("", |(name, _)| name)
     }
 
+    /// Returns the fewest voters that a group has when the cluster has placed all its replicas.
+    pub(super) fn votes_due(&self, group: GroupId) -> usize {
+        let followers = self.topology.followers(group);
+        let wanted = if followers.is_some() { 3 } else { self.topology.replicas() };
+        let able = self.topology.nodes().iter().filter(|(node, entry)| {
+            entry.role == Role::Replica
+                && entry.stay == Stay::Stays
+                && followers.as_ref().is_none_or(|it| it.contains(node))
+        });
+        // Votes are added in pairs.
+        match able.count().min(wanted) {
+            4 => 3,
+            votes => votes,
+        }
+    }
+
     /// Returns whether a voter never votes again, because a later incarnation of its node runs.
     pub(super) fn is_gone(&self, voter: NodeKey) -> bool {
         self.returned.contains(&voter) || !self.topology.nodes().contains_key(&voter)
@@ -205,6 +227,19 @@ impl<'a> Survey<'a> {
             return refused(
                 Vec::new(),
                 format!("{name} could not start again: {}. Renew its certificate first.", line(fault)),
+            );
+        }
+        if let Some(fault) = self.concerns(node).and_then(|it| it.start_fault.as_ref()) {
+            return refused(Vec::new(), format!("{name} could not start again: {}.", line(fault)));
+        }
+        let has_expired = |other: &NodeKey| {
+            self.concerns(*other).and_then(|it| it.certificate.as_ref()).is_some_and(|it| it.expires < self.now)
+        };
+        let expired = self.names(self.reachable.iter().copied().filter(has_expired), "and");
+        if !expired.is_empty() {
+            return refused(
+                Vec::new(),
+                format!("{name} could not link to {expired} again. Renew the expired certificates first."),
             );
         }
         // A node that only this one cannot reach may lead a group.
