@@ -73,7 +73,9 @@ struct Config {
 impl Api {
     /// Creates a service without routes.
     pub fn new(auth: Auth) -> Self {
-        let streams = Streams::new(EVENT_STREAMS_MAX, CancellationToken::new());
+        // Each stream may take a connection, and other callers need the rest of these.
+        let share = crate::open_files::limit().map_or(usize::MAX, |files| files / 8);
+        let streams = Streams::new(EVENT_STREAMS_MAX.min(share), CancellationToken::new());
         let (title, version) = ("Entities".to_owned(), "1".to_owned());
         Self(Arc::new(Config {
             auth,
@@ -132,7 +134,8 @@ impl Api {
         self
     }
 
-    /// Sets the most open streams. Default: 256. With HTTP/1.1, each also takes one of the server's connections.
+    /// Sets the most open streams. Default: 256, or an eighth of the limit of open files if that is less. With HTTP/1.1, each also takes one
+    /// of the server's connections.
     ///
     /// At the limit, a new stream ends the newest one of a caller who has at least two more. Otherwise it is refused.
     #[must_use]

@@ -3,7 +3,6 @@
 //! hyper has one timer, for the pause before a request and its headers together, and none for a client that does not read. Its graceful
 //! shutdown drops a request whose headers are on their way. So the server observes the bytes of each connection itself.
 
-use std::collections::BTreeSet;
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -14,7 +13,9 @@ use bytes::Bytes;
 use http_body::{Body as HttpBody, Frame, SizeHint};
 use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, ReadBuf};
-use tokio::time::Instant;
+use tokio::time::{Instant, Sleep, sleep};
+
+use super::streams::set_unread;
 
 /// The most bytes of a request line and its headers.
 pub(super) const HEAD_BYTES_MAX: usize = 32 << 10;
@@ -29,7 +30,13 @@ const KEEP_ALIVE_TIMEOUT: Duration = Duration::from_secs(75);
 const LAST_REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// How long a client may read nothing of a response.
-const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
+pub(super) const WRITE_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// How long a client may send nothing of a body that the service waits for.
+const READ_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The size of the parts of a response with HTTP/2. Each part that the client takes counts as progress.
+const PART_BYTES: usize = 16 << 10;
 
 /// The state of a connection.
 pub(super) struct Activity {
@@ -50,14 +57,11 @@ pub(super) struct Activity {
     http2: Option<Http2>,
 }
 
-/// With HTTP/2, each request has a task of its own, and a client can stop one response without stopping the socket.
+/// With HTTP/2, each request has a task of its own.
 #[derive(Default)]
 struct Http2 {
     /// Wakes the connection, because the tasks change its deadline.
     waker: Option<Waker>,
-    /// Since when each response waits for its client, with a number that tells equal times apart.
-    unread: BTreeSet<(Instant, u64)>,
-    next_number: u64,
 }
 
 pub(super) type Shared = Arc<Mutex<Activity>>;
@@ -81,7 +85,7 @@ impl Activity {
         if let Some(http2) = &mut self.http2 {
             http2.waker.get_or_insert_with(|| waker.clone());
         }
-        match (self.unread_since(), stopped_at) {
+        match (self.stalled_since, stopped_at) {
             (Some(stalled_since), _) => Some(stalled_since + WRITE_TIMEOUT),
             _ if self.open > 0 => None,
             _ if self.head_bytes > 0 => Some(self.since + HEAD_TIMEOUT),
@@ -93,11 +97,6 @@ impl Activity {
     /// Returns since when the client has had no request under way, or has read nothing of a response.
     pub(super) fn idle_since(&self) -> Option<Instant> {
         self.stalled_since.or((self.open == 0).then_some(self.since))
-    }
-
-    fn unread_since(&self) -> Option<Instant> {
-        let of_response = self.http2.as_ref().and_then(|http2| http2.unread.first()).map(|(since, _)| *since);
-        self.stalled_since.into_iter().chain(of_response).min()
     }
 
     fn wake(&self) {
@@ -142,54 +141,31 @@ impl Drop for OpenRequest {
     }
 }
 
-/// The body of a response, which keeps its request open.
-pub(super) struct ObservedBody {
-    body: axum::body::Body,
-    request: OpenRequest,
-    is_http2: bool,
-    /// Its entry in [`Http2::unread`].
-    unread: Option<(Instant, u64)>,
+/// The body of a request, which fails if its client stops sending.
+pub(super) struct TimedBody {
+    body: hyper::body::Incoming,
+    /// Runs while the service waits for the next frame.
+    timer: Option<Pin<Box<Sleep>>>,
 }
 
-impl ObservedBody {
-    pub(super) fn new(body: axum::body::Body, request: OpenRequest, is_http2: bool) -> Self {
-        let mut body = Self { body, request, is_http2, unread: None };
-        body.set_unread(true);
-        body
-    }
-
-    /// Notes whether the response waits for its client. hyper asks for the next frame only when the client has room for the last one.
-    fn set_unread(&mut self, is_unread: bool) {
-        if !self.is_http2 {
-            return;
-        }
-        let mut activity = self.request.0.lock();
-        let Some(http2) = &mut activity.http2 else { return };
-        if let Some(entry) = self.unread.take() {
-            http2.unread.remove(&entry);
-        }
-        if is_unread {
-            http2.next_number += 1;
-            http2.unread.insert(*self.unread.insert((Instant::now(), http2.next_number)));
-        }
-        activity.wake();
+impl TimedBody {
+    pub(super) fn new(body: hyper::body::Incoming) -> Self {
+        Self { body, timer: None }
     }
 }
 
-impl Drop for ObservedBody {
-    fn drop(&mut self) {
-        self.set_unread(false);
-    }
-}
-
-impl HttpBody for ObservedBody {
+impl HttpBody for TimedBody {
     type Data = Bytes;
-    type Error = axum::Error;
+    type Error = casty::BoxError;
 
-    fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
-        let frame = Pin::new(&mut self.body).poll_frame(cx);
-        self.set_unread(frame.is_ready());
-        frame
+    fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, Self::Error>>> {
+        if let Poll::Ready(frame) = Pin::new(&mut self.body).poll_frame(cx) {
+            self.timer = None;
+            return Poll::Ready(frame.map(|frame| Ok(frame?)));
+        }
+        ready!(self.timer.get_or_insert_with(|| Box::pin(sleep(READ_TIMEOUT))).as_mut().poll(cx));
+        let why = format!("the client has sent nothing for {READ_TIMEOUT:?}");
+        Poll::Ready(Some(Err(io::Error::new(io::ErrorKind::TimedOut, why).into())))
     }
 
     fn is_end_stream(&self) -> bool {
@@ -198,6 +174,57 @@ impl HttpBody for ObservedBody {
 
     fn size_hint(&self) -> SizeHint {
         self.body.size_hint()
+    }
+}
+
+/// The body of a response, which keeps its request open.
+pub(super) struct ObservedBody {
+    body: axum::body::Body,
+    /// The rest of a frame that is sent in parts.
+    rest: Bytes,
+    is_http2: bool,
+    _request: OpenRequest,
+}
+
+impl ObservedBody {
+    pub(super) fn new(body: axum::body::Body, request: OpenRequest, is_http2: bool) -> Self {
+        set_unread(true);
+        Self { body, rest: Bytes::new(), is_http2, _request: request }
+    }
+
+    fn poll_part(&mut self, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
+        if self.rest.is_empty() {
+            match ready!(Pin::new(&mut self.body).poll_frame(cx)?).map(Frame::into_data) {
+                Some(Ok(data)) => self.rest = data,
+                Some(Err(trailers)) => return Poll::Ready(Some(Ok(trailers))),
+                None => return Poll::Ready(None),
+            }
+        }
+        Poll::Ready(Some(Ok(Frame::data(self.rest.split_to(self.rest.len().min(PART_BYTES))))))
+    }
+}
+
+impl HttpBody for ObservedBody {
+    type Data = Bytes;
+    type Error = axum::Error;
+
+    fn poll_frame(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Result<Frame<Bytes>, axum::Error>>> {
+        if !self.is_http2 {
+            return Pin::new(&mut self.body).poll_frame(cx);
+        }
+        // hyper asks for the next frame only when the client has room for the last one.
+        let frame = self.poll_part(cx);
+        set_unread(frame.is_ready());
+        frame
+    }
+
+    fn is_end_stream(&self) -> bool {
+        self.rest.is_empty() && self.body.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        // hyper needs the size only for the headers.
+        if self.rest.is_empty() { self.body.size_hint() } else { SizeHint::new() }
     }
 }
 

@@ -12,7 +12,7 @@ use casty::text::line;
 use futures_util::FutureExt;
 use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
-use hyper_util::rt::{TokioExecutor, TokioIo};
+use hyper_util::rt::TokioIo;
 use tokio::io::AsyncWriteExt;
 use tokio::net::TcpStream;
 use tokio::time::{Instant, sleep, timeout};
@@ -21,6 +21,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::activity::{HEAD_BYTES_MAX, HEAD_TIMEOUT, Io, ObservedIo, OpenRequest, Shared};
 use super::requests::{Requests, Stopping};
+use super::streams::Executor;
 use crate::problem::{Applied, Kind, PROBLEM_JSON, Problem};
 
 /// How long the server discards input before it closes a connection. A close with unread input resets the connection, and the client can
@@ -98,7 +99,7 @@ async fn exchange(
         builder.header_read_timeout(None).max_buf_size(READ_BUFFER_BYTES_MAX as usize);
         return Ok(builder.serve_connection(TokioIo::new(io), service).await?);
     }
-    let mut builder = http2::Builder::new(TokioExecutor::new());
+    let mut builder = http2::Builder::new(Executor);
     builder
         .max_concurrent_streams(HTTP2_STREAMS_MAX)
         .max_header_list_size(HEAD_BYTES_MAX as u32)
@@ -152,7 +153,11 @@ fn last_response(problem: Problem) -> Vec<u8> {
 #[cfg(test)]
 mod tests {
     use axum::response::{IntoResponse, Response};
+    use http_body_util::BodyExt;
+    use hyper::client::conn::http2::SendRequest;
+    use hyper_util::rt::TokioExecutor;
     use tokio::io::{AsyncReadExt, DuplexStream};
+    use tokio::task::JoinHandle;
 
     use super::*;
     use crate::body::{Budget, read_json};
@@ -163,7 +168,7 @@ mod tests {
     const GET: &str = "GET / HTTP/1.1\r\n\r\n";
 
     /// Serves a connection in memory, so that the tests can use a paused clock. A POST is echoed, the body of a PUT is ignored,
-    /// a DELETE gets three parts, and a GET gets 4 KiB.
+    /// that of a PATCH is read without a limit, a DELETE gets 200 kB, and a GET gets 4 KiB.
     fn connect(stop: &CancellationToken) -> DuplexStream {
         let handler: Handler = Arc::new(|request| {
             let (head, body) = request.into_parts();
@@ -171,10 +176,8 @@ mod tests {
                 match head.method {
                     http::Method::POST => read_json(&head.headers, body.0, &Budget::default()).await.into_response(),
                     http::Method::PUT => sleep(Duration::from_millis(1)).map(|()| Response::default()).await,
-                    http::Method::DELETE => {
-                        let parts = futures_util::stream::iter(["one", "two", "three"].map(Ok::<_, Infallible>));
-                        axum::body::Body::from_stream(parts).into_response()
-                    }
+                    http::Method::PATCH => format!("{:?}", body.0.collect().await.map(drop)).into_response(),
+                    http::Method::DELETE => "x".repeat(200_000).into_response(),
                     _ => "x".repeat(4_096).into_response(),
                 }
             }
@@ -202,6 +205,7 @@ mod tests {
             (&put, "200 OK", 75),
             ("GET / HT", "#request-timeout", 10),
             (post, "#request-timeout", 10),
+            ("PATCH / HTTP/1.1\r\ncontent-length: 9\r\n\r\n{", "has sent nothing", 30),
             (GET, "200 OK", 75),
         ] {
             let mut client = connect(&CancellationToken::new());
@@ -224,20 +228,38 @@ mod tests {
         }
     }
 
+    /// Connects with HTTP/2. The task ends with the connection.
+    async fn connect_http2() -> (SendRequest<String>, JoinHandle<hyper::Result<()>>) {
+        let mut builder = hyper::client::conn::http2::Builder::new(TokioExecutor::new());
+        builder.initial_stream_window_size(32 << 10);
+        let (client, connection) = builder.handshake(TokioIo::new(connect(&CancellationToken::new()))).await.unwrap();
+        (client, tokio::spawn(connection))
+    }
+
     #[tokio::test(start_paused = true)]
-    async fn http2_has_limits_for_idle_clients_and_for_those_that_take_no_response() {
-        for (window, seconds) in [(65_535, 75), (0, 30)] {
-            let mut builder = hyper::client::conn::http2::Builder::new(TokioExecutor::new());
-            builder.initial_stream_window_size(window);
-            let (mut client, connection) =
-                builder.handshake(TokioIo::new(connect(&CancellationToken::new()))).await.unwrap();
-            let connection = tokio::spawn(connection);
-            let started = Instant::now();
-            let request = http::Request::delete("http://localhost/").body(String::new()).unwrap();
-            let _response = client.send_request(request).await.unwrap();
-            let _ = timeout(Duration::from_secs(1_000), connection).await.unwrap();
-            assert_eq!(started.elapsed().as_secs(), seconds);
+    async fn http2_closes_an_idle_connection() {
+        let (mut client, connection) = connect_http2().await;
+        let started = Instant::now();
+        let request = http::Request::get("http://localhost/").body(String::new()).unwrap();
+        let _response = client.send_request(request).await.unwrap();
+        let _ = timeout(Duration::from_secs(1_000), connection).await.unwrap();
+        assert_eq!(started.elapsed().as_secs(), 75);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn http2_resets_a_response_that_is_not_read_and_keeps_a_slow_one() {
+        let (mut client, _connection) = connect_http2().await;
+        let request = || http::Request::delete("http://localhost/").body(String::new()).unwrap();
+        let unread = client.send_request(request()).await.unwrap().into_body();
+        let mut slow = client.send_request(request()).await.unwrap().into_body();
+        let mut bytes = 0;
+        while let Some(frame) = slow.frame().await {
+            let length = frame.unwrap().into_data().unwrap().len();
+            bytes += length;
+            sleep(Duration::from_secs(length as u64) / 2_000).await;
         }
+        assert_eq!(bytes, 200_000);
+        assert!(unread.collect().await.is_err());
     }
 
     #[tokio::test(start_paused = true)]

@@ -4,6 +4,7 @@ mod activity;
 mod connection;
 mod listener;
 mod requests;
+mod streams;
 mod tls;
 
 use std::convert::Infallible;

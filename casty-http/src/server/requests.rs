@@ -12,7 +12,7 @@ use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::activity::{ObservedBody, OpenRequest};
+use super::activity::{ObservedBody, OpenRequest, TimedBody};
 use crate::api::Refusal;
 use crate::body::Body;
 use crate::meters::ServerMeters;
@@ -55,15 +55,15 @@ impl Requests {
         let begun = Instant::now();
         let is_http2 = request.version() == Version::HTTP_2;
         let is_head = request.method() == Method::HEAD;
-        let mut request = request.map(|body| Body(axum::body::Body::new(body)));
+        let mut request = request.map(|body| Body(axum::body::Body::new(TimedBody::new(body))));
         request.extensions_mut().insert(stopping.clone());
         let mut place = None;
         if is_http2 {
             spell_as_http1(&mut request);
             place = Some(self.http2_places.try_acquire());
         }
-        // A failed probe would have the node restarted, although only its callers are too many.
-        let is_probe = matches!(request.uri().path(), "/livez" | "/readyz");
+        // A failed probe would have the node restarted, although only its callers are too many. A router may nest the probes.
+        let is_probe = matches!(request.uri().path().rsplit('/').next(), Some("livez" | "readyz"));
         let mut response = match (self.exceeded, &place) {
             (Some(limit), _) if !is_probe => refuse(&request, "connection", limit),
             (_, Some(Err(_))) if !is_probe => refuse(&request, "request", HTTP2_REQUESTS_MAX),

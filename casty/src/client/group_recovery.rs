@@ -20,11 +20,12 @@ const GROUP_LIST_MAX: Duration = Duration::from_secs(5);
 /// Finds the groups that have lost the majority of their replicas, and continues each of them like [`recover_group`]. Returns a result for
 /// each such group, so the list is empty if all groups have a majority. The client must be connected to a node that still has its data.
 ///
-/// It ends at the first error, unless that only concerns a state machine that no program starts. The call can be repeated.
+/// It ends at the first error, unless that only concerns a state machine that a program has not started. The call can be repeated.
 ///
 /// The command `casty recover --running` calls this function if it gets no groups.
 pub fn recover_lost_groups(client: &Client) -> BoxFuture<'_, Vec<Result<GroupRecovery, RecoverGroupError>>> {
     async move {
+        let _stays = client.inner.recoveries.read().await;
         let mut results = Vec::new();
         let mut tried = BTreeSet::new();
         loop {
@@ -57,8 +58,6 @@ async fn list_groups(client: &Client) -> Result<Vec<GroupId>, RecoverGroupError>
     let interrupted = |why: &str| RecoverGroupError::Interrupted { group: GroupId::META, why: why.to_owned() };
     let inner = &client.inner;
     let node = client.gateway.node().ok_or_else(|| interrupted("the client is not connected to a node"))?;
-    // As for a recovery, the client has to stay with a node that knows no leader.
-    inner.knows_leader.send_replace(true);
     let send = |id| inner.send_message(node.key, &ClientMessage::ListGroups { id });
     match inner.calls.ask::<Vec<GroupId>>(node.key, Instant::now() + GROUP_LIST_MAX, send).await {
         Ok(groups) if groups.is_empty() => {
@@ -78,8 +77,7 @@ pub fn recover_group(client: &Client, group: GroupId) -> BoxFuture<'_, Result<Gr
         let interrupted = |why: &str| RecoverGroupError::Interrupted { group, why: why.to_owned() };
         let inner = &client.inner;
         let node = client.gateway.node().ok_or_else(|| interrupted("the client is not connected to a node"))?;
-        // The client would leave a node that knows no leader of the meta group, but this may be the group to recover.
-        inner.knows_leader.send_replace(true);
+        let _stays = inner.recoveries.read().await;
         let send = |id| inner.send_message(node.key, &ClientMessage::RecoverGroup { id, group });
         let answer = inner.calls.ask(node.key, Instant::now() + ANSWER_MAX, send).await;
         answer.unwrap_or_else(|_| Err(interrupted("the node has not answered; it must run this release of casty")))

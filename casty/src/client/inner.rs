@@ -36,6 +36,8 @@ pub(super) struct Inner {
     pub(super) welcomed: watch::Sender<bool>,
     /// Whether the client's node knows the leader of the meta group.
     pub(super) knows_leader: watch::Sender<bool>,
+    /// Each recovery has a read lock. The client then stays with a node that knows no leader, because that node has the answer.
+    pub(super) recoveries: tokio::sync::RwLock<()>,
     /// The origin that the client has last announced to its node.
     pub(super) announced_origin: AtomicU64,
 }

@@ -139,6 +139,7 @@ impl Client {
             welcomed: watch::Sender::new(false),
             announced_origin: me.0.into(),
             knows_leader: watch::Sender::new(false),
+            recoveries: tokio::sync::RwLock::default(),
         });
         dispatch.connect(&inner);
         let mut tasks = JoinSet::new();
@@ -334,6 +335,9 @@ async fn leave_useless_nodes(inner: Arc<Inner>, gateway: Arc<GatewayLink>) {
             changed = node.changed() => if changed.is_err() { return },
             changed = knows_leader.changed() => if changed.is_err() { return },
             () = waited, if useless => {
+                if inner.recoveries.try_write().is_err() {
+                    continue;
+                }
                 gateway.change_node();
                 patience = (2 * patience).min(USELESS_AFTER_LONGEST);
             }

@@ -87,7 +87,11 @@ fn create(from: &[PathBuf], into: &Path, name: Option<&str>) -> Result<(), Strin
     };
     let recovery = recovery.map_err(|error| error.to_string())?;
     print!("{recovery}");
-    println!("start {} with the folder {}; give all other nodes empty folders", recovery.node, into.display());
+    println!(
+        "start {} with the folder {}, and not as an observer; give all other nodes empty folders",
+        recovery.node,
+        into.display()
+    );
     println!("set `join_only` on all nodes, so that the empty ones found no second cluster");
     if name.is_some() {
         println!("let its nodes hold their reminders, so that they do not repeat the work of the original");

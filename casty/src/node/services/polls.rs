@@ -91,8 +91,8 @@ impl Polls {
         answers.into_iter().flatten().fold(self.answer(poll), u64::max)
     }
 
-    /// Returns whether a group is that of a state machine which no program starts. A majority of its voters and all other reachable nodes
-    /// must say so.
+    /// Returns whether a group is that of a state machine which no program starts. All reachable nodes must say so, and the
+    /// others must be too few to run it.
     pub(crate) async fn is_unstarted_machine(&self, topology: &Topology, group: GroupId) -> bool {
         let poll = Poll::RunsMachine(group);
         let Some(placement) = topology.placements().get(&group) else { return false };
@@ -100,7 +100,8 @@ impl Polls {
             return false;
         }
         let voters = placement.holders();
-        if 2 * voters.iter().filter(|node| self.core.reaches(**node)).count() <= voters.len() {
+        let is_down = |node: &&NodeKey| topology.nodes().contains_key(*node) && !self.core.reaches(**node);
+        if 2 * voters.iter().filter(is_down).count() > voters.len() {
             return false;
         }
         let deadline = Instant::now() + POLL_MAX;

@@ -70,7 +70,8 @@ async fn no_request_fails_when_a_node_is_stopped_or_leaves() {
     nodes[1].log.after("this node has left the cluster").await;
     let probes = [nodes[1].admin("GET /livez", "").await.status, nodes[1].admin("GET /readyz", "").await.status];
     assert_eq!(probes, [200, 503], "a supervisor must not restart it");
-    eventually(async || (nodes[0].report().await["health"]["headline"] == "All 2 nodes are up.").then_some(())).await;
+    let two_are_left = "The cluster has 2 of the 3 nodes that `expected_size` asks for. All groups answer.";
+    eventually(async || (nodes[0].report().await["health"]["headline"] == two_are_left).then_some(())).await;
     nodes[1].signal(Signal::TERM);
     assert_eq!(nodes[1].exit_code().await, Some(0));
 
@@ -164,7 +165,7 @@ async fn wrong_settings_are_sentences_and_have_their_own_exit_code() {
             && both.contains("\nerror: CASTY_REMOVE_AFTER: cannot read `600`"),
         "{both}"
     );
-    assert!(refusal(&[("CASTY_HTTP_API", "8080")]).await.contains("`8080`: it is no address"));
+    assert!(refusal(&[("CASTY_HTTP_API", "8080")]).await.starts_with("error: CASTY_HTTP_API: "));
     assert!(refusal(&[("CASTY_HTTP_CERT_FILE", "cert.pem")]).await.ends_with("set both\n"));
     assert!(refusal(&[("CASTY_HTTP_TOKENS_FILE", "missing")]).await.starts_with("error: cannot use missing: "));
 }

@@ -1,12 +1,14 @@
 //! State machines that programs no longer start.
 
-use casty::admin::{inspect, recover};
+use casty::GroupId;
+use casty::admin::{RecoverGroupError, inspect, recover};
 use casty::monitor::{Finding, MonitorError, Status};
 use casty_tests::bank::*;
-use casty_tests::cluster::{Cluster, DEADLINE, Folders, config, eventually, node};
+use casty_tests::cluster::{Cluster, DEADLINE, Folders, config, eventually, node, ready};
 use casty_tests::fixtures::unpack;
 use casty_tests::health::{all_is_well, finding, health_with};
 
+use super::{add, patient};
 use crate::machines::store::{Names, names, put};
 
 #[tokio::test(start_paused = true)]
@@ -85,6 +87,67 @@ async fn a_machine_that_no_program_starts_prevents_no_backup_and_keeps_its_state
     assert_eq!(accounts.ask("alice", GetBalance).await, Ok(5));
     let empty = restored.replicate("names", Names::default()).await.unwrap();
     assert_eq!(put(&empty, "cid").await, Ok(1));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_recovery_leaves_a_machine_alone_whose_replicas_are_only_closed() {
+    let folders = Folders::new(3);
+    let mut cluster = Cluster::start_in(&folders).await;
+    let machines = names(&cluster, &[0, 1, 2]).await;
+    cluster.take(2).shutdown().await;
+    assert_eq!(put(&machines[0], "ann").await, Ok(1));
+    drop(machines);
+    cluster.stop().await;
+    cluster.start_again(&folders, 0..3).await;
+    let others = async {
+        let group = GroupId(4);
+        eventually(DEADLINE, "the outdated replica is open", || cluster.statuses().contains_key(&(2, group))).await;
+        assert_eq!(cluster.node(2).recover_group(group).await, Err(RecoverGroupError::NoReplica { group }));
+        names(&cluster, &[0, 1]).await
+    };
+    let (machines, _others) = tokio::join!(names(&cluster, &[2]), others);
+    assert_eq!(put(&machines[0], "bob").await, Ok(2));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_machine_with_too_few_voters_is_named_and_not_removed_while_they_are_cut_off() {
+    let mut cluster = Cluster::start_paused(3, patient).await;
+    let machines = names(&cluster, &[0, 1]).await;
+    for number in [4, 5] {
+        add(&mut cluster, number, |config| config).await;
+    }
+    let asked = cluster.node(2);
+    let has_five_votes = || asked.placements().first().is_some_and(|meta| meta.settled && meta.replicas.len() == 5);
+    eventually(DEADLINE, "the meta group has a majority without the first two nodes", has_five_votes).await;
+    finding(asked, Status::Degraded, "do not start the state machine `names`").await;
+
+    for inside in 0..2 {
+        for outside in 2..5 {
+            cluster.network.cut(inside, &cluster.node(outside).address());
+            cluster.network.cut(outside, &cluster.node(inside).address());
+        }
+    }
+    finding(asked, Status::Degraded, "are unreachable").await;
+    let refused = asked.monitor().remove_machine("names").await;
+    assert!(matches!(&refused, Err(MonitorError::Refused(why)) if why.contains("may still run it")), "{refused:?}");
+    cluster.network.heal();
+    names(&cluster, &[2, 3, 4]).await;
+    all_is_well(asked).await;
+    assert_eq!(put(&machines[0], "ann").await, Ok(1));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_machine_whose_replicas_have_ended_with_their_nodes_is_removed() {
+    let mut cluster = Cluster::start_paused(3, patient).await;
+    names(&cluster, &[0, 1, 2]).await;
+    for number in 0..3 {
+        cluster.crash(number);
+        let new = add(&mut cluster, number + 1, |config| config).await;
+        ready(cluster.node(new)).await;
+    }
+    finding(cluster.node(3), Status::Degraded, "No program starts the state machine `names`").await;
+    cluster.node(3).monitor().remove_machine("names").await.unwrap();
+    all_is_well(cluster.node(3)).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -359,13 +359,15 @@ fn only_a_spare_takes_the_replicas_of_an_unreachable_node_and_it_takes_no_others
         assert_eq!(holders(&placements), holders(&before), "{size} nodes copy nothing for a restart");
 
         nodes.insert(NodeKey(99), NodeStatus::Available);
+        // The meta group may get more votes first.
+        placements.remove(&GroupId::META);
         let (group, replicas) = changes(&placements, &nodes).remove(0);
         assert!(
             before[&group].replicas.contains(&NodeKey(1)) && !replicas.contains(&NodeKey(1)),
             "{size}: {replicas:?}"
         );
         settle(&mut placements, &nodes);
-        for (_, placement) in placements.iter().filter(|(group, _)| **group != GroupId::META) {
+        for placement in placements.values() {
             assert!(!placement.replicas.contains(&NodeKey(1)) || !placement.replicas.contains(&NodeKey(99)));
         }
     }

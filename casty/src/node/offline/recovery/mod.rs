@@ -38,6 +38,8 @@ pub struct Recovery {
     pub cluster: String,
     /// The groups of the cluster.
     pub groups: Vec<RecoveredGroup>,
+    /// The state machines of the cluster. The program of the node must start each of them, because it has their only replicas.
+    pub machines: Vec<String>,
     /// The state machines that are in no file, and start empty.
     pub lost_machines: Vec<String>,
 }
@@ -267,7 +269,7 @@ fn gather(from: &[PathBuf], into: &Path, name: Option<String>) -> Result<Gathere
     }
     let Known { placed, machines, .. } = known(meta, &meta.group(GroupId::META)?).map_err(io::Error::other)?;
     let mut lost_machines = Vec::new();
-    for (name, group) in machines {
+    for (name, group) in machines.iter().cloned() {
         // Without a log that names a voter, the machine could never start again.
         if !recovered.iter().any(|report| report.group == group) {
             recovered.push(RecoveredGroup::lost(group));
@@ -280,8 +282,14 @@ fn gather(from: &[PathBuf], into: &Path, name: Option<String>) -> Result<Gathere
     let Identity { node, cluster } = primary.salvage.identity().clone();
     let identity = Identity { node, cluster: name.unwrap_or(cluster) };
     OfflineFile::gather(into, &identity, best)?;
-    let recovery =
-        Recovery { node: identity.node.clone(), cluster: identity.cluster.clone(), groups: recovered, lost_machines };
+    let machines = machines.into_iter().map(|(name, _)| name).collect();
+    let recovery = Recovery {
+        node: identity.node.clone(),
+        cluster: identity.cluster.clone(),
+        groups: recovered,
+        machines,
+        lost_machines,
+    };
     let (last_incarnation, charter) = (primary.node.incarnation, primary.charter.clone());
     let level = sources.iter().filter_map(|source| source.level.clone()).max();
     Ok(Gathered { identity, last_incarnation, charter, level, placed, seen, recovery })
@@ -336,6 +344,13 @@ impl fmt::Display for Recovery {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "recovered the cluster {:?} with the node {}:", self.cluster, self.node)?;
         self.groups.iter().try_for_each(|group| writeln!(f, "  {group}"))?;
+        for name in &self.machines {
+            writeln!(
+                f,
+                "the program of {} must start the state machine {name:?}, also if it did not before",
+                self.node
+            )?;
+        }
         for name in &self.lost_machines {
             writeln!(f, "the state machine {name:?} is in no file, and starts empty")?;
         }

@@ -34,6 +34,11 @@ impl Plan {
             let entry = topology.nodes().get(node);
             entry.is_some_and(|entry| entry.role == Role::Replica) && !placement.leaving.contains(node)
         };
+        // The log of a state machine is only open while the program runs the machine. A closed one may be the most recent replica.
+        let is_closed = |node: &NodeKey| replicas.get(node).is_some_and(|replica| *replica == ReplicaReport::default());
+        if topology.begun_machines().any(|(_, it)| it == group) && placement.holders().iter().any(is_closed) {
+            return Err(RecoverGroupError::NoReplica { group });
+        }
         let fit = || replicas.iter().filter(|(node, _)| may_vote(node));
         let written = fit().filter(|(_, replica)| replica.last.is_some()).max_by_key(|(_, replica)| replica.last);
         // A state machine can start again only on a node that has it. Such a node has opened the group.

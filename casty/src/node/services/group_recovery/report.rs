@@ -53,8 +53,11 @@ pub enum RecoverGroupError {
         /// The node.
         node: NodeId,
     },
-    /// No reachable node can have a replica of the group.
-    #[error("no reachable node can continue {group:?}: start a node that has its state machine")]
+    /// No reachable node can have a replica of the group, or one that has a replica has not started its state machine.
+    #[error(
+        "no reachable node can continue {group:?}: start its state machine on all nodes that had it; for another group, start a node that is \
+         no observer, or restore a backup"
+    )]
     NoReplica {
         /// The group.
         group: GroupId,

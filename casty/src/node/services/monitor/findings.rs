@@ -180,10 +180,14 @@ impl Survey<'_> {
 
     fn machines(&self) -> Vec<Finding> {
         let mut findings = Vec::new();
-        for group in self.groups_that(|group| !group.without_machine.is_empty()) {
+        for group in &self.groups {
+            let missed = self.missed_by_machine(group);
+            if missed.is_empty() {
+                continue;
+            }
             let name = self.machine(group.id);
-            let nodes = self.names(group.without_machine.iter().copied(), "and");
-            let verb = form(group.without_machine.len(), "does", "do");
+            let verb = form(missed.len(), "does", "do");
+            let nodes = self.names(missed, "and");
             findings.push(Finding {
                 status: if group.has_majority() { Degraded } else { Unavailable },
                 text: format!("{nodes} {verb} not start the state machine `{}`.", label(&name)),

@@ -46,7 +46,8 @@ impl Monitor {
     ///
     /// # Errors
     ///
-    /// Fails with [`MonitorError::Refused`] if a reachable node has started the machine or may still do so, and below
+    /// Fails with [`MonitorError::Refused`] if a reachable node has started the machine or may still do so, if most of
+    /// its voters are unreachable, and below
     /// [level](crate::cluster::Node::level) 2.
     pub fn remove_machine<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<(), MonitorError>> {
         async move {
@@ -57,7 +58,7 @@ impl Monitor {
             let (_, group) = topology.begun_machines().find(|(it, _)| *it == name).ok_or_else(unknown)?;
             if topology.level().number < Level::MACHINE_REMOVALS {
                 return Err(MonitorError::Refused(cannot(
-                    "the cluster is below level 2; upgrade all nodes, and wait until it rises",
+                    "the cluster is below level 2; it rises when all nodes are upgraded and reachable",
                 )));
             }
             let survey = monitoring.ask_all(&topology).await;
@@ -68,6 +69,11 @@ impl Monitor {
                 let why =
                     format!("{users} may still use it; deploy all nodes without it, and wait until they are ready");
                 return Err(MonitorError::Refused(cannot(&why)));
+            }
+            if !survey.unused.iter().any(|unused| unused.id == group) {
+                return Err(MonitorError::Refused(cannot(
+                    "most of its voters are unreachable, and may still run it; start them",
+                )));
             }
             monitoring.decide(Command::RemoveMachine { group }, cannot).await?;
             let is_removed = || monitoring.core.topology().is_some_and(|now| now.machine(name) != Some(group));

@@ -144,8 +144,11 @@ impl<'a> Survey<'a> {
             standing
         };
         let begun = topology.placements().iter().filter(|(group, _)| topology.has_begun(**group));
-        let is_unused =
-            |group: &Standing| !group.is_lost() && reachable.iter().all(|node| lacks_machine(*node, group.id));
+        let is_unused = |group: &Standing| {
+            let may_run_elsewhere =
+                group.has_majority_that(|node| topology.nodes().contains_key(&node) && !reachable.contains(&node));
+            !may_run_elsewhere && reachable.iter().all(|node| lacks_machine(*node, group.id))
+        };
         let (unused, groups) = begun.map(standing).partition(is_unused);
         Self {
             topology,
@@ -183,6 +186,19 @@ impl<'a> Survey<'a> {
             4 => 3,
             votes => votes,
         }
+    }
+
+    /// Returns the nodes that a state machine needs, and that do not start it: its voters, and others while it has too few voters.
+    pub(super) fn missed_by_machine(&self, group: &Standing) -> BTreeSet<NodeKey> {
+        let mut missed = group.without_machine.clone();
+        let is_machine = self.topology.begun_machines().any(|(_, it)| it == group.id);
+        let is_staying = |node: &NodeKey| self.topology.nodes().get(node).is_some_and(|it| it.stay == Stay::Stays);
+        if is_machine && group.voters().into_iter().filter(is_staying).count() < 3 {
+            let may_vote = |node: &NodeKey| is_staying(node) && self.topology.nodes()[node].role == Role::Replica;
+            let others = self.vitals.iter().filter(|(node, vitals)| may_vote(node) && vitals.lacks_machine(group.id));
+            missed.extend(others.map(|(node, _)| *node));
+        }
+        missed
     }
 
     /// Returns whether a voter never votes again, because a later incarnation of its node runs.
@@ -254,7 +270,7 @@ impl<'a> Survey<'a> {
             let (down, behind): (Vec<_>, Vec<_>) = lacking.partition(|other| self.is_down(*other));
             let remedy = match (self.names(down, "and"), self.names(behind.iter().copied(), "and")) {
                 (down, _) if !down.is_empty() => format!("Start {down} first."),
-                _ if stopped.iter().all(|group| !group.without_machine.is_empty()) => format!(
+                _ if stopped.iter().all(|group| !self.missed_by_machine(group).is_empty()) => format!(
                     "Other nodes do not start the state machine `{}`. If the new program no longer has it, stop the node anyway.",
                     label(&self.machine(stopped[0].id))
                 ),
@@ -296,7 +312,7 @@ impl<'a> Survey<'a> {
         if let Some(group) = self.unused.iter().find(|group| group.voters().contains(&node)) {
             let name = argument(self.machine(group.id));
             return Some(format!(
-                "it has a vote in a state machine that no program starts; run `casty remove-machine {name}` first"
+                "it has a vote in a state machine that no program starts; start that again, or run `casty remove-machine {name}` first"
             ));
         }
         let depends = |group: &&Standing| {
