@@ -56,7 +56,8 @@ def check_settings(work: Path) -> None:
     deployments: list[Variables] = [service["environment"] for service in services.values()]
     deployments += [of_kubernetes(), {"CASTY_CONFIG": str(DEPLOY / "systemd/shop.toml")}]
     for variables in deployments:
-        variables = variables | {"CASTY_SECRET_FILE": str(work / "secrets/secret")}
+        files = {"CASTY_SECRET_FILE": work / "secrets/secret", "CASTY_HTTP_TOKENS_FILE": work / "secrets/tokens"}
+        variables = variables | {name: str(file) for name, file in files.items()}
         report = json.loads(run(PROGRAMS / "casty", "config", "--json", variables=variables))
         unread = {setting["key"] for setting in report["values"] if setting["value"] is None}
         assert unread <= OF_OTHERS and not report["warnings"], report
