@@ -100,6 +100,8 @@ pub use weak::WeakActorRef;
 pub(crate) use env::IDLE_PERIOD;
 pub(crate) use message::{Decode, reply_decoder};
 pub(crate) use provided::Provided;
+#[cfg(feature = "sim")]
+pub(crate) use refusal::NOT_DUE;
 pub(crate) use refusal::{Refusal, reason_of_cycle};
 pub(crate) use shutdown::on_shutdown_signal;
 

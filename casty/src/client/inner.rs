@@ -156,7 +156,7 @@ impl Inbound for Dispatch {
                 inner.cluster.lock().lost(Instant::now());
                 inner.links.set_attached(false);
                 inner.links.level.store(0, Ordering::Release);
-                inner.router.learn_all(&[]);
+                inner.router.gateway_lost();
             }
             _ => {}
         }

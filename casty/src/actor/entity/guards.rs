@@ -9,7 +9,7 @@ use super::ledger::{Consumed, Firing, Trigger};
 use super::life::CellTask;
 use super::{Cause, Reply, Undelivered};
 use crate::actor::env::CLOCK_TOLERANCE;
-use crate::actor::refusal::KEY_REUSED;
+use crate::actor::refusal::{KEY_REUSED, NOT_DUE};
 use crate::actor::stored::{
     Action, Chain, FollowUp, Guard, KeyGuard, Number, Operation, PostGuard, ReminderGuard, Space, StoredMessage,
     StoredPost, StoredReminder, StoredReply, millis, pack, unpack,
@@ -199,7 +199,7 @@ impl CellTask {
         let (reminder, open) = row.reminder()?;
         let now = self.core.env.now();
         if result.is_none() && millis(now + 2 * CLOCK_TOLERANCE) < reminder.planned {
-            return Err("it is not due, because the time of the cluster has gone back".to_owned());
+            return Err(NOT_DUE.to_owned());
         }
         let is_open = open.is_some();
         let next = match open.and_then(|open| open.next) {

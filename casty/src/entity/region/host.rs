@@ -7,12 +7,12 @@ use std::time::Duration;
 use super::open::{CellKey, Input, Requests, Started, Starting, Surroundings};
 use super::{Region, RegionParts};
 use crate::actor::entity::{CellParts, HOOK_SHARD, HandlerGate, HandlerOutcome, HandlerTime, Host, Report, Rows};
-use crate::actor::stored::millis;
+use crate::actor::stored::{Space, StoredReminder, millis};
 use crate::base::{BoxError, EntityId, Level, NodeKey, RequestId, SessionId, stable_hash_parts};
 use crate::entity::handle::EntityPath;
 use crate::entity::meters::EntityMeters;
 use crate::entity::runner;
-use crate::entity::table::Row;
+use crate::entity::table::{Row, RowName};
 use crate::entity::types::TypeStatus;
 use crate::entity::{EntityTypes, Router};
 use crate::raft::Group;
@@ -62,8 +62,15 @@ impl Surroundings for OnNode {
             .collect()
     }
 
-    fn time_of_moves(&self) -> Option<u64> {
-        (self.region.level.load(Ordering::Relaxed) >= Level::OPERATIONS).then(|| millis(self.router.env().now()))
+    fn time_of_retry(&self, row: &RowName) -> Option<u64> {
+        if self.region.level.load(Ordering::Relaxed) < Level::OPERATIONS {
+            return None;
+        }
+        let now = millis(self.router.env().now());
+        // The present time may come from a clock that is ahead. A leader with the right time would then wait for it.
+        let reminder = self.parts.state.entity_row(row).ok().flatten().filter(|_| row.space == Space::Reminders);
+        let planned = reminder.and_then(|stored| StoredReminder::planned_in(&stored.content));
+        Some(planned.map_or(now, |planned| planned.min(now)))
     }
 
     fn start(&self, starting: &Starting, row: Row, requests: Requests) -> Result<Started, BoxError> {

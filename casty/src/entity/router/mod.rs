@@ -390,6 +390,16 @@ impl Router {
         self.learn(leading);
     }
 
+    /// Handles the loss of a client's gateway.
+    ///
+    /// The terms of the next gateway may be lower: one that hides splits from the client announces the sum of a family's terms.
+    pub(crate) fn gateway_lost(&self) {
+        self.change_all(|queue| {
+            queue.clear_leader(Instant::now());
+            queue.forget_announcements();
+        });
+    }
+
     /// Handles a peer that cannot be reached. Its process may still run, so it does not count as a lost leader.
     pub(crate) fn peer_unreachable(&self, peer: NodeKey) {
         self.change_all(|queue| {

@@ -277,3 +277,13 @@ async fn a_request_under_a_new_origin_waits_for_those_of_the_one_before_also_thr
     test.router.tick();
     assert_eq!((test.sent_to(), test.last_sent().0.session.origin), (vec![2], test.router.origin()));
 }
+
+#[tokio::test(start_paused = true)]
+async fn the_next_gateway_of_a_client_may_announce_a_lower_term() {
+    let test = TestRouter::new();
+    test.leads(5, true);
+    test.router.gateway_lost();
+    let _end = test.ask();
+    test.leads(2, true);
+    assert_eq!(test.sent_to(), [2]);
+}

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
+use crate::actor::NOT_DUE;
 use crate::actor::Registered;
 use crate::base::BoxError;
 use crate::entity::Entities;
@@ -49,8 +50,10 @@ where
 pub(super) async fn watch_stuck<A: Registered>(client: &Client, entities: &Entities<A>) {
     while client.goes_on() && !client.has_seen_failures() {
         let mut stuck = entities.stuck().await.unwrap_or_default();
-        // After a jump of the time, work seems late that has just been stored.
-        stuck.retain(|work| work.failures() > 0 || !client.clocks_differ());
+        if client.clocks_differ() {
+            // After a jump forwards, work seems late that has just been stored. After a jump back, a firing is refused as too early.
+            stuck.retain(|work| work.failures() > 0 && work.reason() != NOT_DUE);
+        }
         // A failure may have begun during the listing.
         if let Some(first) = stuck.first().filter(|_| !client.has_seen_failures()) {
             client.violates("without a failure, no work is stuck", first.to_string());

@@ -317,21 +317,17 @@ impl OpenRegion {
                     None => Outcome::Full,
                 }
             }
-            Some(Ok(Order::Repair(repair))) => match self.starts.node.time_of_moves() {
-                Some(due) => {
-                    let (space, entity_type, entity) = (repair.space(), session.entity_type, request.entity.clone());
+            Some(Ok(Order::Repair(repair))) => {
+                let entity = request.entity.clone();
+                let row =
+                    RowName { space: repair.space(), entity_type: session.entity_type, entity, name: repair.name };
+                if let Some(due) = self.starts.node.time_of_retry(&row) {
                     let to = (!repair.discards).then(|| (Timing { due, ..Timing::default() }, String::new()));
-                    let batch = self.log.push_move(Move {
-                        row: RowName { space, entity_type, entity, name: repair.name },
-                        number: repair.number,
-                        to,
-                    });
+                    let batch = self.log.push_move(Move { row, number: repair.number, to });
                     return self.confirm(id, reasons::flag(true), batch);
                 }
-                None => Outcome::Unavailable(
-                    "this node does not know yet that the cluster has reminders and posts".to_owned(),
-                ),
-            },
+                Outcome::Unavailable("this node does not know yet that the cluster has reminders and posts".to_owned())
+            }
         };
         self.sessions.finish(id, outcome, &mut ready.answers);
     }

@@ -17,7 +17,7 @@ use crate::entity::protocol::{Outcome, RegionMessage, Request, RouterMessage};
 use crate::entity::region::replies::Charge;
 use crate::entity::region::{LiveEntities, Replies};
 use crate::entity::settings::EntityTypeSettings;
-use crate::entity::table::{Move, Record, Reply, Row, SharedState};
+use crate::entity::table::{Move, Record, Reply, Row, RowName, SharedState};
 use crate::entity::types::TypeStatus;
 use crate::entity::{EntityTypes, ExternalStore};
 use crate::raft::LeaderId;
@@ -69,8 +69,8 @@ pub(crate) trait Surroundings: Send {
     /// Returns the other voters that this node is connected with, in order.
     fn other_voters(&self) -> Vec<NodeKey>;
 
-    /// Returns the time of the cluster in milliseconds, if the log may have moves.
-    fn time_of_moves(&self) -> Option<u64>;
+    /// Returns a time of the cluster at which a row is due by any clock that may fire it, if the log may have moves.
+    fn time_of_retry(&self, row: &RowName) -> Option<u64>;
 
     /// Starts a cell for these requests.
     fn start(&self, starting: &Starting, row: Row, requests: Requests) -> Result<Started, BoxError>;

@@ -238,6 +238,11 @@ impl GroupQueue {
         }
     }
 
+    /// Accepts any next announcement, also one with a lower term.
+    pub(super) fn forget_announcements(&mut self) {
+        self.newest = (0, 0, false);
+    }
+
     /// Handles a broken connection to `peer`.
     ///
     /// If `peer` was the leader, one of its requests may have crashed it. So a request that two lost leaders had is

@@ -12,6 +12,7 @@ use crate::entity::meters::EntityMeters;
 use crate::entity::region::open::{CellKey, Requests, Started, Starting, Surroundings};
 use crate::entity::settings::EntityTypeSettings;
 use crate::entity::table::Row;
+use crate::entity::table::RowName;
 use crate::entity::types::TypeStatus;
 use crate::entity::{Acknowledge, EntityTypes, ExternalStore};
 use crate::state::Layout;
@@ -112,7 +113,7 @@ impl Surroundings for Node {
         vec![ROUTER]
     }
 
-    fn time_of_moves(&self) -> Option<u64> {
+    fn time_of_retry(&self, _: &RowName) -> Option<u64> {
         Some(0)
     }
 
