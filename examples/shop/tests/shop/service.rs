@@ -167,7 +167,8 @@ async fn wrong_settings_are_sentences_and_have_their_own_exit_code() {
     );
     assert!(refusal(&[("CASTY_HTTP_API", "8080")]).await.starts_with("error: CASTY_HTTP_API: "));
     assert!(refusal(&[("CASTY_HTTP_CERT_FILE", "cert.pem")]).await.ends_with("set both\n"));
-    assert!(refusal(&[("CASTY_HTTP_TOKENS_FILE", "missing")]).await.starts_with("error: cannot use missing: "));
+    let missing = refusal(&[("CASTY_HTTP_TOKENS_FILE", "missing")]).await;
+    assert!(missing.starts_with("error: CASTY_HTTP_TOKENS_FILE: cannot read the file: "), "{missing}");
 }
 
 #[tokio::test]
