@@ -35,7 +35,7 @@ export class Mock {
   ids = Array.from({ length: 45 }, (_, i) => `acme-${String(i).padStart(3, '0')}`);
   fields = reports.fields();
   /** @type {Partial<Entity>} */ entity = {};
-  /** @type {StuckList} */ stuck = { stuck: reports.stuck(), errors: [] };
+  /** @type {StuckList} */ stuck = { stuck: reports.stuck(), count: reports.stuck().length, is_cut: false, errors: [] };
   /** @type {Record<string, Answer | Promise<Answer | undefined> | undefined>} Replaces or delays the answers of a path. */ faults = {};
   /** @type {string | null} The role of a caller without a token, as with a program's own login. */ login = null;
   /** @type {string[]} The path and the body of each request to the API. */ requests = [];
@@ -91,7 +91,10 @@ export class Mock {
       return [200, 'application/json', reports.entity(this.fields, { type, id, stuck, ...this.entity })];
     }
     if (!this.stuck.stuck.some((item) => item.key === key)) return problem(404, `cannot ${path} it: it is no longer stuck`);
-    if (path === 'discard') this.stuck.stuck = this.stuck.stuck.filter((item) => item.key !== key);
+    if (path === 'discard') {
+      const stuck = this.stuck.stuck.filter((item) => item.key !== key);
+      this.stuck = { ...this.stuck, stuck, count: stuck.length };
+    }
     return json({}, 202);
   }
 }

@@ -58,6 +58,7 @@ export function report({ nodes = 5, groups: count = nodes * 4, down = [], second
       { time_ms: START_MS - 200_000_000, status: 'ok', text: 'node-3 joined' },
     ],
     stuck: 2,
+    stuck_is_cut: false,
     bucket_bounds_us: BOUNDS,
     backup: null,
   };

@@ -41,7 +41,7 @@ withMock('a discard needs a confirmation, and hits its item also after the list 
 withMock('a refusal, an incomplete list and an empty list have their words', async (mock) => {
   await open(mock, 'operate', '#/stuck');
   await sees(page, '.stuck', 'acme-042');
-  mock.stuck = { stuck: [], errors: ['cannot list group 3: it has no leader'] };
+  mock.stuck = { stuck: [], count: 0, is_cut: false, errors: ['cannot list group 3: it has no leader'] };
   await button('Retry now').first().click();
   await sees(page, 'main', 'Cannot retry it: it is no longer stuck.', 'This list is incomplete. Cannot list group 3');
   assert.equal(await page.locator('.empty').count(), 0);
