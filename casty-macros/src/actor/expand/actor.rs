@@ -183,7 +183,9 @@ fn dispatch(model: &Model, names: &Names<'_>) -> TokenStream {
 fn call(handler: &Handler) -> TokenStream {
     let (ident, args) = (&handler.ident, &handler.args);
     let casty = Casty.at(ident.span());
-    let call = quote_spanned!(ident.span()=> Self::#ident(self, #(#args),*));
+    // The handler may be an argument of a user's macro. `self` must still mean the receiver of the generated method.
+    let receiver = syn::token::SelfValue(Span::call_site().located_at(ident.span()));
+    let call = quote_spanned!(ident.span()=> Self::#ident(#receiver, #(#args),*));
     match (handler.is_async, handler.is_read) {
         (false, _) => call,
         (true, false) => quote_spanned!(ident.span()=> #casty::write_handler(#call).await),
