@@ -8,6 +8,9 @@ use crate::actor::{Payload, Refusal, WireMessage};
 use crate::base::{label, line};
 use crate::codec::{EncodeError, Format, Shape, buffer, stack, tag_of_version};
 
+/// The remedy for a missing handler. Rows of earlier releases have the same words.
+const KEEP_THE_HANDLER: &str = "; keep the handler until no stored message needs it";
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StoredMessage {
     /// The wire name.
@@ -38,16 +41,24 @@ impl StoredMessage {
         Ok(Self { name: name.to_owned(), version, schema: format.schema().to_owned(), body })
     }
 
+    /// Returns the wire tag of the message in its version.
+    pub(crate) fn tag(&self) -> u32 {
+        tag_of_version(&self.name, self.version)
+    }
+
+    /// Returns the part of a failure's cause that names a missing handler, if that is the cause.
+    pub(crate) fn missing_handler(cause: &str) -> Option<&str> {
+        cause.strip_suffix(KEEP_THE_HANDLER)
+    }
+
     /// Returns the tag of the message, if an actor with these messages can read it. The error says what its program lacks.
     pub(crate) fn tag_in(&self, actor: &str, messages: &[MessageOf]) -> Result<u32, String> {
-        let (name, version, tag) = (label(&self.name), self.version, tag_of_version(&self.name, self.version));
+        let (name, version, tag) = (label(&self.name), self.version, self.tag());
         let Some(message) = messages.iter().find(|message| message.tag == tag) else {
-            return Err(format!(
-                "`{actor}` has no handler for `{name}` of version {version}; keep the handler until no stored message needs it"
-            ));
+            return Err(format!("`{actor}` has no handler for `{name}` of version {version}{KEEP_THE_HANDLER}"));
         };
         let format = Format::of(message.shape);
-        if format.reads(&self.schema) {
+        if format.reads_message(&self.schema) {
             return Ok(tag);
         }
         Err(format!(

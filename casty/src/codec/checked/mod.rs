@@ -159,6 +159,11 @@ impl Format {
         [Fit::Reads, Fit::Exchanges].iter().any(|fit| fit.holds(stored, self.schema()))
     }
 
+    /// Returns whether messages that were stored with this schema can be read. Their Rust type may have had another name.
+    pub(crate) fn reads_message(&self, stored: &str) -> bool {
+        [Fit::Reads, Fit::Exchanges].iter().any(|fit| fit.holds_for_message(stored, self.schema()))
+    }
+
     /// Checks that this program accepts the bytes of a message or a reply. That is not required of a value that is only sent.
     pub(crate) fn verify_stored(&self, of: &'static str, bytes: &[u8]) -> Result<(), EncodeError> {
         let remedy = "make the `Deserialize` of its types read what their `Serialize` writes";

@@ -21,7 +21,24 @@ impl Fit {
             return true;
         }
         let (Some(earlier), Some(later)) = (Schema::parse(earlier), Schema::parse(later)) else { return false };
-        self.reads(&later, &earlier) && (self == Self::Reads || self.reads(&earlier, &later))
+        self.holds_for(&earlier, &later)
+    }
+
+    /// Returns whether two messages fit. Their wire name identifies them, so the names of their outermost types may differ.
+    pub(crate) fn holds_for_message(self, earlier: &str, later: &str) -> bool {
+        if earlier == later {
+            return true;
+        }
+        let (Some(earlier), Some(mut later)) = (Schema::parse(earlier), Schema::parse(later)) else { return false };
+        let (before, now) = (earlier.outermost(), later.outermost());
+        if earlier.nodes[before].kind == later.nodes[now].kind {
+            later.nodes[now].name.clone_from(&earlier.nodes[before].name);
+        }
+        self.holds_for(&earlier, &later)
+    }
+
+    fn holds_for(self, earlier: &Schema, later: &Schema) -> bool {
+        self.reads(later, earlier) && (self == Self::Reads || self.reads(earlier, later))
     }
 
     fn reads(self, reader: &Schema, writer: &Schema) -> bool {
@@ -65,6 +82,16 @@ impl Fit {
         }
         let is_given = |ours: &Part| ours.is_optional || writer.parts.iter().any(|theirs| share_a_name(ours, theirs));
         (reader.kind == Kind::Enum || reader.parts.iter().all(is_given)).then_some(pairs)
+    }
+}
+
+impl Schema {
+    /// Returns the type itself, or its content if it is self-describing.
+    fn outermost(&self) -> Slot {
+        match &self.nodes[0] {
+            Node { kind: Kind::Described, parts, .. } => parts.first().map_or(0, |content| content.slot),
+            _ => 0,
+        }
     }
 }
 
