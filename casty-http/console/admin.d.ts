@@ -41,6 +41,8 @@ interface Member {
   unreachable_since_ms: number | null;
   removal_ms: number | null;
   stop: { allowed: boolean; groups: number[]; reason: string };
+  /** The id is equal for programs with the same entity types, versions and messages. */
+  program: { id: string; versions: Record<string, number> } | null;
   details: Details | null;
 }
 

@@ -202,6 +202,8 @@ pub fn handler(_args: TokenStream, item: TokenStream) -> TokenStream {
 ///   change of the shape. Default: 1.
 /// - `default(limit)`, `default(limit = path)`: fields that earlier versions do not have. They get `Default::default()`, or the
 ///   value that the function returns.
+/// - `back_to = 1`: programs with this version or a later one may run the entities too, and keep the fields that they do not know. So a
+///   deploy that only adds fields can be undone.
 /// - `renamed(limit = maximum)`: the field `limit` was called `maximum`.
 /// - `removed(color)`: the field `color` no longer exists. Its stored values are dropped.
 /// - `migrate(1 = path)`: a `fn(&mut OldState) -> Result<(), BoxError>` that converts the state from version 1 to version 2.

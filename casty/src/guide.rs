@@ -15,6 +15,10 @@ pub mod durable {}
 pub mod state {}
 
 #[cfg(feature = "cluster")]
+#[doc = include_str!("docs/deploys.md")]
+pub mod deploys {}
+
+#[cfg(feature = "cluster")]
 #[doc = include_str!("docs/cluster.md")]
 pub mod cluster {}
 

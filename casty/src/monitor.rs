@@ -8,6 +8,6 @@ pub use crate::node::services::monitor::entities::{
 };
 pub use crate::node::services::monitor::view::{
     ClusterReport, Disk, Event, Finding, GroupKind, GroupReport, HandlerReport, Health, Histogram, NodeDetails,
-    NodeReport, NodeState, ReplicaReport, ReplicaState, Status, Stop, TypeReport,
+    NodeReport, NodeState, ProgramReport, ReplicaReport, ReplicaState, Status, Stop, TypeReport,
 };
 pub use crate::node::services::monitor::{Monitor, MonitorError};

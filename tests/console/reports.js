@@ -43,6 +43,7 @@ export function report({ nodes = 5, groups: count = nodes * 4, down = [], second
         unreachable_since_ms: isDown ? START_MS - 102_000 : null,
         removal_ms: isDown ? START_MS + 498_000 : null,
         stop: { allowed: !stops.length, groups: stops.map((group) => group.id), reason },
+        program: isDown ? null : { id: '5f3a91c2', versions: { account: 1, payout: 1, statement: 1 } },
         details: isDown ? null : details(i, second),
       };
     }),

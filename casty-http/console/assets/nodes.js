@@ -81,7 +81,7 @@ function row(report, node, replicas, stopped) {
   const { id, details, stop } = node;
   const isSelected = state.selectedNode === id;
   const isDown = node.state === 'unreachable';
-  const place = [node.state === 'leaving' && 'Leaving', node.address, node.zone].filter(Boolean).join(' · ');
+  const place = [node.state === 'leaving' && 'Leaving', program(report, node), node.address, node.zone].filter(Boolean).join(' · ');
   const sign = isDown ? icon('unavailable') : node.state === 'leaving' ? icon('next') : html`<i></i>`;
   const since = node.unreachable_since_ms;
   return html`
@@ -105,7 +105,21 @@ function row(report, node, replicas, stopped) {
     </div>
     ${isSelected && !isDown ? html`
       <div class="reason" role="row"><p role="cell" aria-colspan="6"><b>${prose(stop.reason)}</b>
-        ${details && `Release ${details.release}, up for ${duration(report.time_ms - details.started_ms)}.`}</p></div>` : nothing}`;
+        ${details && `Release ${details.release}, up for ${duration(report.time_ms - details.started_ms)}.`}
+        ${node.program && `Program ${node.program.id}${versions(report, node)}.`}</p></div>` : nothing}`;
+}
+
+/** Names the program of a node while the programs differ. @param {Cluster} report @param {Member} node */
+function program(report, node) {
+  const differs = report.nodes.some((other) => other.program && other.program.id !== node.program?.id);
+  return differs && node.program ? `Program ${node.program.id}` : null;
+}
+
+/** Lists the versions in which the program of a node differs from another one. @param {Cluster} report @param {Member} node */
+function versions(report, node) {
+  return Object.entries(node.program?.versions ?? {})
+    .filter(([type, version]) => report.nodes.some((other) => other.program && other.program.versions[type] !== version))
+    .map(([type, version]) => `, ${type} version ${version}`).join('');
 }
 
 /** @param {Cluster} report @param {Replicas} replicas @param {number[]} stopped */

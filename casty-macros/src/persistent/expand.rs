@@ -31,6 +31,9 @@ pub(crate) fn persistent(model: &Model, fields: &[Field<'_>]) -> TokenStream {
     });
     let save_default = save_default(model, fields);
     let keeps_all = model.args.named.is_empty() && model.args.except.is_empty();
+    let back_to = model.args.back_to.as_ref().and_then(|literal| literal.base10_parse::<u32>().ok());
+    let back_to =
+        back_to.map(|it| quote!(const __BACK_TO: ::core::option::Option<u32> = ::core::option::Option::Some(#it);));
     quote! {
         #item
 
@@ -44,6 +47,7 @@ pub(crate) fn persistent(model: &Model, fields: &[Field<'_>]) -> TokenStream {
         {
             const LAYOUT: &'static #casty::Layout = &#layout;
             const __KEEPS_ALL: bool = #keeps_all;
+            #back_to
 
             #[allow(unused_variables)]
             fn save(&self, saver: &mut #casty::Saver<'_>) -> ::core::result::Result<(), #casty::EncodeError> {

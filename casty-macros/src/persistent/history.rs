@@ -35,10 +35,44 @@ pub(super) fn check<'a>(model: &'a Model, fields: &mut [Field<'a>], errors: &mut
         }
     }
     events(&model.args, errors);
+    errors.take(check_back_to(&model.args, version));
     if version == 1
         && let Some(name) = model.args.renamed.iter().map(|renamed| &renamed.old).chain(&model.args.removed).next()
     {
         errors.add(name, "version 1 has no older versions: write `version = 2`");
+    }
+}
+
+/// Reports an error if the versions from `back_to` on cannot run this state. Only a node knows when a field was renamed or removed, so it
+/// checks the rest at its start.
+fn check_back_to(args: &Args, version: u32) -> syn::Result<()> {
+    let Some(literal) = &args.back_to else { return Ok(()) };
+    let back_to: u32 = literal.base10_parse()?;
+    let refuse = |message: String| Err(syn::Error::new(literal.span(), message));
+    if back_to >= version {
+        return refuse(format!(
+            "`back_to` names an older version, and this is version {version}: raise `version`, or remove `back_to`"
+        ));
+    }
+    let remedy = |first: u32| match first < version {
+        true => format!("raise `back_to` to {first}, or remove it"),
+        false => "remove `back_to`, because this deploy is one-way".to_owned(),
+    };
+    let conversions = [("migrate", &args.migrations), ("upcast", &args.upcasts)];
+    let conversions = conversions.into_iter().flat_map(|(argument, list)| list.iter().map(move |it| (argument, it)));
+    let last = conversions.filter_map(|(argument, it)| Some((it.from.base10_parse::<u32>().ok()?, argument))).max();
+    if let Some((from, argument)) = last.filter(|(from, _)| (back_to..version).contains(from)) {
+        return refuse(format!(
+            "version {from} cannot read what `{argument}({from} = …)` has converted: {}",
+            remedy(from + 1)
+        ));
+    }
+    let gone = args.renamed.iter().map(|renamed| &renamed.old).chain(&args.removed).next();
+    match gone.filter(|_| back_to == 1) {
+        Some(field) => {
+            refuse(format!("an older version needs the field `{field}`, which this one no longer has: {}", remedy(2)))
+        }
+        None => Ok(()),
     }
 }
 
@@ -160,6 +194,18 @@ mod tests {
         assert_eq!(mistakes(quote!(version = 3, migrate(1 = f, 1 = g))), ["version 1 is given twice"]);
         assert!(mistakes(quote!(version = 2, migrate(f)))[0].contains("give a function for each old version"));
         assert!(mistakes(quote!(version = 2, renamed(a)))[0].contains("`new = old`"));
+    }
+
+    #[test]
+    fn back_to_crosses_no_conversion_and_no_removal() {
+        assert_eq!(mistakes(quote!(version = 3, back_to = 1, default(b))), [""; 0]);
+        assert_eq!(mistakes(quote!(version = 3, back_to = 2, migrate(1 = f), removed(x))), [""; 0]);
+        assert_eq!(mistakes(quote!(version = 2, back_to = 0)), ["the first version is 1"]);
+        assert!(mistakes(quote!(back_to = 1))[0].contains("this is version 1"));
+        assert!(mistakes(quote!(version = 4, back_to = 1, migrate(1 = f, 2 = g)))[0].contains("raise `back_to` to 3"));
+        assert!(mistakes(quote!(version = 2, back_to = 1, events = E, upcast(1 = f)))[0].contains("is one-way"));
+        assert!(mistakes(quote!(version = 2, back_to = 1, removed(x)))[0].contains("needs the field `x`"));
+        assert!(mistakes(quote!(version = 3, back_to = 1, renamed(a = x)))[0].contains("raise `back_to` to 2"));
     }
 
     #[test]

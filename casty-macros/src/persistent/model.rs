@@ -25,6 +25,8 @@ pub(crate) struct Args {
     pub(crate) except: Vec<Ident>,
     /// The version of the layout: `version = 2`.
     pub(crate) version: Option<LitInt>,
+    /// The oldest version whose programs may run this state: `back_to = 1`.
+    pub(crate) back_to: Option<LitInt>,
     /// The fields that an earlier version may lack: `default(a, b = path)`.
     pub(crate) defaults: Vec<OrDefault>,
     /// The fields that had another name: `renamed(new = old)`.
@@ -130,6 +132,7 @@ impl Args {
     fn setting(&mut self, name: &Ident, input: ParseStream<'_>) -> syn::Result<()> {
         match name.to_string().as_str() {
             "version" => once(&mut self.version, name, attr::version(input.parse()?)?),
+            "back_to" => once(&mut self.back_to, name, attr::version(input.parse()?)?),
             "after_restore" => once(&mut self.after_restore, name, input.parse()?),
             "events" => once(&mut self.events, name, input.parse()?),
             "snapshot_every" => once(&mut self.snapshot_every, name, input.parse()?),
@@ -161,8 +164,8 @@ fn once<T>(place: &mut Option<T>, name: &Ident, value: T) -> syn::Result<()> {
 
 fn unknown(name: &Ident) -> syn::Error {
     let message = format!(
-        "unknown argument `{name}`: `except(…)`, `version = …`, `default(…)`, `renamed(…)`, `removed(…)`, `migrate(…)`, \
-         `after_restore = …`, `events = …`, `snapshot_every = …`, `upcast(…)` and names of fields are allowed"
+        "unknown argument `{name}`: `except(…)`, `version = …`, `back_to = …`, `default(…)`, `renamed(…)`, `removed(…)`, \
+         `migrate(…)`, `after_restore = …`, `events = …`, `snapshot_every = …`, `upcast(…)` and names of fields are allowed"
     );
     syn::Error::new(name.span(), message)
 }

@@ -240,9 +240,9 @@ impl Registry {
         self.conflicts.get(name)
     }
 
-    /// Returns all conflicts.
+    /// Returns the conflicts of the program. The test kit has two versions of some actors on purpose.
     pub(crate) fn conflicts(&self) -> impl Iterator<Item = &RegistryError> {
-        self.conflicts.values()
+        self.conflicts.iter().filter(|(name, _)| !name.starts_with("casty.testkit.")).map(|(_, conflict)| conflict)
     }
 }
 

@@ -47,10 +47,11 @@ impl Contract {
 }
 
 impl MessageContract {
-    fn fits(&self, later: &Self, fit: Fit, have_schemas: [bool; 2]) -> bool {
+    pub(super) fn fits(&self, later: &Self, fit: Fit, have_schemas: [bool; 2]) -> bool {
         match have_schemas {
             [true, true] => {
-                fit.holds(&self.message_shape, &later.message_shape) && fit.holds(&self.reply_shape, &later.reply_shape)
+                fit.holds_for_message(&self.message_shape, &later.message_shape)
+                    && fit.holds(&self.reply_shape, &later.reply_shape)
             }
             [false, false] => self == later,
             _ => self.fingerprint == later.fingerprint,

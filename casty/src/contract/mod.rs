@@ -11,7 +11,7 @@
 //!
 //! The test fails if the program differs from the file. The error lists the changes, and which of them break
 //! compatibility. With `CASTY_CONTRACT=write`, the test writes the file instead. `casty contract OLD NEW` compares two
-//! files.
+//! files, and also says whether a deploy of each change [can be undone](Contract::verdicts_to).
 //!
 //! A file of an earlier release is compared by its fingerprints, which miss some edits. Write it again.
 //!
@@ -21,6 +21,7 @@ mod changes;
 mod error;
 mod parse;
 mod text;
+mod verdicts;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -29,10 +30,11 @@ use std::path::Path;
 
 pub use self::changes::ContractChange;
 pub use self::error::ContractError;
+pub use self::verdicts::{DeployVerdict, Reversibility};
 use crate::actor::registration::{Registration, Registry};
 use crate::base::{CollectTree, stable_hash_parts};
 use crate::codec::Schema;
-use crate::state::{Layout, Reader};
+use crate::state::Reader;
 
 /// The environment variable, and its value, that makes [`check`] write the file.
 const WRITE: (&str, &str) = ("CASTY_CONTRACT", "write");
@@ -78,11 +80,12 @@ impl Contract {
             return Err(conflict.clone().into());
         }
         let of_casty = |actor: &&Registration| (actor.rust_name)().starts_with("casty::");
-        let actors = registry.all().filter(|actor| !of_casty(actor));
-        Ok(Self {
-            has_schemas: true,
-            actors: actors.map(|actor| (actor.name.to_owned(), ActorContract::of(actor))).collect_tree(),
-        })
+        Ok(Self::of(&mut registry.all().filter(|actor| !of_casty(actor))))
+    }
+
+    pub(crate) fn of(actors: &mut dyn Iterator<Item = &Registration>) -> Self {
+        let actors = actors.map(|actor| (actor.name.to_owned(), ActorContract::of(actor)));
+        Self { has_schemas: true, actors: actors.collect_tree() }
     }
 
     /// Returns whether an earlier release has written the contract. A comparison with it uses fingerprints, which miss some edits.
@@ -116,10 +119,7 @@ impl ActorContract {
             let [message_shape, reply_shape] = shapes.map(|shape| shape.schema().to_string());
             ((message.name.to_owned(), message.version), MessageContract { fingerprint, message_shape, reply_shape })
         });
-        Self {
-            messages: messages.collect_tree(),
-            state: actor.entity.and_then(|entity| entity.layout()).map(Layout::reader),
-        }
+        Self { messages: messages.collect_tree(), state: actor.entity.and_then(|entity| entity.reader()) }
     }
 
     /// Returns one line for each schema with unknown parts.

@@ -77,3 +77,20 @@ fn a_state_change_fits_if_the_old_state_can_be_read() {
     let same = changes(&[("    field color 00000000000000ad text\n", "")]);
     assert!(same[0].contains("raise the version"), "{same:?}");
 }
+
+#[test]
+fn a_message_may_have_another_rust_name_but_its_parts_may_not() {
+    let of = |shape: &str| contract(&format!("format 2\nactor a\n  message m 1 00000000000000aa {shape} -> ()\n"));
+    let first = of("Credit{cents:Cents(u64)}");
+    assert_eq!(first.changes_to(&of("OldCredit{cents:Cents(u64)}")), []);
+    assert!(first.changes_to(&of("Credit{cents:Euros(u64)}"))[0].breaks);
+}
+
+#[test]
+fn back_to_round_trips_and_names_an_older_version() {
+    let text = |back_to| OLD.replace("  state 1\n", &format!("  state 2\n    back_to {back_to}\n"));
+    assert!(contract(&text(1)).to_string().contains("    back_to 1\n"));
+    for wrong in [0, 2] {
+        assert!(matches!(text(wrong).parse::<Contract>(), Err(ContractError::Line { line: 6, .. })));
+    }
+}

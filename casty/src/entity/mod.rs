@@ -26,8 +26,10 @@ mod open_sends;
 pub(crate) mod orders;
 mod origins;
 mod post;
+mod programs;
 mod protocol;
 mod raw;
+mod refused;
 pub(crate) mod region;
 mod router;
 mod runner;
@@ -55,6 +57,9 @@ pub use listing::{Ids, ScanError};
 pub(crate) use needs::TypeNeeds;
 pub(crate) use open_sends::LAST_SENDS_MAX;
 pub(crate) use origins::Origins;
+pub(crate) use programs::AnnouncedProgram;
+#[cfg(feature = "sim")]
+pub(crate) use programs::{ActorOutline, Outline};
 pub(crate) use protocol::{Announcement, Leading, decode_to_region, decode_to_router};
 #[cfg(feature = "sim")]
 pub(crate) use protocol::{Call, Outcome, RegionMessage, Request, RouterMessage, encode_to_router};
@@ -68,4 +73,4 @@ pub use subscribe::Subscription;
 pub use tracer::Propagator;
 pub(crate) use tracer::Tracer;
 pub(crate) use transport::FrameTransport;
-pub(crate) use types::{Declaration, ENTITY_TYPES_MAX, EntityTypes};
+pub(crate) use types::{Choices, Declaration, ENTITY_TYPES_MAX, EntityTypes, Versions};

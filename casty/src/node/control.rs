@@ -13,7 +13,7 @@ use super::services::group_recovery::RecoveryAnswer;
 use super::services::polls::Poll;
 use crate::base::{GroupId, Level, NodeKey};
 use crate::codec::{DecodeError, decode};
-use crate::entity::TypeNeeds;
+use crate::entity::{AnnouncedProgram, TypeNeeds};
 
 /// The content of a control frame.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -74,6 +74,8 @@ pub(crate) enum ControlMessage {
     Poll { id: u64, poll: Poll },
     /// The answer to a [`Poll`](Self::Poll).
     Polled { id: u64, answer: u64 },
+    /// What the sender's program can run. It holds until the link ends. Only nodes that can read level 2 get this message.
+    Program(AnnouncedProgram),
 }
 
 /// The largest body of a control frame or an announcement, in bytes. The largest charter takes a third of it. A decoded frame

@@ -10,7 +10,7 @@ use super::control::{ControlMessage, decode_control};
 use super::inner::Inner;
 use crate::base::{GroupId, NodeId, NodeKey, label, line};
 use crate::codec::DecodeError;
-use crate::entity::{Announcement, decode_to_region, decode_to_router, older_clients};
+use crate::entity::{AnnouncedProgram, Announcement, decode_to_region, decode_to_router, older_clients};
 use crate::net::wire::Kind;
 use crate::net::{Inbound, Member, PeerEvent};
 
@@ -85,6 +85,7 @@ impl Inbound for Dispatch {
                     region.peer_lost(peer);
                 }
                 inner.core.calls().link_lost(peer);
+                inner.entity_types.programs().forget(peer);
                 inner.core.host().link_down(peer);
                 inner.gateway.left(peer);
                 inner.monitoring.outdate_report();
@@ -233,11 +234,22 @@ impl Inner {
             }
             ControlMessage::Polled { id, answer } => self.core.calls().answered(from, id, answer),
             ControlMessage::Pong { sent } => self.meters.record_round_trip(from, sent),
+            ControlMessage::Program(program) => self.hear_of_program(from, program),
             ControlMessage::Needs(types) => {
                 for needs in &types {
                     self.entity_types.needs().learn(needs, self.core.env().provided());
                 }
             }
+        }
+    }
+
+    fn hear_of_program(&self, from: NodeKey, program: AnnouncedProgram) {
+        let programs = self.entity_types.programs();
+        let was_behind = programs.is_behind();
+        programs.hear(from, program);
+        // A node that stops looks for successors now, and a group that this node passes on must not return.
+        if programs.is_behind() != was_behind {
+            self.announce(None);
         }
     }
 

@@ -29,6 +29,7 @@ use super::services::meters::Meters;
 use super::services::monitor::Monitoring;
 use super::services::names::NameService;
 use super::services::polls::Polls;
+use super::services::programs::ProgramExchange;
 use crate::base::{GroupId, NodeKey, line};
 use crate::entity::{Announcement, EntityTypes, Leading};
 use crate::net::Lane;
@@ -66,6 +67,7 @@ pub(crate) struct Inner {
     pub(super) polls: Arc<Polls>,
     pub(super) upgrades: Arc<Upgrades>,
     pub(super) declarations: Arc<Declarations>,
+    pub(super) programs: Arc<ProgramExchange>,
     pub(super) names: Arc<NameService>,
     pub(super) machines: Arc<Machines>,
     pub(super) recoveries: Arc<Recoveries>,
@@ -83,10 +85,12 @@ impl Inner {
         let mut announce = tokio::time::interval(self.core.env().idle_period(ANNOUNCE_PERIOD));
         founding.set_missed_tick_behavior(MissedTickBehavior::Delay);
         announce.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut learned = self.entity_types.learned();
         loop {
             let founded = self.admission.charter().is_some();
             tokio::select! {
                 _ = founding.tick(), if !founded => self.carry_out(self.admission.search()),
+                Ok(()) = learned.changed() => self.programs.announce(None),
                 _ = announce.tick() => {
                     self.announce(None);
                     self.carry_out(self.admission.check_viability());
@@ -185,6 +189,7 @@ impl Inner {
 
     /// Announces which groups this node leads, to one peer or to all.
     pub(super) fn announce(&self, to: Option<NodeKey>) {
+        self.programs.announce(to);
         let mut announcement = self.announcement();
         announcement.leading.extend(self.core.meta_leading());
         self.core.router().learn(&announcement.leading);
@@ -202,9 +207,8 @@ impl Inner {
         let clients = self.gateway.origins();
         self.replicas.origins().announce(self.core.me(), self.core.router().origin(), clients.clone());
         let leading = self.replicas.regions().all().iter().flat_map(|region| region.announced()).collect();
-        let unfit = self.entity_types.prefers_other_leader()
-            || self.replicas.cannot_serve()
-            || self.core.readiness().is_stopping();
+        let unfit =
+            self.programs.prefers_other_leader() || self.replicas.cannot_serve() || self.core.readiness().is_stopping();
         let cluster_id = self.core.links().cluster_id();
         Announcement { cluster_id, leading, unfit, clients, ..self.core.router().announcement() }
     }

@@ -36,6 +36,8 @@ pub(crate) enum Capability {
     /// How long a node waits for a leader.
     Patience,
     Polls,
+    /// What the program of a node can run.
+    Programs,
     /// The sessions that a router uses.
     SessionEnds,
 }
@@ -47,7 +49,7 @@ impl Capability {
         match self {
             Admission | Copies | GroupRecovery | LogEnds | Needs | NestedCalls | Pings => 0,
             Backup | CatchingUp | Clock | Compaction | Queries | Splits | Traces => 1,
-            Concerns | Crowding | Patience | Polls | SessionEnds => 2,
+            Concerns | Crowding | Patience | Polls | Programs | SessionEnds => 2,
         }
     }
 }

@@ -40,11 +40,13 @@ use super::services::monitor::Monitoring;
 use super::services::names::NameService;
 use super::services::names::NodeNaming;
 use super::services::polls::Polls;
+use super::services::programs::ProgramExchange;
 use super::{Node, NodeConfig, StartError};
 use crate::actor::ActorSystem;
 use crate::actor::entity::HandlerThreads;
 use crate::actor::registration::Registry;
 use crate::base::{label, line};
+use crate::entity::Choices;
 use crate::entity::{EntityTypes, ExternalStore, Regions, Router, RouterRoutes, RouterSettings};
 use crate::net::{Cluster, Listening, Role, Settings, Tls};
 use crate::raft::{Host, RaftSettings};
@@ -112,7 +114,7 @@ impl Node {
             if let Some(turns) = &config.turns {
                 system.env().set_turns(turns.clone());
             }
-            warn_of_conflicts(&config.name);
+            warn_of_conflicts(&config.name, &config.choices);
             let dispatch = Arc::new(Dispatch::default());
             let node = listening.start(dispatch.clone(), |cluster| {
                 let inner = assemble(&config, &cluster, system, seed, stores, record);
@@ -168,6 +170,7 @@ fn assemble(
 ) -> Arc<Inner> {
     let entity_types = EntityTypes::new(config.effective_replication().acknowledge);
     let entity_types = entity_types.with_stores(config.entity_stores.iter().cloned());
+    entity_types.choose(config.choices.clone());
     let me = cluster.me().key;
     let regions = Arc::<Regions>::default();
     let core = assemble_core(config, cluster, system, seed, stores, record.first_number(), regions.clone());
@@ -190,6 +193,7 @@ fn assemble(
     let upgrades = Upgrades::new(core.clone(), admission.clone(), reconciler.clone());
     let declarations =
         Declarations::new(core.clone(), proposals.clone(), entity_types.clone(), upgrades.clone(), polls.clone());
+    let programs = ProgramExchange::new(core.clone(), entity_types.clone(), replicas.clone());
     let names = NameService::new(core.clone(), proposals.clone());
     let machines = Machines::new(core.clone(), proposals.clone(), replicas.clone(), reconciler.clone());
     let recoveries = Recoveries::new(core.clone(), proposals.clone(), replicas.clone(), polls.clone());
@@ -198,8 +202,8 @@ fn assemble(
     let ready = ReadyCheck::new(core.clone(), admission.clone());
     let monitoring = Monitoring::new(
         core.clone(),
-        entity_types.clone(),
         proposals.clone(),
+        replicas.clone(),
         reconciler.clone(),
         ready.clone(),
         backups.clone(),
@@ -224,6 +228,7 @@ fn assemble(
         polls,
         upgrades,
         declarations,
+        programs,
         names,
         machines,
         recoveries,
@@ -273,8 +278,10 @@ fn log_stores(config: &NodeConfig, record: &NodeRecord) {
 }
 
 /// Reports the actor types that other nodes cannot use.
-fn warn_of_conflicts(cluster: &str) {
-    for conflict in Registry::get_or_load().conflicts() {
+fn warn_of_conflicts(cluster: &str, choices: &Choices) {
+    let registry = Registry::get_or_load();
+    let is_decided = |conflict| choices.keys().any(|name| registry.conflict(name) == Some(conflict));
+    for conflict in registry.conflicts().filter(|conflict| !is_decided(*conflict)) {
         tracing::warn!(cluster = %label(&cluster), conflict = %line(&conflict), "actor types work only on this node, because their names are not unique");
     }
 }

@@ -7,8 +7,8 @@ use futures_util::future::join_all;
 
 use super::Node;
 use crate::actor::stored::{Space, millis};
-use crate::entity::Stuck;
 use crate::entity::table::{RowName, SharedState, order_prefix, rows_prefix};
+use crate::entity::{Choices, EntityTypeError, Stuck};
 use crate::raft::RaftError;
 
 /// No failure delays a reminder for longer.
@@ -34,6 +34,17 @@ impl Node {
             let _ = group.leadership().wait_for(|leadership| leadership.ours.is_some()).await;
         }
         Ok(())
+    }
+
+    /// Lets the entities that start from now on run other versions of their actors, if a node with these could start.
+    pub(crate) async fn replace_program(&self, choices: Choices) -> Result<(), EntityTypeError> {
+        let earlier = self.inner.entity_types.choose(choices);
+        let declared = self.inner.declarations.declare_all().await;
+        if declared.is_err() {
+            self.inner.entity_types.choose(earlier);
+        }
+        self.inner.programs.announce(None);
+        declared
     }
 
     /// Returns whether a send or a post is not handled yet, or a reminder is due or waits for another attempt.

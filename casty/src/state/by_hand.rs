@@ -54,6 +54,8 @@ impl<A: State> Persistent for A {
         layout
     };
 
+    const __BACK_TO: Option<u32> = A::Kept::__BACK_TO;
+
     fn save(&self, saver: &mut Saver<'_>) -> Result<(), EncodeError> {
         self.get_state().save(saver)
     }

@@ -47,6 +47,11 @@ impl History {
         Self { layout, snapshot_every, next_snapshot_at, snapshot, stored: false, records: Vec::new(), count: 0 }
     }
 
+    /// Lets all further records append events. They may also change fields that this program does not know, and a snapshot would lose that.
+    pub(super) fn stop_snapshots(&mut self) {
+        self.next_snapshot_at = usize::MAX;
+    }
+
     /// Returns the last snapshot, and the events after it.
     pub(super) fn snapshot_and_events(&self) -> (Bytes, &[Bytes]) {
         (self.snapshot.clone(), &self.records)

@@ -20,6 +20,10 @@ pub trait Persistent: Sized {
     #[doc(hidden)]
     const __KEEPS_ALL: bool = false;
 
+    /// The oldest version whose programs may run this state: `back_to = …`.
+    #[doc(hidden)]
+    const __BACK_TO: Option<u32> = None;
+
     /// Passes each persistent field to `saver`.
     fn save(&self, saver: &mut Saver<'_>) -> Result<(), EncodeError>;
 

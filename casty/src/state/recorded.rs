@@ -5,7 +5,7 @@ use bytes::Bytes;
 use super::emitted::EmittedEvents;
 use super::history::History;
 use super::saver::{Captured, Saver};
-use super::{EventsOf, Layout};
+use super::{EventsOf, KeptFields, Layout};
 use crate::base::BoxError;
 use crate::codec::{DecodeError, EncodeError};
 
@@ -15,6 +15,8 @@ pub(crate) struct RecordedState {
     kind: Kind,
     /// The bytes from which the entity was loaded, as long as nothing is recorded and its state in memory would not read back.
     loaded: Option<Box<Loaded>>,
+    /// Set if the row has a newer version.
+    kept: Option<KeptFields>,
 }
 
 /// The stored state of an entity, if it has one, and the events after it.
@@ -96,7 +98,7 @@ impl RecordedState {
     ) -> Result<Self, BoxError> {
         if let (Some(EventsOf { snapshot_every, .. }), Some(snapshot), true) = (layout.events, &loaded.0, is_current) {
             let history = History::stored(layout, snapshot_every, snapshot.clone(), loaded.1)?;
-            return Ok(Self { kind: Kind::Events(history.into()), loaded: None });
+            return Ok(Self { kind: Kind::Events(history.into()), loaded: None, kept: None });
         }
         let mut captured = Captured::new(layout);
         captured.capture(save)?;
@@ -110,7 +112,15 @@ impl RecordedState {
             }
             None => Kind::Fields(captured),
         };
-        Ok(Self { kind, loaded })
+        Ok(Self { kind, loaded, kept: None })
+    }
+
+    /// Notes that the state was [narrowed](super::narrow), so that no record drops the fields of the newer version.
+    pub(crate) fn keep(&mut self, kept: KeptFields) {
+        self.kept = Some(kept);
+        if let Kind::Events(history) = &mut self.kind {
+            history.stop_snapshots();
+        }
     }
 
     /// Returns the layout of the state.
@@ -142,7 +152,10 @@ impl RecordedState {
         limits: RecordLimits,
     ) -> Result<Option<Vec<u8>>, RecordError> {
         let record = match &mut self.kind {
-            Kind::Fields(captured) => captured.next_record(save, limits)?,
+            Kind::Fields(captured) => {
+                let overhead = limits.overhead + self.kept.map_or(0, |kept| kept.bytes as usize);
+                captured.next_record(save, RecordLimits { overhead, ..limits })?
+            }
             Kind::Events(history) => history.next_record(emitted, save, limits)?,
         };
         self.loaded.take_if(|_| record.is_some());

@@ -119,6 +119,30 @@ pub enum StateMismatch {
         /// The version of this program.
         version: u32,
     },
+    /// `back_to` includes a version that could not run the state of this program, because a field is gone or has another type.
+    #[error(
+        "version {stored} cannot run the state of version {version}, which has removed, renamed or changed the field `{field}`: \
+         raise `back_to` above {stored}, or remove it"
+    )]
+    BackToField {
+        /// The name of the field, as it was stored.
+        field: String,
+        /// The version that `back_to` includes.
+        stored: u32,
+        /// The version of this program.
+        version: u32,
+    },
+    /// `back_to` includes a version that has other events.
+    #[error(
+        "version {stored} cannot run the state of version {version}, which has other events: raise `back_to` above {stored}, or \
+         remove it"
+    )]
+    BackToEvents {
+        /// The version that `back_to` includes.
+        stored: u32,
+        /// The version of this program.
+        version: u32,
+    },
     /// State is stored, and this program has no state.
     #[error("the cluster stores state of version {stored}, and this program has no persistent state for it")]
     None {
@@ -155,6 +179,8 @@ pub(crate) struct Reader {
     pub(crate) migrated: BTreeSet<u32>,
     /// The versions whose events are converted to today's type.
     pub(crate) upcast: BTreeSet<u32>,
+    /// The oldest version whose programs may run this state, and keep the fields that they do not know.
+    pub(crate) back_to: Option<u32>,
 }
 
 impl Layout {
@@ -188,6 +214,7 @@ impl Layout {
             removed: self.removed.iter().map(name).collect_tree(),
             migrated: self.migrations.iter().map(|(from, _)| *from).collect_tree(),
             upcast: self.events.iter().flat_map(|events| events.upcast).copied().collect_tree(),
+            back_to: None,
         }
     }
 }
@@ -196,7 +223,7 @@ impl Reader {
     /// Creates the reader of a program that stores `shape` and declares nothing about earlier versions.
     pub(crate) fn of(shape: StateShape) -> Self {
         let (schema, defaults, renamed, removed, migrated, upcast) = Default::default();
-        Self { shape, schema, defaults, renamed, removed, migrated, upcast }
+        Self { shape, schema, defaults, renamed, removed, migrated, upcast, back_to: None }
     }
 
     /// Compares the program with every shape that was ever stored, oldest first. Where the stored schemas are known, they decide
@@ -221,6 +248,10 @@ impl Reader {
             .iter()
             .filter(|shape| shape.version < version)
             .try_for_each(|older| self.check_readable(older, stored, schemas))?;
+        for keeper in stored.iter().filter(|shape| (self.back_to.unwrap_or(version)..version).contains(&shape.version))
+        {
+            self.check_keeper(keeper, schemas.get(&keeper.version))?;
+        }
         Ok(match newest.cmp(&version) {
             Ordering::Equal => Standing::Current,
             Ordering::Greater => Standing::Older,
@@ -269,6 +300,21 @@ impl Reader {
             Some(field) => Err(StateMismatch::Missing { field: field.clone(), stored, version }),
             None => Ok(()),
         }
+    }
+
+    /// Checks that a program with an older shape could run the state of this one: all that it knows must be unchanged.
+    pub(crate) fn check_keeper(&self, keeper: &StateShape, schema: Option<&StateSchema>) -> Result<(), StateMismatch> {
+        let stored = keeper.version;
+        let version = self.shape.version;
+        for field in keeper.fields.keys() {
+            if !self.field(field).fits(Fit::Same, Type::field(keeper, schema, field)) {
+                return Err(StateMismatch::BackToField { field: field.clone(), stored, version });
+            }
+        }
+        if !self.events().fits(Fit::Same, Type::events(keeper, schema)) {
+            return Err(StateMismatch::BackToEvents { stored, version });
+        }
+        Ok(())
     }
 
     fn field(&self, name: &str) -> Type<'_> {
@@ -397,6 +443,22 @@ mod tests {
         assert_eq!(stands(&third, &[&second]), Ok(Standing::Newer));
         let unknown = StateMismatch::Unknown { field: "text".to_owned(), stored: 1, version: 3 };
         assert_eq!(stands(&third, &[&FIRST, &second]), Err(unknown));
+    }
+
+    #[test]
+    fn back_to_includes_only_versions_whose_fields_and_events_are_unchanged() {
+        const MORE: FieldOf = FieldOf { name: "more", has_default: true, shape: Shape::of::<u8> };
+        const EVENTS: EventsOf = EventsOf { shape: Shape::of::<u64>, snapshot_every: 1, upcast: &[] };
+        let second = Layout { version: 2, fields: &[NUMBER], removed: &["text"], ..FIRST };
+        let third = Layout { version: 3, fields: &[NUMBER, MORE], ..second };
+        let stored = [FIRST.reader().shape, second.reader().shape];
+        let stands = |layout: Layout, back_to| Reader { back_to, ..layout.reader() }.stands(&stored, &Schemas::new());
+        assert_eq!(stands(third, Some(2)), Ok(Standing::Newer));
+        let removed = StateMismatch::BackToField { field: "text".to_owned(), stored: 1, version: 3 };
+        assert_eq!(stands(third, Some(1)), Err(removed));
+        let with_events = Layout { events: Some(EVENTS), ..third };
+        assert_eq!(stands(with_events, None), Ok(Standing::Newer));
+        assert_eq!(stands(with_events, Some(2)), Err(StateMismatch::BackToEvents { stored: 2, version: 3 }));
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! Tests of entities, of actors, and of whole clusters. [The guide](crate::guide::testing) compares the three.
 //!
-//! With the feature `testkit`, a [`TestCluster`] runs entities on tokio's paused clock.
+//! With the feature `testkit`, a [`TestCluster`] runs entities on tokio's paused clock. It can also deploy another [`Program`].
 //!
 //! The same feature has tools for other actors. A [`TestKit`] creates [probes](Probe), which receive the messages that
 //! actors send, [stubs](Stub), which replace actors of any type, and [test actors](TestActor), whose state a test can read.
@@ -22,6 +22,8 @@ pub mod invariants;
 #[cfg(feature = "sim-core")]
 pub mod linearizability;
 mod local;
+#[cfg(feature = "cluster")]
+mod program;
 #[cfg(feature = "sim-core")]
 pub mod sim;
 #[cfg(feature = "sim")]
@@ -34,3 +36,5 @@ pub mod workload;
 #[cfg(feature = "cluster")]
 pub use cluster::{StartTestCluster, StuckError, TestCluster};
 pub use local::{Catcher, CatcherHandle, Probe, Received, Stub, TestActor, TestKit, Unmet};
+#[cfg(feature = "cluster")]
+pub use program::Program;

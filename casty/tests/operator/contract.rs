@@ -29,7 +29,11 @@ fn compatible_changes_are_listed_and_the_command_succeeds() {
     assert!(same.status.success() && stdout(&same) == "the contracts are the same\n", "{same:?}");
     let more = compare("more", OLD, &format!("{OLD}  message bank.Close 1 00000000000000ab Close -> ()\n"));
     assert!(more.status.success(), "{more:?}");
-    assert_eq!(stdout(&more), "fits   bank.Account: now handles `bank.Close` of version 1\n");
+    assert_eq!(
+        stdout(&more),
+        "fits   bank.Account: now handles `bank.Close` of version 1\n\
+         reversible   bank.Account: it now handles `bank.Close` of version 1. After a rollback, stored messages of this kind wait.\n"
+    );
 }
 
 #[test]

@@ -136,6 +136,7 @@ pub(super) fn activate(actor: &dyn EntityType, spec: CellSpec) -> Result<Arc<dyn
         version,
         state,
         events,
+        kept: None,
         is_singleton,
         first_hook,
         callers,

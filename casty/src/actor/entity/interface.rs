@@ -13,6 +13,7 @@ use crate::actor::scope::Held;
 use crate::actor::stored::{Claim, Guard, Number, Operation, Source, Space, StoredMessage};
 use crate::actor::{ActorSystem, ByteTarget};
 use crate::base::{Callers, EntityId, Lineage, RequestId};
+use crate::state::KeptFields;
 
 /// The shard in the id of a hook or a timer. No session has it.
 pub(crate) const HOOK_SHARD: u32 = u32::MAX;
@@ -26,6 +27,8 @@ pub struct CellParts {
     pub(crate) state: Option<Bytes>,
     /// The events after this state, grouped by record.
     pub(crate) events: Vec<Bytes>,
+    /// Set if `state` lacks the fields of a newer version, which the row has.
+    pub(crate) kept: Option<KeptFields>,
     /// Whether the state is stored at the start, even if nothing changes it.
     pub(crate) is_singleton: bool,
     /// Names the first hook or timer of the cell among [`Callers`]. Later ones have the following sequences.

@@ -13,6 +13,9 @@ pub trait Keep<A>: Send + Sync + 'static {
     /// Whether the actor has no fields besides its state.
     const KEEPS_ALL: bool = false;
 
+    /// The oldest version whose programs may run this state.
+    const BACK_TO: Option<u32> = None;
+
     /// Passes the persistent fields to `saver`.
     fn save(actor: &A, saver: &mut Saver<'_>) -> Result<(), EncodeError>;
 
@@ -30,6 +33,7 @@ pub struct Nothing;
 impl<A: Persistent> Keep<A> for Fields {
     const LAYOUT: Option<&'static Layout> = Some(A::LAYOUT);
     const KEEPS_ALL: bool = A::__KEEPS_ALL;
+    const BACK_TO: Option<u32> = A::__BACK_TO;
 
     fn save(actor: &A, saver: &mut Saver<'_>) -> Result<(), EncodeError> {
         actor.save(saver)

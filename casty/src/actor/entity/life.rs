@@ -112,8 +112,9 @@ impl CellTask {
         layout: Option<&'static Layout>,
         create: CreateInstance<'_>,
     ) -> Result<Self, BoxError> {
-        let CellParts { id, version, state, events, is_singleton, first_hook, callers, host, route, system, .. } =
-            parts;
+        let CellParts {
+            id, version, state, events, kept, is_singleton, first_hook, callers, host, route, system, ..
+        } = parts;
         let scope = Arc::new(CellScope::new(id, first_hook, core.progress.clone()));
         let mut instance = create(Ledger::new(scope.clone(), host.clone()), route, system)?;
         let is_current_version = match &state {
@@ -121,7 +122,11 @@ impl CellTask {
             None => false,
         };
         let (layout, has_state) = (layout.unwrap_or(&Layout::NONE), state.is_some());
-        let recorded = RecordedState::new(layout, (state, events), is_current_version, |saver| instance.save(saver))?;
+        let mut recorded =
+            RecordedState::new(layout, (state, events), is_current_version, |saver| instance.save(saver))?;
+        if let Some(kept) = kept {
+            recorded.keep(kept);
+        }
         let (has_events, sends, current, has_begun) = (layout.events.is_some(), 0, None, false);
         let mut task = Self {
             instance,

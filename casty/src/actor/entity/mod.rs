@@ -52,7 +52,7 @@ use crate::actor::registration::Origin;
 use crate::actor::reply::{ReplySink, SinkReply};
 use crate::base::{BoxError, EntityId, RequestId};
 use crate::codec::DecodeError;
-use crate::state::Layout;
+use crate::state::{Layout, Reader};
 
 /// The most messages that wait in the mailbox of one entity. The windows of the callers keep the number far below this
 /// limit.
@@ -103,6 +103,11 @@ pub trait EntityType: Send + Sync {
         false
     }
 
+    /// Returns the oldest version whose programs may run the state, if the actor has `back_to`.
+    fn back_to(&self) -> Option<u32> {
+        None
+    }
+
     /// Starts a cell. Its `on_start` runs later, in the task of the cell.
     ///
     /// # Errors
@@ -114,6 +119,13 @@ pub trait EntityType: Send + Sync {
     #[doc(hidden)]
     fn start(&self, _parts: CellParts) -> Result<Arc<dyn CellHandle>, BoxError> {
         Err("only `#[actor]` can define an entity type".into())
+    }
+}
+
+impl dyn EntityType {
+    /// Returns what a program with this actor stores and reads; `None` if the actor has no state.
+    pub(crate) fn reader(&self) -> Option<Reader> {
+        Some(Reader { back_to: self.back_to(), ..self.layout()?.reader() })
     }
 }
 
@@ -167,6 +179,10 @@ impl<A: Registered + FromId, K: Keep<A>> EntityType for Of<A, K> {
 
     fn keeps_all(&self) -> bool {
         K::KEEPS_ALL
+    }
+
+    fn back_to(&self) -> Option<u32> {
+        K::BACK_TO
     }
 
     fn activate(&self, spec: CellSpec) -> Result<Arc<dyn EntityCell>, BoxError> {

@@ -1,10 +1,10 @@
-//! `casty contract` lists the differences between two contracts, and which of them break compatibility.
+//! `casty contract` lists the differences between two contracts, which of them break compatibility, and whether their deploy can be undone.
 
 use std::path::PathBuf;
 use std::process::ExitCode;
 
 use casty::base::line;
-use casty::contract::{Contract, ContractError};
+use casty::contract::{Contract, ContractError, Reversibility};
 use clap::Args;
 
 /// The contracts to compare. A program writes its own contract, see `casty::contract`.
@@ -14,6 +14,9 @@ pub(crate) struct Options {
     old: PathBuf,
     /// The later contract
     new: PathBuf,
+    /// Also exit with 1 if the deploy of a change is one-way, or needs two deploys
+    #[arg(long)]
+    reversible: bool,
 }
 
 /// Runs the command. The exit code is 1 if a change breaks compatibility, and 2 if a contract cannot be read.
@@ -28,6 +31,10 @@ fn compare(options: &Options) -> Result<ExitCode, ContractError> {
     let (old, new) = (Contract::read(&options.old)?, Contract::read(&options.new)?);
     let changes = old.changes_to(&new);
     changes.iter().for_each(|change| println!("{change}"));
+    let verdicts = old.verdicts_to(&new);
+    for verdict in &verdicts {
+        println!("{verdict}");
+    }
     if changes.is_empty() {
         println!("the contracts are the same");
     }
@@ -38,5 +45,7 @@ fn compare(options: &Options) -> Result<ExitCode, ContractError> {
         );
     }
     new.unknown_parts().iter().for_each(|unknown| eprintln!("note: {}", line(unknown)));
-    Ok(ExitCode::from(u8::from(changes.iter().any(|change| change.breaks))))
+    let breaks = changes.iter().any(|change| change.breaks);
+    let is_reversible = verdicts.iter().all(|verdict| verdict.reversibility == Reversibility::Reversible);
+    Ok(ExitCode::from(u8::from(breaks || options.reversible && !is_reversible)))
 }

@@ -70,6 +70,8 @@ enum Kind {
     Restore,
     /// A rush through a ring of posts: among faults with an even seed, and among orderly events with an odd one
     Rush,
+    /// A deploy, its undo, and the deploy again, for three times as long: among faults, or for a third of the seeds among orderly events
+    Deploy,
 }
 
 impl Kind {
@@ -78,6 +80,7 @@ impl Kind {
         match seed % 17 {
             2 | 11 => Self::Orderly,
             4 => Self::Rush,
+            13 | 15 => Self::Deploy,
             6 => Self::Restore,
             8 => Self::Long,
             _ => Self::Short,
@@ -194,6 +197,11 @@ impl Options {
             Kind::Restore => sim.restore().run_one(seed, Scenario::mixed),
             Kind::Rush if seed.is_multiple_of(2) => sim.run_one(seed, Scenario::rush),
             Kind::Rush => sim.faults(Faults::orderly()).run_one(seed, Scenario::rush),
+            Kind::Deploy => {
+                let sim = sim.lasting(Duration::from_secs(self.lasting.saturating_mul(3)));
+                let sim = if (seed / 3).is_multiple_of(3) { sim.faults(Faults::orderly()) } else { sim };
+                sim.run_one(seed, Scenario::rollbacks)
+            }
         }
     }
 

@@ -7,15 +7,17 @@ use std::time::Duration;
 use super::open::{CellKey, Input, Requests, Started, Starting, Surroundings};
 use super::{Region, RegionParts};
 use crate::actor::entity::{CellParts, HOOK_SHARD, HandlerGate, HandlerOutcome, HandlerTime, Host, Report, Rows};
-use crate::actor::stored::{Space, StoredReminder, millis};
+use crate::actor::stored::{Action, Space, StoredReminder, millis, unpack};
 use crate::base::{BoxError, EntityId, Level, NodeKey, RequestId, SessionId, stable_hash_parts};
 use crate::entity::handle::EntityPath;
 use crate::entity::meters::EntityMeters;
+use crate::entity::programs::Lack;
 use crate::entity::runner;
 use crate::entity::table::{Row, RowName};
 use crate::entity::types::TypeStatus;
 use crate::entity::{EntityTypes, Router};
 use crate::raft::Group;
+use crate::state::narrow;
 
 /// The node, as the core of one epoch sees it.
 pub(super) struct OnNode {
@@ -62,6 +64,32 @@ impl Surroundings for OnNode {
             .collect()
     }
 
+    fn able_voters(&self, entity_type: u32, lack: Lack) -> Vec<NodeKey> {
+        let mut able = self.types().programs().able(entity_type, lack);
+        if able.is_empty() {
+            return able;
+        }
+        let roster = self.parts.group.roster();
+        able.retain(|node| roster.voters.contains(node) && self.parts.post.is_linked(*node));
+        // Callers wait while the next leader catches up.
+        if able.iter().any(|node| roster.caught_up.contains(node)) {
+            able.retain(|node| roster.caught_up.contains(node));
+        }
+        able
+    }
+
+    fn message_of(&self, reminder: &RowName) -> Option<u32> {
+        let stored: StoredReminder = unpack(&self.parts.state.entity_row(reminder).ok()??.content).ok()?;
+        match stored.action {
+            Action::Handle(message) => Some(message.tag()),
+            Action::Post(_) | Action::Delete => None,
+        }
+    }
+
+    fn refuses_newer(&self, starting: &Starting, version: u32) {
+        self.types().refused().add(self.region.group(), starting.entity_type, version, &starting.id);
+    }
+
     fn time_of_retry(&self, row: &RowName) -> Option<u64> {
         if self.region.level.load(Ordering::Relaxed) < Level::OPERATIONS {
             return None;
@@ -93,14 +121,19 @@ impl Surroundings for OnNode {
             meters: meters.clone(),
             has_news: false.into(),
         });
-        let (Row { version, state, events }, id, first_hook) = (row, id.clone(), RequestId { session, sequence });
+        let Row { version, mut state, events } = row;
+        let kept = match (&mut state, run.layout()) {
+            (Some(state), Some(layout)) => narrow(state, layout)?,
+            _ => None,
+        };
         let handle = run.start(CellParts {
-            id,
+            id: id.clone(),
             version,
             state,
             events,
+            kept,
             is_singleton,
-            first_hook,
+            first_hook: RequestId { session, sequence },
             callers: requests.callers,
             begins_later: requests.begin_with_guard,
             host,

@@ -415,12 +415,12 @@ impl Task {
         self.input(now, Input::Loaded(starting, loaded));
     }
 
-    /// Hands the leadership to another node, because this node cannot run an entity of the group.
+    /// Hands the leadership to another node, because its program may be able to do what this one cannot.
     fn hand_over(&self, to: NodeKey) {
         let (region, group) = (self.region.clone(), self.parts.group.clone());
         let drain_timeout = self.parts.drain_timeout;
         spawn_boxed(async move {
-            tracing::warn!(group = %group.id(), to = %label(&to), "handing the leadership over, because this node cannot run an entity");
+            tracing::info!(group = %group.id(), to = %label(&to), "handing the leadership over, because the program of this node lacks a version, a type or a handler");
             if let Err(error) = region.hand_over(&group, to, drain_timeout).await {
                 tracing::warn!(group = %group.id(), error = %line(&error), "cannot hand the leadership over");
             }

@@ -51,6 +51,10 @@ pub(super) enum Input {
     Completed(RowName, Number, Result<StoredMessage, String>),
     /// The node may have learned of other groups.
     Groups(Vec<GroupId>),
+    /// A group has another leader, whose program may handle what the last one could not.
+    NewLeader(GroupId),
+    /// A node with another program has appeared.
+    NewProgram,
     Steer(Course),
 }
 
@@ -147,6 +151,11 @@ impl Core {
             Input::LeftOpen(row, number, future) => self.reminders.left_open(&row, number, future),
             Input::Completed(row, number, result) => self.reminders.completed(&row, number, result, turn)?,
             Input::Groups(groups) => self.posts.set_groups(groups),
+            Input::NewLeader(group) => self.posts.hurry(Some(group)),
+            Input::NewProgram => {
+                self.reminders.hurry(turn);
+                self.posts.hurry(None);
+            }
             Input::Steer(course) => {
                 self.course = course;
                 if course == Course::Stopped {

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 
 use super::places::Places;
-use super::turn::{Failed, POST_WAITS, Request, Setback, Target, Turn};
+use super::turn::{Failed, POST_WAITS, Request, Setback, Target, Turn, answered_failure};
 use crate::actor::stored::{
     Claim, FOLLOW_UP, FollowUp, Number, POST, PostGuard, PostRange, Source, StoredPost, unpack, unpack_with,
 };
@@ -173,7 +173,8 @@ impl Posts {
         let sender = (row.entity_type, row.entity.clone());
         let queue = *self.ids.entry((sender.0, sender.1.clone(), target.clone())).or_insert(number);
         self.order.insert((row.bucket(), group_of(&self.groups, home), number));
-        let ready_at = turn.uptime_of(timing);
+        // This node may have another program than the leader under which the post has failed.
+        let ready_at = if answered_failure(timing).is_some() { turn.uptime } else { turn.uptime_of(timing) };
         let post =
             Post { row, queue, home, claim, timing, unmarked: None, waits_for_room: false, ready_at, is_inherited };
         self.posts.insert(number, post);
@@ -230,6 +231,20 @@ impl Posts {
             _ => {}
         }
         Ok(removed)
+    }
+
+    /// Ends the delays of the posts whose last attempt has failed: those to one group, or all. They keep their counts.
+    pub(super) fn hurry(&mut self, to: Option<GroupId>) {
+        let has_failed = |id: &QueueId| {
+            let first = self.queues.get(id).and_then(|queue| self.posts.get(queue.posts.front()?));
+            first.is_some_and(|post| {
+                answered_failure(post.timing).is_some() && to.is_none_or(|to| to == group_of(&self.groups, post.home))
+            })
+        };
+        let hurried: Vec<_> = self.delayed.extract_if(.., |(_, id)| has_failed(id)).collect();
+        for (_, id) in hurried {
+            self.make_ready(id);
+        }
     }
 
     /// Removes the marks of the attempts that are under way, because the region ends in order.

@@ -182,6 +182,11 @@ impl Reminders {
         Ok([due, waited, self.sweep.run(turn)?].into_iter().flatten().min())
     }
 
+    /// Makes the reminders due whose last attempt has failed.
+    pub(super) fn hurry(&mut self, turn: &Turn<'_>) {
+        self.sweep.hurry(turn);
+    }
+
     fn has_room(&self, entity_type: u32) -> bool {
         self.asked.room(entity_type) > 0 && self.open.room(entity_type) > 0
     }

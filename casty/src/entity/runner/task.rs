@@ -11,7 +11,7 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::Abortable;
 use tokio::sync::{mpsc, oneshot};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::core::{Allowed, Core, Course, Input, Setting};
 use super::meters::RunnerMeters;
@@ -20,11 +20,13 @@ use super::{RunnerParts, Shared};
 use crate::actor::reply::ReplySlot;
 use crate::actor::stored::{Number, Operation, millis};
 use crate::actor::{Access, AskFailure, Failure};
-use crate::base::{GroupId, Home, Level, deadline, line, spawn_boxed};
+use crate::base::{GroupId, Home, Level, StableMap, deadline, line, spawn_boxed};
 use crate::entity::open_sends::OpenSends;
+use crate::entity::protocol::Leading;
 use crate::entity::router::{NewRequest, Router, Submit};
 use crate::entity::shard::shard_of;
 use crate::entity::table::{Command, EntityRow, RowName, Step, Timing, decode_command};
+use crate::raft::LeaderId;
 
 /// The most events in one turn.
 const TURN_EVENTS: usize = 1_024;
@@ -34,6 +36,9 @@ const LONGEST_SLEEP: Duration = Duration::from_secs(1);
 
 /// How often a runner checks whether it may begin or continue.
 const CHECK_PERIOD: Duration = Duration::from_millis(50);
+
+/// Failed work is tried when a node announces another program, and again after this time. By then, all leaders have a link to that node.
+const PROGRAM_SPREAD: Duration = Duration::from_secs(3);
 
 pub(super) enum Event {
     Input(Input),
@@ -52,6 +57,8 @@ pub(super) struct Task {
     started_at: u64,
     /// A request has no deadline while a leader holds it, like a send. Unlike for a send, a node that stops does not wait for it.
     open: Arc<OpenSends>,
+    /// The last known leader of each group.
+    leaders: StableMap<GroupId, LeaderId>,
     /// Dropped when the core has reached its course.
     reached: Option<oneshot::Sender<()>>,
 }
@@ -79,6 +86,7 @@ impl Task {
             started: Instant::now(),
             started_at,
             open: Arc::default(),
+            leaders: StableMap::default(),
             reached: None,
         })
     }
@@ -86,10 +94,13 @@ impl Task {
     pub(super) async fn run(mut self, mut received: mpsc::UnboundedReceiver<Event>) {
         let mut leaders = self.parts.router.watch_leaders();
         let mut events = vec![Event::Steer(self.parts.course, None)];
+        let mut programs = self.parts.types.programs().watch();
+        let mut hurry_again = None;
         leaders.mark_changed();
         loop {
             if leaders.borrow_and_update().has_changed() {
                 events.insert(0, Event::Input(Input::Groups(groups_of(&self.parts.router))));
+                self.note_new_leaders(&mut events);
             }
             let pause = match self.turn(&mut events) {
                 Ok(pause) => pause,
@@ -99,12 +110,34 @@ impl Task {
                 }
             };
             let paused = async { sleep(pause.unwrap_or_default()).await };
+            let spread = async move { sleep_until(hurry_again.unwrap_or_else(Instant::now)).await };
             tokio::select! {
                 biased;
                 _ = received.recv_many(&mut events, TURN_EVENTS) => {}
                 // Only posts wait for leaders. `changed` marks the value as seen, so it is marked again for the check above.
                 Ok(()) = leaders.changed(), if self.core.posts() > 0 => leaders.mark_changed(),
+                Ok(()) = programs.changed() => {
+                    events.push(Event::Input(Input::NewProgram));
+                    hurry_again = Some(deadline(PROGRAM_SPREAD));
+                }
+                () = spread, if hurry_again.is_some() => {
+                    hurry_again = None;
+                    if self.parts.types.programs().are_mixed() {
+                        events.push(Event::Input(Input::NewProgram));
+                    }
+                }
                 () = paused, if pause.is_some() => {}
+            }
+        }
+    }
+
+    /// Adds an event for each group whose leader has changed.
+    fn note_new_leaders(&mut self, events: &mut Vec<Event>) {
+        for known in self.parts.router.groups() {
+            if let Some(Leading { leader, .. }) = known.leader
+                && self.leaders.insert(known.group, leader) != Some(leader)
+            {
+                events.push(Event::Input(Input::NewLeader(known.group)));
             }
         }
     }

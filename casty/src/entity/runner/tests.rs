@@ -315,6 +315,68 @@ fn a_failed_firing_waits_twice_as_long_each_time() {
 }
 
 #[test]
+fn failed_work_is_due_at_once_for_another_program_and_its_delays_continue() {
+    let restart = |test: Test| test.next_leader();
+    let hear = |mut test: Test| {
+        test.turn([Input::NewProgram]);
+        test
+    };
+    for (is_post, change) in [false, true].into_iter().flat_map(|is_post| [restart, hear].map(|it| (is_post, it))) {
+        let mut test = Test::new();
+        let mut row = name(1, "a", "r");
+        if is_post {
+            row = test.post("b", "b");
+        } else {
+            test.remind(&row, test.now + 1);
+        }
+        for _ in 0..8 {
+            test.wait(HOUR);
+            test.answer(failure());
+            test.commit();
+        }
+        test.wait(SECOND);
+        assert_eq!(test.requests.len(), 0);
+        let mut test = change(test);
+        // The first commit brings a reminder back, and the second one has its mark.
+        test.commit();
+        test.commit();
+        test.answer(failure());
+        test.commit();
+        assert_eq!(test.row(&row).timing, Timing { due: test.now + 256 * SECOND, failed: 9, lost: 0 });
+        test.wait(SECOND);
+        assert_eq!((test.requests.len(), test.moves.len()), (0, 0), "one change causes one attempt");
+    }
+}
+
+#[test]
+fn a_failed_post_is_due_at_once_when_its_target_has_another_leader() {
+    let mut test = Test::new();
+    test.post("b", "b");
+    test.answer(failure());
+    test.commit();
+    test.turn([Input::NewLeader(GroupId(2))]);
+    assert_eq!(test.requests.len(), 0);
+    test.turn([Input::NewLeader(GROUP)]);
+    assert_eq!(test.requests.len(), 1);
+}
+
+#[test]
+fn work_that_may_have_crashed_its_node_keeps_its_delay_for_another_program() {
+    let mut test = Test::new();
+    test.post("b", "b");
+    test.remind(&name(1, "a", "r"), test.now + 1);
+    test.wait(1);
+    for _ in 0..2 {
+        test.answer(Err(Setback::Failed(Failed { why: "no answer".to_owned(), is_lost: true })));
+    }
+    test.commit();
+    test.wait(1);
+    let mut test = test.next_leader();
+    test.turn([Input::NewProgram, Input::NewLeader(GROUP)]);
+    assert_eq!((test.requests.len(), test.moves.len()), (0, 0));
+}
+
+#[test]
 fn a_retry_that_was_planned_under_a_wrong_clock_has_a_cap() {
     for has_moved in [false, true] {
         let (mut test, row) = (Test::new(), name(1, "a", "r"));

@@ -14,7 +14,7 @@ use crate::entity::table::{Move, RowName, SharedState, Timing};
 const FAILURE_DELAY_MIN: Duration = Duration::from_secs(1);
 
 /// The longest delay after a failed attempt.
-const FAILURE_DELAY_MAX: Duration = Duration::from_secs(600);
+pub(super) const FAILURE_DELAY_MAX: Duration = Duration::from_secs(600);
 
 /// The delay after an attempt that may have crashed a node. It is four times as long after each further one.
 const LOSS_DELAY_MIN: Duration = Duration::from_secs(4);
@@ -195,6 +195,12 @@ impl<'a> Turn<'a> {
 /// Returns the most milliseconds by which a right clock delays a row with these attempts.
 pub(super) fn longest_delay(Timing { failed, lost, .. }: Timing) -> u64 {
     failure_delay(failed).max(loss_delay(lost) * 3 / 2)
+}
+
+/// Returns when the last attempt of a row has failed, if another program could succeed. An attempt that got no answer may have crashed
+/// its node, so its row keeps its delay.
+pub(super) fn answered_failure(Timing { due, failed, lost }: Timing) -> Option<u64> {
+    (failed > 0 && lost == 0).then(|| due.saturating_sub(failure_delay(failed)))
 }
 
 /// Returns the milliseconds after this number of failed attempts.

@@ -16,6 +16,7 @@ mod snapshot;
 mod split;
 mod state;
 mod stuck;
+mod versions;
 mod writer;
 
 pub(crate) use dedup::{Kept, Recorded, SessionTable};
@@ -35,3 +36,4 @@ pub(crate) use row::{Row, RowInfo};
 pub(crate) use split::Child;
 pub(crate) use state::{BatchOutcome, GroupState, SharedState};
 pub(crate) use stuck::{StuckCount, StuckRow};
+pub(crate) use versions::VersionCounts;

@@ -1,25 +1,29 @@
 //! The entity types that the meta group has declared for the cluster.
 
+mod versions;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU16;
+use std::sync::atomic::{AtomicU16, Ordering};
 
 use parking_lot::RwLock;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 
+pub(crate) use self::versions::Versions;
 use super::acknowledge::Acknowledge;
 use super::external::ExternalStore;
 use super::meters::EntityMeters;
 use super::needs::Needs;
+use super::programs::Programs;
+use super::refused::Refused;
 use super::settings::EntityTypeSettings;
 use crate::actor::entity::EntityType;
-use crate::actor::registration::Registry;
+use crate::actor::registration::{Registration, Registry, RegistryError};
 use crate::actor::remote::NoEntity;
-use crate::base::{StableMap, label, line};
+use crate::base::{Level, StableMap, label, line};
 use crate::codec::tag;
-use crate::state::{Layout, StateMismatch};
-use crate::state::{Reader, Schemas, Standing, StateShape};
+use crate::state::{Reader, Schemas, Standing, StateMismatch, StateShape};
 
 /// The most entity types of a cluster, including singletons. Entity types are never removed: they stay in the memory
 /// of every node and in every snapshot of the meta group, and each region iterates over all singletons.
@@ -79,7 +83,20 @@ pub(crate) struct Found {
 struct Declared {
     declaration: Declaration,
     support: Support,
+    /// The `back_to` of each version that has one.
+    back_to: BTreeMap<u32, u32>,
 }
+
+impl Declared {
+    /// Returns whether a cluster at this level could store the `back_to` of a program, and has not.
+    fn lacks_back_to(&self, run: &dyn EntityType, level: u16) -> bool {
+        let Some((ours, layout)) = run.back_to().zip(run.layout()) else { return false };
+        level >= Level::BACK_TO && self.back_to.get(&layout.version).is_none_or(|stored| *stored > ours)
+    }
+}
+
+/// The Rust type that a node runs for each wire name, if a test has linked several versions of an actor. `None` leaves the actor out.
+pub(crate) type Choices = BTreeMap<&'static str, Option<&'static Registration>>;
 
 /// Whether a program can run an entity type.
 enum Support {
@@ -104,6 +121,9 @@ pub(crate) struct EntityTypes {
     acknowledge: Acknowledge,
     settings: Arc<RwLock<StableMap<u32, EntityTypeSettings>>>,
     needs: Arc<Needs>,
+    programs: Arc<Programs>,
+    refused: Arc<Refused>,
+    choices: Arc<RwLock<Choices>>,
     meters: Arc<RwLock<StableMap<u32, Arc<EntityMeters>>>>,
     level: Arc<AtomicU16>,
 }
@@ -145,6 +165,9 @@ impl EntityTypes {
             acknowledge,
             settings: Arc::default(),
             needs: Arc::default(),
+            programs: Arc::default(),
+            refused: Arc::default(),
+            choices: Arc::default(),
             meters: Arc::default(),
             level: Arc::default(),
         }
@@ -179,6 +202,36 @@ impl EntityTypes {
         &self.needs
     }
 
+    /// Returns the programs of this node and its peers.
+    pub(crate) fn programs(&self) -> &Programs {
+        &self.programs
+    }
+
+    /// Returns the entities in databases that are too new for this program.
+    pub(crate) fn refused(&self) -> &Refused {
+        &self.refused
+    }
+
+    /// Replaces the versions of actors that this node runs, and returns the earlier ones. Running entities keep their version.
+    pub(crate) fn choose(&self, choices: Choices) -> Choices {
+        let earlier = std::mem::replace(&mut *self.choices.write(), choices);
+        for known in self.declared.write().values_mut() {
+            known.support = self.support(&known.declaration);
+        }
+        earlier
+    }
+
+    /// Returns the actor that this program has under a wire name.
+    pub(crate) fn actor(&self, name: &str) -> Option<&'static Registration> {
+        let chosen = self.choices.read().get(name).copied();
+        chosen.unwrap_or_else(|| Registry::get_or_load().get(name))
+    }
+
+    /// Returns why this program cannot tell which actor has a wire name.
+    pub(crate) fn conflict(&self, name: &str) -> Option<&'static RegistryError> {
+        Registry::get_or_load().conflict(name).filter(|_| !self.choices.read().contains_key(name))
+    }
+
     /// Returns the metrics of a declared type in this system.
     pub(super) fn meters(&self, system: &str, name: &str) -> Arc<EntityMeters> {
         let tag = tag(name);
@@ -204,7 +257,8 @@ impl EntityTypes {
             {
                 let support = self.support(&declaration);
                 warn(&declaration, &support);
-                declared.insert(tag, Declared { declaration, support });
+                let back_to = declared.remove(&tag).map(|known| known.back_to).unwrap_or_default();
+                declared.insert(tag, Declared { declaration, support, back_to });
                 self.learned.send_replace(());
             }
         }
@@ -214,7 +268,7 @@ impl EntityTypes {
     /// adds the schemas of this program too, unless its version has some.
     pub(crate) fn extended(&self, stored: &Declaration, with_schemas: bool) -> Result<Declaration, StateMismatch> {
         let mut extended = stored.clone();
-        let reader = self.runner(stored).and_then(EntityType::layout).map(Layout::reader);
+        let reader = self.runner(stored).and_then(<dyn EntityType>::reader);
         let standing = compare(reader.as_ref(), stored)?;
         if let Some(Reader { shape, schema, .. }) = reader {
             if with_schemas {
@@ -225,15 +279,16 @@ impl EntityTypes {
         Ok(extended)
     }
 
-    /// Returns the declarations that lack the version of this program's state or, if `with_schemas`, its schemas.
-    pub(crate) fn incomplete(&self, with_schemas: bool) -> Vec<Declaration> {
+    /// Returns the declarations that lack something of this program's state that a cluster at this level stores: its version, its schemas,
+    /// or its `back_to`.
+    pub(crate) fn incomplete(&self, level: u16) -> Vec<Declaration> {
         let declared = self.declared.read();
         let is_incomplete = |known: &&Declared| match known.support {
             Support::Runnable(_, Standing::Newer) => true,
-            Support::Runnable(run, _) => {
-                with_schemas
-                    && run.layout().is_some_and(|layout| !known.declaration.schemas.contains_key(&layout.version))
-            }
+            Support::Runnable(run, _) => run.layout().is_some_and(|layout| {
+                let lacks_schemas = !known.declaration.schemas.contains_key(&layout.version);
+                lacks_schemas && level >= Level::SCHEMAS || known.lacks_back_to(run, level)
+            }),
             _ => false,
         };
         declared.values().filter(is_incomplete).map(|known| known.declaration.clone()).collect()
@@ -251,14 +306,14 @@ impl EntityTypes {
         declarations.filter(|declaration| declaration.single).map(|declaration| declaration.name.clone()).collect()
     }
 
-    /// Returns whether another node should lead, because this node cannot run some declared type, or only in an older
-    /// version.
-    pub(crate) fn prefers_other_leader(&self) -> bool {
-        let declared = self.declared.read();
-        declared.iter().any(|(tag, known)| {
+    /// Returns whether another node should lead, because its program can do more. A peer that `is_silent` about its program may run
+    /// whatever the cluster has declared.
+    pub(crate) fn prefers_other_leader(&self, is_silent: bool) -> bool {
+        let lacks_something = |(tag, known): (&u32, &Declared)| {
             !matches!(known.support, Support::Runnable(_, Standing::Current | Standing::Newer))
                 || self.needs.missing(*tag).is_some()
-        })
+        };
+        self.programs.is_behind() || is_silent && self.declared.read().iter().any(lacks_something)
     }
 
     /// Returns the declaration of the type with this name.
@@ -317,7 +372,9 @@ impl EntityTypes {
     /// Returns how to run the type with this tag.
     pub(crate) fn get(&self, tag: u32) -> TypeStatus {
         let declared = self.declared.read();
-        let Some(Declared { declaration, support }) = declared.get(&tag) else { return TypeStatus::Undeclared };
+        let Some(known @ Declared { declaration, support, .. }) = declared.get(&tag) else {
+            return TypeStatus::Undeclared;
+        };
         let name = declaration.name.clone();
         if let Some(value) = self.needs.missing(tag) {
             let value = line(&value);
@@ -329,13 +386,17 @@ impl EntityTypes {
             // The version of this program is not declared yet. No entity may have state of a version that the other
             // nodes do not know.
             Support::Runnable(_, Standing::Newer) => TypeStatus::Undeclared,
+            // If this node wrote an entity and crashed, older programs would not know that they may run it.
+            Support::Runnable(run, _) if known.lacks_back_to(*run, self.level.load(Ordering::Relaxed)) => {
+                TypeStatus::Undeclared
+            }
             Support::Runnable(run, _) => {
                 let store = declaration.store.as_deref().and_then(|store| self.store(store)).cloned();
                 TypeStatus::Known { name, run: *run, store, single: declaration.single, shards: declaration.shards }
             }
             Support::NoActor => {
                 let actor = &declaration.actor;
-                let why = match Registry::get_or_load().conflict(actor) {
+                let why = match self.conflict(actor) {
                     Some(conflict) => conflict.to_string(),
                     None => format!("its program does not have the actor `{actor}`; link its crate and `use` it"),
                 };
@@ -363,8 +424,9 @@ impl EntityTypes {
         self.stores.iter().find(|store| *store.name == *name)
     }
 
-    fn runner(&self, declaration: &Declaration) -> Option<&'static dyn EntityType> {
-        let registration = Registry::get_or_load().get(&declaration.actor)?;
+    /// Returns how this program runs the actor of a declaration.
+    pub(crate) fn runner(&self, declaration: &Declaration) -> Option<&'static dyn EntityType> {
+        let registration = self.actor(&declaration.actor)?;
         registration.entity.or(registration.stateless.filter(|_| declaration.single))
     }
 }
@@ -372,7 +434,7 @@ impl EntityTypes {
 /// Returns whether a program can run a declared type, where `run` is the type's actor in that program.
 fn support(run: Option<&'static dyn EntityType>, declaration: &Declaration) -> Support {
     let Some(run) = run else { return Support::NoActor };
-    match compare(run.layout().map(Layout::reader).as_ref(), declaration) {
+    match compare(run.reader().as_ref(), declaration) {
         Ok(standing) => Support::Runnable(run, standing),
         Err(why) => Support::WrongState(why),
     }
@@ -406,106 +468,4 @@ fn warn(declaration: &Declaration, support: &Support) {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::actor::entity::{CellSpec, EntityCell};
-    use crate::base::BoxError;
-    use crate::codec::Shape;
-    use crate::entity::EntityOptions;
-    use crate::state::FieldOf;
-    use crate::storage::MemoryEntityStore;
-
-    fn declaration(state: Vec<StateShape>) -> Declaration {
-        let (name, actor) = ("account".to_owned(), "bank.Account".to_owned());
-        Declaration { name, actor, shards: 7, single: false, store: None, state, schemas: Schemas::new() }
-    }
-
-    /// A program whose actor has this layout.
-    struct Program(Layout);
-
-    impl EntityType for Program {
-        fn layout(&self) -> Option<&'static Layout> {
-            Some(Box::leak(Box::new(self.0)))
-        }
-
-        fn activate(&self, _spec: CellSpec) -> Result<Arc<dyn EntityCell>, BoxError> {
-            Err("this program only declares its layout".into())
-        }
-    }
-
-    const NUMBER: FieldOf = FieldOf { name: "number", has_default: false, shape: Shape::of::<u64> };
-    const FIRST: Layout = Layout { fields: &[NUMBER], ..Layout::NONE };
-    const SECOND: Layout = Layout { version: 2, ..FIRST };
-    const OTHER: Layout = Layout { fields: &[FieldOf { shape: Shape::of::<u32>, ..NUMBER }], ..FIRST };
-
-    fn support_of(layout: Layout, stored: &[&Layout]) -> Support {
-        let stored = stored.iter().map(|layout| layout.reader().shape).collect();
-        support(Some(Box::leak(Box::new(Program(layout)))), &declaration(stored))
-    }
-
-    #[test]
-    fn a_program_runs_types_whose_state_it_can_read() {
-        assert!(matches!(support_of(FIRST, &[&FIRST]), Support::Runnable(_, Standing::Current)));
-        assert!(matches!(support_of(FIRST, &[&FIRST, &SECOND]), Support::Runnable(_, Standing::Older)));
-        assert!(matches!(support_of(SECOND, &[&FIRST]), Support::Runnable(_, Standing::Newer)));
-        assert!(matches!(support_of(OTHER, &[&FIRST]), Support::WrongState(StateMismatch::SameVersion { .. })));
-        assert!(matches!(support(None, &declaration(Vec::new())), Support::NoActor));
-        assert_eq!(compare(None, &declaration(vec![FIRST.reader().shape])), Err(StateMismatch::None { stored: 1 }));
-    }
-
-    #[test]
-    fn a_node_without_the_external_store_cannot_run_its_types() {
-        let stored = Declaration { store: Some("ledger".to_owned()), ..declaration(Vec::new()) };
-        for name in ["ledger", "other"] {
-            let store = ExternalStore { name: name.into(), store: Arc::new(MemoryEntityStore::new()) };
-            let types = EntityTypes::new(Acknowledge::Quorum).with_stores([store]);
-            // The program does not have the actor either. The node that has the store reports that instead.
-            types.learn([stored.clone()]);
-            let TypeStatus::Missing { why, .. } = types.get(stored.tag()) else {
-                panic!("the node cannot run the type")
-            };
-            assert_eq!(why.contains("the store `ledger`"), name == "other", "{why}");
-            assert!(types.prefers_other_leader());
-        }
-        assert!(!stored.is_of_type(&declaration(Vec::new())), "the store is part of the entity type");
-    }
-
-    #[test]
-    fn a_declaration_is_replaced_only_by_one_with_more_shapes() {
-        let types = EntityTypes::new(Acknowledge::Quorum);
-        let (short, long) =
-            (declaration(vec![FIRST.reader().shape]), declaration(vec![FIRST.reader().shape, SECOND.reader().shape]));
-        types.learn([short.clone(), long.clone()]);
-        types.learn([short]);
-        assert_eq!(types.declared(), [long]);
-    }
-
-    #[test]
-    fn options_of_types_that_are_never_declared_are_dropped() {
-        let types = EntityTypes::new(Acknowledge::Quorum);
-        let account = declaration(Vec::new());
-        types.learn([account.clone()]);
-        types
-            .settings(account.tag())
-            .apply(EntityOptions { acknowledge: Some(Acknowledge::Leader), passivate_after: None });
-        let others = (0..).filter(|tag| *tag != account.tag());
-        others.take(2 * ENTITY_TYPES_MAX).for_each(|tag| drop(types.settings(tag)));
-        assert!(types.settings.read().len() <= ENTITY_TYPES_MAX);
-        assert!(types.settings(account.tag()).answers_early());
-    }
-
-    #[test]
-    fn a_type_is_found_by_its_name_and_its_actor() {
-        let types = EntityTypes::new(Acknowledge::Quorum);
-        let account = declaration(Vec::new());
-        let unknown = NoEntity::Undeclared { entity_type: "account".to_owned() };
-        assert_eq!(types.find("account", "bank.Account"), Err(unknown));
-        types.learn([account.clone()]);
-        assert_eq!(
-            types.find("account", "bank.Account"),
-            Ok(Found { shards: account.shards, single: false, is_in_database: false })
-        );
-        let error = types.find("account", "bank.Branch").unwrap_err();
-        assert!(matches!(&error, NoEntity::OtherActor { found, .. } if found == "bank.Account"), "{error}");
-    }
-}
+mod tests;

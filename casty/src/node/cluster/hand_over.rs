@@ -117,7 +117,8 @@ impl HandOver {
         }
     }
 
-    /// Returns the voter that should lead a group next: the first one in its placement that has everything and is fit to lead.
+    /// Returns the voter that should lead a group next: the first one in its placement that has everything and is fit to lead, or else one
+    /// that serves.
     fn successor(&self, group: &Group, tried: &BTreeSet<NodeKey>) -> Option<NodeKey> {
         let roster = group.roster();
         let unfit = self.reconciler.unfit();
@@ -127,12 +128,14 @@ impl HandOver {
         let can_lead = |node: &NodeKey| {
             *node != self.core.me()
                 && !tried.contains(node)
-                && !unfit.contains(node)
                 && roster.voters.contains(node)
                 && roster.caught_up.contains(node)
                 && self.core.links().reaches(*node)
         };
-        planned.into_iter().chain(roster.voters.iter().copied()).find(can_lead)
+        let mut able = planned.into_iter().chain(roster.voters.iter().copied()).filter(can_lead);
+        // An older program is better than an election. It may even be unfit only because of this node.
+        let serves = |node: &NodeKey| self.replicas.entity_types().programs().serves(*node);
+        able.clone().find(|node| !unfit.contains(node)).or_else(|| able.find(serves))
     }
 
     /// Lets other nodes take over the replicas of this node at once, because its state ends with its process.

@@ -74,6 +74,10 @@ impl Replicas {
         &self.origins
     }
 
+    pub(crate) fn entity_types(&self) -> &EntityTypes {
+        &self.entity_types
+    }
+
     pub(crate) fn crowding(&self) -> &Arc<Crowding> {
         &self.crowding
     }

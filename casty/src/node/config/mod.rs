@@ -21,6 +21,7 @@ pub(crate) use self::levels::Levels;
 use super::Durability;
 use crate::actor::Provided;
 use crate::base::NodeId;
+use crate::entity::Choices;
 use crate::entity::{ExternalStore, GROUPS_PER_NODE, Propagator, Tracer};
 use crate::net::wire::ZONE_KEY;
 use crate::net::{Compression, Discovery, Labels, Net, Secret, TcpNet, Timings, Tls};
@@ -81,6 +82,7 @@ pub struct NodeConfig {
     pub(crate) data_dir: Option<PathBuf>,
     pub(super) stores: Arc<dyn Stores>,
     pub(super) entity_stores: Vec<ExternalStore>,
+    pub(crate) choices: Choices,
     pub(super) provided: Provided,
     pub(super) groups: Option<usize>,
     /// The number of data groups for each founder, if one of them may not split.
@@ -141,6 +143,7 @@ impl NodeConfig {
             data_dir: None,
             stores: Arc::new(MemoryStores),
             entity_stores: Vec::new(),
+            choices: Choices::new(),
             provided: Provided::default(),
             groups: None,
             groups_per_founder: GROUPS_PER_NODE,

@@ -9,7 +9,6 @@ use futures_util::future::BoxFuture;
 use tokio::time::{Instant, timeout_at};
 
 use crate::actor::Actor;
-use crate::actor::registration::Registry;
 use crate::base::{Level, NodeKey, label, line};
 use crate::codec::encode;
 use crate::entity::EntityTypes;
@@ -200,7 +199,7 @@ impl StartType {
             }
             declarations.declare(&declaration, options).await?;
             declarations.polls.wait_for_type(declaration.tag()).await;
-            if let Some(actor) = Registry::get_or_load().get(actor) {
+            if let Some(actor) = declarations.entity_types.actor(actor) {
                 warn_of_types(&declaration.name, actor);
             }
             Ok((declarations.core.router().clone(), declaration.name))
@@ -244,56 +243,114 @@ impl Declarations {
         options: EntityOptions,
     ) -> BoxFuture<'a, Result<(), EntityTypeError>> {
         async move {
-            if let Some(why) = Registry::get_or_load().conflict(&ours.actor) {
+            if let Some(why) = self.entity_types.conflict(&ours.actor) {
                 return Err(EntityTypeError::Ambiguous { name: ours.name.clone(), why: why.clone() });
             }
             self.entity_types.settings(ours.tag()).apply(options);
             let until = Instant::now() + DECLARE_MAX;
-            let mut with_schemas = timeout_at(until, self.upgrades.first_rise()).await.unwrap_or(0) >= Level::SCHEMAS;
-            let mut stored = Declaration { state: Vec::new(), schemas: Schemas::new(), ..ours.clone() };
-            loop {
-                let refused = |why| EntityTypeError::State { name: ours.name.clone(), actor: ours.actor.clone(), why };
-                let mut proposed = self.entity_types.extended(&stored, with_schemas).map_err(refused)?;
-                fits(&proposed)?;
-                if encode(&proposed.schemas).map_or(usize::MAX, |encoded| encoded.len()) > SCHEMAS_BYTES_MAX {
-                    tracing::warn!(entity_type = %label(&ours.name), "the schemas of a state are too large to store, so edits of nested types may not be noticed");
-                    proposed.schemas.clone_from(&stored.schemas);
+            let level = timeout_at(until, self.upgrades.first_rise()).await.unwrap_or(0);
+            let back_to = self.entity_types.runner(ours).and_then(|run| Some((run.layout()?.version, run.back_to()?)));
+            let Some((version, back_to)) = back_to else {
+                self.entity_types.learn([self.agree(ours, level, None, until).await?]);
+                return Ok(());
+            };
+            if level < Level::BACK_TO {
+                // A node that has just started may not know the level yet. It does when its own replica has the declaration.
+                let agreed = self.agree(ours, level, None, until).await?;
+                let mut learned = self.entity_types.learned();
+                while !self.entity_types.named(&ours.name).is_some_and(|known| known.covers(&agreed)) {
+                    let unavailable = |_| EntityTypeError::Unavailable { name: ours.name.clone(), after: DECLARE_MAX };
+                    _ = timeout_at(until, learned.changed()).await.map_err(unavailable)?;
                 }
-                let command = if with_schemas { Command::DeclareSchemas(proposed.clone(), proposed.schemas.clone()) } else { Command::Declare(proposed.clone()) };
-                stored = match self.proposals.agree(&command, until).await {
-                    Some(Verdict::Agreed) => {
-                        self.entity_types.learn([proposed]);
-                        return Ok(());
+                if self.core.level() < Level::BACK_TO {
+                    if agreed.state.len() > 1 {
+                        tracing::warn!(
+                            entity_type = %label(&ours.name),
+                            version,
+                            "this version is one-way until the cluster has risen to the level of casty 0.1.2, which stores `back_to`"
+                        );
                     }
-                    Some(Verdict::Conflict(theirs)) => theirs,
-                    Some(Verdict::Declared(theirs, schemas)) => {
-                        // The level has risen meanwhile.
-                        with_schemas = true;
-                        Declaration { schemas, ..theirs }
-                    }
-                    // A declaration is refused this way only if the cluster has the largest number of entity types.
-                    Some(Verdict::Overtaken) => {
-                        return Err(EntityTypeError::TooMany { name: ours.name.clone(), max: ENTITY_TYPES_MAX });
-                    }
-                    _ => return Err(EntityTypeError::Unavailable { name: ours.name.clone(), after: DECLARE_MAX }),
-                };
-                if !stored.is_of_type(ours) {
-                    return Err(conflict(ours, &stored));
+                    return Ok(());
                 }
             }
+            self.entity_types.learn([self.agree(ours, Level::BACK_TO, Some((version, back_to)), until).await?]);
+            self.entity_types.learn_back_to(ours.tag(), version, back_to);
+            Ok(())
         }
         .boxed()
     }
 
-    /// Declares what the cluster lacks of this program's state, until the node stops: a newer version, or the schemas after the level
-    /// has risen. This node can run the entities of a newer version only after the cluster has agreed.
+    /// Proposes the state of this program to a cluster that has at least this level, until the proposal includes all that the cluster has
+    /// stored. `back_to` has the version of the state, and its value. Returns the declaration that was agreed.
+    async fn agree(
+        &self,
+        ours: &Declaration,
+        level: u16,
+        back_to: Option<(u32, u32)>,
+        until: Instant,
+    ) -> Result<Declaration, EntityTypeError> {
+        let mut with_schemas = level >= Level::SCHEMAS;
+        let mut stored = Declaration { state: Vec::new(), schemas: Schemas::new(), ..ours.clone() };
+        loop {
+            let refused = |why| EntityTypeError::State { name: ours.name.clone(), actor: ours.actor.clone(), why };
+            let mut proposed = self.entity_types.extended(&stored, with_schemas).map_err(refused)?;
+            fits(&proposed)?;
+            if encode(&proposed.schemas).map_or(usize::MAX, |encoded| encoded.len()) > SCHEMAS_BYTES_MAX {
+                tracing::warn!(entity_type = %label(&ours.name), "the schemas of a state are too large to store, so edits of nested types may not be noticed");
+                proposed.schemas.clone_from(&stored.schemas);
+            }
+            let declaration = proposed.clone();
+            let schemas = proposed.schemas.clone();
+            let command = match back_to {
+                Some((version, back_to)) => Command::DeclareBackTo { declaration, schemas, version, back_to },
+                None if with_schemas => Command::DeclareSchemas(declaration, schemas),
+                None => Command::Declare(declaration),
+            };
+            stored = match self.proposals.agree(&command, until).await {
+                Some(Verdict::Agreed) => return Ok(proposed),
+                Some(Verdict::Conflict(theirs)) => theirs,
+                Some(Verdict::Declared(theirs, schemas)) => {
+                    // The level has risen meanwhile.
+                    with_schemas = true;
+                    Declaration { schemas, ..theirs }
+                }
+                // A declaration is refused this way only if the cluster has the largest number of entity types.
+                Some(Verdict::Overtaken) => {
+                    return Err(EntityTypeError::TooMany { name: ours.name.clone(), max: ENTITY_TYPES_MAX });
+                }
+                _ => return Err(EntityTypeError::Unavailable { name: ours.name.clone(), after: DECLARE_MAX }),
+            };
+            if !stored.is_of_type(ours) {
+                return Err(conflict(ours, &stored));
+            }
+        }
+    }
+
+    /// Declares the state of this program for each type of the cluster that it has, as its start would.
+    #[cfg(feature = "testkit")]
+    pub(crate) async fn declare_all(&self) -> Result<(), EntityTypeError> {
+        let mut declared = self.entity_types.declared();
+        declared.retain(|declaration| self.entity_types.runner(declaration).is_some());
+        // A declaration cannot be taken back, so all are checked first.
+        for stored in &declared {
+            let refused = |why| EntityTypeError::State { name: stored.name.clone(), actor: stored.actor.clone(), why };
+            self.entity_types.extended(stored, true).map_err(refused)?;
+        }
+        for declaration in &declared {
+            self.declare(declaration, EntityOptions::default()).await?;
+        }
+        Ok(())
+    }
+
+    /// Declares what the cluster lacks of this program's state, until the node stops: a newer version, or its schemas and its `back_to`
+    /// after the level has risen. This node can run the entities of a newer version only after the cluster has agreed.
     pub(crate) async fn run(self: Arc<Self>) {
         let mut learned = self.entity_types.learned();
         let mut agreed = self.core.watch_topology();
         loop {
-            let with_schemas = self.core.level() >= Level::SCHEMAS;
+            let level = self.core.level();
             let mut is_complete = true;
-            for declaration in self.entity_types.incomplete(with_schemas) {
+            for declaration in self.entity_types.incomplete(level) {
                 match self.declare(&declaration, EntityOptions::default()).await {
                     Ok(()) => {
                         tracing::info!(entity_type = %label(&declaration.name), "the cluster has stored the shape of this program's state")
@@ -305,12 +362,11 @@ impl Declarations {
                     }
                 }
             }
-            let risen =
-                agreed.wait_for(|topology| topology.as_ref().is_some_and(|it| it.level().number >= Level::SCHEMAS));
+            let risen = agreed.wait_for(|topology| topology.as_ref().is_some_and(|it| it.level().number > level));
             let is_open = tokio::select! {
                 biased;
                 changed = learned.changed() => changed.is_ok(),
-                risen = risen, if !with_schemas => risen.is_ok(),
+                risen = risen, if level < Level::NEWEST => risen.is_ok(),
                 () = std::future::ready(()), if !is_complete => true,
             };
             if !is_open {

@@ -14,3 +14,4 @@ pub(super) mod meters;
 pub(crate) mod monitor;
 pub(super) mod names;
 pub(super) mod polls;
+pub(crate) mod programs;

@@ -26,9 +26,10 @@ use self::progress::{Endless, Progress};
 pub use self::start::StartTestCluster;
 use crate::actor::{FromId, Registered};
 use crate::base::deadline;
-use crate::entity::{Entities, EntityRef, Stuck};
+use crate::entity::{Entities, EntityRef, EntityTypeError, Stuck};
 use crate::node::Node;
 use crate::state::Persistent;
+use crate::testkit::Program;
 
 /// The most time that passes while a test cluster settles.
 const SETTLE_MAX: Duration = Duration::from_secs(3_600);
@@ -190,6 +191,26 @@ impl TestCluster {
                 panic!("cannot restart the test cluster: {error}");
             }
             let _ = progress.finish_instant().await;
+        }
+        .boxed()
+    }
+
+    /// Deploys another program, or undoes a deploy: the entities [restart](Self::restart) with its versions of their actors.
+    ///
+    /// The entity types stay started, and references keep working. As in production, an older program starts even after a one-way deploy,
+    /// and refuses the calls to the entities that the newer one has written.
+    ///
+    /// # Errors
+    ///
+    /// Fails if a node with this program could not start an entity type, for example because it cannot read a stored version, or its
+    /// `back_to` is wrong. The cluster then keeps its program.
+    pub fn deploy(&self, program: Program) -> BoxFuture<'_, Result<(), EntityTypeError>> {
+        async move {
+            // Work that is due now belongs to the earlier program.
+            let _ = Progress::new(self.turns.clone()).finish_instant().await;
+            self.node.replace_program(program.into_choices()).await?;
+            self.restart().await;
+            Ok(())
         }
         .boxed()
     }

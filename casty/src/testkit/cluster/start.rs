@@ -14,6 +14,7 @@ use crate::base::{BoxError, note_test_cluster};
 use crate::net::Tls;
 use crate::node::{Node, NodeConfig};
 use crate::storage::{Identity, SimulatedDisk};
+use crate::testkit::Program;
 
 /// The name of the cluster, and of its node.
 const NAME: &str = "test";
@@ -50,6 +51,11 @@ impl StartTestCluster {
     /// Gives the actors a value, as [`NodeConfig::provide`] does. There is one value for each type.
     pub fn provide<T: Send + Sync + 'static>(self, value: T) -> Self {
         self.configure(|config| config.provide(value))
+    }
+
+    /// Sets the versions of actors with which the test begins, if it has linked several. See [`TestCluster::deploy`].
+    pub fn program(self, program: Program) -> Self {
+        self.configure(|config| config.program(program))
     }
 
     /// Sets the time of day at which the test begins, for example for cron patterns. Default: the current second of the system's clock.

@@ -19,6 +19,7 @@ use crate::entity::orders::{Activity, Repair, Watch};
 use crate::entity::scan::{Found, Query, Wanted};
 use crate::entity::table::StuckCount;
 use crate::entity::table::{Committed, IdPage, IdRange, RowName, StuckRow, Timing};
+use crate::entity::{ActorOutline, AnnouncedProgram, Outline};
 use crate::entity::{
     Announcement, Call, Declaration, Leading, Outcome, RegionMessage, Request, RouterMessage, TypeNeeds,
     decode_to_region, decode_to_router, encode_to_router,
@@ -301,6 +302,7 @@ pub(super) fn controls() -> Vec<Vec<u8>> {
         Command::AdmitAt { member: Member::new("d".into(), 7, "127.0.0.1:1", Role::Replica), level: 2 },
         Command::DeclareSchemas(declaration(), schemas()),
         Command::RemoveMachine { group: GroupId(4) },
+        Command::DeclareBackTo { declaration: declaration(), schemas: schemas(), version: 2, back_to: 1 },
         Command::AddGroup { group: GroupId(0x8140), voters: vec![NodeKey(1), NodeKey(300)] },
     ];
     let verdicts = [
@@ -319,6 +321,13 @@ pub(super) fn controls() -> Vec<Vec<u8>> {
         ControlMessage::Purged { id: 4, purged: Err("why".to_owned()) },
         ControlMessage::Clock { time: 1 << 50 },
         ControlMessage::Crowded(vec![1 << 60, 7]),
+        ControlMessage::Program(AnnouncedProgram {
+            outline: Outline {
+                types: [(7, 0)].into(),
+                actors: vec![ActorOutline { version: 2, messages: [300].into() }],
+            },
+            serves: true,
+        }),
         ControlMessage::Live(vec![(7, 300)]),
         ControlMessage::Split { group: GroupId(3), first: 64 },
         ControlMessage::Poll { id: 4, poll: Poll::KnowsType(7) },

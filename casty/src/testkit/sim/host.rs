@@ -18,6 +18,7 @@ use crate::base::{Level, stable_hash_parts};
 use crate::client::{Client, ClientConfig, ConnectError};
 use crate::node::{Node, NodeConfig};
 use crate::storage::{DiskStores, Identity, SimulatedDisk, StoreError, Stores};
+use crate::testkit::Program;
 
 /// The cluster name in the stores.
 pub(super) const CLUSTER: &str = "simulated";
@@ -248,6 +249,11 @@ impl Host {
     /// Sets the clock of the machine: how far it is ahead, and how much time passes in one step.
     pub(super) fn set_clock(&mut self, ahead: Duration, pace: Duration) {
         (self.clock_ahead, self.pace) = (ahead, pace);
+    }
+
+    /// Sets the program with which the machine starts its next nodes.
+    pub(super) fn install(&mut self, program: Program) {
+        self.setup.config = self.setup.config.clone().program(program);
     }
 
     /// Starts a node.

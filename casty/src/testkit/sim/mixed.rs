@@ -9,7 +9,7 @@ use super::scenario::Check;
 use super::{Client, FaultKind, Faults, Scenario, Sim};
 use crate::base::{BoxError, stable_hash};
 use crate::testkit::invariants::{judge, judge_despite_losses, judge_without_failures, rewind};
-use crate::testkit::workload::{self, Books, Clerks, Objects, Pace, Runs, Rush};
+use crate::testkit::workload::{self, Books, Clerks, Diaries, Objects, Pace, Runs, Rush};
 
 /// The range of timeouts for asks to entities in an external store, in milliseconds. The longest ones exceed the time for which
 /// a node retries a store that fails.
@@ -55,6 +55,18 @@ impl Scenario {
         self.client(Rush::watch);
         self.finally(WORK_FINISHES, Rush::check_finished);
         self.count_runs();
+    }
+
+    /// Adds a deploy of new fields and handlers, its undo, and the deploy again. Each field must have its last written value, and all posts
+    /// must arrive. Give it about 20 seconds with [`Sim::lasting`], so that faults meet each rollout.
+    pub fn rollbacks(&mut self) {
+        self.deploys(Diaries::programs());
+        let diaries = Diaries::default();
+        for _ in 0..2 {
+            let diaries = diaries.clone();
+            self.client(move |client| diaries.clone().run(client));
+        }
+        self.finally("each field has its last written value", move |client| diaries.clone().check(client));
     }
 
     fn idle_callers(&mut self) {

@@ -92,7 +92,7 @@
 //!
 //! # Deploys, long outages and restores
 //!
-//! [`Faults::orderly`] has only the events of a healthy cluster, such as rolling restarts. [`Sim::long_fault`] adds a cut or an outage of
+//! [`Scenario::deploys`] rolls out several versions of your actors among the faults. [`Faults::orderly`] has only the events of a healthy cluster, such as rolling restarts. [`Sim::long_fault`] adds a cut or an outage of
 //! minutes. [`Sim::restore`] takes a backup among the faults, and restores the cluster from it.
 
 mod backup;
@@ -114,6 +114,7 @@ mod net;
 mod pace;
 mod panics;
 mod plan;
+mod rollouts;
 mod scenario;
 #[expect(clippy::module_inception, reason = "the file has the name of the type `Sim`")]
 mod sim;

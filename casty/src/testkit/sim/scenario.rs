@@ -9,6 +9,7 @@ use super::client::{Client, Task, Violation};
 use crate::base::BoxError;
 use crate::node::NodeConfig;
 use crate::storage::EntityStore;
+use crate::testkit::Program;
 use crate::testkit::invariants::{self, Invariant};
 
 /// The part of a run that a test defines: its program, clients, stores and checks. Each seed gets a new one.
@@ -20,6 +21,8 @@ pub struct Scenario {
     pub(super) clients: Vec<Box<dyn Fn(Client) -> Task + Send>>,
     pub(super) always: Vec<Box<dyn Invariant>>,
     pub(super) finally: Vec<Check>,
+    /// The first program of the nodes, and those that are rolled out after it.
+    pub(super) programs: Vec<Program>,
     /// Whether the cluster begins at an earlier level.
     pub(super) upgrades: bool,
 }
@@ -41,8 +44,18 @@ pub(super) type Verdict = Arc<OnceLock<Result<(), Violation>>>;
 impl Scenario {
     /// Creates a scenario without clients. It checks the invariants that hold for every cluster.
     pub(super) fn new(seed: u64) -> Self {
-        let (stores, configure, setups, clients, finally, upgrades) = Default::default();
-        Self { seed, stores, configure, setups, clients, always: invariants::of_every_cluster(), finally, upgrades }
+        let (stores, configure, setups, clients, finally, programs, upgrades) = Default::default();
+        Self {
+            seed,
+            stores,
+            configure,
+            setups,
+            clients,
+            always: invariants::of_every_cluster(),
+            finally,
+            programs,
+            upgrades,
+        }
     }
 
     /// Returns the seed of the run. Use it for random choices in the scenario.
@@ -91,6 +104,16 @@ impl Scenario {
                 Ok(())
             })
         }));
+    }
+
+    /// Starts the nodes with the first program, and rolls out the others while the faults occur. `[old, new, old, new]` deploys, undoes
+    /// the deploy, and deploys again.
+    ///
+    /// The simulated operator restarts one node after the other, when all are ready and [`can_stop`](crate::monitor::Monitor::can_stop) allows
+    /// it. Clients run until the last rollout has ended. The run fails if one does not end, for example because it would undo a one-way
+    /// deploy. Fewer than three nodes or replicas cannot spare a node, so they restart without asking, and need [disks](super::Sim::durable).
+    pub fn deploys(&mut self, programs: impl IntoIterator<Item = Program>) {
+        self.programs.extend(programs);
     }
 
     /// Runs this client on every node as soon as the node is ready, and again each time the node has restarted.

@@ -20,6 +20,7 @@ use super::host::{Host, Setup};
 use super::long_fault::LongFault;
 use super::net::{HostNet, Network};
 use super::plan::{Plan, SEEDS};
+use super::rollouts::Rollouts;
 use super::scenario::{Check, Scenario, Verdict};
 use super::sim::Sim;
 use super::splits::Splits;
@@ -89,6 +90,7 @@ pub(super) struct Simulation {
     splits: Option<Splits>,
     long_fault: Option<LongFault>,
     backup: Option<Backup>,
+    rollouts: Rollouts,
     /// The number of nodes that hold replicas. They have the lowest numbers.
     founders: usize,
     rng: StdRng,
@@ -114,6 +116,8 @@ impl Simulation {
             Some((election, link)) => config.election_timeout(election).link_timeout(link),
             None => config,
         };
+        let config = config.program(scenario.programs.first().cloned().unwrap_or_default());
+        let rollouts = Rollouts::new(scenario.programs.iter().skip(1).cloned(), nodes.min(sim.replicas) >= 3);
         let stores = scenario.stores.iter().cloned();
         let config = stores.fold(config, |config, (name, store)| config.entity_store(name, store));
         let client = ClientConfig::new(seeds.clone()).tls(Tls::insecure()).ask_timeout(sim.ask_timeout);
@@ -156,6 +160,7 @@ impl Simulation {
             splits,
             long_fault,
             backup: None,
+            rollouts,
             founders: nodes,
             rng,
         }
@@ -176,6 +181,7 @@ impl Simulation {
         if sim.restores {
             self.restore(sim)?;
         }
+        self.finish_rollouts(sim)?;
         if let Some(long_fault) = self.long_fault.take() {
             self.run_long_fault(sim, long_fault)?;
         }
@@ -213,6 +219,44 @@ impl Simulation {
             if let Some(note) = self.splits.as_mut().and_then(|splits| splits.ask(&cluster, plan.next_fault())) {
                 self.note(note);
             }
+            self.roll_out(sim);
+            self.step()?;
+        }
+        Ok(())
+    }
+
+    /// Restarts the next node with the program that is being rolled out, if it may stop.
+    fn roll_out(&mut self, sim: &Sim) {
+        let now = self.clock.now();
+        if self.rollouts.is_due(now)
+            && self.all_ready()
+            && !self.hosts.iter().any(Host::is_shutting_down)
+            && let Some(node) = self.rollouts.step(now, &self.hosts)
+            && self.has_to_survive(&Fault::Restart { node })
+            && (self.shared.has_failures.load(Ordering::Relaxed) || self.is_whole(sim))
+        {
+            let program = self.rollouts.take_program();
+            self.note(format!("node-{node} restarts with {program:?}"));
+            self.hosts[node].install(program);
+            self.hosts[node].shut_down();
+        }
+    }
+
+    /// Completes the rollouts for which the time of the faults was too short.
+    fn finish_rollouts(&mut self, sim: &Sim) -> Result<(), Violation> {
+        if self.rollouts.is_over() {
+            return Ok(());
+        }
+        self.end_faults();
+        let end = self.clock.now() + START_MAX * (self.hosts.len() * self.scenario.programs.len()) as u32;
+        while !self.rollouts.is_over() {
+            if self.clock.now() >= end {
+                return Err(Violation {
+                    invariant: "each rollout ends".to_owned(),
+                    explanation: self.rollouts.describe(),
+                });
+            }
+            self.roll_out(sim);
             self.step()?;
         }
         Ok(())

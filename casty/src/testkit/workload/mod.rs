@@ -4,13 +4,14 @@
 //! clock, the random numbers and the signal to stop. The clients write to shared [`Books`], and the checks of
 //! [`invariants`](super::invariants) use [`Books::recording`].
 //!
-//! The clerks, the idle callers and the rush only run in simulations, because their checks have to know whether anything has failed.
+//! The clerks, the diaries, the idle callers and the rush only run in simulations, because their checks have to know whether anything has failed.
 
 mod asking;
 mod books;
 mod clerks;
 mod client;
 mod couriers;
+mod diaries;
 mod entries;
 mod idle_callers;
 mod objects;
@@ -26,6 +27,7 @@ pub use books::{Books, Notes, Recording};
 pub(super) use clerks::Clerks;
 pub use client::run;
 pub use couriers::check_couriers;
+pub(super) use diaries::Diaries;
 pub use entries::{Change, Entry};
 pub(super) use idle_callers::{check_first_sends, connect_idle_caller};
 pub use objects::{AccountInput, AccountModel, AccountOutput, Objects};

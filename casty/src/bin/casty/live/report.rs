@@ -74,7 +74,13 @@ pub(super) struct Node {
     pub(super) unreachable_since_ms: Option<u64>,
     pub(super) removal_ms: Option<u64>,
     pub(super) stop: Stop,
+    pub(super) program: Option<Program>,
     pub(super) details: Option<Details>,
+}
+
+#[derive(Deserialize)]
+pub(super) struct Program {
+    pub(super) id: Text,
 }
 
 #[derive(Deserialize)]

@@ -226,6 +226,9 @@ impl OpenRegion {
         if is_scan(id.session) || accepted.request.tag == FORBIDDEN {
             return self.run_without_cell(now, accepted, ready);
         }
+        if self.starts.node.types().programs().is_covered() && self.starts.passes_on(now, &accepted, ready) {
+            return self.refuse([accepted], &NoCell::Moves, ready);
+        }
         let (entity_type, callers) = (id.session.entity_type, accepted.request.lineage.callers());
         let is_called = |it: &Caller| it.request.session.entity_type == entity_type && it.entity == *entity;
         let found = self.cells.find(entity_type, entity);
@@ -362,12 +365,10 @@ impl OpenRegion {
     }
 
     fn refuse(&mut self, requests: impl IntoIterator<Item = Accepted>, why: &NoCell, ready: &mut Ready) {
-        for id in requests.into_iter().map(|accepted| accepted.id()) {
-            match why {
-                NoCell::Refused(reason) => {
-                    self.sessions.finish(id, Outcome::Unavailable(reason.clone()), &mut ready.answers)
-                }
-                NoCell::Later => self.sessions.resend(id, &mut ready.answers),
+        for accepted in requests {
+            match why.outcome(&accepted) {
+                Some(outcome) => self.sessions.finish(accepted.id(), outcome, &mut ready.answers),
+                None => self.sessions.resend(accepted.id(), &mut ready.answers),
             }
         }
     }
@@ -411,7 +412,7 @@ impl OpenRegion {
                         tracing::warn!(reason = %line(&reason), "cannot load an entity");
                     }
                     NoCell::Refused(reason) if starting.is_singleton => warn_of_singleton(&starting.name, reason),
-                    NoCell::Refused(_) | NoCell::Later => {}
+                    NoCell::Refused(_) | NoCell::Later | NoCell::Moves => {}
                 }
                 let (waiting, _) = self.cells.remove(key);
                 self.refuse(waiting, &why, ready);

@@ -3,13 +3,16 @@
 use tokio::time::Instant;
 
 use super::cell::Cell;
-use super::types::{Location, Requests};
+use super::types::{Accepted, Location, Requests};
 use super::{CellKey, Leaving, Opening, Ready, Starting, Surroundings};
-use crate::base::{EntityId, label, line};
+use crate::actor::stored::{Guard, Space};
+use crate::base::{EntityId, NodeKey, label, line};
 use crate::codec::fields::version_of;
+use crate::entity::programs::Lack;
+use crate::entity::protocol::Outcome;
 use crate::entity::region::search::LeaderSearch;
 use crate::entity::shard::{home_of, shard_of};
-use crate::entity::table::Row;
+use crate::entity::table::{Row, RowName};
 use crate::entity::types::TypeStatus;
 use crate::storage::EntityKey;
 
@@ -19,6 +22,21 @@ pub(super) enum NoCell {
     Refused(String),
     /// The declaration of its type reaches this node soon, or another node will lead. Routers send the requests again.
     Later,
+    /// The group moves to a node with another program. Routers send the requests again. Runners get an answer, because the hand-over waits
+    /// for their firings.
+    Moves,
+}
+
+impl NoCell {
+    /// Returns the answer to a request, or `None` if its router has to send it again.
+    pub(super) fn outcome(&self, accepted: &Accepted) -> Option<Outcome> {
+        match self {
+            Self::Refused(reason) => Some(Outcome::Unavailable(reason.clone())),
+            // A runner tries again soon, and counts no failure.
+            Self::Moves if accepted.is_of_runner() => Some(Outcome::Full),
+            Self::Later | Self::Moves => None,
+        }
+    }
 }
 
 /// The facts that the start of an entity depends on.
@@ -36,7 +54,7 @@ pub(super) struct Wanted<'a> {
     pub(super) entity_type: u32,
     pub(super) shard: u32,
     pub(super) id: &'a EntityId,
-    /// Whether a reminder or a post wants it. That can wait, and must not move its group each time.
+    /// Whether a reminder or a post wants it. That can wait, so it moves its group only to a node that is known to run it.
     pub(super) is_of_runner: bool,
 }
 
@@ -54,7 +72,12 @@ impl Starts {
             TypeStatus::Undeclared => return Err(NoCell::Later),
             TypeStatus::Missing { name, why } => {
                 let why = format!("node {} cannot run the entity type `{name}`: {why}", self.opening.node);
-                return self.leave_to_another(now, why, is_of_runner, ready).map(|()| None);
+                let able = self.node.able_voters(entity_type, Lack::Type);
+                let candidates = if able.is_empty() && !is_of_runner { self.node.other_voters() } else { able };
+                return match self.leave_to(&candidates, now, ready) || self.leaving.is_some() {
+                    true => on_next_leader(is_of_runner),
+                    false => Err(NoCell::Refused(why)),
+                };
             }
         };
         // A client may have found the type in an earlier cluster of the same nodes.
@@ -88,12 +111,11 @@ impl Starts {
         ready: &mut Ready,
     ) -> Result<Option<Cell>, NoCell> {
         let Starting { id, name, run, .. } = starting;
-        if row.state.as_deref().and_then(version_of) > Some(run.layout().map_or(u32::MAX, |layout| layout.version)) {
-            let node = &self.opening.node;
-            let why = format!(
-                "node {node} cannot run `{name}/{id}`: its program is older than the one that last changed the entity; update the node"
-            );
-            return self.leave_to_another(now, why, requests.are_of_runner, ready).map(|()| None);
+        let own = run.layout().map_or(u32::MAX, |layout| layout.version);
+        if let Some(stored) = row.state.as_deref().and_then(version_of).filter(|stored| *stored > own)
+            && !self.runs_newer(now, starting, (own, stored), requests.are_of_runner, ready)?
+        {
+            return on_next_leader(requests.are_of_runner);
         }
         if self.leaving == Some(Leaving::HandOver) && run.has_on_stop() {
             return Ok(None);
@@ -102,20 +124,77 @@ impl Starts {
         self.node.start(starting, row, requests).map(|started| Some(Cell::new(starting, started, now))).map_err(failed)
     }
 
-    /// Hands the group over, because this node cannot run an entity. Fails if no other node can lead, or the others have just had their turn.
-    fn leave_to_another(
+    /// Decides on an entity that is stored in a newer version. Returns `true` if it runs here, and `false` if it starts on the next leader.
+    fn runs_newer(
         &mut self,
         now: Instant,
-        why: String,
+        starting: &Starting,
+        (own, stored): (u32, u32),
         is_of_runner: bool,
         ready: &mut Ready,
-    ) -> Result<(), NoCell> {
-        if self.leaving.is_none() {
-            let next =
-                (!is_of_runner).then(|| self.search.attempt(self.opening.leader.node, &self.node.other_voters(), now));
-            (ready.hand_over, self.leaving) =
-                (Some(next.flatten().ok_or(NoCell::Refused(why))?), Some(Leaving::HandOver));
+    ) -> Result<bool, NoCell> {
+        let &Starting { entity_type, ref id, ref name, .. } = starting;
+        let mut candidates = self.node.able_voters(entity_type, Lack::Version(stored));
+        if self.node.types().keeps(entity_type, own, stored) {
+            // A newer program is still better, because it updates all fields.
+            return Ok(!self.leave_to(&candidates, now, ready));
         }
-        Ok(())
+        if candidates.is_empty() && !is_of_runner {
+            // A node that has announced nothing may have the version. Another one may keep it.
+            let types = self.node.types();
+            let may_run = |version| types.keeps(entity_type, version, stored);
+            candidates = self.node.other_voters();
+            candidates.retain(|node| types.programs().version_of(*node, entity_type).is_none_or(may_run));
+        }
+        if self.leave_to(&candidates, now, ready) || self.leaving.is_some() {
+            return Ok(false);
+        }
+        if starting.location.is_some() {
+            self.node.refuses_newer(starting, stored);
+        }
+        Err(NoCell::Refused(format!(
+            "node {} cannot run `{name}/{}`: its program is older than the one that last changed the entity; update the node",
+            self.opening.node,
+            label(id)
+        )))
     }
+
+    /// Returns whether the group moves, because another program has the handler for a request, and this one does not.
+    #[cold]
+    pub(super) fn passes_on(&mut self, now: Instant, accepted: &Accepted, ready: &mut Ready) -> bool {
+        let entity_type = accepted.session.entity_type;
+        let tag = match accepted.guard(&self.opening).map(|guard| guard.map(|guard| *guard)) {
+            Ok(None) => Some(accepted.request.tag),
+            Ok(Some(Guard::Key(guard))) => Some(guard.tag),
+            Ok(Some(Guard::Post(guard, _))) => Some(guard.message.tag()),
+            // The result of a call is known only to this leader.
+            Ok(Some(Guard::Reminder(guard))) if guard.result.is_none() => {
+                let entity = accepted.request.entity.clone();
+                self.node.message_of(&RowName { space: Space::Reminders, entity_type, entity, name: guard.name.into() })
+            }
+            Ok(Some(Guard::Reminder(_))) | Err(_) => None,
+        };
+        let Some(tag) = tag.filter(|tag| self.node.types().programs().lacks_handler(entity_type, *tag)) else {
+            return false;
+        };
+        let able = self.node.able_voters(entity_type, Lack::Handler(tag));
+        self.leave_to(&able, now, ready)
+    }
+
+    /// Hands the group to one of these voters. Returns `false` if there is none, if they have just had their turn, or if the node stops
+    /// and keeps the group.
+    fn leave_to(&mut self, candidates: &[NodeKey], now: Instant, ready: &mut Ready) -> bool {
+        if self.leaving.is_none()
+            && let Some(next) = self.search.attempt(self.opening.leader.node, candidates, now)
+        {
+            ready.hand_over = Some(next);
+            self.leaving = Some(Leaving::HandOver);
+        }
+        !candidates.is_empty() && self.leaving == Some(Leaving::HandOver)
+    }
+}
+
+/// Lets the requests of an entity wait for the next leader. A hand-over waits for the firings of its runner, so these cannot wait for it.
+fn on_next_leader<T>(is_of_runner: bool) -> Result<Option<T>, NoCell> {
+    if is_of_runner { Err(NoCell::Moves) } else { Ok(None) }
 }

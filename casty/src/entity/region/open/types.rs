@@ -13,6 +13,7 @@ use crate::base::{BoxError, Buckets, Callers, EntityId, GroupId, NodeId, NodeKey
 use crate::entity::external::{self, SaveError};
 use crate::entity::meters::EntityMeters;
 use crate::entity::open_sends::OpenSends;
+use crate::entity::programs::Lack;
 use crate::entity::protocol::{Outcome, RegionMessage, Request, RouterMessage};
 use crate::entity::region::replies::Charge;
 use crate::entity::region::{LiveEntities, Replies};
@@ -69,10 +70,19 @@ pub(crate) trait Surroundings: Send {
     /// Returns the other voters that this node is connected with, in order.
     fn other_voters(&self) -> Vec<NodeKey>;
 
+    /// Returns those of them that have announced a program with what this node lacks, in order.
+    fn able_voters(&self, entity_type: u32, lack: Lack) -> Vec<NodeKey>;
+
+    /// Returns the tag of the message that a reminder's handler takes.
+    fn message_of(&self, reminder: &RowName) -> Option<u32>;
+
+    /// Notes an entity in a database that is refused, because it is stored in a newer version.
+    fn refuses_newer(&self, starting: &Starting, version: u32);
+
     /// Returns a time of the cluster at which a row is due by any clock that may fire it, if the log may have moves.
     fn time_of_retry(&self, row: &RowName) -> Option<u64>;
 
-    /// Starts a cell for these requests.
+    /// Starts a cell for these requests. If the row has a newer version, its `back_to` must include that of this program.
     fn start(&self, starting: &Starting, row: Row, requests: Requests) -> Result<Started, BoxError>;
 }
 

@@ -56,11 +56,13 @@ pub(crate) enum Command {
     AddGroup { group: GroupId, voters: Vec<NodeKey> },
     /// Removes the state machine that has this group. Its name is then free for a new one. Level 2.
     RemoveMachine { group: GroupId },
+    /// Declares an entity type with its schemas, and with the `back_to` of one of its versions. Level 2.
+    DeclareBackTo { declaration: Declaration, schemas: Schemas, version: u32, back_to: u32 },
 }
 
 impl Command {
     /// The number of kinds.
-    const KINDS: u8 = 20;
+    const KINDS: u8 = 21;
 
     /// Returns whether this release knows the kind of an entry. An entry that does not begin with a kind is damaged, not unknown.
     pub(super) fn is_known(entry: &[u8]) -> bool {

@@ -22,6 +22,7 @@ use crate::base::{BoxError, LaterEntry, Level, NodeKey, line};
 use crate::codec::{decode, decode_prefix, encode, encode_into};
 use crate::entity::{Declaration, ENTITY_TYPES_MAX, EntityTypes};
 use crate::raft::{Machine, MachineSnapshot};
+use crate::state::Schemas;
 use crate::storage::StagedRows;
 
 /// Publishes the decisions on this node. `None` until the node knows its cluster.
@@ -32,6 +33,7 @@ pub(crate) struct Meta {
     /// The declared entity types, by wire tag. The first declaration of a type is valid. A later one can add versions of the
     /// state, or repeat the earlier one. Any other difference is a conflict.
     declared: BTreeMap<u32, Declaration>,
+    back_to: BackTo,
     topology: Topology,
     /// The name of each named actor. Each actor belongs to a node of the cluster.
     names: BTreeMap<Arc<str>, Address>,
@@ -39,6 +41,9 @@ pub(crate) struct Meta {
     agreed: Arc<Agreed>,
     published_names: Arc<Names>,
 }
+
+/// The `back_to` of the versions that have one, by the tag of their entity type.
+type BackTo = BTreeMap<u32, BTreeMap<u32, u32>>;
 
 /// The largest number of names in a cluster.
 const NAMES_MAX: usize = 1 << 20;
@@ -52,8 +57,15 @@ impl Meta {
         agreed: Arc<Agreed>,
         published_names: Arc<Names>,
     ) -> Self {
-        let meta =
-            Self { declared: BTreeMap::new(), topology, names: BTreeMap::new(), entity_types, agreed, published_names };
+        let meta = Self {
+            declared: BTreeMap::new(),
+            back_to: BackTo::new(),
+            topology,
+            names: BTreeMap::new(),
+            entity_types,
+            agreed,
+            published_names,
+        };
         // A group that starts over keeps its decisions until a snapshot replaces them.
         if meta.agreed.borrow().is_none() {
             meta.publish();
@@ -84,6 +96,17 @@ impl Meta {
                 Verdict::Conflict(there) => Verdict::Declared(there.clone(), there.schemas),
                 verdict => verdict,
             },
+            Command::DeclareBackTo { declaration, schemas, version, back_to } => {
+                let tag = declaration.tag();
+                let has_version = declaration.state.iter().any(|shape| shape.version == version);
+                let verdict = self.decide(Command::DeclareSchemas(declaration, schemas));
+                if verdict == Verdict::Agreed && has_version {
+                    let stored = self.back_to.entry(tag).or_default().entry(version).or_insert(back_to);
+                    *stored = back_to.min(*stored);
+                    self.entity_types.learn_back_to(tag, version, back_to);
+                }
+                verdict
+            }
             // The node will be admitted soon, or was removed. A new node repeats its offer, and a removed node is notified.
             Command::Offer { node, .. } if !self.topology.nodes().contains_key(&node) => Verdict::Again,
             Command::Register { name, address } => self.register(name, address),
@@ -167,6 +190,7 @@ impl Meta {
 /// The content of a snapshot of the meta group.
 pub(crate) struct Decisions {
     pub(crate) declared: BTreeMap<u32, Declaration>,
+    back_to: BackTo,
     pub(crate) topology: Topology,
     names: BTreeMap<Arc<str>, Address>,
 }
@@ -177,14 +201,22 @@ impl Decisions {
             decode_prefix(head)?;
         let (level, more) = if used == head.len() { (Level::default(), 0) } else { decode_prefix(&head[used..])? };
         let mut rest = &head[used + more..];
+        let mut back_to = BackTo::new();
         while !rest.is_empty() {
-            let ((tag, schemas), used) = decode_prefix(rest)?;
-            declared.get_mut::<u32>(&tag).ok_or("the snapshot has schemas of an undeclared entity type")?.schemas =
-                schemas;
+            let ((tag, schemas), used): ((u32, Schemas), _) = decode_prefix(rest)?;
+            rest = &rest[used..];
+            let declaration = declared.get_mut(&tag).ok_or("the snapshot has schemas of an undeclared entity type")?;
+            if !schemas.is_empty() {
+                declaration.schemas = schemas;
+                continue;
+            }
+            // From level 2 on, an entry without schemas precedes the `back_to` of the type's versions.
+            let (versions, used) = decode_prefix(rest)?;
+            back_to.insert(tag, versions);
             rest = &rest[used..];
         }
         topology.set_level(level);
-        Ok(Self { declared, topology, names })
+        Ok(Self { declared, back_to, topology, names })
     }
 }
 
@@ -210,14 +242,23 @@ impl Machine for Meta {
             for (tag, declaration) in self.declared.iter().filter(|(_, declaration)| !declaration.schemas.is_empty()) {
                 encode_into(&(tag, &declaration.schemas), &mut head)?;
             }
+            for (tag, versions) in &self.back_to {
+                encode_into(&(tag, Schemas::new(), versions), &mut head)?;
+            }
         }
         Ok(head.into())
     }
 
     fn restore(&mut self, head: &[u8], _: Option<Box<dyn StagedRows>>) -> Result<(), BoxError> {
-        Decisions { declared: self.declared, topology: self.topology, names: self.names } = Decisions::decode(head)?;
+        Decisions { declared: self.declared, back_to: self.back_to, topology: self.topology, names: self.names } =
+            Decisions::decode(head)?;
         self.published_names.replace(self.names.iter().map(|(name, address)| (name.clone(), address.clone())));
         self.entity_types.learn(self.declared.values().cloned());
+        for (&tag, versions) in &self.back_to {
+            for (&version, &back_to) in versions {
+                self.entity_types.learn_back_to(tag, version, back_to);
+            }
+        }
         self.publish();
         Ok(())
     }
@@ -229,7 +270,7 @@ mod tests {
     use crate::entity::Acknowledge;
     use crate::net::{Member, Role};
     use crate::node::cluster::bootstrap::{Charter, Founder, Terms};
-    use crate::state::{Schemas, StateSchema, StateShape};
+    use crate::state::{StateSchema, StateShape};
 
     fn meta() -> Meta {
         let founders = vec![Founder { id: "a".into(), incarnation: 1 }];
@@ -308,6 +349,23 @@ mod tests {
         assert_eq!(declare(&mut copy, 50), Verdict::Conflict(declaration(100)));
         assert_eq!(copy.agreed.borrow().as_deref(), Some(&source.topology));
         assert_eq!(source.topology.nodes().len(), 2);
+    }
+
+    #[test]
+    fn back_to_only_falls_and_is_part_of_a_snapshot() {
+        let (mut source, mut copy) = (meta(), meta());
+        source.topology.set_level(Level::of(Level::BACK_TO));
+        let declaration = Declaration { state: state(&[1, 2, 3]), ..declaration(9) };
+        let tag = declaration.tag();
+        for (back_to, is_kept) in [(2, false), (1, true), (2, true)] {
+            let schemas = Schemas::from([(3, StateSchema::default())]);
+            let command = Command::DeclareBackTo { declaration: declaration.clone(), schemas, version: 3, back_to };
+            assert_eq!(apply(&mut source, &command), Verdict::Agreed);
+            assert_eq!(source.entity_types.keeps(tag, 1, 3), is_kept);
+        }
+        copy.restore(&source.snapshot().unwrap().head, None).unwrap();
+        assert_eq!((copy.entity_types.keeps(tag, 1, 3), copy.entity_types.keeps(tag, 1, 2)), (true, false));
+        assert_eq!(copy.snapshot().unwrap().head, source.snapshot().unwrap().head);
     }
 
     #[test]

@@ -130,6 +130,7 @@ impl Topology {
         let done = match command {
             Command::Declare(_)
             | Command::DeclareSchemas(..)
+            | Command::DeclareBackTo { .. }
             | Command::Register { .. }
             | Command::Unregister { .. }
             | Command::Restarted { .. } => None,

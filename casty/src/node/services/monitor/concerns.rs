@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::Monitoring;
+use super::program::ProgramState;
 use super::words::argument;
 use crate::base::GroupId;
 use crate::net::{CertificateState, Tls};
@@ -26,6 +27,7 @@ pub(crate) struct Concerns {
     pub(crate) other_cluster: Option<String>,
     /// The groups of the state machines that its program has started.
     pub(crate) machines: BTreeSet<GroupId>,
+    pub(crate) program: ProgramState,
 }
 
 /// The settings of this node that findings and remedies mention.
@@ -77,6 +79,7 @@ impl Monitoring {
             start_fault: self.start_fault.lock().clone(),
             other_cluster: self.core.links().cluster().and_then(|cluster| cluster.other_cluster()),
             machines: machines.filter(|group| self.core.host().group(*group).is_some()).collect(),
+            program: ProgramState::default(),
         }
     }
 

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use super::MonitorError;
 use super::Monitoring;
 use crate::actor::entity::EFFECT_BYTES_MAX;
-use crate::actor::registration::Registry;
+use crate::actor::registration::Registration;
 use crate::actor::stored::{FOLLOW_UP, KEYED, POST, REMINDER, millis};
 use crate::actor::{Env, FromId, Registered};
 use crate::base::{EntityId, GroupId, NodeId, label, line};
@@ -21,7 +21,7 @@ use crate::codec::stack;
 use crate::entity::orders::Activity;
 use crate::entity::table::{Committed, StuckCount};
 use crate::entity::{Inspector, ScanError, Stuck, StuckKind};
-use crate::state::{self, Persistent, ShowFields};
+use crate::state::{self, Layout, Persistent, ShowFields};
 
 /// The shortest time between two counts of the stuck work.
 const COUNT_PERIOD: Duration = Duration::from_secs(10);
@@ -67,6 +67,9 @@ pub struct EntityReport {
     pub stuck: Vec<StuckReport>,
     #[serde(skip)]
     state: Encoded,
+    /// The oldest version whose programs can read the state.
+    #[serde(skip)]
+    readable_from: Option<u32>,
 }
 
 /// The state of an entity and the events after it. `Debug` leaves them out.
@@ -185,7 +188,7 @@ impl EntityReport {
     ///
     /// Fails if the entity is no `A`, or `A` cannot read the state. The error contains no value of the state.
     pub fn show<A: Registered + Persistent + FromId>(&self, show: &mut impl ShowFields) -> Result<(), MonitorError> {
-        self.rebuild(A::NAME, A::LAYOUT.version, &mut |state, events| {
+        self.rebuild(A::NAME, A::LAYOUT, &mut |state, events| {
             let mut actor = A::create(&self.id).ok_or("it has no `new(EntityId)`")?;
             // The error may quote a value.
             state::rebuild(&mut actor, state, events).map_err(|_| "this program cannot decode or migrate them")?;
@@ -194,15 +197,19 @@ impl EntityReport {
         })
     }
 
-    fn rebuild(&self, actor: &str, version: u32, rebuild: Rebuild<'_>) -> Result<(), MonitorError> {
+    fn rebuild(&self, actor: &str, layout: &Layout, rebuild: Rebuild<'_>) -> Result<(), MonitorError> {
         let Encoded(state, env) = &self.state;
         let shown = match state {
             _ if actor != self.actor => Err("the entity has another actor"),
-            _ if self.version > Some(version) => Err("a newer program has stored them; ask one of its nodes"),
+            _ if self.readable_from > Some(layout.version) => {
+                Err("a newer program has stored them; ask one of its nodes")
+            }
             None => Err("the state and its events are too large"),
             Some((state, events)) => stack::on_large(|| {
                 let _inside = env.enter();
-                catch_unwind(AssertUnwindSafe(|| rebuild(state, events))).unwrap_or(Err("the program has panicked"))
+                let mut state = state.clone();
+                state::narrow(&mut state, layout).map_err(|_| "the stored bytes are damaged")?;
+                catch_unwind(AssertUnwindSafe(|| rebuild(&state, events))).unwrap_or(Err("the program has panicked"))
             }),
         };
         shown.map_err(|why| MonitorError::Refused(format!("cannot show the values: {why}")))
@@ -236,8 +243,8 @@ pub(super) fn report_of(stuck: &Stuck) -> StuckReport {
     }
 }
 
-fn live(actor: &str, Activity { running, waiting }: Activity) -> LiveEntity {
-    let messages = Registry::get_or_load().get(actor).map_or(&[][..], |registration| registration.messages);
+fn live(actor: Option<&Registration>, Activity { running, waiting }: Activity) -> LiveEntity {
+    let messages = actor.map_or(&[][..], |registration| registration.messages);
     let name_of = |tag| match tag {
         REMINDER => "a reminder",
         POST | FOLLOW_UP => "a post",
@@ -276,7 +283,7 @@ impl Monitoring {
         let read_ms = millis(self.core.env().now());
         let group = inspector.group_of(&id);
         let actor = &inspector.declaration.actor;
-        let live = inspector.activity(&id).await.map(|activity| live(actor, activity));
+        let live = inspector.activity(&id).await.map(|activity| live(self.entity_types.actor(actor), activity));
         let decoded =
             state.as_ref().and_then(|(state, events)| Some((StateBytes::decode(state).ok()?, events.is_empty())));
         let fields = decoded.iter().flat_map(|(state, is_current)| {
@@ -285,6 +292,7 @@ impl Monitoring {
                 .iter()
                 .map(|(name, value)| StoredField { name: (*name).to_owned(), bytes: is_current.then_some(value.len()) })
         });
+        let version = decoded.as_ref().map(|(state, _)| state.version);
         self.count_stuck();
         let stuck = self.last_stuck();
         let stuck = stuck.iter().filter(|stuck| (stuck.entity_type(), stuck.entity()) == (entity_type, &id));
@@ -297,7 +305,9 @@ impl Monitoring {
             records,
             bytes,
             bytes_max: EFFECT_BYTES_MAX as u64,
-            version: decoded.as_ref().map(|(state, _)| state.version),
+            version,
+            readable_from: version
+                .map(|version| self.entity_types.needed_version(inspector.declaration.tag(), version)),
             current_version: inspector.declaration.state.last().map_or(1, |shape| shape.version),
             fields: fields.collect(),
             live,

@@ -39,6 +39,7 @@ impl Survey<'_> {
         findings.extend(self.certificates());
         findings.extend(self.start_faults());
         findings.extend(self.held_reminders());
+        findings.extend(self.deploys());
         findings.extend(self.notes(stuck));
         findings.sort_by_key(|finding| Reverse(finding.status));
         findings

@@ -37,6 +37,7 @@ impl Survey<'_> {
         // Without a leader, nobody knows which replicas are current.
         let may_fail =
             self.groups.iter().map(|group| group.leader.map_or(0, |_| group.spare())).min().unwrap_or(0).unsigned_abs();
+        let may_fail = self.spare_programs().map_or(may_fail, |spare| spare.min(may_fail));
         let other = if self.topology.nodes().keys().any(|node| self.is_down(*node)) { "other " } else { "" };
         let advice = match may_fail {
             0 => format!("No {other}node may fail."),

@@ -4,10 +4,12 @@
 //! nobody asks.
 
 mod concerns;
+mod deploys;
 pub(crate) mod entities;
 mod findings;
 mod health;
 mod history;
+mod program;
 pub(crate) mod query;
 mod removal;
 mod report;
@@ -30,6 +32,7 @@ use tokio::time::Instant;
 use self::concerns::Setup;
 use self::entities::{EntityReport, LastListing, StuckList, key_of, report_of};
 use self::history::History;
+use self::program::Counts;
 use self::query::{Answer, Question};
 use self::view::{ClusterReport, Health, Status, Stop};
 use super::backup::{BackupCluster, Backups};
@@ -42,6 +45,7 @@ use crate::node::cluster::leave::has_replacement;
 use crate::node::cluster::placement::Reconciler;
 use crate::node::cluster::proposals::Proposals;
 use crate::node::cluster::ready::ReadyCheck;
+use crate::node::cluster::replicas::Replicas;
 use crate::node::core::Core;
 use crate::node::peers::Capability;
 
@@ -56,6 +60,7 @@ pub(crate) struct Monitoring {
     core: Arc<Core>,
     entity_types: EntityTypes,
     proposals: Arc<Proposals>,
+    replicas: Arc<Replicas>,
     reconciler: Arc<Reconciler>,
     ready: Arc<ReadyCheck>,
     backups: Arc<Backups>,
@@ -67,6 +72,7 @@ pub(crate) struct Monitoring {
     last: tokio::sync::Mutex<Option<(Arc<ClusterReport>, Instant, Instant)>>,
     history: Mutex<History>,
     listing: Mutex<LastListing>,
+    counts: Counts,
     /// Its receivers wait for a request to leave.
     leave: watch::Sender<()>,
     started_ms: OnceLock<u64>,
@@ -117,8 +123,8 @@ impl From<ScanError> for MonitorError {
 impl Monitoring {
     pub(crate) fn new(
         core: Arc<Core>,
-        entity_types: EntityTypes,
         proposals: Arc<Proposals>,
+        replicas: Arc<Replicas>,
         reconciler: Arc<Reconciler>,
         ready: Arc<ReadyCheck>,
         backups: Arc<Backups>,
@@ -126,8 +132,9 @@ impl Monitoring {
     ) -> Arc<Self> {
         Arc::new(Self {
             core,
-            entity_types,
+            entity_types: replicas.entity_types().clone(),
             proposals,
+            replicas,
             reconciler,
             ready,
             backups,
@@ -137,6 +144,7 @@ impl Monitoring {
             last: tokio::sync::Mutex::default(),
             history: Mutex::default(),
             listing: Mutex::default(),
+            counts: Counts::default(),
             leave: watch::Sender::default(),
             started_ms: OnceLock::new(),
             will_stop: AtomicBool::new(false),

@@ -134,7 +134,9 @@ impl Monitoring {
     fn answer(&self, question: Question) -> Answer {
         match question {
             Question::Vitals => Answer::Vitals(Box::new(self.vitals())),
-            Question::Concerns => Answer::Concerns(Box::new(self.vitals()), self.concerns()),
+            Question::Concerns => {
+                Answer::Concerns(Box::new(self.vitals()), Concerns { program: self.program(), ..self.concerns() })
+            }
             Question::Leave => {
                 let obeys = self.core.readiness().is_leaving() || self.leave.send(()).is_ok();
                 self.will_leave.fetch_or(obeys, Ordering::AcqRel);
@@ -266,6 +268,12 @@ pub(crate) fn samples() -> Vec<Query> {
         certificate: Some(crate::net::CertificateState { expires: 300, is_due: true, fault: Some("why".to_owned()) }),
         other_cluster: Some("a:1".to_owned()),
         machines: BTreeSet::from([GroupId(4)]),
+        program: super::program::ProgramState {
+            fingerprint: 300,
+            versions: [(7, 2)].into(),
+            used: [7].into(),
+            counts: [((GroupId(3), 7), [(2, 300)].into())].into(),
+        },
         ..Concerns::default()
     };
     let answers = [Answer::Vitals(Box::new(vitals)), Answer::Leaves(true), Answer::Concerns(Box::default(), concerns)];

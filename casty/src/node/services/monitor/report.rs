@@ -11,7 +11,7 @@ use super::history::{EVENTS_MAX, History};
 use super::query::Vitals;
 use super::survey::Survey;
 use super::view::{ClusterReport, Finding, HandlerReport, Health, NodeReport, NodeState, Status, Stop, TypeReport};
-use crate::actor::stored::millis;
+use crate::actor::stored::{StoredMessage, millis};
 use crate::base::{CollectTree, GroupId, NodeId, NodeKey, Tally, label, line};
 use crate::node::cluster::leave::lost_redundancy;
 use crate::node::cluster::meta::{Stay, Topology};
@@ -48,8 +48,11 @@ impl Monitoring {
         let stuck = self.count_stuck();
         let mut report = self.empty_report(survey.health(stuck.unwrap_or_default()));
         let history = self.history.lock();
-        let nodes =
-            topology.nodes().keys().map(|node| self.node_report(*node, &survey, &history, report.health.status));
+        let names = self.entity_types.all_shards().into_iter().map(|(tag, name, _)| (tag, name)).collect_tree();
+        let nodes = topology.nodes().keys().map(|node| NodeReport {
+            program: survey.program_of(*node, &names),
+            ..self.node_report(*node, &survey, &history, report.health.status)
+        });
         report.nodes = nodes.collect();
         report.nodes.sort_unstable_by(|a, b| a.id.cmp(&b.id));
         report.events = history.events().chain(survey.vitals.values().flat_map(|it| it.dead_letters.clone())).collect();
@@ -90,6 +93,7 @@ impl Monitoring {
                 reason: "This node is in no cluster. Ask another node.".to_owned(),
             },
             leave_warning: None,
+            program: None,
             details: Some(details),
         });
         report.health.findings.extend(self.stalled_cluster().await);
@@ -131,6 +135,10 @@ impl Monitoring {
                 survey.recover = self.recover_command(&member.addr);
             }
         }
+        survey.set_versions(self.entity_types.with_versions(), self.reconciler.unfit());
+        let stuck = self.last_stuck();
+        survey.missing_handler =
+            stuck.iter().find_map(|it| StoredMessage::missing_handler(it.reason())).map(str::to_owned);
         survey.now = millis(self.core.env().now()) / 1_000;
         survey
     }
@@ -163,6 +171,7 @@ impl Monitoring {
             removal_ms: since.filter(|_| status < Status::Unavailable).and_then(removal),
             stop: survey.stop(node),
             leave_warning: lost_redundancy(survey.topology, node),
+            program: None,
             details: survey.vitals.get(&node).map(|vitals| vitals.details.clone()),
         }
     }

@@ -3,10 +3,12 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::concerns::Concerns;
+use super::deploys::Newer;
 use super::query::{Led, Vitals};
 use super::view::{GroupKind, GroupReport, ReplicaReport, ReplicaState, Stop};
 use super::words::{argument, form, list};
 use crate::base::{CollectTree, GroupId, NodeKey, label, line};
+use crate::entity::Versions;
 use crate::entity::allocation::Placement;
 use crate::net::Role;
 use crate::node::cluster::meta::{Stay, Topology};
@@ -25,6 +27,13 @@ pub(super) struct Survey<'a> {
     pub(super) unused: Vec<Standing>,
     /// The nodes of the cluster that run again without their data, and wait to be admitted.
     pub(super) returned: BTreeSet<NodeKey>,
+    /// The entity types with several versions.
+    pub(super) versions: Vec<Versions>,
+    /// The nodes that have said that they should not lead.
+    pub(super) unfit: BTreeSet<NodeKey>,
+    pub(super) newer: Vec<Newer>,
+    /// A handler for which stuck work waits.
+    pub(super) missing_handler: Option<String>,
     /// The command that continues lost groups through this node.
     pub(super) recover: String,
     /// The time of the survey, in seconds since 1970.
@@ -68,6 +77,10 @@ impl Standing {
 
     pub(super) fn answers(&self, node: NodeKey) -> bool {
         self.answering.contains(&node)
+    }
+
+    pub(super) fn is_current(&self, node: NodeKey) -> bool {
+        self.current.contains(&node)
     }
 
     /// Returns how many more replicas may fail.
@@ -158,6 +171,10 @@ impl<'a> Survey<'a> {
             groups,
             unused,
             returned: BTreeSet::new(),
+            versions: Vec::new(),
+            unfit: BTreeSet::new(),
+            newer: Vec::new(),
+            missing_handler: None,
             recover: String::new(),
             now: 0,
         }
@@ -292,8 +309,8 @@ impl<'a> Survey<'a> {
             Some(_) if group.voters.len() > 1 => Some(format!("The voters of group {} are changing. Try again in a moment.", group.id)),
             Some(_) => None,
         });
-        match doubt {
-            Some(reason) => refused(Vec::new(), reason),
+        match doubt.map(|reason| (Vec::new(), reason)).or_else(|| self.depends_on_program(node)) {
+            Some((groups, reason)) => refused(groups, reason),
             None => Stop {
                 allowed: true,
                 groups: Vec::new(),

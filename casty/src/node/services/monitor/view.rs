@@ -1,5 +1,7 @@
 //! The report of a cluster.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use crate::base::{GroupId, NodeId};
@@ -45,7 +47,7 @@ pub struct Health {
     pub headline: String,
     /// The consequence, such as "No other node may fail."
     pub advice: String,
-    /// How many more nodes may fail, whichever they are, until a group stops. `None` if one has stopped, or this is unknown.
+    /// How many more nodes may fail, whichever they are, until a group or an entity stops. `None` if one has stopped, or this is unknown.
     pub may_fail: Option<usize>,
     /// The problems, the worst first. Those with the status [`Ok`](Status::Ok) are notes.
     pub findings: Vec<Finding>,
@@ -66,7 +68,7 @@ pub enum Status {
     Ok,
     /// Each group has a majority, but something is missing.
     Degraded,
-    /// Some groups have no majority, or cannot store writes.
+    /// Some groups have no majority or cannot store writes, or no node can run some entities.
     Unavailable,
     /// The node cannot judge the cluster.
     Unknown,
@@ -104,8 +106,20 @@ pub struct NodeReport {
     pub stop: Stop,
     /// How the redundancy falls if it leaves or is removed. `None` if other nodes take its place.
     pub leave_warning: Option<String>,
+    /// Its program. `None` if it has sent no figures, or runs a release before casty 0.1.2.
+    pub program: Option<ProgramReport>,
     /// Its own figures. `None` if it is unreachable, runs casty 0.1.0, or has not answered in time.
     pub details: Option<NodeDetails>,
+}
+
+/// The program of a node.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct ProgramReport {
+    /// Eight hexadecimal digits. They are equal for programs that run the same entity types with the same versions and messages.
+    pub id: String,
+    /// The version of the state of each entity type that it can run.
+    pub versions: BTreeMap<String, u32>,
 }
 
 /// Whether a node is up.

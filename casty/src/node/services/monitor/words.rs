@@ -1,24 +1,7 @@
 //! Writes counts and lists for the sentences of a report.
 
-use std::fmt::Display;
-
 use crate::base::label;
-
-/// A list with more items ends with their number.
-const LISTED: usize = 4;
-
-/// Returns "a", "a and b", "a, b and c", or "a, b, c and 9 others". `last` is "and" or "or".
-pub(super) fn list(items: impl IntoIterator<Item = impl Display>, last: &str) -> String {
-    let mut items: Vec<_> = items.into_iter().map(|item| item.to_string()).collect();
-    if items.len() > LISTED {
-        let others = items.drain(LISTED - 1..).count();
-        items.push(format!("{others} others"));
-    }
-    match items.split_last() {
-        Some((end, first @ [_, ..])) => format!("{} {last} {end}", first.join(", ")),
-        _ => items.concat(),
-    }
-}
+pub(super) use crate::base::list;
 
 /// Returns the form of a word that fits this count.
 pub(super) fn form<'a>(count: usize, one: &'a str, many: &'a str) -> &'a str {

@@ -4,6 +4,7 @@ mod account;
 mod clerk;
 mod counter;
 mod courier;
+pub(super) mod diary;
 mod list;
 mod party;
 mod register;

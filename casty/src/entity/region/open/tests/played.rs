@@ -9,10 +9,10 @@ use super::ROUTER;
 use crate::actor::entity::{CellHandle, CellSpec, Delivery, EntityCell, EntityType, Progress, Undelivered};
 use crate::base::{BoxError, NodeKey, RequestId};
 use crate::entity::meters::EntityMeters;
+use crate::entity::programs::Lack;
 use crate::entity::region::open::{CellKey, Requests, Started, Starting, Surroundings};
 use crate::entity::settings::EntityTypeSettings;
-use crate::entity::table::Row;
-use crate::entity::table::RowName;
+use crate::entity::table::{Row, RowName};
 use crate::entity::types::TypeStatus;
 use crate::entity::{Acknowledge, EntityTypes, ExternalStore};
 use crate::state::Layout;
@@ -112,6 +112,16 @@ impl Surroundings for Node {
     fn other_voters(&self) -> Vec<NodeKey> {
         vec![ROUTER]
     }
+
+    fn able_voters(&self, _: u32, _: Lack) -> Vec<NodeKey> {
+        Vec::new()
+    }
+
+    fn message_of(&self, _: &RowName) -> Option<u32> {
+        None
+    }
+
+    fn refuses_newer(&self, _: &Starting, _: u32) {}
 
     fn time_of_retry(&self, _: &RowName) -> Option<u64> {
         Some(0)

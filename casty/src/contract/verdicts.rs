@@ -1,0 +1,155 @@
+//! Says whether the deploy of a change can be undone.
+
+use std::fmt;
+
+use super::{ActorContract, Contract};
+use crate::base::list;
+use crate::codec::Fit;
+use crate::state::{Reader, Schemas, StateMismatch};
+
+/// Whether a deploy can be undone.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Reversibility {
+    /// The earlier program can return at any time, and loses no value and no answered write.
+    Reversible,
+    /// The earlier program cannot run the entities that the later one has written. A return needs a backup.
+    OneWay,
+    /// The change is reversible if it is split into two deploys.
+    TwoDeploys,
+}
+
+impl fmt::Display for Reversibility {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(match self {
+            Self::Reversible => "reversible",
+            Self::OneWay => "one-way",
+            Self::TwoDeploys => "two deploys",
+        })
+    }
+}
+
+/// The verdict on one edit of a program. `Display` gives one line.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct DeployVerdict {
+    /// The wire name of the actor.
+    pub actor: String,
+    /// Whether its deploy can be undone.
+    pub reversibility: Reversibility,
+    /// The edit and the advice, as sentences.
+    pub reason: String,
+}
+
+impl fmt::Display for DeployVerdict {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:12} {}: {}", self.reversibility, self.actor, self.reason)
+    }
+}
+
+impl Contract {
+    /// Returns for each edit from this contract to a `later` one whether its deploy can be undone.
+    ///
+    /// An edit that cannot be deployed at all has no verdict: [`changes_to`](Self::changes_to) says that it breaks. The verdicts hold for a
+    /// cluster that has risen to the level of casty 0.1.2. Below it, each new version of a state is one-way.
+    pub fn verdicts_to(&self, later: &Self) -> Vec<DeployVerdict> {
+        let mut verdicts = Vec::new();
+        let removed = self.actors.keys().filter(|name| !later.actors.contains_key(*name));
+        for name in later.actors.keys().chain(removed) {
+            let edits = match (self.actors.get(name), later.actors.get(name)) {
+                (Some(before), Some(now)) => before.verdicts_to(now, [self.has_schemas, later.has_schemas]),
+                (None, _) => vec![(Reversibility::Reversible, format!("it is new. {ENTITIES_WAIT}"))],
+                (_, None) => {
+                    let reason = "it was removed. Stop using it first, and remove it when it has no entities and no stored messages.";
+                    vec![(Reversibility::TwoDeploys, reason.to_owned())]
+                }
+            };
+            for (reversibility, reason) in edits {
+                verdicts.push(DeployVerdict { actor: name.clone(), reversibility, reason });
+            }
+        }
+        verdicts
+    }
+}
+
+const ENTITIES_WAIT: &str = "After a rollback, its entities and the posts to them wait.";
+
+impl ActorContract {
+    fn verdicts_to(&self, later: &Self, have_schemas: [bool; 2]) -> Vec<(Reversibility, String)> {
+        let mut verdicts = Vec::new();
+        match (&self.state, &later.state) {
+            (Some(before), Some(now)) => verdicts.extend(verdict_on_state(before, now, have_schemas == [true, true])),
+            (None, Some(_)) => verdicts.push((Reversibility::Reversible, format!("it now has state. {ENTITIES_WAIT}"))),
+            (_, None) => {}
+        }
+        for (key @ (name, version), now) in &later.messages {
+            let has_older_version = self.messages.keys().any(|(other, older)| other == name && older < version);
+            verdicts.extend(match self.messages.get(key) {
+                None if has_older_version => Some((
+                    Reversibility::TwoDeploys,
+                    format!("`{name}` has version {version}. Handle it first, and send it in the next deploy."),
+                )),
+                None => Some((
+                    Reversibility::Reversible,
+                    format!("it now handles `{name}` of version {version}. After a rollback, stored messages of this kind wait."),
+                )),
+                Some(before) => {
+                    let differs = !before.fits(now, Fit::Same, have_schemas) && before.fits(now, Fit::Exchanges, have_schemas);
+                    let reason = || format!("`{name}` or its reply has other optional fields. Each program ignores those that it lacks.");
+                    differs.then(|| (Reversibility::Reversible, reason()))
+                }
+            });
+        }
+        for (name, version) in self.messages.keys().filter(|key| !later.messages.contains_key(*key)) {
+            let reason = format!(
+                "it no longer handles `{name}` of version {version}. Stop sending it first, and remove the handler when no stored message needs it."
+            );
+            verdicts.push((Reversibility::TwoDeploys, reason));
+        }
+        verdicts
+    }
+}
+
+/// Returns the verdict on a new version of a state, if a node would start with it.
+fn verdict_on_state(earlier: &Reader, later: &Reader, have_schemas: bool) -> Option<(Reversibility, String)> {
+    let (before, now) = (earlier.shape.version, later.shape.version);
+    let schemas: Schemas = have_schemas.then(|| (before, earlier.schema.clone())).into_iter().collect();
+    if before >= now || later.stands(std::slice::from_ref(&earlier.shape), &schemas).is_err() {
+        return None;
+    }
+    let added = later.shape.fields.keys().filter(|field| !earlier.shape.fields.contains_key(*field));
+    let added: Vec<_> = added.map(|field| format!("`{field}`")).collect();
+    let names = if added.is_empty() { "no field".to_owned() } else { list(&added, "and") };
+    if later.back_to.is_some_and(|back_to| back_to <= before) {
+        let reason =
+            format!("version {now} adds {names}. Version {before} keeps the new values, and does not update them.");
+        return Some((Reversibility::Reversible, reason));
+    }
+    let reason = match obstacle(earlier, later, &schemas) {
+        Some(edit) => format!("version {now} {edit}. A return needs a backup."),
+        None => {
+            format!("version {now} only adds {names}. Write `back_to = {before}` if version {before} may ignore that.")
+        }
+    };
+    Some((Reversibility::OneWay, reason))
+}
+
+/// Returns the edit for which the macro or a node would refuse a `back_to` with the earlier version.
+fn obstacle(earlier: &Reader, later: &Reader, schemas: &Schemas) -> Option<String> {
+    let before = earlier.shape.version;
+    if let Some(from) = later.migrated.range(before..).next() {
+        return Some(format!("migrates version {from}"));
+    }
+    // These also name the fields of a version between the two, which was rolled back.
+    if let Some(field) = later.renamed.keys().find(|field| before == 1 || !earlier.renamed.contains_key(*field)) {
+        return Some(format!("renames `{field}`"));
+    }
+    if let Some(field) = later.removed.iter().find(|field| before == 1 || !earlier.removed.contains(*field)) {
+        return Some(format!("removes `{field}`"));
+    }
+    match later.check_keeper(&earlier.shape, schemas.get(&before)) {
+        Err(StateMismatch::BackToField { field, .. }) => Some(format!("changes the type of `{field}`")),
+        Err(_) => Some("changes the events".to_owned()),
+        Ok(()) => later.upcast.range(before..).next().map(|from| format!("converts the events of version {from}")),
+    }
+}

@@ -1,0 +1,91 @@
+//! The versions of each entity type's state, and which programs may run them.
+
+use std::collections::BTreeMap;
+
+use super::{Declared, EntityTypes, Support};
+use crate::base::CollectTree;
+use crate::entity::programs::{ActorOutline, Outline};
+
+/// The versions that an entity type has had.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Versions {
+    pub(crate) tag: u32,
+    pub(crate) name: String,
+    /// For each version: the oldest version whose programs can run it. That is its `back_to`, or else the version itself.
+    pub(crate) needs: BTreeMap<u32, u32>,
+    pub(crate) has_events: bool,
+    pub(crate) is_in_database: bool,
+}
+
+impl Versions {
+    /// Returns whether a program with one version can run entities that are stored in another one.
+    pub(crate) fn runs(&self, program: u32, stored: u32) -> bool {
+        program >= self.needs.get(&stored).copied().unwrap_or(stored)
+    }
+
+    /// Returns the versions that are newer than this one.
+    pub(crate) fn after(&self, version: u32) -> impl Iterator<Item = u32> {
+        self.needs.keys().copied().filter(move |later| *later > version)
+    }
+}
+
+impl EntityTypes {
+    /// Takes the `back_to` of a declared version. A cluster that has promised an undo keeps that promise, so the value only falls.
+    pub(crate) fn learn_back_to(&self, entity_type: u32, version: u32, back_to: u32) {
+        if let Some(known) = self.declared.write().get_mut(&entity_type)
+            && known.back_to.get(&version).is_none_or(|stored| *stored > back_to)
+        {
+            known.back_to.insert(version, back_to);
+            self.learned.send_replace(());
+        }
+    }
+
+    /// Returns whether a program with one version may run entities of a newer one, and keep the fields that it does not know.
+    pub(crate) fn keeps(&self, entity_type: u32, program: u32, stored: u32) -> bool {
+        program >= self.needed_version(entity_type, stored)
+    }
+
+    /// Returns the oldest version whose programs can run entities that are stored in this one.
+    pub(crate) fn needed_version(&self, entity_type: u32, stored: u32) -> u32 {
+        let declared = self.declared.read();
+        declared.get(&entity_type).and_then(|known| known.back_to.get(&stored)).copied().unwrap_or(stored)
+    }
+
+    /// Returns the types that have had several versions.
+    pub(crate) fn with_versions(&self) -> Vec<Versions> {
+        let versions = |(&tag, Declared { declaration, back_to, .. }): (&u32, &Declared)| {
+            let needs = |version| (version, back_to.get(&version).copied().unwrap_or(version));
+            Versions {
+                tag,
+                name: declaration.name.clone(),
+                needs: declaration.state.iter().map(|shape| needs(shape.version)).collect_tree(),
+                has_events: declaration.state.last().is_some_and(|shape| shape.events.is_some()),
+                is_in_database: declaration.store.is_some(),
+            }
+        };
+        self.declared.read().iter().filter(|(_, known)| known.declaration.state.len() > 1).map(versions).collect()
+    }
+
+    /// Returns what this node can run.
+    pub(crate) fn outline(&self) -> Outline {
+        let mut outline = Outline::default();
+        let mut places = BTreeMap::new();
+        let declared = self.declared.read();
+        for (&tag, Declared { declaration, support, .. }) in declared.iter() {
+            if let Support::Runnable(run, _) = support
+                && self.needs.missing(tag).is_none()
+                && let Some(actor) = self.actor(&declaration.actor)
+            {
+                let place = *places.entry(actor.name).or_insert_with(|| {
+                    outline.actors.push(ActorOutline {
+                        version: run.layout().map_or(1, |layout| layout.version),
+                        messages: actor.messages.iter().map(|message| message.tag).collect_tree(),
+                    });
+                    outline.actors.len() as u32 - 1
+                });
+                outline.types.insert(tag, place);
+            }
+        }
+        outline
+    }
+}
