@@ -113,3 +113,15 @@ fn groups_split_among_the_faults() {
     };
     assert!((0..5).any(splits));
 }
+
+#[test]
+fn each_field_survives_a_deploy_and_its_undo_under_all_faults() {
+    let lasting = Duration::from_secs(20);
+    Sim::mixed().lasting(lasting).run(0..repetitions(1, 40), Scenario::rollbacks);
+    Sim::mixed_durable().lasting(lasting).run(0..repetitions(2, 40), Scenario::rollbacks);
+}
+
+#[test]
+fn an_orderly_rollout_and_its_undo_stall_no_call_and_no_post() {
+    Sim::mixed().faults(Faults::orderly()).run(0..repetitions(2, 40), Scenario::rollbacks);
+}

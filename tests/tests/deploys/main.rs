@@ -1,0 +1,9 @@
+//! Deploys programs and undoes them. Several actors of this test program have one wire name, so it is a program of its own.
+
+#![cfg(test)]
+
+mod bank;
+mod health;
+mod keepers;
+mod recipes;
+mod rollouts;
