@@ -70,7 +70,7 @@ impl ActorContract {
                 }
                 Some(now) => {
                     let what = format!(
-                        "`{name}` of version {version} was `{} -> {}` and is `{} -> {}`: raise its version",
+                        "`{name}` of version {version} was `{} -> {}` and is `{} -> {}`: raise its version, and keep a handler for this one",
                         before.message_shape, before.reply_shape, now.message_shape, now.reply_shape
                     );
                     add(what, true);
@@ -93,6 +93,7 @@ fn changes_of_state(earlier: &Reader, later: &Reader, have_schemas: bool, add: &
     let (before, now) = (earlier.shape.version, later.shape.version);
     let schemas: Schemas = have_schemas.then(|| (before, earlier.schema.clone())).into_iter().collect();
     match later.stands(std::slice::from_ref(&earlier.shape), &schemas) {
+        Err(_) if is_undo(earlier, later) => add(format!("its state returns from version {before} to {now}"), false),
         Err(why) => add(format!("its state: {why}"), true),
         Ok(_) if before != now => add(format!("its state changes from version {before} to {now}"), false),
         Ok(_)
@@ -103,4 +104,10 @@ fn changes_of_state(earlier: &Reader, later: &Reader, have_schemas: bool, add: &
         }
         Ok(_) => {}
     }
+}
+
+/// Returns whether the later state has an older version, which the `back_to` of the earlier one includes.
+pub(super) fn is_undo(earlier: &Reader, later: &Reader) -> bool {
+    earlier.back_to.is_some_and(|back_to| (back_to..earlier.shape.version).contains(&later.shape.version))
+        && earlier.check_keeper(&later.shape, Some(&later.schema)).is_ok()
 }

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use super::changes::is_undo;
 use super::{ActorContract, Contract};
 use crate::base::list;
 use crate::codec::Fit;
@@ -79,7 +80,12 @@ impl ActorContract {
         let mut verdicts = Vec::new();
         match (&self.state, &later.state) {
             (Some(before), Some(now)) => verdicts.extend(verdict_on_state(before, now, have_schemas == [true, true])),
-            (None, Some(_)) => verdicts.push((Reversibility::Reversible, format!("it now has state. {ENTITIES_WAIT}"))),
+            (None, Some(_)) => {
+                let reason = format!(
+                    "it now has state. If it has run as a singleton, start that under another name. {ENTITIES_WAIT}"
+                );
+                verdicts.push((Reversibility::Reversible, reason));
+            }
             (_, None) => {}
         }
         for (key @ (name, version), now) in &later.messages {
@@ -93,11 +99,15 @@ impl ActorContract {
                     Reversibility::Reversible,
                     format!("it now handles `{name}` of version {version}. After a rollback, stored messages of this kind wait."),
                 )),
-                Some(before) => {
-                    let differs = !before.fits(now, Fit::Same, have_schemas) && before.fits(now, Fit::Exchanges, have_schemas);
-                    let reason = || format!("`{name}` or its reply has other optional fields. Each program ignores those that it lacks.");
-                    differs.then(|| (Reversibility::Reversible, reason()))
-                }
+                Some(before) if before.fits(now, Fit::Same, have_schemas) || !before.fits(now, Fit::Exchanges, have_schemas) => None,
+                Some(before) if Fit::Same.holds_for_message(&before.message_shape, &now.message_shape) => Some((
+                    Reversibility::Reversible,
+                    format!("the reply to `{name}` has other optional fields. Each program ignores those that it lacks."),
+                )),
+                Some(_) => Some((
+                    Reversibility::TwoDeploys,
+                    format!("`{name}` has other optional fields, and a program drops those that it lacks. Set a field only while all programs have it."),
+                )),
             });
         }
         for (name, version) in self.messages.keys().filter(|key| !later.messages.contains_key(*key)) {
@@ -114,6 +124,17 @@ impl ActorContract {
 fn verdict_on_state(earlier: &Reader, later: &Reader, have_schemas: bool) -> Option<(Reversibility, String)> {
     let (before, now) = (earlier.shape.version, later.shape.version);
     let schemas: Schemas = have_schemas.then(|| (before, earlier.schema.clone())).into_iter().collect();
+    if is_undo(earlier, later) {
+        return Some((
+            Reversibility::Reversible,
+            format!("version {now} returns, and keeps the values of version {before}."),
+        ));
+    }
+    if before == now && earlier.shape == later.shape {
+        let is_lower = |back_to: &u32| earlier.back_to.is_none_or(|earlier| *back_to < earlier);
+        let reason = |back_to| format!("version {now} now allows a return to version {back_to}.");
+        return later.back_to.filter(is_lower).map(|back_to| (Reversibility::Reversible, reason(back_to)));
+    }
     if before >= now || later.stands(std::slice::from_ref(&earlier.shape), &schemas).is_err() {
         return None;
     }

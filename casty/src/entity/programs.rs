@@ -186,11 +186,12 @@ impl Programs {
         Some(self.known.read().peers.get(&peer)?.outline.actor(entity_type)?.version)
     }
 
-    /// Returns the lowest version in which this node or a peer runs an entity type.
-    pub(crate) fn lowest_version(&self, entity_type: u32) -> Option<u32> {
+    /// Returns the lowest and the highest version in which this node and its peers run an entity type.
+    pub(crate) fn versions(&self, entity_type: u32) -> Option<(u32, u32)> {
         let known = self.known.read();
         let outlines = known.peers.values().map(|it| &it.outline).chain([&known.own]);
-        outlines.filter_map(|outline| Some(outline.actor(entity_type)?.version)).min()
+        let versions = outlines.filter_map(|outline| Some(outline.actor(entity_type)?.version));
+        versions.clone().min().zip(versions.max())
     }
 }
 

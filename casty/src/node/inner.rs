@@ -93,6 +93,7 @@ impl Inner {
                 Ok(()) = learned.changed() => self.programs.announce(None),
                 _ = announce.tick() => {
                     self.announce(None);
+                    self.monitoring.begin_counts();
                     self.carry_out(self.admission.check_viability());
                     let has_leader = self.core.router().leader(GroupId::META).is_some();
                     self.carry_out(self.core.topology().and_then(|now| self.admission.check_loss(&now, has_leader)));

@@ -143,6 +143,11 @@ pub enum StateMismatch {
         /// The version of this program.
         version: u32,
     },
+    /// The cluster has declared a singleton without state, and this program has state for it.
+    #[error(
+        "the cluster runs it without state, and this program has persistent state for it: start it under another name"
+    )]
+    Stateless,
     /// State is stored, and this program has no state.
     #[error("the cluster stores state of version {stored}, and this program has no persistent state for it")]
     None {

@@ -64,7 +64,8 @@ impl Program {
         self.with(A::NAME, registration)
     }
 
-    /// Leaves out the actor with the wire name of `A`, as a program does that was built before `A` was written.
+    /// Leaves out the actor with the wire name of `A`, as a program does that was built before `A` was written. Starting an entity type
+    /// of `A` then does nothing, so start it again after a deploy that has it.
     pub fn without<A: Registered>(self) -> Self {
         self.with(A::NAME, None)
     }

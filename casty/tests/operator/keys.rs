@@ -65,6 +65,7 @@ const OTHER_SETTERS: &[(&str, Result<&str, &str>)] = &[
     ("rng_seed", Err("only tests repeat random numbers")),
     ("level_newest", Err("only tests pretend to be another release")),
     ("split_above", Err("only tests split small tables")),
+    ("program", Err("only tests exchange the actors of a program")),
     ("entity_store", Err("takes a value of the program")),
     ("net", Err("takes a value of the program")),
     ("propagator", Err("takes a value of the program")),

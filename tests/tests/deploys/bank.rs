@@ -6,7 +6,7 @@ use casty::durable::When;
 use casty::prelude::*;
 use casty::state::OldState;
 use casty::testkit::Program;
-use casty_tests::cluster::{Cluster, Folders, ready};
+use casty_tests::cluster::{Cluster, Folders, config, node, ready};
 
 pub(crate) const ACCOUNT: &str = "account";
 
@@ -20,6 +20,10 @@ pub(crate) struct Close;
 /// Makes the state as large as this, and stores it only if the flag is set.
 #[message(name = "bank.Fill")]
 pub(crate) struct Fill(pub(crate) usize, pub(crate) bool);
+
+/// Deposits into another account. Replies with the error of that ask.
+#[message(name = "bank.Transfer")]
+pub(crate) struct Transfer(pub(crate) String);
 
 /// The oldest program handles none of the following messages.
 #[message(name = "bank.SetNote")]
@@ -56,6 +60,13 @@ macro_rules! account {
                     self.cents += cents;
                     (stringify!($program).to_owned(), self.cents)
                 }
+
+                #[handler]
+                async fn transfer(&mut self, Transfer(to): Transfer, ctx: &mut Ctx<Self>) -> Option<String> {
+                    ctx.entity::<Self>(ACCOUNT, to).ask(Deposit(1)).await.err().map(|error| error.to_string())
+                }
+
+                fn on_stop(&mut self) {}
 
                 #[handler]
                 fn close(&mut self, _: Close, ctx: &mut Ctx<Self>) {
@@ -116,6 +127,7 @@ account_with_note!(new, #[persistent(version = 2, default(note), back_to = 1)] {
 account_with_note!(one_way, #[persistent(version = 2, default(note))] { note } in note);
 account_with_note!(migrated, #[persistent(version = 2, default(note), migrate(1 = unchanged))] { note } in note);
 account_with_note!(third, #[persistent(version = 3, default(note, tags), back_to = 2)] { note, tags } in note);
+account_with_note!(far_back, #[persistent(version = 3, default(note), back_to = 1)] { note } in note);
 account!(
     without_note,
     #[persistent(version = 3, removed(note))]
@@ -157,6 +169,14 @@ impl Bank {
         self.accounts(node).await;
     }
 
+    /// Adds a node with the oldest program, which keeps its state in memory.
+    pub(crate) async fn grow(&mut self) {
+        let number = self.cluster.size();
+        let config = config(number + 1, 3).seeds([self.cluster.node(1).address()]).net(self.cluster.network.of(number));
+        self.cluster.add(node(config.program(old::program())).await);
+        ready(self.cluster.node(number)).await;
+    }
+
     /// Returns the accounts with all messages, whichever program the node runs.
     pub(crate) async fn accounts(&self, node: usize) -> Entities<new::Account> {
         self.cluster.node(node).entities(ACCOUNT).start().await.unwrap()
@@ -164,6 +184,6 @@ impl Bank {
 }
 
 /// Returns enough ids for each group to have some.
-pub(crate) fn ids() -> impl Iterator<Item = String> {
+pub(crate) fn ids() -> impl Iterator<Item = String> + Clone {
     (0..24).map(|number| number.to_string())
 }

@@ -6,7 +6,7 @@ use casty::monitor::{Status, Stop};
 use casty::storage::MemoryEntityStore;
 use casty::testkit::sim::{Faults, Scenario, Sim};
 use casty::testkit::{Program, TestCluster};
-use casty_tests::cluster::DEADLINE;
+use casty_tests::cluster::{DEADLINE, eventually};
 use casty_tests::health::{all_is_well, finding, health_with};
 use tokio::time::Instant;
 
@@ -64,7 +64,11 @@ async fn a_one_way_canary_must_stay_once_it_has_run_an_entity() {
     health_with(bank.cluster.node(1), |health| (health.status, &*health.advice) == (Status::Ok, "No node may fail."))
         .await;
 
+    let refused = bank.cluster.node(1).monitor().ask_to_leave("node-1").await.unwrap_err();
+    assert!(refused.to_string().contains(reason), "{refused}");
+
     bank.deploy(0, old::program()).await;
+    assert_ne!(bank.cluster.node(0).monitor().cluster().await.health.status, Status::Ok, "the first report");
     let text = "24 entities of `account` are stored in version 2, and the nodes that could run them have version 1.";
     finding(bank.cluster.node(1), Status::Unavailable, text).await;
     assert!(accounts.ask("0", Deposit(1)).await.is_err());
@@ -75,6 +79,45 @@ async fn a_one_way_canary_must_stay_once_it_has_run_an_entity() {
     assert!(stop(&bank, 0, MAY_STOP).await.allowed);
     bank.deploy(1, migrated::program()).await;
     all_is_well(bank.cluster.node(1)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_replicas_of_a_one_way_canary_move_only_to_updated_nodes() {
+    let mut bank = Bank::start().await;
+    bank.deploy(0, migrated::program()).await;
+    let accounts = bank.accounts(1).await;
+    for id in ids() {
+        accounts.ask(id, SetNote("new".to_owned())).await.unwrap();
+    }
+    bank.grow().await;
+    let leaving = bank.cluster.take(0);
+    let groups_of_canary = || {
+        let placements = bank.cluster.node(1).placements();
+        placements.iter().filter(|it| it.replicas.contains(&leaving.id())).count()
+    };
+    let is_refused = async {
+        eventually(DEADLINE, "the canary has given up only the meta group", || groups_of_canary() == 3).await;
+        finding(bank.cluster.node(1), Status::Ok, "can run only on node-1").await;
+        for id in ids().cycle().take(500) {
+            accounts.ask(id, Deposit(1)).await.unwrap();
+        }
+    };
+    tokio::select! {
+        left = leaving.leave() => panic!("the only updated node has left: {left:?}"),
+        () = is_refused => {}
+    }
+    assert_eq!(groups_of_canary(), 3);
+    bank.deploy(2, migrated::program()).await;
+    leaving.leave().await.unwrap();
+    assert_eq!(accounts.ask("0", GetNote).await.unwrap(), "new");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_version_that_has_stored_nothing_makes_no_later_deploy_one_way() {
+    let mut bank = Bank::start().await;
+    bank.deploy(0, one_way::program()).await;
+    bank.deploy(0, far_back::program()).await;
+    finding(bank.cluster.node(1), Status::Ok, "the versions 1 and 3 of `account`. This deploy can be undone.").await;
 }
 
 #[tokio::test]

@@ -89,12 +89,15 @@ impl Test {
 }
 
 card!(Noted, #[persistent(version = 2, default(note), back_to = 1)] { cents: u64, note: String }, |card, ctx| card.note.push('n'));
+card!(Forgetful, #[persistent(version = 2, default(note))] { cents: u64, note: String }, |card, ctx| card.note.push('n'));
 card!(Frozen, #[persistent(version = 2, default(is_frozen))] { cents: u64, is_frozen: bool }, |card, ctx| card.is_frozen = true);
 
 #[tokio::test]
 async fn a_new_field() {
     let (old, new) = (Program::of::<First>(), Program::of::<Noted>());
     verdict(&old, &new, Reversible, "version 2 adds `note`");
+    verdict(&new, &old, Reversible, "version 1 returns");
+    verdict(&Program::of::<Forgetful>(), &new, Reversible, "now allows a return to version 1");
     let test = Test::start(&old).await;
     assert_eq!(test.change_with(&new).await.unwrap(), "1 \"n\"");
     assert_eq!(test.change_with(&old).await.unwrap(), "2");
@@ -288,7 +291,12 @@ async fn a_new_handler() {
 async fn a_new_entity_type() {
     let (old, new) = (Program::default().without::<First>(), Program::of::<First>());
     verdict(&old, &new, Reversible, "it is new");
-    let test = Test::start(&new).await;
+    let cluster = TestCluster::start().program(old.clone()).await;
+    cluster.entities::<First>("card").await;
+    cluster.deploy(new.clone()).await.unwrap();
+    let card = cluster.entities::<First>("card").await.entity("ann");
+    card.ask(Change).await.unwrap();
+    let test = Test { cluster, card };
     assert!(test.change_with(&old).await.is_err());
     all_is_well(test.cluster.node()).await;
     assert_eq!(test.change_with(&new).await.unwrap(), "2");
@@ -328,4 +336,31 @@ async fn a_new_version_of_a_message() {
         test.cluster.advance(HOUR).await;
         assert_eq!(test.card.ask(Show).await.unwrap(), cents);
     }
+}
+
+struct Stateless;
+
+#[actor(name = "recipe.Card")]
+impl Stateless {
+    fn new(_: EntityId) -> Self {
+        Self
+    }
+
+    #[handler]
+    fn change(&mut self, _: Change) {}
+
+    #[handler]
+    fn show(&self, _: Show) -> String {
+        String::new()
+    }
+}
+
+#[tokio::test]
+async fn a_singleton_that_gains_state_needs_another_name() {
+    let (old, new) = (Program::of::<Stateless>(), Program::of::<First>());
+    verdict(&old, &new, Reversible, "start that under another name");
+    let cluster = TestCluster::start().program(old).await;
+    cluster.singleton::<Stateless>("card").await;
+    let error = cluster.deploy(new).await.unwrap_err();
+    assert!(error.to_string().contains("start it under another name"), "{error}");
 }

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use casty::cluster::{Client, ClientConfig, Tls};
 use casty::prelude::*;
+use casty::testkit::Program;
 use casty::testkit::sim::{Faults, Sim};
 use casty_tests::cluster::{DEADLINE, eventually};
 use tokio::time::{Instant, timeout};
@@ -118,6 +119,52 @@ fn a_group_does_not_return_to_a_node_without_the_handler() {
                     assert_eq!(accounts.ask(id, Deposit(0)).await.unwrap().0, "handlers");
                 }
             }
+        });
+    });
+}
+
+/// Lets a handler on an older leader ask an entity of its own group that a canary has stored. Returns the error of that ask.
+async fn ask_within_a_group(canary: fn() -> Program) -> Option<String> {
+    let mut bank = Bank::start().await;
+    bank.deploy(0, canary()).await;
+    let accounts = bank.accounts(1).await;
+    for id in ids() {
+        accounts.ask(id, SetNote("new".to_owned())).await.unwrap();
+    }
+    // The older nodes take the groups over, and keep those that are planned on them.
+    bank.deploy(0, canary()).await;
+    let is_of_older_node = |id: &String| {
+        let placement = bank.cluster.node(1).placements().into_iter().find(|it| it.group == accounts.group_of(id));
+        placement.unwrap().replicas[0] != bank.cluster.node(0).id()
+    };
+    let asked = ids().find(is_of_older_node).unwrap();
+    let asker =
+        (100..).map(|number| number.to_string()).find(|id| accounts.group_of(id) == accounts.group_of(&asked)).unwrap();
+    let transfer = accounts.entity(asker).ask(Transfer(asked)).timeout(Duration::from_secs(8)).await;
+    transfer.expect("the handler does not wait for the drain")
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_hand_over_does_not_hold_the_ask_of_a_handler_that_it_waits_for() {
+    assert_eq!(ask_within_a_group(new::program).await, None);
+    let refused = ask_within_a_group(migrated::program).await.unwrap();
+    assert!(refused.contains("its group moves there when the asking handler has ended"), "{refused}");
+}
+
+#[test]
+fn a_type_that_no_program_has_moves_no_group() {
+    let without = Program::default().without::<old::Account>();
+    Sim::new(3).durable().faults(Faults::none()).lasting(Duration::from_secs(1)).run(0..1, |run| {
+        run.deploys([old::program(), without.clone()]);
+        run.setup(|client| async move { Ok(client.node().entities::<old::Account>(ACCOUNT).start().await?) });
+        run.finally("the terms stay", |client| async move {
+            let terms = || client.node().groups().into_iter().map(|(_, status)| status.term).collect::<Vec<_>>();
+            tokio::time::sleep(Duration::from_secs(3)).await;
+            let before = terms();
+            let error = client.program::<Entities<old::Account>>().ask("ann", Close).await.unwrap_err();
+            assert!(error.to_string().contains("does not have the actor"), "{error}");
+            assert_eq!(terms(), before);
+            Ok(())
         });
     });
 }

@@ -8,8 +8,8 @@ use crate::actor::{Payload, Refusal, WireMessage};
 use crate::base::{label, line};
 use crate::codec::{EncodeError, Format, Shape, buffer, stack, tag_of_version};
 
-/// The remedy for a missing handler. Rows of earlier releases have the same words.
-const KEEP_THE_HANDLER: &str = "; keep the handler until no stored message needs it";
+/// The cause of a missing handler ends with these words, also in the rows of earlier releases.
+const KEEP_THE_HANDLER: &str = " until no stored message needs it";
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StoredMessage {
@@ -48,14 +48,16 @@ impl StoredMessage {
 
     /// Returns the part of a failure's cause that names a missing handler, if that is the cause.
     pub(crate) fn missing_handler(cause: &str) -> Option<&str> {
-        cause.strip_suffix(KEEP_THE_HANDLER)
+        Some(cause.strip_suffix(KEEP_THE_HANDLER)?.rsplit_once("; ")?.0)
     }
 
     /// Returns the tag of the message, if an actor with these messages can read it. The error says what its program lacks.
     pub(crate) fn tag_in(&self, actor: &str, messages: &[MessageOf]) -> Result<u32, String> {
         let (name, version, tag) = (label(&self.name), self.version, self.tag());
         let Some(message) = messages.iter().find(|message| message.tag == tag) else {
-            return Err(format!("`{actor}` has no handler for `{name}` of version {version}{KEEP_THE_HANDLER}"));
+            return Err(format!(
+                "`{actor}` has no handler for `{name}` of version {version}; deploy a program with it, and keep it{KEEP_THE_HANDLER}"
+            ));
         };
         let format = Format::of(message.shape);
         if format.reads_message(&self.schema) {

@@ -86,8 +86,8 @@ impl Surroundings for OnNode {
         }
     }
 
-    fn refuses_newer(&self, starting: &Starting, version: u32) {
-        self.types().refused().add(self.region.group(), starting.entity_type, version, &starting.id);
+    fn meets_newer(&self, starting: &Starting, version: u32) {
+        self.types().newer_rows().add(self.region.group(), starting.entity_type, version, &starting.id);
     }
 
     fn time_of_retry(&self, row: &RowName) -> Option<u64> {

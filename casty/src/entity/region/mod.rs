@@ -135,7 +135,7 @@ enum Signal {
     Hold(bool),
     /// Drop the sender when the condition is met, or the region is closed.
     Watch(Condition, oneshot::Sender<()>),
-    /// The node has learned of an entity type.
+    /// The node has learned of an entity type, or of the program of a peer.
     Learned,
     /// Look for idle entities.
     Passivate,

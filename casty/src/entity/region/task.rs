@@ -114,7 +114,14 @@ impl Task {
         let leadership = self.parts.group.leadership();
         let mut watching = JoinSet::new();
         let env = self.parts.system.env().clone();
-        watching.spawn(watch(region.clone(), env.clone(), leadership.clone(), self.parts.entity_types.learned()));
+        let types = &self.parts.entity_types;
+        watching.spawn(watch(
+            region.clone(),
+            env.clone(),
+            leadership.clone(),
+            types.learned(),
+            types.programs().watch(),
+        ));
         let (mut events, mut timer) = (Events::default(), ReusableTimeout::default());
         let mut last_check = Instant::now();
         while !self.has_stopped {

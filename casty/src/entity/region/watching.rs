@@ -16,12 +16,13 @@ const EXPIRY_PERIOD: Duration = Duration::from_secs(10);
 /// How often a leader looks for idle entities, and for handlers that hold their thread.
 const PASSIVATION_PERIOD: Duration = Duration::from_secs(1);
 
-/// Wakes the task of a region until its group stops. `learned` changes with the entity types.
+/// Wakes the task of a region until its group stops. `learned` changes with the entity types, and `programs` with those of the peers.
 pub(super) async fn watch(
     region: Arc<Region>,
     env: Arc<Env>,
     mut leadership: Receiver<Leadership>,
     mut learned: Receiver<()>,
+    mut programs: Receiver<()>,
 ) {
     let mut expiry = interval(env.idle_period(EXPIRY_PERIOD));
     let mut passivation = interval(env.idle_period(PASSIVATION_PERIOD));
@@ -30,6 +31,8 @@ pub(super) async fn watch(
         let leads = leadership.borrow().ours.is_some();
         tokio::select! {
             Ok(()) = learned.changed() => region.signal(Signal::Learned),
+            // A singleton may be declared before the program that has it is announced.
+            Ok(()) = programs.changed() => region.signal(Signal::Learned),
             changed = leadership.changed() => match changed {
                 Ok(()) => region.notify.notify_one(),
                 Err(_) => return region.signal(Signal::Stopped),

@@ -15,8 +15,8 @@ use super::acknowledge::Acknowledge;
 use super::external::ExternalStore;
 use super::meters::EntityMeters;
 use super::needs::Needs;
+use super::newer_rows::NewerRows;
 use super::programs::Programs;
-use super::refused::Refused;
 use super::settings::EntityTypeSettings;
 use crate::actor::entity::EntityType;
 use crate::actor::registration::{Registration, Registry, RegistryError};
@@ -122,7 +122,7 @@ pub(crate) struct EntityTypes {
     settings: Arc<RwLock<StableMap<u32, EntityTypeSettings>>>,
     needs: Arc<Needs>,
     programs: Arc<Programs>,
-    refused: Arc<Refused>,
+    newer_rows: Arc<NewerRows>,
     choices: Arc<RwLock<Choices>>,
     meters: Arc<RwLock<StableMap<u32, Arc<EntityMeters>>>>,
     level: Arc<AtomicU16>,
@@ -166,7 +166,7 @@ impl EntityTypes {
             settings: Arc::default(),
             needs: Arc::default(),
             programs: Arc::default(),
-            refused: Arc::default(),
+            newer_rows: Arc::default(),
             choices: Arc::default(),
             meters: Arc::default(),
             level: Arc::default(),
@@ -207,9 +207,9 @@ impl EntityTypes {
         &self.programs
     }
 
-    /// Returns the entities in databases that are too new for this program.
-    pub(crate) fn refused(&self) -> &Refused {
-        &self.refused
+    /// Returns the entities in databases that have a newer version than this program.
+    pub(crate) fn newer_rows(&self) -> &NewerRows {
+        &self.newer_rows
     }
 
     /// Replaces the versions of actors that this node runs, and returns the earlier ones. Running entities keep their version.
@@ -225,6 +225,11 @@ impl EntityTypes {
     pub(crate) fn actor(&self, name: &str) -> Option<&'static Registration> {
         let chosen = self.choices.read().get(name).copied();
         chosen.unwrap_or_else(|| Registry::get_or_load().get(name))
+    }
+
+    /// Returns whether a test runs this node as a program without an actor.
+    pub(crate) fn is_left_out(&self, actor: &str) -> bool {
+        self.choices.read().get(actor).is_some_and(Option::is_none)
     }
 
     /// Returns why this program cannot tell which actor has a wire name.
@@ -398,7 +403,9 @@ impl EntityTypes {
                 let actor = &declaration.actor;
                 let why = match self.conflict(actor) {
                     Some(conflict) => conflict.to_string(),
-                    None => format!("its program does not have the actor `{actor}`; link its crate and `use` it"),
+                    None => format!(
+                        "its program does not have the actor `{actor}`; link its crate and `use` it, or deploy a program that has it"
+                    ),
                 };
                 TypeStatus::Missing { name, why }
             }
@@ -456,7 +463,7 @@ fn warn(declaration: &Declaration, support: &Support) {
         Support::NoActor => tracing::warn!(
             entity_type = %label(&name),
             actor = %label(&actor),
-            "this program does not have an actor that the cluster uses; link its crate and `use` it"
+            "this program does not have an actor that the cluster uses; unless a deploy is under way or was undone, link its crate and `use` it"
         ),
         Support::WrongState(why) => {
             tracing::warn!(entity_type = %label(&name), actor = %label(&actor), why = %line(&why), "this program cannot read the state of an entity type")

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::{Declared, EntityTypes, Support};
-use crate::base::CollectTree;
+use crate::base::{CollectTree, NodeKey};
 use crate::entity::programs::{ActorOutline, Outline};
 
 /// The versions that an entity type has had.
@@ -64,6 +64,24 @@ impl EntityTypes {
             }
         };
         self.declared.read().iter().filter(|(_, known)| known.declaration.state.len() > 1).map(versions).collect()
+    }
+
+    /// Returns whether some entities may run only on voters that a group would lose. `me` is this node.
+    pub(crate) fn needs_former_voters(&self, me: NodeKey, voters: &[NodeKey], planned: &[NodeKey]) -> bool {
+        if !self.programs.are_mixed() {
+            return false;
+        }
+        let own = self.outline();
+        self.with_versions().iter().any(|of| {
+            let version_of = |node: &NodeKey| match *node == me {
+                true => own.actor(of.tag).map(|actor| actor.version),
+                false => self.programs.version_of(*node, of.tag),
+            };
+            // A node that restarts has announced nothing, and may return with the older program.
+            let Some(staying) = planned.iter().filter_map(version_of).max() else { return false };
+            let serving = voters.iter().filter(|node| **node == me || self.programs.serves(**node));
+            serving.filter_map(version_of).any(|version| !of.runs(staying, version))
+        })
     }
 
     /// Returns what this node can run.

@@ -23,7 +23,7 @@ use crate::node::core::Core;
 use crate::node::peers::Capability;
 use crate::node::services::level::Upgrades;
 use crate::node::services::polls::Polls;
-use crate::state::Schemas;
+use crate::state::{Schemas, StateMismatch};
 
 /// How long `start` tries to reach the meta group.
 const DECLARE_MAX: Duration = Duration::from_secs(30);
@@ -192,6 +192,10 @@ impl StartType {
                 state: Vec::new(),
                 schemas: Schemas::new(),
             };
+            // The start function of a test also names the types that its older program does not have.
+            if declarations.entity_types.is_left_out(actor) {
+                return Ok((declarations.core.router().clone(), declaration.name));
+            }
             let needs = TypeNeeds { entity_type: declaration.tag(), values: needs };
             let needs = declarations.entity_types.needs().start(needs, declarations.core.env().provided());
             for member in declarations.core.links().members() {
@@ -322,6 +326,10 @@ impl Declarations {
             };
             if !stored.is_of_type(ours) {
                 return Err(conflict(ours, &stored));
+            }
+            // No proposal with state continues a declaration without state.
+            if stored.state.is_empty() && !proposed.state.is_empty() {
+                return Err(refused(StateMismatch::Stateless));
             }
         }
     }

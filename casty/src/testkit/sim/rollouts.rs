@@ -19,6 +19,9 @@ const NODE_PAUSE: Duration = Duration::from_millis(300);
 /// How long all nodes run one program before the next rollout begins.
 const ROLLOUT_PAUSE: Duration = Duration::from_secs(1);
 
+/// Whether a node may stop, or why not.
+type Answer = Arc<OnceLock<Result<(), String>>>;
+
 pub(super) struct Rollouts {
     /// The first one is being rolled out.
     programs: VecDeque<Program>,
@@ -31,7 +34,7 @@ pub(super) struct Rollouts {
     /// The time of the next step.
     wait_until: Duration,
     /// The place for the answer of `can_stop`, and the time of the question.
-    question: Option<(Arc<OnceLock<Result<(), String>>>, Duration)>,
+    question: Option<(Answer, Duration)>,
     /// Why the last stop was refused.
     refusal: Option<String>,
 }
@@ -52,6 +55,11 @@ impl Rollouts {
 
     pub(super) fn is_over(&self) -> bool {
         self.programs.is_empty()
+    }
+
+    /// Returns a value that changes with each restart.
+    pub(super) fn position(&self) -> (usize, usize) {
+        (self.programs.len(), self.next)
     }
 
     /// Says where the rollout stands.

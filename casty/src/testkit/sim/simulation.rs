@@ -244,20 +244,22 @@ impl Simulation {
 
     /// Completes the rollouts for which the time of the faults was too short.
     fn finish_rollouts(&mut self, sim: &Sim) -> Result<(), Violation> {
-        if self.rollouts.is_over() {
-            return Ok(());
+        if !self.rollouts.is_over() {
+            self.end_faults();
         }
-        self.end_faults();
-        let end = self.clock.now() + START_MAX * (self.hosts.len() * self.scenario.programs.len()) as u32;
         while !self.rollouts.is_over() {
-            if self.clock.now() >= end {
-                return Err(Violation {
-                    invariant: "each rollout ends".to_owned(),
-                    explanation: self.rollouts.describe(),
-                });
+            let position = self.rollouts.position();
+            let end = self.clock.now() + START_MAX;
+            while self.rollouts.position() == position {
+                if self.clock.now() >= end {
+                    return Err(Violation {
+                        invariant: "each rollout ends".to_owned(),
+                        explanation: self.rollouts.describe(),
+                    });
+                }
+                self.roll_out(sim);
+                self.step()?;
             }
-            self.roll_out(sim);
-            self.step()?;
         }
         Ok(())
     }

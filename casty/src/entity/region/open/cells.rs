@@ -281,9 +281,10 @@ impl Entity {
         }
     }
 
-    /// Records that a loaded entity starts on the next leader.
-    pub(super) fn hold(&mut self) {
+    /// Records that a loaded entity starts on the next leader. Returns the requests that have waited.
+    pub(super) fn hold(&mut self) -> Vec<Accepted> {
         self.phase = Phase::HeldForNextLeader;
+        std::mem::take(&mut self.waiting)
     }
 
     /// Records that the cell has ended. If it has left deliveries, this takes the waiting requests, which must not overtake them.

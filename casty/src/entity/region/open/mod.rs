@@ -82,7 +82,7 @@ impl OpenRegion {
         let (sessions, cells) = (Sessions::new(&opening), Cells::new(opening.live.clone()));
         let log = Log::after(Number { term: opening.leader.term, count: opening.numbered });
         let (external, scans, reads, notes, held, is_sharing, early) = Default::default();
-        let starts = Starts { opening, node, search, leaving: None };
+        let starts = Starts { opening, node, search, is_passing_on: false, leaving: None };
         Self { starts, sessions, cells, log, external, scans, reads, notes, held, is_sharing, early }
     }
 
@@ -226,9 +226,6 @@ impl OpenRegion {
         if is_scan(id.session) || accepted.request.tag == FORBIDDEN {
             return self.run_without_cell(now, accepted, ready);
         }
-        if self.starts.node.types().programs().is_covered() && self.starts.passes_on(now, &accepted, ready) {
-            return self.refuse([accepted], &NoCell::Moves, ready);
-        }
         let (entity_type, callers) = (id.session.entity_type, accepted.request.lineage.callers());
         let is_called = |it: &Caller| it.request.session.entity_type == entity_type && it.entity == *entity;
         let found = self.cells.find(entity_type, entity);
@@ -236,16 +233,19 @@ impl OpenRegion {
         let waits = |id| self.sessions.is_open(id) || cell.is_some_and(|cell| cell.handle().progress().runs_hook(id));
         // If a handler or hook of the entity waits for this answer, neither would ever continue.
         if let Some(first) = callers.iter().position(|it| is_called(it) && waits(it.request)) {
-            return self.sessions.finish(
-                id,
-                reasons::cycle(&callers[first..], self.starts.node.types()),
-                &mut ready.answers,
-            );
+            let outcome = reasons::cycle(&callers[first..], self.starts.node.types());
+            return self.sessions.finish(id, outcome, &mut ready.answers);
         }
         let is_ask = !callers.is_empty();
         // A drain of this group would wait for a caller that runs here.
         let is_hook = |id: RequestId| id.session.shard == HOOK_SHARD && id.session.origin == self.leader().node;
         let is_urgent = callers.iter().any(|it| self.sessions.is_open(it.request) || is_hook(it.request));
+        if self.starts.node.types().programs().is_covered()
+            && self.starts.passes_on(now, &accepted, ready)
+            && !is_urgent
+        {
+            return self.refuse([accepted], &NoCell::Moves, ready);
+        }
         let (shard, is_of_runner) = (id.session.shard, accepted.is_of_runner());
         let wanted = Wanted { key: self.cells.next_key(), entity_type, shard, id: entity, is_of_runner };
         let key = match found.map_or_else(|| self.activate(now, wanted, ready), Ok) {
@@ -253,6 +253,11 @@ impl OpenRegion {
             Err(why) => return self.refuse([accepted], &why, ready),
         };
         let Some(entity) = self.cells.get(key) else { return };
+        if entity.phase() == Phase::HeldForNextLeader
+            && let Some(outcome) = self.starts.instead_of_waiting(&accepted, is_urgent)
+        {
+            return self.sessions.finish(id, outcome, &mut ready.answers);
+        }
         let runs = entity.phase() == Phase::Running;
         let Some((cell, ..)) = entity.live().filter(|_| runs) else {
             return match entity.queue(accepted) {
@@ -405,13 +410,19 @@ impl OpenRegion {
                 self.run_all(now, waiting, ready);
                 self.starts.leaving.and_then(|_| self.cells.get(key)).into_iter().for_each(Entity::finish_with_on_stop);
             }
-            Ok(None) => self.cells.get(key).into_iter().for_each(|entity| entity.hold()),
+            Ok(None) => {
+                // Some of the requests may not wait for the next leader.
+                let waiting = self.cells.get(key).map(Entity::hold).unwrap_or_default();
+                self.run_all(now, waiting, ready);
+            }
             Err(why) => {
                 match &why {
                     NoCell::Refused(reason) if starting.location.is_some() => {
                         tracing::warn!(reason = %line(&reason), "cannot load an entity");
                     }
-                    NoCell::Refused(reason) if starting.is_singleton => warn_of_singleton(&starting.name, reason),
+                    NoCell::Refused(reason) if starting.is_singleton => {
+                        reasons::warn_of_singleton(&starting.name, reason)
+                    }
                     NoCell::Refused(_) | NoCell::Later | NoCell::Moves => {}
                 }
                 let (waiting, _) = self.cells.remove(key);
@@ -430,7 +441,7 @@ impl OpenRegion {
                 && self.cells.find(entity_type, &id).is_none()
                 && let Err(NoCell::Refused(reason)) = self.activate(now, wanted, ready)
             {
-                warn_of_singleton(&name, &reason);
+                reasons::warn_of_singleton(&name, &reason);
             }
         }
     }
@@ -572,6 +583,7 @@ impl OpenRegion {
 
     fn resume(&mut self, now: Instant, ready: &mut Ready) {
         self.starts.leaving = None;
+        self.starts.is_passing_on = false;
         let held = self.cells.iter().filter(|(_, entity)| entity.phase() == Phase::HeldForNextLeader);
         held.map(|(key, _)| key).collect::<BTreeSet<_>>().into_iter().for_each(|key| self.replace(now, key, ready));
         self.start_singletons(now, ready);
@@ -584,8 +596,4 @@ impl OpenRegion {
             self.log.completions(proposed).chain(self.external.completions()).chain(self.reads.completions());
         check::check(&self.sessions, &self.cells, &self.scans, completions.collect())
     }
-}
-
-fn warn_of_singleton(name: &str, reason: &str) {
-    tracing::warn!(singleton = %label(&name), error = %line(&reason), "cannot start a singleton");
 }

@@ -58,3 +58,7 @@ pub(super) fn cycle(ring: &[Caller], types: &EntityTypes) -> Outcome {
     });
     Outcome::Unavailable(reason_of_cycle(&names.collect::<Vec<_>>().join(" -> ")))
 }
+
+pub(super) fn warn_of_singleton(name: &str, reason: &str) {
+    tracing::warn!(singleton = %label(&name), error = %line(&reason), "cannot start a singleton");
+}

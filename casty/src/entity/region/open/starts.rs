@@ -45,6 +45,8 @@ pub(super) struct Starts {
     pub(super) node: Box<dyn Surroundings>,
     /// The recent hand-overs because this node cannot run an entity.
     pub(super) search: LeaderSearch,
+    /// Whether such a hand-over is under way. Its drain waits for running work, so entities still start until the pause.
+    pub(super) is_passing_on: bool,
     pub(super) leaving: Option<Leaving>,
 }
 
@@ -72,12 +74,8 @@ impl Starts {
             TypeStatus::Undeclared => return Err(NoCell::Later),
             TypeStatus::Missing { name, why } => {
                 let why = format!("node {} cannot run the entity type `{name}`: {why}", self.opening.node);
-                let able = self.node.able_voters(entity_type, Lack::Type);
-                let candidates = if able.is_empty() && !is_of_runner { self.node.other_voters() } else { able };
-                return match self.leave_to(&candidates, now, ready) || self.leaving.is_some() {
-                    true => on_next_leader(is_of_runner),
-                    false => Err(NoCell::Refused(why)),
-                };
+                let moves = self.look_for_leader(now, entity_type, Lack::Type, is_of_runner, ready);
+                return if moves { Ok(None) } else { Err(NoCell::Refused(why)) };
             }
         };
         // A client may have found the type in an earlier cluster of the same nodes.
@@ -110,12 +108,24 @@ impl Starts {
         requests: Requests,
         ready: &mut Ready,
     ) -> Result<Option<Cell>, NoCell> {
-        let Starting { id, name, run, .. } = starting;
+        let &Starting { entity_type, ref id, ref name, run, .. } = starting;
         let own = run.layout().map_or(u32::MAX, |layout| layout.version);
-        if let Some(stored) = row.state.as_deref().and_then(version_of).filter(|stored| *stored > own)
-            && !self.runs_newer(now, starting, (own, stored), requests.are_of_runner, ready)?
-        {
-            return on_next_leader(requests.are_of_runner);
+        if let Some(stored) = row.state.as_deref().and_then(version_of).filter(|stored| *stored > own) {
+            if starting.location.is_some() {
+                self.node.meets_newer(starting, stored);
+            }
+            if self.node.types().keeps(entity_type, own, stored) {
+                // A newer program is better, because it updates all fields. No request has to wait for it.
+                self.leave_to(&self.node.able_voters(entity_type, Lack::Version(stored)), now, ready);
+            } else if self.look_for_leader(now, entity_type, Lack::Version(stored), requests.are_of_runner, ready) {
+                return Ok(None);
+            } else {
+                return Err(NoCell::Refused(format!(
+                    "node {} cannot run `{name}/{}`: its program is older than the one that last changed the entity; update the node",
+                    self.opening.node,
+                    label(id)
+                )));
+            }
         }
         if self.leaving == Some(Leaving::HandOver) && run.has_on_stop() {
             return Ok(None);
@@ -124,39 +134,36 @@ impl Starts {
         self.node.start(starting, row, requests).map(|started| Some(Cell::new(starting, started, now))).map_err(failed)
     }
 
-    /// Decides on an entity that is stored in a newer version. Returns `true` if it runs here, and `false` if it starts on the next leader.
-    fn runs_newer(
+    /// Hands the group over, because this node cannot run an entity. Returns whether its requests may wait for another leader.
+    fn look_for_leader(
         &mut self,
         now: Instant,
-        starting: &Starting,
-        (own, stored): (u32, u32),
+        entity_type: u32,
+        lack: Lack,
         is_of_runner: bool,
         ready: &mut Ready,
-    ) -> Result<bool, NoCell> {
-        let &Starting { entity_type, ref id, ref name, .. } = starting;
-        let mut candidates = self.node.able_voters(entity_type, Lack::Version(stored));
-        if self.node.types().keeps(entity_type, own, stored) {
-            // A newer program is still better, because it updates all fields.
-            return Ok(!self.leave_to(&candidates, now, ready));
-        }
+    ) -> bool {
+        let mut candidates = self.node.able_voters(entity_type, lack);
         if candidates.is_empty() && !is_of_runner {
-            // A node that has announced nothing may have the version. Another one may keep it.
+            // A call also tries the nodes that have announced nothing, and those that lack something else.
             let types = self.node.types();
-            let may_run = |version| types.keeps(entity_type, version, stored);
+            let runs = |version| !matches!(lack, Lack::Version(stored) if !types.keeps(entity_type, version, stored));
+            let programs = types.programs();
             candidates = self.node.other_voters();
-            candidates.retain(|node| types.programs().version_of(*node, entity_type).is_none_or(may_run));
+            candidates
+                .retain(|node| !programs.has_heard(*node) || programs.version_of(*node, entity_type).is_some_and(runs));
         }
-        if self.leave_to(&candidates, now, ready) || self.leaving.is_some() {
-            return Ok(false);
+        self.leave_to(&candidates, now, ready) || self.is_passing_on || self.leaving.is_some()
+    }
+
+    /// Returns the answer to a request that cannot wait for the next leader, because the drain before the hand-over waits for its sender.
+    pub(super) fn instead_of_waiting(&self, accepted: &Accepted, is_urgent: bool) -> Option<Outcome> {
+        if self.leaving.is_some() {
+            // The drain is over.
+            return None;
         }
-        if starting.location.is_some() {
-            self.node.refuses_newer(starting, stored);
-        }
-        Err(NoCell::Refused(format!(
-            "node {} cannot run `{name}/{}`: its program is older than the one that last changed the entity; update the node",
-            self.opening.node,
-            label(id)
-        )))
+        let why = "the entity needs a newer program, and its group moves there when the asking handler has ended";
+        NoCell::Moves.outcome(accepted).or_else(|| is_urgent.then(|| Outcome::Unavailable(why.to_owned())))
     }
 
     /// Returns whether the group moves, because another program has the handler for a request, and this one does not.
@@ -185,16 +192,12 @@ impl Starts {
     /// and keeps the group.
     fn leave_to(&mut self, candidates: &[NodeKey], now: Instant, ready: &mut Ready) -> bool {
         if self.leaving.is_none()
+            && !self.is_passing_on
             && let Some(next) = self.search.attempt(self.opening.leader.node, candidates, now)
         {
             ready.hand_over = Some(next);
-            self.leaving = Some(Leaving::HandOver);
+            self.is_passing_on = true;
         }
-        !candidates.is_empty() && self.leaving == Some(Leaving::HandOver)
+        !candidates.is_empty() && (self.is_passing_on || self.leaving == Some(Leaving::HandOver))
     }
-}
-
-/// Lets the requests of an entity wait for the next leader. A hand-over waits for the firings of its runner, so these cannot wait for it.
-fn on_next_leader<T>(is_of_runner: bool) -> Result<Option<T>, NoCell> {
-    if is_of_runner { Err(NoCell::Moves) } else { Ok(None) }
 }

@@ -76,8 +76,8 @@ pub(crate) trait Surroundings: Send {
     /// Returns the tag of the message that a reminder's handler takes.
     fn message_of(&self, reminder: &RowName) -> Option<u32>;
 
-    /// Notes an entity in a database that is refused, because it is stored in a newer version.
-    fn refuses_newer(&self, starting: &Starting, version: u32);
+    /// Notes an entity in a database that is stored in a newer version.
+    fn meets_newer(&self, starting: &Starting, version: u32);
 
     /// Returns a time of the cluster at which a row is due by any clock that may fire it, if the log may have moves.
     fn time_of_retry(&self, row: &RowName) -> Option<u64>;

@@ -32,7 +32,7 @@ pub(crate) use self::plan::groups_that_grow;
 use self::plan::{View, groups_to_split, plan};
 use self::rise::Rise;
 use self::splits::Splits;
-use super::meta::{Command, Topology, Verdict};
+use super::meta::{Command, Stay, Topology, Verdict};
 use super::proposals::Proposals;
 use super::replicas::Replicas;
 use crate::base::{CollectTree, GroupId, Level, NodeKey, StableMap, line};
@@ -331,6 +331,17 @@ impl Reconciler {
         }
     }
 
+    /// Returns whether a decision would take a group from the last node that can run the entities of a one-way deploy.
+    fn strands_entities(&self, topology: &Topology, command: &Command) -> bool {
+        let Command::Place { group, replicas, .. } = command else { return false };
+        let Some(placement) = topology.placements().get(group) else { return false };
+        // Few moves are planned at a time, so one that is left out could keep the replicas of a lost node from being replaced.
+        let has_lost_a_node = topology.nodes().values().any(|entry| entry.stay == Stay::Away);
+        group.is_data(topology.families())
+            && !has_lost_a_node
+            && self.replicas.entity_types().needs_former_voters(self.core.me(), &placement.replicas, replicas)
+    }
+
     /// Forgets what only the leader of the meta group keeps.
     pub(crate) fn follow_meta(&self) {
         let mut under_way = self.under_way.lock();
@@ -365,7 +376,8 @@ impl Reconciler {
             load: Load { entities: self.loads.entities(), leaders, may_split },
             now,
         };
-        let commands = plan(topology, &view, self.remove_after);
+        let mut commands = plan(topology, &view, self.remove_after);
+        commands.retain(|command| !self.strands_entities(topology, command));
         if commands.is_empty() {
             let splits = groups_to_split(topology, &view);
             MutexGuard::unlocked(&mut under_way, || {

@@ -16,6 +16,8 @@ pub(super) struct Newer {
     group: GroupId,
     /// Their number, if the leader has counted some.
     count: Option<u64>,
+    /// Whether its leader has not finished their count.
+    is_being_counted: bool,
     /// The voters that answer, and can run them.
     able: BTreeSet<NodeKey>,
     /// Those of them that have caught up, and do not stop.
@@ -66,6 +68,8 @@ impl Survey<'_> {
                         entity_type: of.tag,
                         version,
                         group: group.id,
+                        // The leaders of earlier releases never count.
+                        is_being_counted: count.is_none() && group.leader.is_some_and(|it| self.concerns(it).is_some()),
                         count: count.filter(|count| *count > 0),
                         serving: able.iter().copied().filter(|node| group.is_current(*node)).collect_tree(),
                         able,
@@ -136,7 +140,7 @@ impl Survey<'_> {
         if let Some(missing) = &self.missing_handler {
             findings.push(note(
                 format!("Stored work waits, because {}.", line(missing)),
-                "Deploy a program with that handler, and the work continues. `casty stuck` lists it.",
+                "Deploy a program with that handler to all nodes, and the work continues. `casty stuck` lists it.",
             ));
         }
         findings
@@ -145,9 +149,20 @@ impl Survey<'_> {
     fn refused_entities(&self, of: &Versions, newer: &[&Newer]) -> Option<Finding> {
         let refused: Vec<_> = newer.iter().filter(|it| it.able.is_empty() && it.count.is_some()).collect();
         let count = refused.iter().filter_map(|it| it.count).fold(0, u64::saturating_add);
-        let stored = refused.iter().map(|it| it.version).max()?;
+        let uncounted = newer.iter().find(|it| it.able.is_empty() && it.is_being_counted);
+        let Some(stored) = refused.iter().map(|it| it.version).max() else {
+            return uncounted.map(|it| Finding {
+                status: Status::Degraded,
+                text: format!(
+                    "Entities of `{}` may be stored in version {}, which their nodes cannot run.",
+                    label(&of.name),
+                    it.version
+                ),
+                remedy: "Wait until the leaders have counted them.".to_owned(),
+            });
+        };
         let running = refused.iter().flat_map(|it| &it.older).filter_map(|node| self.version_of(*node, of)).max()?;
-        let bound = if of.is_in_database { "At least " } else { "" };
+        let bound = if of.is_in_database || uncounted.is_some() { "At least " } else { "" };
         let subject = if count == 1 { "entity of" } else { "entities of" };
         let verb = if count == 1 { "is" } else { "are" };
         Some(Finding {
@@ -157,7 +172,7 @@ impl Survey<'_> {
                 label(&of.name)
             ),
             remedy: format!(
-                "Start the nodes that have version {stored} again, or deploy it. To return to version {running}, restore a backup from before the deploy."
+                "Deploy version {stored} to the nodes that have an older one, or start the updated nodes again. To return to version {running}, restore a backup from before the deploy."
             ),
         })
     }
@@ -175,7 +190,12 @@ impl Survey<'_> {
         let versions: BTreeSet<_> = self.running().filter_map(|node| self.version_of(node, of)).collect_tree();
         let (&lowest, &highest) = versions.first().zip(versions.last()).filter(|(lowest, highest)| lowest < highest)?;
         let text = format!("The nodes run the versions {} of `{}`.", list(&versions, "and"), label(&of.name));
-        Some(match of.after(lowest).find(|version| *version <= highest && !of.runs(lowest, *version)) {
+        // A version that no node runs matters only if it has stored entities.
+        let is_stored = |version| {
+            self.newer.iter().any(|it| (it.entity_type, it.version) == (of.tag, version) && it.count.is_some())
+        };
+        let matters = |version: &u32| versions.contains(version) || *version < highest && is_stored(*version);
+        Some(match of.after(lowest).filter(matters).find(|version| !of.runs(lowest, *version)) {
             None => note(format!("{text} This deploy can be undone."), "Complete the deploy, or undo it."),
             Some(version) => note(
                 format!("{text} This deploy is one-way: version {lowest} cannot run what version {version} stores."),
@@ -196,13 +216,16 @@ impl Survey<'_> {
             }
         }
         let stored = stored?;
+        let bound = if of.is_in_database { "at least " } else { "" };
         let noun = form(count as usize, "entity", "entities");
         Some(note(
             format!(
-                "The events of {count} {noun} of `{}` grow without a snapshot, because version {stored} was rolled back.",
+                "The events of {bound}{count} {noun} of `{}` grow without a snapshot, because version {stored} was rolled back.",
                 label(&of.name)
             ),
-            &format!("Deploy version {stored} again, or a later one that keeps its fields or names them in `removed`."),
+            &format!(
+                "Deploy version {stored} again, or a later one. A version that names its fields in `removed` is one-way."
+            ),
         ))
     }
 

@@ -302,7 +302,8 @@ impl Monitor {
     }
 
     /// Asks the program of a node to [leave](crate::cluster::Node::leave) the cluster, and returns when it has agreed. Only a program that waits in
-    /// [`asked_to_leave`](Self::asked_to_leave) agrees. The last node that can hold replicas is not asked.
+    /// [`asked_to_leave`](Self::asked_to_leave) agrees. The last node that can hold replicas is not asked, and neither is the only one
+    /// whose program can run some entities.
     pub fn ask_to_leave<'a>(&'a self, node: &'a str) -> BoxFuture<'a, Result<(), MonitorError>> {
         async move {
             let monitoring = self.admitted()?;
@@ -311,6 +312,9 @@ impl Monitor {
             let (&key, _) =
                 topology.nodes().iter().find(|(_, it)| it.id.as_str() == node).ok_or_else(|| unknown_node(node))?;
             let reaches = |other| monitoring.core.reaches(other);
+            if let Some((_, reason)) = monitoring.ask_all(&topology).await.depends_on_program(key) {
+                return Err(MonitorError::Refused(format!("cannot make {} leave. {reason}", label(&node))));
+            }
             let refusal = if !reaches(key) {
                 "it is unreachable; start it, or use `casty remove`"
             } else if !has_replacement(&topology, key, reaches) {

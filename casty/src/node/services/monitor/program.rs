@@ -54,6 +54,13 @@ impl Monitoring {
         }
     }
 
+    /// Begins the counts of new leaderships, so that the next report has them.
+    pub(crate) fn begin_counts(&self) {
+        if self.has_monitor() {
+            self.counts();
+        }
+    }
+
     fn counts(&self) -> BTreeMap<(GroupId, u32), VersionCounts> {
         let mut types = self.entity_types.with_versions();
         types.retain(|versions| self.needs_count(versions));
@@ -68,7 +75,7 @@ impl Monitoring {
                 let counted =
                     Counted { group: group.id(), term: leader.term, end: table.end(), entity_type: versions.tag };
                 let count = if versions.is_in_database {
-                    Some(self.entity_types.refused().count(counted.group, counted.entity_type))
+                    Some(self.entity_types.newer_rows().count(counted.group, counted.entity_type))
                 } else {
                     let count = earlier.remove(&counted).unwrap_or_else(|| self.begin_count(&table, counted));
                     known.entry(counted).or_insert(count).get().cloned()
@@ -79,10 +86,10 @@ impl Monitoring {
         counts
     }
 
-    /// Returns whether some program cannot run a newer version, or could take no snapshot of it. A count reads all rows of the type.
+    /// Returns whether some program cannot run a newer version, or none can take a snapshot of it. A count reads all rows of the type.
     fn needs_count(&self, versions: &Versions) -> bool {
-        let Some(lowest) = self.entity_types.programs().lowest_version(versions.tag) else { return false };
-        versions.after(lowest).any(|newer| versions.has_events || !versions.runs(lowest, newer))
+        let Some((lowest, highest)) = self.entity_types.programs().versions(versions.tag) else { return false };
+        versions.after(lowest).any(|newer| !versions.runs(lowest, newer) || versions.has_events && newer > highest)
     }
 
     fn begin_count(&self, table: &SharedState, counted: Counted) -> Arc<OnceLock<VersionCounts>> {

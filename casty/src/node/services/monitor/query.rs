@@ -45,7 +45,7 @@ pub(crate) enum Answer {
     Vitals(Box<Vitals>),
     /// Whether the program obeys.
     Leaves(bool),
-    Concerns(Box<Vitals>, Concerns),
+    Concerns(Box<Vitals>, Box<Concerns>),
 }
 
 /// All that a node says about itself.
@@ -112,7 +112,7 @@ impl Monitoring {
         let question = if has_concerns { Question::Concerns } else { Question::Vitals };
         match self.query(node, question, VITALS_MAX).await? {
             Answer::Vitals(vitals) => Some(*vitals),
-            Answer::Concerns(vitals, concerns) => Some(Vitals { concerns: Some(concerns), ..*vitals }),
+            Answer::Concerns(vitals, concerns) => Some(Vitals { concerns: Some(*concerns), ..*vitals }),
             Answer::Leaves(_) => None,
         }
     }
@@ -135,7 +135,8 @@ impl Monitoring {
         match question {
             Question::Vitals => Answer::Vitals(Box::new(self.vitals())),
             Question::Concerns => {
-                Answer::Concerns(Box::new(self.vitals()), Concerns { program: self.program(), ..self.concerns() })
+                let concerns = Concerns { program: self.program(), ..self.concerns() };
+                Answer::Concerns(Box::new(self.vitals()), Box::new(concerns))
             }
             Question::Leave => {
                 let obeys = self.core.readiness().is_leaving() || self.leave.send(()).is_ok();
@@ -276,7 +277,8 @@ pub(crate) fn samples() -> Vec<Query> {
         },
         ..Concerns::default()
     };
-    let answers = [Answer::Vitals(Box::new(vitals)), Answer::Leaves(true), Answer::Concerns(Box::default(), concerns)];
+    let answers =
+        [Answer::Vitals(Box::new(vitals)), Answer::Leaves(true), Answer::Concerns(Box::default(), Box::new(concerns))];
     let answers = answers.map(|answer| Query::Answer { id: 1, answer });
     asks.into_iter().chain(answers).collect()
 }

@@ -121,7 +121,7 @@ impl Surroundings for Node {
         None
     }
 
-    fn refuses_newer(&self, _: &Starting, _: u32) {}
+    fn meets_newer(&self, _: &Starting, _: u32) {}
 
     fn time_of_retry(&self, _: &RowName) -> Option<u64> {
         Some(0)
