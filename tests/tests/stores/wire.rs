@@ -1,14 +1,13 @@
 //! A proxy to a PostgreSQL server that can delay answers and break connections.
 
 use std::path::{Path, PathBuf};
-use std::sync::Arc;
 
 use casty_tests::postgres::settings;
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt, copy};
 use tokio::net::{UnixListener, UnixStream};
 use tokio::select;
-use tokio::sync::{Notify, watch};
+use tokio::sync::watch;
 use tokio::task::JoinHandle;
 
 /// The file name of a server's socket.
@@ -17,23 +16,24 @@ pub(crate) const SOCKET: &str = ".s.PGSQL.5432";
 /// A proxy to a server. Requests always arrive, but answers may be delayed or lost.
 pub(crate) struct Wire {
     folder: TempDir,
-    line: Arc<Line>,
+    line: watch::Sender<Line>,
     task: JoinHandle<()>,
 }
 
-#[derive(Default)]
+/// Both change in one step, so that no connection sees the end of the delay before the cut.
+#[derive(Clone, Copy, Default)]
 struct Line {
     /// Whether answers are delayed.
-    held: watch::Sender<bool>,
-    cut: Notify,
+    is_held: bool,
+    cuts: u32,
 }
 
 impl Wire {
     /// Starts a proxy to the server whose socket is in this folder.
     pub(crate) fn to(server: &Path) -> Self {
-        let (folder, line) = (TempDir::new().unwrap(), Arc::<Line>::default());
+        let (folder, line) = (TempDir::new().unwrap(), watch::Sender::<Line>::default());
         let listener = UnixListener::bind(folder.path().join(SOCKET)).unwrap();
-        let task = tokio::spawn(accept(listener, server.join(SOCKET), line.clone()));
+        let task = tokio::spawn(accept(listener, server.join(SOCKET), line.subscribe()));
         Self { folder, line, task }
     }
 
@@ -44,13 +44,12 @@ impl Wire {
 
     /// Delays all answers from now on.
     pub(crate) fn hold(&self) {
-        self.line.held.send_replace(true);
+        self.line.send_modify(|line| line.is_held = true);
     }
 
     /// Breaks all connections, which loses the delayed answers. New connections work normally.
     pub(crate) fn cut(&self) {
-        self.line.cut.notify_waiters();
-        self.line.held.send_replace(false);
+        self.line.send_modify(|line| *line = Line { is_held: false, cuts: line.cuts + 1 });
     }
 }
 
@@ -60,30 +59,30 @@ impl Drop for Wire {
     }
 }
 
-async fn accept(listener: UnixListener, server: PathBuf, line: Arc<Line>) {
+async fn accept(listener: UnixListener, server: PathBuf, line: watch::Receiver<Line>) {
     while let Ok((client, _)) = listener.accept().await {
         let server = UnixStream::connect(&server).await.unwrap();
         tokio::spawn(forward(client, server, line.clone()));
     }
 }
 
-async fn forward(client: UnixStream, server: UnixStream, line: Arc<Line>) {
-    let cut = line.cut.notified();
+async fn forward(client: UnixStream, server: UnixStream, mut line: watch::Receiver<Line>) {
+    let (cuts, mut for_answers) = (line.borrow().cuts, line.clone());
+    let cut = async { line.wait_for(|line| line.cuts != cuts).await.is_ok() };
     let ((mut from_client, mut to_client), (mut from_server, mut to_server)) =
         (client.into_split(), server.into_split());
     let answers = async {
-        let (mut held, mut bytes) = (line.held.subscribe(), [0; 4096]);
+        let mut bytes = [0; 4096];
         while let Ok(read @ 1..) = from_server.read(&mut bytes).await {
-            // This cannot fail, because the sender lives as long as this task.
-            let _ = held.wait_for(|held| !held).await;
-            if to_client.write_all(&bytes[..read]).await.is_err() {
+            let is_open = for_answers.wait_for(|line| !line.is_held).await.is_ok_and(|line| line.cuts == cuts);
+            if !is_open || to_client.write_all(&bytes[..read]).await.is_err() {
                 break;
             }
         }
     };
     select! {
         biased;
-        () = cut => {}
+        _ = cut => {}
         () = answers => {}
         _ = copy(&mut from_client, &mut to_server) => {}
     }
