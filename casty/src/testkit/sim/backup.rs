@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 use std::{fs, io};
 
+use parking_lot::Mutex;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
@@ -18,7 +19,7 @@ use super::clock::SimClock;
 use super::host::{CLUSTER, Host, Name};
 use super::trace::Trace;
 use crate::base::BoxError;
-use crate::node::services::backup::recover_as;
+use crate::node::services::backup::{BackupProgress, recover_as};
 use crate::storage::SimulatedDisk;
 
 /// The time from a failed attempt to the next one.
@@ -39,11 +40,29 @@ struct Attempt {
     /// The node that writes the backup.
     node: Name,
     folder: PathBuf,
-    began: Duration,
-    /// The time at which the backup was complete.
-    ended: Option<Duration>,
+    freeze: Arc<Mutex<Freeze>>,
+    is_complete: bool,
     /// Closed if the attempt has failed, or its process has ended.
-    end: oneshot::Receiver<Duration>,
+    end: oneshot::Receiver<()>,
+}
+
+/// The time in which a backup has frozen the groups. The checks must take each request in it as one of unknown outcome, and could not
+/// search through those of a whole backup that has started over.
+#[derive(Default)]
+struct Freeze {
+    began: Duration,
+    /// The time at which the first part of the state has arrived.
+    ended: Option<Duration>,
+}
+
+impl Freeze {
+    fn note(&mut self, progress: BackupProgress, now: Duration) {
+        if progress.bytes == 0 && progress.groups_done == 0 {
+            *self = Self { began: now, ended: None };
+        } else {
+            self.ended.get_or_insert(now);
+        }
+    }
 }
 
 /// The result of a recovery.
@@ -66,16 +85,16 @@ impl Backup {
     }
 
     pub(super) fn is_complete(&self) -> bool {
-        self.attempt.as_ref().is_some_and(|attempt| attempt.ended.is_some())
+        self.attempt.as_ref().is_some_and(|attempt| attempt.is_complete)
     }
 
     /// Notices the end of an attempt, or begins the next one on one of these machines.
     pub(super) fn step(&mut self, hosts: &[Host]) {
         let now = self.clock.now();
         match &mut self.attempt {
-            Some(Attempt { ended: Some(_), .. }) => {}
+            Some(Attempt { is_complete: true, .. }) => {}
             Some(attempt) => match attempt.end.try_recv() {
-                Ok(ended) => attempt.ended = Some(ended),
+                Ok(()) => attempt.is_complete = true,
                 Err(TryRecvError::Empty) => {}
                 Err(TryRecvError::Closed) => {
                     self.attempt = None;
@@ -91,30 +110,33 @@ impl Backup {
         let host = hosts.choose(&mut self.rng)?;
         let incarnation = host.incarnation().filter(|incarnation| incarnation.process.is_ready())?;
         let node = incarnation.process.node()?;
-        let began = self.clock.now();
-        let folder = self.folder.join(format!("backup-{}", began.as_millis()));
+        let folder = self.folder.join(format!("backup-{}", self.clock.now().as_millis()));
         self.trace.record(format!("node-{} should back the cluster up", host.number));
-        let backup = node.backup_cluster(&folder);
-        let clock = self.clock.clone();
+        let freeze = Arc::<Mutex<Freeze>>::default();
+        let (noted, clock) = (freeze.clone(), self.clock.clone());
+        let backup = node.backup_cluster(&folder).on_progress(move |progress| noted.lock().note(progress, clock.now()));
         let (ended, end) = oneshot::channel();
         incarnation.spawn(async move {
             match backup.await {
-                Ok(_) => _ = ended.send(clock.now()),
+                Ok(_) => _ = ended.send(()),
                 Err(error) => tracing::warn!(%error, "the backup has failed"),
             }
         });
-        Some(Attempt { node: host.name(), folder, began, ended: None, end })
+        Some(Attempt { node: host.name(), folder, freeze, is_complete: false, end })
     }
 
     /// Does what `casty recover` does with the complete backup.
     pub(super) fn recover(&self) -> Result<Recovered, BoxError> {
-        let Some(Attempt { node, folder, began, ended: Some(ended), .. }) = &self.attempt else {
+        let Some(Attempt { node, folder, freeze, is_complete: true, .. }) = &self.attempt else {
             return Err("no backup is complete".into());
+        };
+        let Freeze { began, ended: Some(ended) } = *freeze.lock() else {
+            return Err("the backup has reported no progress".into());
         };
         let into = self.folder.join("recovered");
         let runtime = tokio::runtime::Builder::new_current_thread().enable_time().build()?;
         runtime.block_on(recover_as([folder.clone()], &into, CLUSTER))?;
-        Ok(Recovered { node: *node, disk: SimulatedDisk::copy_of(&into)?, moment: *began..*ended })
+        Ok(Recovered { node: *node, disk: SimulatedDisk::copy_of(&into)?, moment: began..ended })
     }
 }
 

@@ -189,7 +189,10 @@ impl Attempt<'_> {
             let mut answer = read().await;
             let snapshot = loop {
                 let Answer::Part(part) = answer? else { return Err(self.unexpected(node)) };
-                self.report(|progress| progress.bytes += part.bytes().len() as u64);
+                // A report without any progress stands for the beginning of an attempt.
+                if !part.bytes().is_empty() {
+                    self.report(|progress| progress.bytes += part.bytes().len() as u64);
+                }
                 let before = hashed;
                 hashed = part.hash_after(before);
                 answer = match part {
