@@ -11,6 +11,7 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use casty::prelude::*;
+use futures_util::future::join_all;
 use rustix::time::{ClockId, clock_gettime};
 use tokio::runtime::{Builder, Runtime};
 use tokio::time::sleep;
@@ -61,10 +62,9 @@ async fn form(size: usize) -> Duration {
     let started = Instant::now();
     let first = start(1, size, NO_SEED).await;
     let seed = first.address();
-    let mut nodes = vec![first];
-    for number in 2..=size {
-        nodes.push(start(number, size, &seed).await);
-    }
+    // A start waits for its seeds, so the nodes start together, as on different machines.
+    let mut nodes = join_all((2..=size).map(|number| start(number, size, &seed))).await;
+    nodes.push(first);
     for node in &nodes {
         node.ready().await.unwrap();
     }

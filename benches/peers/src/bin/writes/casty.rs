@@ -26,21 +26,31 @@ impl Register {
     fn put(&mut self, value: u64) {
         self.value = value;
     }
+
+    #[message]
+    fn value(&self) -> u64 {
+        self.value
+    }
 }
 
 impl Caller for Entities<Register> {
     async fn write(&mut self, register: usize, value: u64) -> Result<(), Failure> {
         Ok(self.entity(register.to_string()).put(value).await?)
     }
+
+    async fn read(&mut self, register: usize) -> Result<(), Failure> {
+        Ok(self.entity(register.to_string()).value().await.map(drop)?)
+    }
 }
 
 /// Without a folder, the nodes keep their state in memory.
 pub async fn measure(load: &Load, folder: Option<&Path>, groups: Option<usize>) -> Result<Vec<String>, Failure> {
-    let seeds: Vec<_> = free_ports(3)?.iter().map(|port| format!("127.0.0.1:{port}")).collect();
+    let (ports, mut links, address) = (free_ports(3)?, load.links(), |port: &u16| format!("127.0.0.1:{port}"));
+    let seeds: Vec<_> = links.to(&ports).await?.iter().map(address).collect();
     let mut servers = Vec::new();
-    for (number, address) in seeds.iter().enumerate() {
+    for (number, port) in ports.iter().enumerate() {
         let mut command = Command::new(std::env::current_exe()?);
-        command.args(["--listen", address, "--seeds", &seeds.join(",")]);
+        command.args(["--listen", &address(port), "--advertise", &seeds[number], "--seeds", &seeds.join(",")]);
         command.args(folder.map(|folder| format!("--data={}/{number}", folder.display())));
         command.args(groups.map(|groups| format!("--groups={groups}")));
         servers.push(Server::start(&mut command, Signal::KILL)?);
@@ -56,6 +66,8 @@ pub async fn measure(load: &Load, folder: Option<&Path>, groups: Option<usize>) 
 pub struct Role {
     #[arg(long, hide = true)]
     listen: Option<String>,
+    #[arg(long, hide = true)]
+    advertise: Option<String>,
     #[arg(long, hide = true, value_delimiter = ',')]
     seeds: Vec<String>,
     #[arg(long, hide = true)]
@@ -67,8 +79,11 @@ pub struct Role {
 impl Role {
     /// Does not return if this process is a node.
     pub async fn run(&self) -> Result<(), Failure> {
-        let Some(address) = &self.listen else { return Ok(()) };
-        let config = NodeConfig::new(address).node_id(address.replace([':', '.'], "-")).tls(Tls::insecure());
+        let (Some(address), Some(advertised)) = (&self.listen, &self.advertise) else { return Ok(()) };
+        let config = NodeConfig::new(address)
+            .advertise(advertised)
+            .node_id(address.replace([':', '.'], "-"))
+            .tls(Tls::insecure());
         let config = self.data.iter().fold(config.seeds(&self.seeds).expected_size(3), NodeConfig::data_dir);
         let node = Node::start(self.groups.into_iter().fold(config, NodeConfig::groups)).await?;
         node.ready().await?;

@@ -1,6 +1,6 @@
 //! Three members with the default settings. The callers share one connection to the leader.
 //!
-//! The two gRPC messages are encoded by hand, because the clients of etcd need `protoc` to build.
+//! The gRPC messages are encoded by hand, because the clients of etcd need `protoc` to build.
 
 use std::path::Path;
 use std::process::Command;
@@ -72,22 +72,29 @@ impl Caller for Connection {
         let put = [&[0x0a, 2][..], &(register as u16).to_be_bytes(), &[0x12, 8], &value.to_be_bytes()].concat();
         self.call("KV/Put", &put).await.map(drop)
     }
+
+    async fn read(&mut self, register: usize) -> Result<(), Failure> {
+        self.call("KV/Range", &[[0x0a, 2], (register as u16).to_be_bytes()].concat()).await.map(drop)
+    }
 }
 
 pub async fn measure(load: &Load, folder: &Path) -> Result<Vec<String>, Failure> {
     let (ports, url) = (free_ports(6)?, |port| format!("http://127.0.0.1:{port}"));
     let (for_clients, for_peers) = ports.split_at(3);
-    let all: Vec<_> = for_peers.iter().map(|port| format!("{port}={}", url(port))).collect();
+    let mut links = load.links();
+    let reached = links.to(&ports).await?;
+    let (by_clients, by_peers) = reached.split_at(3);
+    let all: Vec<_> = by_peers.iter().map(|port| format!("{port}={}", url(port))).collect();
     let mut servers = Vec::new();
-    for (client, peer) in for_clients.iter().zip(for_peers) {
+    for ((client, peer), by_peer) in for_clients.iter().zip(for_peers).zip(by_peers) {
         let mut command = Command::new("etcd");
-        command.current_dir(folder).args(["--name", &peer.to_string(), "--initial-cluster", &all.join(",")]);
+        command.current_dir(folder).args(["--name", &by_peer.to_string(), "--initial-cluster", &all.join(",")]);
         command.args(["--listen-client-urls", &url(client), "--advertise-client-urls", &url(client)]);
-        command.args(["--listen-peer-urls", &url(peer), "--initial-advertise-peer-urls", &url(peer)]);
+        command.args(["--listen-peer-urls", &url(peer), "--initial-advertise-peer-urls", &url(by_peer)]);
         servers.push(Server::start(&mut command, Signal::KILL)?);
     }
     let to_leader = once_started(async || {
-        for port in for_clients {
+        for port in by_clients {
             let connection = Connection::open(*port).await?;
             if connection.is_to_leader().await? {
                 return Ok(connection);

@@ -5,6 +5,8 @@ use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 
 use crate::Failure;
+use crate::counts::Counter;
+use crate::links::Links;
 
 /// The number of registers. No two callers write the same one.
 pub const REGISTERS: usize = 4_096;
@@ -12,19 +14,28 @@ pub const REGISTERS: usize = 4_096;
 /// The callers that write every register once, before the rounds.
 const FIRST_CALLERS: usize = 64;
 
-/// Writes one register at a time.
+/// Writes or reads one register at a time.
 pub trait Caller: Sized + Send + 'static {
     /// The most callers that the system can have.
     const MAX: usize = REGISTERS;
 
     /// Returns when the value is replicated.
     fn write(&mut self, register: usize, value: u64) -> impl Future<Output = Result<(), Failure>> + Send;
+
+    /// Returns when it has the latest value that the system promises.
+    fn read(&mut self, register: usize) -> impl Future<Output = Result<(), Failure>> + Send;
 }
 
 pub struct Load {
     pub callers: Vec<usize>,
     pub rounds: u16,
     pub round: Duration,
+    /// Whether the callers read instead of writing.
+    pub reads: bool,
+    /// The delay of each link in each direction.
+    pub delay: Option<Duration>,
+    /// Whether system calls are counted.
+    pub counts: bool,
 }
 
 impl Load {
@@ -55,23 +66,31 @@ impl Load {
                 rounds.push(self.run(callers).await?);
             }
             rounds.sort();
-            let median = rounds.get(rounds.len() / 2);
-            cells.push(
-                median.map_or(String::new(), |(rate, slow)| format!("{rate} ({:.1} ms)", slow.as_secs_f64() * 1e3)),
-            );
+            cells.push(rounds.into_iter().nth(usize::from(self.rounds) / 2).map(|(_, cell)| cell).unwrap_or_default());
         }
         Ok(cells)
     }
 
-    /// Returns the writes in a second, and the 99th percentile of their times.
-    async fn run(&self, callers: Vec<impl Caller>) -> Result<(u64, Duration), Failure> {
-        let (count, started, round, mut tasks) = (callers.len(), Instant::now(), self.round, JoinSet::new());
+    /// Returns the links for the servers of one system.
+    pub fn links(&self) -> Links {
+        Links::new(self.delay)
+    }
+
+    /// Returns the calls in a second, and the cell that describes the round.
+    async fn run(&self, callers: Vec<impl Caller>) -> Result<(u64, String), Failure> {
+        let counter = self.counts.then(Counter::start).transpose()?;
+        let (count, started, mut tasks) = (callers.len(), Instant::now(), JoinSet::new());
+        let Self { round, reads, .. } = *self;
         for (number, mut caller) in callers.into_iter().enumerate() {
             tasks.spawn(async move {
                 let mut times = Vec::new();
                 for register in (number..REGISTERS).step_by(count).cycle().take_while(|_| started.elapsed() < round) {
                     let sent = Instant::now();
-                    caller.write(register, times.len() as u64 + 1).await?;
+                    if reads {
+                        caller.read(register).await?;
+                    } else {
+                        caller.write(register, times.len() as u64 + 1).await?;
+                    }
                     times.push(sent.elapsed());
                 }
                 Ok::<_, Failure>(times)
@@ -80,7 +99,13 @@ impl Load {
         let times: Vec<_> = tasks.join_all().await.into_iter().collect::<Result<_, _>>()?;
         let (took, mut times) = (started.elapsed(), times.concat());
         times.sort_unstable();
-        let slow = times.get(times.len() * 99 / 100).ok_or("no write has been answered")?;
-        Ok(((times.len() as f64 / took.as_secs_f64()) as u64, *slow))
+        let percentile = |percent| times.get(times.len() * percent / 100).ok_or("no call has been answered");
+        let rate = (times.len() as f64 / took.as_secs_f64()) as u64;
+        let cell = match (counter, self.delay) {
+            (Some(counter), _) => counter.end(times.len())?,
+            (None, Some(delay)) => format!("{:.2}", percentile(50)?.div_duration_f64(2 * delay)),
+            (None, None) => format!("{rate} ({:.1} ms)", percentile(99)?.as_secs_f64() * 1e3),
+        };
+        Ok((rate, cell))
     }
 }

@@ -3,7 +3,10 @@
 //! The README describes the method.
 
 mod casty;
+mod counts;
 mod etcd;
+mod floor;
+mod links;
 mod load;
 mod postgres;
 mod processes;
@@ -28,7 +31,7 @@ struct Args {
     #[arg(long)]
     system: Vec<System>,
     /// The numbers of callers
-    #[arg(long, value_delimiter = ',', default_value = "1,16,64,256,4096")]
+    #[arg(long, value_delimiter = ',', default_value = "1,4,16,64,256,4096")]
     callers: Vec<usize>,
     /// The rounds for each number of callers
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u16).range(1..))]
@@ -36,8 +39,19 @@ struct Args {
     /// The length of a round
     #[arg(long, default_value_t = 3)]
     seconds: u64,
+    /// Read instead of writing
+    #[arg(long)]
+    reads: bool,
+    /// Delay each link by this many milliseconds in each direction, and show round trips
+    #[arg(long, value_name = "MILLISECONDS", value_parser = clap::value_parser!(u64).range(1..))]
+    delay: Option<u64>,
+    /// Show the system calls of the servers for one call; this needs `perf` and the right to read tracepoints
+    #[arg(long)]
+    counts: bool,
     #[command(flatten)]
     node: casty::Role,
+    #[command(flatten)]
+    floor_server: floor::Role,
 }
 
 #[derive(Clone, Copy, ValueEnum)]
@@ -45,25 +59,46 @@ enum System {
     Casty,
     Etcd,
     Postgres,
+    Floor,
     CastyInMemory,
     #[value(name = "casty-in-memory-with-100-groups")]
     CastyWithManyGroups,
 }
 
-#[tokio::main]
-async fn main() -> Result<(), Failure> {
+fn main() -> Result<(), Failure> {
     let args = Args::parse();
+    args.floor_server.run()?;
+    measure(args)
+}
+
+#[tokio::main]
+async fn measure(args: Args) -> Result<(), Failure> {
     args.node.run().await?;
     println!("A synced write of 4 KiB takes {:.2?}.\n", sync_time()?);
-    println!("| Writes/s (99th percentile) |{}", args.callers.iter().map(|it| format!(" {it} |")).collect::<String>());
+    let call = if args.reads { "read" } else { "write" };
+    let figures = match args.delay {
+        _ if args.counts => format!("Counts for one {call}"),
+        Some(_) => format!("Round trips of the median {call}"),
+        None => format!("Each second: {call}s (99th percentile)"),
+    };
+    println!("| {figures} |{}", args.callers.iter().map(|it| format!(" {it} |")).collect::<String>());
     println!("| --- |{}", " ---: |".repeat(args.callers.len()));
-    let load = Load { callers: args.callers, rounds: args.rounds, round: Duration::from_secs(args.seconds) };
+    let load = Load {
+        callers: args.callers,
+        rounds: args.rounds,
+        round: Duration::from_secs(args.seconds),
+        reads: args.reads,
+        delay: args.delay.map(Duration::from_millis),
+        counts: args.counts,
+    };
     for system in if args.system.is_empty() { System::value_variants() } else { &args.system } {
         let folder = tempfile::tempdir()?;
         let cells = match system {
             System::Casty => casty::measure(&load, Some(folder.path()), None).await?,
             System::Etcd => etcd::measure(&load, folder.path()).await?,
             System::Postgres => postgres::measure(&load, folder.path()).await?,
+            System::Floor if args.reads => continue,
+            System::Floor => floor::measure(&load, folder.path()).await?,
             System::CastyInMemory => casty::measure(&load, None, None).await?,
             System::CastyWithManyGroups => casty::measure(&load, None, Some(100)).await?,
         };

@@ -1,4 +1,4 @@
-//! A primary and two standbys, of which either one has to sync each commit. Each caller has a connection and a prepared statement.
+//! A primary and two standbys, of which either one has to sync each commit. Each caller has a connection and prepared statements.
 
 use std::fs;
 use std::os::unix::fs::chown;
@@ -24,16 +24,24 @@ max_connections = 600
 synchronous_standby_names = 'ANY 1 (*)'
 ";
 
-struct Connection(Client, Statement);
+struct Connection {
+    client: Client,
+    update: Statement,
+    select: Statement,
+}
 
 impl Caller for Connection {
     const MAX: usize = 256;
 
     async fn write(&mut self, register: usize, value: u64) -> Result<(), Failure> {
-        match self.0.execute(&self.1, &[&(register as i32), &(value as i64)]).await? {
+        match self.client.execute(&self.update, &[&(register as i32), &(value as i64)]).await? {
             1 => Ok(()),
             rows => Err(format!("PostgreSQL has changed {rows} rows instead of one").into()),
         }
+    }
+
+    async fn read(&mut self, register: usize) -> Result<(), Failure> {
+        Ok(self.client.query_one(&self.select, &[&(register as i32)]).await.map(drop)?)
     }
 }
 
@@ -43,14 +51,15 @@ pub async fn measure(load: &Load, folder: &Path) -> Result<Vec<String>, Failure>
     }
     let ports = free_ports(3)?;
     let start = |port| Server::start(&mut command(folder, &format!("postgres -D {port} -p {port}")), Signal::QUIT);
-    let primary = ports[0];
+    let (primary, mut links) = (ports[0], load.links());
+    let reached = links.to(&ports).await?[0];
     run(folder, &format!("initdb -U bench -A trust -E UTF8 --locale=C -D {primary}"))?;
     let settings = folder.join(format!("{primary}/postgresql.conf"));
     fs::write(&settings, fs::read_to_string(&settings)? + SETTINGS)?;
     let mut servers = vec![start(primary)?];
     let admin = once_started(async || connect(primary).await).await?;
     for standby in &ports[1..] {
-        run(folder, &format!("pg_basebackup -h 127.0.0.1 -p {primary} -U bench -R -c fast -D {standby}"))?;
+        run(folder, &format!("pg_basebackup -h 127.0.0.1 -p {reached} -U bench -R -c fast -D {standby}"))?;
         servers.push(start(*standby)?);
     }
     once_started(async || {
@@ -64,9 +73,10 @@ pub async fn measure(load: &Load, folder: &Path) -> Result<Vec<String>, Failure>
     let rows = format!("INSERT INTO registers SELECT generate_series(0, {REGISTERS} - 1), 0");
     admin.batch_execute(&format!("{table}; {rows}; ANALYZE registers")).await?;
     load.measure(async || {
-        let client = connect(primary).await?;
-        let statement = client.prepare("UPDATE registers SET value = $2 WHERE id = $1").await?;
-        Ok(Connection(client, statement))
+        let client = connect(reached).await?;
+        let select = client.prepare("SELECT value FROM registers WHERE id = $1").await?;
+        let update = client.prepare("UPDATE registers SET value = $2 WHERE id = $1").await?;
+        Ok(Connection { client, update, select })
     })
     .await
 }
