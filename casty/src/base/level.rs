@@ -38,6 +38,9 @@ impl Level {
     /// The level from which groups may split.
     pub(crate) const SPLITS: u16 = 1;
 
+    /// The level from which a node that syncs every write has a journal. Release 0.1.0 would set the file of a killed node aside.
+    pub(crate) const SYNCED_JOURNAL: u16 = 1;
+
     /// The level from which the row of a reminder says that a firing is open, and keeps the next setting behind it.
     pub(crate) const OPEN_FIRINGS: u16 = 2;
 

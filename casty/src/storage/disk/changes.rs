@@ -10,10 +10,11 @@ use super::checksum::Place;
 use super::point_in_time::Moments;
 use super::rows::{self, Generation, ROWS, RowsTable};
 use super::state::UnsavedRows;
+use super::synced_journal::Backlog;
 use super::tables::{
-    BLANK, COMMAND, ENTRIES, EntryValue, FORGOTTEN, FORMAT, FORMAT_WITH_LEVEL, KEY_EPOCH, KEY_FORMAT, KEY_LEVEL,
-    KEY_RECORD, MEMBERSHIP, NODE, PART_BYTES, PARTS, PURGED, PositionValue, SNAPSHOTS, SnapshotValue, VOTES, VoteValue,
-    extent, place_of, position, sweep_key, vote,
+    BLANK, COMMAND, ENTRIES, EntryValue, FORGOTTEN, FORMAT, FORMAT_WITH_LEVEL, KEY_FORMAT, KEY_LEVEL, KEY_RECORD,
+    MEMBERSHIP, NODE, PART_BYTES, PARTS, PURGED, PositionValue, SNAPSHOTS, SnapshotValue, VOTES, VoteValue, extent,
+    place_of, position, sweep_key, vote,
 };
 use super::work::{Checkpoint, Work};
 use crate::base::{Buckets, GroupId};
@@ -56,9 +57,17 @@ impl<'a> Tables<'a> {
         self.must_sync
     }
 
-    /// Sets the epoch of the journal frames that the file does not have yet.
-    pub(super) fn set_epoch(&mut self, epoch: u64) -> Result<(), StorageError> {
-        self.node.insert(KEY_EPOCH, &*Place::Node(KEY_EPOCH).seal(&epoch.to_le_bytes()))?;
+    /// Adds the entries that were only in the journal.
+    pub(super) fn append_all(&mut self, backlog: &Backlog) -> Result<(), StorageError> {
+        backlog.appends.iter().try_for_each(|(group, entries)| self.append(*group, entries))
+    }
+
+    fn append(&mut self, group: GroupId, entries: &[LogEntry]) -> Result<(), StorageError> {
+        for LogEntry { at: LogPosition { term, index }, payload } in entries {
+            let (kind, payload) = kind_of(payload);
+            let checksum = Place::Entry(group.0, *index).checksum(&[*term, kind.into()], &payload);
+            self.entries.insert((group.0, *index), (checksum, *term, kind, &*payload))?;
+        }
         Ok(())
     }
 
@@ -86,13 +95,7 @@ impl<'a> Tables<'a> {
     /// Applies work and returns the follow-up work.
     pub(super) fn apply(&mut self, work: &Work) -> Result<Vec<Work>, StorageError> {
         match work {
-            Work::Append(group, entries) => {
-                for LogEntry { at: LogPosition { term, index }, payload } in entries {
-                    let (kind, payload) = kind_of(payload);
-                    let checksum = Place::Entry(group.0, *index).checksum(&[*term, kind.into()], &payload);
-                    self.entries.insert((group.0, *index), (checksum, *term, kind, &*payload))?;
-                }
-            }
+            Work::Append(group, entries) => self.append(*group, entries)?,
             Work::Truncate(group, last) => {
                 let first = last.map_or(0, |last| last + 1);
                 self.remove_entries((group.0, first)..=(group.0, u64::MAX))?;

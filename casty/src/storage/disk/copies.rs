@@ -7,6 +7,7 @@ use redb::{Database, Key, ReadTransaction, TableDefinition, Value};
 use super::changes::Tables;
 use super::point_in_time::Moments;
 use super::rows::{Generation, ROWS, read_after};
+use super::synced_journal::Backlog;
 use super::tables::{self, ENTRIES, FORGOTTEN, NODE, PARTS, PURGED, SNAPSHOTS, VOTES};
 use super::work::Work;
 use crate::base::GroupId;
@@ -18,7 +19,7 @@ const ROWS_AT_ONCE: usize = 4_096;
 const BYTES_AT_ONCE: usize = 4 << 20;
 
 /// Copies everything, as of one point in time. The source file can be written at the same time.
-pub(super) fn whole(read: &ReadTransaction, to: &Database) -> Result<(), redb::Error> {
+pub(super) fn whole(read: &ReadTransaction, backlog: &Backlog, to: &Database) -> Result<(), redb::Error> {
     copy(read, to, NODE, ..)?;
     copy(read, to, ENTRIES, ..)?;
     copy(read, to, PURGED, ..)?;
@@ -28,7 +29,12 @@ pub(super) fn whole(read: &ReadTransaction, to: &Database) -> Result<(), redb::E
     }
     copy(read, to, SNAPSHOTS, ..)?;
     copy(read, to, PARTS, ..)?;
-    copy(read, to, ROWS, ..)
+    copy(read, to, ROWS, ..)?;
+    let write = to.begin_write()?;
+    Tables::open(&write, &Moments::default())?.append_all(backlog)?;
+    // The copy needs no journal.
+    tables::begin_next_epoch(&write, false)?;
+    Ok(write.commit()?)
 }
 
 /// Copies a group, for a node that has never had a log of the group.

@@ -10,17 +10,17 @@ use std::time::Duration;
 use redb::backends::FileBackend;
 use redb::{Builder, Database, ReadTransaction, ReadableDatabase, StorageBackend};
 
-use super::changes::Tables;
+use super::commits::Journal;
 use super::delayed_sync::DelayedSync;
+use super::frames::JOURNAL;
 use super::free_space::{FreeSpace, Space};
 use super::full_disk::{FullDisk, PatientFile};
-use super::journal::{JOURNAL, Journal};
+use super::lazy_journal::LazyJournal;
 use super::lock::FolderLock;
 use super::point_in_time::Moments;
 use super::read_only::ReadOnlyFile;
 use super::tables::{self, FORMAT_WITH_LEVEL, Owner};
 use super::unsynced::{self, LastRun, Marker};
-use super::work::Work;
 use super::{DiskSettings, Fsync, Identity, StoreError};
 use crate::base::line;
 use crate::storage::private::{self, sync_folder};
@@ -39,9 +39,7 @@ pub(super) struct StoreFile {
     /// `None` for a simulated disk.
     free_space: Option<FreeSpace>,
     moments: Moments,
-    /// The journal of a file that is not synced at every commit.
-    pub(super) journal: Option<Journal>,
-    pub(super) marker: Option<Marker>,
+    pub(super) journal: Journal,
     pub(super) lock: Option<FolderLock>,
 }
 
@@ -81,28 +79,33 @@ impl StoreFile {
         if let Some((level, release)) = store.read(tables::read_level)?.filter(|(level, _)| *level > newest) {
             return Err(StoreError::Later { folder: folder.to_owned(), level, release });
         }
-        if matches!(last_run, LastRun::Killed | LastRun::Stopped) {
-            let journal = unsynced::read_journal(folder).map_err(io)?;
-            store.resume(&journal, last_run == LastRun::Stopped)?;
+        let syncs_frames = settings.fsync == Fsync::EveryCommit;
+        if let Some(leftovers) = store.leftovers(last_run, || unsynced::read_journal(folder))? {
+            // Without a marker, an earlier release would write lazy frames in the same epoch.
+            store.resume(&leftovers, syncs_frames && last_run.has_left_a_journal())?;
         }
         match settings.fsync {
-            Fsync::EveryCommit if last_run == LastRun::Closed => {}
-            Fsync::EveryCommit => unsynced::remove_marker(folder).map_err(io)?,
-            Fsync::Interval(period) => store.begin_journal(folder, Some(period))?,
-            Fsync::Never => store.begin_journal(folder, None)?,
+            Fsync::EveryCommit => {
+                let has_journal = store.sync_every_write(Box::new(folder.to_owned()))?;
+                if !has_journal && last_run != LastRun::Closed {
+                    unsynced::remove_marker(folder).map_err(io)?;
+                }
+            }
+            Fsync::Interval(period) => store.begin_lazy_journal(folder, Some(period))?,
+            Fsync::Never => store.begin_lazy_journal(folder, None)?,
         }
         Ok(store)
     }
 
     /// From now on, writes the work of most transactions only to a journal, which is synced after this period.
-    fn begin_journal(&mut self, folder: &Path, period: Option<Duration>) -> Result<(), StoreError> {
+    fn begin_lazy_journal(&mut self, folder: &Path, period: Option<Duration>) -> Result<(), StoreError> {
         let io = |why: io::Error| StoreError::Io { file: folder.to_owned(), why: why.into() };
         let (epoch, file) = (self.read(tables::read_epoch)?, private::open_file(&folder.join(JOURNAL)).map_err(io)?);
+        // From now on, the file may lack writes.
+        let marker = Marker::create(folder).map_err(io)?;
         let delayed = period.map(|period| DelayedSync::start(file.try_clone()?, period)).transpose().map_err(io)?;
         let file = self.guarded(|_| Ok(FileBackend::new(file)?))?;
-        self.journal = Some(Journal::new(Box::new(file), epoch, delayed));
-        // From now on, the file may lack writes.
-        self.marker = Some(Marker::create(folder).map_err(io)?);
+        self.journal = Journal::Lazy(LazyJournal::new(Box::new(file), epoch.number, delayed, Some(marker)));
         Ok(())
     }
 
@@ -134,7 +137,7 @@ impl StoreFile {
         })?;
         let free_space = lock.as_ref().and(path.parent()).map(|folder| FreeSpace::in_folder(folder.to_owned()));
         let moments = Moments::default();
-        let store = Self { path, database, full_disk, free_space, moments, journal: None, marker: None, lock };
+        let store = Self { path, database, full_disk, free_space, moments, journal: Journal::None, lock };
         match owner {
             Owner::None => store.guarded(|database| {
                 let write = database.begin_write()?;
@@ -167,8 +170,7 @@ impl StoreFile {
             full_disk: Arc::default(),
             free_space: None,
             moments: Moments::default(),
-            journal: None,
-            marker: None,
+            journal: Journal::None,
             lock,
         };
         match owner {
@@ -243,25 +245,6 @@ impl StoreFile {
             let context = begin(transaction)?;
             drop(writes);
             read(transaction, context)
-        })
-    }
-
-    /// Applies all work atomically. The work is on the disk when this returns, or in the journal if the file has one. Returns the
-    /// follow-up work.
-    pub(super) fn write<'a>(&self, work: impl Iterator<Item = &'a Work> + Clone) -> Result<Vec<Work>, StoreError> {
-        let _writes = self.moments.lock_writes();
-        self.guarded(|database| {
-            let write = database.begin_write()?;
-            let mut tables = Tables::open(&write, &self.moments)?;
-            let mut follow_up = Vec::new();
-            for work in work.clone() {
-                follow_up.extend(tables.apply(work)?);
-            }
-            // Work that needs a sync stays out of the journal. After a kill, the journal would add a part of it to the file.
-            let may_wait = !tables.must_sync() && self.journal.as_ref().is_some_and(|journal| journal.add(work));
-            drop(tables);
-            self.commit(write, may_wait)?;
-            Ok(follow_up)
         })
     }
 

@@ -23,7 +23,8 @@ pub(super) struct DiskLog {
 }
 
 impl DiskLog {
-    /// Loads the log of a group from the file.
+    /// Loads the log of a group from the file. The journal has none of its entries, because the removal of an earlier instance is a
+    /// transaction.
     pub(super) fn load(group: GroupId, writer: Arc<Writer>) -> io::Result<Self> {
         let stored = writer.read(|read| tables::read_log(read, group))?;
         let memory = MemoryLog::filled(stored.purged, stored.entries, stored.vote, stored.forgotten);

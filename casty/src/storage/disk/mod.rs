@@ -3,15 +3,17 @@
 mod changes;
 mod checksum;
 mod cluster_file;
+mod commits;
 mod copies;
 mod delayed_sync;
 mod error;
 mod file;
+mod frames;
 mod free_space;
 mod full_disk;
 mod identity;
-mod journal;
 mod lanes;
+mod lazy_journal;
 mod lock;
 mod log;
 mod meters;
@@ -27,6 +29,7 @@ mod simulated;
 mod slow_disk;
 mod snapshots;
 mod state;
+mod synced_journal;
 mod tables;
 #[cfg(test)]
 mod tests;
@@ -64,7 +67,7 @@ pub use settings::{DiskSettings, Fsync};
 pub(crate) use simulated::SimulatedDisk;
 pub(super) use state::read_unsaved;
 
-/// Keeps all data of a node in one file. The folder of the file belongs to one process at a time.
+/// Keeps all data of a node in one file and its journal. The folder of the file belongs to one process at a time.
 ///
 /// Logs, votes and snapshots are durable when the store reports them as durable. The file has the rows of a table as of the
 /// group's last snapshot. Memory holds the rows that have changed since then, and a [cache](DiskSettings::cache_bytes).
@@ -199,7 +202,16 @@ impl Stores for DiskStores {
     }
 
     fn groups(&self) -> io::Result<Vec<GroupId>> {
-        self.writer.read(tables::read_groups)
+        self.writer.read_file(|file| {
+            file.read_with_backlog(|read, backlog| {
+                let mut groups = tables::read_groups(read)?;
+                groups
+                    .extend(backlog.appends.iter().filter(|(_, entries)| !entries.is_empty()).map(|(group, _)| *group));
+                groups.sort_unstable();
+                groups.dedup();
+                Ok(groups)
+            })
+        })
     }
 
     fn forget(&self, group: GroupId, done: Flushed) -> io::Result<()> {

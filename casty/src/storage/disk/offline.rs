@@ -57,11 +57,14 @@ impl OfflineFile {
         let lock = folder.as_deref().map(FolderLock::share).transpose()?.flatten();
         let last_run = folder.as_deref().map(LastRun::of).transpose().map_err(io)?.unwrap_or(LastRun::Closed);
         let (store, identity) = StoreFile::salvage(file, lock)?;
-        if let (Some(folder), LastRun::Killed | LastRun::Stopped) = (&folder, last_run) {
+        let mut synced = !set_aside && last_run != LastRun::Broken;
+        let journal = || folder.as_deref().map_or(Ok(Vec::new()), unsynced::read_journal);
+        if let Some(mut leftovers) = store.leftovers(last_run, journal)? {
+            // The logs are shown as they are, without a doubt.
+            synced &= !std::mem::take(&mut leftovers.may_lack_writes);
             // This changes only the memory of this process.
-            store.resume(&unsynced::read_journal(folder).map_err(io)?, false)?;
+            store.resume(&leftovers, false)?;
         }
-        let synced = !set_aside && !last_run.may_lack_writes();
         Ok(Self { store, identity, synced })
     }
 
@@ -138,9 +141,9 @@ impl StoreFile {
             // Left by a process that ended before its backup was complete.
             fs::remove_file(&part).map_err(io)?;
         }
-        self.read(|read| {
+        self.read_with_backlog(|read, backlog| {
             let copy = builder().create_with_backend(FileBackend::new(private::open_file(&part)?)?)?;
-            copies::whole(read, &copy)
+            copies::whole(read, backlog, &copy)
         })?;
         fs::rename(part, file).and_then(|()| private::sync_folder(folder)).map_err(io)
     }

@@ -11,16 +11,20 @@ use rand::{RngExt, SeedableRng};
 use redb::StorageBackend;
 use tokio::time::sleep;
 
+use super::commits::Journal;
 use super::file::{FILE, StoreFile, builder};
-use super::journal::Journal;
-use super::{DiskSettings, DiskStores, Identity, StoreError, copies};
+use super::lazy_journal::LazyJournal;
+use super::synced_journal::JournalFolder;
+use super::unsynced::{LastRun, Marker};
+use super::{DiskSettings, DiskStores, Identity, StoreError, copies, tables};
 
 /// A disk in memory. It outlives the process that uses it. When the process ends, its handle to the disk stops working.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct SimulatedDisk {
     file: SimulatedFile,
-    /// The journal, if the file is not [synced at every commit](super::Fsync).
-    journal: Option<SimulatedFile>,
+    journal: SimulatedFile,
+    /// Whether writes count as stored before they are [synced](super::Fsync).
+    is_lazy: bool,
     /// Whether the machine has stopped since the last process wrote the disk.
     stopped: bool,
 }
@@ -58,16 +62,18 @@ enum Write {
 const JOURNAL_DELAY: Duration = Duration::from_secs(1);
 
 impl SimulatedDisk {
-    /// Returns an empty disk on which files are not synced at every commit.
-    pub(crate) fn with_journal() -> Self {
-        Self { journal: Some(SimulatedFile::default()), ..Self::default() }
+    /// Returns an empty disk on which not every write is synced.
+    pub(crate) fn lazy() -> Self {
+        Self { is_lazy: true, ..Self::default() }
     }
 
     /// Returns a disk with the data of a real folder. It copies values, because the bytes of a file depend on the pace of its writer.
     pub(crate) fn copy_of(folder: &Path) -> Result<Self, StoreError> {
         let disk = Self::default();
         let (source, _) = StoreFile::salvage(folder.join(FILE), None)?;
-        source.read(|read| copies::whole(read, &builder().create_with_backend(disk.file.clone())?))?;
+        source.read_with_backlog(|read, backlog| {
+            copies::whole(read, backlog, &builder().create_with_backend(disk.file.clone())?)
+        })?;
         Ok(disk.after_kill())
     }
 
@@ -75,10 +81,21 @@ impl SimulatedDisk {
     pub(crate) fn open(&self, identity: &Identity) -> Result<DiskStores, StoreError> {
         let (path, settings, file) = (Path::new("simulated"), DiskSettings::default(), self.file.clone());
         let mut store = StoreFile::open_on(path, identity, &settings, None, move || Ok(file))?;
-        if let Some(journal) = &self.journal {
-            let epoch = store.resume(&journal.0.lock().bytes, self.stopped)?;
-            store.journal = Some(Journal::new(Box::new(journal.clone()), epoch, None));
-            tokio::spawn(journal.clone().sync_later());
+        // There is no marker, so the file alone has to tell whether synced frames follow.
+        let last_run = match (self.is_lazy, self.stopped) {
+            (true, true) => LastRun::Stopped,
+            (true, false) => LastRun::Killed,
+            (false, _) => LastRun::Closed,
+        };
+        if let Some(leftovers) = store.leftovers(last_run, || Ok(self.journal.0.lock().bytes.clone()))? {
+            store.resume(&leftovers, !self.is_lazy)?;
+        }
+        if self.is_lazy {
+            let epoch = store.read(tables::read_epoch)?.number;
+            store.journal = Journal::Lazy(LazyJournal::new(Box::new(self.journal.clone()), epoch, None, None));
+            tokio::spawn(self.journal.clone().sync_later());
+        } else {
+            store.sync_every_write(Box::new(self.clone()))?;
         }
         // Opening a file waits for its syncs.
         self.file.0.lock().complete_syncs();
@@ -110,13 +127,13 @@ impl SimulatedDisk {
     }
 
     /// Returns whether a loss of power can lose writes that were reported as stored.
-    pub(crate) fn has_journal(&self) -> bool {
-        self.journal.is_some()
+    pub(crate) fn is_lazy(&self) -> bool {
+        self.is_lazy
     }
 
     /// Returns whether the machine has stopped since the last process wrote the disk, so that it may lack writes.
     pub(crate) fn has_stopped(&self) -> bool {
-        self.stopped && self.has_journal()
+        self.stopped && self.is_lazy
     }
 
     /// Waits until all syncs that have begun are complete.
@@ -128,19 +145,31 @@ impl SimulatedDisk {
 
     /// Kills the process, and returns the disk as the next process finds it, with all writes.
     pub(crate) fn after_kill(&self) -> Self {
-        let (file, journal) = (self.file.after_kill(), self.journal.as_ref().map(SimulatedFile::after_kill));
-        Self { file, journal, stopped: false }
+        Self { file: self.file.after_kill(), journal: self.journal.after_kill(), stopped: false, ..*self }
     }
 
     /// Cuts the power, and returns the disk as the next process finds it: with all synced writes, and with some of the unsynced
     /// ones, chosen by `seed`. One of them may be torn.
     pub(crate) fn after_power_loss(&self, seed: u64) -> Self {
-        let journal = self.journal.as_ref().map(|journal| journal.after_power_loss(seed ^ 1));
-        Self { file: self.file.after_power_loss(seed), journal, stopped: true }
+        let journal = self.journal.after_power_loss(seed ^ 1);
+        Self { file: self.file.after_power_loss(seed), journal, stopped: true, ..*self }
     }
 
     fn files(&self) -> impl Iterator<Item = &SimulatedFile> {
-        [&self.file].into_iter().chain(&self.journal)
+        [&self.file, &self.journal].into_iter()
+    }
+}
+
+impl JournalFolder for SimulatedDisk {
+    fn open(&self) -> io::Result<Box<dyn StorageBackend>> {
+        // The two files lose their unsynced writes independently, so the syncs that a real writer has waited for must be complete.
+        self.file.0.lock().complete_syncs();
+        Ok(Box::new(self.journal.clone()))
+    }
+
+    fn mark(&self) -> io::Result<Option<Marker>> {
+        self.journal.0.lock().complete_syncs();
+        Ok(None)
     }
 }
 

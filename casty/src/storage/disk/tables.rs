@@ -45,7 +45,10 @@ const KEY_NODE: &str = "node";
 const KEY_CLUSTER: &str = "cluster";
 pub(super) const KEY_RECORD: &str = "record";
 /// The epoch of the journal frames that the file does not have yet.
-pub(super) const KEY_EPOCH: &str = "journal";
+const KEY_EPOCH: &str = "journal";
+/// The last epoch whose frames were synced before they were acknowledged. Earlier releases ignore it, and it is outdated when they have
+/// begun another epoch.
+const KEY_SYNCED_EPOCH: &str = "synced journal";
 /// The level as two bytes, and the name of a release.
 pub(super) const KEY_LEVEL: &str = "level";
 
@@ -124,11 +127,35 @@ pub(super) fn read_record(read: &ReadTransaction) -> Result<Option<Bytes>, redb:
     Ok(Some(Bytes::copy_from_slice(Place::Node(KEY_RECORD).open(record.value())?)))
 }
 
-/// Returns the epoch of the journal frames that the file does not have yet.
-pub(super) fn read_epoch(read: &ReadTransaction) -> Result<u64, redb::Error> {
-    let Some(epoch) = read.open_table(NODE)?.get(KEY_EPOCH)? else { return Ok(0) };
+/// The epoch of the journal frames that the file does not have yet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Epoch {
+    pub(super) number: u64,
+    /// Whether each frame is synced before it is acknowledged.
+    pub(super) is_synced: bool,
+}
+
+pub(super) fn read_epoch(read: &ReadTransaction) -> Result<Epoch, redb::Error> {
+    let node = read.open_table(NODE)?;
+    let number = epoch_in(&node, KEY_EPOCH)?.unwrap_or(0);
+    Ok(Epoch { number, is_synced: epoch_in(&node, KEY_SYNCED_EPOCH)? == Some(number) })
+}
+
+/// Makes all frames of the journal outdated, and returns the number of the next epoch.
+pub(super) fn begin_next_epoch(write: &WriteTransaction, is_synced: bool) -> Result<u64, redb::Error> {
+    let mut node = write.open_table(NODE)?;
+    let number = epoch_in(&node, KEY_EPOCH)?.unwrap_or(0) + 1;
+    node.insert(KEY_EPOCH, &*Place::Node(KEY_EPOCH).seal(&number.to_le_bytes()))?;
+    if is_synced {
+        node.insert(KEY_SYNCED_EPOCH, &*Place::Node(KEY_SYNCED_EPOCH).seal(&number.to_le_bytes()))?;
+    }
+    Ok(number)
+}
+
+fn epoch_in(node: &impl ReadableTable<&'static str, &'static [u8]>, key: &str) -> Result<Option<u64>, redb::Error> {
+    let Some(epoch) = node.get(key)? else { return Ok(None) };
     let invalid = |_| StorageError::Corrupted("the epoch of its journal is invalid".to_owned());
-    Ok(u64::from_le_bytes(Place::Node(KEY_EPOCH).open(epoch.value())?.try_into().map_err(invalid)?))
+    Ok(Some(u64::from_le_bytes(Place::Node(key).open(epoch.value())?.try_into().map_err(invalid)?)))
 }
 
 /// Returns the level of the stored data, and the first release that reads it.

@@ -6,11 +6,11 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 use super::file::FILE;
-use super::journal::JOURNAL;
+use super::frames::JOURNAL;
 use crate::base::line;
 use crate::storage::private::{self, sync_folder};
 
-/// The name of a marker that exists while a node has unsynced writes. It holds the boot ID of the machine that makes them.
+/// The name of a marker that exists while the file of a node may lack writes. It holds the boot ID of the machine that makes them.
 pub(super) const MARK: &str = "unsynced";
 
 /// The name of a marker that is being written.
@@ -30,7 +30,7 @@ pub(super) enum LastRun {
     Closed,
     /// The operating system has all writes. The latest are in the journal.
     Killed,
-    /// The machine has stopped since, so the end of the journal may be missing.
+    /// The machine has stopped since, so the end of a lazy journal may be missing.
     Stopped,
     /// A release without a journal was killed. The operating system has all writes.
     Unsynced,
@@ -56,9 +56,9 @@ impl LastRun {
         })
     }
 
-    /// Returns whether the latest writes may be missing.
-    pub(super) fn may_lack_writes(self) -> bool {
-        matches!(self, Self::Stopped | Self::Broken)
+    /// Returns whether the latest writes may be only in the journal.
+    pub(super) fn has_left_a_journal(self) -> bool {
+        matches!(self, Self::Killed | Self::Stopped)
     }
 }
 

@@ -84,7 +84,7 @@ impl Work {
         }
     }
 
-    /// Returns whether this has to be in the file itself, and not only in the [journal](super::journal): later work relies on it, or earlier
+    /// Returns whether this has to be in the file itself, and not only in the [journal](super::lazy_journal): later work relies on it, or earlier
     /// releases look for it.
     pub(super) fn needs_sync(&self) -> bool {
         matches!(self, Self::Forget(_) | Self::Clear | Self::SetLevel(..))

@@ -358,7 +358,7 @@ impl Host {
         if let Disk::Durable(_, disk) = &incarnation.disk {
             let seed = stable_hash_parts(&[&self.setup.seed.to_le_bytes(), &self.incarnations.to_le_bytes()]);
             // The old process keeps the old disk. It cannot write to the new one while it stops.
-            let cut = (power || disk.has_failed()) && (loses || !disk.has_journal());
+            let cut = (power || disk.has_failed()) && (loses || !disk.is_lazy());
             self.disk = if cut { disk.after_power_loss(seed) } else { disk.after_kill() };
         }
         // Dropping the runtime drops the tasks that hold the node, and with them the node.
@@ -369,8 +369,8 @@ impl Host {
     }
 
     /// Returns whether a loss of power can lose writes that the node has acknowledged.
-    pub(super) fn has_journal(&self) -> bool {
-        self.setup.durable && self.disk.has_journal()
+    pub(super) fn is_lazy(&self) -> bool {
+        self.setup.durable && self.disk.is_lazy()
     }
 
     /// Sets whether the running process is killed when it syncs its file.
@@ -557,7 +557,7 @@ impl Incarnation {
 /// Returns an empty disk. Half of the disks are not synced at every commit.
 fn new_disk(setup: &Setup, number: usize) -> SimulatedDisk {
     let draw = stable_hash_parts(&[b"disk", &setup.seed.to_le_bytes(), &(number as u64).to_le_bytes()]);
-    if draw.is_multiple_of(2) { SimulatedDisk::with_journal() } else { SimulatedDisk::default() }
+    if draw.is_multiple_of(2) { SimulatedDisk::lazy() } else { SimulatedDisk::default() }
 }
 
 fn runtime(seed: u64) -> std::io::Result<Runtime> {

@@ -14,7 +14,7 @@ impl Losses {
     /// Returns what may be lost if these machines lose their latest writes now.
     pub(super) fn if_cut(hosts: &[Host], cut: &[usize]) -> Self {
         let running = || hosts.iter().filter_map(|host| Some((host, host.incarnation()?.process.node()?)));
-        let lossy = running().filter(|(host, _)| cut.contains(&host.number) && host.has_journal());
+        let lossy = running().filter(|(host, _)| cut.contains(&host.number) && host.is_lazy());
         let lossy: BTreeSet<_> = lossy.map(|(_, node)| node.me().key).collect_tree();
         let mut terms = StableMap::<ClusterGroup, u64>::default();
         for (_, node) in running() {

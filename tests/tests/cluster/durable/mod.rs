@@ -1,6 +1,7 @@
 //! Tests of nodes that keep their state on disk.
 
 mod ahead;
+mod blackouts;
 mod disks;
 mod erasure;
 mod failing;

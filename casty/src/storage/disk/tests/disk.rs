@@ -11,14 +11,24 @@ use rand::{RngExt, SeedableRng};
 use redb::StorageBackend;
 
 use super::super::file::StoreFile;
+use super::super::synced_journal::JournalFolder;
+use super::super::unsynced::LastRun;
 use super::identity;
-use crate::storage::{DiskSettings, DiskStores};
+use crate::storage::suite::durable;
+use crate::storage::{DiskSettings, DiskStores, Stores};
 
 /// The longest time that the disk waits for a test.
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct FaultyDisk(Arc<Inner>);
+
+/// The store's file on a disk, or its journal.
+#[derive(Clone, Debug)]
+struct FaultyFile(Arc<Inner>, usize);
+
+const STORE: usize = 0;
+const JOURNAL: usize = 1;
 
 #[derive(Debug, Default)]
 struct Inner {
@@ -27,13 +37,20 @@ struct Inner {
 }
 
 #[derive(Debug, Default)]
-struct State {
+struct Contents {
     /// The bytes that a reader sees.
     bytes: Vec<u8>,
     /// The bytes that survive a loss of power.
     durable: Vec<u8>,
     /// The unsynced writes. Any of them may survive a loss of power.
     unsynced: Vec<Write>,
+    /// The size of each write so far.
+    writes: Vec<usize>,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    files: [Contents; 2],
     syncs: u64,
     /// Whether syncs are held back.
     held: bool,
@@ -61,9 +78,30 @@ impl FaultyDisk {
         DiskStores::start(folder, self.file(folder), &identity()).unwrap()
     }
 
+    /// Opens a store at a level. From level 1 on, it has a journal.
+    pub(super) fn open_at(&self, folder: &Path, level: u16) -> DiskStores {
+        let stores = self.open(folder);
+        if level > 0 {
+            durable(|done| stores.rise(level, "0.1.1", done)).unwrap();
+        }
+        stores
+    }
+
     pub(super) fn file(&self, folder: &Path) -> StoreFile {
-        let (disk, settings) = (self.clone(), DiskSettings { cache_bytes: 1 << 20, ..DiskSettings::default() });
-        StoreFile::open_on(folder, &identity(), &settings, None, move || Ok(disk.clone())).unwrap()
+        let settings = DiskSettings { cache_bytes: 1 << 20, ..DiskSettings::default() };
+        let backend = || Ok(FaultyFile(self.0.clone(), STORE));
+        let mut file = StoreFile::open_on(folder, &identity(), &settings, None, backend).unwrap();
+        let journal = || Ok(self.0.state.lock().files[JOURNAL].bytes.clone());
+        if let Some(leftovers) = file.leftovers(LastRun::Closed, journal).unwrap() {
+            file.resume(&leftovers, true).unwrap();
+        }
+        file.sync_every_write(Box::new(self.clone())).unwrap();
+        file
+    }
+
+    /// Returns the sizes of the writes to the store's file and to its journal since the last call.
+    pub(super) fn take_writes(&self) -> [Vec<usize>; 2] {
+        self.0.state.lock().files.each_mut().map(|file| std::mem::take(&mut file.writes))
     }
 
     pub(super) fn hold(&self, held: bool) {
@@ -117,9 +155,22 @@ impl FaultyDisk {
 
     /// Returns the disk after a loss of power at this point.
     pub(super) fn without_power(&self, seed: u64) -> Self {
-        let state = self.0.state.lock();
-        let (mut bytes, mut rng) = (state.durable.clone(), StdRng::seed_from_u64(seed));
-        for write in &state.unsynced {
+        let mut rng = StdRng::seed_from_u64(seed);
+        let files = self.0.state.lock().files.each_ref().map(|file| file.without_power(&mut rng));
+        Self(Arc::new(Inner { state: Mutex::new(State { files, ..State::default() }), changed: Condvar::new() }))
+    }
+}
+
+impl JournalFolder for FaultyDisk {
+    fn open(&self) -> io::Result<Box<dyn StorageBackend>> {
+        Ok(Box::new(FaultyFile(self.0.clone(), JOURNAL)))
+    }
+}
+
+impl Contents {
+    fn without_power(&self, rng: &mut StdRng) -> Self {
+        let mut bytes = self.durable.clone();
+        for write in &self.unsynced {
             match write {
                 _ if rng.random_bool(0.5) => {}
                 Write::Length(length) => bytes.resize(*length as usize, 0),
@@ -131,8 +182,7 @@ impl FaultyDisk {
                 }
             }
         }
-        let state = State { bytes: bytes.clone(), durable: bytes, ..State::default() };
-        Self(Arc::new(Inner { state: Mutex::new(state), changed: Condvar::new() }))
+        Self { bytes: bytes.clone(), durable: bytes, ..Self::default() }
     }
 }
 
@@ -164,9 +214,9 @@ impl State {
     }
 }
 
-impl StorageBackend for FaultyDisk {
+impl StorageBackend for FaultyFile {
     fn len(&self) -> io::Result<u64> {
-        Ok(self.0.state.lock().bytes.len() as u64)
+        Ok(self.0.state.lock().files[self.1].bytes.len() as u64)
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
@@ -175,7 +225,7 @@ impl StorageBackend for FaultyDisk {
             return Err(io::Error::other("the disk cannot be read"));
         }
         let end = offset as usize + out.len();
-        let bytes = state.bytes.get(offset as usize..end).ok_or(io::ErrorKind::UnexpectedEof)?;
+        let bytes = state.files[self.1].bytes.get(offset as usize..end).ok_or(io::ErrorKind::UnexpectedEof)?;
         out.copy_from_slice(bytes);
         Ok(())
     }
@@ -184,8 +234,8 @@ impl StorageBackend for FaultyDisk {
         let mut state = self.0.state.lock();
         // As in most file systems, the new part takes no space before it is written.
         state.check()?;
-        state.bytes.resize(len as usize, 0);
-        state.unsynced.push(Write::Length(len));
+        state.files[self.1].bytes.resize(len as usize, 0);
+        state.files[self.1].unsynced.push(Write::Length(len));
         Ok(())
     }
 
@@ -199,12 +249,13 @@ impl StorageBackend for FaultyDisk {
         state.waiting = false;
         state.allowed = state.allowed.saturating_sub(1);
         state.check()?;
+        let file = &mut state.files[self.1];
         if state.full_at_sync {
-            state.unsynced.clear();
+            file.unsynced.clear();
             return Err(io::ErrorKind::StorageFull.into());
         }
-        for write in state.unsynced.drain(..) {
-            write.apply(&mut state.durable);
+        for write in file.unsynced.drain(..) {
+            write.apply(&mut file.durable);
         }
         state.syncs += 1;
         self.0.changed.notify_all();
@@ -214,8 +265,10 @@ impl StorageBackend for FaultyDisk {
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
         let mut state = self.0.state.lock();
         state.check_space()?;
-        put(&mut state.bytes, offset, data);
-        state.unsynced.push(Write::At(offset, data.to_vec()));
+        let file = &mut state.files[self.1];
+        put(&mut file.bytes, offset, data);
+        file.writes.push(data.len());
+        file.unsynced.push(Write::At(offset, data.to_vec()));
         Ok(())
     }
 }

@@ -18,10 +18,36 @@ use crate::storage::{Change, LogBounds, LogEntry, LogStore, RowBatch, StoredSnap
 
 const SOON: Duration = Duration::from_secs(20);
 
-#[test]
-fn writes_are_acknowledged_after_the_sync_and_can_be_read_before_it() {
+/// Runs tests without a journal and with one.
+macro_rules! at_both_levels {
+    ($($name:ident)*) => {
+        $(mod $name {
+            #[test]
+            fn without_a_journal() {
+                super::$name(0);
+            }
+
+            #[test]
+            fn with_a_journal() {
+                super::$name(1);
+            }
+        })*
+    };
+}
+
+at_both_levels! {
+    writes_are_acknowledged_after_the_sync_and_can_be_read_before_it
+    writes_that_arrive_together_share_one_sync
+    after_a_failed_write_every_call_fails_and_names_the_file
+    a_loss_of_power_loses_no_acknowledged_write
+    on_a_full_disk_writes_wait_until_there_is_space
+    data_is_written_again_after_a_sync_that_found_the_disk_full
+    a_store_on_a_full_disk_can_be_closed
+}
+
+fn writes_are_acknowledged_after_the_sync_and_can_be_read_before_it(level: u16) {
     let (folder, disk) = (tempfile::tempdir().unwrap(), FaultyDisk::default());
-    let stores = disk.open(folder.path());
+    let stores = disk.open_at(folder.path(), level);
     let log = stores.log(GROUP).unwrap();
     disk.hold(true);
     let (sender, receiver) = channel();
@@ -56,10 +82,9 @@ fn a_level_is_reported_after_it_is_synced() {
     assert_eq!(stores.level(), Some((1, "0.2.0".to_owned())));
 }
 
-#[test]
-fn writes_that_arrive_together_share_one_sync() {
+fn writes_that_arrive_together_share_one_sync(level: u16) {
     let (folder, disk) = (tempfile::tempdir().unwrap(), FaultyDisk::default());
-    let stores = disk.open(folder.path());
+    let stores = disk.open_at(folder.path(), level);
     let logs: Vec<_> = (0..10).map(|group| stores.log(GroupId(group)).unwrap()).collect();
     disk.hold(true);
     logs[0].append(entries(1, 0..1), Box::new(|_| {})).unwrap();
@@ -100,10 +125,9 @@ fn after_a_failed_read_all_reads_and_writes_fail() {
     }
 }
 
-#[test]
-fn after_a_failed_write_every_call_fails_and_names_the_file() {
+fn after_a_failed_write_every_call_fails_and_names_the_file(level: u16) {
     let (folder, disk) = (tempfile::tempdir().unwrap(), FaultyDisk::default());
-    let stores = disk.open(folder.path());
+    let stores = disk.open_at(folder.path(), level);
     let (log, other) = (stores.log(GROUP).unwrap(), stores.log(GroupId(2)).unwrap());
     let state = stores.state(GROUP).unwrap();
     let mut staged = state.stage().unwrap();
@@ -158,13 +182,12 @@ impl LogContent {
     }
 }
 
-#[test]
-fn a_loss_of_power_loses_no_acknowledged_write() {
+fn a_loss_of_power_loses_no_acknowledged_write(level: u16) {
     let (seeds, mut incomplete) = (repetitions(30, 100), 0);
     for seed in 0..seeds {
         let mut rng = StdRng::seed_from_u64(seed);
         let (folder, disk) = (tempfile::tempdir().unwrap(), FaultyDisk::default());
-        let stores = disk.open(folder.path());
+        let stores = disk.open_at(folder.path(), level);
         let log = stores.log(GROUP).unwrap();
         let (mut moments, mut saved) = (vec![LogContent::of(&log)], Vec::new());
         let durable = Arc::new(AtomicU64::new(0));
@@ -224,6 +247,7 @@ fn a_loss_of_power_loses_no_acknowledged_write() {
         disk.hold(false);
         drop((log, stores));
         let log = lost.open(folder.path()).log(GROUP).unwrap();
+        assert_eq!(log.forgotten().unwrap(), None, "seed {seed}: the node knows that it has all it acknowledged");
         let (left, snapshot) = (LogContent::of(&log), loaded(&log));
         let moment = moments.iter().rposition(|moment| *moment == left);
         let moment = moment.unwrap_or_else(|| panic!("seed {seed}: the store never had this state: {:?}", left.bounds));
@@ -239,10 +263,9 @@ fn a_loss_of_power_loses_no_acknowledged_write() {
     assert!(incomplete > seeds / 10, "in {incomplete} runs something was lost");
 }
 
-#[test]
-fn on_a_full_disk_writes_wait_until_there_is_space() {
+fn on_a_full_disk_writes_wait_until_there_is_space(level: u16) {
     let (folder, disk) = (tempfile::tempdir().unwrap(), FaultyDisk::default());
-    let stores = disk.open(folder.path());
+    let stores = disk.open_at(folder.path(), level);
     let log = stores.log(GROUP).unwrap();
     durable(|done| log.append(entries(1, 0..3), done)).unwrap();
     for round in 0..3 {
@@ -272,10 +295,9 @@ fn on_a_full_disk_writes_wait_until_there_is_space() {
     assert_eq!(log.read(0..u64::MAX, u64::MAX).unwrap(), entries(1, 0..60_003));
 }
 
-#[test]
-fn data_is_written_again_after_a_sync_that_found_the_disk_full() {
+fn data_is_written_again_after_a_sync_that_found_the_disk_full(level: u16) {
     let (folder, disk) = (tempfile::tempdir().unwrap(), FaultyDisk::default());
-    let stores = disk.open(folder.path());
+    let stores = disk.open_at(folder.path(), level);
     let log = stores.log(GROUP).unwrap();
     // The file has free pages now. If it had to grow, the disk would be found full before the entries are written.
     durable(|done| log.append(entries(1, 0..2_000), done)).unwrap();
@@ -294,10 +316,9 @@ fn data_is_written_again_after_a_sync_that_found_the_disk_full() {
     assert_eq!(log.read(0..u64::MAX, u64::MAX).unwrap(), entries(1, 0..2_010));
 }
 
-#[test]
-fn a_store_on_a_full_disk_can_be_closed() {
+fn a_store_on_a_full_disk_can_be_closed(level: u16) {
     let (folder, disk) = (tempfile::tempdir().unwrap(), FaultyDisk::default());
-    let stores = disk.open(folder.path());
+    let stores = disk.open_at(folder.path(), level);
     let log = stores.log(GROUP).unwrap();
     durable(|done| log.append(entries(1, 0..3), done)).unwrap();
     disk.fill(true);

@@ -10,6 +10,7 @@ mod rows;
 mod salvage;
 mod splits;
 mod staged;
+mod synced_journal;
 mod unsynced;
 
 use std::path::Path;

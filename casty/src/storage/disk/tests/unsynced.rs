@@ -9,7 +9,8 @@ use tempfile::TempDir;
 
 use super::super::delayed_sync::DelayedSync;
 use super::super::file::{FILE, StoreFile};
-use super::super::journal::{JOURNAL, JOURNAL_BYTES};
+use super::super::frames::JOURNAL;
+use super::super::lazy_journal::JOURNAL_BYTES;
 use super::super::tables::read_epoch;
 use super::super::unsynced::{GIVEN_UP, MARK};
 use super::super::work::{Checkpoint, Work};
@@ -21,12 +22,12 @@ use crate::storage::{
 
 const MODES: [Fsync; 2] = [Fsync::Never, Fsync::Interval(Duration::from_millis(1))];
 
-fn open_with(folder: &Path, fsync: Fsync) -> DiskStores {
+pub(super) fn open_with(folder: &Path, fsync: Fsync) -> DiskStores {
     DiskStores::open_with(folder, &identity(), &DiskSettings { fsync, ..DiskSettings::default() }).unwrap()
 }
 
 /// Returns a copy of the folder, as the next process finds it if this one is killed now.
-fn killed(folder: &Path) -> TempDir {
+pub(super) fn killed(folder: &Path) -> TempDir {
     let copy = tempfile::tempdir().unwrap();
     for entry in fs::read_dir(folder).unwrap() {
         let entry = entry.unwrap();
@@ -92,7 +93,7 @@ fn a_proper_stop_syncs_the_file() {
 
 /// Returns a copy of the folder, as the next process finds it if the machine stops now, and only `length` bytes of the journal are on
 /// the disk.
-fn stopped(folder: &Path, length: u64) -> TempDir {
+pub(super) fn stopped(folder: &Path, length: u64) -> TempDir {
     let copy = killed(folder);
     fs::write(copy.path().join(MARK), "journal an earlier boot").unwrap();
     File::options().write(true).open(copy.path().join(JOURNAL)).unwrap().set_len(length).unwrap();
@@ -195,7 +196,7 @@ fn rows_from_another_node_do_not_wait_in_memory_for_a_sync() {
     }
     // Each sync begins an epoch.
     let (synced, _) = StoreFile::salvage(killed(folder.path()).path().join(FILE), None).unwrap();
-    assert_eq!(synced.read(read_epoch).unwrap(), 2);
+    assert_eq!(synced.read(read_epoch).unwrap().number, 2);
 }
 
 #[test]

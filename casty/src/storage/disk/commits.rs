@@ -1,0 +1,241 @@
+//! Makes work durable, in the file or in its journal, and reads the journal after a crash.
+
+use std::io;
+use std::path::PathBuf;
+
+use redb::backends::FileBackend;
+use redb::{Durability, ReadTransaction, StorageBackend, WriteTransaction};
+
+use super::StoreError;
+use super::changes::Tables;
+use super::file::StoreFile;
+use super::frames::{self, JOURNAL};
+use super::free_space::Space;
+use super::lazy_journal::LazyJournal;
+use super::synced_journal::{Backlog, JournalFolder, SYNCED_JOURNAL_BYTES, SyncedJournal};
+use super::tables;
+use super::unsynced::{self, LastRun, Marker};
+use super::work::Work;
+use crate::base::{Level, line};
+use crate::storage::private;
+
+/// Where work waits for a synced transaction.
+pub(super) enum Journal {
+    /// Each write is such a transaction.
+    None,
+    Synced(SyncedJournal),
+    Lazy(LazyJournal),
+}
+
+impl JournalFolder for PathBuf {
+    fn open(&self) -> io::Result<Box<dyn StorageBackend>> {
+        Ok(Box::new(FileBackend::new(private::open_file(&self.join(JOURNAL))?).map_err(io::Error::other)?))
+    }
+
+    fn mark(&self) -> io::Result<Option<Marker>> {
+        Marker::create(self).map(Some)
+    }
+
+    fn remove(&self) -> io::Result<()> {
+        unsynced::remove_marker(self)
+    }
+}
+
+/// What the last process has left in the journal.
+pub(super) struct Leftovers {
+    work: Vec<Work>,
+    was_synced: bool,
+    /// Whether entries may be missing that the node has acknowledged.
+    pub(super) may_lack_writes: bool,
+}
+
+impl StoreFile {
+    /// Reads the journal of the last process. Returns `None` if the file needs none.
+    pub(super) fn leftovers(
+        &self,
+        last_run: LastRun,
+        journal: impl FnOnce() -> io::Result<Vec<u8>>,
+    ) -> Result<Option<Leftovers>, StoreError> {
+        let epoch = self.read(tables::read_epoch)?;
+        // A file that expects synced frames may have been copied without its marker.
+        if !epoch.is_synced && !last_run.has_left_a_journal() {
+            return Ok(None);
+        }
+        let journal = journal().map_err(|why| StoreError::Io { file: self.path().to_owned(), why: why.into() })?;
+        let (work, end) = self.guarded(|_| Ok(frames::read(&journal, epoch.number)?))?;
+        let may_lack_writes = if epoch.is_synced {
+            // A loss of power tears only the last frame, which was not acknowledged. Anything else is damage.
+            journal.len() as u64 != SYNCED_JOURNAL_BYTES || end.is_followed_in(&journal)
+        } else {
+            last_run == LastRun::Stopped
+        };
+        Ok(Some(Leftovers { work, was_synced: epoch.is_synced, may_lack_writes }))
+    }
+
+    /// Adds the work of the last process to the file. `syncs_frames` says whether this process will sync every write.
+    pub(super) fn resume(&self, leftovers: &Leftovers, syncs_frames: bool) -> Result<(), StoreError> {
+        let Leftovers { work, was_synced, may_lack_writes } = leftovers;
+        if *was_synced && *may_lack_writes {
+            let file = self.path().with_file_name(JOURNAL);
+            tracing::warn!(file = %line(&file.display()), "the journal is damaged or missing; this node asks the other replicas for its latest entries");
+        }
+        self.guarded(|database| {
+            let write = database.begin_write()?;
+            let mut tables = Tables::open(&write, self.moments())?;
+            for work in work {
+                tables.apply(work)?;
+            }
+            if *may_lack_writes {
+                tables.doubt_logs()?;
+            }
+            // The marker stays, so another loss of power during this start must not look like one of a lazy journal.
+            let is_synced = *was_synced && syncs_frames && !may_lack_writes;
+            drop(tables);
+            tables::begin_next_epoch(&write, is_synced)?;
+            Ok(write.commit()?)
+        })
+    }
+
+    /// From now on, syncs every write: in a journal, as soon as the level and the space allow one. Returns whether it does already.
+    pub(super) fn sync_every_write(&mut self, folder: Box<dyn JournalFolder>) -> Result<bool, StoreError> {
+        let journal = SyncedJournal::new(folder);
+        self.begin_if_allowed(&journal)?;
+        let has_begun = journal.has_begun();
+        self.journal = Journal::Synced(journal);
+        Ok(has_begun)
+    }
+
+    fn begin_if_allowed(&self, journal: &SyncedJournal) -> Result<(), StoreError> {
+        if !journal.may_begin() || self.read(tables::read_level)?.is_none_or(|(level, _)| level < Level::SYNCED_JOURNAL)
+        {
+            return Ok(());
+        }
+        // The last space is for entries and votes.
+        if self.space() == Space::Enough {
+            journal.begin();
+        }
+        // The marker is there before the file expects synced frames. Each release that finds it begins a new epoch, so lazy frames are
+        // never taken for synced ones.
+        if journal.has_begun() || self.read(tables::read_epoch)?.is_synced {
+            self.write_with_backlog(journal, [].iter(), journal.has_begun())?;
+        }
+        Ok(())
+    }
+
+    /// Applies all work atomically. The work is on the disk when this returns, or in a lazy journal. Returns the follow-up work.
+    pub(super) fn write<'a>(&self, work: impl Iterator<Item = &'a Work> + Clone) -> Result<Vec<Work>, StoreError> {
+        match &self.journal {
+            Journal::None => self.transact(|tables| apply(tables, work), |write, _| self.commit(write)),
+            Journal::Synced(journal) if journal.add(work.clone()) => Ok(Vec::new()),
+            Journal::Synced(journal) => {
+                // A file that is cleared has no level, and any release may open it.
+                let goes_on = journal.has_begun() && !work.clone().any(|work| matches!(work, Work::Clear));
+                let follow_up = self.write_with_backlog(journal, work, goes_on)?;
+                self.begin_if_allowed(journal)?;
+                Ok(follow_up)
+            }
+            Journal::Lazy(journal) => self.transact(
+                |tables| apply(tables, work.clone()),
+                |mut write, must_sync| {
+                    // Work that needs a sync stays out of the journal. After a kill, the journal would add a part of it to the file.
+                    if !must_sync && journal.add(work.clone()) {
+                        write.set_durability(Durability::None)?;
+                        return Ok(write.commit()?);
+                    }
+                    journal.restart(self.commit_next_epoch(write, false)?);
+                    Ok(())
+                },
+            ),
+        }
+    }
+
+    /// Syncs the file, so that it needs no journal.
+    pub(super) fn finish(&self) -> Result<(), StoreError> {
+        match &self.journal {
+            Journal::Synced(journal) if journal.has_begun() => {
+                self.write_with_backlog(journal, [].iter(), false).map(drop)
+            }
+            Journal::None | Journal::Synced(_) => Ok(()),
+            Journal::Lazy(journal) => {
+                journal.restart(self.guarded(|database| self.commit_next_epoch(database.begin_write()?, false))?);
+                journal.marker.iter().for_each(Marker::set_synced);
+                Ok(())
+            }
+        }
+    }
+
+    /// Reads durable data, together with the entries that are only in the journal.
+    pub(super) fn read_with_backlog<T>(
+        &self,
+        read: impl FnOnce(&ReadTransaction, &Backlog) -> Result<T, redb::Error>,
+    ) -> Result<T, StoreError> {
+        let Journal::Synced(journal) = &self.journal else { return self.read(|file| read(file, &Backlog::default())) };
+        // In this order, an entry cannot move from the backlog to the file unseen.
+        let mut backlog = journal.backlog();
+        self.read(|file| {
+            if tables::read_epoch(file)?.number != backlog.epoch {
+                backlog.appends.clear();
+            }
+            read(file, &backlog)
+        })
+    }
+
+    /// Writes the backlog and further work in a synced transaction. Afterwards the journal `goes_on`, or ends.
+    fn write_with_backlog<'a>(
+        &self,
+        journal: &SyncedJournal,
+        work: impl Iterator<Item = &'a Work>,
+        goes_on: bool,
+    ) -> Result<Vec<Work>, StoreError> {
+        let change = |tables: &mut Tables<'_>| {
+            tables.append_all(&journal.backlog())?;
+            apply(tables, work)
+        };
+        self.transact(change, |write, _| {
+            let epoch = self.commit_next_epoch(write, goes_on)?;
+            if goes_on {
+                journal.restart(epoch)
+            } else {
+                journal.end()
+            }
+            Ok(())
+        })
+    }
+
+    /// Changes the tables in a transaction. `commit` also learns whether the change [must be synced](Tables::must_sync).
+    fn transact(
+        &self,
+        change: impl FnOnce(&mut Tables<'_>) -> Result<Vec<Work>, redb::Error>,
+        commit: impl FnOnce(WriteTransaction, bool) -> Result<(), redb::Error>,
+    ) -> Result<Vec<Work>, StoreError> {
+        let _writes = self.moments().lock_writes();
+        self.guarded(|database| {
+            let write = database.begin_write()?;
+            let mut tables = Tables::open(&write, self.moments())?;
+            let follow_up = change(&mut tables)?;
+            let must_sync = tables.must_sync();
+            drop(tables);
+            commit(write, must_sync)?;
+            Ok(follow_up)
+        })
+    }
+
+    /// Commits a transaction that has the work of all frames so far. Returns the epoch that begins.
+    fn commit_next_epoch(&self, write: WriteTransaction, is_synced: bool) -> Result<u64, redb::Error> {
+        let number = tables::begin_next_epoch(&write, is_synced)?;
+        self.commit(write)?;
+        Ok(number)
+    }
+
+    fn commit(&self, write: WriteTransaction) -> Result<(), redb::Error> {
+        Ok(self.full_disk.while_committing(|| write.commit())?)
+    }
+}
+
+fn apply<'a>(tables: &mut Tables<'_>, work: impl Iterator<Item = &'a Work>) -> Result<Vec<Work>, redb::Error> {
+    let mut follow_up = Vec::new();
+    for work in work {
+        follow_up.extend(tables.apply(work)?);
+    }
+    Ok(follow_up)
+}

@@ -1,0 +1,138 @@
+//! The format of the journal.
+//!
+//! The journal is a row of frames, each with the work of one write. When the file is synced, the journal begins again from the start, with
+//! the next epoch. The file contains the epoch of the frames that it does not have yet. All other frames are outdated.
+
+use std::io;
+
+use bytes::Bytes;
+use redb::StorageError;
+use serde::{Deserialize, Serialize};
+
+use super::changes::kind_of;
+use super::tables::payload_of;
+use super::work::Work;
+use crate::base::{GroupId, stable_hash_parts};
+use crate::codec::{decode, encode_into};
+use crate::storage::{LogEntry, LogPosition, Vote};
+
+/// The name of the journal in the folder of the node.
+pub(super) const JOURNAL: &str = "casty.journal";
+
+/// The length of a frame's header: the checksum, the epoch and the length of the content.
+const HEADER: usize = 20;
+
+/// Where a frame begins.
+#[derive(Clone, Copy)]
+pub(super) struct FramePlace {
+    pub(super) epoch: u64,
+    pub(super) offset: u64,
+}
+
+/// A change in the journal.
+#[derive(Serialize, Deserialize)]
+enum Change {
+    /// The term, index, kind and payload of each entry.
+    Append(u16, Vec<(u64, u64, u8, Bytes)>),
+    Truncate(u16, Option<u64>),
+    /// The term and node of a vote, and whether a quorum gave the same vote.
+    Vote(u16, u64, u64, bool),
+    Record(Bytes),
+    SetLevel(u16, String),
+    /// The term and the index of a forgotten entry.
+    Forgotten(u16, u64, u64),
+}
+
+impl FramePlace {
+    pub(super) fn first(epoch: u64) -> Self {
+        Self { epoch, offset: 0 }
+    }
+
+    /// Returns the frame that has this work. It is empty if a file without the work is complete too.
+    pub(super) fn frame<'a>(self, work: impl Iterator<Item = &'a Work>) -> io::Result<Vec<u8>> {
+        let changes: Vec<_> = work.filter_map(Change::of).collect();
+        if changes.is_empty() {
+            return Ok(Vec::new());
+        }
+        let mut frame = vec![0; HEADER];
+        encode_into(&changes, &mut frame).map_err(io::Error::other)?;
+        let (header, content) = frame.split_at_mut(HEADER);
+        let length = u32::try_from(content.len()).map_err(io::Error::other)?;
+        header[..8].copy_from_slice(&self.checksum(content).to_le_bytes());
+        header[8..16].copy_from_slice(&self.epoch.to_le_bytes());
+        header[16..].copy_from_slice(&length.to_le_bytes());
+        Ok(frame)
+    }
+
+    /// Returns the content of the frame at this place, if it is whole.
+    fn content_in(self, journal: &[u8]) -> Option<&[u8]> {
+        let (checksum, rest) = journal.get(self.offset as usize..)?.split_first_chunk()?;
+        let rest = rest.strip_prefix(&self.epoch.to_le_bytes())?;
+        let (length, rest) = rest.split_first_chunk()?;
+        let content = rest.get(..u32::from_le_bytes(*length) as usize)?;
+        (self.checksum(content) == u64::from_le_bytes(*checksum)).then_some(content)
+    }
+
+    fn checksum(self, content: &[u8]) -> u64 {
+        stable_hash_parts(&[&self.epoch.to_le_bytes(), &self.offset.to_le_bytes(), content])
+    }
+
+    /// Returns whether a whole frame of this epoch begins at any later place.
+    pub(super) fn is_followed_in(self, journal: &[u8]) -> bool {
+        (self.offset + 1..journal.len() as u64).any(|offset| Self { offset, ..self }.content_in(journal).is_some())
+    }
+}
+
+/// Returns the work in the frames of this epoch, and the place of the first frame that is not whole.
+pub(super) fn read(journal: &[u8], epoch: u64) -> Result<(Vec<Work>, FramePlace), StorageError> {
+    let (mut work, mut place) = (Vec::new(), FramePlace::first(epoch));
+    while let Some(content) = place.content_in(journal) {
+        let unknown = |why| StorageError::Corrupted(format!("its journal cannot be decoded: {why}"));
+        for change in decode::<Vec<Change>>(content).map_err(unknown)? {
+            work.push(change.into_work()?);
+        }
+        place.offset += (HEADER + content.len()) as u64;
+    }
+    Ok((work, place))
+}
+
+impl Change {
+    /// Returns the change that work makes. `None` if a file without it is complete too.
+    fn of(work: &Work) -> Option<Self> {
+        match work {
+            Work::Append(group, entries) => {
+                let entry = |entry: &LogEntry| {
+                    let (kind, payload) = kind_of(&entry.payload);
+                    (entry.at.term, entry.at.index, kind, payload)
+                };
+                Some(Self::Append(group.0, entries.iter().map(entry).collect()))
+            }
+            Work::Truncate(group, last) => Some(Self::Truncate(group.0, *last)),
+            Work::Vote(group, vote) => Some(Self::Vote(group.0, vote.term, vote.node, vote.committed)),
+            Work::Record(record) => Some(Self::Record(record.clone())),
+            Work::SetLevel(level, release) => Some(Self::SetLevel(*level, release.clone())),
+            Work::Forgotten(group, end) => Some(Self::Forgotten(group.0, end.term, end.index)),
+            // Without the last snapshot of a log, the file has an earlier one and the entries since then.
+            Work::Purge(..) | Work::Checkpoint(_) => None,
+            // No snapshot uses these rows.
+            Work::Stage(..) | Work::Sweep(_) => None,
+            Work::Forget(_) | Work::Clear | Work::Barrier => None,
+        }
+    }
+
+    fn into_work(self) -> Result<Work, StorageError> {
+        Ok(match self {
+            Self::Append(group, entries) => {
+                let entry = |(term, index, kind, payload): (u64, u64, u8, Bytes)| {
+                    Ok(LogEntry { at: LogPosition { term, index }, payload: payload_of(kind, &payload)? })
+                };
+                Work::Append(GroupId(group), entries.into_iter().map(entry).collect::<Result<_, StorageError>>()?)
+            }
+            Self::Truncate(group, last) => Work::Truncate(GroupId(group), last),
+            Self::Vote(group, term, node, committed) => Work::Vote(GroupId(group), Vote { term, node, committed }),
+            Self::Record(record) => Work::Record(record),
+            Self::SetLevel(level, release) => Work::SetLevel(level, release),
+            Self::Forgotten(group, term, index) => Work::Forgotten(GroupId(group), LogPosition { term, index }),
+        })
+    }
+}

@@ -1,0 +1,150 @@
+//! The journal of a node that syncs every write.
+//!
+//! A transaction of redb writes several pages of a tree, and a frame takes one small write. So entries are acknowledged from a synced
+//! frame, and wait in a backlog for the next transaction. All other work gets a synced transaction at once. In particular, no vote is ever
+//! only in the journal, so a node whose journal is damaged can still ask the other replicas for what it has lost.
+
+use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use parking_lot::Mutex;
+use redb::StorageBackend;
+
+use super::frames::FramePlace;
+use super::unsynced::Marker;
+use super::work::Work;
+use crate::base::{GroupId, line};
+use crate::storage::LogEntry;
+
+/// The size of the journal in bytes. Writes wait for the transaction that takes a whole backlog, so it is small.
+pub(super) const SYNCED_JOURNAL_BYTES: u64 = 1 << 20;
+
+/// The size of the writes that fill a new journal. After larger ones, Linux caches the file in larger pieces, and each sync of a frame
+/// handles a whole piece.
+const PAGE_BYTES: usize = 4_096;
+
+/// The file of the journal, or the lack of one.
+pub(super) trait JournalFolder: Send + Sync {
+    /// Opens the file, or creates it.
+    fn open(&self) -> io::Result<Box<dyn StorageBackend>>;
+
+    /// Tells later starts to read the file.
+    fn mark(&self) -> io::Result<Option<Marker>> {
+        Ok(None)
+    }
+
+    /// Removes the file and its marker.
+    fn remove(&self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+/// A journal whose frames are synced before they count as stored. It takes none before it has [begun](Self::begin).
+pub(super) struct SyncedJournal {
+    folder: Box<dyn JournalFolder>,
+    /// Only the writer takes this lock, so it may be held during a sync.
+    open: Mutex<Option<Open>>,
+    backlog: Mutex<Backlog>,
+    /// Whether the file could not be created.
+    has_failed: AtomicBool,
+}
+
+struct Open {
+    file: Box<dyn StorageBackend>,
+    /// Where the next frame begins. `None` until the file has recorded that its frames are synced.
+    next: Option<FramePlace>,
+    marker: Option<Marker>,
+}
+
+/// The entries that are only in the journal.
+#[derive(Clone, Default)]
+pub(super) struct Backlog {
+    /// The file lacks the entries as long as it has this epoch.
+    pub(super) epoch: u64,
+    pub(super) appends: Vec<(GroupId, Vec<LogEntry>)>,
+}
+
+impl SyncedJournal {
+    pub(super) fn new(folder: Box<dyn JournalFolder>) -> Self {
+        Self { folder, open: Mutex::default(), backlog: Mutex::default(), has_failed: AtomicBool::new(false) }
+    }
+
+    /// Prepares the file of the journal. If that fails, each write goes on getting a transaction.
+    pub(super) fn begin(&self) {
+        match self.create() {
+            Ok(open) => *self.open.lock() = Some(open),
+            Err(error) => {
+                tracing::warn!(error = %line(&error), "cannot create the journal of the store; writes are slower until the next start");
+                self.has_failed.store(true, Ordering::Relaxed);
+                // A part of the file may take the last space. If it cannot be removed, it only wastes that space.
+                let _ = self.folder.remove();
+            }
+        }
+    }
+
+    /// Writes the whole file once. Later syncs then need neither space nor a change of the file's length.
+    fn create(&self) -> io::Result<Open> {
+        let file = self.folder.open()?;
+        file.set_len(SYNCED_JOURNAL_BYTES)?;
+        for offset in (0..SYNCED_JOURNAL_BYTES).step_by(PAGE_BYTES) {
+            file.write(offset, &[0; PAGE_BYTES])?;
+        }
+        file.sync_data()?;
+        Ok(Open { file, next: None, marker: self.folder.mark()? })
+    }
+
+    pub(super) fn may_begin(&self) -> bool {
+        !self.has_begun() && !self.has_failed.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn has_begun(&self) -> bool {
+        self.open.lock().is_some()
+    }
+
+    /// Makes work durable. Returns `false` if it needs a transaction instead, because it does not belong into the journal, or because the
+    /// journal is full or cannot be written.
+    pub(super) fn add<'a>(&self, work: impl Iterator<Item = &'a Work> + Clone) -> bool {
+        let mut open = self.open.lock();
+        let Some(Open { file, next, .. }) = &mut *open else { return false };
+        // After any refusal, no frame follows in this epoch. A sync that has failed may have dropped data that a later one would not write.
+        let Some(place) = next.take() else { return false };
+        let fits = |bytes: u64| place.offset + bytes <= SYNCED_JOURNAL_BYTES;
+        let belongs = |work: &Work| matches!(work, Work::Append(..)) && !work.is_promise();
+        if !work.clone().all(belongs) || !fits(work.clone().map(Work::bytes).sum()) {
+            return false;
+        }
+        let Some(frame) = place.frame(work.clone()).ok().filter(|frame| fits(frame.len() as u64)) else { return false };
+        if file.write(place.offset, &frame).and_then(|()| file.sync_data()).is_err() {
+            return false;
+        }
+        *next = Some(FramePlace { offset: place.offset + frame.len() as u64, ..place });
+        let mut backlog = self.backlog.lock();
+        for work in work {
+            if let Work::Append(group, entries) = work {
+                backlog.appends.push((*group, entries.clone()));
+            }
+        }
+        true
+    }
+
+    /// Returns the entries that the file lacks.
+    pub(super) fn backlog(&self) -> Backlog {
+        self.backlog.lock().clone()
+    }
+
+    /// Begins again from the start, because the file has the backlog, and expects synced frames of this epoch.
+    pub(super) fn restart(&self, epoch: u64) {
+        *self.backlog.lock() = Backlog { epoch, appends: Vec::new() };
+        if let Some(open) = &mut *self.open.lock() {
+            open.next = Some(FramePlace::first(epoch));
+        }
+    }
+
+    /// Removes the file of the journal, because the store's file has the backlog, and expects no frames.
+    pub(super) fn end(&self) {
+        *self.backlog.lock() = Backlog::default();
+        if let Some(Open { marker: Some(marker), .. }) = self.open.lock().take() {
+            marker.set_synced();
+        }
+    }
+}

@@ -1,0 +1,197 @@
+//! Tests of the journal of a node that syncs every write.
+
+use std::fs;
+use std::path::Path;
+
+use bytes::Bytes;
+use tempfile::TempDir;
+
+use super::super::file::{FILE, StoreFile};
+use super::super::frames::JOURNAL;
+use super::super::offline::{BACKUP, OfflineFile};
+use super::super::synced_journal::SYNCED_JOURNAL_BYTES;
+use super::super::tables::read_log;
+use super::super::unsynced::MARK;
+use super::disk::FaultyDisk;
+use super::unsynced::{killed, open_with, stopped};
+use super::{GROUP, at, open};
+use crate::base::GroupId;
+use crate::storage::suite::{durable, entries};
+use crate::storage::{DiskStores, Fsync, LogEntry, LogPosition, Payload, Stores, Vote};
+
+const VOTE: Vote = Vote { term: 4, node: 1, committed: true };
+
+/// What a log records if its end may be missing.
+const DOUBT: Option<LogPosition> = Some(LogPosition { term: 4, index: u64::MAX });
+
+/// Returns a store whose file has a vote and entry 0, and whose journal has the entries up to `end`, each in a frame.
+fn with_frames(end: u64) -> (TempDir, DiskStores) {
+    let folder = tempfile::tempdir().unwrap();
+    let stores = open(folder.path());
+    durable(|done| stores.rise(1, "0.1.1", done)).unwrap();
+    let log = stores.log(GROUP).unwrap();
+    durable(|done| log.append(entries(4, 0..1), done)).unwrap();
+    durable(|done| log.save_vote(VOTE, done)).unwrap();
+    for index in 1..end {
+        durable(|done| log.append(entries(4, index..index + 1), done)).unwrap();
+    }
+    (folder, stores)
+}
+
+fn after_a_blackout(folder: &Path) -> TempDir {
+    stopped(folder, SYNCED_JOURNAL_BYTES)
+}
+
+/// Opens a folder, and returns the entries of its log, and what the log may have lost.
+fn found_in(folder: &Path) -> (Vec<LogEntry>, Option<LogPosition>) {
+    let log = open(folder).log(GROUP).unwrap();
+    assert_eq!(log.vote().unwrap(), Some(VOTE));
+    (log.read(0..u64::MAX, u64::MAX).unwrap(), log.forgotten().unwrap())
+}
+
+fn has_journal(folder: &Path) -> [bool; 2] {
+    [JOURNAL, MARK].map(|name| folder.join(name).exists())
+}
+
+#[test]
+fn an_entry_takes_one_small_write_and_one_sync() {
+    let (folder, disk) = (tempfile::tempdir().unwrap(), FaultyDisk::default());
+    let stores = disk.open_at(folder.path(), 1);
+    let log = stores.log(GROUP).unwrap();
+    disk.take_writes();
+    let syncs = disk.syncs();
+    for index in 0..100 {
+        durable(|done| log.append(entries(1, index..index + 1), done)).unwrap();
+    }
+    let [to_file, to_journal] = disk.take_writes();
+    assert_eq!((to_file.len(), to_journal.len(), disk.syncs() - syncs), (0, 100, 100));
+    assert!(to_journal.iter().all(|bytes| *bytes < 100), "{to_journal:?}");
+}
+
+#[test]
+fn the_journal_exists_only_while_a_store_with_a_level_is_open() {
+    let folder = tempfile::tempdir().unwrap();
+    let stores = open(folder.path());
+    assert_eq!(has_journal(folder.path()), [false; 2], "the first release would set the file aside");
+    durable(|done| stores.rise(1, "0.1.1", done)).unwrap();
+    assert_eq!(has_journal(folder.path()), [true; 2]);
+    durable(|done| stores.log(GROUP)?.append(entries(1, 0..3), done)).unwrap();
+    drop(stores);
+    assert_eq!(has_journal(folder.path()), [false; 2]);
+    let stores = open(folder.path());
+    assert_eq!(has_journal(folder.path()), [true; 2]);
+    assert_eq!(stores.log(GROUP).unwrap().read(0..9, u64::MAX).unwrap(), entries(1, 0..3));
+    durable(|done| stores.clear(done)).unwrap();
+    assert_eq!(has_journal(folder.path()), [false; 2]);
+}
+
+#[test]
+fn a_loss_of_power_leaves_no_doubt_also_if_another_follows_at_once() {
+    let (folder, _stores) = with_frames(10);
+    let first = after_a_blackout(folder.path());
+    let _again = open(first.path());
+    assert_eq!(found_in(after_a_blackout(first.path()).path()), (entries(4, 0..10), None));
+    assert_eq!(found_in(killed(folder.path()).path()), (entries(4, 0..10), None));
+}
+
+#[test]
+fn a_bad_frame_is_a_torn_one_only_if_it_is_the_last() {
+    let (folder, stores) = with_frames(2);
+    let journal = || fs::read(folder.path().join(JOURNAL)).unwrap();
+    let end = || journal().iter().rposition(|byte| *byte != 0).unwrap() + 1;
+    let mut ends = vec![end()];
+    for index in 2..4 {
+        durable(|done| stores.log(GROUP)?.append(entries(4, index..index + 1), done)).unwrap();
+        ends.push(end());
+    }
+    // The checksum, the epoch, the length and the content of the middle frame and of the last one.
+    for (start, expected) in [(ends[0], (entries(4, 0..2), DOUBT)), (ends[1], (entries(4, 0..3), None))] {
+        for byte in [2, 10, 18, 23] {
+            let (copy, mut bytes) = (after_a_blackout(folder.path()), journal());
+            bytes[start + byte] ^= 4;
+            fs::write(copy.path().join(JOURNAL), bytes).unwrap();
+            assert_eq!(found_in(copy.path()), expected, "byte {byte} of the frame at {start}");
+        }
+    }
+}
+
+#[test]
+fn a_file_that_is_copied_without_its_journal_knows_that_it_may_lack_entries() {
+    let (folder, _stores) = with_frames(10);
+    let copy = tempfile::tempdir().unwrap();
+    fs::copy(folder.path().join(FILE), copy.path().join(FILE)).unwrap();
+    assert!(!OfflineFile::open(copy.path()).unwrap().is_synced());
+    assert_eq!(found_in(copy.path()), (entries(4, 0..1), DOUBT));
+}
+
+#[test]
+fn lazy_frames_are_doubted_after_an_epoch_of_synced_ones() {
+    let (folder, stores) = with_frames(5);
+    let crashed = killed(folder.path());
+    drop(stores);
+    for folder in [folder, crashed] {
+        let stores = open_with(folder.path(), Fsync::Never);
+        durable(|done| stores.log(GROUP)?.append(entries(4, 5..9), done)).unwrap();
+        let copy = after_a_blackout(folder.path());
+        fs::write(copy.path().join(JOURNAL), vec![0; SYNCED_JOURNAL_BYTES as usize]).unwrap();
+        assert_eq!(found_in(copy.path()), (entries(4, 0..5), DOUBT));
+    }
+}
+
+#[test]
+fn a_truncation_also_removes_entries_that_are_only_in_the_journal() {
+    let (folder, stores) = with_frames(10);
+    let log = stores.log(GROUP).unwrap();
+    log.truncate_after(Some(5)).unwrap();
+    durable(|done| log.append(entries(5, 6..8), done)).unwrap();
+    let expected = ([entries(4, 0..6), entries(5, 6..8)].concat(), None);
+    assert_eq!(found_in(after_a_blackout(folder.path()).path()), expected);
+    drop((log, stores));
+    assert_eq!(found_in(folder.path()), expected);
+}
+
+#[test]
+fn entries_of_any_size_survive_while_the_journal_begins_again() {
+    let (folder, stores) = with_frames(1);
+    let (log, mut all) = (stores.log(GROUP).unwrap(), entries(4, 0..1));
+    let limit = SYNCED_JOURNAL_BYTES as usize;
+    for (index, bytes) in (1..).zip([limit / 2, limit / 2, 10, limit - 70, 10, 2 * limit, 10]) {
+        let payload = Payload::Command(Bytes::from(vec![index as u8; bytes]));
+        let entry = LogEntry { at: LogPosition { term: 4, ..at(index) }, payload };
+        durable(|done| log.append(vec![entry.clone()], done)).unwrap();
+        all.push(entry);
+        assert_eq!(fs::metadata(folder.path().join(JOURNAL)).unwrap().len(), SYNCED_JOURNAL_BYTES);
+        assert!(found_in(after_a_blackout(folder.path()).path()) == (all.clone(), None), "entry {index}");
+    }
+}
+
+#[tokio::test]
+async fn lists_backups_and_inspections_have_the_entries_of_the_journal() {
+    let (folder, stores) = with_frames(10);
+    durable(|done| stores.log(GroupId(7))?.append(entries(1, 0..1), done)).unwrap();
+    assert_eq!(stores.groups().unwrap(), [GROUP, GroupId(7)]);
+
+    let (backup, stopped) = (tempfile::tempdir().unwrap(), after_a_blackout(folder.path()));
+    stores.back_up(backup.path().to_owned()).await.unwrap();
+    for path in [backup.path().join(BACKUP), stopped.path().to_owned()] {
+        let file = OfflineFile::open(&path).unwrap();
+        assert_eq!((file.group(GROUP).unwrap().log.entries, file.is_synced()), (entries(4, 0..10), true));
+    }
+    let (file, _) = StoreFile::salvage(stopped.path().join(FILE), None).unwrap();
+    assert_eq!(file.read(|read| read_log(read, GROUP)).unwrap().entries.len(), 1, "the file alone lacks them");
+}
+
+#[test]
+fn if_the_journal_cannot_be_created_each_write_is_a_transaction() {
+    let folder = tempfile::tempdir().unwrap();
+    durable(|done| open(folder.path()).rise(1, "0.1.1", done)).unwrap();
+    // No file can be created under this name.
+    fs::create_dir(folder.path().join(JOURNAL)).unwrap();
+    let stores = open(folder.path());
+    let log = stores.log(GROUP).unwrap();
+    durable(|done| log.save_vote(VOTE, done)).unwrap();
+    durable(|done| log.append(entries(4, 0..3), done)).unwrap();
+    let copy = tempfile::tempdir().unwrap();
+    fs::copy(folder.path().join(FILE), copy.path().join(FILE)).unwrap();
+    assert_eq!(found_in(copy.path()), (entries(4, 0..3), None));
+}
