@@ -9,6 +9,7 @@
 
 mod drain;
 mod expiry;
+mod gathering;
 mod host;
 mod live;
 mod open;

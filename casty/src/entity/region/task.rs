@@ -13,6 +13,7 @@ use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{Instant, sleep};
 
 use super::expiry::Expiry;
+use super::gathering::Gathering;
 use super::host::{OnNode, Table};
 use super::open::{Batch, Input, Leaving, Loaded, OpenRegion, Opening, Ready, Save, Starting};
 use super::release::Releaser;
@@ -65,6 +66,9 @@ pub(super) struct Task {
     is_splitting: bool,
     /// How many times the task has yielded for the next proposal or read index, and since when.
     lingering: Option<(usize, Instant)>,
+    gathering: Gathering,
+    /// Until when the next proposal waits for further records.
+    gathers_until: Option<Instant>,
     unsent: Unsent,
     /// The search for another leader, as the region left it when it closed.
     search: LeaderSearch,
@@ -98,6 +102,8 @@ impl Task {
             proposed,
             is_splitting: false,
             lingering: None,
+            gathering: Gathering::default(),
+            gathers_until: None,
             unsent,
             search,
             pauses,
@@ -133,6 +139,9 @@ impl Task {
             self.turn(now, &mut events);
             if self.lingering.is_some() {
                 timer.yield_now().await;
+            } else if let Some(until) = self.gathers_until.take() {
+                // After the time, the next turn proposes what there is.
+                let _ = timer.within(until.saturating_duration_since(now), region.notify.notified()).await;
             } else if let Some(turns) = env.turns().filter(|_| !self.has_stopped) {
                 turns.send_modify(|turns| *turns += 1);
                 let next_check = self.open.as_ref().and_then(OpenRegion::next_idle_check);
@@ -262,7 +271,8 @@ impl Task {
         let (yields, since) = self.lingering.take().unwrap_or((0, now));
         while let Some(open) = &mut self.open {
             open.end_turn(now, &mut self.ready);
-            let can_propose = self.proposed.is_none();
+            self.gathers_until = self.gathering.holds(now, open.next_records());
+            let can_propose = self.proposed.is_none() && self.gathers_until.is_none();
             let lingers = open.expects_more(can_propose) && yields < LINGER_YIELDS && now < since + LINGER_TIME;
             self.lingering = lingers.then_some((yields + 1, since));
             if !lingers {
@@ -463,6 +473,10 @@ impl Task {
             Ok(BatchOutcome::Applied) if is_open => {
                 if let Some(runner) = self.runner.as_ref().filter(|_| batch.has_steps()) {
                     runner.committed(batch.command());
+                }
+                // In a test cluster, time passes only when the test says so.
+                if let Some(open) = self.open.as_ref().filter(|_| self.parts.system.env().turns().is_none()) {
+                    self.gathering.committed(now, batch.len().saturating_add(open.next_records()));
                 }
                 return self.input(now, Input::Committed(batch));
             }

@@ -130,6 +130,15 @@ impl Log {
         !self.batches.is_empty()
     }
 
+    /// Returns the number of records in the next batch. A full batch counts as having any number.
+    pub(super) fn next_records(&self) -> usize {
+        match self.batches.front() {
+            Some(batch) if self.batches.len() == 1 && batch.has_room() => batch.len(),
+            Some(_) => usize::MAX,
+            None => 0,
+        }
+    }
+
     /// Returns the batch to propose next.
     pub(super) fn next(&mut self) -> Option<Batch> {
         self.batches.pop_front().inspect(|batch| self.usual_bytes = (batch.bytes.len() * 5 / 4).min(SPARE_BYTES))
@@ -184,7 +193,7 @@ impl Batch {
     }
 
     /// Returns the number of records.
-    pub(super) fn len(&self) -> usize {
+    pub(crate) fn len(&self) -> usize {
         self.completions.len()
     }
 

@@ -138,10 +138,9 @@ impl OpenRegion {
                 match self.sessions.frame(from, frame, self.starts.node.types(), &mut ready.answers) {
                     Some(Admitted::Request(accepted)) => self.run(now, accepted, ready),
                     Some(Admitted::GivenUp(key, delivery)) => {
-                        self.cells
-                            .get(key)
-                            .and_then(|it| it.cell())
-                            .inspect(|cell| cell.handle().progress().cancel(delivery));
+                        if let Some(cell) = self.cells.get(key).and_then(|entity| entity.cell()) {
+                            cell.handle().progress().cancel(delivery);
+                        }
                     }
                     None => {}
                 }
@@ -203,6 +202,11 @@ impl OpenRegion {
     /// read index.
     pub(super) fn expects_more(&self, can_propose: bool) -> bool {
         self.is_sharing && (can_propose && self.log.has_next() || self.reads.can_begin())
+    }
+
+    /// Returns the number of records in the next proposal.
+    pub(super) fn next_records(&self) -> usize {
+        self.log.next_records()
     }
 
     /// Lists the next proposal and the next read index.
@@ -570,11 +574,7 @@ impl OpenRegion {
         let blocking =
             self.cells.iter().filter_map(|(_, entity)| Some((entity.id(), entity.cell()?.handle().holds_thread()?)));
         for (entity, request) in blocking.filter(|_| self.starts.node.is_blocked()) {
-            tracing::error!(
-                group = %self.starts.opening.group,
-                entity = %label(&entity),
-                "a handler has held its thread for too long; this node hands its groups over, because it cannot serve other entities"
-            );
+            reasons::log_held_thread(self.starts.opening.group, entity);
             self.sessions.report_held_thread(request, &mut ready.answers);
         }
         self.starts.leaving = Some(leaving);

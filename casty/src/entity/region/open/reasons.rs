@@ -3,7 +3,7 @@
 use super::Accepted;
 use crate::actor::entity::{Reply, Undelivered};
 use crate::actor::{Payload, Refusal, reason_of_cycle};
-use crate::base::{Caller, NodeId, label, line};
+use crate::base::{Caller, EntityId, GroupId, NodeId, label, line};
 use crate::entity::EntityTypes;
 use crate::entity::protocol::Outcome;
 
@@ -61,4 +61,13 @@ pub(super) fn cycle(ring: &[Caller], types: &EntityTypes) -> Outcome {
 
 pub(super) fn warn_of_singleton(name: &str, reason: &str) {
     tracing::warn!(singleton = %label(&name), error = %line(&reason), "cannot start a singleton");
+}
+
+/// Says why a node hands its groups over.
+pub(super) fn log_held_thread(group: GroupId, entity: &EntityId) {
+    tracing::error!(
+        %group,
+        entity = %label(entity),
+        "a handler has held its thread for too long; this node hands its groups over, because it cannot serve other entities"
+    );
 }
