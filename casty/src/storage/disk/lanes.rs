@@ -18,8 +18,8 @@ const fn pause_factor(lane: Lane) -> u32 {
     match lane {
         Lane::Urgent => 0,
         Lane::Snapshots => 6,
-        // The pause is longer, because received rows cost more than their write: this node also has to receive and check them.
-        Lane::Rows => 16,
+        // With a shorter pause, the other groups of a node that receives rows write noticeably less.
+        Lane::Rows => 4,
     }
 }
 
