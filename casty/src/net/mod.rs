@@ -45,8 +45,9 @@ pub use self::limits::{BULK_BYTES_MAX, CONTROL_BYTES_MAX};
 pub use self::settings::{Compression, Settings, Timings};
 pub use self::sockets::{Halves, Listener, Net, Stream, TcpNet};
 pub use self::transport::Lane;
+pub(crate) use self::trust::tls::CertificateState;
 #[cfg(feature = "config")]
-pub(crate) use self::trust::tls::{CertificateState, pem};
+pub(crate) use self::trust::tls::pem;
 pub use self::trust::{Tls, TlsError};
 pub use self::wire::{Kind, Member, NAME_BYTES_MAX, Role, SECRET_BYTES_MIN, Secret};
 

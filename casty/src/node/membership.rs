@@ -30,6 +30,7 @@ impl Node {
     }
 
     /// Returns what [`ready`](Self::ready) still waits for.
+    #[cfg(feature = "testkit")]
     pub(crate) fn missing(&self) -> Option<String> {
         self.inner.ready.missing()
     }
