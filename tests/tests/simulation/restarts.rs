@@ -1,13 +1,15 @@
 //! Measures in simulated time how long a rolling restart delays calls.
 
+use std::sync::Arc;
 use std::time::Duration;
 
-use casty::testkit::sim::{Client, FaultKind, Faults, Sim};
+use casty::testkit::sim::{Client, FaultKind, Faults, Scenario, Sim};
 use casty_tests::bank::*;
+use parking_lot::Mutex;
 
 const DELAY_MAX: Duration = Duration::from_millis(100);
 
-async fn deposit(mut client: Client) {
+async fn deposit(mut client: Client, longest: Arc<Mutex<Duration>>) {
     let Ok(accounts) = client.node().entities::<Account>("account").start().await else { return };
     while client.goes_on() {
         let begun = client.now();
@@ -16,9 +18,11 @@ async fn deposit(mut client: Client) {
         if !client.node().is_serving() {
             return;
         }
-        if result.is_err() || took > DELAY_MAX {
-            client.violates("a restart delays no call", format!("{result:?} after {took:?}"));
+        if let Err(error) = result {
+            client.violates("a restart fails no call", format!("{error} after {took:?}"));
         }
+        let mut longest = longest.lock();
+        *longest = took.max(*longest);
     }
 }
 
@@ -27,6 +31,17 @@ fn a_node_that_shuts_down_delays_no_call_by_an_election() {
     let faults =
         Faults::none().with(FaultKind::Restart).every(Duration::from_secs(3)).longest(Duration::from_millis(500));
     let sim = Sim::new(3).faults(faults).lasting(Duration::from_secs(5));
-    let run = sim.run_one(0, |run| run.client(deposit)).unwrap_or_else(|failure| panic!("{failure}"));
-    assert!(run.lines.iter().any(|line| line.text.contains("it was shut down")), "a node has restarted");
+    let longest_wait = |seed| {
+        let longest = Arc::<Mutex<Duration>>::default();
+        let scenario = |run: &mut Scenario| {
+            let longest = longest.clone();
+            run.client(move |client| deposit(client, longest.clone()));
+        };
+        let run = sim.run_one(seed, scenario).unwrap_or_else(|failure| panic!("{failure}"));
+        assert!(run.lines.iter().any(|line| line.text.contains("it was shut down")), "a node has restarted");
+        *longest.lock()
+    };
+    // An election would delay a call in each run. Two of the network's rare slow messages do so in a few.
+    let waits: Vec<_> = (0..5).map(longest_wait).collect();
+    assert!(waits.iter().filter(|wait| **wait > DELAY_MAX).count() <= 1, "{waits:?}");
 }
