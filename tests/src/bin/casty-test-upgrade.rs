@@ -45,6 +45,8 @@ async fn main() -> Result<(), Box<dyn Error>> {
     replace_programs([earlier, later, later], &[earlier, later], level).await?;
     say("bootstrapped by two nodes of the earlier release and one of the later one");
     replace_programs([later, earlier, earlier], &[later], level).await?;
+    say("all nodes are killed, and the other release opens their folders");
+    replace_after_kills(earlier, &[later, earlier, later]).await?;
     Ok(())
 }
 
@@ -148,6 +150,29 @@ async fn replace_programs(founders: [&PathBuf; 3], next: &[&PathBuf], level: u16
         assert_eq!(meters.entity(id.as_str()).describe(Describe).await, Ok(count.to_string()), "{id}");
     }
     say(&format!("  at least {written} writes; none failed, was lost or counted twice"));
+    Ok(processes.end().await?)
+}
+
+/// Starts a cluster with the `first` program. For each program in `next`, kills all nodes, and starts only two of them with it at first.
+/// These must serve, with every answered write.
+async fn replace_after_kills(first: &PathBuf, next: &[&PathBuf]) -> Result<(), Box<dyn Error>> {
+    let mut processes = Processes::start(Network::loopback(), Setup { durable: true, ..Setup::new(first, 3) }).await?;
+    let (_observer, meters) = observer(&processes).await?;
+    let advance_all = async |count: u64| {
+        for id in 0..WRITES {
+            let advanced = meters.entity(id.to_string()).advance(Advance { by: 1 }).timeout(DEADLINE).await;
+            assert_eq!(advanced, Ok(count), "meter {id}");
+        }
+    };
+    advance_all(1).await;
+    for (count, program) in (2..).zip(next) {
+        processes.kill_all().await?;
+        processes.use_program(program);
+        processes.begin(0)?;
+        processes.begin(1)?;
+        advance_all(count).await;
+        processes.restart(2).await?;
+    }
     Ok(processes.end().await?)
 }
 
