@@ -309,7 +309,10 @@ impl Simulation {
 
     /// Whether the cluster consists of exactly the nodes of all machines, and has its groups in place.
     fn is_whole(&self, sim: &Sim) -> bool {
+        // A busy node is still ready for a moment after it was told to leave or to stop.
         self.all_ready()
+            && !self.cluster().is_any_leaving()
+            && !self.hosts.iter().any(Host::is_shutting_down)
             && self.strangers().is_empty()
             && self.survives_zones(sim)
             && self.cluster().covers_each_bucket_once()
