@@ -68,11 +68,11 @@ fn check_back_to(args: &Args, version: u32) -> syn::Result<()> {
         ));
     }
     let gone = args.renamed.iter().map(|renamed| &renamed.old).chain(&args.removed).next();
-    match gone.filter(|_| back_to == 1) {
-        Some(field) => {
+    match gone {
+        Some(field) if back_to == 1 => {
             refuse(format!("an older version needs the field `{field}`, which this one no longer has: {}", remedy(2)))
         }
-        None => Ok(()),
+        _ => Ok(()),
     }
 }
 

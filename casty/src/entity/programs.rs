@@ -1,4 +1,4 @@
-//! What the programs of this node and of its peers can run. During a deploy, they differ.
+//! The types, versions and handlers in the programs of this node and of its peers. During a deploy, they differ.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -26,7 +26,7 @@ pub(crate) struct ActorOutline {
     pub(crate) messages: BTreeSet<u32>,
 }
 
-/// What a node tells its peers about its program.
+/// The program of a node, as the node announces it to its peers.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct AnnouncedProgram {
     pub(crate) outline: Outline,
@@ -34,7 +34,7 @@ pub(crate) struct AnnouncedProgram {
     pub(crate) serves: bool,
 }
 
-/// What a leader lacks for a request.
+/// The part of a program that a leader lacks for a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Lack {
     /// It cannot run the entity type.

@@ -74,7 +74,7 @@ pub(crate) enum ControlMessage {
     Poll { id: u64, poll: Poll },
     /// The answer to a [`Poll`](Self::Poll).
     Polled { id: u64, answer: u64 },
-    /// What the sender's program can run. It holds until the link ends. Only nodes that can read level 2 get this message.
+    /// The outline of the sender's program. It holds until the link ends. Only nodes that can read level 2 get this message.
     Program(AnnouncedProgram),
 }
 

@@ -36,7 +36,7 @@ pub(crate) enum Capability {
     /// How long a node waits for a leader.
     Patience,
     Polls,
-    /// What the program of a node can run.
+    /// The outline of a node's program.
     Programs,
     /// The sessions that a router uses.
     SessionEnds,

@@ -9,6 +9,9 @@ use parking_lot::Mutex;
 
 const DELAY_MAX: Duration = Duration::from_millis(100);
 
+/// The latency of the slowest message in the simulated network.
+const SLOW_MESSAGE: Duration = Duration::from_millis(60);
+
 async fn deposit(mut client: Client, longest: Arc<Mutex<Duration>>) {
     let Ok(accounts) = client.node().entities::<Account>("account").start().await else { return };
     while client.goes_on() {
@@ -44,4 +47,5 @@ fn a_node_that_shuts_down_delays_no_call_by_an_election() {
     // An election would delay a call in each run. Two of the network's rare slow messages do so in a few.
     let waits: Vec<_> = (0..5).map(longest_wait).collect();
     assert!(waits.iter().filter(|wait| **wait > DELAY_MAX).count() <= 1, "{waits:?}");
+    assert!(waits.iter().all(|wait| *wait <= DELAY_MAX + SLOW_MESSAGE), "{waits:?}");
 }

@@ -41,7 +41,7 @@ impl JournalFolder for PathBuf {
     }
 }
 
-/// What the last process has left in the journal.
+/// The work that the last process has left in the journal.
 pub(super) struct Leftovers {
     work: Vec<Work>,
     was_synced: bool,

@@ -27,7 +27,7 @@ pub(super) struct LazyJournal {
     pub(super) marker: Option<Marker>,
 }
 
-/// What was written in the present epoch.
+/// The progress of the present epoch.
 struct Written {
     next: FramePlace,
     /// The size of all work, also of the work that needs no frame. It stays in memory until the file is synced.

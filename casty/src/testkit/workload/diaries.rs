@@ -26,7 +26,7 @@ const PAUSE_MS: Range<u64> = 0..300;
 /// How long a client waits for a write. It is longer than a hand-over.
 const WRITE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// What the clients of a run have written. All clones share it. One client at a time writes to an entity.
+/// The values that the clients of a run have written. All clones share them. One client at a time writes to an entity.
 #[derive(Clone)]
 pub(in crate::testkit) struct Diaries(Arc<[Mutex<Book>]>);
 

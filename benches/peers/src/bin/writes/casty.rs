@@ -45,7 +45,9 @@ impl Caller for Entities<Register> {
 
 /// Without a folder, the nodes keep their state in memory.
 pub async fn measure(load: &Load, folder: Option<&Path>, groups: Option<usize>) -> Result<Vec<String>, Failure> {
-    let (ports, mut links, address) = (free_ports(3)?, load.links(), |port: &u16| format!("127.0.0.1:{port}"));
+    let ports = free_ports(3)?;
+    let mut links = load.links();
+    let address = |port: &u16| format!("127.0.0.1:{port}");
     let seeds: Vec<_> = links.to(&ports).await?.iter().map(address).collect();
     let mut servers = Vec::new();
     for (number, port) in ports.iter().enumerate() {

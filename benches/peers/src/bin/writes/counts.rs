@@ -6,7 +6,7 @@ use std::process::{Child, Command, Stdio};
 
 use crate::Failure;
 
-/// What is counted, and its tracepoints.
+/// The name of each count, and its tracepoints.
 const EVENTS: [(&str, &[&str]); 4] = [
     ("syncs", &["syscalls:sys_enter_fdatasync", "syscalls:sys_enter_fsync"]),
     ("file writes", &["syscalls:sys_enter_pwrite64"]),

@@ -44,13 +44,17 @@ impl Caller for Writes {
 }
 
 pub async fn measure(load: &Load, folder: &Path) -> Result<Vec<String>, Failure> {
-    let (ports, mut links) = (free_ports(3)?, load.links());
+    let ports = free_ports(3)?;
+    let mut links = load.links();
     let reached = links.to(&ports).await?;
     let mut servers = Vec::new();
     for (number, port) in ports.iter().enumerate() {
         let mut command = Command::new(std::env::current_exe()?);
         command.args([format!("--floor={port}"), format!("--log={}/{number}", folder.display())]);
-        command.args(reached[1..].iter().filter(|_| number == 0).map(|port| format!("--follower={port}")));
+        // The first server is the leader.
+        if number == 0 {
+            command.args(reached[1..].iter().map(|port| format!("--follower={port}")));
+        }
         servers.push(Server::start(&mut command, Signal::KILL)?);
     }
     let (writes, queue) = mpsc::unbounded_channel();
@@ -73,7 +77,10 @@ async fn call(
     leader: BufReader<TcpStream>,
     mut queue: mpsc::UnboundedReceiver<oneshot::Sender<()>>,
 ) -> Result<(), Failure> {
-    let (mut leader, mut new, mut waiting, mut answered) = (Counts::new(leader), Vec::new(), VecDeque::new(), 0);
+    let mut leader = Counts::new(leader);
+    let mut new = Vec::new();
+    let mut waiting = VecDeque::new();
+    let mut answered = 0;
     loop {
         tokio::select! {
             count = queue.recv_many(&mut new, REGISTERS) => {
@@ -148,7 +155,9 @@ impl Role {
         let (mut from, _) = TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await?.accept().await?;
         from.set_nodelay(true)?;
         from.write_u8(0).await?;
-        let (mut buffer, mut stored, mut confirmed) = (vec![0; REGISTERS * RECORD], 0, 0);
+        let mut buffer = vec![0; REGISTERS * RECORD];
+        let mut stored = 0;
+        let mut confirmed = 0;
         loop {
             let read = from.read(&mut buffer).await?;
             if read == 0 {

@@ -79,7 +79,9 @@ impl Load {
     /// Returns the calls in a second, and the cell that describes the round.
     async fn run(&self, callers: Vec<impl Caller>) -> Result<(u64, String), Failure> {
         let counter = self.counts.then(Counter::start).transpose()?;
-        let (count, started, mut tasks) = (callers.len(), Instant::now(), JoinSet::new());
+        let count = callers.len();
+        let started = Instant::now();
+        let mut tasks = JoinSet::new();
         let Self { round, reads, .. } = *self;
         for (number, mut caller) in callers.into_iter().enumerate() {
             tasks.spawn(async move {

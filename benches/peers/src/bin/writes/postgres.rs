@@ -51,7 +51,8 @@ pub async fn measure(load: &Load, folder: &Path) -> Result<Vec<String>, Failure>
     }
     let ports = free_ports(3)?;
     let start = |port| Server::start(&mut command(folder, &format!("postgres -D {port} -p {port}")), Signal::QUIT);
-    let (primary, mut links) = (ports[0], load.links());
+    let primary = ports[0];
+    let mut links = load.links();
     let reached = links.to(&ports).await?[0];
     run(folder, &format!("initdb -U bench -A trust -E UTF8 --locale=C -D {primary}"))?;
     let settings = folder.join(format!("{primary}/postgresql.conf"));

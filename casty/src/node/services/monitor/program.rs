@@ -1,4 +1,4 @@
-//! What a node says about its program, and about the versions in the groups that it leads.
+//! A node's report on its program, and on the versions in the groups that it leads.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;

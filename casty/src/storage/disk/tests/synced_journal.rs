@@ -21,7 +21,7 @@ use crate::storage::{DiskStores, Fsync, LogEntry, LogPosition, Payload, Stores, 
 
 const VOTE: Vote = Vote { term: 4, node: 1, committed: true };
 
-/// What a log records if its end may be missing.
+/// The position that a log records if its end may be missing.
 const DOUBT: Option<LogPosition> = Some(LogPosition { term: 4, index: u64::MAX });
 
 /// Returns a store whose file has a vote and entry 0, and whose journal has the entries up to `end`, each in a frame.
