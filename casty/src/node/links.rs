@@ -150,6 +150,10 @@ impl Links for NodeLinks {
     fn knows_catching_up(&self, peer: NodeKey) -> bool {
         self.supports(peer, Capability::CatchingUp)
     }
+
+    fn knows_following(&self, peer: NodeKey) -> bool {
+        self.supports(peer, Capability::Following)
+    }
 }
 
 impl FrameTransport for NodeLinks {

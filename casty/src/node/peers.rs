@@ -33,6 +33,8 @@ pub(crate) enum Capability {
     Concerns,
     /// The chains of posts that are crowded.
     Crowding,
+    /// The question of a leader whether a voter follows it.
+    Following,
     /// How long a node waits for a leader.
     Patience,
     Polls,
@@ -49,7 +51,7 @@ impl Capability {
         match self {
             Admission | Copies | GroupRecovery | LogEnds | Needs | NestedCalls | Pings => 0,
             Backup | CatchingUp | Clock | Compaction | Queries | Splits | Traces => 1,
-            Concerns | Crowding | Patience | Polls | Programs | SessionEnds => 2,
+            Concerns | Crowding | Following | Patience | Polls | Programs | SessionEnds => 2,
         }
     }
 }

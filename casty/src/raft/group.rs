@@ -165,7 +165,7 @@ impl Group {
     /// Confirms with a majority that this node leads under `leader`, and waits until everything that was committed
     /// before the call is applied here. A read after this call is linearizable. Nothing is appended to the log.
     pub async fn confirm(&self, leader: LeaderId) -> Result<(), NotLeader> {
-        if self.engine.confirm(leader, self.settings.quorum_patience()).await {
+        if self.engine.confirm_read(leader, self.settings.quorum_patience()).await {
             return Ok(());
         }
         Err(NotLeader { group: self.id, leader: self.engine.watch_leadership().view().leader })

@@ -29,4 +29,9 @@ pub trait Links: Send + Sync + 'static {
     fn knows_catching_up(&self, _peer: NodeKey) -> bool {
         true
     }
+
+    /// Returns whether a connected peer can say which leader it follows. Release 0.1.1 cannot.
+    fn knows_following(&self, _peer: NodeKey) -> bool {
+        false
+    }
 }

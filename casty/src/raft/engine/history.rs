@@ -35,6 +35,11 @@ impl History {
     pub(super) fn new(term: u64, saved: Option<LogPosition>) -> Self {
         Self(Mutex::new(Announced { term, committed: saved, earlier: saved, contradicted_in: None }))
     }
+
+    /// Returns the term of a leader that has another history.
+    pub(super) fn contradicted_in(&self) -> Option<u64> {
+        self.0.lock().contradicted_in
+    }
 }
 
 impl OpenGroup {
@@ -93,7 +98,7 @@ impl OpenGroup {
 impl Engine {
     /// Returns the term of a leader that lacks entries that this node has committed.
     pub(in crate::raft) fn contradicted_in(&self) -> Option<u64> {
-        self.history.0.lock().contradicted_in
+        self.history.contradicted_in()
     }
 
     /// Returns whether the machine was not in its initial state when the group was opened with an empty log.

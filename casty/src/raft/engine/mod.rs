@@ -31,8 +31,9 @@ mod transfers;
 mod trim;
 mod types;
 mod wire;
+mod witnesses;
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use openraft::ReadPolicy;
@@ -50,6 +51,7 @@ use forgotten::Forgotten;
 use history::History;
 use quiet::quiet;
 use types::{EngineVote, Raft, TypeConfig};
+use witnesses::Witnesses;
 
 pub(crate) use freeze::{Freezing, Frozen};
 pub(super) use leadership::LeadershipWatch;
@@ -72,6 +74,8 @@ pub(super) struct Engine {
     history: Arc<History>,
     starts_over: bool,
     parent: Option<Arc<dyn Parent>>,
+    mesh: Weak<Mesh>,
+    witnesses: Arc<Witnesses>,
 }
 
 impl Engine {
@@ -135,7 +139,18 @@ impl Engine {
             starts_over,
         };
         mesh.add(group, open_group);
-        let engine = Self { group, me, heartbeat: settings.heartbeat, core, forgotten, history, starts_over, parent };
+        let engine = Self {
+            group,
+            me,
+            heartbeat: settings.heartbeat,
+            core,
+            forgotten,
+            history,
+            starts_over,
+            parent,
+            mesh: Arc::downgrade(mesh),
+            witnesses: Arc::default(),
+        };
         spawn_boxed(engine.clone().compact_when(snapshot_due));
         spawn_boxed(engine.clone().trim_after(snapshots, log.clone(), settings.log_entries_kept));
         if !may_elect {
@@ -158,6 +173,11 @@ impl Engine {
         }
         let ready = linearizer.try_await_ready(&self.core.raft, Some(patience));
         matches!(self.core.unless_closed(ready).await, Some(Ok(Ok(_))))
+    }
+
+    /// Does the same as [`confirm`](Self::confirm). If the log is quiet, it takes fewer frames, and does not renew the leader's lease.
+    pub(super) async fn confirm_read(&self, leader: LeaderId, patience: Duration) -> bool {
+        leader.node == self.me && (self.is_witnessed(leader).await || self.confirm(leader, patience).await)
     }
 
     /// Stands for election, after a pre-vote. Does nothing while the log lacks entries that this node had earlier.

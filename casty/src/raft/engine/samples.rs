@@ -34,6 +34,7 @@ fn frames() -> Vec<Frame> {
         Request::Chunk(chunk(vote, Part::Head(Bytes::from_static(b"head")))),
         Request::Chunk(chunk(vote, Part::Rows(Bytes::from_static(b"\x01k\x01v")))),
         Request::Chunk(chunk(vote, Part::End { head_bytes: 4, rows: 1 })),
+        Request::Follows { term: 4 },
         Request::LogEnd,
         Request::Snapshot,
         Request::Apply { index: 11 },

@@ -14,6 +14,7 @@ use super::transfers::INSTALL_WAIT;
 use super::types::AppendRequest;
 use super::wire::{Envelope, Frame, Request, Response};
 use crate::base::{GroupId, NodeKey, spawn_boxed_on};
+use crate::raft::LeaderId;
 
 impl Mesh {
     pub(super) fn serve(self: &Arc<Self>, from: NodeKey, Envelope { group, frame }: Envelope) {
@@ -38,6 +39,12 @@ impl Mesh {
                 }
             }
             Frame::Gone { session } => drop(self.peer(from).lock().sessions.remove(&session)),
+            // Reads wait for this answer, so it takes no task.
+            Frame::Ask { id, request: Request::Follows { term } } => {
+                let follows = self.open_group(group).is_some_and(|open| open.follows(LeaderId { term, node: from }));
+                let response = if follows { Response::Done } else { Response::Refused };
+                self.send(from, group, Frame::Answer { id, response });
+            }
             Frame::Ask { id, request } => self.answer(from, group, id, request),
             Frame::Answer { id, response } => {
                 if let Some(caller) = self.peer(from).lock().asks.remove(&id) {
@@ -186,6 +193,7 @@ impl Mesh {
             Request::Chunk(chunk) => aloud(self.assemble(from, group, open_group, chunk)).await,
             Request::Snapshot => open_group.purge_first_entry().await.map(|()| Response::Done),
             Request::PrepareSplit { index } => aloud(open_group.prepare_split(index)).await.map(|()| Response::Done),
+            Request::Follows { .. } => None,
             Request::Apply { index } => {
                 let applies = open_group.core.applies(|applied| applied.index >= index);
                 timeout(self.settings.election_max, applies).await.ok()?.then_some(Response::Done)

@@ -71,6 +71,10 @@ pub(super) enum Request {
     PrepareSplit {
         index: u64,
     },
+    /// Is the latest vote of this node for the sender, in this term? This request is new in 0.1.2.
+    Follows {
+        term: u64,
+    },
 }
 
 #[derive(Serialize, Deserialize)]
@@ -199,7 +203,9 @@ impl Request {
             Self::Vote(vote) | Self::PreVote(vote) => [index(&vote.last_log_id), None, None],
             Self::Transfer(transfer) => [transfer.last_log_id().map(|id| id.index), None, None],
             Self::Chunk(Chunk { meta, .. }) => [index(&meta.last_log_id), index(meta.last_membership.log_id()), None],
-            Self::LogEnd | Self::Snapshot | Self::Apply { .. } | Self::PrepareSplit { .. } => [None; 3],
+            Self::LogEnd | Self::Snapshot | Self::Apply { .. } | Self::PrepareSplit { .. } | Self::Follows { .. } => {
+                [None; 3]
+            }
         }
     }
 }

@@ -107,7 +107,8 @@ async fn a_leadership_has_ended_when_its_transfer_fails() {
     let to = (leader + 1) % 3;
     cluster.isolate(to);
     let group = &cluster.nodes[leader].group;
-    // The answers to reads renew the lease of the leader.
+    // With an older voter, the answers to reads renew the lease of the leader.
+    cluster.net.make_older(key((leader + 2) % 3));
     let reads = async {
         let mut period = tokio::time::interval(Duration::from_millis(10));
         loop {

@@ -12,6 +12,7 @@ mod leaders;
 mod logs;
 mod net;
 mod power;
+mod reads;
 mod recorder;
 mod returning;
 mod slow;

@@ -23,6 +23,10 @@ struct Inner {
     cut: HashSet<(NodeKey, NodeKey)>,
     /// The nodes that have lost their state for good.
     lost: HashSet<NodeKey>,
+    /// The nodes that cannot say which leader they follow.
+    older: HashSet<NodeKey>,
+    /// How many frames were sent.
+    frames: u64,
     lanes: HashMap<(NodeKey, NodeKey), (mpsc::Sender<Bytes>, AbortHandle)>,
     /// How many of the next frames on a lane are lost without a notification.
     lose: HashMap<(NodeKey, NodeKey), u32>,
@@ -77,6 +81,16 @@ impl Net {
         self.inner.lock().lost.insert(node);
     }
 
+    /// Lets a node appear as one of release 0.1.1.
+    pub(super) fn make_older(&self, node: NodeKey) {
+        self.inner.lock().older.insert(node);
+    }
+
+    /// Returns how many frames were sent.
+    pub(super) fn frames(&self) -> u64 {
+        self.inner.lock().frames
+    }
+
     /// Loses the next frames from one node to another, without notifying either node.
     pub(super) fn lose(&self, from: NodeKey, to: NodeKey, frames: u32) {
         self.inner.lock().lose.insert((from, to), frames);
@@ -108,6 +122,7 @@ impl Links for NodeLinks {
         }
         let mut frame = Vec::new();
         encode(&mut frame);
+        inner.frames += 1;
         if frame.len() >= CHUNK_BYTES_MIN {
             inner.chunks.send_modify(|chunks| *chunks += 1);
             if inner.break_at == Some(*inner.chunks.borrow()) {
@@ -146,6 +161,11 @@ impl Links for NodeLinks {
         let exists = inner.hosts.get(&to).is_some_and(|host| host.strong_count() > 0);
         exists && !inner.cut.contains(&(self.me, to))
     }
+
+    fn knows_following(&self, peer: NodeKey) -> bool {
+        !self.net.inner.lock().older.contains(&peer)
+    }
+
     fn is_lost(&self, peer: NodeKey) -> bool {
         self.net.inner.lock().lost.contains(&peer)
     }

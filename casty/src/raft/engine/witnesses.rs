@@ -1,0 +1,97 @@
+//! Confirms a leadership by asking voters for their votes, without a turn of the library's core on either side.
+//!
+//! A later leader needs the votes of a majority, and a voter saves its vote before it sends it. So if a majority still votes for this
+//! leader after a read has begun, no later leader has committed anything before the read. Times only decide which voters are asked.
+
+use std::collections::BTreeSet;
+
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
+use openraft::async_runtime::WatchReceiver;
+use parking_lot::Mutex;
+use tokio::time::{Instant, timeout_at};
+
+use super::Engine;
+use super::mesh::{Mesh, OpenGroup};
+use super::types::position;
+use super::wire::{Request, Response};
+use crate::base::NodeKey;
+use crate::raft::LeaderId;
+
+/// The voters that completed a majority when all were last asked, and until when only they are asked.
+#[derive(Default)]
+pub(super) struct Witnesses(Mutex<Option<(Vec<NodeKey>, Instant)>>);
+
+impl OpenGroup {
+    /// Returns whether the latest vote of this node is for `leader`.
+    pub(super) fn follows(&self, leader: LeaderId) -> bool {
+        let (Ok(Some(vote)), Ok(bounds)) = (self.log.vote(), self.log.bounds()) else { return false };
+        // A replica that has lost entries, or has those of another history, says nothing about the present one.
+        let is_intact = bounds.last >= self.forgotten.end() && self.history.contradicted_in().is_none();
+        is_intact && !self.core.is_closed() && vote.term == leader.term && vote.node == leader.node.0
+    }
+}
+
+impl Engine {
+    /// Returns `true` if this node has applied its whole log, and a majority still follows it. `false` leaves the question open.
+    pub(super) async fn is_witnessed(&self, leader: LeaderId) -> bool {
+        let Some(mesh) = self.mesh.upgrade() else { return false };
+        let Some(sets) = self.settled_voters(&mesh, leader) else { return false };
+        let chosen = self.witnesses.0.lock().clone();
+        if let Some((voters, until)) = chosen.filter(|(_, until)| Instant::now() < *until)
+            && let Ok(Some(_)) = timeout_at(until, self.ask_for_votes(&mesh, leader, &sets, voters)).await
+        {
+            return true;
+        }
+        let all: BTreeSet<NodeKey> = sets.iter().flatten().copied().collect();
+        let others: Vec<_> = all.into_iter().filter(|node| *node != self.me && mesh.is_up(*node)).collect();
+        if !others.iter().all(|node| mesh.links().knows_following(*node)) {
+            // The older node may be the only one that answers.
+            return false;
+        }
+        let until = Instant::now() + self.heartbeat;
+        let fastest = self.ask_for_votes(&mesh, leader, &sets, others).await;
+        let is_confirmed = fastest.is_some();
+        *self.witnesses.0.lock() = fastest.map(|voters| (voters, until));
+        is_confirmed
+    }
+
+    /// Returns the sets of voters, if this node votes for `leader` and has applied its whole log, with an entry of that term.
+    ///
+    /// Then it has applied everything that is committed. The library publishes its commit index too late to be used instead.
+    fn settled_voters(&self, mesh: &Mesh, leader: LeaderId) -> Option<Vec<BTreeSet<NodeKey>>> {
+        let own = mesh.open_group(self.group).filter(|own| own.follows(leader) && !self.is_closed())?;
+        let last = own.log.bounds().ok()?.last.filter(|last| last.term == leader.term)?;
+        let metrics = self.core.raft.metrics();
+        let metrics = metrics.borrow_watched();
+        if metrics.last_applied.as_ref().map(position) < Some(last) || !metrics.state.is_leader() {
+            return None;
+        }
+        let keys = |set: &BTreeSet<u64>| set.iter().copied().map(NodeKey).collect();
+        Some(metrics.membership_config.get_joint_config().iter().map(keys).collect())
+    }
+
+    /// Asks voters whether they follow `leader`. Returns the first ones that are a majority of each set together with this node.
+    async fn ask_for_votes(
+        &self,
+        mesh: &Mesh,
+        leader: LeaderId,
+        sets: &[BTreeSet<NodeKey>],
+        voters: Vec<NodeKey>,
+    ) -> Option<Vec<NodeKey>> {
+        let ask = async |voter| {
+            let request = Request::Follows { term: leader.term };
+            let response = mesh.ask(voter, self.group, request, mesh.settings.election_max).await;
+            matches!(response, Ok(Response::Done)).then_some(voter)
+        };
+        let mut answers: FuturesUnordered<_> = voters.into_iter().map(ask).collect();
+        let mut following = Vec::new();
+        loop {
+            let follows = |voter: &&NodeKey| **voter == self.me || following.contains(*voter);
+            if sets.iter().all(|set| set.iter().filter(follows).count() * 2 > set.len()) {
+                return Some(following);
+            }
+            following.extend(answers.next().await?);
+        }
+    }
+}
