@@ -59,6 +59,9 @@ impl Level {
     /// The level from which the meta group stores the `back_to` of a version.
     pub(crate) const BACK_TO: u16 = 2;
 
+    /// The level from which all nodes accept the direct connections of clients.
+    pub(crate) const DIRECT_CONNECTIONS: u16 = 2;
+
     /// Returns the level with this number.
     pub(crate) fn of(number: u16) -> Self {
         let release = RELEASES.get(usize::from(number)).copied().unwrap_or(THIS);

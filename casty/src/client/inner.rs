@@ -128,6 +128,7 @@ impl Inbound for Dispatch {
         let result: Result<(), DecodeError> = match kind {
             Kind::REPLY => decode_to_router(&body).map(|(group, messages)| {
                 inner.router.receive(from, group, messages);
+                inner.links.count_reply(from);
                 if inner.router.origin().0 != inner.announced_origin.load(Ordering::Acquire) {
                     inner.introduce();
                 }
@@ -143,6 +144,12 @@ impl Inbound for Dispatch {
         };
         if let Err(error) = result {
             tracing::warn!(from = %label(&from), kind = kind.0, error = %line(&error), "cannot decode a frame; it is dropped");
+        }
+    }
+
+    fn direct_connection_lost(&self, node: NodeKey) {
+        if let Some(inner) = self.0.get().and_then(Weak::upgrade) {
+            inner.router.direct_connection_lost(node);
         }
     }
 

@@ -45,6 +45,15 @@ impl ClientLinks {
         self.attached.load(Ordering::Acquire)
     }
 
+    /// Counts a frame with replies of entities, which may lead to a direct connection.
+    pub(super) fn count_reply(&self, from: NodeKey) {
+        if self.level.load(Ordering::Acquire) >= Level::DIRECT_CONNECTIONS
+            && let Some(gateway) = self.gateway()
+        {
+            gateway.count_reply(from);
+        }
+    }
+
     /// Returns the connection while the client looks for its cluster.
     fn detached(&self) -> Option<Arc<GatewayLink>> {
         self.gateway().filter(|_| !self.is_attached())
@@ -86,6 +95,14 @@ impl FrameTransport for ClientLinks {
 
     fn is_linked(&self, to: NodeKey) -> bool {
         Links::is_linked(self, to)
+    }
+
+    fn is_direct(&self, to: NodeKey) -> bool {
+        self.gateway().is_some_and(|gateway| gateway.is_direct(to))
+    }
+
+    fn post_directly(&self, to: NodeKey, encode: &mut dyn FnMut(&mut Vec<u8>)) -> bool {
+        self.gateway().is_some_and(|gateway| gateway.send_directly(to, encode).is_ok())
     }
 
     fn reads_traces(&self, _: NodeKey) -> bool {

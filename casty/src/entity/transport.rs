@@ -12,6 +12,16 @@ pub(crate) trait FrameTransport: Send + Sync + 'static {
     /// peer is not connected or its queue is full.
     fn post(&self, to: NodeKey, kind: Kind, encode: &mut dyn FnMut(&mut Vec<u8>)) -> bool;
 
+    /// Returns whether a client has a direct connection to a node, beside the way through its gateway.
+    fn is_direct(&self, _to: NodeKey) -> bool {
+        false
+    }
+
+    /// Queues a frame for a region on that connection. It has no order with the frames of [`post`](Self::post).
+    fn post_directly(&self, _to: NodeKey, _encode: &mut dyn FnMut(&mut Vec<u8>)) -> bool {
+        false
+    }
+
     /// Returns whether the peer runs a later release than 0.1.0, and so knows all kinds of messages.
     fn is_later(&self, _to: NodeKey) -> bool {
         false

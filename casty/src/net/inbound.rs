@@ -25,6 +25,9 @@ pub trait Inbound: Send + Sync + 'static {
     /// between the two. `LinkUp` comes before the first frame of a link, and `LinkDown` after the last.
     fn event(&self, event: PeerEvent);
 
+    /// Handles the end of a client's direct connection to a node. Frames on it may be lost. The gateway still reaches the node.
+    fn direct_connection_lost(&self, _node: NodeKey) {}
+
     /// Returns the frames that replace a request to a region, each with its receiver, if a client of level 0 has sent it to this gateway.
     /// `None` leaves the frame as it is.
     fn request_of_older_client(&self, _body: &Bytes) -> Option<Vec<(NodeKey, Bytes)>> {

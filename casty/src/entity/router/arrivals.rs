@@ -1,6 +1,6 @@
 //! Confirms to regions which of their large replies have arrived. Regions hold back further requests until then.
 
-use super::FrameSender;
+use super::sender::{FrameSender, Way};
 use crate::base::{GroupId, NodeKey, SessionId};
 use crate::entity::protocol::{ARRIVED, Call, LARGE_REPLY_BYTES, NO_REQUEST, Outcome, RegionMessage};
 
@@ -23,7 +23,7 @@ impl Arrivals {
     /// Sends the confirmations. Those that do not fit into the queue of a connected peer stay for the next call.
     pub(super) fn send_all(&mut self, group: GroupId, sender: &FrameSender) {
         self.0.retain(|(node, session, sequence)| {
-            !sender.send(*node, confirmation(group, *session, *sequence)) && sender.post.is_linked(*node)
+            !sender.send(*node, Way::Link, confirmation(group, *session, *sequence)) && sender.post.is_linked(*node)
         });
     }
 }
@@ -34,8 +34,14 @@ pub(super) fn needs_confirmation(outcome: &Outcome) -> bool {
 }
 
 /// Tells a region that this router confirms each large reply. Returns `false` if the message did not leave.
-pub(super) fn announce_confirmations(to: NodeKey, group: GroupId, session: SessionId, sender: &FrameSender) -> bool {
-    to == sender.me || sender.send(to, confirmation(group, session, NO_REQUEST))
+pub(super) fn announce_confirmations(
+    to: NodeKey,
+    way: Way,
+    group: GroupId,
+    session: SessionId,
+    sender: &FrameSender,
+) -> bool {
+    to == sender.me || sender.send(to, way, confirmation(group, session, NO_REQUEST))
 }
 
 fn confirmation(group: GroupId, session: SessionId, sequence: u64) -> RegionMessage {

@@ -5,6 +5,7 @@ mod arrivals;
 mod family;
 mod group_queue;
 mod request;
+mod sender;
 mod session;
 #[cfg(test)]
 mod tests;
@@ -23,15 +24,15 @@ use self::arrivals::needs_confirmation;
 use self::family::Family;
 use self::group_queue::{GroupQueue, STATE_LOST};
 pub(super) use self::request::{Finished, NewRequest, Submit};
+use self::sender::FrameSender;
 use super::meters::RequestMeters;
 use super::open_sends::{OpenSends, RELEASED};
-use super::protocol::{Announcement, Call, Leading, RegionMessage, Request, RouterMessage};
+use super::protocol::{Announcement, Leading, RegionMessage, RouterMessage};
 use super::subscribe::Feeds;
 use super::tracer::record_failure;
 use super::{FrameTransport, Regions, Tracer};
 use crate::actor::{AskFailure, DeadReason, Env};
-use crate::base::{Buckets, GroupId, Home, Lineage, NodeKey, stable_hash_parts};
-use crate::net::wire::Kind;
+use crate::base::{Buckets, GroupId, Home, NodeKey, stable_hash_parts};
 
 /// How often the router checks deadlines and silent leaders while requests are in flight.
 const TICK: Duration = Duration::from_millis(10);
@@ -112,49 +113,6 @@ pub(crate) struct KnownGroup {
     pub(crate) newest: (u64, u64),
 }
 
-/// Sends frames to regions on this node and on peers.
-pub(super) struct FrameSender {
-    me: NodeKey,
-    post: Arc<dyn FrameTransport>,
-    regions: Arc<Regions>,
-    counter: AtomicU64,
-    pub(super) meters: RequestMeters,
-    tracer: Option<Tracer>,
-}
-
-impl FrameSender {
-    /// Sends a frame to the region on `to`. Returns `false` if the frame did not leave.
-    pub(super) fn send(&self, to: NodeKey, mut frame: RegionMessage) -> bool {
-        if to == self.me {
-            let Some(region) = self.regions.get(frame.group) else { return false };
-            self.trace(&mut frame);
-            region.deliver(self.me, frame);
-            return true;
-        }
-        if let Call::Request(Request { lineage, .. }) = &mut frame.what
-            && !lineage.is_empty()
-            && !self.post.reads_traces(to)
-        {
-            *lineage = Lineage::from(lineage.to_callers().filter(|_| self.post.is_later(to)));
-        }
-        self.post.post(to, Kind::ENTITY, &mut |out| frame.encode(out))
-    }
-
-    #[inline]
-    fn trace(&self, frame: &mut RegionMessage) {
-        if let (Some(tracer), Call::Request(request)) = (&self.tracer, &mut frame.what)
-            && request.lineage.context().is_some()
-        {
-            tracer.serve(frame.session.entity_type, request);
-        }
-    }
-
-    /// Returns a counter that is higher than all earlier ones.
-    pub(super) fn next_counter(&self) -> u64 {
-        self.counter.fetch_add(1, Ordering::Relaxed) + 1
-    }
-}
-
 /// Returns the origin with this number of a node's incarnation. The first origin is the key of the incarnation itself.
 fn origin(me: NodeKey, number: u64) -> NodeKey {
     if number == 0 {
@@ -172,8 +130,8 @@ impl Router {
         settings: RouterSettings,
         env: Arc<Env>,
     ) -> Arc<Self> {
-        let (meters, tracer) = (RequestMeters::new(env.system()), settings.tracer.clone());
-        let sender = Arc::new(FrameSender { me, post, regions, counter: AtomicU64::new(0), meters, tracer });
+        let meters = RequestMeters::new(env.system());
+        let sender = Arc::new(FrameSender::new(me, post, regions, meters, settings.tracer.clone()));
         let (families, busy) = (OnceLock::new(), Notify::new());
         let origin_number = settings.first_number;
         let (origin, origin_number, closed) =
@@ -414,6 +372,13 @@ impl Router {
         let mut finished = Vec::new();
         self.change_all(|queue| queue.peer_lost(peer, Instant::now(), &mut finished));
         self.deliver(finished);
+    }
+
+    /// Handles the end of a client's direct connection. The node still leads, so its requests are sent again through the gateway.
+    pub(crate) fn direct_connection_lost(&self, node: NodeKey) {
+        self.each(&mut |queue| queue.direct_connection_lost(node));
+        // Subscriptions may have missed a change.
+        self.leaders.send_replace(());
     }
 
     /// Changes the queues of all groups.

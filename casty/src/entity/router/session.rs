@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use super::sender::Way;
 use crate::actor::Access;
 use crate::actor::reply::ReplySlot;
 use crate::base::{EntityId, Lineage, SmallBytes};
@@ -49,6 +50,8 @@ pub(super) struct Session {
     slots: VecDeque<Option<Pending>>,
     /// The counter under which the session is open at the leader, or `None` if it has to be opened.
     pub(super) open: Option<u64>,
+    /// The way of all frames of that opening.
+    pub(super) way: Way,
     /// The requests from this sequence on were not sent before that opening.
     pub(super) fresh: u64,
     /// When the session counts as silent, if no answer arrives before.

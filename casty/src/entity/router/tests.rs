@@ -7,7 +7,8 @@ use super::*;
 use crate::actor::reply::ReplySlot;
 use crate::actor::{Access, ActorSystem};
 use crate::base::RequestId;
-use crate::entity::protocol::{Call, NO_REQUEST, Outcome, decode_to_region};
+use crate::entity::protocol::{Call, NO_REQUEST, Outcome, Request, decode_to_region};
+use crate::net::wire::Kind;
 use crate::raft::LeaderId;
 
 const ME: NodeKey = NodeKey(9);

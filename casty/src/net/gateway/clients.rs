@@ -17,6 +17,8 @@ use crate::net::transport::{Lane, Links, Outbox};
 use crate::net::wire::{Access, Kind, Reason};
 use crate::net::{Inbound, SendFailure};
 
+const TOO_MANY: Reason = Reason::TooManyClients { max: CLIENTS_MAX as u32 };
+
 /// The clients that this node can send to.
 ///
 /// Each client has two locks. Code that reports something about a client to the layers above (a frame, or that its link
@@ -60,6 +62,8 @@ enum Route {
 pub(in crate::net) struct ClientConnection {
     pub(super) nonce: u64,
     access: Access,
+    /// Whether the client has its gateway on another connection.
+    is_direct: bool,
     /// The newest level that both sides can read. It is set before the first frame.
     pub(super) level: OnceLock<u16>,
     pub(super) outbox: Outbox,
@@ -90,7 +94,7 @@ pub(super) struct EventsLock<'a> {
 impl ClientConnection {
     fn new(nonce: u64, access: Access) -> Self {
         let (level, cut, news) = Default::default();
-        Self { nonce, access, level, outbox: outbox(CLIENT_BYTES_MAX), cut, news }
+        Self { nonce, access, is_direct: false, level, outbox: outbox(CLIENT_BYTES_MAX), cut, news }
     }
 
     /// Ends the connection.
@@ -142,9 +146,9 @@ impl Clients {
         connection.level.get().copied().unwrap_or(0)
     }
 
-    /// Returns how many clients are connected to this node.
+    /// Returns how many clients have this node as their gateway.
     pub(crate) fn connected(&self) -> usize {
-        self.local_connections().len()
+        self.local_connections().iter().filter(|connection| !connection.is_direct).count()
     }
 
     /// Returns whether frames can reach this client.
@@ -214,14 +218,38 @@ impl Clients {
         nonce: u64,
         access: Access,
     ) -> Result<Arc<ClientConnection>, Reason> {
-        let known = self.table.lock().get(&client).cloned();
-        match known {
-            Some(known) if nonce <= known.location.lock().nonce => Err(Reason::StaleLink),
-            None if self.local_connections().len() >= CLIENTS_MAX => {
-                Err(Reason::TooManyClients { max: CLIENTS_MAX as u32 })
+        if !self.check_nonce(client, nonce)? {
+            let open = self.open_connections();
+            if open.len() >= CLIENTS_MAX {
+                // The client of a direct connection goes on through its gateway.
+                open.iter().find(|connection| connection.is_direct).ok_or(TOO_MANY)?.end();
             }
-            _ => Ok(Arc::new(ClientConnection::new(nonce, access))),
         }
+        Ok(Arc::new(ClientConnection::new(nonce, access)))
+    }
+
+    /// Admits a direct connection if there is a free place.
+    pub(in crate::net) fn admit_direct(&self, client: NodeKey, nonce: u64) -> Result<Arc<ClientConnection>, Reason> {
+        self.check_nonce(client, nonce)?;
+        if self.open_connections().len() >= CLIENTS_MAX {
+            return Err(TOO_MANY);
+        }
+        Ok(Arc::new(ClientConnection { is_direct: true, ..ClientConnection::new(nonce, Access::Client) }))
+    }
+
+    /// Refuses a connection that is older than the newest one of its client. Returns whether the client is known.
+    fn check_nonce(&self, client: NodeKey, nonce: u64) -> Result<bool, Reason> {
+        match self.known(client) {
+            Some(known) if nonce <= known.location.lock().nonce => Err(Reason::StaleLink),
+            known => Ok(known.is_some()),
+        }
+    }
+
+    /// Returns the connections that take a place.
+    fn open_connections(&self) -> Vec<Arc<ClientConnection>> {
+        let mut open = self.local_connections();
+        open.retain(|connection| !connection.cut.is_cancelled());
+        open
     }
 
     /// Returns the entry of a client, and creates it if necessary. Returns `None` if there are too many clients.
@@ -472,5 +500,23 @@ mod tests {
         (0..CLIENTS_MAX as u64).for_each(|client| assert_eq!(arrive(client), Ok(())));
         assert_eq!(arrive(u64::MAX), Err(Reason::TooManyClients { max: CLIENTS_MAX as u32 }));
         assert!(clients.admit(NodeKey(7), 2, Access::Node).is_ok(), "a connected client may connect again");
+    }
+
+    #[test]
+    fn a_direct_connection_gives_its_place_to_a_client_without_a_gateway() {
+        let clients = Clients::new();
+        let arrive = |client: usize, connection: Arc<ClientConnection>| {
+            clients.entry(NodeKey(client as u64)).unwrap().lock_events().unwrap().connected(&connection);
+            connection
+        };
+        let direct = arrive(0, clients.admit_direct(NodeKey(0), 1).unwrap());
+        for client in 1..=CLIENTS_MAX {
+            assert!(!direct.cut.is_cancelled());
+            arrive(client, clients.admit(NodeKey(client as u64), 1, Access::Node).unwrap());
+            assert_eq!(clients.connected(), client);
+        }
+        assert!(direct.cut.is_cancelled());
+        assert_eq!(clients.admit_direct(NodeKey(0), 2).err(), Some(TOO_MANY));
+        assert_eq!(clients.admit(NodeKey(u64::MAX), 1, Access::Node).err(), Some(TOO_MANY));
     }
 }

@@ -8,8 +8,11 @@
 //!
 //! A client that has lost its gateway connects to another node. Its connections are numbered, so that nodes can drop
 //! frames of earlier connections that arrive late.
+//!
+//! Requests to entities can also take [direct] connections to their leaders.
 
 mod clients;
+mod direct;
 mod envelope;
 mod news;
 mod redial;

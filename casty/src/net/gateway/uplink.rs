@@ -15,6 +15,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::AbortOnDropHandle;
 
+use super::direct::{Dialler, DirectConnections};
 use super::envelope::Envelope;
 use super::news::News;
 use super::redial::Redial;
@@ -22,10 +23,10 @@ use super::{outbox, timings, write};
 use crate::base::{BoxError, CollectTree, NodeKey, StableMap, label, line, spawn_boxed};
 use crate::codec::decode;
 use crate::net::limits::{BULK_BYTES_MAX, DISCOVERED_MAX};
-use crate::net::transport::{Connector, DialledConnection, FailureLog, Outbox};
+use crate::net::transport::{DialledConnection, FailureLog, Outbox};
 use crate::net::trust::Trust;
 use crate::net::wire::{FRAME_BYTES_MAX, FrameError, Kind, Member, Purpose, Role};
-use crate::net::{ClusterError, Discovery, Inbound, Net, PeerEvent, SendFailure, Settings, Timings};
+use crate::net::{ClusterError, Discovery, Inbound, Net, PeerEvent, SendFailure, Settings};
 
 /// After a connection that lasted this long, the next attempt starts without a long delay.
 const GOOD_AFTER: Duration = Duration::from_secs(1);
@@ -51,11 +52,9 @@ pub(crate) struct GatewayLink {
 /// The state that the connecting task shares with the senders.
 struct Shared {
     settings: Settings,
-    trust: Trust,
     me: Member,
-    net: Arc<dyn Net>,
-    inbound: Arc<dyn Inbound>,
-    timings: Timings,
+    dialler: Arc<Dialler>,
+    direct: Arc<DirectConnections>,
     failures: FailureLog,
     redial: Redial,
     discoveries: Vec<Arc<dyn Discovery>>,
@@ -99,12 +98,12 @@ impl GatewayLink {
         let me = Member::new(id, settings.incarnation, "client:0", Role::Observer);
         let seeds: Arc<dyn Discovery> = Arc::new(settings.seeds.clone());
         let (through, seen) = watch::channel(None);
+        let cluster_name = settings.cluster_name.clone();
+        let dialler = Arc::new(Dialler { cluster_name, trust, net, inbound, timings: timings(&settings.timings) });
         let shared = Arc::new(Shared {
-            trust,
             me: me.clone(),
-            net,
-            inbound,
-            timings: timings(&settings.timings),
+            direct: DirectConnections::new(dialler.clone(), &me),
+            dialler,
             failures: FailureLog::default(),
             redial: Redial::default(),
             discoveries: [seeds].into_iter().chain(settings.discovery.clone()).collect(),
@@ -185,6 +184,24 @@ impl GatewayLink {
         outbox.push(Kind::RELAY, |out| Envelope::write(to, kind, out, encode))
     }
 
+    /// Counts a frame with replies of entities. If they come from another node than the gateway, this may dial that node.
+    pub(crate) fn count_reply(&self, from: NodeKey) {
+        if self.through.borrow().as_ref().is_some_and(|gateway| gateway.key != from) {
+            let address = || Some(self.shared.state().members.get(&from)?.addr.clone());
+            self.shared.direct.count_reply(from, address);
+        }
+    }
+
+    /// Returns whether the client has a direct connection to a node.
+    pub(crate) fn is_direct(&self, node: NodeKey) -> bool {
+        self.shared.direct.is_open(node)
+    }
+
+    /// Queues a request to a region on the direct connection to its node.
+    pub(crate) fn send_directly(&self, to: NodeKey, encode: impl FnOnce(&mut Vec<u8>)) -> Result<(), SendFailure> {
+        self.shared.direct.send(to, encode)
+    }
+
     /// Waits until there is room for a frame, or until there is no connection.
     pub(crate) fn room(&self) -> impl Future<Output = ()> + Send + 'static {
         let outbox = self.shared.state().outbox.clone();
@@ -228,7 +245,7 @@ impl Shared {
     /// Maintains a connection until the client shuts down.
     async fn keep(&self) {
         let mut rng = StdRng::seed_from_u64(self.settings.seed);
-        let mut backoff = self.timings.backoff();
+        let mut backoff = self.dialler.timings.backoff();
         let (mut nonce, mut was_unreachable) = (0, false);
         while !self.sealed.is_cancelled() {
             let begun = Instant::now();
@@ -277,7 +294,7 @@ impl Shared {
     }
 
     async fn discover(&self, discovery: &dyn Discovery) -> Result<Vec<String>, BoxError> {
-        timeout(self.timings.handshake_max, discovery.addresses()).await?
+        timeout(self.dialler.timings.handshake_max, discovery.addresses()).await?
     }
 
     /// Returns a connection to the first node of these addresses that accepts this client. The addresses are tried one
@@ -304,10 +321,7 @@ impl Shared {
     }
 
     async fn connect(&self, addr: String, nonce: u64) -> Option<DialledConnection> {
-        let Settings { cluster_name, .. } = &self.settings;
-        let (me, trust, net, handshake_max) = (&self.me, &self.trust, &*self.net, self.timings.handshake_max);
-        let connector = Connector { me, cluster_name, cluster_id: None, trust, net, handshake_max };
-        match connector.connect(&addr, Purpose::Client { nonce }).await {
+        match self.dialler.connector(&self.me).connect(&addr, Purpose::Client { nonce }).await {
             Ok(dialled) => {
                 self.failures.forget(&addr);
                 *self.refused_since.lock() = None;
@@ -336,12 +350,12 @@ impl Shared {
         if self.sealed.is_cancelled() {
             outbox.seal();
         }
-        let (outgoing, write_timings) = (outbox.clone(), self.timings.clone());
+        let (outgoing, write_timings) = (outbox.clone(), self.dialler.timings.clone());
         let writing = async move { write(writer, &outgoing, &write_timings).await };
         let mut writing = AbortOnDropHandle::new(tokio::spawn(writing));
         reader.set_bytes_max(FRAME_BYTES_MAX);
         let reading = async {
-            while let Some((kind, body)) = reader.next(self.timings.silence_max).await? {
+            while let Some((kind, body)) = reader.next(self.dialler.timings.silence_max).await? {
                 match kind {
                     Kind::PING => {}
                     Kind::NEWS => match decode(&body) {
@@ -351,7 +365,7 @@ impl Shared {
                         }
                     },
                     Kind::RELAY => match Envelope::read(body) {
-                        Some(Envelope { peer, kind, body }) => self.inbound.frame(peer, kind, body),
+                        Some(Envelope { peer, kind, body }) => self.dialler.inbound.frame(peer, kind, body),
                         None => tracing::warn!("dropped a frame that clients may not receive"),
                     },
                     other => tracing::debug!(kind = other.0, "dropped a frame of an unknown kind"),
@@ -397,26 +411,28 @@ impl Shared {
 
     fn up(&self, member: Member) {
         if self.state().members.insert(member.key, member.clone()).is_none() {
-            self.inbound.event(PeerEvent::MemberUp(member));
+            self.dialler.inbound.event(PeerEvent::MemberUp(member));
         }
     }
 
     fn down(&self, key: NodeKey) {
+        self.direct.close(key);
         let member = self.state().members.remove(&key);
         if let Some(member) = member {
-            self.inbound.event(PeerEvent::MemberDown(member));
+            self.dialler.inbound.event(PeerEvent::MemberDown(member));
         }
     }
 
     fn linked(&self, key: NodeKey) {
         if self.state().linked.insert(key) {
-            self.inbound.event(PeerEvent::LinkUp(key));
+            self.dialler.inbound.event(PeerEvent::LinkUp(key));
         }
     }
 
     fn unlinked(&self, key: NodeKey) {
+        self.direct.close(key);
         if self.state().linked.remove(&key) {
-            self.inbound.event(PeerEvent::LinkDown(key));
+            self.dialler.inbound.event(PeerEvent::LinkDown(key));
         }
     }
 
@@ -429,11 +445,12 @@ impl Shared {
         };
         outbox.iter().for_each(|outbox| outbox.seal());
         self.through.send_replace(None);
+        self.direct.close_all();
         if let Some(lost) = lost.filter(|lost| linked.remove(lost)) {
-            self.inbound.event(PeerEvent::LinkDown(lost));
+            self.dialler.inbound.event(PeerEvent::LinkDown(lost));
         }
-        self.inbound.event(PeerEvent::Detached);
-        linked.into_iter().for_each(|key| self.inbound.event(PeerEvent::LinkDown(key)));
+        self.dialler.inbound.event(PeerEvent::Detached);
+        linked.into_iter().for_each(|key| self.dialler.inbound.event(PeerEvent::LinkDown(key)));
     }
 
     fn failed(&self, why: String) {

@@ -171,7 +171,7 @@ fn authorize(mesh: &Arc<Mesh>, accepted: &AcceptedConnection) -> Result<Admissio
     let (me, them) = (&mesh.me, &hello.member);
     // A client with the name of a node could answer in its place.
     let is_named_as_node = || them.id == me.id || mesh.observed.lock().known.contains_key(&them.id);
-    if *access == Access::Client && (!matches!(hello.purpose, Purpose::Client { .. }) || is_named_as_node()) {
+    if *access == Access::Client && (!hello.purpose.is_of_client() || is_named_as_node()) {
         return Err(Reason::OnlyClient);
     }
     if hello.cluster_name != mesh.cluster_name {
@@ -179,7 +179,7 @@ fn authorize(mesh: &Arc<Mesh>, accepted: &AcceptedConnection) -> Result<Admissio
         return Err(Reason::ClusterName { yours, mine });
     }
     if let (Some(yours), Some(mine)) = (*cluster_id, mesh.cluster_id()) {
-        if yours.is_some_and(|yours| yours != mine) && !matches!(hello.purpose, Purpose::Client { .. }) {
+        if yours.is_some_and(|yours| yours != mine) && !hello.purpose.is_of_client() {
             mesh.meet_other_cluster(&them.addr);
         }
         // A dialler without a cluster may join this one, but not because it looks for another node at this address.
@@ -215,6 +215,7 @@ fn authorize(mesh: &Arc<Mesh>, accepted: &AcceptedConnection) -> Result<Admissio
             Ok(Admission::Link { nonce })
         }
         Purpose::Client { nonce } => Ok(Admission::Client(mesh.clients.admit(them.key, nonce, *access)?)),
+        Purpose::Direct { nonce } => Ok(Admission::Client(mesh.clients.admit_direct(them.key, nonce)?)),
         Purpose::Bulk { nonce, .. } => Ok(Admission::Bulk(mesh.peers().attach(them.key, nonce)?)),
     }
 }

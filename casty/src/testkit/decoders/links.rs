@@ -121,6 +121,7 @@ pub(super) fn messages() -> Vec<Vec<u8>> {
         hello(Purpose::Check),
         hello(Purpose::Link { to: NodeKey(9), nonce: 300 }),
         hello(Purpose::Bulk { to: NodeKey(9), nonce: 7 }),
+        hello(Purpose::Direct { nonce: 7 }),
     ];
     let (old, new) = (Box::new(member("b", 1)), Box::new(member("b", 2)));
     let refusals = [

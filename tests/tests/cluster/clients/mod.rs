@@ -4,6 +4,7 @@ mod actors;
 mod calls;
 mod connecting;
 mod deadly;
+mod direct;
 mod endless;
 mod gateways;
 mod large;

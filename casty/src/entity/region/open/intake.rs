@@ -71,6 +71,10 @@ impl Intake {
         if counter <= self.counter {
             return false;
         }
+        if peer != self.peer {
+            // A client has left a direct connection that this node may not know to be broken.
+            self.drop_sent_replies();
+        }
         (self.peer, self.counter, self.cursor, self.fresh) = (peer, counter, first, fresh);
         self.floor = self.floor.max(first);
         true

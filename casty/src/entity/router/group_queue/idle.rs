@@ -5,7 +5,7 @@ use tokio::time::Instant;
 use super::GroupQueue;
 use crate::base::SessionId;
 use crate::entity::protocol::{Call, Leading, RegionMessage};
-use crate::entity::router::FrameSender;
+use crate::entity::router::sender::{FrameSender, Way};
 use crate::entity::router::session::Session;
 
 impl GroupQueue {
@@ -48,6 +48,10 @@ impl GroupQueue {
         let sessions = own.map(|id| (id.entity_type, id.shard)).collect();
         let session = SessionId { origin: self.origin, entity_type: 0, shard: 0 };
         let what = Call::InUse { leader, epoch, sessions };
-        sender.send(leader.node, RegionMessage { group: self.group, session, counter: sender.next_counter(), what })
+        sender.send(
+            leader.node,
+            Way::Link,
+            RegionMessage { group: self.group, session, counter: sender.next_counter(), what },
+        )
     }
 }

@@ -8,11 +8,12 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use super::RouterSettings;
 use super::arrivals::{Arrivals, announce_confirmations};
 use super::request::{Finished, NewRequest, Submit};
+use super::sender::{FrameSender, Way};
 use super::session::{Pending, Session};
 use super::window::Window;
-use super::{FrameSender, RouterSettings};
 use crate::actor::AskFailure;
 use crate::actor::stored::KEYED;
 use crate::base::{Buckets, GroupId, NodeKey, SessionId, SmallBytes, StableMap, label};
@@ -264,6 +265,18 @@ impl GroupQueue {
         }
     }
 
+    /// Closes the sessions that have used the direct connection to `node`. The next tick opens them through the gateway.
+    pub(super) fn direct_connection_lost(&mut self, node: NodeKey) {
+        if self.leader.is_none_or(|leading| leading.leader.node != node) {
+            return;
+        }
+        self.losses += 1;
+        for session in self.sessions.values_mut().filter(|session| session.way == Way::Direct) {
+            session.way = Way::Link;
+            session.open = None;
+        }
+    }
+
     /// Handles the message that a leader gave up its groups, and that the handler of this request was a cause.
     ///
     /// The request runs once more on the next leader. If the same happens there, it is not sent to a third one.
@@ -291,10 +304,12 @@ impl GroupQueue {
         self.leader = Some(leading);
         self.leaderless_since = None;
         self.must_report = self.first_sequence > 0;
+        let way = sender.way_to(leading.leader.node);
         let ids: Vec<_> = self.sessions.keys().copied().collect();
         for id in ids {
             if let Some(session) = self.sessions.get_mut(&id) {
                 session.open = None;
+                session.way = way;
                 if !session.is_idle() {
                     reopen(self.group, id, session, leading, id.origin == self.origin, sender);
                 }
@@ -414,6 +429,11 @@ impl GroupQueue {
             lost,
         });
         let Some(leader) = leader else { return };
+        // A session changes its way only without requests in flight, because opening it again would repeat them.
+        if was_idle && session.way == Way::Link && sender.way_to(leader.leader.node) == Way::Direct {
+            session.way = Way::Direct;
+            session.open = None;
+        }
         let Some(counter) = session.open else {
             // If other requests are waiting, the last attempt to open the session failed, and the next tick tries
             // again.
@@ -423,8 +443,9 @@ impl GroupQueue {
             return;
         };
         let floor = session.floor();
+        let way = session.way;
         let Some(pending) = session.last() else { return };
-        if !send(group, id, counter, sequence, floor, pending, leader.leader, sender) {
+        if !send(group, id, counter, sequence, floor, pending, leader.leader, way, sender) {
             session.open = None;
         }
     }
@@ -527,21 +548,24 @@ fn reopen(
     sender: &FrameSender,
 ) {
     let to = leader.leader;
+    let way = session.way;
     let (first, fresh, counter) = (session.floor(), session.next(), sender.next_counter());
     let fresh = session
         .slots()
         .find(|(_, slot)| slot.as_ref().is_some_and(|p| p.sent_to.is_none()))
         .map_or(fresh, |(at, _)| at);
     let what = Call::Open { leader: leader.leader, epoch: leader.epoch, first, fresh };
-    if !sender.send(to.node, RegionMessage { group, session: id, counter, what })
-        || !announce_confirmations(to.node, group, id, sender)
+    if !sender.send(to.node, way, RegionMessage { group, session: id, counter, what })
+        || !announce_confirmations(to.node, way, group, id, sender)
     {
         return;
     }
     for (sequence, slot) in session.slots().take_while(|(sequence, _)| with_fresh || *sequence < fresh) {
         let sent = match slot {
-            Some(pending) => send(group, id, counter, sequence, first, pending, to, sender),
-            None => sender.send(to.node, RegionMessage { group, session: id, counter, what: Call::Skip { sequence } }),
+            Some(pending) => send(group, id, counter, sequence, first, pending, to, way, sender),
+            None => {
+                sender.send(to.node, way, RegionMessage { group, session: id, counter, what: Call::Skip { sequence } })
+            }
         };
         if !sent {
             return;
@@ -561,11 +585,12 @@ fn send(
     floor: u64,
     pending: &mut Pending,
     to: LeaderId,
+    way: Way,
     sender: &FrameSender,
 ) -> bool {
     let (entity, body, lineage) = (pending.entity.clone(), pending.body.clone(), pending.lineage.clone());
     let request = Request { sequence, floor, entity, tag: pending.tag, access: pending.access, body, lineage };
-    let sent = sender.send(to.node, RegionMessage { group, session, counter, what: Call::Request(request) });
+    let sent = sender.send(to.node, way, RegionMessage { group, session, counter, what: Call::Request(request) });
     if sent && pending.sent_to.replace(to).is_some() {
         sender.meters.repeated(session.entity_type);
     }

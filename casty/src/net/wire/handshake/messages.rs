@@ -33,6 +33,16 @@ pub(crate) enum Purpose {
     /// A client calls the cluster through the acceptor, without being a node. Frames go both ways. The nonce grows with
     /// every connection that the client makes, to any node. Frames of an earlier connection are stale.
     Client { nonce: u64 },
+    /// As `Client`, for a further connection of a client that has a gateway. It gives up its place to the only connection of another
+    /// client. Level 2.
+    Direct { nonce: u64 },
+}
+
+impl Purpose {
+    /// Returns whether the dialler is a client.
+    pub(crate) fn is_of_client(self) -> bool {
+        matches!(self, Self::Client { .. } | Self::Direct { .. })
+    }
 }
 
 /// The reason why an acceptor refuses a connection. `yours` refers to the dialler, `mine` to the acceptor.
