@@ -24,23 +24,27 @@ const SIMULATED_TURN: Duration = Duration::from_millis(1);
 const SENDS_PER_UNIT: u32 = 32;
 
 thread_local! {
-    /// The number of sends that have succeeded on this thread, and whether the last unit that they wanted was missing.
-    static SENT: Cell<(u32, bool)> = const { Cell::new((0, false)) };
+    /// The number of sends that have succeeded on this thread.
+    static SENT: Cell<u32> = const { Cell::new(0) };
+
+    /// Whether the last unit that these sends wanted was missing.
+    static WAS_MISSING: Cell<bool> = const { Cell::new(false) };
 }
 
 /// Counts a send that has succeeded. Returns whether its task has to yield.
 #[inline]
 pub(super) fn has_sent_for_long(cx: &mut Context<'_>) -> bool {
-    let (sent, was_missing) = SENT.get();
-    SENT.set((sent.wrapping_add(1), was_missing));
+    let sent = SENT.get();
+    SENT.set(sent.wrapping_add(1));
     sent.is_multiple_of(SENDS_PER_UNIT) && lacks_second_unit(cx)
 }
 
 /// Spends a unit. If the previous one was missing too, no other operation of the task's loop yields.
 #[cold]
 fn lacks_second_unit(cx: &mut Context<'_>) -> bool {
-    let ((sent, was_missing), is_missing) = (SENT.get(), !spend_unit(cx));
-    SENT.set((sent, is_missing && !was_missing));
+    let was_missing = WAS_MISSING.get();
+    let is_missing = !spend_unit(cx);
+    WAS_MISSING.set(is_missing && !was_missing);
     is_missing && was_missing
 }
 

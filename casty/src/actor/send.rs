@@ -2,6 +2,7 @@
 
 use std::future::{Future, poll_fn};
 use std::marker::PhantomData;
+use std::mem::ManuallyDrop;
 use std::pin::Pin;
 use std::task::{Context, Poll, ready};
 
@@ -20,16 +21,18 @@ use super::{Actor, Handles, Message, Rejected, Target};
 #[must_use = "nothing is sent until it is awaited"]
 pub struct SendRequest<'a, A: Handles<M>, T: Target<A>, M> {
     to: &'a T,
-    msg: Option<A::Msg>,
+    // Most sends end with nothing left in these fields. `drop` checks that inline, and drops them in a cold function.
+    msg: ManuallyDrop<Option<A::Msg>>,
     ticket: Option<u64>,
-    result: Postponed<Result<(), Rejected<A::Msg>>>,
+    result: ManuallyDrop<Postponed<Result<(), Rejected<A::Msg>>>>,
     message: PhantomData<fn() -> M>,
 }
 
 impl<'a, A: Handles<M>, T: Target<A>, M: Message> SendRequest<'a, A, T, M> {
     #[inline]
     pub(super) fn new(to: &'a T, msg: Option<A::Msg>) -> Self {
-        Self { to, msg, ticket: None, result: Postponed::NONE, message: PhantomData }
+        let result = ManuallyDrop::new(Postponed::NONE);
+        Self { to, msg: ManuallyDrop::new(msg), ticket: None, result, message: PhantomData }
     }
 }
 
@@ -58,9 +61,21 @@ impl<A: Handles<M>, T: Target<A>, M: Message> Future for SendRequest<'_, A, T, M
 impl<A: Handles<M>, T: Target<A>, M> Drop for SendRequest<'_, A, T, M> {
     #[inline]
     fn drop(&mut self) {
+        if self.msg.is_some() || self.ticket.is_some() || self.result.is_some() {
+            self.abandon();
+        }
+    }
+}
+
+impl<A: Handles<M>, T: Target<A>, M> SendRequest<'_, A, T, M> {
+    #[cold]
+    #[inline(never)]
+    fn abandon(&mut self) {
         if let Some(ticket) = self.ticket.take() {
             self.to.cancel(ticket);
         }
+        *self.msg = None;
+        *self.result = Postponed::NONE;
     }
 }
 
