@@ -96,6 +96,19 @@ pub(super) fn read(journal: &[u8], epoch: u64) -> Result<(Vec<Work>, FramePlace)
     Ok((work, place))
 }
 
+/// Returns where the frames end that have the epoch of the first one.
+#[cfg(feature = "testkit")]
+pub(super) fn ends(journal: &[u8]) -> Vec<u64> {
+    let Some(epoch) = journal.get(8..).and_then(<[u8]>::first_chunk) else { return Vec::new() };
+    let mut place = FramePlace::first(u64::from_le_bytes(*epoch));
+    let mut ends = Vec::new();
+    while let Some(content) = place.content_in(journal) {
+        place.offset += (HEADER + content.len()) as u64;
+        ends.push(place.offset);
+    }
+    ends
+}
+
 impl Change {
     /// Returns the change that work makes. `None` if a file without it is complete too.
     fn of(work: &Work) -> Option<Self> {

@@ -16,7 +16,7 @@ use redb::{BackendError, StorageBackend};
 use crate::base::line;
 
 /// The interval between two attempts to write to a full disk.
-const PERIOD: Duration = Duration::from_millis(250);
+pub(super) const PERIOD: Duration = Duration::from_millis(250);
 
 /// A buffer for unsynced writes that is larger than this is freed after the sync.
 const REUSED_BYTES: usize = 1 << 20;
@@ -54,6 +54,12 @@ impl FullDisk {
     /// Returns whether a write waits for space.
     pub(super) fn waits(&self) -> bool {
         self.waits.load(Ordering::Relaxed)
+    }
+
+    /// Sets whether a write to a simulated disk waits for space. The simulator cannot block a thread.
+    #[cfg(feature = "testkit")]
+    pub(super) fn set_waits(&self, waits: bool) {
+        self.waits.store(waits, Ordering::Relaxed);
     }
 
     /// Waits until the next attempt. Returns `false` if there is none, because writes may not wait.

@@ -13,10 +13,11 @@ use tokio::time::sleep;
 
 use super::commits::Journal;
 use super::file::{FILE, StoreFile, builder};
+use super::full_disk::{self, FullDisk};
 use super::lazy_journal::LazyJournal;
 use super::synced_journal::JournalFolder;
 use super::unsynced::{LastRun, Marker};
-use super::{DiskSettings, DiskStores, Identity, StoreError, copies, tables};
+use super::{DiskSettings, DiskStores, Identity, StoreError, copies, frames, tables};
 
 /// A disk in memory. It outlives the process that uses it. When the process ends, its handle to the disk stops working.
 #[derive(Clone, Debug, Default)]
@@ -27,6 +28,8 @@ pub(crate) struct SimulatedDisk {
     is_lazy: bool,
     /// Whether the machine has stopped since the last process wrote the disk.
     stopped: bool,
+    /// Whether a synced frame of the journal was damaged since then.
+    is_damaged: bool,
 }
 
 /// A file in memory.
@@ -48,6 +51,10 @@ struct State {
     process_ended: bool,
     /// Whether writes and syncs fail.
     failed: bool,
+    /// Whether syncs wait for space.
+    is_full: bool,
+    /// Whether syncs fail for lack of space. As on Linux, no later sync writes their data.
+    drops_syncs: bool,
     /// Whether the process ends before the next write that completes a synced transaction.
     kills_at_sync: bool,
 }
@@ -112,6 +119,23 @@ impl SimulatedDisk {
         self.files().for_each(|file| file.0.lock().failed = true);
     }
 
+    /// Sets whether the disk is full. Commits then wait, and syncs of the synced journal fail.
+    pub(crate) fn set_full(&self, is_full: bool) {
+        self.file.0.lock().is_full = is_full;
+        self.journal.0.lock().drops_syncs = is_full && !self.is_lazy;
+    }
+
+    /// Flips a bit in a synced frame of the journal that another frame follows, if there is one. No process may use the disk.
+    pub(crate) fn damage_journal(&mut self, seed: u64) {
+        let mut bytes = self.journal.0.lock().bytes.clone();
+        // Damage to the last frame looks like a write that was never acknowledged.
+        let Some(&end) = frames::ends(&bytes).iter().rev().nth(1).filter(|_| !self.is_lazy) else { return };
+        let mut rng = StdRng::seed_from_u64(seed);
+        bytes[rng.random_range(0..end) as usize] ^= 1 << rng.random_range(0..8);
+        self.journal = SimulatedFile::with(bytes);
+        self.is_damaged = true;
+    }
+
     /// Sets whether the process ends just before its next synced transaction is complete.
     pub(crate) fn kill_at_sync(&self, kills: bool) {
         self.file.0.lock().kills_at_sync = kills;
@@ -131,13 +155,18 @@ impl SimulatedDisk {
         self.is_lazy
     }
 
-    /// Returns whether the machine has stopped since the last process wrote the disk, so that it may lack writes.
-    pub(crate) fn has_stopped(&self) -> bool {
-        self.stopped && self.is_lazy
+    /// Returns whether the disk may lack writes that the last process has acknowledged.
+    pub(crate) fn may_lack_writes(&self) -> bool {
+        self.stopped && self.is_lazy || self.is_damaged
     }
 
     /// Waits until all syncs that have begun are complete.
-    pub(super) async fn finish_syncs(&self) {
+    pub(super) async fn finish_syncs(&self, full_disk: &FullDisk) {
+        while self.file.lacks_space() {
+            full_disk.set_waits(true);
+            sleep(full_disk::PERIOD).await;
+        }
+        full_disk.set_waits(false);
         for file in self.files() {
             file.finish_syncs().await;
         }
@@ -145,14 +174,20 @@ impl SimulatedDisk {
 
     /// Kills the process, and returns the disk as the next process finds it, with all writes.
     pub(crate) fn after_kill(&self) -> Self {
-        Self { file: self.file.after_kill(), journal: self.journal.after_kill(), stopped: false, ..*self }
+        Self {
+            file: self.file.after_kill(),
+            journal: self.journal.after_kill(),
+            stopped: false,
+            is_damaged: false,
+            ..*self
+        }
     }
 
     /// Cuts the power, and returns the disk as the next process finds it: with all synced writes, and with some of the unsynced
     /// ones, chosen by `seed`. One of them may be torn.
     pub(crate) fn after_power_loss(&self, seed: u64) -> Self {
         let journal = self.journal.after_power_loss(seed ^ 1);
-        Self { file: self.file.after_power_loss(seed), journal, stopped: true, ..*self }
+        Self { file: self.file.after_power_loss(seed), journal, stopped: true, is_damaged: false, ..*self }
     }
 
     fn files(&self) -> impl Iterator<Item = &SimulatedFile> {
@@ -181,6 +216,12 @@ impl SimulatedFile {
             drop(self.sync_data());
             self.finish_syncs().await;
         }
+    }
+
+    /// Returns whether a sync waits for space.
+    fn lacks_space(&self) -> bool {
+        let state = self.0.lock();
+        state.is_full && state.syncs() > 0
     }
 
     async fn finish_syncs(&self) {
@@ -299,6 +340,12 @@ impl StorageBackend for SimulatedFile {
         let mut state = self.0.lock();
         if state.failed {
             return state.check();
+        }
+        if state.drops_syncs {
+            if let Some(writes) = state.unsynced.last_mut() {
+                writes.clear();
+            }
+            return Err(io::ErrorKind::StorageFull.into());
         }
         if !state.process_ended && state.unsynced.last().is_some_and(|part| !part.is_empty()) {
             state.unsynced.push(Vec::new());

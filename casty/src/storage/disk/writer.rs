@@ -88,6 +88,7 @@ impl Writer {
     /// `disk` says.
     #[cfg(feature = "testkit")]
     pub(super) fn simulate(file: StoreFile, newest: u32, disk: SimulatedDisk) -> Self {
+        let full_disk = file.full_disk.clone();
         let (writer, mut work) = Self::new(file, newest, Meters::new(""));
         tokio::spawn(async move {
             loop {
@@ -98,7 +99,7 @@ impl Writer {
                     continue;
                 };
                 let follow_up = work.write(&batch);
-                disk.finish_syncs().await;
+                disk.finish_syncs(&full_disk).await;
                 // The real duration is not part of the simulation, so nothing may depend on it.
                 work.end(batch, Duration::ZERO, follow_up);
             }

@@ -75,6 +75,11 @@ pub enum FaultKind {
     Split,
     /// A node hands the leadership of one of its groups to another voter. The cluster may move it back.
     Move,
+    /// The disk of a node is full for a while, or until the node restarts. Only occurs in a cluster with disks.
+    FullDisk,
+    /// A machine loses power, and a bit flips in an acknowledged frame of its journal. Only occurs in a cluster with disks, and only while
+    /// other replicas have all that the node has acknowledged.
+    DamagedJournal,
 }
 
 impl FaultKind {
@@ -112,12 +117,22 @@ impl FaultKind {
             Self::LostWrites,
             Self::Split,
             Self::Move,
+            Self::FullDisk,
+            Self::DamagedJournal,
         ])
     }
 
     /// Whether the fault can only occur in, or only be survived by, a cluster with disks.
     fn needs_disks(self) -> bool {
-        matches!(self, Self::Blackout | Self::FailedDisk | Self::KillDuringWrite | Self::LostWrites)
+        matches!(
+            self,
+            Self::Blackout
+                | Self::FailedDisk
+                | Self::KillDuringWrite
+                | Self::LostWrites
+                | Self::FullDisk
+                | Self::DamagedJournal
+        )
     }
 }
 
@@ -230,6 +245,12 @@ pub(super) enum Fault {
     FailedDisk {
         node: usize,
     },
+    FullDisk {
+        node: usize,
+    },
+    DamagedJournal {
+        node: usize,
+    },
     /// The machine comes back with a new node id and without its data.
     NewName {
         node: usize,
@@ -295,6 +316,8 @@ impl fmt::Display for Fault {
             Self::KillDuringWrite { node } => write!(f, "node-{node} is killed if it syncs its file"),
             Self::LostWrites { .. } => write!(f, "all nodes with replicas lose power and their latest writes"),
             Self::FailedDisk { node } => write!(f, "the disk of node-{node} fails"),
+            Self::FullDisk { node } => write!(f, "the disk of node-{node} is full"),
+            Self::DamagedJournal { node } => write!(f, "node-{node} loses power, and its journal may be damaged"),
             Self::NewName { node } => write!(f, "node-{node} is killed, and comes back with a new name"),
             Self::ReusedAddress { node } => {
                 write!(f, "node-{node} is killed, and a node of another cluster gets its address")

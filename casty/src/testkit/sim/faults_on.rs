@@ -51,6 +51,15 @@ impl ActiveFaults {
                 nodes.iter().for_each(|node| _ = hosts[*node].crash(true, true));
             }
             Fault::KillDuringWrite { node } => hosts[*node].kill_at_sync(true),
+            Fault::FullDisk { node } => hosts[*node].set_disk_full(true),
+            Fault::DamagedJournal { node } => {
+                let is_spare = is_spare(hosts, *node) && hosts[*node].incarnation().is_some();
+                let is_sole_voter = !Losses::if_lost(hosts, &[*node]).is_empty();
+                self.crash(hosts, *node, true);
+                if is_spare && !is_sole_voter {
+                    hosts[*node].damage_journal();
+                }
+            }
             Fault::Leave { node } => return hosts[*node].leave(),
             Fault::Restart { node } => return hosts[*node].shut_down(),
             Fault::Move { node, choice } => return hosts[*node].move_group(*choice),
@@ -78,7 +87,10 @@ impl ActiveFaults {
                 hosts[node].take_back();
             }
             match fault {
-                Fault::Crash { node, .. } | Fault::NewName { node } | Fault::ReusedAddress { node }
+                Fault::Crash { node, .. }
+                | Fault::NewName { node }
+                | Fault::ReusedAddress { node }
+                | Fault::DamagedJournal { node }
                     if !self.is_down(node) =>
                 {
                     to_boot.push(node);
@@ -86,6 +98,7 @@ impl ActiveFaults {
                 Fault::ZoneLoss { nodes } | Fault::LostWrites { nodes } => {
                     to_boot.extend(nodes.into_iter().filter(|host| !self.is_down(*host)))
                 }
+                Fault::FullDisk { node } => hosts[node].set_disk_full(false),
                 Fault::KillDuringWrite { node } => hosts[node].kill_at_sync(false),
                 Fault::Blackout => to_boot.extend((0..hosts.len()).filter(|host| !self.is_down(*host))),
                 Fault::Pause { node, .. } | Fault::LeaveDuringPause { paused: node, .. } if !self.is_paused(node) => {
@@ -102,7 +115,10 @@ impl ActiveFaults {
     /// Whether a host is down because of a crash or a power failure.
     pub(super) fn is_down(&self, host: usize) -> bool {
         let is_down = |fault: &Fault| match fault {
-            Fault::Crash { node, .. } | Fault::NewName { node } | Fault::ReusedAddress { node } => *node == host,
+            Fault::Crash { node, .. }
+            | Fault::NewName { node }
+            | Fault::ReusedAddress { node }
+            | Fault::DamagedJournal { node } => *node == host,
             Fault::ZoneLoss { nodes } | Fault::LostWrites { nodes } => nodes.contains(&host),
             Fault::Blackout => true,
             _ => false,
@@ -112,11 +128,9 @@ impl ActiveFaults {
 
     /// Kills a node, or cuts the power of its machine.
     fn crash(&mut self, hosts: &mut [Host], node: usize, power: bool) {
-        // A node that has returned with a new name may leave a voter behind that never returns.
-        let loses = others_have_all_writes(hosts, node) && !hosts.iter().any(Host::was_renamed);
         // A sole voter is a majority.
         let losses = Losses::if_cut(hosts, &[node]);
-        let loses = loses && (self.may_lose || losses.is_empty());
+        let loses = is_spare(hosts, node) && (self.may_lose || losses.is_empty());
         if hosts[node].crash(power, loses) {
             self.losses.add(losses);
         }
@@ -144,6 +158,12 @@ impl ActiveFaults {
         }
         links
     }
+}
+
+/// Returns whether the other machines can make up for what a node has acknowledged.
+fn is_spare(hosts: &[Host], node: usize) -> bool {
+    // A node that has returned with a new name may leave a voter behind that never returns.
+    others_have_all_writes(hosts, node) && !hosts.iter().any(Host::was_renamed)
 }
 
 /// Returns whether all other machines have what their nodes have acknowledged. Otherwise, a loss here could be one too many.

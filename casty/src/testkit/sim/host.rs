@@ -365,12 +365,24 @@ impl Host {
         incarnation.process.node.lock().take();
         drop(std::mem::take(&mut *incarnation.process.programs.lock()));
         drop(incarnation.runtime);
-        self.disk.has_stopped()
+        self.disk.may_lack_writes()
     }
 
     /// Returns whether a loss of power can lose writes that the node has acknowledged.
     pub(super) fn is_lazy(&self) -> bool {
         self.setup.durable && self.disk.is_lazy()
+    }
+
+    /// Damages an acknowledged frame in the journal of a machine without a running node.
+    pub(super) fn damage_journal(&mut self) {
+        self.disk.damage_journal(self.process_seed());
+    }
+
+    /// Sets whether the disk of the running process is full.
+    pub(super) fn set_disk_full(&self, is_full: bool) {
+        if self.incarnation.is_some() {
+            self.disk.set_full(is_full);
+        }
     }
 
     /// Sets whether the running process is killed when it syncs its file.
@@ -397,7 +409,7 @@ impl Host {
             Ok::<_, std::io::Error>(log.bounds()?.last >= log.forgotten()?)
         };
         match self.incarnation.as_ref().map(|incarnation| &incarnation.disk) {
-            None => !self.disk.has_stopped(),
+            None => !self.disk.may_lack_writes(),
             Some(Disk::Memory(_)) => true,
             Some(Disk::Durable(stores, _)) => stores
                 .groups()

@@ -11,10 +11,16 @@ use crate::base::{CollectTree, GroupId, StableMap};
 pub(super) struct Losses(Vec<(ClusterGroup, u64)>);
 
 impl Losses {
-    /// Returns what may be lost if these machines lose their latest writes now.
+    /// Returns what may be lost if these machines lose power now.
     pub(super) fn if_cut(hosts: &[Host], cut: &[usize]) -> Self {
+        let lazy: Vec<_> = cut.iter().copied().filter(|host| hosts[*host].is_lazy()).collect();
+        Self::if_lost(hosts, &lazy)
+    }
+
+    /// Returns what may be lost if these machines lose their latest writes now.
+    pub(super) fn if_lost(hosts: &[Host], losing: &[usize]) -> Self {
         let running = || hosts.iter().filter_map(|host| Some((host, host.incarnation()?.process.node()?)));
-        let lossy = running().filter(|(host, _)| cut.contains(&host.number) && host.is_lazy());
+        let lossy = running().filter(|(host, _)| losing.contains(&host.number));
         let lossy: BTreeSet<_> = lossy.map(|(_, node)| node.me().key).collect_tree();
         let mut terms = StableMap::<ClusterGroup, u64>::default();
         for (_, node) in running() {

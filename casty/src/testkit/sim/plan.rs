@@ -90,6 +90,8 @@ impl Plan {
                 | FaultKind::KillDuringWrite
                 | FaultKind::LostWrites
                 | FaultKind::Move
+                | FaultKind::FullDisk
+                | FaultKind::DamagedJournal
         );
         let crashes = matches!(kind, FaultKind::Crash | FaultKind::PowerLoss | FaultKind::FailedDisk);
         if bootstrapping && (after_bootstrap || crashes != self.crashes_during_bootstrap) {
@@ -118,6 +120,8 @@ impl Plan {
             FaultKind::Restart => Fault::Restart { node },
             FaultKind::Move => Fault::Move { node, choice: self.rng.random() },
             FaultKind::FailedDisk => Fault::FailedDisk { node },
+            FaultKind::FullDisk => Fault::FullDisk { node },
+            FaultKind::DamagedJournal => Fault::DamagedJournal { node },
             FaultKind::KillDuringWrite => Fault::KillDuringWrite { node },
             FaultKind::LostWrites => Fault::LostWrites { nodes: (0..self.founders).collect() },
             FaultKind::NewName => Fault::NewName { node },
@@ -264,6 +268,8 @@ mod tests {
         assert!(all.iter().any(|(fault, _)| matches!(fault, Fault::Leave { .. })));
         assert!(all.iter().any(|(fault, _)| *fault == Fault::Blackout));
         assert!(all.iter().any(|(fault, _)| matches!(fault, Fault::FailedDisk { .. })));
+        assert!(all.iter().any(|(fault, _)| matches!(fault, Fault::FullDisk { .. })));
+        assert!(all.iter().any(|(fault, _)| matches!(fault, Fault::DamagedJournal { .. })));
         assert!(all.iter().any(|(fault, _)| matches!(fault, Fault::NewName { .. })));
         assert!(all.iter().any(|(fault, _)| matches!(fault, Fault::LeaveDuringPause { .. })));
         assert!(all.iter().any(|(fault, _)| matches!(fault, Fault::ReusedAddress { .. })));

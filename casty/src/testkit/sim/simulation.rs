@@ -342,6 +342,7 @@ impl Simulation {
         match fault {
             Fault::Crash { .. } | Fault::Restart { .. } if self.durable => true,
             Fault::Blackout | Fault::FailedDisk { .. } | Fault::KillDuringWrite { .. } => self.durable,
+            Fault::FullDisk { .. } | Fault::DamagedJournal { .. } => self.durable,
             // Afterwards, each group waits for all its voters.
             Fault::LostWrites { nodes } => {
                 let is_whole =
