@@ -92,8 +92,11 @@ async fn start_nodes(
 ) -> Result<(Vec<Node>, Entities<Account>), BoxError> {
     let mut nodes: Vec<Node> = Vec::new();
     for number in 0..3 {
-        let config =
-            NodeConfig::new("127.0.0.1:0").tls(Tls::insecure()).expected_size(3).seeds(nodes.iter().map(Node::address));
+        let config = NodeConfig::new("127.0.0.1:0")
+            .tls(Tls::insecure())
+            .expected_size(3)
+            .groups(3)
+            .seeds(nodes.iter().map(Node::address));
         nodes.push(Node::start(configure(number, config.propagator(OpenTelemetry))).await?);
     }
     for node in &nodes {

@@ -58,6 +58,11 @@ impl Cluster {
 
     /// Starts `size` nodes on a network in memory, and waits until they are ready. The clock of the test must be paused.
     pub async fn start_paused(size: usize, settings: impl Fn(NodeConfig) -> NodeConfig) -> Self {
+        Self::start_paused_with_defaults(size, |config| settings(several_groups(config, size))).await
+    }
+
+    /// Does the same, and leaves the number of groups to the cluster.
+    pub async fn start_paused_with_defaults(size: usize, settings: impl Fn(NodeConfig) -> NodeConfig) -> Self {
         let mut cluster = Self::empty().await;
         cluster.network = Network::in_memory();
         let address = |number: usize| format!("node-{}:{PORT}", number + 1);
@@ -392,6 +397,16 @@ pub async fn eventually(deadline: Duration, what: &str, mut condition: impl FnMu
 /// Returns the settings of node number `number`, counted from 1, in a cluster of `size` nodes. The ask timeout is
 /// [`DEADLINE`], because test machines are busy.
 pub fn config(number: usize, size: usize) -> NodeConfig {
+    several_groups(config_with_default_groups(number, size), size)
+}
+
+/// Gives a cluster the groups that it has once it is busy, so that each node leads one.
+fn several_groups(config: NodeConfig, size: usize) -> NodeConfig {
+    config.groups(size.max(3))
+}
+
+/// Returns the same settings as [`config`], and leaves the number of groups to the cluster.
+pub fn config_with_default_groups(number: usize, size: usize) -> NodeConfig {
     let config = insecure("127.0.0.1:0").node_id(format!("node-{number}")).expected_size(size);
     let config = config.ask_timeout(DEADLINE);
     // A cluster of one node is started without seeds.

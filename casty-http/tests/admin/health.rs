@@ -13,6 +13,7 @@ async fn cluster(size: usize, configure: impl Fn(usize, NodeConfig) -> NodeConfi
     for number in 1..=size {
         let config = config(number)
             .expected_size(size)
+            .groups(3)
             .remove_after(Duration::from_secs(600))
             .seeds(nodes.iter().map(Node::address));
         nodes.push(Node::start(configure(number, config)).await.unwrap());

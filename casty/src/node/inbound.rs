@@ -228,7 +228,7 @@ impl Inner {
             ControlMessage::Clock { time } => self.clock.hear(from, time),
             ControlMessage::Crowded(origins) => self.replicas.crowding().hear(from, origins),
             ControlMessage::Live(entities) => self.reconciler.loads.hear(from, entities),
-            ControlMessage::Split { group, first } => self.reconciler.want_split(group, first),
+            ControlMessage::Split { group, first } => _ = self.reconciler.want_split(group, first),
             ControlMessage::Poll { id, poll } => {
                 self.core.links().control(from, &ControlMessage::Polled { id, answer: self.polls.answer(poll) });
             }

@@ -150,6 +150,7 @@ fn start_tasks(inner: &Arc<Inner>, config: &NodeConfig) {
     inner.core.tasks().spawn(inner.meters.clone().run());
     inner.core.tasks().spawn(inner.clone().report_load());
     inner.core.tasks().spawn(inner.clone().split_large_tables(config.table_bytes_max()));
+    inner.core.tasks().spawn(inner.reconciler.clone().split_when_busy());
     inner.core.tasks().spawn(inner.gateway.clone().publish_level());
     inner.core.tasks().spawn(inner.clock.clone().run());
     inner.core.tasks().spawn(share_crowding(inner.replicas.crowding().clone(), inner.core.links().clone()));
@@ -185,7 +186,13 @@ fn assemble(
     let proposals = Arc::new(Proposals::new(core.clone()));
     let replicas = Arc::new(Replicas::new(core.clone(), proposals.clone(), entity_types.clone(), regions, config));
     let remove_after = config.effective_remove_after();
-    let reconciler = Arc::new(Reconciler::new(core.clone(), proposals.clone(), replicas.clone(), remove_after));
+    let reconciler = Arc::new(Reconciler::new(
+        core.clone(),
+        proposals.clone(),
+        replicas.clone(),
+        remove_after,
+        config.splits_when_busy(),
+    ));
     let clock = ClockExchange::new(core.clone());
     let events = Events::new(core.clone());
     let polls = Polls::new(core.clone(), entity_types.clone(), replicas.clone());

@@ -69,7 +69,7 @@ async fn a_backup_of_the_cluster_is_restored_under_another_name() {
         done.status.success() && said.starts_with("recovered the cluster \"copy\" with the node node-1"),
         "{done:?}"
     );
-    assert_eq!(said.lines().filter(|line| line.ends_with("; complete")).count(), 4, "{said}");
+    assert_eq!(said.lines().filter(|line| line.ends_with("; complete")).count(), 2, "{said}");
 }
 
 #[tokio::test]

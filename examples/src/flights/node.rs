@@ -29,6 +29,8 @@ pub async fn run(options: &NodeOptions) -> Result<(), FlightsError> {
         .tls(Tls::insecure())
         .node_id(options.id.as_str())
         .expected_size(usize::from(options.nodes))
+        // The load begins at once, so each node gets a share without waiting for a split.
+        .groups(usize::from(options.nodes).max(3))
         .durability(Durability::balanced().replicas(usize::from(options.replicas)))
         .seeds(options.seeds.clone());
     let node = Node::start(config).await.map_err(|error| failed("start", error.into()))?;

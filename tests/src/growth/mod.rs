@@ -171,7 +171,8 @@ impl Cluster {
         while self.nodes.len() < size {
             self.started += 1;
             let config = NodeConfig::new(address(self.started)).node_id(format!("node-{}", self.started));
-            let config = config.tls(Tls::insecure()).expected_size(FOUNDERS).seeds((1..=FOUNDERS).map(address));
+            let config =
+                config.tls(Tls::insecure()).expected_size(FOUNDERS).groups(FOUNDERS).seeds((1..=FOUNDERS).map(address));
             self.nodes.push(Node::start(config.net(self.net.clone())).await?);
         }
         let leaving = self.nodes.split_off(size);

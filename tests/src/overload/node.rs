@@ -22,7 +22,7 @@ const PAGE_BYTES: u64 = 4_096;
 pub(super) async fn run(number: usize, seed: Option<String>) -> io::Result<()> {
     let start = async {
         let config = NodeConfig::new("127.0.0.1:0").tls(Tls::insecure()).cluster_name("overload");
-        let config = config.node_id(format!("node-{number}")).expected_size(3);
+        let config = config.node_id(format!("node-{number}")).expected_size(3).groups(3);
         let node = Node::start(config.seeds([seed.unwrap_or_else(|| "127.0.0.1:1".to_owned())])).await?;
         println!("{}", node.address());
         node.ready().await?;

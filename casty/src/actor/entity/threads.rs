@@ -103,6 +103,11 @@ impl HandlerThreads {
             && self.users.lock().starved_since.is_some_and(|since| since.elapsed() >= BLOCKED_AFTER)
     }
 
+    /// Returns whether handlers wait for a thread.
+    pub(crate) fn are_awaited(&self) -> bool {
+        self.users.lock().waiting > 0
+    }
+
     /// Reports the handlers that hold a thread now to their hosts. They may never return.
     pub(crate) fn report_holders(&self) {
         let holders = self.users.lock().holders.clone();

@@ -26,6 +26,11 @@ impl LiveEntities {
         self.count.load(Ordering::Relaxed) >= self.max
     }
 
+    /// Returns whether the node has more than a quarter of the entities that it may have.
+    pub(crate) fn is_crowded(&self) -> bool {
+        self.count.load(Ordering::Relaxed) > self.max / 4
+    }
+
     /// Returns how many of the `ours` cells of one region should end, if all regions reduce theirs by the same
     /// fraction.
     pub(super) fn excess(&self, ours: usize) -> usize {

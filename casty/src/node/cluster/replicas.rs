@@ -69,6 +69,10 @@ impl Replicas {
         &self.regions
     }
 
+    pub(crate) fn live(&self) -> &LiveEntities {
+        &self.live
+    }
+
     /// Returns the origins whose recorded answers the replicas keep.
     pub(crate) fn origins(&self) -> &Arc<Origins> {
         &self.origins

@@ -3,8 +3,8 @@
 use super::NodeConfig;
 use crate::base::Level;
 
-/// The fewest data groups of a new cluster, unless it is set.
-const GROUPS_MIN: usize = 3;
+/// A cluster of up to this many nodes has one data group until its leader is busy, unless the number of groups is set.
+pub(crate) const ONE_GROUP_NODES_MAX: usize = 3;
 
 /// The most data groups that can be set. Further groups would have no ids for their children.
 pub(super) const GROUPS_MAX: usize = 256;
@@ -16,9 +16,13 @@ const MEMORY_TABLE_BYTES_MAX: u64 = 256 << 20;
 const DISK_TABLE_BYTES_MAX: u64 = 2 << 30;
 
 impl NodeConfig {
-    /// Sets with how many data groups the cluster is founded: 1 to 256. Default: one for each founder, and at least three.
+    /// Sets with how many data groups the cluster is founded: 1 to 256. Default: one for up to three founders, and one for each of
+    /// more founders.
     ///
-    /// Groups split when nodes join or tables grow, and they never merge. Few groups make large batches, which cost less for each write.
+    /// By default, a cluster of up to three nodes keeps its one group, and runs all entities on one node, until that node is short of
+    /// processor time or memory. If the number is set, groups also split to give each node its share of the entities.
+    ///
+    /// Groups split when nodes join or tables grow, each into 128 at most, and they never merge. Few groups make large batches, which cost less for each write.
     /// But the requests to a group pass through one task, so on machines with many cores, start with about one group for every four
     /// cores of the cluster.
     ///
@@ -39,8 +43,14 @@ impl NodeConfig {
 
     /// Returns with how many data groups this node wants to found a cluster. `None` if they may never split.
     pub(in crate::node) fn wanted_groups(&self) -> Option<u16> {
-        let groups = self.groups.unwrap_or(self.founders().max(GROUPS_MIN));
+        let by_default = if self.founders() <= ONE_GROUP_NODES_MAX { 1 } else { self.founders() };
+        let groups = self.groups.unwrap_or(by_default);
         u16::try_from(groups).ok().filter(|_| self.levels.newest.min(self.levels.max) >= Level::SPLITS)
+    }
+
+    /// Returns whether a small cluster keeps its one group until its leader is busy.
+    pub(in crate::node) fn splits_when_busy(&self) -> bool {
+        self.groups.is_none()
     }
 
     pub(in crate::node) fn table_bytes_max(&self) -> u64 {

@@ -17,6 +17,7 @@ use std::time::{Duration, SystemTime};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+pub(crate) use self::groups::ONE_GROUP_NODES_MAX;
 pub(crate) use self::levels::Levels;
 use super::Durability;
 use crate::actor::Provided;
@@ -465,7 +466,6 @@ impl NodeConfig {
     #[cfg(feature = "sim-core")]
     pub(crate) fn consensus(mut self, settings: RaftSettings, groups_per_founder: usize) -> Self {
         (self.raft, self.groups_per_founder) = (settings, groups_per_founder);
-        self.groups = Some((self.expected_size * groups_per_founder).max(1));
         self
     }
 

@@ -112,6 +112,8 @@ impl Simulation {
         let config =
             config.consensus(raft, sim.groups_per_node).ask_timeout(sim.ask_timeout).leave_patience(sim.leave_patience);
         let config = config.live_entities_max(live_entities_max(sim, seed));
+        // Most runs have several leaders from the start. The others have the default, which is one group for a small cluster.
+        let config = if seed % 5 == 4 { config } else { config.groups((nodes * sim.groups_per_node).max(1)) };
         let config = match sim.timeouts {
             Some((election, link)) => config.election_timeout(election).link_timeout(link),
             None => config,

@@ -89,6 +89,8 @@ impl Options {
         let config = insecure(&self.address)
             .node_id(self.id.as_str())
             .expected_size(*nodes)
+            // Faults have to meet several leaders.
+            .groups((*nodes).max(3))
             .durability(replication.replicas(*replicas))
             .ask_timeout(Duration::from_millis(*ask_timeout_ms))
             .remove_after(Duration::from_millis(*remove_after_ms));

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use casty::cluster::{Node, NodeConfig};
 use casty_tests::bank::{Account, Deposit};
-use casty_tests::cluster::{Cluster, DEADLINE, Folders, config, eventually, node, ready};
+use casty_tests::cluster::{Cluster, DEADLINE, Folders, config_with_default_groups, eventually, node, ready};
 use casty_tests::load::Load;
 use futures_util::future::join_all;
 use tokio::time::{interval, timeout};
@@ -14,8 +14,9 @@ use super::{accounts, assert_rounds, deposit, one_group};
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn founders_agree_on_the_number_of_groups() {
     type Setting = fn(NodeConfig) -> NodeConfig;
-    let cases: [(usize, Setting, usize); 5] = [
-        (1, |config| config, 3),
+    let cases: [(usize, Setting, usize); 6] = [
+        (1, |config| config, 1),
+        (3, |config| config, 1),
         (4, |config| config, 4),
         (2, |config| config.groups(5), 5),
         (2, |config| config.level_max(0), 8),
@@ -25,7 +26,8 @@ async fn founders_agree_on_the_number_of_groups() {
         let mut cluster = Cluster::empty().await;
         for number in 1..=size {
             let seeds: Vec<_> = cluster.live().map(|(_, node)| node.address()).collect();
-            let config = if seeds.is_empty() { config(number, size) } else { config(number, size).seeds(seeds) };
+            let config = config_with_default_groups(number, size);
+            let config = if seeds.is_empty() { config } else { config.seeds(seeds) };
             cluster.add(node(if number == size { of_last(config) } else { config }).await);
         }
         for (_, node) in cluster.live() {

@@ -1,5 +1,6 @@
 //! Tests of groups that split while the cluster runs.
 
+mod busy;
 mod calls;
 mod causes;
 mod obstacles;

@@ -7,6 +7,7 @@
 //! [`rebalance`](crate::entity::allocation::rebalance) for the placements. The [`Reconciler`] carries out the
 //! steps.
 
+mod busy;
 mod copies;
 mod loads;
 mod next;
@@ -70,6 +71,8 @@ pub(crate) struct Reconciler {
     replicas: Arc<Replicas>,
     /// How long a node may be unreachable before the cluster removes it.
     pub(crate) remove_after: Duration,
+    /// Whether the number of groups is left to the cluster.
+    splits_when_busy: bool,
     pub(crate) copies: Copies,
     pub(crate) loads: Loads,
     wake: Notify,
@@ -106,12 +109,14 @@ impl Reconciler {
         proposals: Arc<Proposals>,
         replicas: Arc<Replicas>,
         remove_after: Duration,
+        splits_when_busy: bool,
     ) -> Self {
         Self {
             core,
             proposals,
             replicas,
             remove_after,
+            splits_when_busy,
             copies: Copies::default(),
             loads: Loads::default(),
             wake: Notify::new(),
@@ -161,7 +166,7 @@ impl Reconciler {
     /// Asks the leader of a group to give the buckets from `first` on to a new group.
     pub(crate) fn ask_to_split(&self, group: GroupId, first: u8) {
         match self.core.router().leader(group).map(|leading| leading.leader.node) {
-            Some(leader) if leader == self.core.me() => self.want_split(group, first),
+            Some(leader) if leader == self.core.me() => _ = self.want_split(group, first),
             Some(leader) if self.core.links().supports(leader, Capability::Splits) => {
                 self.core.links().control(leader, &ControlMessage::Split { group, first });
             }
@@ -169,11 +174,13 @@ impl Reconciler {
         }
     }
 
-    /// Takes such a request. It has no effect if the group has already given up this bucket.
-    pub(crate) fn want_split(&self, group: GroupId, first: u8) {
-        if self.can_split(group, first) && self.under_way.lock().splits.want(group, first) {
+    /// Takes such a request. It has no effect if the group has already given up this bucket. Returns whether the request is new.
+    pub(crate) fn want_split(&self, group: GroupId, first: u8) -> bool {
+        let is_new = self.can_split(group, first) && self.under_way.lock().splits.want(group, first);
+        if is_new {
             self.wake();
         }
+        is_new
     }
 
     fn can_split(&self, group: GroupId, first: u8) -> bool {
@@ -367,7 +374,7 @@ impl Reconciler {
         let zones = under_way.zones.clone();
         let leaders =
             self.core.router().groups().iter().filter_map(|it| Some((it.group, it.leader?.leader.node))).collect();
-        let may_split = topology.level().number >= Level::SPLITS;
+        let may_split = topology.level().number >= Level::SPLITS && !self.keeps_one_group(topology);
         let view = View {
             members: joined,
             reachable,
@@ -418,7 +425,7 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn a_step_that_ends_at_once_is_not_repeated_without_a_pause() {
         let rig = Rig::new(&["a", "b"]).await;
-        let reconciler = Arc::new(Reconciler::new(rig.core, rig.proposals, rig.replicas, Duration::MAX));
+        let reconciler = Arc::new(Reconciler::new(rig.core, rig.proposals, rig.replicas, Duration::MAX, true));
         let begins = || reconciler.begin_step(GroupId(1), async {}.boxed());
         assert!(begins());
         sleep(BUSY_PERIOD / 2).await;
