@@ -35,6 +35,8 @@ pub struct Inspection {
     pub groups: Vec<InspectedGroup>,
     /// The manifest, if the file is that of a backup of the cluster. `node` is then the node that has written it.
     pub backup: Option<ClusterBackup>,
+    /// Whether the latest writes of the node may be missing, because they were not synced or its journal is damaged.
+    pub may_lack_writes: bool,
 }
 
 /// The stored data of a group on one node.
@@ -118,6 +120,7 @@ pub fn inspect(path: impl AsRef<Path>) -> Result<Inspection, RecoverError> {
     let identity = salvage.identity().clone();
     Ok(Inspection {
         file: salvage.file().to_owned(),
+        may_lack_writes: !salvage.is_synced(),
         node: identity.node,
         cluster: identity.cluster,
         nodes: known.nodes,
@@ -176,9 +179,12 @@ pub(crate) fn known(salvage: &OfflineFile, stored: &StoredGroup) -> Result<Known
 
 impl fmt::Display for Inspection {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { file, node, cluster, nodes, entity_types, groups, backup } = self;
+        let Self { file, node, cluster, nodes, entity_types, groups, backup, may_lack_writes } = self;
         writeln!(f, "{}: {} of the cluster {cluster:?}", file.display(), label(node))?;
         backup.iter().try_for_each(|backup| writeln!(f, "  {backup}"))?;
+        if *may_lack_writes {
+            writeln!(f, "  its latest writes may be missing: they were not synced, or its journal is damaged")?;
+        }
         let nodes: Vec<_> = nodes.iter().map(|node| label(node).to_string()).collect();
         writeln!(f, "  nodes: {}", nodes.join(", "))?;
         for (name, actor) in entity_types {

@@ -35,6 +35,8 @@ pub(super) fn config(group: GroupId, settings: &RaftSettings, may_elect: bool) -
         enable_elect: may_elect,
         // A leader that restarts has to stand for election like any other node.
         enable_leader_restore: Some(false),
+        // A follower whose disk has lost its last entries gets them again. It may not know of the loss.
+        allow_log_reversion: Some(true),
         backoff: "50ms, 100ms ..200ms".into(),
         ..Config::default()
     };

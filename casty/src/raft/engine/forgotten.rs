@@ -8,8 +8,6 @@
 //! - **If there is no leader, all other voters** say how far their logs go. A committed entry was acknowledged by a majority, so at least
 //!   one other voter has it, and the earlier log counts as long as the longest of these. Only if a majority of the machines stopped at the
 //!   same time can acknowledged entries be missing. The group then continues from the most recent log.
-//!
-//! The leader also learns that the follower's log has become shorter, which it would otherwise take for a fault.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -79,15 +77,11 @@ impl Forgotten {
 }
 
 impl OpenGroup {
-    /// Returns how far the log of this node goes. If this node leads, the log of `follower` may have become shorter.
-    pub(super) async fn log_end(&self, follower: NodeKey, me: NodeKey) -> Option<LogEnd> {
+    /// Returns how far the log of this node goes.
+    pub(super) fn log_end(&self, me: NodeKey) -> Option<LogEnd> {
         let raft = &self.core.raft;
         let now = LeadershipWatch::new(me, raft.server_metrics()).view();
         let leads = now.leader.filter(|_| now.leads);
-        if leads.is_some() {
-            // This fails for a node that is not in the group, and then does not matter.
-            drop(raft.trigger().allow_next_revert(&follower.0, true).await.ok()?);
-        }
         // The library publishes its own view a moment later.
         let last = self.log.bounds().ok()?.last;
         Some(LogEnd {
@@ -157,8 +151,8 @@ impl Engine {
         if is_lost {
             tracing::error!(
                 group = %self.group,
-                "the machines of most replicas stopped before their latest writes were synced; the group continues from the most \
-                 recent replica, and the last acknowledged changes may be missing"
+                "most replicas may lack their latest writes, after a loss of power or damage on a disk; the group continues from the \
+                 most recent replica, and the last acknowledged changes may be missing"
             );
         }
         longest

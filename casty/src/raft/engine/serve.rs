@@ -184,7 +184,7 @@ impl Mesh {
             Request::PreVote(_) if !open_group.may_elect() => None,
             Request::Vote(request) => raft.vote(request).await.map(Response::Vote).ok(),
             Request::PreVote(request) => raft.pre_vote(request).await.map(Response::Vote).ok(),
-            Request::LogEnd => open_group.log_end(from, self.me()).await.map(Response::LogEnd),
+            Request::LogEnd => open_group.log_end(self.me()).map(Response::LogEnd),
             Request::Transfer(_) if open_group.log.has_no_space() => None,
             Request::Transfer(request) => raft.handle_transfer_leader(request).await.map(Response::Transfer).ok(),
             // The leader sends the chunk again later, because it gets no reply in time.

@@ -64,8 +64,14 @@ impl StoreFile {
         let journal = journal().map_err(|why| StoreError::Io { file: self.path().to_owned(), why: why.into() })?;
         let (work, end) = self.guarded(|_| Ok(frames::read(&journal, epoch.number)?))?;
         let may_lack_writes = if epoch.is_synced {
+            let stamp = frames::stamp_in(&journal);
+            if stamp.max(frames::first_in(&journal).map(|first| first.epoch)) > Some(epoch.number) {
+                // Votes may be missing too, so the node must not even ask the others.
+                let why = "it lacks its latest writes, because its journal is of a later time".to_owned();
+                return Err(StoreError::Corrupted { file: self.path().to_owned(), why });
+            }
             // A loss of power tears only the last frame, which was not acknowledged. Anything else is damage.
-            journal.len() as u64 != SYNCED_JOURNAL_BYTES || end.is_followed_in(&journal)
+            journal.len() as u64 != SYNCED_JOURNAL_BYTES || stamp < epoch.stamp || end.is_followed_in(&journal)
         } else {
             last_run == LastRun::Stopped
         };
@@ -77,7 +83,7 @@ impl StoreFile {
         let Leftovers { work, was_synced, may_lack_writes } = leftovers;
         if *was_synced && *may_lack_writes {
             let file = self.path().with_file_name(JOURNAL);
-            tracing::warn!(file = %line(&file.display()), "the journal is damaged or missing; this node asks the other replicas for its latest entries");
+            tracing::warn!(file = %line(&file.display()), "the journal is damaged or missing; this node gets its latest entries from other replicas, and without one they are lost");
         }
         self.guarded(|database| {
             let write = database.begin_write()?;
@@ -112,7 +118,7 @@ impl StoreFile {
         }
         // The last space is for entries and votes.
         if self.space() == Space::Enough {
-            journal.begin();
+            journal.begin(self.read(tables::read_epoch)?.number);
         }
         // The marker is there before the file expects synced frames. Each release that finds it begins a new epoch, so lazy frames are
         // never taken for synced ones.
@@ -191,7 +197,12 @@ impl StoreFile {
             tables.append_all(&journal.backlog())?;
             apply(tables, work)
         };
-        self.transact(change, |write, _| {
+        self.transact(change, |mut write, _| {
+            if let Some(stamp) = journal.stamp() {
+                tables::expect_stamp(&write, stamp)?;
+                // Otherwise redb takes a damaged page of its last transaction for a torn one, and returns to the transaction before it.
+                write.set_two_phase_commit(true);
+            }
             let epoch = self.commit_next_epoch(write, goes_on)?;
             if goes_on {
                 journal.restart(epoch)

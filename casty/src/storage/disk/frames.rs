@@ -96,11 +96,27 @@ pub(super) fn read(journal: &[u8], epoch: u64) -> Result<(Vec<Work>, FramePlace)
     Ok((work, place))
 }
 
+/// Returns the end of a synced journal that is created in this epoch. It tells the journal from a blank file, and from an earlier one.
+pub(super) fn stamp(epoch: u64) -> Vec<u8> {
+    [epoch, stable_hash_parts(&[b"stamp", &epoch.to_le_bytes()])].map(u64::to_le_bytes).concat()
+}
+
+/// Returns the epoch in the stamp of a journal, if it has one.
+pub(super) fn stamp_in(journal: &[u8]) -> Option<u64> {
+    let end = journal.last_chunk::<16>()?;
+    Some(u64::from_le_bytes(*end.first_chunk()?)).filter(|epoch| stamp(*epoch) == end)
+}
+
+/// Returns the place of the first frame, if it is whole.
+pub(super) fn first_in(journal: &[u8]) -> Option<FramePlace> {
+    let first = FramePlace::first(u64::from_le_bytes(*journal.get(8..)?.first_chunk()?));
+    first.content_in(journal).map(|_| first)
+}
+
 /// Returns where the frames end that have the epoch of the first one.
 #[cfg(feature = "testkit")]
 pub(super) fn ends(journal: &[u8]) -> Vec<u64> {
-    let Some(epoch) = journal.get(8..).and_then(<[u8]>::first_chunk) else { return Vec::new() };
-    let mut place = FramePlace::first(u64::from_le_bytes(*epoch));
+    let Some(mut place) = first_in(journal) else { return Vec::new() };
     let mut ends = Vec::new();
     while let Some(content) = place.content_in(journal) {
         place.offset += (HEADER + content.len()) as u64;

@@ -10,7 +10,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use parking_lot::Mutex;
 use redb::StorageBackend;
 
-use super::frames::FramePlace;
+use super::frames::{self, FramePlace};
 use super::unsynced::Marker;
 use super::work::Work;
 use crate::base::{GroupId, line};
@@ -22,6 +22,9 @@ pub(super) const SYNCED_JOURNAL_BYTES: u64 = 1 << 20;
 /// The size of the writes that fill a new journal. After larger ones, Linux caches the file in larger pieces, and each sync of a frame
 /// handles a whole piece.
 const PAGE_BYTES: usize = 4_096;
+
+/// Where the frames end. The last page has the stamp, so that no write of a frame touches it.
+const FRAMES_END: u64 = SYNCED_JOURNAL_BYTES - PAGE_BYTES as u64;
 
 /// The file of the journal, or the lack of one.
 pub(super) trait JournalFolder: Send + Sync {
@@ -54,6 +57,8 @@ struct Open {
     /// Where the next frame begins. `None` until the file has recorded that its frames are synced.
     next: Option<FramePlace>,
     marker: Option<Marker>,
+    /// The epoch in the stamp.
+    stamp: u64,
 }
 
 /// The entries that are only in the journal.
@@ -69,9 +74,9 @@ impl SyncedJournal {
         Self { folder, open: Mutex::default(), backlog: Mutex::default(), has_failed: AtomicBool::new(false) }
     }
 
-    /// Prepares the file of the journal. If that fails, each write goes on getting a transaction.
-    pub(super) fn begin(&self) {
-        match self.create() {
+    /// Prepares the file of the journal, while the store's file has this epoch. If that fails, each write goes on getting a transaction.
+    pub(super) fn begin(&self, epoch: u64) {
+        match self.create(epoch) {
             Ok(open) => *self.open.lock() = Some(open),
             Err(error) => {
                 tracing::warn!(error = %line(&error), "cannot create the journal of the store; writes are slower until the next start");
@@ -83,14 +88,17 @@ impl SyncedJournal {
     }
 
     /// Writes the whole file once. Later syncs then need neither space nor a change of the file's length.
-    fn create(&self) -> io::Result<Open> {
+    fn create(&self, epoch: u64) -> io::Result<Open> {
         let file = self.folder.open()?;
         file.set_len(SYNCED_JOURNAL_BYTES)?;
-        for offset in (0..SYNCED_JOURNAL_BYTES).step_by(PAGE_BYTES) {
+        for offset in (0..FRAMES_END).step_by(PAGE_BYTES) {
             file.write(offset, &[0; PAGE_BYTES])?;
         }
+        // An earlier stamp stays until this write, so a loss of power meanwhile leaves no doubt.
+        let stamp = frames::stamp(epoch);
+        file.write(FRAMES_END, &[&[0; PAGE_BYTES][stamp.len()..], &stamp].concat())?;
         file.sync_data()?;
-        Ok(Open { file, next: None, marker: self.folder.mark()? })
+        Ok(Open { file, next: None, marker: self.folder.mark()?, stamp: epoch })
     }
 
     pub(super) fn may_begin(&self) -> bool {
@@ -101,6 +109,11 @@ impl SyncedJournal {
         self.open.lock().is_some()
     }
 
+    /// Returns the epoch in the stamp, if the journal has begun.
+    pub(super) fn stamp(&self) -> Option<u64> {
+        self.open.lock().as_ref().map(|open| open.stamp)
+    }
+
     /// Makes work durable. Returns `false` if it needs a transaction instead, because it does not belong into the journal, or because the
     /// journal is full or cannot be written.
     pub(super) fn add<'a>(&self, work: impl Iterator<Item = &'a Work> + Clone) -> bool {
@@ -108,7 +121,7 @@ impl SyncedJournal {
         let Some(Open { file, next, .. }) = &mut *open else { return false };
         // After any refusal, no frame follows in this epoch. A sync that has failed may have dropped data that a later one would not write.
         let Some(place) = next.take() else { return false };
-        let fits = |bytes: u64| place.offset + bytes <= SYNCED_JOURNAL_BYTES;
+        let fits = |bytes: u64| place.offset + bytes <= FRAMES_END;
         let belongs = |work: &Work| matches!(work, Work::Append(..)) && !work.is_promise();
         if !work.clone().all(belongs) || !fits(work.clone().map(Work::bytes).sum()) {
             return false;

@@ -49,6 +49,9 @@ const KEY_EPOCH: &str = "journal";
 /// The last epoch whose frames were synced before they were acknowledged. Earlier releases ignore it, and it is outdated when they have
 /// begun another epoch.
 const KEY_SYNCED_EPOCH: &str = "synced journal";
+
+/// The epoch in the [stamp](super::frames::stamp) of the synced journal.
+const KEY_STAMP: &str = "stamp of the journal";
 /// The level as two bytes, and the name of a release.
 pub(super) const KEY_LEVEL: &str = "level";
 
@@ -133,12 +136,23 @@ pub(super) struct Epoch {
     pub(super) number: u64,
     /// Whether each frame is synced before it is acknowledged.
     pub(super) is_synced: bool,
+    /// A synced journal has this stamp, or a later one.
+    pub(super) stamp: Option<u64>,
 }
 
 pub(super) fn read_epoch(read: &ReadTransaction) -> Result<Epoch, redb::Error> {
     let node = read.open_table(NODE)?;
     let number = epoch_in(&node, KEY_EPOCH)?.unwrap_or(0);
-    Ok(Epoch { number, is_synced: epoch_in(&node, KEY_SYNCED_EPOCH)? == Some(number) })
+    Ok(Epoch {
+        number,
+        is_synced: epoch_in(&node, KEY_SYNCED_EPOCH)? == Some(number),
+        stamp: epoch_in(&node, KEY_STAMP)?,
+    })
+}
+
+pub(super) fn expect_stamp(write: &WriteTransaction, epoch: u64) -> Result<(), redb::Error> {
+    write.open_table(NODE)?.insert(KEY_STAMP, &*Place::Node(KEY_STAMP).seal(&epoch.to_le_bytes()))?;
+    Ok(())
 }
 
 /// Makes all frames of the journal outdated, and returns the number of the next epoch.

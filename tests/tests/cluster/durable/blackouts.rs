@@ -1,7 +1,9 @@
 //! All machines lose power while their nodes sync every write, and have their latest entries only in their journals.
 
 use std::fs;
+use std::path::Path;
 
+use casty::admin::inspect;
 use casty::cluster::Entities;
 use casty_tests::bank::*;
 use casty_tests::cluster::{Cluster, DEADLINE, Folders, ready};
@@ -62,7 +64,35 @@ async fn nodes_with_damaged_journals_get_their_entries_from_the_last_one() {
         bytes[22] ^= 1;
         fs::write(journal, bytes).unwrap();
     }
+    let inspected = [0, 2].map(|number| inspect(folders.path(number)).unwrap().to_string().contains("may be missing"));
+    assert_eq!(inspected, [true, false]);
     cluster.begin_restart(&folders, 0..3).await;
+    assert_serves_all_accounts(&cluster).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_follower_that_does_not_know_of_its_lost_entries_gets_them_again() {
+    let (folders, earlier) = (Folders::new(3), Folders::new(1));
+    let mut cluster = Cluster::start_in_with(&folders, casty_tests::cluster::steady).await;
+    let accounts = accounts(&cluster, 0).await;
+    cluster.replicated(3).await;
+    cluster.quiet().await;
+    let copy = |from: &Path, to: &Path| {
+        for file in ["casty.redb", "casty.journal", "unsynced"] {
+            fs::copy(from.join(file), to.join(file)).unwrap();
+        }
+    };
+    copy(folders.path(2), earlier.path(0));
+    for user in 0..USERS {
+        assert_eq!(accounts.ask(format!("user-{user}"), Deposit { amount: user }).await, Ok(user));
+    }
+    cluster.quiet().await;
+    cluster.take(2).shutdown().await;
+    copy(earlier.path(0), folders.path(2));
+    cluster.begin_restart(&folders, [2]).await;
+    ready(cluster.node(2)).await;
+    // Node 0 has led a group all the time, and now needs node 2 for it.
+    cluster.crash(1);
     assert_serves_all_accounts(&cluster).await;
 }
 

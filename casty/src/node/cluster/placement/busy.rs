@@ -56,7 +56,8 @@ impl Reconciler {
             }
             match self.replicas.table(ONLY_GROUP).filter(|_| leads).map(|table| table.end()) {
                 Some(BUCKETS) if work.at >= calm_at + BUSY_AFTER => {
-                    if self.want_split(ONLY_GROUP, THIRDS[1]) {
+                    let is_new = self.want_split(ONLY_GROUP, THIRDS[1]);
+                    if is_new {
                         tracing::info!(
                             short_of = %label(&shortage.unwrap_or_default()),
                             "the leader of the only group is busy, so the group splits"

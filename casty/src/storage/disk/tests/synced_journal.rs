@@ -24,6 +24,9 @@ const VOTE: Vote = Vote { term: 4, node: 1, committed: true };
 /// The position that a log records if its end may be missing.
 const DOUBT: Option<LogPosition> = Some(LogPosition { term: 4, index: u64::MAX });
 
+/// The stored form of the first stamp.
+const STAMP: [u8; 16] = [1, 0, 0, 0, 0, 0, 0, 0, 177, 104, 11, 245, 240, 136, 113, 12];
+
 /// Returns a store whose file has a vote and entry 0, and whose journal has the entries up to `end`, each in a frame.
 fn with_frames(end: u64) -> (TempDir, DiskStores) {
     let folder = tempfile::tempdir().unwrap();
@@ -98,7 +101,8 @@ fn a_loss_of_power_leaves_no_doubt_also_if_another_follows_at_once() {
 fn a_bad_frame_is_a_torn_one_only_if_it_is_the_last() {
     let (folder, stores) = with_frames(2);
     let journal = || fs::read(folder.path().join(JOURNAL)).unwrap();
-    let end = || journal().iter().rposition(|byte| *byte != 0).unwrap() + 1;
+    // The last page has the stamp.
+    let end = || journal()[..4_096].iter().rposition(|byte| *byte != 0).unwrap() + 1;
     let mut ends = vec![end()];
     for index in 2..4 {
         durable(|done| stores.log(GROUP)?.append(entries(4, index..index + 1), done)).unwrap();
@@ -113,6 +117,45 @@ fn a_bad_frame_is_a_torn_one_only_if_it_is_the_last() {
             assert_eq!(found_in(copy.path()), expected, "byte {byte} of the frame at {start}");
         }
     }
+}
+
+#[test]
+fn a_blank_or_earlier_journal_is_doubted() {
+    let (first, _stores) = with_frames(5);
+    let earlier = fs::read(first.path().join(JOURNAL)).unwrap();
+    assert_eq!(earlier[earlier.len() - 16..], STAMP);
+    let folder = killed(first.path());
+    let stores = open(folder.path());
+    durable(|done| stores.log(GROUP)?.append(entries(4, 5..9), done)).unwrap();
+    for journal in [vec![0; earlier.len()], vec![0xa5; earlier.len()], earlier] {
+        let copy = after_a_blackout(folder.path());
+        fs::write(copy.path().join(JOURNAL), journal).unwrap();
+        assert_eq!(found_in(copy.path()), (entries(4, 0..5), DOUBT));
+    }
+}
+
+#[test]
+fn a_file_that_has_gone_back_is_refused() {
+    let (folder, stores) = with_frames(5);
+    let earlier = fs::read(folder.path().join(FILE)).unwrap();
+    let log = stores.log(GROUP).unwrap();
+    let vote = Vote { term: 5, ..VOTE };
+    durable(|done| log.save_vote(vote, done)).unwrap();
+    let current = fs::read(folder.path().join(FILE)).unwrap();
+    let vote_in = |file: &[u8]| {
+        let copy = after_a_blackout(folder.path());
+        fs::write(copy.path().join(FILE), file).unwrap();
+        OfflineFile::open(copy.path()).and_then(|file| file.group(GROUP)).map(|group| group.log.vote)
+    };
+    // Each page that the vote has written is damaged in turn.
+    let is_new = |at: &usize| current.get(*at..at + 4_096) != earlier.get(*at..at + 4_096);
+    for at in (4_096..current.len()).step_by(4_096).filter(is_new) {
+        let mut damaged = current.clone();
+        damaged[at + 20] ^= 4;
+        assert!(vote_in(&damaged).ok().is_none_or(|found| found == Some(vote)), "the page at {at}");
+    }
+    durable(|done| log.append(entries(5, 5..6), done)).unwrap();
+    assert!(vote_in(&earlier).unwrap_err().to_string().contains("its journal is of a later time"));
 }
 
 #[test]
