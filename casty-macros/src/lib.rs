@@ -11,6 +11,7 @@ mod message;
 mod path;
 mod persistent;
 mod self_type;
+mod sort_key;
 
 use proc_macro::TokenStream;
 
@@ -214,6 +215,10 @@ pub fn handler(_args: TokenStream, item: TokenStream) -> TokenStream {
 /// - `snapshot_every = 1000`: the number of events after which the fields are stored as a snapshot that replaces the events.
 ///   Default: 1000.
 /// - `upcast(1 = path)`: a `fn(Old) -> Event` that converts an event of version 1, which has another type, to the current type.
+/// - `maps(a, b)`: these fields are a `Map`, whose entries stay in the table. `maps(a(1 = path))` names a `fn(Old) -> Value` that converts
+///   the values of version 1 when they are read.
+/// - `index(a, name: Type = path)`: entities can be looked up by the field `a`, or by the values that a `fn(&Self)` returns in an `Option`
+///   or a collection. The macro generates the constants `BY_A` and `BY_NAME`.
 ///
 /// # What it generates
 ///
@@ -244,7 +249,18 @@ pub fn handler(_args: TokenStream, item: TokenStream) -> TokenStream {
 /// - a function with another signature
 /// - events without `impl EventSourced`, or that serde cannot serialize and deserialize
 /// - `snapshot_every = 0`
+/// - a `Map` that `maps(…)` does not name, maps together with events, and more than 16 maps or 8 indexes
+/// - a key or an indexed value that is no `SortKey`
 #[proc_macro_attribute]
 pub fn persistent(args: TokenStream, item: TokenStream) -> TokenStream {
     persistent::expand(args.into(), item.into()).into()
+}
+
+/// Lets a struct or an enum be the key of a map, or the value of an index.
+///
+/// The order is that of `#[derive(Ord)]`: by the variants and the fields as they are declared. Each field must be a `SortKey`. Stored keys
+/// depend on this order, so only add variants, and only at the end. With `#[sort_key(crate = path)]`, generated code finds casty there.
+#[proc_macro_derive(SortKey, attributes(sort_key))]
+pub fn sort_key(item: TokenStream) -> TokenStream {
+    sort_key::expand(item.into()).into()
 }

@@ -59,6 +59,12 @@ impl Casty {
         let colon = quote_spanned!(end=> :);
         quote!(#ty #colon #casty::#name)
     }
+
+    /// Returns the bound of a field that serde writes and reads.
+    pub(crate) fn wire_bound(self, ty: &impl ToTokens) -> TokenStream {
+        let has_map = ty.to_token_stream().into_iter().any(|token| token.to_string() == "Map");
+        self.bound(ty, if has_map { "WireFieldWithMap" } else { "WireField" })
+    }
 }
 
 /// Returns the same tokens, for which the compiler reports errors at `span`.

@@ -6,7 +6,9 @@ pub use inventory;
 pub use serde;
 
 pub use crate::actor::format_check::FormatCheck;
-pub use crate::actor::generated::{Checked, FieldType, NotSerde, ReadFuture, WireField, read_handler, write_handler};
+pub use crate::actor::generated::{
+    Checked, FieldType, NotSerde, ReadFuture, WireField, WireFieldWithMap, read_handler, write_handler,
+};
 pub use crate::actor::invocation::{ErrByDebug, ErrByDisplay, ErrByName, ErrText, note_err};
 pub use crate::actor::registration::{
     MessageOf, NotAnEntity, Origin, Outbound, Probe, Registered, Registration, decode_message, encode_message,
@@ -22,7 +24,11 @@ pub use crate::base::{BoxError, EntityId};
 pub use crate::codec::described::SelfDescribing;
 pub use crate::codec::{DecodeError, EncodeError, Shape, decode, encode_into, tag_of_version};
 pub use crate::self_describing;
+pub use crate::state::declared::{Declared, MapOf};
+pub use crate::state::index::{Index, IndexOf, IndexValues};
+pub use crate::state::map::{MapField, RawMap, convert_entry};
 pub use crate::state::read_event;
+pub use crate::state::sort_key::SortKey;
 pub use crate::state::{
     Emits, EventSourced, EventsOf, FieldOf, Layout, OldState, Persistent, Saver, ShowFields, StateError,
 };

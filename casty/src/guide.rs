@@ -11,6 +11,10 @@ pub mod entities {}
 #[doc = include_str!("docs/durable.md")]
 pub mod durable {}
 
+#[cfg(feature = "cluster")]
+#[doc = include_str!("docs/data.md")]
+pub mod data {}
+
 #[doc = include_str!("docs/state.md")]
 pub mod state {}
 

@@ -27,6 +27,7 @@ mod compat;
 pub mod config;
 #[cfg(feature = "cluster")]
 pub mod contract;
+pub mod data;
 pub mod durable;
 #[cfg(feature = "cluster")]
 mod entity;

@@ -168,7 +168,7 @@ fn checked_serde(model: &Model, at: &TokenStream) -> TokenStream {
     let (serde, field) = (path::serde(), path::serde_field());
     let bounds: Vec<String> = types.iter().map(|ty| format!("for<'a> {ty}: {field}")).collect();
     let bounds = bounds.join(", ");
-    let checks = types.iter().map(|ty| casty.bound(ty, "WireField"));
+    let checks = types.iter().map(|ty| casty.wire_bound(ty));
     quote! {
         const _: () = {
             #[allow(unused_imports)]

@@ -4,6 +4,7 @@ use std::collections::HashSet;
 
 use syn::{Data, Fields, Ident, Index, Member, Path, Type};
 
+use super::data::{self, MapArg};
 use super::history;
 use super::model::Model;
 use crate::errors::Errors;
@@ -16,6 +17,8 @@ pub(crate) struct Field<'a> {
     pub(crate) ty: &'a Type,
     /// The default value, for states of earlier versions that do not have the field.
     pub(crate) default: Option<FieldDefault<'a>>,
+    /// Set if the field is a map.
+    pub(crate) map: Option<&'a MapArg>,
 }
 
 /// The default value of a field.
@@ -28,6 +31,11 @@ pub(crate) enum FieldDefault<'a> {
 
 impl Field<'_> {
     /// Returns the name under which the field is stored.
+    pub(crate) fn stored_name(&self) -> String {
+        if self.map.is_some() { format!("{}[]", self.name()) } else { self.name() }
+    }
+
+    /// Returns the name of the field.
     pub(crate) fn name(&self) -> String {
         match &self.member {
             Member::Named(name) => unraw(name),
@@ -73,6 +81,12 @@ pub(crate) fn fields<'a>(model: &'a Model, errors: &mut Errors) -> Vec<Field<'a>
     for member in model.self_describing.iter().filter(|member| fields.iter().all(|field| field.member != **member)) {
         errors.add(member, "this field is not persistent: remove `#[self_describing]`");
     }
+    if !args.named.is_empty() {
+        // `maps(…)` makes its fields persistent too.
+        let is_map = |field: &Field<'_>| args.maps.iter().any(|map| unraw(&map.field) == field.name());
+        fields.extend(all(&data.fields, &args.named).into_iter().filter(is_map));
+    }
+    data::check(model, &mut fields, errors);
     history::check(model, &mut fields, errors);
     fields
 }
@@ -83,7 +97,7 @@ fn all<'a>(fields: &'a Fields, except: &[Ident]) -> Vec<Field<'a>> {
         .iter()
         .enumerate()
         .filter(|(_, field)| field.ident.as_ref().is_none_or(|name| !except.contains(name)))
-        .map(|(at, field)| Field { member: member((at, field.ident.clone())), ty: &field.ty, default: None })
+        .map(|(at, field)| Field { member: member((at, field.ident.clone())), ty: &field.ty, default: None, map: None })
         .collect()
 }
 
@@ -100,7 +114,9 @@ fn some<'a>(of: &Ident, fields: &'a Fields, names: &[Ident], errors: &mut Errors
         match field {
             None => errors.add(name, unknown(of, fields, name)),
             Some(_) if !seen.insert(name) => errors.add(name, format!("the field `{name}` is named twice")),
-            Some(field) => found.push(Field { member: Member::Named(name.clone()), ty: &field.ty, default: None }),
+            Some(field) => {
+                found.push(Field { member: Member::Named(name.clone()), ty: &field.ty, default: None, map: None })
+            }
         }
     }
     found

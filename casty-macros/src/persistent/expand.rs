@@ -4,6 +4,7 @@ use proc_macro2::TokenStream;
 use quote::{format_ident, quote, quote_spanned};
 
 use super::check::{Field, FieldDefault, unraw};
+use super::data;
 use super::model::Model;
 use crate::path::Casty;
 
@@ -12,21 +13,32 @@ pub(crate) fn persistent(model: &Model, fields: &[Field<'_>]) -> TokenStream {
     let (casty, item, ident) = (Casty, &model.item, &model.item.ident);
     let (impl_generics, ty_generics, where_clause) = item.generics.split_for_impl();
     let predicates = where_clause.map(|clause| clause.predicates.iter()).into_iter().flatten();
-    let types = fields.iter().map(|field| field.ty);
-    let checks = types.clone().map(|ty| casty.bound(ty, "WireField"));
+    let checks = fields
+        .iter()
+        .map(|field| if field.map.is_some() { casty.bound(field.ty, "MapField") } else { casty.wire_bound(field.ty) });
     // With `for<'a>` the compiler accepts a bound that does not hold. The check above then reports it once.
     let serde = quote!(#casty::serde);
-    let given = types.map(|ty| quote!(for<'a> #ty: #serde::Serialize + #serde::de::DeserializeOwned));
+    let given = fields.iter().map(|Field { ty, map, .. }| match map {
+        Some(_) => quote!(for<'a> #ty: #casty::MapField),
+        None => quote!(for<'a> #ty: #serde::Serialize + #serde::de::DeserializeOwned),
+    });
+    let data::Code { checks: data_checks, items: data_items, constants } = data::code(model, fields);
     let (layout, load) = (layout(model, fields), load(model, fields));
     let events = Events::of(model);
     let (event_checks, replay, emits) = (events.checks, events.replay, events.emits);
     let saves = fields.iter().map(|field| {
-        let (name, member) = (field.name(), &field.member);
+        let (name, member) = (field.stored_name(), &field.member);
+        if field.map.is_some() {
+            return quote!(saver.map(#name, #casty::MapField::raw(&self.#member))?;);
+        }
         let value = as_stored(model, field, quote!(self.#member));
         quote!(saver.field(#name, #value)?;)
     });
     let shows = fields.iter().map(|field| {
         let (name, member) = (field.name(), &field.member);
+        if field.map.is_some() {
+            return quote!(#casty::MapField::show(&self.#member, #name, show););
+        }
         quote!(show.field(#name, &self.#member);)
     });
     let save_default = save_default(model, fields);
@@ -44,6 +56,7 @@ pub(crate) fn persistent(model: &Model, fields: &[Field<'_>]) -> TokenStream {
             #(#checks,)*
             #(#given,)*
             #event_checks
+            #data_checks
         {
             const LAYOUT: &'static #casty::Layout = &#layout;
             const __KEEPS_ALL: bool = #keeps_all;
@@ -68,9 +81,11 @@ pub(crate) fn persistent(model: &Model, fields: &[Field<'_>]) -> TokenStream {
 
             #save_default
             #replay
+            #data_items
         }
 
         #emits
+        #constants
     }
 }
 
@@ -96,7 +111,7 @@ fn default_of(field: &Field<'_>) -> Option<TokenStream> {
 /// Returns `Persistent::save_default`, which only migrations use.
 fn save_default(model: &Model, fields: &[Field<'_>]) -> Option<TokenStream> {
     let casty = Casty;
-    let defaults = fields.iter().filter_map(|field| {
+    let defaults = fields.iter().filter(|field| field.map.is_none()).filter_map(|field| {
         let (name, ty, default) = (field.name(), field.ty, default_of(field)?);
         let value = as_stored(model, field, quote!(default()));
         Some(quote! {
@@ -171,7 +186,10 @@ fn layout(model: &Model, fields: &[Field<'_>]) -> TokenStream {
     // An invalid version has already been reported.
     let version = args.version().unwrap_or(1);
     let fields = fields.iter().map(|field| {
-        let (name, has_default, ty) = (field.name(), field.default.is_some(), field.ty);
+        let (name, has_default, ty) = (field.stored_name(), field.default.is_some(), field.ty);
+        if field.map.is_some() {
+            return quote!(#casty::FieldOf { name: #name, has_default: false, shape: <#ty as #casty::MapField>::VALUE });
+        }
         let ty = if model.self_describing.contains(&field.member) {
             quote!(#casty::SelfDescribing<#ty>)
         } else {
@@ -217,6 +235,9 @@ fn layout(model: &Model, fields: &[Field<'_>]) -> TokenStream {
 fn load(model: &Model, fields: &[Field<'_>]) -> TokenStream {
     let values: Vec<_> = (0..fields.len()).map(|at| format_ident!("_field{at}")).collect();
     let reads = fields.iter().zip(&values).map(|(field, value)| {
+        if let Some(map) = field.map {
+            return data::load(field, map, value, default_of(field));
+        }
         let (casty, name, ty) = (Casty, field.name(), field.ty);
         let (pattern, stored, or) = match model.self_describing.contains(&field.member) {
             true => (
@@ -249,7 +270,7 @@ fn load(model: &Model, fields: &[Field<'_>]) -> TokenStream {
 }
 
 /// Returns the item with a stub of `Persistent`, for an item with mistakes.
-pub(crate) fn stub(model: &Model) -> TokenStream {
+pub(crate) fn stub(model: &Model, fields: &[Field<'_>]) -> TokenStream {
     let (casty, item, ident) = (Casty, &model.item, &model.item.ident);
     let (impl_generics, ty_generics, where_clause) = item.generics.split_for_impl();
     let emits = model.args.events.as_ref().map(|event| {
@@ -259,9 +280,12 @@ pub(crate) fn stub(model: &Model) -> TokenStream {
             }
         }
     });
+    let constants =
+        data::constants(model, fields, |_| quote!(#casty::IndexOf { name: "", shape: #casty::Shape::of::<()> }));
     quote! {
         #item
         #emits
+        #constants
         impl #impl_generics #casty::Persistent for #ident #ty_generics #where_clause {
             const LAYOUT: &'static #casty::Layout = &#casty::Layout::NONE;
             fn save(&self, _: &mut #casty::Saver<'_>) -> ::core::result::Result<(), #casty::EncodeError> { loop {} }

@@ -28,7 +28,8 @@ pub(super) fn check<'a>(model: &'a Model, fields: &mut [Field<'a>], errors: &mut
     for name in &model.args.removed {
         check_removed(name, fields, &mut before, errors);
     }
-    for list in [&model.args.migrations, &model.args.upcasts] {
+    let conversions = model.args.maps.iter().map(|map| &map.conversions);
+    for list in [&model.args.migrations, &model.args.upcasts].into_iter().chain(conversions) {
         let mut from = HashSet::new();
         for migration in list {
             errors.take(check_older(&migration.from, version, &mut from));
@@ -58,8 +59,10 @@ fn check_back_to(args: &Args, version: u32) -> syn::Result<()> {
         true => format!("raise `back_to` to {first}, or remove it"),
         false => "remove `back_to`, because this deploy is one-way".to_owned(),
     };
-    let conversions = [("migrate", &args.migrations), ("upcast", &args.upcasts)];
-    let conversions = conversions.into_iter().flat_map(|(argument, list)| list.iter().map(move |it| (argument, it)));
+    let of_maps = args.maps.iter().map(|map| (map.field.to_string(), &map.conversions));
+    let conversions = [("migrate".to_owned(), &args.migrations), ("upcast".to_owned(), &args.upcasts)];
+    let conversions = conversions.into_iter().chain(of_maps);
+    let conversions = conversions.flat_map(|(argument, list)| list.iter().map(move |it| (argument.clone(), it)));
     let last = conversions.filter_map(|(argument, it)| Some((it.from.base10_parse::<u32>().ok()?, argument))).max();
     if let Some((from, argument)) = last.filter(|(from, _)| (back_to..version).contains(from)) {
         return refuse(format!(

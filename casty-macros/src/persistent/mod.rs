@@ -1,6 +1,7 @@
 //! The macro `#[persistent]`.
 
 mod check;
+mod data;
 mod expand;
 mod history;
 mod model;
@@ -22,6 +23,6 @@ pub(crate) fn expand(args: TokenStream, item: TokenStream) -> TokenStream {
     let fields = check::fields(&model, &mut errors);
     with_crate(model.args.krate.as_ref(), || match errors.into_error() {
         None => expand::persistent(&model, &fields),
-        Some(error) => fallback::with_errors(error, expand::stub(&model)),
+        Some(error) => fallback::with_errors(error, expand::stub(&model, &fields)),
     })
 }

@@ -4,6 +4,7 @@ use proc_macro2::{Span, TokenStream};
 use syn::parse::{Parse, ParseStream, Parser};
 use syn::{Data, DeriveInput, Ident, LitInt, Member, Path, Token, Type, parenthesized, punctuated::Punctuated};
 
+use super::data::{IndexArg, MapArg};
 use crate::attr;
 
 /// A type with persistent fields.
@@ -43,6 +44,10 @@ pub(crate) struct Args {
     pub(crate) snapshot_every: Option<LitInt>,
     /// The functions that convert events of older versions: `upcast(1 = path)`.
     pub(crate) upcasts: Vec<Migration>,
+    /// The fields that are maps: `maps(a, b(1 = path))`.
+    pub(crate) maps: Vec<MapArg>,
+    /// The indexes: `index(a, name: Type = path)`.
+    pub(crate) indexes: Vec<IndexArg>,
     /// Where generated code finds casty: `crate = path`.
     pub(crate) krate: Option<Path>,
 }
@@ -124,6 +129,8 @@ impl Args {
             "renamed" => self.renamed.extend(list.parse_terminated(Renamed::parse, Token![,])?),
             "migrate" => self.migrations.extend(list.parse_terminated(Migration::parse, Token![,])?),
             "upcast" => self.upcasts.extend(list.parse_terminated(Migration::parse, Token![,])?),
+            "maps" => self.maps.extend(list.parse_terminated(MapArg::parse, Token![,])?),
+            "index" => self.indexes.extend(list.parse_terminated(IndexArg::parse, Token![,])?),
             _ => return Err(unknown(&name)),
         }
         Ok(())
@@ -165,7 +172,8 @@ fn once<T>(place: &mut Option<T>, name: &Ident, value: T) -> syn::Result<()> {
 fn unknown(name: &Ident) -> syn::Error {
     let message = format!(
         "unknown argument `{name}`: `except(…)`, `version = …`, `back_to = …`, `default(…)`, `renamed(…)`, `removed(…)`, \
-         `migrate(…)`, `after_restore = …`, `events = …`, `snapshot_every = …`, `upcast(…)` and names of fields are allowed"
+         `migrate(…)`, `after_restore = …`, `events = …`, `snapshot_every = …`, `upcast(…)`, `maps(…)`, `index(…)` and \
+         names of fields are allowed"
     );
     syn::Error::new(name.span(), message)
 }

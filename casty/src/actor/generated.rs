@@ -43,6 +43,18 @@ pub trait WireField {}
 #[diagnostic::do_not_recommend]
 impl<T: Serialize + DeserializeOwned> WireField for T {}
 
+/// The same as [`WireField`], for a type that has the word `Map`. It gives a map in a wrong place an error of its own.
+#[diagnostic::on_unimplemented(
+    message = "a field of type `{Self}` cannot be sent to another node or stored",
+    label = "a `casty::data::Map` can only be a whole persistent field that `maps(…)` names",
+    note = "write `#[persistent(maps(the_field))]`; use tuples as keys in place of nested maps, and send entries in a `Vec`",
+    note = "any other type has to be `Serialize` and `Deserialize`"
+)]
+pub trait WireFieldWithMap {}
+
+#[diagnostic::do_not_recommend]
+impl<T: Serialize + DeserializeOwned> WireFieldWithMap for T {}
+
 /// Generated code implements this trait for each message, with the bound [`WireField`] for each field. The compiler then
 /// reports a field that does not support serde.
 pub trait Checked {}

@@ -26,11 +26,30 @@ pub enum Payload {
     ReminderName,
     /// The key of a request.
     Key,
+    /// A key in a map.
+    MapKey,
+    /// A value in a map.
+    MapValue,
+    /// All maps of the entity together.
+    Maps,
+    /// A value in an index.
+    IndexedValue,
 }
 
 impl Payload {
-    const ALL: [Self; 7] =
-        [Self::EntityId, Self::Message, Self::Reply, Self::State, Self::StoredMessage, Self::ReminderName, Self::Key];
+    const ALL: [Self; 11] = [
+        Self::EntityId,
+        Self::Message,
+        Self::Reply,
+        Self::State,
+        Self::StoredMessage,
+        Self::ReminderName,
+        Self::Key,
+        Self::MapKey,
+        Self::MapValue,
+        Self::Maps,
+        Self::IndexedValue,
+    ];
 
     const fn name(self) -> &'static str {
         match self {
@@ -41,6 +60,10 @@ impl Payload {
             Self::StoredMessage => "the stored message",
             Self::ReminderName => "the name of the reminder",
             Self::Key => "the key",
+            Self::MapKey => "a key in a map",
+            Self::MapValue => "a value in a map",
+            Self::Maps => "the content of the entity's maps",
+            Self::IndexedValue => "an indexed value",
         }
     }
 }

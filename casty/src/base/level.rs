@@ -59,6 +59,9 @@ impl Level {
     /// The level from which the meta group stores the `back_to` of a version.
     pub(crate) const BACK_TO: u16 = 2;
 
+    /// The level from which a table may have the rows of maps and indexes.
+    pub(crate) const DATA: u16 = 2;
+
     /// The level from which all nodes accept the direct connections of clients.
     pub(crate) const DIRECT_CONNECTIONS: u16 = 2;
 

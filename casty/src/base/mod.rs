@@ -15,6 +15,7 @@ mod lineage;
 mod list;
 pub(crate) mod meters;
 mod patience;
+mod range;
 mod request;
 mod rng;
 #[cfg(feature = "cluster")]
@@ -41,6 +42,8 @@ pub(crate) use lineage::Lineage;
 pub use lineage::TraceContext;
 pub(crate) use list::list;
 pub(crate) use patience::{Elapsed, ReusableTimeout};
+pub use range::RangeScan;
+pub(crate) use range::{Direction, Page, Span};
 pub use request::{Caller, Callers, RequestId, SessionId};
 pub(crate) use rng::ThreadRng;
 #[cfg(feature = "cluster")]

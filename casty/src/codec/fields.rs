@@ -54,6 +54,11 @@ pub(crate) fn needs_level(change: &[u8]) -> bool {
     change.first() == Some(&PATCHES) || change == DELETE
 }
 
+/// Returns whether an encoded change replaces the whole state.
+pub(crate) fn is_whole(change: &[u8]) -> bool {
+    matches!(change.first(), Some(&(WHOLE | SNAPSHOT)))
+}
+
 /// Returns the layout version of an encoded state.
 pub(crate) fn version_of(state: &[u8]) -> Option<u32> {
     decode_prefix(state).ok().map(|(version, _)| version)

@@ -89,6 +89,10 @@ fn line_of_state(reader: &mut Reader, kind: &str, rest: &str) -> Option<()> {
         "upcast" => {
             reader.upcast.insert(rest.parse().ok()?);
         }
+        "convert" => {
+            let (map, from) = rest.split_once(' ')?;
+            reader.converted.insert((map.to_owned(), from.parse().ok()?));
+        }
         "back_to" => {
             let older = 1..reader.shape.version;
             reader.back_to = Some(rest.parse().ok().filter(|back_to| older.contains(back_to))?);

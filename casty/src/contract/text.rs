@@ -50,6 +50,7 @@ fn write_state(reader: &Reader, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         reader.removed.iter().map(|name| format!("removed {name}")).collect(),
         reader.migrated.iter().map(|from| format!("migrate {from}")).collect(),
         reader.upcast.iter().map(|from| format!("upcast {from}")).collect(),
+        reader.converted.iter().map(|(map, from)| format!("convert {map} {from}")).collect(),
         reader.back_to.iter().map(|version| format!("back_to {version}")).collect(),
     ];
     lines.iter().flatten().try_for_each(|line| writeln!(f, "    {line}"))

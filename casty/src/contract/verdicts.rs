@@ -6,6 +6,7 @@ use super::changes::is_undo;
 use super::{ActorContract, Contract};
 use crate::base::list;
 use crate::codec::Fit;
+use crate::state::split_name;
 use crate::state::{Reader, Schemas, StateMismatch};
 
 /// Whether a deploy can be undone.
@@ -139,7 +140,9 @@ fn verdict_on_state(earlier: &Reader, later: &Reader, have_schemas: bool) -> Opt
         return None;
     }
     let added = later.shape.fields.keys().filter(|field| !earlier.shape.fields.contains_key(*field));
-    let added: Vec<_> = added.map(|field| format!("`{field}`")).collect();
+    let mut added: Vec<_> = added.map(|field| format!("`{}`", split_name(field).0)).collect();
+    // A map has two names in a shape.
+    added.dedup();
     let names = if added.is_empty() { "no field".to_owned() } else { list(&added, "and") };
     if later.back_to.is_some_and(|back_to| back_to <= before) {
         let reason =
@@ -167,6 +170,9 @@ fn obstacle(earlier: &Reader, later: &Reader, schemas: &Schemas) -> Option<Strin
     }
     if let Some(field) = later.removed.iter().find(|field| before == 1 || !earlier.removed.contains(*field)) {
         return Some(format!("removes `{field}`"));
+    }
+    if let Some((map, from)) = later.converted.iter().find(|(_, from)| *from >= before) {
+        return Some(format!("converts the values that version {from} has in `{map}`"));
     }
     match later.check_keeper(&earlier.shape, schemas.get(&before)) {
         Err(StateMismatch::BackToField { field, .. }) => Some(format!("changes the type of `{field}`")),

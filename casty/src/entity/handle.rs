@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use super::LookUp;
 use super::call::{AskEntity, SendEntity};
 use super::keyed::{Key, Keyed};
 use super::listing::{Ids, ScanError, Scanner};
@@ -26,6 +27,8 @@ use crate::actor::{
 };
 use crate::base::{self, EntityId, GroupId, Home, bucket_of};
 use crate::codec::tag;
+use crate::state::SortKey;
+use crate::state::index::Index;
 
 /// A started entity type: `N` shards of entities of the actor `A`, spread over the cluster.
 ///
@@ -152,6 +155,11 @@ impl<A: Registered> Entities<A> {
     /// Fails if a database keeps the entities, or if their group does not answer within the timeout of asks.
     pub fn exists<I: Into<EntityId>>(&self, id: I) -> impl Future<Output = Result<bool, ScanError>> + Send + use<A, I> {
         self.scanner().exists(id.into())
+    }
+
+    /// Begins a look-up of the entities by the values in an index. [The guide](crate::guide::data#indexes) has examples.
+    pub fn index<T: SortKey>(&self, index: Index<A, T>) -> LookUp<A, T> {
+        LookUp::new(self.scanner(), index.of())
     }
 
     fn scanner(&self) -> Scanner {

@@ -8,6 +8,7 @@ use super::listing::{Ids, ScanError, Scanner};
 use super::orders::{ACTIVITY, Activity};
 use super::scan::{Found, Wanted};
 use super::stuck::{Stuck, stuck_with_count};
+use super::table::MapEnds;
 use super::table::{Committed, StuckCount};
 use super::{Declaration, EntityTypes, ExternalStore, Router};
 use crate::base::{EntityId, GroupId, Level, label};
@@ -53,6 +54,14 @@ impl Inspector {
         };
         match found {
             Found::Entity(committed) => Ok(committed),
+            other => Err(self.scanner.error(self.group_of(id), other)),
+        }
+    }
+
+    /// Returns the first and last entries of an entity's maps.
+    pub(crate) async fn map_ends(&self, id: &EntityId) -> Result<MapEnds, ScanError> {
+        match self.scanner.ask_about(id, Wanted::MapEnds(id.as_str().to_owned())).await {
+            Found::MapEnds(ends) => Ok(ends),
             other => Err(self.scanner.error(self.group_of(id), other)),
         }
     }

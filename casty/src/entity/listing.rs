@@ -1,32 +1,41 @@
 //! The caller's side of [scans](super::scan): asks the groups of a type, and merges their pages.
 
-use std::cmp::Reverse;
-use std::collections::{BTreeSet, BinaryHeap};
+use std::collections::BTreeSet;
 use std::fmt;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream};
 use futures_util::{FutureExt, Stream, StreamExt, TryFutureExt, TryStreamExt};
 
+use tokio::time::{Instant, sleep};
+
 use super::Router;
+use super::builds::Build;
 use super::handle::EntityPath;
 use super::scan::{Found, Query, Wanted, shard_for};
 use super::shard::{group_of, id_in, slot_of};
-use super::table::{IdPage, IdRange};
+use super::table::{IdPage, IdRange, IndexPage, IndexRange};
 use crate::actor::{AskError, AskFailure};
-use crate::base::{BUCKETS, EntityId, GroupId, label};
+use crate::base::{BUCKETS, Direction, EntityId, GroupId, label};
 use crate::codec::tag;
 
-/// The number of ids that each group is asked for first. Many callers want only a few.
-const FIRST_PAGE: usize = 256;
+/// The number of ids or entries that each group is asked for first. Many callers want only a few.
+pub(super) const FIRST_PAGE: usize = 256;
+
+/// How long a look-up waits for an index that is being built. That is enough for a new type.
+const BUILDING_WAIT_MAX: Duration = Duration::from_secs(2);
+
+/// How often it asks again meanwhile.
+const BUILDING_PERIOD: Duration = Duration::from_millis(50);
 
 /// The number of groups that are asked for their first page at a time.
 pub(super) const GROUPS_AT_ONCE: usize = 16;
 
-/// Why [`ids`](super::Entities::ids), [`exists`](super::Entities::exists) or [`stuck`](super::Entities::stuck) has failed.
+/// Why [`ids`](super::Entities::ids), [`exists`](super::Entities::exists), [`stuck`](super::Entities::stuck) or a [look-up](super::LookUp) has failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ScanError {
@@ -47,6 +56,30 @@ pub enum ScanError {
         group: GroupId,
         /// The cause.
         reason: String,
+    },
+    /// An index does not have all entities yet, because it is new. Try again later.
+    #[error(
+        "cannot use an index of `{}` yet: group {group} has built it for {done} entities{}",
+        label(.entity_type),
+        .obstacle.as_ref().map(|why| format!("; {why}")).unwrap_or_default()
+    )]
+    Building {
+        /// The name of the entity type.
+        entity_type: String,
+        /// The group that lacks entities.
+        group: GroupId,
+        /// The number of its entities that are in the index.
+        done: u64,
+        /// Why the group does not get on, if it waits or an entity has failed.
+        obstacle: Option<String>,
+    },
+    /// An entry of an index is no value of its type.
+    #[error("cannot decode a value in the index `{index}` of `{}`: its type has changed; give the index a new name", label(.entity_type))]
+    Unreadable {
+        /// The name of the entity type.
+        entity_type: String,
+        /// The name of the index.
+        index: &'static str,
     },
 }
 
@@ -105,51 +138,51 @@ pub(super) struct Part {
     end: u8,
 }
 
-/// The ids of one group that the listing has not taken yet.
+/// The keys of one group that the caller has not taken yet.
 struct Source {
     part: Part,
-    ids: std::vec::IntoIter<String>,
-    /// Where its next page begins.
-    next: Option<Vec<u8>>,
+    keys: std::vec::IntoIter<Vec<u8>>,
+    /// How many keys its last page has had, or has counted.
+    count: usize,
+    /// Its next page.
+    next: Option<Wanted>,
 }
 
-/// A listing that has begun.
+/// A listing or a look-up that has begun.
 struct Merge {
     of: Scanner,
-    prefix: String,
+    direction: Direction,
     sources: Vec<Source>,
-    /// The first id of each source, with the number of the source.
-    firsts: BinaryHeap<Reverse<(String, usize)>>,
-    /// The sources whose first id is missing in `firsts`.
+    /// The first key of each source, with the number of the source.
+    firsts: BTreeSet<(Vec<u8>, usize)>,
+    /// The sources whose first key is missing in `firsts`.
     behind: Vec<usize>,
 }
 
 impl Merge {
-    async fn begin(of: Scanner, prefix: String, from: Vec<u8>) -> Result<Self, ScanError> {
-        let first = IdRange { prefix: prefix.clone(), from, limit: FIRST_PAGE };
-        let pages: Vec<_> = of.parts().into_iter().map(|part| of.clone().pages(part, first.clone()).boxed()).collect();
-        let sources = stream::iter(pages).buffered(GROUPS_AT_ONCE).boxed().try_concat().await?;
-        Ok(Self { of, prefix, firsts: BinaryHeap::new(), behind: (0..sources.len()).collect(), sources })
+    async fn begin(of: Scanner, first: Wanted, direction: Direction) -> Result<Self, ScanError> {
+        let sources = of.all_pages(of.parts().into_iter().map(|part| (part, first.clone())).collect()).await?;
+        Ok(Self { of, direction, firsts: BTreeSet::new(), behind: (0..sources.len()).collect(), sources })
     }
 
-    async fn next(mut self) -> Result<Option<(EntityId, Self)>, ScanError> {
+    async fn next(mut self) -> Result<Option<(Vec<u8>, Self)>, ScanError> {
         while let Some(number) = self.behind.pop() {
             let source = &mut self.sources[number];
-            if let Some(id) = source.ids.next() {
-                self.firsts.push(Reverse((id, number)));
-            } else if let Some(from) = source.next.take() {
-                let range = IdRange { prefix: self.prefix.clone(), from, limit: u32::MAX as usize };
+            if let Some(key) = source.keys.next() {
+                self.firsts.insert((key, number));
+            } else if let Some(next) = source.next.take() {
                 // There are several pages if the group has split meanwhile.
-                let mut pages = self.of.clone().pages(source.part, range).boxed().await?.into_iter();
+                let mut pages = self.of.clone().pages(source.part, next).boxed().await?.into_iter();
                 pages.next().into_iter().for_each(|first| *source = first);
                 let known = self.sources.len();
                 self.sources.extend(pages);
                 self.behind.extend((known..self.sources.len()).chain([number]));
             }
         }
-        let Some(Reverse((id, number))) = self.firsts.pop() else { return Ok(None) };
+        let first = if self.direction == Direction::Up { self.firsts.pop_first() } else { self.firsts.pop_last() };
+        let Some((key, number)) = first else { return Ok(None) };
         self.behind.push(number);
-        Ok(Some((id.into(), self)))
+        Ok(Some((key, self)))
     }
 }
 
@@ -165,26 +198,71 @@ impl Scanner {
     }
 
     fn list(self, prefix: String, from: Vec<u8>) -> BoxStream<'static, Result<EntityId, ScanError>> {
-        Merge::begin(self, prefix, from)
+        let keys = self.merged(Wanted::Ids(IdRange { prefix, from, limit: FIRST_PAGE }), Direction::Up);
+        keys.map_ok(|id| EntityId::from(&*String::from_utf8_lossy(&id))).boxed()
+    }
+
+    /// Returns the keys of all groups in one order. The stream ends after an error.
+    pub(super) fn merged(self, first: Wanted, direction: Direction) -> BoxStream<'static, Result<Vec<u8>, ScanError>> {
+        Merge::begin(self, first, direction)
             .map_ok(|merge| stream::try_unfold(merge, Merge::next))
             .try_flatten_stream()
             .fuse()
             .boxed()
     }
 
-    /// Returns the first ids of a range in each group that has buckets of a part.
-    async fn pages(self, part: Part, range: IdRange) -> Result<Vec<Source>, ScanError> {
-        let source = |(part, found): (Part, Found)| match found {
-            Found::Ids(IdPage { ids, next }) => Ok(Source { part, ids: ids.into_iter(), next }),
-            other => Err(self.error(part.group, other)),
+    /// Counts the entries in a range of an index, until there are `enough`.
+    pub(super) async fn count(self, range: IndexRange, enough: usize) -> Result<usize, ScanError> {
+        let mut open: Vec<_> = self.parts().into_iter().map(|part| (part, Wanted::Index(range.clone()))).collect();
+        let mut count = 0;
+        while !open.is_empty() && count < enough {
+            let sources = self.all_pages(open).await?;
+            count += sources.iter().map(|source| source.count).sum::<usize>();
+            open = sources.into_iter().filter_map(|source| Some((source.part, source.next?))).collect();
+        }
+        Ok(count.min(enough))
+    }
+
+    /// Asks each part for a page, several at a time.
+    fn all_pages(&self, wanted: Vec<(Part, Wanted)>) -> BoxFuture<'static, Result<Vec<Source>, ScanError>> {
+        let pages: Vec<_> = wanted.into_iter().map(|(part, wanted)| self.clone().pages(part, wanted).boxed()).collect();
+        stream::iter(pages).buffered(GROUPS_AT_ONCE).boxed().try_concat().boxed()
+    }
+
+    /// Returns a page of each group that has buckets of a part.
+    async fn pages(self, part: Part, wanted: Wanted) -> Result<Vec<Source>, ScanError> {
+        let began = Instant::now();
+        let mut answers = self.ask_all(part, wanted.clone()).await;
+        while answers.iter().any(|(_, found)| matches!(found, Found::Building(_)))
+            && began.elapsed() < BUILDING_WAIT_MAX
+        {
+            sleep(BUILDING_PERIOD).await;
+            answers = self.ask_all(part, wanted.clone()).await;
+        }
+        let source = |(part, found): (Part, Found)| match (found, &wanted) {
+            (Found::Ids(IdPage { ids, next }), Wanted::Ids(IdRange { prefix, .. })) => {
+                let next =
+                    next.map(|from| Wanted::Ids(IdRange { prefix: prefix.clone(), from, limit: u32::MAX as usize }));
+                let keys: Vec<_> = ids.into_iter().map(String::into_bytes).collect();
+                Ok(Source { part, count: keys.len(), keys: keys.into_iter(), next })
+            }
+            (Found::Index(IndexPage { keys, count, rest }), Wanted::Index(range)) => {
+                let limit = range.limit.saturating_mul(4).min(u32::MAX as usize);
+                let next = rest.map(|span| Wanted::Index(IndexRange { span, limit, ..*range }));
+                Ok(Source { part, keys: keys.into_iter(), count, next })
+            }
+            (other, _) => Err(self.error(part.group, other)),
         };
-        self.ask_all(part, Wanted::Ids(range)).await.into_iter().map(source).collect()
+        answers.into_iter().map(source).collect()
     }
 
     pub(super) fn error(&self, group: GroupId, found: Found) -> ScanError {
         let entity_type = self.name.to_string();
         let reason = match found {
             Found::InDatabase(store) => return ScanError::InDatabase { entity_type, store },
+            Found::Building(Build { done, obstacle, .. }) => {
+                return ScanError::Building { entity_type, group, done, obstacle };
+            }
             Found::Failed(reason) => reason,
             _ => "its leader has answered another question".to_owned(),
         };

@@ -9,6 +9,7 @@
 
 mod acknowledge;
 pub(crate) mod allocation;
+mod builds;
 mod call;
 mod crowding;
 mod doubts;
@@ -19,6 +20,7 @@ mod handle;
 mod inspector;
 mod keyed;
 mod listing;
+mod look_up;
 mod meters;
 mod needs;
 mod newer_rows;
@@ -44,6 +46,7 @@ mod transport;
 mod types;
 
 pub use acknowledge::Acknowledge;
+pub(crate) use builds::Build;
 pub use call::{AskEntity, SendEntity};
 pub(crate) use crowding::Crowding;
 pub(crate) use doubts::warn_of_types;
@@ -54,6 +57,7 @@ pub use handle::{Entities, EntityRef};
 pub(crate) use inspector::Inspector;
 pub use keyed::Key;
 pub use listing::{Ids, ScanError};
+pub use look_up::{Entry, LookUp, ReplyLookUp};
 pub(crate) use needs::TypeNeeds;
 pub(crate) use open_sends::LAST_SENDS_MAX;
 pub(crate) use origins::Origins;
@@ -66,6 +70,7 @@ pub(crate) use protocol::{Call, Outcome, RegionMessage, Request, RouterMessage, 
 pub(crate) use region::{Expiry, LiveEntities, Region, Regions, Replies};
 pub(crate) use router::{Router, RouterSettings};
 pub(crate) use settings::EntityOptions;
+pub(crate) use settings::MAP_BYTES_MAX;
 pub use shard::{GROUPS_PER_NODE, SLOTS, shard_of, slot_of};
 pub(crate) use shard::{group_of, home_of};
 pub use stuck::{Stuck, StuckKind};

@@ -26,10 +26,19 @@ impl EntityPath {
 
     /// Passes a read to the router, and waits for its reply within the timeout of asks.
     pub(super) fn read(&self, tag: u32, body: Vec<u8>) -> BoxFuture<'_, Answer> {
+        self.call(tag, Access::Read, body)
+    }
+
+    /// Does the same for a write without a body.
+    pub(super) fn write(&self, tag: u32) -> BoxFuture<'_, Answer> {
+        self.call(tag, Access::Write, Vec::new())
+    }
+
+    fn call(&self, tag: u32, access: Access, body: Vec<u8>) -> BoxFuture<'_, Answer> {
         let (after, (sender, answer)) = (self.ask_timeout(), oneshot::channel());
         let until = deadline(after);
         let reply = std::sync::Arc::new(Slot { sender: Mutex::new(Some(sender)), until });
-        let mut read = Some(Outbound { tag, access: Access::Read, body, reply: Some(reply), sender: None });
+        let mut read = Some(Outbound { tag, access, body, reply: Some(reply), sender: None });
         let answered = async move {
             let mut waiting = Waiting { path: self, ticket: None };
             let mut answer = answer.map(|answer| answer.unwrap_or(Err(AskFailure::Stopped)));

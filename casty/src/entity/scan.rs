@@ -6,8 +6,10 @@ use std::time::SystemTime;
 
 use serde::{Deserialize, Serialize};
 
+use super::builds::Build;
 use super::protocol::Outcome;
-use super::table::{Committed, IdPage, IdRange, SharedState, StuckCount, StuckRow};
+use super::table::{Committed, IdPage, IdRange, IndexPage, IndexRange, MapEnds, SharedState, StuckCount, StuckRow};
+use super::types::TypeStatus;
 use super::{EntityTypes, SLOTS};
 use crate::actor::stored::millis;
 use crate::base::{BoxError, GroupId, SessionId, label, line};
@@ -30,6 +32,10 @@ pub(crate) enum Wanted {
     Entity(String),
     /// Level 2.
     StuckCount,
+    /// Level 2.
+    Index(IndexRange),
+    /// Only nodes may ask for this. Level 2.
+    MapEnds(String),
 }
 
 /// The reply to a scan.
@@ -44,6 +50,10 @@ pub(crate) enum Found {
     Stuck(Vec<StuckRow>),
     Entity(Option<Committed>),
     StuckCount(StuckCount),
+    Index(IndexPage),
+    /// The index lacks entities of the group.
+    Building(Build),
+    MapEnds(MapEnds),
 }
 
 /// Returns the shard in the session of scans of a family.
@@ -57,25 +67,27 @@ pub(super) fn is_scan(session: SessionId) -> bool {
 
 /// Returns whether an encoded [`Query`] asks for the state of an entity.
 pub(super) fn reveals_state(query: &[u8]) -> bool {
-    matches!(decode(query), Ok(Query { wanted: Wanted::Entity(_), .. }))
+    matches!(decode(query), Ok(Query { wanted: Wanted::Entity(_) | Wanted::MapEnds(_), .. }))
 }
 
 /// Answers an encoded [`Query`] from the committed rows. This may take milliseconds.
 ///
 /// The answer also has the [end](SharedState::end) of the table, because the caller may not know that the group has split.
 pub(super) fn answer(
+    group: GroupId,
     table: &SharedState,
     types: &EntityTypes,
     entity_type: u32,
     query: &[u8],
     now: SystemTime,
 ) -> Outcome {
-    let found =
-        find(table, types, entity_type, query, now).unwrap_or_else(|error| Found::Failed(line(&error).to_string()));
+    let found = find(group, table, types, entity_type, query, now)
+        .unwrap_or_else(|error| Found::Failed(line(&error).to_string()));
     encode(&(found, table.end())).map_or(Outcome::Failed, |found| Outcome::Value(found.into()))
 }
 
 fn find(
+    group: GroupId,
     table: &SharedState,
     types: &EntityTypes,
     entity_type: u32,
@@ -95,5 +107,23 @@ fn find(
         (None, Wanted::Stuck) => Found::Stuck(table.stuck(entity_type, millis(now))?),
         (None, Wanted::StuckCount) => Found::StuckCount(table.count_stuck(entity_type, millis(now))?),
         (None, Wanted::Entity(id)) => Found::Entity(table.look(entity_type, &id)?),
+        (None, Wanted::MapEnds(id)) => Found::MapEnds(table.map_ends(entity_type, &id)?),
+        (None, Wanted::Index(range)) => match table.look_up(entity_type, &range)? {
+            Some(page) => Found::Index(page),
+            None if has_index(types, entity_type, range.index) => {
+                Found::Building(types.builds().get(group, entity_type))
+            }
+            None => {
+                let obstacle = Some("the program of its leader does not have this index".to_owned());
+                Found::Building(Build { obstacle, ..Build::default() })
+            }
+        },
     })
+}
+
+fn has_index(types: &EntityTypes, entity_type: u32, index: u64) -> bool {
+    match types.get(entity_type) {
+        TypeStatus::Known { run, .. } => run.declared().indexes.iter().any(|it| it.id() == index),
+        TypeStatus::Missing { .. } | TypeStatus::Undeclared => false,
+    }
 }

@@ -9,6 +9,9 @@ use super::acknowledge::Acknowledge;
 /// How long an entity may be idle before it leaves memory, if the program does not set it.
 const PASSIVATE_AFTER: Duration = Duration::from_secs(120);
 
+/// How large the maps of one entity may be together, if the program does not set it. It is half of a table in memory that splits.
+pub(crate) const MAP_BYTES_MAX: u64 = 128 << 20;
+
 /// The options of one entity type on this node. They may change while entities run.
 #[derive(Clone, Debug)]
 pub(crate) struct EntityTypeSettings(Arc<Values>);
@@ -17,6 +20,7 @@ pub(crate) struct EntityTypeSettings(Arc<Values>);
 struct Values {
     answers_early: AtomicBool,
     passivate_after_ms: AtomicU64,
+    map_bytes_max: AtomicU64,
 }
 
 /// The options that a program sets when it starts an entity type. `None` leaves an option as it is.
@@ -26,14 +30,18 @@ pub(crate) struct EntityOptions {
     pub(crate) acknowledge: Option<Acknowledge>,
     /// How long an entity may be idle before it leaves memory.
     pub(crate) passivate_after: Option<Duration>,
+    pub(crate) map_bytes_max: Option<u64>,
 }
 
 impl EntityTypeSettings {
     pub(crate) fn new(acknowledge: Acknowledge) -> Self {
-        let settings =
-            Self(Arc::new(Values { answers_early: AtomicBool::new(false), passivate_after_ms: AtomicU64::new(0) }));
+        let settings = Self(Arc::new(Values {
+            answers_early: AtomicBool::new(false),
+            passivate_after_ms: AtomicU64::new(0),
+            map_bytes_max: AtomicU64::new(MAP_BYTES_MAX),
+        }));
         let passivate_after = Some(PASSIVATE_AFTER);
-        settings.apply(EntityOptions { acknowledge: Some(acknowledge), passivate_after });
+        settings.apply(EntityOptions { acknowledge: Some(acknowledge), passivate_after, map_bytes_max: None });
         settings
     }
 
@@ -42,9 +50,17 @@ impl EntityTypeSettings {
         if let Some(acknowledge) = options.acknowledge {
             self.0.answers_early.store(acknowledge == Acknowledge::Leader, Ordering::Relaxed);
         }
+        if let Some(bytes) = options.map_bytes_max {
+            self.0.map_bytes_max.store(bytes, Ordering::Relaxed);
+        }
         if let Some(after) = options.passivate_after {
             self.0.passivate_after_ms.store(u64::try_from(after.as_millis()).unwrap_or(u64::MAX), Ordering::Relaxed);
         }
+    }
+
+    /// Returns how large the maps of one entity may be together.
+    pub(crate) fn map_bytes_max(&self) -> u64 {
+        self.0.map_bytes_max.load(Ordering::Relaxed)
     }
 
     /// Returns whether the leader answers before the quorum has the change.

@@ -27,7 +27,7 @@ use crate::actor::{
     Access, AskError, AskFailure, Decode, Handles, Payload, Refusal, WireMessage, WireReply, reply_decoder,
 };
 use crate::base::{EntityId, StableMap, spawn_boxed};
-use crate::codec::{EncodeError, buffer, stack};
+use crate::codec::{buffer, stack};
 
 /// The shortest time from one round of a feed to the next.
 const ROUND_PERIOD_MIN: Duration = Duration::from_millis(10);
@@ -57,10 +57,8 @@ impl<A: Handles<M, Reply: WireReply>, M: WireMessage> Subscription<A, M> {
                 "a subscription repeats its message, so the handler has to take `&self`"
             )
         };
-        let (mut body, router) = (buffer(), path.router.clone());
-        let encoded = msg.encode(&mut body);
-        stack::discard(msg);
-        let answers = answers(path, M::TAG, encoded.map(|()| body));
+        let router = path.router.clone();
+        let answers = answers(path, M::TAG, encode_read(msg));
         Self { answers, router, decode: const { reply_decoder::<M, A::Reply>() }, message: PhantomData }
     }
 }
@@ -80,17 +78,31 @@ impl<A: Handles<M>, M> Stream for Subscription<A, M> {
     type Item = Result<A::Ok, AskError<A::Error>>;
 
     fn poll_next(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Option<Self::Item>> {
-        self.answers.poll_next_unpin(cx).map(|answer| {
-            answer.map(|answer| {
-                let (bytes, _inside) = (answer?, self.router.env().enter());
-                let reply = catch_unwind(AssertUnwindSafe(|| (self.decode)(&bytes).map_err(|error| error.to_string())));
-                let reply = reply.unwrap_or_else(|_| Err("the decoder panicked".to_owned()));
-                let reply =
-                    reply.map_err(|why| AskError::Unknown { reason: format!("cannot decode the reply: {why}") })?;
-                A::outcome(reply).map_err(AskError::Handler)
-            })
-        })
+        let answer = self.answers.poll_next_unpin(cx);
+        answer.map(|answer| answer.map(|answer| decode_answer::<A, M>(&self.router, answer, self.decode)))
     }
+}
+
+/// Encodes the message of a read that is sent several times.
+pub(super) fn encode_read<M: WireMessage>(msg: M) -> Result<Vec<u8>, AskFailure> {
+    let mut body = buffer();
+    let encoded = msg.encode(&mut body);
+    stack::discard(msg);
+    encoded.map(|()| body).map_err(|error| AskFailure::unavailable(Refusal::reason_to_encode(Payload::Message, &error)))
+}
+
+/// Returns the result that an ask with this answer has.
+pub(super) fn decode_answer<A: Handles<M>, M>(
+    router: &Router,
+    answer: Answer,
+    decode: Decode<A::Reply>,
+) -> Result<A::Ok, AskError<A::Error>> {
+    let bytes = answer?;
+    let _inside = router.env().enter();
+    let reply = catch_unwind(AssertUnwindSafe(|| decode(&bytes).map_err(|error| error.to_string())));
+    let reply = reply.unwrap_or_else(|_| Err("the decoder panicked".to_owned()));
+    let reply = reply.map_err(|why| AskError::Unknown { reason: format!("cannot decode the reply: {why}") })?;
+    A::outcome(reply).map_err(AskError::Handler)
 }
 
 impl<A: Handles<M>, M> fmt::Debug for Subscription<A, M> {
@@ -150,15 +162,13 @@ struct Reader {
 }
 
 /// Returns the answers of a subscription. This is not generic, so that it is compiled with casty.
-fn answers(path: EntityPath, tag: u32, body: Result<Vec<u8>, EncodeError>) -> BoxStream<'static, Answer> {
+fn answers(path: EntityPath, tag: u32, body: Result<Vec<u8>, AskFailure>) -> BoxStream<'static, Answer> {
     match body {
         Ok(body) => stream::once(async move { stream::unfold(Reader::join(path, tag, body.into()), Reader::next) })
             .flatten()
             .fuse()
             .boxed(),
-        Err(error) => {
-            stream::iter([Err(AskFailure::unavailable(Refusal::reason_to_encode(Payload::Message, &error)))]).boxed()
-        }
+        Err(failure) => stream::iter([Err(failure)]).boxed(),
     }
 }
 

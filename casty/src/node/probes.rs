@@ -20,6 +20,25 @@ impl Node {
         self.table(group).map(|table| table.end())
     }
 
+    /// Returns how many entries of maps the replicas of this node have, or `None` while a dropped map is not swept, for tests.
+    ///
+    /// # Errors
+    ///
+    /// Says why a table cannot be read, or which rows belong to no map.
+    #[doc(hidden)]
+    pub fn entries_of_maps(&self) -> Result<Option<usize>, String> {
+        let mut entries = 0;
+        for table in self.inner.core.host().groups().iter().filter_map(|group| self.table(group.id())) {
+            let table = table.lock();
+            let found = table.check_maps(&table.whole().map_err(|error| error.to_string())?.1)?;
+            if found.dropped > 0 {
+                return Ok(None);
+            }
+            entries += found.entries;
+        }
+        Ok(Some(entries))
+    }
+
     /// Has a group split if this node leads it. Unlike [`split_group`](Self::split_group), this needs no runtime of the node.
     pub(crate) fn want_split(&self, group: GroupId, first: u8) {
         self.inner.reconciler.want_split(group, first);

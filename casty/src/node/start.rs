@@ -198,8 +198,14 @@ fn assemble(
     let polls = Polls::new(core.clone(), entity_types.clone(), replicas.clone());
     let compaction = Compaction::new(core.clone(), polls.clone());
     let upgrades = Upgrades::new(core.clone(), admission.clone(), reconciler.clone());
-    let declarations =
-        Declarations::new(core.clone(), proposals.clone(), entity_types.clone(), upgrades.clone(), polls.clone());
+    let declarations = Declarations::new(
+        core.clone(),
+        proposals.clone(),
+        entity_types.clone(),
+        upgrades.clone(),
+        polls.clone(),
+        config.data_dir.is_none() && !config.observer,
+    );
     let programs = ProgramExchange::new(core.clone(), entity_types.clone(), replicas.clone());
     let names = NameService::new(core.clone(), proposals.clone());
     let machines = Machines::new(core.clone(), proposals.clone(), replicas.clone(), reconciler.clone());

@@ -52,6 +52,11 @@ impl History {
         self.next_snapshot_at = usize::MAX;
     }
 
+    /// Returns whether the snapshot is stored in the version of the layout.
+    pub(super) fn is_stored(&self) -> bool {
+        self.stored
+    }
+
     /// Returns the last snapshot, and the events after it.
     pub(super) fn snapshot_and_events(&self) -> (Bytes, &[Bytes]) {
         (self.snapshot.clone(), &self.records)

@@ -8,23 +8,27 @@
 //! snapshot. These events have the version of the snapshot.
 
 mod by_hand;
+pub(crate) mod declared;
 mod emitted;
 mod error;
 mod events;
 mod history;
+pub(crate) mod index;
 mod kept;
 mod layout;
+pub(crate) mod map;
 mod old;
 mod persistent;
 mod recorded;
 mod saver;
 mod shape;
 mod shown;
+pub(crate) mod sort_key;
 
 use bytes::Bytes;
 
 pub use by_hand::State;
-pub(crate) use emitted::Emitted;
+pub(crate) use emitted::{Emitted, EmittedEvents};
 pub use error::StateError;
 pub use events::EventSourced;
 pub(crate) use kept::{KeptFields, narrow};
@@ -37,6 +41,19 @@ pub use shape::StateMismatch;
 pub(crate) use shape::{Reader, Schemas, Standing, StateSchema};
 pub(crate) use shown::show;
 pub use shown::{ShowFields, hidden};
+
+pub(crate) use self::{
+    declared::Declared,
+    index::{INDEX_ENTRIES_MAX, IndexOf, IndexValues},
+    map::{Changes, MAP_PAGE_BYTES_MAX, RawMap, Restoring, StoredEntries, headers_in, maps_in, value_bytes},
+    sort_key::{AsKey, Prefixed, SortKey, bytes_of, key_of},
+};
+#[cfg(feature = "cluster")]
+pub(crate) use self::{
+    declared::split_name,
+    map::SHOWN_ENTRIES,
+    sort_key::{span_of, span_of_prefix},
+};
 
 // Generated code and the modules above use these.
 #[doc(hidden)]

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 use serde::{Serialize, de::DeserializeOwned};
 
+use super::declared::{VALUES, split_name};
 use super::saver::{Captured, Saver};
 use super::{Layout, Migration, StateError};
 use crate::base::CollectTree;
@@ -86,11 +87,18 @@ impl OldState {
             self.migrate(from, *migrate).map_err(|why| StateError::Migration { of, from, why })?;
         }
         if stored < layout.version {
-            layout.renamed.iter().for_each(|(_, before)| self.rename(before, layout.name_today(before)));
-            layout.removed.iter().for_each(|field| self.remove(field));
+            for (_, before) in layout.renamed {
+                let today = layout.name_today(before);
+                self.rename(before, today);
+                self.rename(&format!("{before}{VALUES}"), &format!("{today}{VALUES}"));
+            }
+            for field in layout.removed {
+                self.remove(field);
+                self.remove(&format!("{field}{VALUES}"));
+            }
         }
         match self.names().find(|name| layout.field(name).is_none()) {
-            Some(unknown) => Err(StateError::Unknown { of, field: unknown.to_owned(), stored }),
+            Some(unknown) => Err(StateError::Unknown { of, field: split_name(unknown).0.to_owned(), stored }),
             None => Ok(()),
         }
     }

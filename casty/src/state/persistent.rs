@@ -1,6 +1,6 @@
 //! The trait that `#[persistent]` implements.
 
-use super::{Layout, OldState, Saver, ShowFields, StateError};
+use super::{Declared, IndexValues, Layout, OldState, RawMap, Saver, ShowFields, StateError};
 use crate::codec::EncodeError;
 
 /// An actor with persistent state. The state is replicated, stored, and restored on another node.
@@ -23,6 +23,18 @@ pub trait Persistent: Sized {
     /// The oldest version whose programs may run this state: `back_to = …`.
     #[doc(hidden)]
     const __BACK_TO: Option<u32> = None;
+
+    /// The maps and the indexes.
+    #[doc(hidden)]
+    const __DECLARED: &'static Declared = &Declared::NONE;
+
+    /// Calls `visit` with each map.
+    #[doc(hidden)]
+    fn __maps(&mut self, _visit: &mut dyn FnMut(&mut RawMap)) {}
+
+    /// Adds the values of each index.
+    #[doc(hidden)]
+    fn __index(&self, _values: &mut IndexValues) {}
 
     /// Passes each persistent field to `saver`.
     fn save(&self, saver: &mut Saver<'_>) -> Result<(), EncodeError>;

@@ -131,6 +131,14 @@ impl RecordedState {
         }
     }
 
+    /// Returns whether the state is stored in the version of the layout, or in a newer one.
+    pub(crate) fn is_stored(&self) -> bool {
+        match &self.kind {
+            Kind::Fields(captured) => captured.is_stored(),
+            Kind::Events(history) => history.is_stored(),
+        }
+    }
+
     /// Returns the last recorded state, and the events after it. Without a state, the entity has the values from `new`.
     pub(crate) fn snapshot_and_events(&self) -> Result<(Option<Bytes>, &[Bytes]), EncodeError> {
         Ok(match (&self.loaded, &self.kind) {

@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::Layout;
+use super::declared::{INDEX, KEYS, VALUES, split_name};
+use super::{Declared, Layout};
 use crate::base::CollectTree;
 use crate::codec::Fit;
 
@@ -143,6 +144,32 @@ pub enum StateMismatch {
         /// The version of this program.
         version: u32,
     },
+    /// The values of a stored map have another type in this program.
+    #[error(
+        "the values of the map `{field}` differ between the stored version {stored} and version {version} of this program: add \
+         `maps({field}({stored} = …))`"
+    )]
+    MapValues {
+        /// The name of the map.
+        field: String,
+        /// The version that is stored.
+        stored: u32,
+        /// The version of this program.
+        version: u32,
+    },
+    /// The keys of a stored map have another type in this program.
+    #[error(
+        "the keys of the map `{field}` differ between the stored version {stored} and version {version} of this program: keep \
+         their type, and move the entries to a new map"
+    )]
+    MapKeys {
+        /// The name of the map.
+        field: String,
+        /// The version that is stored.
+        stored: u32,
+        /// The version of this program.
+        version: u32,
+    },
     /// The cluster has declared a singleton without state, and this program has state for it.
     #[error(
         "the cluster runs it without state, and this program has persistent state for it: start it under another name"
@@ -184,6 +211,8 @@ pub(crate) struct Reader {
     pub(crate) migrated: BTreeSet<u32>,
     /// The versions whose events are converted to today's type.
     pub(crate) upcast: BTreeSet<u32>,
+    /// Each map with a version whose values are converted to today's type.
+    pub(crate) converted: BTreeSet<(String, u32)>,
     /// The oldest version whose programs may run this state, and keep the fields that they do not know.
     pub(crate) back_to: Option<u32>,
 }
@@ -219,6 +248,7 @@ impl Layout {
             removed: self.removed.iter().map(name).collect_tree(),
             migrated: self.migrations.iter().map(|(from, _)| *from).collect_tree(),
             upcast: self.events.iter().flat_map(|events| events.upcast).copied().collect_tree(),
+            converted: BTreeSet::new(),
             back_to: None,
         }
     }
@@ -228,7 +258,22 @@ impl Reader {
     /// Creates the reader of a program that stores `shape` and declares nothing about earlier versions.
     pub(crate) fn of(shape: StateShape) -> Self {
         let (schema, defaults, renamed, removed, migrated, upcast) = Default::default();
-        Self { shape, schema, defaults, renamed, removed, migrated, upcast, back_to: None }
+        Self { shape, schema, defaults, renamed, removed, migrated, upcast, converted: BTreeSet::new(), back_to: None }
+    }
+
+    /// Adds the keys of the maps and the indexes to the shape, so that an edit of them needs a new version.
+    pub(crate) fn with(mut self, declared: &Declared) -> Self {
+        let keys = declared.maps.iter().map(|map| (format!("{}{KEYS}", map.name), map.key));
+        let indexes = declared.indexes.iter().map(|index| (format!("{INDEX}{})", index.name), index.shape));
+        for (name, shape) in keys.chain(indexes) {
+            let whole = shape();
+            self.shape.fields.insert(name.clone(), whole.fingerprint());
+            self.schema.fields.insert(name, whole.schema().to_string());
+        }
+        for map in declared.maps {
+            self.converted.extend(map.converted.iter().map(|from| (map.name.to_owned(), *from)));
+        }
+        self
     }
 
     /// Compares the program with every shape that was ever stored, oldest first. Where the stored schemas are known, they decide
@@ -280,11 +325,13 @@ impl Reader {
             }
             _ => {}
         }
+        // No migration converts the entries of a map.
+        self.check_maps(older, schemas.get(&stored))?;
         if self.migrated.range(stored..version).next().is_some() {
             return Ok(());
         }
         let mut filled = BTreeSet::new();
-        for field in older.fields.keys() {
+        for field in older.fields.keys().filter(|field| is_plain(field)) {
             let now = self.renamed.get(field).unwrap_or(field);
             let later =
                 since.clone().flat_map(|(shape, schema)| [field, now].map(|name| Type::field(shape, schema, name)));
@@ -300,18 +347,44 @@ impl Reader {
                 }
             }
         }
-        let missing = |field: &&String| !self.defaults.contains(*field) && !filled.contains(field);
+        let missing = |field: &&String| is_plain(field) && !self.defaults.contains(*field) && !filled.contains(field);
         match self.shape.fields.keys().find(missing) {
             Some(field) => Err(StateMismatch::Missing { field: field.clone(), stored, version }),
             None => Ok(()),
         }
     }
 
+    /// Checks that the program can read the maps that an older version has stored.
+    fn check_maps(&self, older: &StateShape, schema: Option<&StateSchema>) -> Result<(), StateMismatch> {
+        let stored = older.version;
+        let version = self.shape.version;
+        for (before, part) in older.fields.keys().map(|field| split_name(field)).filter(|(_, part)| !part.is_empty()) {
+            let field = self.renamed.get(before).map_or(before, String::as_str).to_owned();
+            let ours = self.field(&format!("{field}{part}"));
+            if ours.fingerprint.is_none() && !self.removed.contains(&field) {
+                return Err(StateMismatch::Unknown { field, stored, version });
+            }
+            if ours.fingerprint.is_none()
+                || ours.fits(Fit::Reads, Type::field(older, schema, &format!("{before}{part}")))
+            {
+                continue;
+            }
+            if part != VALUES {
+                return Err(StateMismatch::MapKeys { field, stored, version });
+            }
+            if !self.converted.contains(&(field.clone(), stored)) {
+                return Err(StateMismatch::MapValues { field, stored, version });
+            }
+        }
+        Ok(())
+    }
+
     /// Checks that a program with an older shape could run the state of this one: all that it knows must be unchanged.
     pub(crate) fn check_keeper(&self, keeper: &StateShape, schema: Option<&StateSchema>) -> Result<(), StateMismatch> {
         let stored = keeper.version;
         let version = self.shape.version;
-        for field in keeper.fields.keys() {
+        // A keeper builds its own indexes again.
+        for field in keeper.fields.keys().filter(|field| !field.starts_with(INDEX)) {
             if !self.field(field).fits(Fit::Same, Type::field(keeper, schema, field)) {
                 return Err(StateMismatch::BackToField { field: field.clone(), stored, version });
             }
@@ -329,6 +402,11 @@ impl Reader {
     fn events(&self) -> Type<'_> {
         Type::events(&self.shape, Some(&self.schema))
     }
+}
+
+/// Returns whether a name in a shape is neither that of a map nor that of an index.
+fn is_plain(name: &str) -> bool {
+    split_name(name).1.is_empty() && !name.starts_with(INDEX)
 }
 
 /// The description of the type of a field or of the events. Without a fingerprint, the state has no such field, or no events.

@@ -11,7 +11,7 @@ use super::bucket::bucket_of_key;
 use super::ordered::{OrderedRows, is_ordered};
 use super::state::update_in_place;
 use super::{Change, Flushed, FrozenRows, KeyScan, RowBatch, RowReader, StagedRows, StateStore};
-use crate::base::{BUCKETS, Buckets, CollectTree, StableMap};
+use crate::base::{BUCKETS, Buckets, CollectTree, RangeScan, StableMap};
 
 /// The rows of one bucket. A map that grows moves all of its rows at once. With a million rows in one map, the lock would be held for
 /// tens of milliseconds. Copying a frozen map would take as long.
@@ -137,6 +137,11 @@ impl StateStore for MemoryState {
         for part in 0..usize::from(BUCKETS) {
             self.table.read().parts[part].iter().for_each(|(key, value)| scan.offer(key, value));
         }
+        Ok(())
+    }
+
+    fn range(&self, scan: &mut RangeScan) -> io::Result<()> {
+        self.table.read().ordered.range(scan);
         Ok(())
     }
 

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use super::KeyScan;
 use super::bucket::owns;
-use crate::base::Buckets;
+use crate::base::{Buckets, RangeScan};
 
 /// The prefix of the ordered keys. No UTF-8 has its last byte, so the key of an entity's state never begins with it.
 pub(crate) const ORDERED: [u8; 5] = [0xff, 0xff, 0xff, 0xff, 0xfd];
@@ -91,6 +91,14 @@ impl OrderedRows {
         let parts = self.parts.iter().skip(self.place_of(key));
         let rows = parts.flat_map(move |(_, part)| part.range::<[u8], _>(from(key)));
         rows.filter(|(key, _)| owns(self.buckets, key)).map(|(key, value)| (&**key, &**value))
+    }
+
+    pub(super) fn range(&self, scan: &mut RangeScan) {
+        let span = scan.next_layer();
+        let last = span.until.as_deref().map_or(self.parts.len(), |until| self.place_of(until) + 1);
+        let parts = self.parts.get(self.place_of(&span.from)..last.min(self.parts.len())).unwrap_or_default();
+        let rows = parts.iter().flat_map(|(_, part)| part.range::<[u8], _>(span.bounds()));
+        scan.offer_all(rows.map(|(key, value)| (&**key, owns(self.buckets, key).then_some(&**value))));
     }
 
     pub(super) fn scan(&self, scan: &mut KeyScan) {

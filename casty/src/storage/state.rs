@@ -6,6 +6,7 @@ use std::io;
 use bytes::Bytes;
 
 use super::{Flushed, KeyScan, RowBatch};
+use crate::base::RangeScan;
 
 /// One change of a table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -41,6 +42,11 @@ pub trait StateStore: Send + Sync + 'static {
     /// take milliseconds, and delays writes only briefly. The default fails.
     fn scan(&self, _scan: &mut KeyScan) -> io::Result<()> {
         Err(io::Error::new(io::ErrorKind::Unsupported, "this store cannot list its rows"))
+    }
+
+    /// Offers `scan` the rows of its range, whose keys are ordered ones. The same holds as for [`scan`](Self::scan).
+    fn range(&self, _scan: &mut RangeScan) -> io::Result<()> {
+        Err(io::Error::new(io::ErrorKind::Unsupported, "this store cannot read a range of its rows"))
     }
 
     /// Returns the current rows, while the table continues to change. The time that this takes does not depend on the number of

@@ -215,6 +215,46 @@ fn scans_find_each_wanted_key_once_wherever_its_row_is(table: &TestTable) {
     }
 }
 
+fn ranges_have_each_row_once_in_both_directions_wherever_it_is(table: &TestTable) {
+    use crate::base::{Direction, RangeScan, Span};
+    let key = |number: u16| [&ORDERED[..], &number.to_be_bytes(), &[(number % 128) as u8]].concat();
+    let mut expected = std::collections::BTreeMap::new();
+    // The first round reaches the file, and the last one does not.
+    for (round, step) in [(1_u8, 1), (2, 3), (3, 7)] {
+        drop(table.freeze());
+        for number in (0..5_000).step_by(step) {
+            let is_removed = round > 1 && (number % 2 == 0 || (900..1_200).contains(&number));
+            let value = [round];
+            let key = key(number);
+            table.state.write(&[if is_removed { Change::Delete(&key) } else { Change::Put(&key, &value) }]).unwrap();
+            _ = if is_removed { expected.remove(&key) } else { expected.insert(key, Bytes::from(vec![round])) };
+        }
+    }
+    for buckets in [128, 64] {
+        if buckets < 128 {
+            drop(table.state.split_off(buckets));
+        }
+        let whole = Span { from: key(100), until: Some(key(4_900)) };
+        let is_wanted = |(key, _): &(Vec<u8>, Bytes)| whole.contains(key) && key[key.len() - 1] < buckets;
+        let mut wanted: Vec<_> = expected.clone().into_iter().filter(is_wanted).collect();
+        for (direction, rows_max) in
+            [(Direction::Up, 7), (Direction::Down, 7), (Direction::Up, 9_999), (Direction::Down, 9_999)]
+        {
+            let mut found = Vec::new();
+            let mut rest = Some(whole.clone());
+            while let Some(span) = rest {
+                let mut scan = RangeScan::new(span, direction, rows_max, usize::MAX);
+                table.state.range(&mut scan).unwrap();
+                let page = scan.finish();
+                found.extend(page.rows);
+                rest = page.rest;
+            }
+            assert!(found == wanted, "{direction:?} with {rows_max} rows of {buckets} buckets");
+            wanted.reverse();
+        }
+    }
+}
+
 fn a_row_has_the_last_written_value(table: &TestTable) {
     let state = &table.state;
     for _ in 0..2 {
@@ -324,7 +364,8 @@ macro_rules! tables {
     ($make:expr) => {
         suite!($make => a_row_has_the_last_written_value a_frozen_table_does_not_change
             adopted_rows_replace_all_others_at_once dropped_staged_rows_change_nothing
-            an_update_changes_a_row_wherever_it_is_and_no_frozen_copy scans_find_each_wanted_key_once_wherever_its_row_is);
+            an_update_changes_a_row_wherever_it_is_and_no_frozen_copy scans_find_each_wanted_key_once_wherever_its_row_is
+            ranges_have_each_row_once_in_both_directions_wherever_it_is);
     };
 }
 

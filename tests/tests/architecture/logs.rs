@@ -17,6 +17,7 @@ const SAFE: &[&str] = &[
     "cluster",
     "connections",
     "directive",
+    "entities",
     "epoch",
     "founders",
     "group",

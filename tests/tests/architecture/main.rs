@@ -28,8 +28,20 @@ const RANKS: &[&[&str]] = &[
 ];
 
 /// The crate's front: it re-exports, and nobody inside imports from it.
-const FRONT: &[&str] =
-    &["lib", "prelude", "__private", "admin", "cluster", "compat", "durable", "guide", "machine", "monitor", "text"];
+const FRONT: &[&str] = &[
+    "lib",
+    "prelude",
+    "__private",
+    "admin",
+    "cluster",
+    "compat",
+    "data",
+    "durable",
+    "guide",
+    "machine",
+    "monitor",
+    "text",
+];
 
 /// The test kit's actors are written as users write theirs.
 const AS_USERS_DO: &[(&str, &str)] = &[("testkit", "prelude")];

@@ -122,6 +122,13 @@ fn each_field_survives_a_deploy_and_its_undo_under_all_faults() {
 }
 
 #[test]
+fn maps_and_indexes_stay_right_under_all_faults_and_deploys() {
+    Sim::mixed().run(0..repetitions(1, 40), |scenario| scenario.maps_and_indexes(false));
+    let sim = Sim::mixed_durable().lasting(Duration::from_secs(20));
+    sim.run(0..repetitions(1, 40), |scenario| scenario.maps_and_indexes(true));
+}
+
+#[test]
 fn an_orderly_rollout_and_its_undo_stall_no_call_and_no_post() {
     Sim::mixed().faults(Faults::orderly()).run(0..repetitions(2, 40), Scenario::rollbacks);
 }

@@ -137,6 +137,7 @@ pub(super) fn activate(actor: &dyn EntityType, spec: CellSpec) -> Result<Arc<dyn
         state,
         events,
         kept: None,
+        held_maps: Vec::new(),
         is_singleton,
         first_hook,
         callers,

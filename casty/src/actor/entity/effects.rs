@@ -1,5 +1,6 @@
 //! Turns the effects of a handler or hook into a report to the region, or undoes them.
 
+use super::data::Data;
 use super::instance::AnyInstance;
 use super::ledger::Unsealed;
 use super::life::CellTask;
@@ -9,7 +10,7 @@ use crate::actor::scope::Held;
 use crate::actor::{Access, Failure, Payload, Refusal};
 use crate::base::{BoxError, line};
 use crate::codec::fields::DELETE;
-use crate::state::{Emitted, RecordError, RecordLimits};
+use crate::state::{Emitted, EmittedEvents, RecordError, RecordLimits};
 
 const DELETE_IN_READ: &str = "a handler that takes `&self` has called `ctx.delete()`; let it take `&mut self`";
 
@@ -101,15 +102,16 @@ impl CellTask {
     }
 
     /// Gives the persistent fields the values of the last record. Returns `false` if only a new instance can have these values.
-    fn restore_fields(&mut self) -> Result<bool, BoxError> {
+    pub(super) fn restore_fields(&mut self) -> Result<bool, BoxError> {
         let emitted = self.with_emitted(|emitted, instance| emitted.take(|saver| instance.save(saver)));
-        let Self { core, recorded, instance, .. } = self;
+        let Self { core, recorded, instance, data, .. } = self;
         if emitted.is_ok_and(|emitted| !recorded.is_changed(&emitted, |saver| instance.save(saver))) {
             return Ok(true);
         }
         let ((Some(state), records), _inside) = (recorded.snapshot_and_events()?, core.env.enter()) else {
             return Ok(false);
         };
+        let _maps = data.as_deref().map(Data::restoring);
         core.deep.watch(|| instance.restore(&state, records))?;
         self.watch_state();
         Ok(true)
@@ -141,7 +143,11 @@ impl CellTask {
         }
         self.version += 1;
         let version = self.version;
-        Write { version, change, operations: self.ledger().take(version, exists || has_state) }
+        let mut operations = self.ledger().take(version, exists || has_state);
+        if let Some(data) = &mut self.data {
+            data.record(version, &mut operations);
+        }
+        Write { version, change, operations }
     }
 
     pub(super) fn set_has_state(&mut self, has_state: bool) {
@@ -178,15 +184,53 @@ impl CellTask {
         if is_deleted {
             return self.deletion().map(Some);
         }
+        if self.data.is_some() {
+            return self.next_change_with_data(events, limits, if shows { Stores::Shown } else { Stores::Changed });
+        }
         let Self { core, recorded, instance, .. } = self;
         let change = core.deep.watch(|| recorded.next_record(events, |saver| instance.save(saver), limits))?;
         Ok(change.or_else(|| shows.then(|| recorded.first_record(limits))?))
+    }
+
+    /// Returns the change for a record that has the operations of maps and indexes.
+    fn next_change_with_data(
+        &mut self,
+        events: EmittedEvents,
+        limits: RecordLimits,
+        stores: Stores,
+    ) -> Result<Option<Vec<u8>>, HandlerError> {
+        let Self { core, recorded, instance, data: Some(data), has_state, .. } = self else { return Ok(None) };
+        // The entries that `new` or a default has put into a map do not make a change.
+        let is_new = !*has_state || !recorded.is_stored();
+        if is_new && stores == Stores::Changed && !recorded.is_changed(&events, |saver| instance.save(saver)) {
+            return Ok(None);
+        }
+        let prepared = core.deep.watch(|| data.prepare(&mut **instance, recorded.layout().version))?;
+        let limits = RecordLimits { overhead: limits.overhead + prepared.bytes, ..limits };
+        limits.check(0)?;
+        let change = core.deep.watch(|| recorded.next_record(events, |saver| instance.save(saver), limits))?;
+        let change = change.or_else(|| (stores != Stores::Changed).then(|| recorded.first_record(limits))?);
+        if stores == Stores::Rewritten && !recorded.is_stored() {
+            return Err(HandlerError::Refused(
+                "its state is too large for this version, or would not read back".to_owned(),
+            ));
+        }
+        data.accept(prepared, change.as_deref(), stores == Stores::Rewritten);
+        Ok(change)
+    }
+
+    /// Returns the change for a record that has the state in the version of this program, and all indexed values.
+    pub(super) fn rewritten(&mut self) -> Result<Option<Vec<u8>>, HandlerError> {
+        self.next_change_with_data(EmittedEvents::default(), self.limits(0), Stores::Rewritten)
     }
 
     /// Returns the change that deletes the entity.
     pub(super) fn deletion(&mut self) -> Result<Vec<u8>, HandlerError> {
         if !self.host.may_delete() {
             return Err(RecordError::BelowLevel.into());
+        }
+        if let Some(data) = &mut self.data {
+            data.prepare_deletion().map_err(HandlerError::Refused)?;
         }
         self.core.progress.delete();
         self.host.deleted();
@@ -216,6 +260,17 @@ impl CellTask {
         }
         seen
     }
+}
+
+/// When a record stores the state.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Stores {
+    /// If it has changed.
+    Changed,
+    /// Also if it is not stored in this version.
+    Shown,
+    /// The same, and the record has all indexed values.
+    Rewritten,
 }
 
 /// Why the effects of a handler cannot be recorded.

@@ -52,6 +52,8 @@ enum Verdict {
     Run { tag: u32, body: Bytes, closing: Option<Operation>, trigger: Trigger },
     /// The reminder posts, or else deletes the entity. That needs no handler.
     Act { closing: Operation, post: Option<StoredPost> },
+    /// The entity is stored again for an index. That needs no handler either.
+    Rewrite,
 }
 
 impl CellTask {
@@ -103,6 +105,10 @@ impl CellTask {
                 self.taken += 1;
                 return self.act(cause, closing, post).await;
             }
+            Ok(Verdict::Rewrite) => {
+                self.taken += 1;
+                return self.rewrite(cause);
+            }
             Ok(Verdict::Closed(reply)) => reply,
             Err(why) => Reply::Refused(why),
         };
@@ -136,6 +142,24 @@ impl CellTask {
         }
     }
 
+    /// Stores the state and the indexed values, without running a hook.
+    fn rewrite(&mut self, cause: Cause) -> Result<(), BoxError> {
+        self.guard = Some(Box::new(OpenGuard::OfRunner));
+        match self.rewritten() {
+            Ok(change) => {
+                let write = self.next_write(change);
+                self.report(cause, Some(write), Reply::Value(Vec::new()), Vec::new());
+            }
+            Err(error) => {
+                self.refuse(cause, error.to_string());
+                if !self.restore_fields()? {
+                    return Err(error.into());
+                }
+            }
+        }
+        Ok(())
+    }
+
     fn judge(&mut self, guard: &Guard) -> Result<Verdict, String> {
         let committed = self.core.progress.committed();
         self.ledger().committed(committed);
@@ -143,6 +167,8 @@ impl CellTask {
             Guard::Key(guard) => self.judge_key(guard),
             Guard::Reminder(guard) => self.judge_reminder(guard),
             Guard::Post(guard, follow_up) => self.judge_post(guard, *follow_up),
+            Guard::Rewrite if self.has_state => Ok(Verdict::Rewrite),
+            Guard::Rewrite => Ok(Verdict::Closed(Reply::Value(Vec::new()))),
         }
     }
 

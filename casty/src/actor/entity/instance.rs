@@ -18,7 +18,7 @@ use crate::actor::stored::Guard;
 use crate::actor::{Access, ActorRef, ActorSystem, ByteTarget, Ctx, Failure, FromId, Registered, Routed};
 use crate::base::{BoxError, Callers, EntityId, Lineage, RequestId};
 use crate::codec::EncodeError;
-use crate::state::{Emitted, Saver};
+use crate::state::{Declared, Emitted, IndexValues, RawMap, Saver};
 
 /// A message in the mailbox of a cell.
 pub(super) struct Item<A: Registered> {
@@ -83,6 +83,12 @@ pub(super) trait AnyInstance: Send {
     /// Restores the persistent fields and applies the events of `records`. Returns whether the state was stored in the
     /// current version.
     fn restore(&mut self, state: &Bytes, records: &[Bytes]) -> Result<bool, BoxError>;
+    /// Returns the maps and the indexes of the actor.
+    fn declared(&self) -> &'static Declared;
+    /// Calls `visit` with each map.
+    fn maps(&mut self, visit: &mut dyn FnMut(&mut RawMap));
+    /// Adds the values of each index.
+    fn index(&self, values: &mut IndexValues);
     /// Returns the events of the running handler, if the actor has events.
     fn emitted(&mut self) -> Option<&mut Emitted>;
     /// Returns whether the last handler has to be undone.
@@ -212,6 +218,18 @@ impl<A: Registered + FromId, K: Keep<A>> AnyInstance for Instance<A, K> {
 
     fn restore(&mut self, state: &Bytes, records: &[Bytes]) -> Result<bool, BoxError> {
         Ok(K::restore(&mut self.actor, state, records)?)
+    }
+
+    fn declared(&self) -> &'static Declared {
+        K::DECLARED
+    }
+
+    fn maps(&mut self, visit: &mut dyn FnMut(&mut RawMap)) {
+        K::maps(&mut self.actor, visit);
+    }
+
+    fn index(&self, values: &mut IndexValues) {
+        K::index(&self.actor, values);
     }
 
     fn emitted(&mut self) -> Option<&mut Emitted> {

@@ -12,7 +12,7 @@ use super::{HandlerGate, HandlerOutcome, HandlerTime, Progress, Undelivered};
 use crate::actor::scope::Held;
 use crate::actor::stored::{Claim, Guard, Number, Operation, Source, Space, StoredMessage};
 use crate::actor::{ActorSystem, ByteTarget};
-use crate::base::{Callers, EntityId, Lineage, RequestId};
+use crate::base::{Callers, EntityId, Lineage, RangeScan, RequestId};
 use crate::state::KeptFields;
 
 /// The shard in the id of a hook or a timer. No session has it.
@@ -29,6 +29,8 @@ pub struct CellParts {
     pub(crate) events: Vec<Bytes>,
     /// Set if `state` lacks the fields of a newer version, which the row has.
     pub(crate) kept: Option<KeptFields>,
+    /// The ids of the maps among these fields.
+    pub(crate) held_maps: Vec<u64>,
     /// Whether the state is stored at the start, even if nothing changes it.
     pub(crate) is_singleton: bool,
     /// Names the first hook or timer of the cell among [`Callers`]. Later ones have the following sequences.
@@ -133,6 +135,11 @@ pub(crate) trait Host: Send + Sync + 'static {
         Err("the entity does not run on a node")
     }
 
+    /// Returns how large all maps of the entity may be together, in bytes.
+    fn map_bytes_max(&self) -> u64 {
+        0
+    }
+
     /// Measures a handler that has ended.
     fn measure(&self, _message: &'static str, _outcome: HandlerOutcome, _took: HandlerTime) {}
 
@@ -145,9 +152,19 @@ pub(crate) trait Host: Send + Sync + 'static {
     }
 }
 
-/// The committed reminders, keys and posts of a group. Errors are the reasons of refusals.
+/// The committed rows that the entities of a group have beside their states. Errors are the reasons of refusals.
 pub(crate) trait Rows: Send + Sync {
-    fn row(&self, entity_type: u32, id: &EntityId, space: Space, name: &str) -> Result<Option<Seen>, String>;
+    fn row(&self, entity_type: u32, id: &EntityId, space: Space, name: &[u8]) -> Result<Option<Seen>, String>;
+
+    /// Offers `scan` the contents of an entity's rows whose names begin with `prefix`, each under the rest of its name.
+    fn scan(
+        &self,
+        entity_type: u32,
+        id: &EntityId,
+        space: Space,
+        prefix: &[u8],
+        scan: &mut RangeScan,
+    ) -> Result<(), String>;
 
     /// Returns the names of an entity's reminders.
     fn reminders(&self, entity_type: u32, id: &EntityId) -> Result<BTreeSet<String>, String>;

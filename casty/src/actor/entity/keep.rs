@@ -3,7 +3,7 @@
 use bytes::Bytes;
 
 use crate::codec::EncodeError;
-use crate::state::{self, Layout, Persistent, Saver, StateError};
+use crate::state::{self, Declared, IndexValues, Layout, Persistent, RawMap, Saver, StateError};
 
 /// Defines which state of an actor `A` outlives its instance.
 pub trait Keep<A>: Send + Sync + 'static {
@@ -15,6 +15,18 @@ pub trait Keep<A>: Send + Sync + 'static {
 
     /// The oldest version whose programs may run this state.
     const BACK_TO: Option<u32> = None;
+
+    /// The maps and the indexes of the state.
+    #[doc(hidden)]
+    const DECLARED: &'static Declared = &Declared::NONE;
+
+    /// Calls `visit` with each map.
+    #[doc(hidden)]
+    fn maps(_actor: &mut A, _visit: &mut dyn FnMut(&mut RawMap)) {}
+
+    /// Adds the values of each index.
+    #[doc(hidden)]
+    fn index(_actor: &A, _values: &mut IndexValues) {}
 
     /// Passes the persistent fields to `saver`.
     fn save(actor: &A, saver: &mut Saver<'_>) -> Result<(), EncodeError>;
@@ -34,6 +46,15 @@ impl<A: Persistent> Keep<A> for Fields {
     const LAYOUT: Option<&'static Layout> = Some(A::LAYOUT);
     const KEEPS_ALL: bool = A::__KEEPS_ALL;
     const BACK_TO: Option<u32> = A::__BACK_TO;
+    const DECLARED: &'static Declared = A::__DECLARED;
+
+    fn maps(actor: &mut A, visit: &mut dyn FnMut(&mut RawMap)) {
+        actor.__maps(visit);
+    }
+
+    fn index(actor: &A, values: &mut IndexValues) {
+        actor.__index(values);
+    }
 
     fn save(actor: &A, saver: &mut Saver<'_>) -> Result<(), EncodeError> {
         actor.save(saver)

@@ -12,6 +12,7 @@ use tokio::time::Instant;
 use tracing::{Instrument, Span};
 
 use super::blocking::CellFuture;
+use super::data::Data;
 use super::deep::WithStack;
 use super::effects::HandlerError;
 use super::guards::OpenGuard;
@@ -22,7 +23,8 @@ use super::{Cause, CellCore, CellParts, GIVEN_UP, HandlerOutcome, Host, Ledger, 
 use crate::actor::mailbox::Received;
 use crate::actor::{Access, ActorSystem, ByteTarget, DeadReason, Failure, scope};
 use crate::base::{BoxError, Callers, RequestId, ReusableTimeout, deadline, label, line};
-use crate::state::{Layout, RecordedState};
+use crate::codec::fields::version_of;
+use crate::state::{Layout, RecordedState, maps_in};
 
 /// How long a cell that has to finish continues with its mailbox. The next instance gets the rest, so that `on_stop` has time.
 const BACKLOG_MAX: Duration = Duration::from_secs(2);
@@ -50,6 +52,8 @@ pub(super) struct CellTask {
     pub(super) sends: u64,
     /// The state after the last record.
     pub(super) recorded: RecordedState,
+    /// Most entities have no maps and indexes.
+    pub(super) data: Option<Box<Data>>,
     /// Whether only events may change the state.
     pub(super) has_events: bool,
     /// Whether the entity has state after the last record.
@@ -113,15 +117,39 @@ impl CellTask {
         create: CreateInstance<'_>,
     ) -> Result<Self, BoxError> {
         let CellParts {
-            id, version, state, events, kept, is_singleton, first_hook, callers, host, route, system, ..
+            id,
+            version,
+            state,
+            events,
+            kept,
+            held_maps,
+            is_singleton,
+            first_hook,
+            callers,
+            host,
+            route,
+            system,
+            ..
         } = parts;
         let scope = Arc::new(CellScope::new(id, first_hook, core.progress.clone()));
         let mut instance = create(Ledger::new(scope.clone(), host.clone()), route, system)?;
+        let (layout, has_state) = (layout.unwrap_or(&Layout::NONE), state.is_some());
+        let declared = instance.declared();
+        // Another version may have stored maps or indexed values, although this one has none.
+        let is_of_other_version =
+            kept.is_some() || state.as_deref().is_some_and(|it| version_of(it) != Some(layout.version));
+        let mut data = (!declared.is_empty() || is_of_other_version).then(|| {
+            let stored = state.as_deref().map(maps_in).unwrap_or_default();
+            Box::new(Data::new(host.clone(), scope.id.clone(), declared, stored, held_maps))
+        });
+        let _maps = data.as_deref().map(Data::restoring);
         let is_current_version = match &state {
             Some(state) => core.deep.watch(|| instance.restore(state, &events))?,
             None => false,
         };
-        let (layout, has_state) = (layout.unwrap_or(&Layout::NONE), state.is_some());
+        if let Some(data) = &mut data {
+            data.loaded(&mut *instance);
+        }
         let mut recorded =
             RecordedState::new(layout, (state, events), is_current_version, |saver| instance.save(saver))?;
         if let Some(kept) = kept {
@@ -136,6 +164,7 @@ impl CellTask {
             version,
             sends,
             recorded,
+            data,
             has_events,
             has_state,
             is_singleton,
@@ -276,6 +305,9 @@ impl CellTask {
         let (with_timers, committed) =
             (self.ticks < TICKS_AHEAD_MAX && self.guard.is_none(), self.core.progress.committed());
         self.ledger().committed(committed);
+        if let Some(data) = &self.data {
+            data.committed(committed);
+        }
         let Some(Next { cause, lineage, access, message, handler }) = self.instance.next(with_timers) else {
             let Some(guarded) = self.instance.next_guarded() else { return Ok(false) };
             return Box::pin(self.check_guard(guarded)).await.map(|()| true);
@@ -376,7 +408,9 @@ impl CellTask {
     /// Restarts the actor from its last record.
     async fn restart(&mut self) -> Result<(), BoxError> {
         let (state, records) = self.recorded.snapshot_and_events()?;
+        let maps = self.data.as_deref().map(Data::restoring);
         self.instance.restart(&self.scope.id, state.as_ref(), records)?;
+        drop(maps);
         self.watch_state();
         self.host.report(Report::Restarted);
         self.run_on_start(false).await

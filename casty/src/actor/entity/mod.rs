@@ -6,8 +6,10 @@
 
 mod blocking;
 mod compat;
+mod data;
 mod deep;
 mod effects;
+mod entries;
 mod gate;
 mod guards;
 mod hooks;
@@ -52,7 +54,7 @@ use crate::actor::registration::Origin;
 use crate::actor::reply::{ReplySink, SinkReply};
 use crate::base::{BoxError, EntityId, RequestId};
 use crate::codec::DecodeError;
-use crate::state::{Layout, Reader};
+use crate::state::{Declared, Layout, Reader};
 
 /// The most messages that wait in the mailbox of one entity. The windows of the callers keep the number far below this
 /// limit.
@@ -108,6 +110,12 @@ pub trait EntityType: Send + Sync {
         None
     }
 
+    /// Returns the maps and the indexes of the state.
+    #[doc(hidden)]
+    fn declared(&self) -> &'static Declared {
+        &Declared::NONE
+    }
+
     /// Starts a cell. Its `on_start` runs later, in the task of the cell.
     ///
     /// # Errors
@@ -125,7 +133,7 @@ pub trait EntityType: Send + Sync {
 impl dyn EntityType {
     /// Returns what a program with this actor stores and reads; `None` if the actor has no state.
     pub(crate) fn reader(&self) -> Option<Reader> {
-        Some(Reader { back_to: self.back_to(), ..self.layout()?.reader() })
+        Some(Reader { back_to: self.back_to(), ..self.layout()?.reader().with(self.declared()) })
     }
 }
 
@@ -183,6 +191,10 @@ impl<A: Registered + FromId, K: Keep<A>> EntityType for Of<A, K> {
 
     fn back_to(&self) -> Option<u32> {
         K::BACK_TO
+    }
+
+    fn declared(&self) -> &'static Declared {
+        K::DECLARED
     }
 
     fn activate(&self, spec: CellSpec) -> Result<Arc<dyn EntityCell>, BoxError> {

@@ -11,12 +11,16 @@ pub(crate) const REMINDER: u32 = tag("casty.reminder");
 pub(crate) const POST: u32 = tag("casty.post");
 /// A post whose guard is followed by a [`FollowUp`].
 pub(crate) const FOLLOW_UP: u32 = tag("casty.follow-up");
+/// Level 2.
+pub(crate) const REWRITE: u32 = tag("casty.rewrite");
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Guard {
     Key(KeyGuard),
     Reminder(ReminderGuard),
     Post(PostGuard, Option<FollowUp>),
+    /// Holds while the entity has state. It has no handler: the cell stores the state and its indexed values as its program has them.
+    Rewrite,
 }
 
 /// Holds while the entity has no row for the key.
@@ -65,10 +69,10 @@ impl Guard {
         tag == KEYED || Self::is_of_runner(tag)
     }
 
-    /// Returns whether requests with this tag fire a reminder or deliver a post. Only runners may send them.
+    /// Returns whether requests with this tag fire a reminder, deliver a post or build an index. Only runners may send them.
     #[inline]
     pub(crate) fn is_of_runner(tag: u32) -> bool {
-        matches!(tag, REMINDER | POST | FOLLOW_UP)
+        matches!(tag, REMINDER | POST | FOLLOW_UP | REWRITE)
     }
 
     /// Decodes the body of a request that [has a guard](Self::has_tag).
@@ -77,6 +81,7 @@ impl Guard {
             KEYED => decode(body).map(Self::Key),
             REMINDER => decode(body).map(Self::Reminder),
             POST => decode(body).map(|guard| Self::Post(guard, None)),
+            REWRITE => Ok(Self::Rewrite),
             _ => decode(body).map(|(guard, follow_up)| Self::Post(guard, Some(follow_up))),
         }
     }

@@ -1,4 +1,4 @@
-//! Reminders, keys and posts, which an entity stores beside its state.
+//! Reminders, keys, posts, the entries of maps and indexed values, which an entity stores beside its state.
 //!
 //! Each of them is a row of the entity. [Operations](Operation) change these rows, and are committed with the record of their handler.
 //! A request with a [guard](Guard) runs only while the guard holds, and its record closes the guard. So it changes its entity once.
@@ -18,7 +18,9 @@ use serde::{Deserialize, Serialize};
 
 #[cfg(feature = "cron")]
 pub use self::cron::CronError;
-pub(crate) use self::guard::{FOLLOW_UP, FollowUp, Guard, KEYED, KeyGuard, POST, PostGuard, REMINDER, ReminderGuard};
+pub(crate) use self::guard::{
+    FOLLOW_UP, FollowUp, Guard, KEYED, KeyGuard, POST, PostGuard, REMINDER, REWRITE, ReminderGuard,
+};
 pub use self::invocation::InvocationId;
 pub(crate) use self::message::StoredMessage;
 pub use self::when::When;
@@ -26,6 +28,7 @@ pub(crate) use self::when::{millis, time_of};
 use crate::base::{EntityId, stable_hash_parts};
 use crate::codec::plain::Cursor;
 use crate::codec::{DecodeError, decode, decode_prefix, encode_into, tag};
+use crate::state::bytes_of;
 
 /// The kind of a row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
@@ -33,6 +36,12 @@ pub(crate) enum Space {
     Reminders,
     Keys,
     Posts,
+    /// The entries of maps. Each name is an [`entry_name`]. This and the next spaces belong to level 2.
+    Entries,
+    /// The maps that are gone, and whose entries are not all removed yet. Each name is a [`map_name`].
+    Dropped,
+    /// The [`Indexed`] values of an entity, in one row with an empty name.
+    Indexed,
 }
 
 /// Tells a row from all earlier ones of its name. The numbers of a group only grow, in the order of its log.
@@ -84,8 +93,19 @@ pub(crate) enum Operation {
 }
 
 impl Operation {
+    /// The most bytes that an operation takes in a log entry, besides its name and its content.
+    pub(crate) const HEADER_BYTES: usize = 64;
+
     pub(crate) fn put(space: Space, name: &str, due: u64, content: Bytes) -> Self {
         Self::Put { space, name: name.to_owned().into(), number: Number::default(), due, content }
+    }
+
+    /// Returns the operation that puts a row without a time, or removes it if there is no content.
+    pub(crate) fn set(space: Space, name: Vec<u8>, content: Option<Bytes>) -> Self {
+        match content {
+            Some(content) => Self::Put { space, name: name.into(), number: Number::default(), due: 0, content },
+            None => Self::Remove { space, name: name.into() },
+        }
     }
 
     pub(crate) fn amend(name: &str, content: Bytes) -> Self {
@@ -108,8 +128,7 @@ impl Operation {
 
     /// Returns the most bytes that this takes in a log entry.
     pub(crate) fn bytes(&self) -> usize {
-        const HEADER: usize = 64;
-        HEADER + self.row().map_or(0, |(_, name, content)| name.len() + content.map_or(0, Bytes::len))
+        Self::HEADER_BYTES + self.row().map_or(0, |(_, name, content)| name.len() + content.map_or(0, Bytes::len))
     }
 }
 
@@ -213,6 +232,21 @@ pub(crate) struct StoredReply {
     /// The schema of the reply.
     pub(crate) schema: String,
     pub(crate) reply: Bytes,
+}
+
+/// The content of an entity's row in [`Space::Indexed`]: the id of each index that its program has, with the sorted values.
+pub(crate) type Indexed = Vec<(u64, Vec<Vec<u8>>)>;
+
+/// Returns the beginning of the names of a map's entries.
+pub(crate) fn map_name(map: u64) -> Vec<u8> {
+    bytes_of::<u64>(&map)
+}
+
+/// Returns the name of the row that has an entry of a map.
+pub(crate) fn entry_name(map: u64, key: &[u8]) -> Vec<u8> {
+    let mut name = map_name(map);
+    name.extend_from_slice(key);
+    name
 }
 
 /// The first byte of a content that has one value.

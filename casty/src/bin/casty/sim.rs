@@ -72,6 +72,8 @@ enum Kind {
     Rush,
     /// A deploy, its undo, and the deploy again, for three times as long: among faults, or for a third of the seeds among orderly events
     Deploy,
+    /// Maps and indexes among faults of seconds: with an odd seed through four deploys, and with every third other one through a restore
+    Data,
 }
 
 impl Kind {
@@ -81,6 +83,7 @@ impl Kind {
             2 | 11 => Self::Orderly,
             4 => Self::Rush,
             13 | 15 => Self::Deploy,
+            5 | 10 => Self::Data,
             6 => Self::Restore,
             8 => Self::Long,
             _ => Self::Short,
@@ -201,6 +204,12 @@ impl Options {
                 let sim = sim.lasting(Duration::from_secs(self.lasting.saturating_mul(3)));
                 let sim = if (seed / 3).is_multiple_of(3) { sim.faults(Faults::orderly()) } else { sim };
                 sim.run_one(seed, Scenario::rollbacks)
+            }
+            Kind::Data => {
+                let deploys = !seed.is_multiple_of(2);
+                let sim = if deploys { sim.lasting(Duration::from_secs(self.lasting.saturating_mul(3))) } else { sim };
+                let sim = if seed.is_multiple_of(6) { sim.restore() } else { sim };
+                sim.run_one(seed, |scenario| scenario.maps_and_indexes(deploys))
             }
         }
     }

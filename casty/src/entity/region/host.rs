@@ -17,7 +17,7 @@ use crate::entity::table::{Row, RowName};
 use crate::entity::types::TypeStatus;
 use crate::entity::{EntityTypes, Router};
 use crate::raft::Group;
-use crate::state::narrow;
+use crate::state::{maps_in, narrow};
 
 /// The node, as the core of one epoch sees it.
 pub(super) struct OnNode {
@@ -122,16 +122,23 @@ impl Surroundings for OnNode {
             has_news: false.into(),
         });
         let Row { version, mut state, events } = row;
+        let whole = state.clone();
         let kept = match (&mut state, run.layout()) {
             (Some(state), Some(layout)) => narrow(state, layout)?,
             _ => None,
         };
+        let mut held_maps = Vec::new();
+        if let (Some(_), Some(whole), Some(narrowed)) = (kept, whole, &state) {
+            let own = maps_in(narrowed);
+            held_maps.extend(maps_in(&whole).into_iter().filter(|map| !own.contains(map)));
+        }
         let handle = run.start(CellParts {
             id: id.clone(),
             version,
             state,
             events,
             kept,
+            held_maps,
             is_singleton,
             first_hook: RequestId { session, sequence },
             callers: requests.callers,
@@ -214,6 +221,12 @@ impl Host for CellHost {
             .ok_or("a database keeps the entity, and only its group can store them with its state")?;
         let table = table.upgrade().ok_or("this node no longer leads the entity's group")?;
         Ok(table.rows.clone().ok_or("the store of this node cannot list its rows")?)
+    }
+
+    fn map_bytes_max(&self) -> u64 {
+        let rows = self.table.as_ref().and_then(Weak::upgrade).and_then(|table| table.rows.clone());
+        // Without a table, the handler is refused for that reason.
+        rows.map_or(u64::MAX, |rows| rows.map_bytes_max(self.entity_type))
     }
 
     fn measure(&self, message: &'static str, outcome: HandlerOutcome, took: HandlerTime) {

@@ -211,7 +211,8 @@ impl Task {
             opening: (leader.term, epoch),
             holds_reminders: self.parts.holds_reminders,
             course: self.course,
-            commit: Box::new(move |moves| region.input(epoch, Input::Moves(moves))),
+            commit: Arc::new(move |steps| region.input(epoch, Input::Steps(steps))),
+            post: self.parts.post.clone(),
         });
         if let Some(error) = started.as_ref().err().filter(|error| error.kind() != ErrorKind::Unsupported) {
             tracing::error!(group = %self.region.group(), error = %line(&error), "cannot read the posts of a group; its reminders and posts wait");
@@ -387,7 +388,9 @@ impl Task {
         for (id, query) in self.ready.scans.drain(..) {
             let (parts, has_threads) = (self.parts.clone(), self.parts.system.env().handler_threads().is_some());
             let now = parts.system.env().now();
-            let answer = move || scan::answer(&parts.state, &parts.entity_types, id.session.entity_type, &query, now);
+            let answer = move || {
+                scan::answer(parts.group.id(), &parts.state, &parts.entity_types, id.session.entity_type, &query, now)
+            };
             self.region.input_after(self.epoch, async move {
                 let outcome = if has_threads { spawn_blocking(answer).await } else { Ok(answer()) };
                 Input::Scanned(id, outcome.unwrap_or(Outcome::Failed))

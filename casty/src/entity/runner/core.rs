@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
+use super::drops::Drops;
 use super::keys::Keys;
 use super::outbox::Outbox;
 use super::posts::Posts;
@@ -80,6 +81,7 @@ pub(super) struct Core {
     reminders: Reminders,
     posts: Posts,
     keys: Keys,
+    drops: Drops,
     outbox: Arc<Mutex<Outbox>>,
     course: Course,
 }
@@ -107,12 +109,24 @@ impl Core {
             Ok(true)
         })?;
         let reminders = Reminders::new(opening, window.div_ceil(REMINDER_SHARE), turn.table)?;
-        Ok(Self { reminders, posts, keys: Keys::new(), outbox, course: Course::Running })
+        Ok(Self {
+            reminders,
+            posts,
+            keys: Keys::new(),
+            drops: Drops::new(turn.table)?,
+            outbox,
+            course: Course::Running,
+        })
     }
 
     /// Returns the number of posts in the table.
     pub(super) fn posts(&self) -> usize {
         self.posts.len()
+    }
+
+    /// Returns the number of dropped maps whose entries may still be stored.
+    pub(super) fn dropped_maps(&self) -> usize {
+        self.drops.len()
     }
 
     /// Returns the number of open calls of which no drain has warned.
@@ -133,11 +147,14 @@ impl Core {
                 Space::Keys => self.keys.agenda.add(&name, row.timing),
                 // The outbox has counted it since its handler ended.
                 Space::Posts => _ = self.posts.add(name, &row, false, turn)?,
+                Space::Dropped => self.drops.dropped(),
+                Space::Entries | Space::Indexed => {}
             },
             Input::Removed(name) => self.reminders.changed(&name, None, turn)?,
             Input::Moved(step) => match step.row.space {
                 Space::Reminders => self.reminders.moved(&step, turn)?,
                 Space::Keys => self.keys.removed(),
+                Space::Entries | Space::Dropped | Space::Indexed => self.drops.removed(step.row.space),
                 Space::Posts => {
                     if let Some(claim) = self.posts.moved(&step, turn)? {
                         self.outbox.lock().remove(&claim);
@@ -176,6 +193,7 @@ impl Core {
         if allowed.posts_and_keys {
             self.keys.run(turn)?;
             self.posts.run(allowed.has_leader, turn)?;
+            next.extend(self.drops.run(turn)?.then_some(turn.now + 1));
             next.extend(self.keys.next_time());
             next.extend(self.posts.next_time(turn));
         }

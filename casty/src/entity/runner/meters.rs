@@ -15,6 +15,7 @@ const ATTEMPTS: &str = "casty_runner_attempts_total";
 const FAILURES: &str = "casty_runner_failures_total";
 const DELAY: &str = "casty_reminder_delay_seconds";
 const OUTBOX: &str = "casty_outbox_posts";
+const DROPPED: &str = "casty_dropped_maps";
 const EXPIRED: &str = "casty_keys_expired_total";
 
 /// A runner logs one failure in this time at most.
@@ -30,6 +31,9 @@ pub(super) struct RunnerMeters {
     outbox: Gauge,
     /// The share of this runner in `outbox`.
     posts: usize,
+    dropped: Gauge,
+    /// The share of this runner in `dropped`.
+    dropped_maps: usize,
     silent_until: Option<Instant>,
     /// The log does not mention crowded chains again before this time.
     crowded_until: Option<Instant>,
@@ -41,6 +45,10 @@ impl RunnerMeters {
         describe_counter(FAILURES, "Attempts that have failed. Their reminders and posts wait, and are tried again.");
         describe_seconds(DELAY, "How long after its time a reminder is first tried.");
         describe_gauge(OUTBOX, "Posts that wait in the groups which this node leads.");
+        describe_gauge(
+            DROPPED,
+            "Cleared or deleted maps whose entries are still stored in the groups which this node leads.",
+        );
         describe_counter(EXPIRED, "Keys of requests that were removed after their time.");
         let labels = [("system", Cow::from(system.to_owned()))];
         let by_kind =
@@ -56,9 +64,16 @@ impl RunnerMeters {
             expired,
             outbox,
             posts: 0,
+            dropped: Gauge::new(DROPPED, &labels),
+            dropped_maps: 0,
             silent_until: None,
             crowded_until: None,
         }
+    }
+
+    pub(super) fn set_dropped_maps(&mut self, maps: usize) {
+        self.dropped.increment(maps as f64 - self.dropped_maps as f64);
+        self.dropped_maps = maps;
     }
 
     /// Records that the outbox now has this many crowded chains.
@@ -112,5 +127,6 @@ impl RunnerMeters {
 impl Drop for RunnerMeters {
     fn drop(&mut self) {
         self.outbox.decrement(self.posts as f64);
+        self.set_dropped_maps(0);
     }
 }

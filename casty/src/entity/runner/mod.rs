@@ -1,4 +1,4 @@
-//! Fires the reminders of a group, delivers its posts, and removes its expired keys.
+//! Fires the reminders of a group, delivers its posts, removes its expired keys and dropped maps, and builds its indexes.
 //!
 //! A runner lives while its region is open. It reads only committed rows, and sends ordinary requests, each with a
 //! [guard](crate::actor::stored::Guard). So it may repeat whatever it is in doubt about, and needs no state that outlives it.
@@ -8,9 +8,11 @@
 
 mod agenda;
 mod core;
+mod drops;
 mod keys;
 mod meters;
 mod outbox;
+mod pass;
 mod places;
 mod posts;
 mod reminders;
@@ -32,17 +34,22 @@ use tokio::task::JoinHandle;
 pub(super) use self::core::Course;
 use self::core::Input;
 use self::outbox::Outbox;
+use self::pass::Passes;
 use self::task::{Event, Task};
+use super::FrameTransport;
 use super::shard::shard_of;
-use super::table::{Move, RowName, SharedState, rows_prefix};
+use super::table::Step;
+use super::table::{RowName, SharedState, rows_prefix};
 use super::{Crowding, EntityTypes, Router};
 use crate::actor::entity::{Completing, Maker, Rows, Seen};
 use crate::actor::stored::{Claim, Number, Source, Space};
+use crate::base::RangeScan;
 use crate::base::{EntityId, label, spawn_boxed};
 use crate::codec::tag;
 use crate::raft::Group;
 
 /// The parts of its region that a runner uses.
+#[derive(Clone)]
 pub(super) struct RunnerParts {
     pub(super) group: Arc<Group>,
     pub(super) table: SharedState,
@@ -53,14 +60,16 @@ pub(super) struct RunnerParts {
     pub(super) opening: (u64, u64),
     pub(super) holds_reminders: bool,
     pub(super) course: Course,
-    /// Adds moves to the log.
-    pub(super) commit: Box<dyn Fn(Vec<Move>) + Send>,
+    /// Adds steps to the log.
+    pub(super) commit: Arc<dyn Fn(Vec<Step>) + Send + Sync>,
+    pub(super) post: Arc<dyn FrameTransport>,
 }
 
 /// A runner. It stops when this is dropped.
 pub(super) struct Runner {
     shared: Arc<Shared>,
     task: JoinHandle<()>,
+    passes: JoinHandle<()>,
 }
 
 /// The part of a runner that cells use.
@@ -83,7 +92,8 @@ impl Runner {
             crowding: parts.crowding.clone(),
             events,
         });
-        Ok(Self { task: spawn_boxed(Task::new(parts, shared.clone())?.run(received)), shared })
+        let task = spawn_boxed(Task::new(parts.clone(), shared.clone())?.run(received));
+        Ok(Self { task, passes: spawn_boxed(Passes(parts).run()), shared })
     }
 
     pub(super) fn shared(&self) -> &Arc<Shared> {
@@ -104,10 +114,16 @@ impl Runner {
 impl Drop for Runner {
     fn drop(&mut self) {
         self.task.abort();
+        self.passes.abort();
     }
 }
 
 impl Shared {
+    /// Returns how large the maps of one entity of a type may be together.
+    pub(super) fn map_bytes_max(&self, entity_type: u32) -> u64 {
+        self.types.settings(entity_type).map_bytes_max()
+    }
+
     fn send(&self, event: Event) {
         // This fails if the runner has stopped. The next one begins with the table.
         let _ = self.events.send(event);
@@ -115,14 +131,29 @@ impl Shared {
 }
 
 impl Rows for Shared {
-    fn row(&self, entity_type: u32, id: &EntityId, space: Space, name: &str) -> Result<Option<Seen>, String> {
+    fn row(&self, entity_type: u32, id: &EntityId, space: Space, name: &[u8]) -> Result<Option<Seen>, String> {
         let row =
-            self.table.entity_row(&RowName { space, entity_type, entity: id.clone(), name: name.to_owned().into() });
+            self.table.entity_row(&RowName { space, entity_type, entity: id.clone(), name: name.to_vec().into() });
         Ok(row.map_err(unreadable)?.map(|row| Seen {
             number: Some(row.number),
             due: row.timing.due,
             content: row.content,
         }))
+    }
+
+    fn scan(
+        &self,
+        entity_type: u32,
+        id: &EntityId,
+        space: Space,
+        prefix: &[u8],
+        scan: &mut RangeScan,
+    ) -> Result<(), String> {
+        let mut whole = rows_prefix(space, Some((entity_type, Some(id.as_str()))));
+        whole.extend_from_slice(prefix);
+        let page = self.table.contents(&whole, &scan.next_layer(), scan.direction(), scan.rows_max());
+        scan.offer_page(page.map_err(unreadable)?);
+        Ok(())
     }
 
     fn reminders(&self, entity_type: u32, id: &EntityId) -> Result<BTreeSet<String>, String> {

@@ -18,7 +18,7 @@ use super::meters::RunnerMeters;
 use super::turn::{Call, Request, Setback, Target, Turn};
 use super::{RunnerParts, Shared};
 use crate::actor::reply::ReplySlot;
-use crate::actor::stored::{Number, Operation, millis};
+use crate::actor::stored::{Number, Operation, Space, millis};
 use crate::actor::{Access, AskFailure, Failure};
 use crate::base::{GroupId, Home, Level, StableMap, deadline, line, spawn_boxed};
 use crate::entity::open_sends::OpenSends;
@@ -196,7 +196,12 @@ impl Task {
                     self.core.handle(Input::Moved(step), turn)?;
                     continue;
                 }
+                Step::Complete { .. } => continue,
             };
+            // The runner has nothing to do for these rows, and they are the most frequent ones.
+            if matches!(operation.row(), Some((Space::Entries | Space::Indexed, ..))) {
+                continue;
+            }
             let Some(record) = record else { continue };
             let row =
                 |space, name| RowName { space, entity_type: record.entity_type, entity: record.entity.into(), name };
@@ -216,6 +221,7 @@ impl Task {
     /// Does what the core has listed.
     fn carry_out(&mut self, turn: Turn<'_>) {
         self.meters.record(&turn, self.core.posts(), &self.parts.types);
+        self.meters.set_dropped_maps(self.core.dropped_maps());
         for request in turn.requests {
             self.submit(request);
         }
@@ -223,7 +229,7 @@ impl Task {
             self.start(call);
         }
         if !turn.moves.is_empty() {
-            (self.parts.commit)(turn.moves);
+            (self.parts.commit)(turn.moves.into_iter().map(Step::Move).collect());
         }
         let crowded = self.shared.outbox.lock().take_crowded();
         if let Some(origins) = crowded {

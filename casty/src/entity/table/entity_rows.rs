@@ -1,4 +1,4 @@
-//! The rows of reminders, keys and posts. Integers in keys are big endian, and `P` is the prefix of [ordered](ORDERED) keys.
+//! The rows that an entity has beside its state. Integers in keys are big endian, and `P` is the prefix of [ordered](ORDERED) keys.
 //!
 //! ```text
 //! P space type id ff name bucket                       →  number, timing, why, content
@@ -15,8 +15,9 @@ use serde::{Deserialize, Serialize};
 
 use super::{GroupState, SharedState};
 use crate::actor::stored::{Number, OpenFiring, Operation, Space, StoredReminder, pack, unpack_with};
-use crate::base::{EntityId, bucket_of};
+use crate::base::{Direction, EntityId, Page, RangeScan, Span, bucket_of};
 use crate::codec::plain::{Cursor, put_bytes, put_number};
+use crate::state::MAP_PAGE_BYTES_MAX;
 use crate::storage::{Change, KeyScan, ORDERED, StateStore};
 
 /// The byte after `P` in the key of an order row.
@@ -74,6 +75,9 @@ const fn letter(space: Space) -> u8 {
         Space::Reminders => b'r',
         Space::Keys => b'k',
         Space::Posts => b'o',
+        Space::Entries => b'm',
+        Space::Dropped => b'd',
+        Space::Indexed => b'j',
     }
 }
 
@@ -106,7 +110,7 @@ impl RowName {
     pub(crate) fn order_key(&self, Timing { due, failed, lost }: Timing) -> Option<Vec<u8>> {
         let parts: [&[u8]; 5] =
             [&ORDERED, &[ORDER, letter(self.space)], &due.to_be_bytes(), &failed.to_be_bytes(), &lost.to_be_bytes()];
-        (self.space != Space::Posts).then(|| self.after(&parts))
+        matches!(self.space, Space::Reminders | Space::Keys).then(|| self.after(&parts))
     }
 
     fn after(&self, prefix: &[&[u8]]) -> Vec<u8> {
@@ -152,6 +156,10 @@ pub(crate) fn type_of(order_key: &[u8]) -> Option<u32> {
     Cursor(order_key.get(ORDERED.len() + 2 + 8 + 2 + 2..)?).array().map(u32::from_be_bytes)
 }
 
+pub(super) fn malformed() -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, "a row beside the state of an entity is malformed")
+}
+
 impl EntityRow {
     /// Returns the row of the setting that has waited behind a discarded firing, if there is one.
     fn after_discard(Number { term, count }: Number, content: &[u8]) -> Option<Self> {
@@ -172,16 +180,14 @@ impl EntityRow {
         out
     }
 
-    fn decode(value: &Bytes) -> Option<Self> {
+    pub(crate) fn decode(value: &Bytes) -> Option<Self> {
         let mut rest = Cursor(value);
         let number = Number { term: rest.number()?, count: rest.number()? };
         let timing = Timing { due: rest.number()?, failed: rest.number()?, lost: rest.number()? };
         Some(Self { number, timing, why: rest.text()?.to_owned(), content: value.slice_ref(rest.0) })
     }
 
-    fn read(rows: &dyn StateStore, key: &[u8]) -> io::Result<Option<Self>> {
-        let malformed =
-            || io::Error::new(io::ErrorKind::InvalidData, "the row of a reminder, a key or a post is malformed");
+    pub(super) fn read(rows: &dyn StateStore, key: &[u8]) -> io::Result<Option<Self>> {
         rows.get(key)?.map(|value| Self::decode(&value).ok_or_else(malformed)).transpose()
     }
 }
@@ -200,7 +206,23 @@ impl GroupState {
             entity: entity.into(),
             name: name.clone(),
         };
+        if let Some((Space::Indexed, _, content)) = operation.row() {
+            self.index(&name_of(&Space::Indexed, &Bytes::new()), content)?;
+        }
         match operation {
+            // No other row depends on an entry, so the old one is not read.
+            Operation::Put { space: space @ Space::Entries, name, number, content, .. } => {
+                let row = EntityRow {
+                    number: *number,
+                    timing: Timing::default(),
+                    why: String::new(),
+                    content: content.clone(),
+                };
+                self.rows.write(&[Change::Put(&name_of(space, name).key(), &row.encode())])
+            }
+            Operation::Remove { space: space @ Space::Entries, name } => {
+                self.rows.write(&[Change::Delete(&name_of(space, name).key())])
+            }
             Operation::Put { space, name, number, due, content } => {
                 let (timing, why) = (Timing { due: *due, ..Timing::default() }, String::new());
                 self.replace(&name_of(space, name), |_| {
@@ -272,6 +294,44 @@ impl SharedState {
     pub(crate) fn entity_row(&self, name: &RowName) -> io::Result<Option<EntityRow>> {
         let rows = self.lock().rows.clone();
         EntityRow::read(&*rows, &name.key())
+    }
+
+    /// Returns the first rows of a span of keys that follow `prefix`. The keys of the page lack the prefix and the bucket.
+    ///
+    /// No key in the span may be the beginning of another one. This may read a disk, and does not hold the table meanwhile.
+    pub(crate) fn page(&self, prefix: &[u8], span: &Span, direction: Direction, rows_max: usize) -> io::Result<Page> {
+        let rows = self.lock().rows.clone();
+        let mut scan = RangeScan::new(span.within(prefix), direction, rows_max, MAP_PAGE_BYTES_MAX);
+        rows.range(&mut scan)?;
+        let mut page = scan.finish();
+        let shorten = |key: &mut Vec<u8>| {
+            key.pop();
+            key.drain(..prefix.len().min(key.len()));
+        };
+        for (key, _) in &mut page.rows {
+            shorten(key);
+        }
+        page.rest = page.rest.map(|rest| {
+            let mut boundary = rest.start(direction).to_vec();
+            shorten(&mut boundary);
+            span.rest_at(boundary, direction)
+        });
+        Ok(page)
+    }
+
+    /// Returns such a page with the contents of the rows, instead of their whole values.
+    pub(crate) fn contents(
+        &self,
+        prefix: &[u8],
+        span: &Span,
+        direction: Direction,
+        rows_max: usize,
+    ) -> io::Result<Page> {
+        let mut page = self.page(prefix, span, direction, rows_max)?;
+        for (_, value) in &mut page.rows {
+            *value = EntityRow::decode(value).ok_or_else(malformed)?.content;
+        }
+        Ok(page)
     }
 
     /// Returns the first keys with this prefix, from `from` on. Even an empty page may have a next one.

@@ -1,15 +1,21 @@
 //! Reads from a table what an operator sees of one entity.
 
+use std::collections::BTreeMap;
 use std::io;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::{Row, RowName, SharedState, rows_prefix};
-use crate::actor::stored::{Space, StoredReminder, unpack};
+use crate::actor::stored::{Space, StoredReminder, map_name, unpack};
+use crate::base::{Direction, RangeScan, Span};
+use crate::state::{Changes, SHOWN_ENTRIES, StoredEntries, maps_in};
 
 /// The most bytes of state and events that are read for an operator.
 const LOOK_BYTES_MAX: usize = 12 << 20;
+
+/// How many rows of a map are read at a time. A queue may begin with many removed ones.
+const LOOK_PAGE_ROWS: usize = 256;
 
 /// The committed rows of an entity that has state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -33,7 +39,51 @@ impl Committed {
     }
 }
 
+/// The first and last entries of an entity's maps, by map and key.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct MapEnds(BTreeMap<u64, Changes>);
+
+impl StoredEntries for MapEnds {
+    fn get(&self, map: u64, key: &[u8]) -> Result<Option<Bytes>, String> {
+        Ok(self.0.get(&map).and_then(|entries| entries.get(key)).cloned().flatten())
+    }
+
+    fn scan(&self, map: u64, scan: &mut RangeScan) -> Result<(), String> {
+        let span = scan.next_layer();
+        let entries = self.0.get(&map).into_iter().flat_map(|entries| entries.range::<[u8], _>(span.bounds()));
+        scan.offer_all(entries.map(|(key, entry)| (&**key, entry.as_deref())));
+        Ok(())
+    }
+}
+
 impl SharedState {
+    /// Returns the entries that an operator sees of an entity's maps. A map has none if the earlier ones have used up the room.
+    pub(crate) fn map_ends(&self, entity_type: u32, id: &str) -> io::Result<MapEnds> {
+        let state = self.lock().row(entity_type, id)?.and_then(|row| row.state).unwrap_or_default();
+        let mut ends = MapEnds::default();
+        let mut bytes = 0;
+        for map in maps_in(&state) {
+            let prefix = [rows_prefix(Space::Entries, Some((entity_type, Some(id)))), map_name(map)].concat();
+            let mut entries = Changes::new();
+            for direction in [Direction::Up, Direction::Down] {
+                let mut rest = Some(Span::default());
+                let mut wanted = SHOWN_ENTRIES;
+                while let Some(span) = rest.filter(|_| wanted > 0 && bytes <= LOOK_BYTES_MAX) {
+                    let mut page = self.contents(&prefix, &span, direction, LOOK_PAGE_ROWS)?;
+                    page.rows.truncate(wanted);
+                    wanted -= page.rows.len();
+                    bytes += page.rows.iter().map(|(key, entry)| key.len() + entry.len()).sum::<usize>();
+                    entries.extend(page.rows.into_iter().map(|(key, entry)| (key, Some(entry))));
+                    rest = page.rest;
+                }
+            }
+            if bytes <= LOOK_BYTES_MAX {
+                ends.0.insert(map, entries);
+            }
+        }
+        Ok(ends)
+    }
+
     /// Returns the rows of an entity, if it has state. This may read a disk.
     pub(crate) fn look(&self, entity_type: u32, id: &str) -> io::Result<Option<Committed>> {
         let mut reminders = Vec::new();

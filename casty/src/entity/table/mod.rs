@@ -8,7 +8,9 @@ mod entity_rows;
 mod external;
 mod handled;
 mod ids;
+mod indexes;
 mod look;
+mod maps;
 mod record;
 mod replay;
 mod row;
@@ -23,7 +25,8 @@ pub(crate) use dedup::{Kept, Recorded, SessionTable};
 pub(crate) use entity_rows::{EntityRow, Move, RowName, Timing, due_of, order_prefix, post_name, rows_prefix, type_of};
 pub(crate) use external::ExternalRow;
 pub(crate) use ids::{IdPage, IdRange};
-pub(crate) use look::Committed;
+pub(crate) use indexes::{IndexPage, IndexRange};
+pub(crate) use look::{Committed, MapEnds};
 #[cfg(feature = "sim")]
 pub(crate) use record::is_known;
 pub(crate) use record::{

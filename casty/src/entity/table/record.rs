@@ -9,7 +9,8 @@
 //! 5 count request*                 sessions that have ended, each by its last recorded request
 //! ```
 //!
-//! A replica skips an entry that it cannot decode, unless its kind is unknown. So a new kind of change or step needs a new kind of entry.
+//! A replica skips an entry that it cannot decode, unless its kind is unknown. So a new kind of change or step needs a new kind of entry,
+//! or a level at which all replicas know it.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -50,12 +51,17 @@ pub(crate) enum Reply<'a> {
     Failed,
 }
 
-/// A change of reminders, keys or posts. The steps of a batch are applied after its records.
+/// A change of the rows beside the states. The steps of a batch are applied after its records.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Step {
     /// An operation of the record at this position. It is refused with its record.
     Of(u32, Operation),
     Move(Move),
+    /// Says that these indexes have all entities of a type. Level 2.
+    Complete {
+        entity_type: u32,
+        indexes: Vec<u64>,
+    },
 }
 
 /// A decoded log entry.

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::handled::HandledPosts;
+use super::indexes::CompleteIndexes;
 use super::{GroupState, SessionTable, dedup};
 use crate::base::{BUCKETS, BoxError};
 use crate::codec::{decode, decode_prefix, encode};
@@ -14,6 +15,9 @@ use crate::storage::StagedRows;
 
 /// The kind of the section with the handled posts.
 const HANDLED_POSTS: u8 = 1;
+
+/// The kind of the section with the complete indexes. Level 2.
+const COMPLETE_INDEXES: u8 = 2;
 
 /// The kind of the section with the bucket after the last one of a table that has split.
 const END: u8 = 3;
@@ -28,7 +32,9 @@ struct Head {
 pub(super) fn encode_head(state: &GroupState, applied: u64) -> Result<Bytes, BoxError> {
     let mut head = encode(&Head { applied, sessions: state.sessions.to_parts() })?;
     let handled = (!state.handled.is_empty()).then(|| encode(&state.handled)).transpose()?;
-    for (kind, section) in [(HANDLED_POSTS, handled), (END, (state.end < BUCKETS).then(|| vec![state.end]))] {
+    let complete = (!state.complete.is_empty()).then(|| encode(&state.complete)).transpose()?;
+    let end = (state.end < BUCKETS).then(|| vec![state.end]);
+    for (kind, section) in [(HANDLED_POSTS, handled), (COMPLETE_INDEXES, complete), (END, end)] {
         let Some(section) = section else { continue };
         head.push(kind);
         head.extend(u32::try_from(section.len())?.to_le_bytes().into_iter().chain(section));
@@ -40,12 +46,14 @@ pub(super) fn encode_head(state: &GroupState, applied: u64) -> Result<Bytes, Box
 pub(super) fn restore(state: &mut GroupState, bytes: &[u8], rows: Option<Box<dyn StagedRows>>) -> Result<(), BoxError> {
     let (head, used): (Head, usize) = decode_prefix(bytes)?;
     let (mut sections, mut handled, mut end) = (&bytes[used..], HandledPosts::default(), BUCKETS);
+    let mut complete = CompleteIndexes::default();
     while let Some((kind, rest)) = sections.split_first() {
         let section = rest
             .split_first_chunk()
             .and_then(|(length, rest)| rest.split_at_checked(u32::from_le_bytes(*length) as usize));
         match (*kind, section) {
             (HANDLED_POSTS, Some((section, rest))) => (handled, sections) = (decode(section)?, rest),
+            (COMPLETE_INDEXES, Some((section, rest))) => (complete, sections) = (decode(section)?, rest),
             (END, Some((&[bucket @ 1..BUCKETS], rest))) => (end, sections) = (bucket, rest),
             _ => return Err(format!("cannot read section {kind} of a snapshot; is it from a later release?").into()),
         }
@@ -57,6 +65,7 @@ pub(super) fn restore(state: &mut GroupState, bytes: &[u8], rows: Option<Box<dyn
         state.rows.split_off(end);
     }
     (state.applied, state.handled, state.end) = (head.applied, handled, end);
+    state.complete = complete;
     state.sessions = SessionTable::from_parts(head.sessions);
     Ok(())
 }

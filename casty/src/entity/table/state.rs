@@ -8,6 +8,7 @@ use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
 
 use super::handled::HandledPosts;
+use super::indexes::CompleteIndexes;
 use super::record::{Command, Record, Step, decode_command, is_known};
 use super::row::{MergeError, Row, row_key};
 use super::writer::RowWriter;
@@ -25,6 +26,7 @@ pub(crate) struct GroupState {
     pub(super) rows: Arc<dyn StateStore>,
     pub(super) sessions: SessionTable,
     pub(super) handled: HandledPosts,
+    pub(super) complete: CompleteIndexes,
     /// The index of the last command that was applied.
     pub(super) applied: u64,
     /// The bucket after the last one of the table.
@@ -44,7 +46,15 @@ impl GroupState {
     /// Creates an empty table that stores its rows in `rows`.
     pub(crate) fn new(rows: Box<dyn StateStore>) -> Self {
         let (sessions, handled) = Default::default();
-        Self { rows: rows.into(), sessions, handled, applied: 0, end: BUCKETS, child: None }
+        Self {
+            rows: rows.into(),
+            sessions,
+            handled,
+            complete: CompleteIndexes::default(),
+            applied: 0,
+            end: BUCKETS,
+            child: None,
+        }
     }
 
     /// Returns the row of an entity, or `None` if the entity has never changed.
@@ -92,7 +102,11 @@ impl GroupState {
                             record.map(|it| self.operate(it.entity_type, it.entity, operation)).transpose()?;
                         }
                         Step::Move(step) => self.shift(step)?,
+                        Step::Complete { entity_type, indexes } => self.complete.add(*entity_type, indexes),
                     }
+                }
+                if !self.complete.is_empty() {
+                    self.complete.note(records, steps, &applied.rejected);
                 }
                 Ok(applied)
             }

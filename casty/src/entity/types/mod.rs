@@ -12,6 +12,7 @@ use tokio::sync::watch;
 
 pub(crate) use self::versions::Versions;
 use super::acknowledge::Acknowledge;
+use super::builds::Builds;
 use super::external::ExternalStore;
 use super::meters::EntityMeters;
 use super::needs::Needs;
@@ -123,6 +124,7 @@ pub(crate) struct EntityTypes {
     needs: Arc<Needs>,
     programs: Arc<Programs>,
     newer_rows: Arc<NewerRows>,
+    builds: Arc<Builds>,
     choices: Arc<RwLock<Choices>>,
     meters: Arc<RwLock<StableMap<u32, Arc<EntityMeters>>>>,
     level: Arc<AtomicU16>,
@@ -167,6 +169,7 @@ impl EntityTypes {
             needs: Arc::default(),
             programs: Arc::default(),
             newer_rows: Arc::default(),
+            builds: Arc::default(),
             choices: Arc::default(),
             meters: Arc::default(),
             level: Arc::default(),
@@ -210,6 +213,11 @@ impl EntityTypes {
     /// Returns the entities in databases that have a newer version than this program.
     pub(crate) fn newer_rows(&self) -> &NewerRows {
         &self.newer_rows
+    }
+
+    /// Returns the indexes that the groups of this node build.
+    pub(crate) fn builds(&self) -> &Builds {
+        &self.builds
     }
 
     /// Replaces the versions of actors that this node runs, and returns the earlier ones. Running entities keep their version.

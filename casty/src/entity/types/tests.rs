@@ -76,9 +76,11 @@ fn options_of_types_that_are_never_declared_are_dropped() {
     let types = EntityTypes::new(Acknowledge::Quorum);
     let account = declaration(Vec::new());
     types.learn([account.clone()]);
-    types
-        .settings(account.tag())
-        .apply(EntityOptions { acknowledge: Some(Acknowledge::Leader), passivate_after: None });
+    types.settings(account.tag()).apply(EntityOptions {
+        acknowledge: Some(Acknowledge::Leader),
+        passivate_after: None,
+        map_bytes_max: None,
+    });
     let others = (0..).filter(|tag| *tag != account.tag());
     others.take(2 * ENTITY_TYPES_MAX).for_each(|tag| drop(types.settings(tag)));
     assert!(types.settings.read().len() <= ENTITY_TYPES_MAX);

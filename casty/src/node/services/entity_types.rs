@@ -6,12 +6,14 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
+use tokio::time::timeout;
 use tokio::time::{Instant, timeout_at};
 
 use crate::actor::Actor;
 use crate::base::{Level, NodeKey, label, line};
 use crate::codec::encode;
 use crate::entity::EntityTypes;
+use crate::entity::MAP_BYTES_MAX;
 use crate::entity::{
     Acknowledge, Declaration, ENTITY_TYPES_MAX, Entities, EntityOptions, EntityTypeError, Router, SLOTS, TypeNeeds,
     warn_of_types,
@@ -34,6 +36,12 @@ const DECLARATION_BYTES_MAX: usize = WORD_BYTES_MAX / 2;
 
 /// The most that the schemas of a declaration take, encoded. Later versions are compared by their fingerprints.
 const SCHEMAS_BYTES_MAX: usize = WORD_BYTES_MAX / 4;
+
+/// How long `start` waits for the level that maps and indexes need.
+const LEVEL_WAIT_MAX: Duration = Duration::from_secs(10);
+
+/// The highest `map_bytes_max` on a node with a `data_dir`. It is half of a table that splits.
+const DISK_MAP_BYTES_MAX: u64 = 1 << 30;
 
 /// How many shards an entity type has by default.
 const SHARDS_DEFAULT: u32 = 100;
@@ -77,6 +85,15 @@ impl<A: Actor> StartEntities<A> {
     /// entities in memory](crate::cluster::NodeConfig::live_entities_max) removes idle entities earlier.
     pub fn passivate_after(mut self, idle: Duration) -> Self {
         self.start.options.passivate_after = Some(idle);
+        self
+    }
+
+    /// Sets how many bytes the keys and values in all [maps](crate::data::Map) of one entity may have. Default: 128 MiB.
+    ///
+    /// One entity is never divided, so it must fit well into a group. [`start`](Self::start) refuses more than 1 GiB, and more than the
+    /// default on a node without a `data_dir`. Each node uses the last setting of its own program.
+    pub fn map_bytes_max(mut self, bytes: u64) -> Self {
+        self.start.options.map_bytes_max = Some(bytes);
         self
     }
 
@@ -219,6 +236,8 @@ pub(crate) struct Declarations {
     entity_types: EntityTypes,
     upgrades: Arc<Upgrades>,
     polls: Arc<Polls>,
+    /// The highest `map_bytes_max` that a type may have on this node.
+    map_bytes_max: u64,
 }
 
 impl Declarations {
@@ -228,8 +247,10 @@ impl Declarations {
         entity_types: EntityTypes,
         upgrades: Arc<Upgrades>,
         polls: Arc<Polls>,
+        is_in_memory: bool,
     ) -> Arc<Self> {
-        Arc::new(Self { core, proposals, entity_types, upgrades, polls })
+        let map_bytes_max = if is_in_memory { MAP_BYTES_MAX } else { DISK_MAP_BYTES_MAX };
+        Arc::new(Self { core, proposals, entity_types, upgrades, polls, map_bytes_max })
     }
 
     /// Sends a peer the needs with which this node has started entity types.
@@ -249,6 +270,9 @@ impl Declarations {
         async move {
             if let Some(why) = self.entity_types.conflict(&ours.actor) {
                 return Err(EntityTypeError::Ambiguous { name: ours.name.clone(), why: why.clone() });
+            }
+            if self.entity_types.runner(ours).is_some_and(|run| !run.declared().is_empty()) {
+                self.check_data(ours, options).await.map_err(|why| EntityTypeError::Data { name: ours.name.clone(), why })?;
             }
             self.entity_types.settings(ours.tag()).apply(options);
             let until = Instant::now() + DECLARE_MAX;
@@ -282,6 +306,27 @@ impl Declarations {
             Ok(())
         }
         .boxed()
+    }
+
+    /// Checks that a type can have maps and indexes in this cluster.
+    async fn check_data(&self, ours: &Declaration, options: EntityOptions) -> Result<(), String> {
+        if ours.store.is_some() {
+            return Err("only its group can store them with its state; remove `stored_in`".to_owned());
+        }
+        if options.map_bytes_max > Some(self.map_bytes_max) {
+            let (mib, most) = (self.map_bytes_max >> 20, DISK_MAP_BYTES_MAX >> 20);
+            return Err(format!("`map_bytes_max` is above {mib} MiB; a node with a `data_dir` allows {most} MiB"));
+        }
+        // A node that has just started learns the level from its replica of the meta group.
+        let mut agreed = self.core.watch_topology();
+        let has_level =
+            agreed.wait_for(|topology| topology.as_ref().is_some_and(|it| it.level().number >= Level::DATA));
+        match timeout(LEVEL_WAIT_MAX, has_level).await {
+            Ok(Ok(_)) => Ok(()),
+            _ => Err("the cluster has not risen to the level of casty 0.1.2, or cannot be reached; upgrade all nodes first, and see \
+                      `NodeConfig::level_after` and `level_max`"
+                .to_owned()),
+        }
     }
 
     /// Proposes the state of this program to a cluster that has at least this level, until the proposal includes all that the cluster has

@@ -7,11 +7,11 @@ use std::ops::Range;
 use serde::Serialize;
 
 use super::recorded::{RecordError, RecordLimits};
-use super::{FieldOf, Layout};
+use super::{FieldOf, Layout, RawMap};
 use crate::base::CollectTree;
 use crate::codec::edits::{Edit, PATCHED_FROM, encode_edits};
 use crate::codec::fields::{ChangeBytes, Fields, StateBytes};
-use crate::codec::{Doubt, EncodeError, Format, Use};
+use crate::codec::{Doubt, EncodeError, Format, Use, encode_into};
 
 /// The largest buffer that a thread keeps for encoding fields, in bytes. The largest state fits.
 const SPARE_BYTES: usize = 4 << 20;
@@ -95,6 +95,14 @@ impl Saver<'_> {
         let format = self.begin(name);
         let written = format.write(value, Use::Field(name), &mut self.changed.bytes);
         self.end(name, type_name::<T>(), format, written)
+    }
+
+    /// Encodes the header of the next field, which is a map, and the entries that no record has.
+    #[doc(hidden)]
+    pub fn map(&mut self, name: &'static str, map: &RawMap) -> Result<(), EncodeError> {
+        self.changed.bytes.truncate(self.start());
+        let written = encode_into(&map.saved(), &mut self.changed.bytes).map(|()| None);
+        self.end(name, "a map", Format::unchecked(), written)
     }
 
     /// Returns where the value of the current field begins in the buffer.
@@ -204,6 +212,11 @@ impl Captured {
     pub(super) fn differs(&self, save: impl FnOnce(&mut Saver<'_>) -> Result<(), EncodeError>) -> bool {
         let mut changed = ChangedFields::new();
         save(&mut self.saver(&mut changed)).is_err() || !changed.fields.is_empty()
+    }
+
+    /// Returns whether the fields are stored in the version of the layout.
+    pub(super) fn is_stored(&self) -> bool {
+        !self.all_fields_due
     }
 
     /// Returns a record with all captured fields, if they are due and fit.

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use redb::{AccessGuard, Range, ReadOnlyTable, ReadTransaction, ReadableTable, StorageError, Table, TableDefinition};
 
 use super::checksum::Place;
-use crate::base::{Buckets, GroupId};
+use crate::base::{Buckets, Direction, GroupId, RangeScan};
 use crate::storage::bucket::{bucket_of_key, owns};
 use crate::storage::{KeyScan, RowBatch, RowBatchBuilder};
 
@@ -163,6 +163,29 @@ pub(super) fn scan(
         bytes += key.len() + row.1.len();
         if !has_changed(key) {
             scan.offer(key, value(of, key, row)?);
+        }
+    }
+    Ok(())
+}
+
+/// Offers `scan` the rows of a generation in its range. Those of other buckets count as removed rows.
+pub(super) fn range(
+    read: &ReadTransaction,
+    (of, buckets): (Generation, Buckets),
+    scan: &mut RangeScan,
+) -> Result<(), redb::Error> {
+    let span = scan.next_layer();
+    if span.is_empty() {
+        return Ok(());
+    }
+    let end = span.until.as_deref().map_or(of.end(), |until| of.key(until));
+    let mut rows = read.open_table(ROWS)?.range(of.key(&span.from)..end)?;
+    while let Some(row) = if scan.direction() == Direction::Up { rows.next() } else { rows.next_back() } {
+        let (key, row) = row?;
+        let (_, _, key) = key.value();
+        let value = owns(buckets, key).then(|| value(of, key, row.value())).transpose()?;
+        if !scan.offer(key, value) {
+            break;
         }
     }
     Ok(())

@@ -15,7 +15,8 @@ use super::point_in_time::MomentReader;
 use super::rows::{self, Generation};
 use super::work::Work;
 use super::writer::Writer;
-use crate::base::{BUCKETS, Buckets, GroupId, StableMap};
+use crate::base::{BUCKETS, Buckets, GroupId, RangeScan, StableMap};
+use crate::storage::bucket::owns;
 use crate::storage::ordered::{self, is_ordered};
 use crate::storage::state::update_in_place;
 use crate::storage::{Change, Flushed, FrozenRows, KeyScan, RowBatch, RowReader, StagedRows, StateStore};
@@ -52,6 +53,13 @@ impl Changes {
 
     pub(super) fn iter(&self) -> impl Iterator<Item = (&[u8], &Changed)> {
         self.plain.iter().chain(&self.ordered).map(|(key, value)| (&**key, value))
+    }
+
+    /// Offers `scan` the changes in its range. Those of other buckets count as removed rows.
+    fn range(&self, buckets: Buckets, scan: &mut RangeScan) {
+        let span = scan.next_layer();
+        let rows = self.ordered.range::<[u8], _>(span.bounds());
+        scan.offer_all(rows.map(|(key, value)| (&**key, value.as_deref().filter(|_| owns(buckets, key)))));
     }
 
     /// Offers `scan` the rows that it covers, except for those that are `known` from later changes. Adds their keys to `known`.
@@ -233,6 +241,20 @@ impl StateStore for DiskState {
         self.writer.read(|read| rows::scan(read, generation, &mut scan.borrow_mut(), &|key| changed.contains(key)))
     }
 
+    fn range(&self, scan: &mut RangeScan) -> io::Result<()> {
+        self.writer.check()?;
+        // Changes leave the memory only after the file has them, so the file is read last.
+        let table = self.table.read();
+        let of = (table.generation, table.buckets);
+        table.changes.range(table.buckets, scan);
+        for layer in table.layers.iter().rev() {
+            layer.changes.range(table.buckets, scan);
+        }
+        drop(table);
+        let scan = RefCell::new(scan);
+        self.writer.read(|read| rows::range(read, of, &mut scan.borrow_mut()))
+    }
+
     fn freeze(&self) -> io::Result<FrozenRows> {
         self.writer.check()?;
         let mut table = self.table.write();
@@ -311,7 +333,7 @@ impl StateStore for DiskState {
             };
         }
         let mut batch = RowBatch::builder();
-        all.retain(|key, _| crate::storage::bucket::owns(table.buckets, key));
+        all.retain(|key, _| owns(table.buckets, key));
         all.into_iter().try_for_each(|(key, value)| batch.push(key, value))?;
         Ok(batch.build())
     }

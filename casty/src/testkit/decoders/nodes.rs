@@ -14,11 +14,14 @@ use crate::actor::stored::{
     Space, StoredMessage, StoredPost, StoredReminder, StoredReply, When,
 };
 use crate::base::{Caller, GroupId, Level, Lineage, NodeKey, RequestId, SessionId, SmallBytes, TraceContext};
+use crate::base::{Direction, Span};
 use crate::codec::decode;
+use crate::entity::Build;
 use crate::entity::orders::{Activity, Repair, Watch};
 use crate::entity::scan::{Found, Query, Wanted};
 use crate::entity::table::StuckCount;
 use crate::entity::table::{Committed, IdPage, IdRange, RowName, StuckRow, Timing};
+use crate::entity::table::{IndexPage, IndexRange, MapEnds};
 use crate::entity::{ActorOutline, AnnouncedProgram, Outline};
 use crate::entity::{
     Announcement, Call, Declaration, Leading, Outcome, RegionMessage, Request, RouterMessage, TypeNeeds,
@@ -194,9 +197,21 @@ pub(super) fn queries() -> Vec<Vec<u8>> {
         Wanted::Stuck,
         Wanted::StuckCount,
         Wanted::Entity("alice".to_owned()),
+        Wanted::Index(IndexRange {
+            index: 1 << 60,
+            span: span(),
+            direction: Direction::Down,
+            limit: 300,
+            counts: false,
+        }),
+        Wanted::MapEnds("alice".to_owned()),
     ]
     .map(|wanted| encoded(&Query { shards: 7, wanted }))
     .into()
+}
+
+fn span() -> Span {
+    Span { from: b"a".to_vec(), until: Some(b"b".to_vec()) }
 }
 
 pub(super) fn guards() -> Vec<Vec<u8>> {
@@ -251,6 +266,9 @@ pub(super) fn findings() -> Vec<Vec<u8>> {
         .chain(&failures)
         .chain([&Found::Stuck(vec![stuck]), &Found::Entity(Some(committed))])
         .chain([&Found::StuckCount(StuckCount { count: 300, is_cut: true })])
+        .chain([&Found::Index(IndexPage { keys: vec![b"key".to_vec()], count: 1, rest: Some(span()) })])
+        .chain([&Found::Building(Build { done: 300, obstacle: Some("why".to_owned()), has_failed: true })])
+        .chain([&Found::MapEnds(MapEnds::default())])
         .map(encoded)
         .collect()
 }

@@ -32,6 +32,8 @@ impl Invariant for TablesAgree {
             }
             let (head, rows) = table.whole().map_err(|error| format!("cannot read a table: {error}"))?;
             GroupState::check_order(&rows)?;
+            GroupState::check_indexes(&rows)?;
+            table.check_maps(&rows)?;
             let (group, node, hash) = (replica.group, replica.node, stable_hash_parts(&[&head, rows.bytes()]));
             if *self.hashes.entry((group, losses, applied)).or_insert(hash) != hash {
                 return Err(format!(

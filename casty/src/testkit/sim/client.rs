@@ -136,7 +136,7 @@ impl Client {
 
     /// Returns the restore of the cluster, if there was one.
     #[cfg(feature = "sim")]
-    pub(super) fn restore(&self) -> Option<&Restore> {
+    pub(in crate::testkit) fn restore(&self) -> Option<&Restore> {
         self.shared.restore.get()
     }
 

@@ -9,7 +9,7 @@ use super::scenario::Check;
 use super::{Client, FaultKind, Faults, Scenario, Sim};
 use crate::base::{BoxError, stable_hash};
 use crate::testkit::invariants::{judge, judge_despite_losses, judge_without_failures, rewind};
-use crate::testkit::workload::{self, Books, Clerks, Diaries, Objects, Pace, Runs, Rush};
+use crate::testkit::workload::{self, Books, Clerks, Diaries, Objects, Pace, Runs, Rush, Shelves};
 
 /// The range of timeouts for asks to entities in an external store, in milliseconds. The longest ones exceed the time for which
 /// a node retries a store that fails.
@@ -67,6 +67,22 @@ impl Scenario {
             self.client(move |client| diaries.clone().run(client));
         }
         self.finally("each field has its last written value", move |client| diaries.clone().check(client));
+    }
+
+    /// Adds entities that compare their maps with `BTreeMap`s, and clients that look them up in indexes. With `deploys`, a map and an index
+    /// are added, which is undone and done again, and then the values get another type. That needs about 30 seconds of faults.
+    pub fn maps_and_indexes(&mut self, deploys: bool) {
+        let [earlier @ .., last] = Shelves::programs();
+        self.deploys(earlier.into_iter().filter(|_| deploys).chain([last]));
+        let shelves = Shelves::default();
+        for _ in 0..2 {
+            let shelves = shelves.clone();
+            self.client(move |client| shelves.clone().run(client));
+        }
+        self.finally("maps and indexes have what their entities report", Shelves::check);
+        let mut check = Check::new("the rows of dropped maps are removed", Shelves::check_swept);
+        check.is_for_each_node = true;
+        self.finally.push(check);
     }
 
     fn idle_callers(&mut self) {

@@ -4,7 +4,7 @@
 //! clock, the random numbers and the signal to stop. The clients write to shared [`Books`], and the checks of
 //! [`invariants`](super::invariants) use [`Books::recording`].
 //!
-//! The clerks, the diaries, the idle callers and the rush only run in simulations, because their checks have to know whether anything has failed.
+//! The clerks, the diaries, the idle callers, the rush and the shelves only run in simulations, because their checks have to know whether anything has failed.
 
 mod asking;
 mod books;
@@ -21,6 +21,7 @@ mod progress;
 mod reads;
 mod runs;
 mod rush;
+mod shelves;
 mod surroundings;
 
 pub use books::{Books, Notes, Recording};
@@ -36,6 +37,7 @@ pub use probe::read_all;
 pub(super) use reads::{run_reader, run_subscriber};
 pub(super) use runs::Runs;
 pub(super) use rush::Rush;
+pub(super) use shelves::Shelves;
 pub use surroundings::Surroundings;
 
 /// The number of bits in a token for the client's own count. The upper bits hold the number of the client.

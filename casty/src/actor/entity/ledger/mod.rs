@@ -16,8 +16,8 @@ use crate::actor::stored::{Claim, InvocationId, Number, Operation, Source, Space
 use crate::actor::{Payload, Refusal};
 use crate::base::{EntityId, Level, RequestId};
 
-/// The longest id of an entity that has reminders, keys or posts, or that gets posts, in bytes.
-const OWNER_ID_BYTES_MAX: usize = 1 << 10;
+/// The longest id of an entity that has reminders, keys, posts, maps or indexes, or that gets posts, in bytes.
+pub(super) const OWNER_ID_BYTES_MAX: usize = 1 << 10;
 
 /// The part of an entity's context that the cell uses too. Errors are the reasons of refusals.
 pub(in crate::actor) struct Ledger {
@@ -138,7 +138,7 @@ impl Ledger {
                     break Some(Seen { number: None, due: *due, content: content.clone() });
                 }
                 Some(_) => break None,
-                None => break table.row(self.host.entity_type(), self.id(), space, name)?,
+                None => break table.row(self.host.entity_type(), self.id(), space, name.as_bytes())?,
             }
         };
         Ok(row.map(|row| Seen { content: amended.cloned().unwrap_or(row.content), ..row }))

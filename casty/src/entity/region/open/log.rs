@@ -102,15 +102,18 @@ impl Log {
 
     /// Adds a move, and returns the number of its batch.
     pub(super) fn push_move(&mut self, step: Move) -> u64 {
+        self.push_step(&Step::Move(step))
+    }
+
+    /// Adds a step that belongs to no record, and returns the number of its batch.
+    pub(super) fn push_step(&mut self, step: &Step) -> u64 {
         if !self.batches.back().is_some_and(Batch::has_room) {
             let batch = self.new_batch();
             self.add(batch);
         }
-        self.batches
-            .back_mut()
-            .into_iter()
-            .zip([step])
-            .for_each(|(batch, step)| Step::Move(step).add_to(&mut batch.steps));
+        if let Some(batch) = self.batches.back_mut() {
+            step.add_to(&mut batch.steps);
+        }
         self.begun
     }
 

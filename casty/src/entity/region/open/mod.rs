@@ -145,9 +145,9 @@ impl OpenRegion {
                     None => {}
                 }
             }
-            Input::Cell(..) | Input::Moves(_) if self.held.is_some() => self.held.get_or_insert_default().push(input),
+            Input::Cell(..) | Input::Steps(_) if self.held.is_some() => self.held.get_or_insert_default().push(input),
             Input::Cell(key, report, charge) => self.report(now, key, report, charge, ready),
-            Input::Moves(moves) => moves.into_iter().for_each(|step| _ = self.log.push_move(step)),
+            Input::Steps(steps) => steps.into_iter().for_each(|step| _ = self.log.push_step(&step)),
             Input::Loaded(starting, loaded) => self.loaded(now, &starting, loaded, ready),
             Input::Committed(batch) => {
                 let mut completions = self.log.commit(batch);

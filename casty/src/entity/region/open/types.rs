@@ -18,7 +18,7 @@ use crate::entity::protocol::{Outcome, RegionMessage, Request, RouterMessage};
 use crate::entity::region::replies::Charge;
 use crate::entity::region::{LiveEntities, Replies};
 use crate::entity::settings::EntityTypeSettings;
-use crate::entity::table::{Move, Record, Reply, Row, RowName, SharedState};
+use crate::entity::table::{Record, Reply, Row, RowName, SharedState};
 use crate::entity::types::TypeStatus;
 use crate::entity::{EntityTypes, ExternalStore};
 use crate::raft::LeaderId;
@@ -102,7 +102,7 @@ pub(crate) enum Input {
     /// A report, with the charge of its reply if that is large.
     Cell(CellKey, Report, Option<Charge>),
     /// The runner changes these rows.
-    Moves(Vec<Move>),
+    Steps(Vec<crate::entity::table::Step>),
     Loaded(Box<Starting>, Loaded),
     Committed(Batch),
     Saved(CellKey, Result<(), SaveError>),

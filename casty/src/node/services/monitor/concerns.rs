@@ -1,13 +1,14 @@
 //! What an operator has to know of a node, beside its figures.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
 use super::Monitoring;
 use super::program::ProgramState;
 use super::words::argument;
-use crate::base::GroupId;
+use crate::base::{CollectTree, GroupId};
+use crate::entity::Build;
 use crate::net::{CertificateState, Tls};
 use crate::node::NodeConfig;
 
@@ -28,6 +29,8 @@ pub(crate) struct Concerns {
     /// The groups of the state machines that its program has started.
     pub(crate) machines: BTreeSet<GroupId>,
     pub(crate) program: ProgramState,
+    /// The entity types whose indexes are incomplete in groups that it leads.
+    pub(crate) builds: BTreeMap<String, Build>,
 }
 
 /// The settings of this node that findings and remedies mention.
@@ -70,6 +73,9 @@ impl Monitoring {
         let machines = topology.iter().flat_map(|topology| topology.begun_machines()).map(|(_, group)| group);
         let has_peers = topology.as_ref().is_some_and(|topology| topology.nodes().len() > 1);
         let dialled = self.core.links().cluster().filter(|_| has_peers).map(|cluster| cluster.me().addr.clone());
+        let mut builds = self.entity_types.builds().by_type();
+        let types = if builds.is_empty() { Vec::new() } else { self.entity_types.all_shards() };
+        let named_builds = types.into_iter().filter_map(|(tag, name, _)| Some((name, builds.remove(&tag)?)));
         Concerns {
             expected_size: self.setup.expected_size,
             holds_reminders: self.setup.holds_reminders,
@@ -80,6 +86,7 @@ impl Monitoring {
             other_cluster: self.core.links().cluster().and_then(|cluster| cluster.other_cluster()),
             machines: machines.filter(|group| self.core.host().group(*group).is_some()).collect(),
             program: ProgramState::default(),
+            builds: named_builds.collect_tree(),
         }
     }
 

@@ -13,15 +13,18 @@ use super::MonitorError;
 use super::Monitoring;
 use crate::actor::entity::EFFECT_BYTES_MAX;
 use crate::actor::registration::Registration;
+use crate::actor::stored::REWRITE;
 use crate::actor::stored::{FOLLOW_UP, KEYED, POST, REMINDER, millis};
 use crate::actor::{Env, FromId, Registered};
 use crate::base::{EntityId, GroupId, NodeId, label, line};
 use crate::codec::fields::StateBytes;
 use crate::codec::stack;
 use crate::entity::orders::Activity;
+use crate::entity::table::MapEnds;
 use crate::entity::table::{Committed, StuckCount};
 use crate::entity::{Inspector, ScanError, Stuck, StuckKind};
 use crate::state::{self, Layout, Persistent, ShowFields};
+use crate::state::{Restoring, maps_in, split_name};
 
 /// The shortest time between two counts of the stuck work.
 const COUNT_PERIOD: Duration = Duration::from_secs(10);
@@ -74,7 +77,7 @@ pub struct EntityReport {
 
 /// The state of an entity and the events after it. `Debug` leaves them out.
 #[derive(Clone)]
-struct Encoded(Option<(Bytes, Vec<Bytes>)>, Arc<Env>);
+struct Encoded(Option<(Bytes, Vec<Bytes>)>, Arc<MapEnds>, Arc<Env>);
 
 impl fmt::Debug for Encoded {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -198,7 +201,7 @@ impl EntityReport {
     }
 
     fn rebuild(&self, actor: &str, layout: &Layout, rebuild: Rebuild<'_>) -> Result<(), MonitorError> {
-        let Encoded(state, env) = &self.state;
+        let Encoded(state, entries, env) = &self.state;
         let shown = match state {
             _ if actor != self.actor => Err("the entity has another actor"),
             _ if self.readable_from > Some(layout.version) => {
@@ -207,6 +210,7 @@ impl EntityReport {
             None => Err("the state and its events are too large"),
             Some((state, events)) => stack::on_large(|| {
                 let _inside = env.enter();
+                let _maps = Restoring::with(entries.clone());
                 let mut state = state.clone();
                 state::narrow(&mut state, layout).map_err(|_| "the stored bytes are damaged")?;
                 catch_unwind(AssertUnwindSafe(|| rebuild(&state, events))).unwrap_or(Err("the program has panicked"))
@@ -249,6 +253,7 @@ fn live(actor: Option<&Registration>, Activity { running, waiting }: Activity) -
         REMINDER => "a reminder",
         POST | FOLLOW_UP => "a post",
         KEYED => "a request with a key",
+        REWRITE => "the build of an index",
         _ => messages.iter().find(|message| message.tag == tag).map_or("a message", |message| message.name),
     };
     let handler = running.map(|(tag, running_ms)| RunningHandler { message: name_of(tag).to_owned(), running_ms });
@@ -280,6 +285,9 @@ impl Monitoring {
         let stateless = || MonitorError::NotFound(format!("stored state of `{}/{}`", label(&entity_type), label(&id)));
         let Committed { records, bytes, state, reminders } =
             inspector.committed(&id).await.map_err(unread)?.ok_or_else(stateless)?;
+        // A leader of an earlier release would not understand the question, and its entities have no maps.
+        let has_maps = state.as_ref().is_some_and(|(state, _)| !maps_in(state).is_empty());
+        let entries = if has_maps { inspector.map_ends(&id).await.map_err(unread)? } else { MapEnds::default() };
         let read_ms = millis(self.core.env().now());
         let group = inspector.group_of(&id);
         let actor = &inspector.declaration.actor;
@@ -287,10 +295,10 @@ impl Monitoring {
         let decoded =
             state.as_ref().and_then(|(state, events)| Some((StateBytes::decode(state).ok()?, events.is_empty())));
         let fields = decoded.iter().flat_map(|(state, is_current)| {
-            state
-                .fields
-                .iter()
-                .map(|(name, value)| StoredField { name: (*name).to_owned(), bytes: is_current.then_some(value.len()) })
+            state.fields.iter().map(|(name, value)| StoredField {
+                name: split_name(name).0.to_owned(),
+                bytes: is_current.then_some(value.len()),
+            })
         });
         let version = decoded.as_ref().map(|(state, _)| state.version);
         self.count_stuck();
@@ -316,7 +324,7 @@ impl Monitoring {
                 .map(|(name, due_ms, repeats)| ReminderReport { name, due_ms, repeats })
                 .collect(),
             stuck: stuck.map(report_of).collect(),
-            state: Encoded(state, self.core.env().clone()),
+            state: Encoded(state, Arc::new(entries), self.core.env().clone()),
             id,
         })
     }

@@ -40,6 +40,7 @@ impl Survey<'_> {
         findings.extend(self.start_faults());
         findings.extend(self.held_reminders());
         findings.extend(self.deploys());
+        findings.extend(self.index_builds());
         findings.extend(self.notes(stuck));
         findings.sort_by_key(|finding| Reverse(finding.status));
         findings
@@ -173,7 +174,8 @@ impl Survey<'_> {
                 Degraded,
                 |group| group.has_majority() && group.leader.is_none(),
                 ["has no leader", "have no leader"],
-                "An election takes about a second. If it lasts longer, check the network between the nodes.",
+                "An election takes about a second. If it lasts longer, check the network between the nodes. If a node has logged lost or \
+                 damaged writes, start all other nodes, or run `casty recover --running` if one is gone for good.",
             ),
         ];
         findings.into_iter().flatten().collect()
@@ -249,6 +251,37 @@ impl Survey<'_> {
             findings.extend(self.finding(Degraded, &due, [&one, &many], remedy));
         }
         findings
+    }
+
+    fn index_builds(&self) -> Vec<Finding> {
+        let builds = || self.vitals.values().filter_map(|it| it.concerns.as_ref()).flat_map(|it| &it.builds);
+        let names: BTreeSet<_> = builds().map(|(name, _)| name).collect_tree();
+        let finding = |name: &String| {
+            let failed = self.nodes_concerned(|it| it.builds.get(name).is_some_and(|build| build.has_failed));
+            if !failed.is_empty() {
+                let remedy = format!(
+                    "The log of {} names the entity that cannot be stored. Deploy a program that can migrate it.",
+                    self.names(failed, "and")
+                );
+                return Finding {
+                    status: Degraded,
+                    text: format!("An index of `{}` cannot be built.", label(name)),
+                    remedy,
+                };
+            }
+            let done: u64 = builds().filter(|(of, _)| *of == name).map(|(_, build)| build.done).sum();
+            Finding {
+                status: Ok,
+                text: format!(
+                    "An index of `{}` is being built, and has {done} entities of its unfinished groups.",
+                    label(name)
+                ),
+                remedy:
+                    "Look-ups in it fail meanwhile. The build begins when all nodes run the program with this index."
+                        .to_owned(),
+            }
+        };
+        names.into_iter().map(finding).collect()
     }
 
     fn start_faults(&self) -> Option<Finding> {

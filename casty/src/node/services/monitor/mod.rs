@@ -114,8 +114,8 @@ pub enum MonitorError {
 impl From<ScanError> for MonitorError {
     fn from(error: ScanError) -> Self {
         match error {
-            ScanError::InDatabase { .. } => Self::Refused(error.to_string()),
-            ScanError::Unavailable { .. } => Self::Unavailable(error.to_string()),
+            ScanError::InDatabase { .. } | ScanError::Unreadable { .. } => Self::Refused(error.to_string()),
+            ScanError::Unavailable { .. } | ScanError::Building { .. } => Self::Unavailable(error.to_string()),
         }
     }
 }

@@ -275,6 +275,7 @@ pub(crate) fn samples() -> Vec<Query> {
             used: [7].into(),
             counts: [((GroupId(3), 7), [(2, 300)].into())].into(),
         },
+        builds: [("order".to_owned(), crate::entity::Build { done: 300, obstacle: None, has_failed: true })].into(),
         ..Concerns::default()
     };
     let answers =

@@ -8,6 +8,7 @@ pub(super) mod diary;
 mod list;
 mod party;
 mod register;
+pub(super) mod shelf;
 
 use std::sync::Arc;
 

@@ -1,0 +1,9 @@
+//! Large collections in an entity, and look-ups of entities by their fields. [The guide](crate::guide::data) shows how to use them.
+
+pub use casty_macros::SortKey;
+
+#[cfg(feature = "cluster")]
+pub use crate::entity::{Entry, LookUp, ReplyLookUp};
+pub use crate::state::index::Index;
+pub use crate::state::map::{Map, Range};
+pub use crate::state::sort_key::{AsKey, Prefixed, SortKey};

@@ -1,0 +1,213 @@
+//! Builds the indexes that a group lacks: stores each entity again whose indexed values miss one, and then marks them as complete.
+//!
+//! A pass lives only while its region is open. The next one lists the entities again, and skips those that are done.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use futures_util::{StreamExt, stream};
+use tokio::task::spawn_blocking;
+use tokio::time::{Instant, sleep, timeout};
+
+use super::RunnerParts;
+use super::turn::FAILURE_DELAY_MAX;
+use crate::actor::stored::REWRITE;
+use crate::actor::{AskError, AskFailure};
+use crate::base::{EntityId, Level, StableMap, deadline, label, line};
+use crate::entity::builds::Build;
+use crate::entity::handle::EntityPath;
+use crate::entity::table::{IdRange, Step};
+use crate::entity::types::TypeStatus;
+use crate::state::IndexOf;
+
+/// How many entities a pass stores again at a time.
+const REWRITES_MAX: usize = 32;
+
+/// How often a pass that cannot begin looks whether it can now.
+const WAIT_PERIOD: Duration = Duration::from_millis(250);
+
+/// The delay after a pass in which an entity has failed. It doubles with each further one.
+const PASS_DELAY_MIN: Duration = Duration::from_secs(1);
+
+/// An entity type whose indexes are not all complete.
+struct Incomplete {
+    tag: u32,
+    name: String,
+    shards: u32,
+    version: u32,
+    indexes: Vec<u64>,
+}
+
+/// Why a pass has not completed its indexes.
+enum Obstacle {
+    /// It waits for other nodes.
+    Waits(&'static str),
+    Failed(String),
+}
+
+pub(super) struct Passes(pub(super) RunnerParts);
+
+impl Passes {
+    /// Completes the indexes of each type that this program runs, until the region closes.
+    pub(super) async fn run(self) {
+        let mut learned = self.0.types.learned();
+        // For each type whose pass has ended: when the next one may begin, and the delay after that.
+        let mut delays = StableMap::<u32, (Instant, Duration)>::default();
+        loop {
+            learned.mark_unchanged();
+            let incomplete = self.incomplete();
+            if incomplete.is_empty() {
+                // The records of this leader name all its indexes, so only a new type can need a pass.
+                if learned.changed().await.is_err() {
+                    return;
+                }
+                continue;
+            }
+            for wanted in incomplete {
+                let (at, delay) = *delays.entry(wanted.tag).or_insert((Instant::now(), PASS_DELAY_MIN));
+                if at <= Instant::now() && self.attempt(&wanted).await {
+                    delays.insert(wanted.tag, (deadline(delay), FAILURE_DELAY_MAX.min(2 * delay)));
+                }
+            }
+            // A type that is started meanwhile does not wait.
+            _ = timeout(self.0.router.env().idle_period(WAIT_PERIOD), learned.changed()).await;
+        }
+    }
+
+    fn incomplete(&self) -> Vec<Incomplete> {
+        let of = |(tag, name, shards)| {
+            let TypeStatus::Known { run, store: None, .. } = self.0.types.get(tag) else { return None };
+            let indexes: Vec<_> = run.declared().indexes.iter().map(IndexOf::id).collect();
+            let is_complete = indexes.iter().all(|index| self.0.table.is_complete(tag, *index));
+            (!is_complete).then_some(Incomplete { tag, name, shards, version: run.layout()?.version, indexes })
+        };
+        self.0.types.all_shards().into_iter().filter_map(of).collect()
+    }
+
+    /// Makes a pass if it can begin. Returns whether it has.
+    async fn attempt(&self, wanted: &Incomplete) -> bool {
+        let group = self.0.group.id();
+        let note = |done, obstacle: Option<String>, has_failed| {
+            self.0.types.builds().set(group, wanted.tag, Build { done, obstacle, has_failed });
+        };
+        let mut done = 0;
+        match self.pass(wanted, &mut done).await {
+            Ok(()) => {
+                if done > 0 {
+                    tracing::info!(%group, entity_type = %label(&wanted.name), entities = done, "the indexes of an entity type are built");
+                }
+                self.0.types.builds().end(group, wanted.tag);
+                (self.0.commit)(vec![Step::Complete { entity_type: wanted.tag, indexes: wanted.indexes.clone() }]);
+                true
+            }
+            Err(Obstacle::Waits(why)) => {
+                note(done, Some(why.to_owned()), false);
+                false
+            }
+            Err(Obstacle::Failed(why)) => {
+                tracing::warn!(%group, entity_type = %label(&wanted.name), why = %line(&why), "cannot build an index; it is tried again");
+                note(done, Some(why), true);
+                true
+            }
+        }
+    }
+
+    /// Stores the entities again that lack an index. `done` counts those that have all indexes.
+    async fn pass(&self, wanted: &Incomplete, done: &mut u64) -> Result<(), Obstacle> {
+        if self.0.types.level().load(Ordering::Relaxed) < Level::DATA {
+            return Err(Obstacle::Waits("the leader does not know the level of its cluster yet"));
+        }
+        let mut failure = None;
+        let mut next = Some(Vec::new());
+        while let Some(from) = next {
+            let page = self.page(wanted, from).await.map_err(Obstacle::Failed)?;
+            next = page.next;
+            *done += page.done;
+            // An entity that this version has stored cannot be run by an older program, unless the version has `back_to`.
+            if !page.missing.is_empty() && !self.is_rolled_out(wanted) {
+                return Err(Obstacle::Waits("not all nodes run the program with this index"));
+            }
+            let rewrites = page.missing.into_iter().map(|id| self.rewrite(wanted, id));
+            let mut rewrites = stream::iter(rewrites).buffer_unordered(REWRITES_MAX);
+            while let Some(rewritten) = rewrites.next().await {
+                *done += u64::from(rewritten.is_ok());
+                // The other entities are stored all the same, so that the next pass has only those that fail.
+                failure = failure.or(rewritten.err());
+            }
+            self.0.types.builds().advance(self.0.group.id(), wanted.tag, *done);
+        }
+        failure.map_or(Ok(()), Err)
+    }
+
+    /// Returns whether all nodes that this one reaches run the type in this version or a later one.
+    fn is_rolled_out(&self, wanted: &Incomplete) -> bool {
+        let programs = self.0.types.programs();
+        // A node that has just started has not heard the programs of the others yet.
+        let is_silent = |voter| self.0.post.is_linked(voter) && !programs.has_heard(voter);
+        let me = self.0.group.status().leader.map(|leader| leader.node);
+        !self.0.group.roster().voters.into_iter().any(|voter| Some(voter) != me && is_silent(voter))
+            && programs.versions(wanted.tag).is_none_or(|(lowest, _)| lowest >= wanted.version)
+    }
+
+    /// Lists the next entities of a type.
+    async fn page(&self, wanted: &Incomplete, from: Vec<u8>) -> Result<Listed, String> {
+        let table = self.0.table.clone();
+        let (tag, indexes) = (wanted.tag, Arc::<[u64]>::from(&*wanted.indexes));
+        let list = move || {
+            let page = table.ids(tag, &IdRange { prefix: String::new(), from, limit: usize::MAX })?;
+            let mut listed = Listed { missing: Vec::new(), done: 0, next: page.next };
+            for id in page.ids.into_iter().map(EntityId::from) {
+                if table.is_indexed(tag, id.clone(), &indexes)? {
+                    listed.done += 1;
+                } else {
+                    listed.missing.push(id);
+                }
+            }
+            Ok::<_, std::io::Error>(listed)
+        };
+        let has_threads = self.0.router.env().handler_threads().is_some();
+        let listed = if has_threads { spawn_blocking(list).await.map_err(|error| error.to_string())? } else { list() };
+        listed.map_err(|error| format!("cannot list the entities: {error}"))
+    }
+
+    async fn rewrite(&self, wanted: &Incomplete, id: EntityId) -> Result<(), Obstacle> {
+        let path = EntityPath::new(self.0.router.clone(), &wanted.name, wanted.shards, id.clone());
+        loop {
+            match path.write(REWRITE).await {
+                Ok(_) => break,
+                // The entity or its group is busy, or about to move.
+                Err(AskFailure::MailboxFull) => sleep(WAIT_PERIOD).await,
+                Err(failure) => {
+                    let why = AskError::<String>::from(failure);
+                    return Err(Obstacle::Failed(format!("cannot store the entity `{}`: {why}", label(&id))));
+                }
+            }
+        }
+        // A test cluster replaces its program while entities of the earlier one are in memory.
+        let table = &self.0.table;
+        let has_state =
+            || table.lock().row(wanted.tag, id.as_str()).map(|row| row.is_some_and(|row| row.state.is_some()));
+        match table.is_indexed(wanted.tag, id.clone(), &wanted.indexes).and_then(|is_done| Ok(is_done || !has_state()?))
+        {
+            Ok(true) => Ok(()),
+            Ok(false) => Err(Obstacle::Waits("an entity still runs the earlier program")),
+            Err(error) => Err(Obstacle::Failed(format!("cannot read the entity `{}`: {error}", label(&id)))),
+        }
+    }
+}
+
+impl Drop for Passes {
+    fn drop(&mut self) {
+        self.0.types.builds().forget(self.0.group.id());
+    }
+}
+
+/// A page of the entities of a type.
+struct Listed {
+    /// Those that lack an index.
+    missing: Vec<EntityId>,
+    /// The number of the others.
+    done: u64,
+    next: Option<Vec<u8>>,
+}

@@ -1,0 +1,190 @@
+//! The entries of indexes, and the indexes that have all entities of a group.
+//!
+//! ```text
+//! P 'i' type index value id bucket   →  nothing
+//! ```
+//!
+//! `value` and `id` are [sort keys](crate::state::SortKey). The table derives these rows from the row with an entity's
+//! [indexed values](Indexed), so they are committed with its state.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use super::record::{Record, Step};
+use super::{EntityRow, GroupState, RowName, SharedState};
+use crate::actor::stored::{Indexed, Space, unpack};
+use crate::base::{Direction, EntityId, Span};
+use crate::codec::fields::{DELETE, is_whole};
+use crate::state::bytes_of;
+use crate::storage::{Change, ORDERED};
+
+/// The most entries that one scan of an index reads, including removed ones and those of another group.
+const INDEX_PAGE_ROWS_MAX: usize = 4_096;
+
+/// For each entity type, the indexes in which a group has all its entities. It stays true for both halves of a split.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct CompleteIndexes(BTreeMap<u32, BTreeSet<u64>>);
+
+/// The entries of an index that a caller wants. Each key is a value followed by an id.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct IndexRange {
+    pub(crate) index: u64,
+    pub(crate) span: Span,
+    pub(crate) direction: Direction,
+    pub(crate) limit: usize,
+    /// Whether the caller wants only their number.
+    pub(crate) counts: bool,
+}
+
+/// The first entries of a range, in its direction.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct IndexPage {
+    /// It is empty if the caller counts.
+    pub(crate) keys: Vec<Vec<u8>>,
+    pub(crate) count: usize,
+    /// Even an empty page may have a rest.
+    pub(crate) rest: Option<Span>,
+}
+
+impl CompleteIndexes {
+    pub(super) fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub(super) fn add(&mut self, entity_type: u32, indexes: &[u64]) {
+        self.0.entry(entity_type).or_default().extend(indexes);
+    }
+
+    /// Keeps the indexes of a type that the program of a record has too.
+    fn keep(&mut self, entity_type: u32, named: &Indexed) {
+        let Some(complete) = self.0.get_mut(&entity_type) else { return };
+        complete.retain(|index| named.iter().any(|(id, _)| id == index));
+        if complete.is_empty() {
+            self.0.remove(&entity_type);
+        }
+    }
+
+    /// Removes the indexes that a record of a batch has left out, because its program does not have them.
+    pub(super) fn note(&mut self, records: &[Record<'_>], steps: &[Step], rejected: &[u32]) {
+        let mut indexed = BTreeMap::new();
+        for step in steps {
+            if let Step::Of(position, operation) = step
+                && let Some((Space::Indexed, _, content)) = operation.row()
+            {
+                indexed.insert(*position, content);
+            }
+        }
+        for (position, record) in (0..).zip(records) {
+            let content = indexed.get(&position);
+            // Only these records can come from a program that has other indexes than the entity had.
+            let names_indexes = content.is_some() || record.change.is_some_and(is_whole);
+            if names_indexes && record.change != Some(DELETE) && rejected.binary_search(&position).is_err() {
+                self.keep(record.entity_type, &values_in(content.copied().flatten()));
+            }
+        }
+    }
+}
+
+/// Returns the values in the content of a row. All replicas take a malformed one for a row without any.
+fn values_in(content: Option<&Bytes>) -> Indexed {
+    content.and_then(|content| unpack(content).ok()).unwrap_or_default()
+}
+
+fn index_prefix(entity_type: u32, index: u64) -> Vec<u8> {
+    [&ORDERED[..], b"i", &entity_type.to_be_bytes(), &index.to_be_bytes()].concat()
+}
+
+/// Returns the key of one entry. `end` has the id and the bucket of its entity.
+fn entry_key(entity_type: u32, index: u64, value: &[u8], end: &[u8]) -> Vec<u8> {
+    [&ORDERED[..], b"i", &entity_type.to_be_bytes(), &index.to_be_bytes(), value, end].concat()
+}
+
+fn end_of(row: &RowName) -> Vec<u8> {
+    let mut end = bytes_of::<EntityId>(&row.entity);
+    end.push(row.bucket());
+    end
+}
+
+/// Iterates over the entries that `one` has and `other` lacks.
+fn difference<'a>(one: &'a Indexed, other: &'a Indexed) -> impl Iterator<Item = (u64, &'a [u8])> {
+    let all = one.iter().flat_map(|(index, values)| values.iter().map(|value| (*index, value)));
+    let is_shared = |index: u64, value| other.iter().any(|(id, values)| *id == index && values.contains(value));
+    all.filter(move |(index, value)| !is_shared(*index, value)).map(|(index, value)| (index, &value[..]))
+}
+
+impl GroupState {
+    /// Changes the entries of an entity, before its row of indexed values gets this content.
+    pub(super) fn index(&self, row: &RowName, content: Option<&Bytes>) -> io::Result<()> {
+        let old = values_in(EntityRow::read(&*self.rows, &row.key())?.map(|old| old.content).as_ref());
+        let new = values_in(content);
+        let end = end_of(row);
+        let key = |(index, value)| entry_key(row.entity_type, index, value, &end);
+        let removed: Vec<_> = difference(&old, &new).map(key).collect();
+        let added: Vec<_> = difference(&new, &old).map(key).collect();
+        let changes =
+            removed.iter().map(|key| Change::Delete(key)).chain(added.iter().map(|key| Change::Put(key, &[])));
+        self.rows.write(&changes.collect::<Vec<_>>())
+    }
+
+    /// Fails unless the entries of the indexes are exactly those that the indexed values of the entities give.
+    #[cfg(any(test, feature = "sim-core"))]
+    pub(crate) fn check_indexes(rows: &crate::storage::RowBatch) -> Result<(), String> {
+        let with = |prefix: Vec<u8>| rows.iter().filter(move |(key, _)| key.starts_with(&prefix));
+        let mut expected = BTreeSet::new();
+        for (key, value) in with(super::rows_prefix(Space::Indexed, None)) {
+            let row = RowName::of_key(Space::Indexed, key).ok_or("a key of indexed values is malformed")?;
+            let values = values_in(EntityRow::decode(&Bytes::copy_from_slice(value)).map(|it| it.content).as_ref());
+            let none = Indexed::new();
+            let key = |(index, value)| entry_key(row.entity_type, index, value, &end_of(&row));
+            expected.extend(difference(&values, &none).map(key));
+        }
+        let entries = with([&ORDERED[..], b"i"].concat()).map(|(key, _)| key.to_vec());
+        if entries.collect::<BTreeSet<_>>() != expected {
+            return Err("the entries of the indexes do not fit the indexed values".to_owned());
+        }
+        Ok(())
+    }
+}
+
+impl SharedState {
+    /// Returns whether the group has all its entities of a type in an index.
+    pub(crate) fn is_complete(&self, entity_type: u32, index: u64) -> bool {
+        self.lock().complete.0.get(&entity_type).is_some_and(|complete| complete.contains(&index))
+    }
+
+    /// Returns whether the program that has last changed an entity had all these indexes. This may read a disk.
+    pub(crate) fn is_indexed(&self, entity_type: u32, entity: EntityId, indexes: &[u64]) -> io::Result<bool> {
+        let row = self.entity_row(&RowName { space: Space::Indexed, entity_type, entity, name: Bytes::new() })?;
+        let named = values_in(row.map(|row| row.content).as_ref());
+        Ok(indexes.iter().all(|index| named.iter().any(|(id, _)| id == index)))
+    }
+
+    /// Returns the first entries of a range, or `None` if the index lacks entities. This may take milliseconds.
+    pub(crate) fn look_up(&self, entity_type: u32, range: &IndexRange) -> io::Result<Option<IndexPage>> {
+        // With only the later check, the index could be completed behind the rows that are read first.
+        if !self.is_complete(entity_type, range.index) {
+            return Ok(None);
+        }
+        let prefix = index_prefix(entity_type, range.index);
+        let mut found = IndexPage { rest: Some(range.span.clone()), ..IndexPage::default() };
+        let mut read = 0;
+        while found.count < range.limit
+            && read < INDEX_PAGE_ROWS_MAX
+            && let Some(span) = &found.rest
+        {
+            // Each further page is larger, because the earlier ones had rows that do not count.
+            let rows_max = (range.limit - found.count).max(read).min(INDEX_PAGE_ROWS_MAX - read);
+            let page = self.page(&prefix, span, range.direction, rows_max)?;
+            read += rows_max;
+            found.count += page.rows.len();
+            found.rest = page.rest;
+            if !range.counts {
+                found.keys.extend(page.rows.into_iter().map(|(key, _)| key));
+            }
+        }
+        Ok(self.is_complete(entity_type, range.index).then_some(found))
+    }
+}

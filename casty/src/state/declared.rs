@@ -1,0 +1,51 @@
+//! The maps and indexes of a state, and the names under which its shape has them.
+//!
+//! A map is stored as the field `name[]`, which has its header. Its shape is that of the values, and `name[key]` has that of the keys. An
+//! index is in the shape as `index(name)`. No Rust field has such a name.
+
+use super::IndexOf;
+use crate::codec::Shape;
+
+/// Ends the name of the field that has the header of a map.
+pub(super) const VALUES: &str = "[]";
+
+/// Ends the name under which a shape has the keys of a map.
+pub(super) const KEYS: &str = "[key]";
+
+/// Begins the name under which a shape has an index.
+pub(super) const INDEX: &str = "index(";
+
+/// The maps and the indexes of a state. `#[persistent]` generates it.
+#[derive(Clone, Copy, Debug)]
+pub struct Declared {
+    /// The maps, in the order of their fields.
+    pub maps: &'static [MapOf],
+    /// The indexes, in the order of their values.
+    pub indexes: &'static [IndexOf],
+}
+
+/// A persistent field that is a map.
+#[derive(Clone, Copy, Debug)]
+pub struct MapOf {
+    /// The name of the field.
+    pub name: &'static str,
+    /// Returns the shape of the keys.
+    pub key: fn() -> Shape,
+    /// The versions whose values a function converts.
+    pub converted: &'static [u32],
+}
+
+impl Declared {
+    /// The declarations of a state without maps and indexes.
+    pub const NONE: Self = Self { maps: &[], indexes: &[] };
+
+    pub(crate) fn is_empty(&self) -> bool {
+        self.maps.is_empty() && self.indexes.is_empty()
+    }
+}
+
+/// Splits a stored name into that of the Rust field and the ending of a map, which is empty for other fields.
+pub(crate) fn split_name(stored: &str) -> (&str, &str) {
+    let name = stored.strip_suffix(VALUES).or_else(|| stored.strip_suffix(KEYS)).unwrap_or(stored);
+    stored.split_at(name.len())
+}

@@ -1,0 +1,108 @@
+//! A map as a persistent field, as generated code uses it.
+
+use std::marker::PhantomData;
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::raw::{RawRange, Saved};
+use super::{Convert, Map, RawMap};
+use crate::base::{Direction, Span};
+use crate::codec::{DecodeError, Shape, decode_stored};
+use crate::state::{OldState, ShowFields, SortKey, StateError, key_of};
+
+/// How many entries of each end of a map an operator sees.
+pub(crate) const SHOWN_ENTRIES: usize = 10;
+
+/// The type of a field in `#[persistent(maps(…))]`.
+#[diagnostic::on_unimplemented(
+    message = "`maps(…)` names this field, and it is a `{Self}`",
+    label = "this is not a `casty::data::Map`",
+    note = "a `Vec` or a `BTreeMap` is an ordinary field: remove its name from `maps(…)`"
+)]
+pub trait MapField: Default {
+    /// The type of the values.
+    type Value;
+    /// Returns the shape of the keys.
+    const KEY: fn() -> Shape;
+    /// Returns the shape of the values.
+    const VALUE: fn() -> Shape;
+
+    /// Returns the map without its types.
+    fn raw(&self) -> &RawMap;
+
+    /// Returns the map without its types.
+    fn raw_mut(&mut self) -> &mut RawMap;
+
+    /// Takes the map with this stored name out of a state. Returns `None` if the state does not have it.
+    fn take(state: &mut OldState, name: &str, convert: Convert<Self::Value>) -> Result<Option<Self>, StateError>;
+
+    /// Shows the size of the map, and its first and last entries.
+    fn show(&self, name: &'static str, show: &mut impl ShowFields);
+}
+
+/// The type of a key or a value.
+#[diagnostic::on_unimplemented(
+    message = "a `{Self}` cannot be stored in a map",
+    label = "`{Self}` is not `Serialize` and `Deserialize`",
+    note = "put `#[message]` on the definition of `{Self}`"
+)]
+pub trait InMap: Serialize + DeserializeOwned {}
+
+#[diagnostic::do_not_recommend]
+impl<T: Serialize + DeserializeOwned> InMap for T {}
+
+#[derive(Serialize)]
+struct Shown<K, V> {
+    len: usize,
+    bytes: u64,
+    first: Vec<(K, V)>,
+    last: Vec<(K, V)>,
+}
+
+impl<K, V> MapField for Map<K, V>
+where
+    K: SortKey + InMap,
+    V: InMap,
+{
+    type Value = V;
+    const KEY: fn() -> Shape = Shape::of_written::<K>;
+    const VALUE: fn() -> Shape = Shape::of_written::<V>;
+
+    fn raw(&self) -> &RawMap {
+        &self.raw
+    }
+
+    fn raw_mut(&mut self) -> &mut RawMap {
+        &mut self.raw
+    }
+
+    fn take(state: &mut OldState, name: &str, convert: Convert<V>) -> Result<Option<Self>, StateError> {
+        Ok(take_raw(state, name)?.map(|raw| Self { raw, convert: Some(convert), key: PhantomData }))
+    }
+
+    fn show(&self, name: &'static str, show: &mut impl ShowFields) {
+        let mut entries = RawRange::new(&self.raw, Span::default());
+        let mut end = |direction| -> Vec<(K, V)> {
+            let raw = std::iter::from_fn(|| entries.next(direction)).take(SHOWN_ENTRIES);
+            // An entry that cannot be decoded is left out, because the error may quote a hidden value.
+            raw.filter_map(|(key, entry)| Some((key_of(&key)?, self.decode(&entry).ok()?))).collect()
+        };
+        let first = end(Direction::Up);
+        let mut last = end(Direction::Down);
+        last.reverse();
+        show.field(name, &Shown { len: self.len(), bytes: self.bytes(), first, last });
+    }
+}
+
+fn take_raw(state: &mut OldState, name: &str) -> Result<Option<RawMap>, StateError> {
+    if !state.names().any(|stored| stored == name) {
+        return Ok(None);
+    }
+    Ok(Some(RawMap::restored(state.take::<Saved>(name)?, state.version())))
+}
+
+/// Decodes a value of an earlier version, and converts it. Generated code calls this function.
+pub fn convert_entry<O: DeserializeOwned, V>(bytes: &[u8], convert: fn(O) -> V) -> Option<Result<V, DecodeError>> {
+    Some(decode_stored(bytes).map(convert))
+}

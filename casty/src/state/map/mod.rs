@@ -1,0 +1,277 @@
+//! A persistent field whose entries stay in the table of their entity's group.
+
+mod field;
+mod raw;
+#[cfg(test)]
+mod tests;
+
+use std::fmt;
+use std::iter::FusedIterator;
+use std::marker::PhantomData;
+use std::ops::RangeBounds;
+
+use bytes::Bytes;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+#[cfg(feature = "cluster")]
+pub(crate) use self::field::SHOWN_ENTRIES;
+pub use self::field::{MapField, convert_entry};
+pub use self::raw::RawMap;
+pub(crate) use self::raw::{Changes, MAP_PAGE_BYTES_MAX, Restoring, StoredEntries, headers_in, maps_in, value_bytes};
+use self::raw::{PRESENT, RawRange, fail, split_entry};
+use super::sort_key::{bytes_of, key_of, span_of, span_of_prefix};
+use super::{AsKey, Prefixed, SortKey};
+use crate::base::{Direction, Span};
+use crate::codec::{DecodeError, Use, decode_stored, encode_checked};
+
+/// Reads a value that an earlier version has written, if that version has a function for it.
+type Convert<V> = fn(u32, &[u8]) -> Option<Result<V, DecodeError>>;
+
+/// An ordered map among the persistent fields of an entity, which can have millions of entries.
+///
+/// It behaves like a `BTreeMap`: its changes are committed with the other fields, and undone with them. But its entries are not loaded
+/// with the entity, and a handler pays only for those that it reads or changes. So reads return owned values. Name the field in
+/// `#[persistent(maps(…))]`. [The guide](crate::guide::data#maps) has the limits, and says how the type of the values can change.
+///
+/// ```
+/// use casty::data::Map;
+/// use casty::prelude::*;
+///
+/// #[persistent(maps(lines))]
+/// struct Account {
+///     cents: i64,
+///     lines: Map<u64, i64>,
+/// }
+///
+/// #[actor]
+/// impl Account {
+///     fn new(_: EntityId) -> Self {
+///         Self { cents: 0, lines: Map::new() }
+///     }
+///
+///     #[message]
+///     fn book(&mut self, cents: i64) -> u64 {
+///         self.cents += cents;
+///         self.lines.push(cents)
+///     }
+///
+///     #[message]
+///     fn statement(&self, before: u64) -> Vec<(u64, i64)> {
+///         self.lines.range(..before).rev().take(50).collect()
+///     }
+/// }
+/// ```
+///
+/// # Panics
+///
+/// A method panics if a value would not read back, if a stored entry cannot be decoded, or if the map was moved out of its entity by an
+/// earlier handler. As after any panic, the handler is undone.
+pub struct Map<K, V> {
+    raw: RawMap,
+    convert: Option<Convert<V>>,
+    key: PhantomData<fn() -> K>,
+}
+
+impl<K, V> Map<K, V> {
+    /// Creates an empty map.
+    pub fn new() -> Self {
+        Self { raw: RawMap::default(), convert: None, key: PhantomData }
+    }
+
+    /// Returns the number of entries, without reading any.
+    pub fn len(&self) -> usize {
+        self.raw.header.len as usize
+    }
+
+    /// Returns whether the map has no entries.
+    pub fn is_empty(&self) -> bool {
+        self.raw.header.len == 0
+    }
+
+    /// Returns the size of the encoded keys and values. It counts towards the limit of the entity.
+    pub fn bytes(&self) -> u64 {
+        self.raw.header.bytes
+    }
+
+    /// Removes all entries, in constant time.
+    pub fn clear(&mut self) {
+        self.raw = RawMap::default();
+    }
+}
+
+impl<K: SortKey, V: Serialize + DeserializeOwned> Map<K, V> {
+    /// Returns the value of a key.
+    pub fn get(&self, key: impl AsKey<K>) -> Option<V> {
+        self.raw.get(&bytes_of(&key)).map(|entry| self.value_of(&entry))
+    }
+
+    /// Returns whether the map has a key, without decoding its value.
+    pub fn contains_key(&self, key: impl AsKey<K>) -> bool {
+        self.raw.get(&bytes_of(&key)).is_some()
+    }
+
+    /// Sets the value of a key, and returns the one that it had.
+    pub fn insert(&mut self, key: impl AsKey<K>, value: V) -> Option<V> {
+        let key = bytes_of(&key);
+        let old = self.raw.get(&key);
+        let before = old.as_ref().map(|entry| self.value_of(entry));
+        self.raw.set(key, old.as_ref(), Some(entry_of(&value)));
+        before
+    }
+
+    /// Changes the value of a key, and returns the result of `change`. Returns `None` if the map does not have the key.
+    pub fn update<T>(&mut self, key: impl AsKey<K>, change: impl FnOnce(&mut V) -> T) -> Option<T> {
+        let key = bytes_of(&key);
+        let old = self.raw.get(&key)?;
+        let mut value = self.value_of(&old);
+        let result = change(&mut value);
+        self.raw.set(key, Some(&old), Some(entry_of(&value)));
+        Some(result)
+    }
+
+    /// Removes a key, and returns its value.
+    pub fn remove(&mut self, key: impl AsKey<K>) -> Option<V> {
+        let key = bytes_of(&key);
+        let old = self.raw.get(&key)?;
+        let value = self.value_of(&old);
+        self.raw.set(key, Some(&old), None);
+        Some(value)
+    }
+
+    /// Returns the entry with the lowest key.
+    pub fn first(&self) -> Option<(K, V)> {
+        RawRange::end_of(&self.raw, Direction::Up).map(|(key, entry)| self.pair_of(&key, &entry))
+    }
+
+    /// Returns the entry with the highest key.
+    pub fn last(&self) -> Option<(K, V)> {
+        RawRange::end_of(&self.raw, Direction::Down).map(|(key, entry)| self.pair_of(&key, &entry))
+    }
+
+    /// Removes the entry with the lowest key, and returns it.
+    pub fn pop_first(&mut self) -> Option<(K, V)> {
+        let (key, old) = RawRange::end_of(&self.raw, Direction::Up)?;
+        let pair = self.pair_of(&key, &old);
+        self.raw.set(key, Some(&old), None);
+        Some(pair)
+    }
+
+    /// Iterates over all entries, in the order of their keys. It reads only a little more than it returns.
+    pub fn iter(&self) -> Range<'_, K, V> {
+        self.span(Span::default())
+    }
+
+    /// Iterates over the entries in a range of keys. A range that ends before it begins is empty.
+    pub fn range(&self, range: impl RangeBounds<K>) -> Range<'_, K, V> {
+        self.span(span_of(&range))
+    }
+
+    /// Iterates over the entries whose tuple has this first part, or whose text begins with this one.
+    pub fn prefix(&self, prefix: impl AsKey<K::Prefix>) -> Range<'_, K, V>
+    where
+        K: Prefixed,
+    {
+        self.span(span_of_prefix::<K>(&prefix))
+    }
+
+    fn span(&self, span: Span) -> Range<'_, K, V> {
+        Range { map: self, raw: RawRange::new(&self.raw, span) }
+    }
+
+    fn pair_of(&self, key: &[u8], entry: &[u8]) -> (K, V) {
+        let key = key_of(key).unwrap_or_else(|| fail("decode a key", &"its type has changed"));
+        (key, self.value_of(entry))
+    }
+
+    fn value_of(&self, entry: &[u8]) -> V {
+        self.decode(entry).unwrap_or_else(|error| fail("decode a value", &error))
+    }
+
+    fn decode(&self, entry: &[u8]) -> Result<V, DecodeError> {
+        let (version, value) = split_entry(entry);
+        self.convert.and_then(|convert| convert(version, value)).unwrap_or_else(|| decode_stored(value))
+    }
+}
+
+impl<V: Serialize + DeserializeOwned> Map<u64, V> {
+    /// Adds a value under the next key, and returns that key.
+    ///
+    /// The first key is 0. Each further one is above all keys that the map has had since it was last [cleared](Self::clear).
+    pub fn push(&mut self, value: V) -> u64 {
+        let next = self.raw.header.highest.as_deref().map_or(Some(0), |highest| key_of::<u64>(highest)?.checked_add(1));
+        let next = next.unwrap_or_else(|| fail("find the next key", &"it has had the highest one"));
+        self.raw.set(bytes_of::<u64>(&next), None, Some(entry_of(&value)));
+        next
+    }
+}
+
+fn entry_of<V: Serialize + DeserializeOwned>(value: &V) -> Bytes {
+    let mut entry = vec![PRESENT as u8];
+    if let Err(error) = encode_checked(value, Use::Stored, &mut entry) {
+        fail("store a value", &error);
+    }
+    entry.into()
+}
+
+impl<K, V> Default for Map<K, V> {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+impl<K, V> fmt::Debug for Map<K, V> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.raw.fmt(f)
+    }
+}
+
+impl<K: SortKey, V: Serialize + DeserializeOwned> Extend<(K, V)> for Map<K, V> {
+    fn extend<I: IntoIterator<Item = (K, V)>>(&mut self, entries: I) {
+        for (key, value) in entries {
+            self.insert(key, value);
+        }
+    }
+}
+
+impl<'a, K: SortKey, V: Serialize + DeserializeOwned> IntoIterator for &'a Map<K, V> {
+    type Item = (K, V);
+    type IntoIter = Range<'a, K, V>;
+
+    fn into_iter(self) -> Self::IntoIter {
+        self.iter()
+    }
+}
+
+/// An iterator over entries of a [`Map`]. With `rev`, it begins at the highest key.
+#[must_use = "nothing is read until it is iterated"]
+pub struct Range<'a, K, V> {
+    map: &'a Map<K, V>,
+    raw: RawRange<'a>,
+}
+
+impl<K: SortKey, V: Serialize + DeserializeOwned> Iterator for Range<'_, K, V> {
+    type Item = (K, V);
+
+    fn next(&mut self) -> Option<(K, V)> {
+        self.raw.next(Direction::Up).map(|(key, entry)| self.map.pair_of(&key, &entry))
+    }
+
+    fn last(mut self) -> Option<(K, V)> {
+        self.next_back()
+    }
+}
+
+impl<K: SortKey, V: Serialize + DeserializeOwned> DoubleEndedIterator for Range<'_, K, V> {
+    fn next_back(&mut self) -> Option<(K, V)> {
+        self.raw.next(Direction::Down).map(|(key, entry)| self.map.pair_of(&key, &entry))
+    }
+}
+
+impl<K: SortKey, V: Serialize + DeserializeOwned> FusedIterator for Range<'_, K, V> {}
+
+impl<K, V> fmt::Debug for Range<'_, K, V> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Range").finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,286 @@
+//! A map without its types: a header, the changes of the running handler, and the way to the stored entries.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, VecDeque};
+use std::fmt;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
+
+use crate::base::{CollectTree, Direction, Page, RangeScan, Span};
+use crate::codec::decode;
+use crate::codec::fields::StateBytes;
+use crate::codec::plain::{Cursor, put_number};
+use crate::state::declared::VALUES;
+
+/// How many rows a range reads first. Each further page has twice as many.
+const FIRST_PAGE_ROWS: usize = 16;
+
+/// The most bytes of entries that a range reads at a time.
+pub(crate) const MAP_PAGE_BYTES_MAX: usize = 1 << 20;
+
+/// The version in an entry that the running program has written, until a record gives it a real one.
+pub(super) const PRESENT: u32 = 0;
+
+/// The entries that the maps of one entity have in earlier records. Errors say why they cannot be read.
+pub(crate) trait StoredEntries: Send + Sync {
+    fn get(&self, map: u64, key: &[u8]) -> Result<Option<Bytes>, String>;
+
+    /// Offers `scan` the entries of a map as its next layers.
+    fn scan(&self, map: u64, scan: &mut RangeScan) -> Result<(), String>;
+}
+
+thread_local! {
+    /// The entries of the entity whose state this thread restores.
+    static RESTORED: RefCell<Option<Arc<dyn StoredEntries>>> = const { RefCell::new(None) };
+}
+
+/// Gives the maps that this thread restores their entries, until it is dropped.
+pub(crate) struct Restoring(Option<Arc<dyn StoredEntries>>);
+
+impl Restoring {
+    pub(crate) fn with(entries: Arc<dyn StoredEntries>) -> Self {
+        Self(RESTORED.replace(Some(entries)))
+    }
+}
+
+impl Drop for Restoring {
+    fn drop(&mut self) {
+        RESTORED.set(self.0.take());
+    }
+}
+
+/// The part of a map that is stored with the other fields. Its encoding must not change.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub(crate) struct Header {
+    /// Tells the rows of this map from those of all other maps that the entity has, or has dropped. `None` until an entry is stored.
+    pub(crate) id: Option<u64>,
+    /// Rises with each record that changes entries, so that the state changes too.
+    revision: u64,
+    pub(crate) len: u64,
+    /// The size of the keys and values.
+    pub(crate) bytes: u64,
+    /// The highest key that the map has ever had.
+    pub(super) highest: Option<Vec<u8>>,
+}
+
+/// Changed entries by their keys. Each has the version that wrote it and its value, or is removed.
+pub(crate) type Changes = BTreeMap<Vec<u8>, Option<Bytes>>;
+
+/// The field of a map in an encoded state. Only an actor that is no entity has entries there.
+pub(in crate::state) type Saved = (Header, Vec<(Vec<u8>, Option<Bytes>)>);
+
+/// A map of bytes. Generated code passes it on.
+#[derive(Default)]
+pub struct RawMap {
+    pub(crate) header: Header,
+    own: Changes,
+    stored: Option<Arc<dyn StoredEntries>>,
+    /// No entry is outside of this span. A table keeps removed rows for a while, and a queue would walk over them again and again.
+    filled: Mutex<Span>,
+}
+
+/// Returns the version that has written an entry, and its value.
+pub(super) fn split_entry(entry: &[u8]) -> (u32, &[u8]) {
+    let mut rest = Cursor(entry);
+    let version = rest.number().unwrap_or(PRESENT);
+    (version, rest.0)
+}
+
+/// Gives an entry of the running program a version.
+fn stamp(entry: Bytes, version: u32) -> Bytes {
+    let (PRESENT, value) = split_entry(&entry) else { return entry };
+    let mut stamped = Vec::with_capacity(value.len() + 5);
+    put_number(version.into(), &mut stamped);
+    stamped.extend_from_slice(value);
+    stamped.into()
+}
+
+/// Returns the size of the value in an entry.
+pub(crate) fn value_bytes(entry: &[u8]) -> usize {
+    split_entry(entry).1.len()
+}
+
+/// Returns the headers of all maps in an encoded state, also of those that this program does not know.
+pub(crate) fn headers_in(state: &[u8]) -> impl Iterator<Item = Header> {
+    let fields = StateBytes::decode(state).map(|state| state.fields).unwrap_or_default();
+    let maps = fields.into_iter().filter(|(name, _)| name.ends_with(VALUES));
+    maps.filter_map(|(_, saved)| Some(decode::<Saved>(saved).ok()?.0))
+}
+
+/// Returns the ids of those maps.
+pub(crate) fn maps_in(state: &[u8]) -> Vec<u64> {
+    headers_in(state).filter_map(|header| header.id).collect()
+}
+
+/// Fails the handler that uses a map.
+#[cold]
+#[expect(clippy::panic, reason = "a handler cannot go on without its entry, and a panic undoes it")]
+pub(super) fn fail(what: &str, why: &dyn fmt::Display) -> ! {
+    panic!("cannot {what} of a map: {why}")
+}
+
+impl RawMap {
+    /// Creates the map of a state that this `version` has stored.
+    pub(in crate::state) fn restored((header, own): Saved, version: u32) -> Self {
+        let own = own.into_iter().map(|(key, entry)| (key, entry.map(|entry| stamp(entry, version)))).collect_tree();
+        let stored = RESTORED.with_borrow(Clone::clone).filter(|_| header.id.is_some());
+        Self { header, own, stored, filled: Mutex::default() }
+    }
+
+    /// Returns what a state has of this map, in the encoding of [`Saved`].
+    pub(in crate::state) fn saved(&self) -> (&Header, &Changes) {
+        (&self.header, &self.own)
+    }
+
+    /// Returns whether entries have changed since the last record.
+    pub(crate) fn has_changes(&self) -> bool {
+        !self.own.is_empty()
+    }
+
+    /// Returns whether the map reads the rows of another entity, or of another instance of this one.
+    pub(crate) fn is_foreign(&self, entries: &Arc<dyn StoredEntries>) -> bool {
+        self.stored.as_ref().is_some_and(|stored| !Arc::ptr_eq(stored, entries))
+    }
+
+    /// Takes the changes for a record of this `version`. From now on, the map reads them from `entries`, under `id`.
+    pub(crate) fn seal(&mut self, id: u64, entries: &Arc<dyn StoredEntries>, version: u32) -> Changes {
+        self.header.id = Some(id);
+        self.header.revision += u64::from(self.has_changes());
+        self.stored.get_or_insert_with(|| entries.clone());
+        let mut changes = std::mem::take(&mut self.own);
+        for entry in changes.values_mut() {
+            *entry = entry.take().map(|entry| stamp(entry, version));
+        }
+        changes
+    }
+
+    fn stored(&self) -> Option<(u64, &dyn StoredEntries)> {
+        let id = self.header.id?;
+        let stored =
+            self.stored.as_deref().unwrap_or_else(|| fail("read an entry", &"only its entity has the entries"));
+        Some((id, stored))
+    }
+
+    pub(super) fn get(&self, key: &[u8]) -> Option<Bytes> {
+        if self.header.len == 0 || self.header.highest.as_deref() < Some(key) {
+            return None;
+        }
+        if let Some(own) = self.own.get(key) {
+            return own.clone();
+        }
+        let (id, stored) = self.stored()?;
+        stored.get(id, key).unwrap_or_else(|why| fail("read an entry", &why))
+    }
+
+    /// Adds, replaces or removes an entry. `old` is the entry that the key has.
+    pub(super) fn set(&mut self, key: Vec<u8>, old: Option<&Bytes>, new: Option<Bytes>) {
+        let size = |entry: Option<&Bytes>| entry.map_or(0, |entry| (key.len() + value_bytes(entry)) as u64);
+        let header = &mut self.header;
+        header.len = (header.len + u64::from(new.is_some())).saturating_sub(old.is_some().into());
+        header.bytes = (header.bytes + size(new.as_ref())).saturating_sub(size(old));
+        if new.is_some() {
+            if header.highest.as_ref() < Some(&key) {
+                header.highest = Some(key.clone());
+            }
+            let filled = self.filled.get_mut();
+            if key < filled.from {
+                filled.from.clone_from(&key);
+            }
+            if filled.until.as_ref().is_some_and(|until| *until <= key) {
+                filled.until = Span::prefixed(key.clone()).until;
+            }
+        }
+        if new.is_none() && header.id.is_none() {
+            // No row has to be hidden, and the map of a local actor would keep the key for good.
+            self.own.remove(&key);
+        } else {
+            self.own.insert(key, new);
+        }
+    }
+
+    /// Returns the first entries of a span.
+    fn page(&self, span: &Span, direction: Direction, rows_max: usize) -> Page {
+        let filled = self.filled.lock().clone();
+        let span = span.clone().and(filled.clone());
+        if self.header.len == 0 || span.is_empty() {
+            return Page::default();
+        }
+        let is_at_end = match direction {
+            Direction::Up => span.from == filled.from,
+            Direction::Down => span.until == filled.until,
+        };
+        let mut scan = RangeScan::new(span, direction, rows_max, MAP_PAGE_BYTES_MAX);
+        let span = scan.next_layer();
+        scan.offer_all(self.own.range::<[u8], _>(span.bounds()).map(|(key, entry)| (&**key, entry.as_deref())));
+        if let Some((id, stored)) = self.stored() {
+            stored.scan(id, &mut scan).unwrap_or_else(|why| fail("read the entries", &why));
+        }
+        let page = scan.finish();
+        if is_at_end && let Some((first, _)) = page.rows.first() {
+            self.note_end(first, direction);
+        } else if is_at_end && let Some(rest) = &page.rest {
+            self.note_end(rest.start(direction), direction);
+        }
+        page
+    }
+
+    /// Notes that no entry precedes `key` in this direction.
+    fn note_end(&self, key: &[u8], direction: Direction) {
+        let mut filled = self.filled.lock();
+        match direction {
+            Direction::Up => filled.from = key.to_vec(),
+            Direction::Down => filled.until = Span::prefixed(key.to_vec()).until,
+        }
+    }
+}
+
+impl fmt::Debug for RawMap {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Map").field("len", &self.header.len).field("bytes", &self.header.bytes).finish_non_exhaustive()
+    }
+}
+
+/// The entries of a span, which can be taken from both ends.
+pub(super) struct RawRange<'a> {
+    map: &'a RawMap,
+    /// The keys between `low` and `high`.
+    unread: Option<Span>,
+    /// The entries that were read from each end, in ascending order.
+    low: VecDeque<(Vec<u8>, Bytes)>,
+    high: VecDeque<(Vec<u8>, Bytes)>,
+    page_rows: usize,
+}
+
+impl<'a> RawRange<'a> {
+    pub(super) fn new(map: &'a RawMap, span: Span) -> Self {
+        Self { map, unread: Some(span), low: VecDeque::new(), high: VecDeque::new(), page_rows: FIRST_PAGE_ROWS }
+    }
+
+    /// Returns the first entry of a map in a direction, without reading ahead.
+    pub(super) fn end_of(map: &'a RawMap, direction: Direction) -> Option<(Vec<u8>, Bytes)> {
+        Self { page_rows: 2, ..Self::new(map, Span::default()) }.next(direction)
+    }
+
+    pub(super) fn next(&mut self, direction: Direction) -> Option<(Vec<u8>, Bytes)> {
+        loop {
+            let entry = if direction == Direction::Up { self.low.pop_front() } else { self.high.pop_back() };
+            if entry.is_some() {
+                return entry;
+            }
+            let Some(unread) = self.unread.take() else {
+                // The rest was read from the other end.
+                return if direction == Direction::Up { self.high.pop_front() } else { self.low.pop_back() };
+            };
+            let page = self.map.page(&unread, direction, self.page_rows);
+            self.page_rows = self.page_rows.saturating_mul(2);
+            self.unread = page.rest;
+            match direction {
+                Direction::Up => self.low.extend(page.rows),
+                Direction::Down => self.high.extend(page.rows.into_iter().rev()),
+            }
+        }
+    }
+}

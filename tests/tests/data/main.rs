@@ -1,0 +1,9 @@
+//! Maps and indexes. Several actors of this test program have one wire name, so it is a program of its own.
+
+#![cfg(test)]
+
+mod clusters;
+mod indexes;
+mod library;
+mod maps;
+mod versions;

@@ -1,0 +1,8 @@
+use casty::prelude::*;
+
+#[persistent(index(price))]
+struct Order {
+    price: f64,
+}
+
+fn main() {}

@@ -1,0 +1,8 @@
+use casty::prelude::*;
+
+#[persistent(index(status))]
+struct Order {
+    cents: u64,
+}
+
+fn main() {}

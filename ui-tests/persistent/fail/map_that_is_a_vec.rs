@@ -1,0 +1,8 @@
+use casty::prelude::*;
+
+#[persistent(maps(lines))]
+struct Account {
+    lines: Vec<i64>,
+}
+
+fn main() {}

@@ -1,0 +1,8 @@
+use casty::prelude::*;
+
+#[persistent(maps(lines))]
+struct Account {
+    cents: i64,
+}
+
+fn main() {}
