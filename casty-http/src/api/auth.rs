@@ -100,8 +100,18 @@ impl Auth {
         Self(Check::Custom(Arc::new(move |call| decide(call).boxed())))
     }
 
-    /// Returns the name of the caller.
+    /// Returns the name of the caller, unless the route names others.
     pub(super) async fn admit(&self, call: &Call) -> Result<Arc<str>, Problem> {
+        let caller = self.identify(call).await?;
+        let allowed = &call.0.route.callers;
+        if allowed.is_empty() || allowed.iter().any(|callers| callers.include(&caller, call)) {
+            Ok(caller)
+        } else {
+            Err(Denied::Forbidden.problem())
+        }
+    }
+
+    async fn identify(&self, call: &Call) -> Result<Arc<str>, Problem> {
         match &self.0 {
             Check::Hosts(_) => self.check_host(&call.0.head).map(|()| Arc::default()),
             Check::Tokens(tokens) => tokens.authenticate(call.headers()).map(|holder| holder.name),
@@ -168,7 +178,7 @@ impl Call {
         &self.0.route.entity_type
     }
 
-    /// Returns the id of the entity.
+    /// Returns the id of the entity, or the value of a look-up.
     pub fn id(&self) -> &str {
         &self.0.id
     }

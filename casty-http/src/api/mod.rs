@@ -1,8 +1,11 @@
 //! Calls to entities over HTTP and JSON.
 
 mod auth;
+mod callers;
 mod cors;
+mod endpoint;
 mod events;
+mod find;
 mod finite;
 mod integers;
 mod key;
@@ -11,19 +14,22 @@ mod places;
 mod route;
 mod routes;
 
+use std::any::{Any, TypeId};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::fmt;
+use std::future::ready;
+use std::panic::AssertUnwindSafe;
 use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll};
 
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
-use casty::BoxError;
 use casty::actor::Registered;
 use casty::cluster::{Propagator, TraceContext};
 use casty::text::{label, line};
+use casty::{AskError, BoxError};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use http::header::ALLOW;
@@ -37,10 +43,12 @@ use tracing::{Instrument, Span};
 
 use self::auth::CallParts;
 pub use self::auth::{Auth, Call, Denied};
+pub use self::callers::Callers;
 use self::cors::Origins;
+pub use self::endpoint::{Admitted, Endpoint, EndpointError, Never};
 pub(crate) use self::events::Refusal;
 use self::events::{EVENT_STREAMS_MAX, Streams};
-use self::route::{Action, Message, Route};
+use self::route::{Action, Answer, ErrorStatus, Message, Route};
 pub use self::routes::{JsonReply, Routes};
 use crate::body::{Body, Budget, invalid, json_response, read_json};
 use crate::problem::{Kind, Problem};
@@ -60,6 +68,10 @@ struct Config {
     auth: Auth,
     /// The routes of each entity type.
     routes: BTreeMap<String, Vec<Arc<Route>>>,
+    /// Whether a route names its callers, so that all have to.
+    names_callers: bool,
+    /// The statuses of error types, for the routes that are added from now on.
+    statuses: BTreeMap<TypeId, Arc<ErrorStatus>>,
     streams: Streams,
     budget: Budget,
     origins: Origins,
@@ -80,6 +92,8 @@ impl Api {
         Self(Arc::new(Config {
             auth,
             routes: BTreeMap::new(),
+            names_callers: false,
+            statuses: BTreeMap::new(),
             streams,
             budget: Budget::default(),
             origins: Origins::default(),
@@ -97,7 +111,31 @@ impl Api {
         routes.routes.into_iter().fold(self, Self::add_route)
     }
 
-    fn add_route(mut self, route: Route) -> Self {
+    /// Adds a route that runs a function of the program. It replaces a route like [`add`](Self::add).
+    #[must_use]
+    pub fn endpoint(self, endpoint: Endpoint) -> Self {
+        self.add_route(endpoint.0)
+    }
+
+    /// Sets the status of an error type for all routes and endpoints that are added after this call, unless a route
+    /// [has its own](Routes::error_status). The default is 422, which also replaces a status below 400.
+    #[must_use]
+    pub fn error_status<E: 'static>(mut self, status: fn(&E) -> StatusCode) -> Self {
+        let has_type = |route: &&Arc<Route>| route.schemas.error.is_some_and(|(id, _)| id == TypeId::of::<E>());
+        if let Some(route) =
+            self.0.routes.values().flatten().filter(has_type).find(|route| route.error_status.is_none())
+        {
+            tracing::warn!(route = %line(&format_args!("{route:?}")), "a route was added before the status of its error; call `error_status` first");
+        }
+        let status = move |error: &dyn Any| error.downcast_ref().map(status);
+        self.change().statuses.insert(TypeId::of::<E>(), Arc::new(status));
+        self
+    }
+
+    fn add_route(mut self, mut route: Route) -> Self {
+        let of_type = route.schemas.error.and_then(|(id, _)| self.0.statuses.get(&id));
+        route.error_status = route.error_status.or(of_type.cloned());
+        self.change().names_callers |= !route.callers.is_empty();
         if route.requires_key && route.is_in_database {
             tracing::error!(
                 route = %line(&format_args!("{route:?}")),
@@ -266,18 +304,39 @@ impl Config {
     async fn call(&self, call: Call, body: axum::body::Body) -> Result<Response, Problem> {
         let caller = self.auth.admit(&call).await?;
         let CallParts { head, route, id } = &*call.0;
-        let query = route.form.query(head.uri.query());
-        let answer = match &route.action {
-            Action::Post(ask) => {
-                let body = read_json(&head.headers, body, &self.budget).await?;
-                let (header, json) = (key::header(route, &head.headers)?, route.form.json(&body)?);
-                ask(id, header.map(|header| key::key(&caller, header, json)), Message::Json(json))?
+        if self.names_callers && route.callers.is_empty() {
+            let detail =
+                "cannot make the call: other routes name their callers, and this one has none; add `allow` to it";
+            return Err(Problem::new(Kind::Forbidden, detail));
+        }
+        let is_post = route.method() == Method::POST;
+        let body = if is_post { Some(read_json(&head.headers, body, &self.budget).await?) } else { None };
+        let (key, message) = match &body {
+            Some(body) => {
+                let header = key::header(route, &head.headers)?;
+                let json = route.form.json(body)?;
+                (header.map(|header| key::key(&caller, header, json)), Message::Json(json))
             }
-            Action::Get(ask) => ask(id, None, query)?,
+            None => (None, route.form.query(head.uri.query())),
+        };
+        let answer = match &route.action {
+            Action::Post(ask) | Action::Get(ask) => ask(id, key, message)?,
             Action::Subscribe(subscribe) => {
-                return self.streams.open(&self.auth, caller, call.clone(), subscribe(id, query)?);
+                return self.streams.open(&self.auth, caller, call.clone(), subscribe(id, message)?);
+            }
+            Action::Find(search, ask, _) => {
+                let query = head.uri.query().unwrap_or_default();
+                ready(find::page(route, search, ask, id, query, message).await?).boxed()
+            }
+            Action::Run(run) => {
+                let running = run(Admitted { call: call.clone(), caller: caller.to_string(), key }, message)?;
+                // The panic has been printed. Without this, the caller would only lose the connection.
+                let failed = |_| Answer::Failure(AskError::Failed);
+                AssertUnwindSafe(running).catch_unwind().map(move |answer| answer.unwrap_or_else(failed)).boxed()
             }
         };
+        // The body counts towards the budget of the service, and the message is parsed.
+        drop(body);
         let reply = route.reply(answer.await)?;
         Ok(json_response(StatusCode::OK, Box::<str>::from(reply).into_boxed_bytes()))
     }
@@ -298,7 +357,7 @@ fn span(head: &Parts, target: Option<&Target>) -> Span {
         otel.kind = "server",
         method = %label(&head.method),
         entity_type = route.map(|route| tracing::field::display(label(&route.entity_type))),
-        message_type = route.map(|route| route.message_type),
+        message_type = route.and_then(|route| route.message_type),
         status = Empty,
     )
 }

@@ -2,13 +2,15 @@
 
 use std::collections::BTreeSet;
 
+use http::Method;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use schemars::generate::SchemaSettings;
 use schemars::transform::{ReplaceBoolSchemas, Transform};
-use schemars::{Schema, SchemaGenerator};
+use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde_json::{Map, Value, json};
 
 use super::events::EVENT_STREAM;
+use super::find::Paging;
 use super::key::IDEMPOTENCY_KEY_BYTES_MAX;
 use super::route::{Action, Form, Route};
 use super::{Config, PATH_ID_BYTES_MAX};
@@ -56,8 +58,14 @@ pub(super) fn document(config: &Config) -> Value {
 
 fn operation(route: &Route, id: &str, schemas: &mut Generators) -> Value {
     let mut message = plain((route.schemas.message)(&mut schemas.reader));
-    let about_id = format!("The id of the entity, of at most {PATH_ID_BYTES_MAX} bytes.");
-    let id_schema = json!({ "type": "string", "minLength": 1, "maxLength": PATH_ID_BYTES_MAX });
+    let mut about_id = format!("The id of the entity, of at most {PATH_ID_BYTES_MAX} bytes.");
+    let mut id_schema = json!({ "type": "string", "minLength": 1, "maxLength": PATH_ID_BYTES_MAX });
+    if let Action::Find(.., value) = route.action {
+        about_id = "The value that is looked up.".to_owned();
+        id_schema = Some(plain(value(&mut schemas.reader)))
+            .filter(|it| *it != json!({ "type": "string" }))
+            .unwrap_or(id_schema);
+    }
     let mut parameters =
         vec![json!({ "name": "id", "in": "path", "required": true, "description": about_id, "schema": id_schema })];
     let mut operation =
@@ -67,19 +75,22 @@ fn operation(route: &Route, id: &str, schemas: &mut Generators) -> Value {
             operation[field] = text;
         }
     }
-    match (&route.action, route.form) {
-        (Action::Post(_), Form::Empty(_)) => {
+    match (route.method(), route.form) {
+        (Method::POST, Form::Empty(_)) => {
             // Without a body, generated clients would send no content type.
             operation["requestBody"] = request_body(json!({ "type": ["object", "null"] }));
         }
-        (Action::Post(_), _) => operation["requestBody"] = request_body(message),
-        (Action::Get(_) | Action::Subscribe(_), _) => {
+        (Method::POST, _) => operation["requestBody"] = request_body(message),
+        _ => {
             // The message may wrap the struct that has its fields.
             let wrapped = message["$ref"]
                 .as_str()
                 .and_then(|target| schemas.reader.definitions().get(target.strip_prefix(SCHEMAS)?));
             parameters.extend(query(wrapped.unwrap_or(&message)));
         }
+    }
+    if let Action::Find(..) = route.action {
+        parameters.extend(query(&plain(Paging::json_schema(&mut schemas.reader))));
     }
     if route.is_write && !route.is_in_database {
         parameters.push(json!({
@@ -141,7 +152,11 @@ fn responses(route: &Route, schemas: &mut Generators) -> Value {
         return responses;
     }
     responses["200"] = response("The reply of the handler.", "application/json", &reply);
-    if let Some(error) = route.schemas.error {
+    if let Action::Find(..) = route.action {
+        responses["200"] =
+            response("A page of the entities, with their replies.", "application/json", &page_schema(&reply));
+    }
+    if let Some((_, error)) = route.schemas.error {
         let schema = json!({ "allOf": [problem, { "type": "object", "properties": { "error": plain(error(&mut schemas.writer)) } }] });
         let status = if route.error_status.is_some() { "default" } else { "422" };
         responses[status] =
@@ -304,6 +319,18 @@ fn visit(value: &mut Value, change: &dyn Fn(&mut Map<String, Value>)) {
         Value::Array(items) => items.iter_mut().for_each(|value| visit(value, change)),
         _ => {}
     }
+}
+
+fn page_schema(reply: &Value) -> Value {
+    let item = json!({ "type": "object", "required": ["id", "reply"], "properties": { "id": { "type": "string" }, "reply": reply } });
+    json!({
+        "type": "object",
+        "required": ["items", "next"],
+        "properties": {
+            "items": { "type": "array", "items": item },
+            "next": { "description": "The `after` of the next page. The last page has none.", "type": ["string", "null"] },
+        },
+    })
 }
 
 fn problem_schema() -> Value {

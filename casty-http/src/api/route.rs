@@ -1,24 +1,26 @@
 //! One route, without the types of its message and its reply.
 
-use std::any::Any;
+use std::any::{Any, TypeId};
 use std::fmt;
+use std::sync::Arc;
 use std::time::Duration;
 
 use casty::AskError;
-use casty::durable::Key;
+use casty::durable::{Key, ScanError};
 use casty::text::{label, line};
 use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
 use http::{Method, StatusCode};
 use parking_lot::Mutex;
 use schemars::generate::SchemaSettings;
-use schemars::{Schema, SchemaGenerator};
+use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::Value;
 use serde_json::value::RawValue;
 use tokio::time::Instant;
 
-use super::integers;
+use super::find::Search;
+use super::{Admitted, Callers, integers};
 use crate::body::{invalid, parse_json, parse_query};
 use crate::problem::{Applied, Kind, Problem};
 
@@ -28,13 +30,15 @@ const WARNING_PERIOD: Duration = Duration::from_secs(1);
 pub(super) struct Route {
     pub(super) entity_type: String,
     pub(super) name: String,
-    /// The wire name of the message.
-    pub(super) message_type: &'static str,
+    /// The wire name of the message. A function has none.
+    pub(super) message_type: Option<&'static str>,
+    /// It is empty if the route does not name any.
+    pub(super) callers: Vec<Callers>,
     pub(super) is_write: bool,
     pub(super) undoes_on_err: bool,
     pub(super) is_in_database: bool,
     pub(super) requires_key: bool,
-    pub(super) error_status: Option<Box<ErrorStatus>>,
+    pub(super) error_status: Option<Arc<ErrorStatus>>,
     pub(super) form: Form,
     pub(super) schemas: Schemas,
     pub(super) action: Action,
@@ -48,12 +52,18 @@ pub(super) type Ask =
 /// Parses a message, and subscribes to the entity with this id.
 type Subscribe = dyn Fn(&str, Message<'_>) -> Result<BoxStream<'static, Answer>, Problem> + Send + Sync;
 
-type ErrorStatus = dyn Fn(&dyn Any) -> Option<StatusCode> + Send + Sync;
+/// Parses an input, and runs the function of the program.
+type Run = dyn Fn(Admitted, Message<'_>) -> Result<BoxFuture<'static, Answer>, Problem> + Send + Sync;
+
+pub(super) type ErrorStatus = dyn Fn(&dyn Any) -> Option<StatusCode> + Send + Sync;
 
 pub(super) enum Action {
     Post(Box<Ask>),
     Get(Box<Ask>),
     Subscribe(Box<Subscribe>),
+    /// The schema is that of the value in the path.
+    Find(Box<Search>, Box<Ask>, MakeSchema),
+    Run(Box<Run>),
 }
 
 /// A message as it was sent.
@@ -80,15 +90,26 @@ pub enum Answer {
     /// The `Err` of the handler, as JSON and as it was returned.
     Error(serde_json::Result<Box<RawValue>>, Box<dyn Any + Send>),
     Failure(AskError),
+    NotScanned(ScanError),
 }
 
-type MakeSchema = fn(&mut SchemaGenerator) -> Schema;
+pub(super) type MakeSchema = fn(&mut SchemaGenerator) -> Schema;
 
 pub struct Schemas {
     /// Returns the definition itself, and no reference to it.
     pub(super) message: MakeSchema,
     pub(super) reply: MakeSchema,
-    pub(super) error: Option<MakeSchema>,
+    pub(super) error: Option<(TypeId, MakeSchema)>,
+}
+
+impl Schemas {
+    pub(super) fn of<M: JsonSchema, T: JsonSchema>() -> Self {
+        Self { message: M::json_schema, reply: |generator| generator.subschema_for::<T>(), error: None }
+    }
+
+    pub(super) fn with_error<E: JsonSchema + 'static>(self) -> Self {
+        Self { error: Some((TypeId::of::<E>(), |generator| generator.subschema_for::<E>())), ..self }
+    }
 }
 
 /// The JSON of a message, where serde differs from what callers expect.
@@ -133,16 +154,36 @@ impl Form {
 }
 
 impl Route {
+    /// Creates a route that changes nothing, and has no settings.
+    pub(super) fn new(entity_type: &str, name: &str, schemas: Schemas, action: Action) -> Self {
+        Self {
+            entity_type: entity_type.to_owned(),
+            name: name.to_owned(),
+            message_type: None,
+            callers: Vec::new(),
+            is_write: false,
+            undoes_on_err: false,
+            is_in_database: false,
+            requires_key: false,
+            error_status: None,
+            form: Form::of(&schemas),
+            schemas,
+            action,
+            logged_at: Mutex::default(),
+        }
+    }
+
     pub(super) fn method(&self) -> Method {
         match self.action {
             Action::Post(_) => Method::POST,
-            Action::Get(_) | Action::Subscribe(_) => Method::GET,
+            Action::Run(_) if self.is_write => Method::POST,
+            Action::Get(_) | Action::Subscribe(_) | Action::Find(..) | Action::Run(_) => Method::GET,
         }
     }
 
     /// Returns the part of the message that this route cannot read from its query, if there is one.
     pub(super) fn beyond_query(&self) -> Option<String> {
-        if matches!(self.action, Action::Post(_)) {
+        if self.method() == Method::POST {
             return None;
         }
         let settings = SchemaSettings::draft2020_12().with(|settings| settings.inline_subschemas = true);
@@ -156,6 +197,15 @@ impl Route {
 
     /// Returns the reply, or the problem that the caller gets instead.
     pub(super) fn reply(&self, answer: Answer) -> Result<Box<RawValue>, Problem> {
+        self.reply_of_handler(answer).map_err(|problem| match self.action {
+            // The function may have made some of its writes.
+            Action::Run(_) if self.is_write => problem.applied(Applied::Unknown),
+            Action::Run(_) | Action::Find(..) => problem.applied(Applied::No),
+            Action::Post(_) | Action::Get(_) | Action::Subscribe(_) => problem,
+        })
+    }
+
+    fn reply_of_handler(&self, answer: Answer) -> Result<Box<RawValue>, Problem> {
         match answer {
             Answer::Reply(json) => json.map_err(|cause| self.unwritable(&cause, Applied::Yes)),
             Answer::Error(json, error) => {
@@ -175,6 +225,16 @@ impl Route {
                     self.log(&failure);
                 }
                 Err(problem)
+            }
+            Answer::NotScanned(failure) => {
+                self.log(&failure);
+                // The reasons name nodes and other entities.
+                let (kind, cause) = match failure {
+                    ScanError::Building { .. } => (Kind::Unavailable, "its index is being built; try again later"),
+                    ScanError::Unavailable { .. } => (Kind::Unavailable, "entities are unavailable; try again later"),
+                    _ => (Kind::Failed, "it is not possible for this type; see the log of the server"),
+                };
+                Err(Problem::new(kind, format!("cannot complete the look-up: {cause}")))
             }
         }
     }

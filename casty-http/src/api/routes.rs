@@ -4,25 +4,30 @@ use std::any::Any;
 use std::convert::Infallible;
 use std::fmt;
 use std::marker::PhantomData;
+use std::sync::Arc;
 
 use casty::AskError;
 use casty::actor::{Access, Handles, Registered, WireMessage, WireReply};
 use casty::cluster::Entities;
+use casty::data::{Index, LookUp, Prefixed, SortKey};
 use futures_util::StreamExt;
 use http::StatusCode;
 use schemars::JsonSchema;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::Callers;
+use super::find::{Paging, value_in_path};
 use super::finite::to_json;
-use super::route::{Action, Answer, Ask, Form, Message, Route, Schemas};
+use super::route::{Action, Answer, Ask, Message, Route, Schemas};
 
 /// The messages of one entity type that an [`Api`](super::Api) accepts. No other message can be reached.
 ///
 /// Each route has the path `/{type}/{id}/{name}`. Its message and its reply must implement [`JsonSchema`]. For the message of a method,
 /// write `#[message(derive(JsonSchema))]`.
 ///
-/// `Last` is the message of the last route, to which [`require_key`](Self::require_key) and [`error_status`](Self::error_status) apply.
+/// `Last` is the message of the last route, to which [`allow`](Self::allow), [`require_key`](Self::require_key) and
+/// [`error_status`](Self::error_status) apply.
 ///
 /// ```
 /// # use casty::prelude::*;
@@ -109,6 +114,66 @@ impl<A: Registered, Last> Routes<A, Last> {
         self.with(name, Action::Subscribe(Box::new(subscribe)))
     }
 
+    /// Adds `GET /{type}/{value}/{name}`, which returns a page of the entities that have this value in an index, each with its reply to the
+    /// message. The handler must take `&self`. [The manual](crate::manual#look-ups) describes the pages.
+    ///
+    /// The value takes the place of the id, also for [`Auth::custom`](super::Auth::custom). It has to be a text, a number, a boolean, or an enum
+    /// without fields. For a tuple, use [`find_prefix`](Self::find_prefix).
+    pub fn find<M>(
+        self,
+        name: &str,
+        index: Index<A, impl SortKey + Serialize + DeserializeOwned + JsonSchema + Send + 'static>,
+    ) -> Routes<A, M>
+    where
+        M: WireMessage + DeserializeOwned + JsonSchema,
+        A: Handles<M, Reply: JsonReply<<A as Handles<M>>::Ok, <A as Handles<M>>::Error>>,
+    {
+        fn at<A, T: SortKey>(look_up: LookUp<A, T>, value: T) -> LookUp<A, T> {
+            look_up.at(value)
+        }
+        self.search(name, index, at)
+    }
+
+    /// Works like [`find`](Self::find), but the path has the first part of a tuple, or the beginning of a text.
+    pub fn find_prefix<M>(
+        self,
+        name: &str,
+        index: Index<
+            A,
+            impl Prefixed<Prefix: SortKey + DeserializeOwned + JsonSchema> + Serialize + DeserializeOwned + Send + 'static,
+        >,
+    ) -> Routes<A, M>
+    where
+        M: WireMessage + DeserializeOwned + JsonSchema,
+        A: Handles<M, Reply: JsonReply<<A as Handles<M>>::Ok, <A as Handles<M>>::Error>>,
+    {
+        fn prefix<A, T: Prefixed<Prefix: SortKey>>(look_up: LookUp<A, T>, prefix: T::Prefix) -> LookUp<A, T> {
+            look_up.prefix(prefix)
+        }
+        self.search(name, index, prefix)
+    }
+
+    /// Adds a look-up. `select` applies the value in its path.
+    fn search<M, T, V>(
+        self,
+        name: &str,
+        index: Index<A, T>,
+        select: fn(LookUp<A, T>, V) -> LookUp<A, T>,
+    ) -> Routes<A, M>
+    where
+        M: WireMessage + DeserializeOwned + JsonSchema,
+        A: Handles<M, Reply: JsonReply<<A as Handles<M>>::Ok, <A as Handles<M>>::Error>>,
+        T: SortKey + Serialize + DeserializeOwned + Send + 'static,
+        V: DeserializeOwned + JsonSchema + 'static,
+    {
+        const { assert!(matches!(A::ACCESS, Access::Read), "a look-up needs a handler that takes `&self`") };
+        let entities = self.entities.clone();
+        let search =
+            move |value: &str, paging: &Paging| paging.look_up(select(entities.index(index), value_in_path(value)?));
+        let action = Action::Find(Box::new(search), self.ask::<M>(), V::json_schema);
+        self.with(name, action)
+    }
+
     fn ask<M>(&self) -> Box<Ask>
     where
         M: WireMessage + DeserializeOwned,
@@ -133,24 +198,25 @@ impl<A: Registered, Last> Routes<A, Last> {
         let Self { entities, mut routes, .. } = self;
         let schemas = <A::Reply as Json<_, _>>::schemas::<M>();
         routes.push(Route {
-            entity_type: entities.name().to_owned(),
-            name: name.to_owned(),
-            message_type: M::NAME,
+            message_type: Some(M::NAME),
             is_write: A::ACCESS == Access::Write,
             undoes_on_err: A::UNDOES_ON_ERR,
             is_in_database: entities.is_in_database(),
-            requires_key: false,
-            error_status: None,
-            form: Form::of(&schemas),
-            schemas,
-            action,
-            logged_at: Default::default(),
+            ..Route::new(entities.name(), name, schemas, action)
         });
         Routes { entities, routes, last: PhantomData }
     }
 }
 
 impl<A: Registered + Handles<M>, M> Routes<A, M> {
+    /// Lets these callers call the last route, beside those that it has already.
+    pub fn allow(mut self, callers: Callers) -> Self {
+        if let Some(route) = self.routes.last_mut() {
+            route.callers.push(callers);
+        }
+        self
+    }
+
     /// Makes the last route refuse a request without the header `Idempotency-Key`. Its handler must take `&mut self`.
     pub fn require_key(mut self) -> Self {
         const { assert!(matches!(A::ACCESS, Access::Write), "only a handler that takes `&mut self` uses a key") };
@@ -160,13 +226,14 @@ impl<A: Registered + Handles<M>, M> Routes<A, M> {
         self
     }
 
-    /// Sets the status for each `Err` of the last route's handler. The default is 422, which also replaces a status below 400.
+    /// Sets the status for each `Err` of the last route's handler. The default is that of [`Api::error_status`](super::Api::error_status),
+    /// or else 422, which also replaces a status below 400.
     pub fn error_status(mut self, status: fn(&A::Error) -> StatusCode) -> Self
     where
         A::Error: 'static,
     {
         if let Some(route) = self.routes.last_mut() {
-            route.error_status = Some(Box::new(move |error: &dyn Any| error.downcast_ref().map(status)));
+            route.error_status = Some(Arc::new(move |error: &dyn Any| error.downcast_ref().map(status)));
         }
         self
     }
@@ -206,7 +273,7 @@ impl<T: Serialize + JsonSchema> Json<T, Infallible> for T {
     }
 
     fn schemas<M: JsonSchema>() -> Schemas {
-        Schemas { message: M::json_schema, reply: |generator| generator.subschema_for::<T>(), error: None }
+        Schemas::of::<M, T>()
     }
 }
 
@@ -220,9 +287,6 @@ impl<T: Serialize + JsonSchema, E: Serialize + JsonSchema + Send + 'static> Json
     }
 
     fn schemas<M: JsonSchema>() -> Schemas {
-        Schemas {
-            error: Some(|generator| generator.subschema_for::<E>()),
-            ..<T as Json<T, Infallible>>::schemas::<M>()
-        }
+        Schemas::of::<M, T>().with_error::<E>()
     }
 }

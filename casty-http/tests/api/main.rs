@@ -6,6 +6,7 @@ mod access;
 mod bank;
 mod calls;
 mod client;
+mod endpoints;
 mod http2;
 mod keys;
 mod log;
