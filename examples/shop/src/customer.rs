@@ -2,6 +2,7 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
+use casty::data::Map;
 use casty::durable::When;
 use casty::prelude::*;
 use schemars::JsonSchema;
@@ -33,13 +34,23 @@ pub struct Profile {
     pub open_transfers: u32,
 }
 
-#[persistent]
+/// A change of a wallet.
+#[message]
+#[derive(Clone, Debug, PartialEq, Eq, JsonSchema)]
+pub struct Line {
+    pub cents: i64,
+    /// The order that was paid. Without one, the money came from the card.
+    pub order: Option<String>,
+}
+
+#[persistent(version = 2, back_to = 1, maps(statement))]
 #[derive(Debug, Default)]
 pub struct Customer {
     profile: Profile,
     orders: u32,
     /// The number of the last transfer. It begins with the time, so that a later customer with this id has other keys.
     transfers: u128,
+    statement: Map<u64, Line>,
 }
 
 #[actor(name = "shop.Customer", messages = "shop.customer", undo_on_err)]
@@ -69,6 +80,12 @@ impl Customer {
         ctx.exists().then(|| self.profile.clone()).ok_or(Refused::NotFound)
     }
 
+    /// Returns up to 50 numbered changes of the wallet, the latest first. For the next page, pass the last number as `before`.
+    #[message(derive(JsonSchema))]
+    pub fn get_statement(&self, before: Option<u64>) -> Vec<(u64, Line)> {
+        self.statement.range(..before.unwrap_or(u64::MAX)).rev().take(50).collect()
+    }
+
     /// Charges the card. The wallet gets the money when the provider has agreed.
     #[message(derive(JsonSchema))]
     pub fn top_up(&mut self, cents: u32, ctx: &mut Ctx<Self>) -> Result<(), Refused> {
@@ -93,7 +110,9 @@ impl Customer {
         // During an erasure, the order already has its last post.
         if self.profile.is_active {
             let is_paid = self.profile.cents >= cents.into();
-            self.profile.cents -= if is_paid { cents.into() } else { 0 };
+            if is_paid {
+                self.book(Line { cents: -i64::from(cents), order: Some(order.to_string()) });
+            }
             ctx.post(&ctx.entity::<Order>(ORDERS, order), Debited { is_paid });
         }
     }
@@ -128,12 +147,19 @@ impl Customer {
         let Some(is_accepted) = is_accepted else {
             return ctx.remind(&key, When::after(Duration::from_secs(1)), Transfer { key: key.clone(), cents });
         };
-        self.profile.cents += if is_accepted { cents } else { 0 };
+        if is_accepted {
+            self.book(Line { cents, order: None });
+        }
         self.profile.open_transfers -= 1;
         if !self.profile.is_active {
             ctx.post(&ctx.entity::<Email>(EMAILS, &*self.profile.email), Unclaim);
             ctx.delete();
         }
+    }
+
+    fn book(&mut self, line: Line) {
+        self.profile.cents += line.cents;
+        self.statement.push(line);
     }
 
     fn begin_transfer(&mut self, cents: i64, ctx: &mut Ctx<Self>) {

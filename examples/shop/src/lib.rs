@@ -17,9 +17,9 @@ pub mod provider;
 pub mod show;
 
 use casty::cluster::Client;
+use casty::data::SortKey;
 use casty::durable::Key;
 use casty::prelude::*;
-use futures_util::TryStreamExt;
 use schemars::JsonSchema;
 
 use crate::customer::{Customer, GetProfile, Profile};
@@ -35,7 +35,7 @@ const ORDERS: &str = "order";
 const SHOWS: &str = "show";
 
 #[message]
-#[derive(Clone, Debug, PartialEq, Eq, JsonSchema, thiserror::Error)]
+#[derive(Clone, Debug, PartialEq, Eq, SortKey, JsonSchema, thiserror::Error)]
 pub enum Refused {
     #[error("not found")]
     NotFound,
@@ -108,8 +108,14 @@ impl Shop {
         }
     }
 
-    /// Lists the orders of a customer. Their ids begin with that of the customer.
+    /// Lists the orders of a customer.
     pub async fn orders_of(&self, customer: &str) -> Result<Vec<EntityId>, BoxError> {
-        Ok(self.orders.ids(format!("{customer}/")).try_collect().await?)
+        let found = self.orders.index(Order::BY_CUSTOMER).at(customer).all().await?;
+        Ok(found.into_iter().map(|entry| entry.id).collect())
+    }
+
+    /// Counts the orders that have a status.
+    pub async fn count_orders(&self, status: Status) -> Result<usize, BoxError> {
+        Ok(self.orders.index(Order::BY_STATUS).at(status).count().await?)
     }
 }

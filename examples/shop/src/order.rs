@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use casty::data::SortKey;
 use casty::durable::When;
 use casty::prelude::*;
 use schemars::JsonSchema;
@@ -11,7 +12,7 @@ use crate::show::{Hold, Release, Sell, Show};
 use crate::{CUSTOMERS, Refused, SHOWS};
 
 #[message]
-#[derive(Clone, Debug, Default, PartialEq, Eq, JsonSchema)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, SortKey, JsonSchema)]
 pub enum Status {
     /// The show has not answered yet. An unknown order has this status too.
     #[default]
@@ -30,7 +31,7 @@ pub struct Offer {
     pub lasts: Duration,
 }
 
-#[persistent]
+#[persistent(version = 2, back_to = 1, index(customer, status))]
 #[derive(Debug, Default)]
 pub struct Order {
     customer: String,

@@ -106,6 +106,8 @@ impl Demo<'_> {
             ])
             .envs([("CASTY_HTTP_API", api), ("CASTY_HTTP_ADMIN", admin)])
             .env("CASTY_EXPECTED_SIZE", "3")
+            // So each node leads a group, although the demo keeps none busy.
+            .env("CASTY_GROUPS", "3")
             .env("CASTY_DATA_DIR", self.folder.join(name))
             .env("CASTY_HTTP_TOKENS_FILE", self.folder.join("tokens"))
             .env("CASTY_HTTP_BACKUP_DIR", self.folder.join("backups"));

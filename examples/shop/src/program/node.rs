@@ -7,8 +7,8 @@ use casty::prelude::*;
 use casty_http::{Api, Auth, Routes, Show};
 
 use crate::Shop;
-use crate::customer::{EraseAll, GetProfile, OrderSeat, Register, TopUp};
-use crate::order::{GetStatus, Pay};
+use crate::customer::{EraseAll, GetProfile, GetStatement, OrderSeat, Register, TopUp};
+use crate::order::{GetStatus, Order, Pay};
 use crate::provider::Provider;
 use crate::show::{CountSeats, Create};
 
@@ -31,13 +31,18 @@ pub(super) async fn run() -> ExitCode {
             .show_state(&shows, Show::all())?;
         let customers = Routes::new(&customers)
             .post::<Register>("register")
+            .get::<GetStatement>("statement")
             .post::<TopUp>("top-up")
             .require_key()
             .post::<OrderSeat>("order-seat")
             .post::<EraseAll>("erase")
             .get::<GetProfile>("profile");
-        let orders =
-            Routes::new(&orders).post::<Pay>("pay").get::<GetStatus>("status").subscribe::<GetStatus>("statuses");
+        let orders = Routes::new(&orders)
+            .post::<Pay>("pay")
+            .get::<GetStatus>("status")
+            .subscribe::<GetStatus>("statuses")
+            .find::<GetStatus>("of-customer", Order::BY_CUSTOMER)
+            .find::<GetStatus>("with-status", Order::BY_STATUS);
         let shows =
             Routes::new(&shows).post::<Create>("create").get::<CountSeats>("seats").subscribe::<CountSeats>("live");
         let auth = tokens_file.map_or(Ok(Auth::none()), Auth::token_file)?;

@@ -39,6 +39,7 @@ pub(super) async fn visit() -> Result<(), BoxError> {
     }
     println!("{kept}: {:?}, {forgotten}: {:?}", shop.outcome(&kept).await?, shop.outcome(&forgotten).await?);
     println!("alice has {:?} and {} cents", shop.orders_of("alice").await?, alice.get_profile().await?.cents);
+    println!("her statement: {:?}", alice.get_statement(None).await?);
 
     alice.erase_all().await?;
     while profiles.next().await.is_some_and(|profile| profile.is_ok()) {}

@@ -71,6 +71,9 @@ async fn look(shop: &Shop, transfers: Transfers) -> Result<usize, BoxError> {
         require(charged == profile.cents + spent, || {
             format!("{id} was charged {charged}, has spent {spent}, and has {profile:?}")
         })?;
+        let statement = shop.customers.entity(id.clone()).get_statement(None).await?;
+        let booked: i64 = statement.iter().map(|(_, line)| line.cents).sum();
+        require(booked == profile.cents, || format!("{id} has {profile:?}, and the statement {statement:?}"))?;
         wallets += profile.cents;
     }
     let total: i64 = charged.values().sum();

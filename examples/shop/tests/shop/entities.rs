@@ -57,6 +57,9 @@ async fn a_seat_that_is_paid_never_expires() -> Result<(), BoxError> {
     assert_eq!(order.get_status().await?, Status::Paid);
     assert_eq!(shop.customers.entity("ann").get_profile().await?.cents, 60);
     assert_eq!(shop.shows.entity("hamlet").count_seats().await?.revenue, 40);
+    let statement = shop.customers.entity("ann").get_statement(None).await?;
+    assert_eq!(statement.iter().map(|(_, line)| line.cents).collect::<Vec<_>>(), [-40, 100]);
+    assert_eq!([shop.count_orders(Status::Paid).await?, shop.count_orders(Status::Held).await?], [1, 0]);
     Ok(())
 }
 
