@@ -57,6 +57,16 @@ fn derive(item: &DeriveInput) -> syn::Result<TokenStream> {
     });
     let number = if is_enum { quote!(<u32 as #casty::SortKey>::__read(bytes)?) } else { quote!(0_u32) };
     let types: Vec<_> = variants.iter().flat_map(|(_, fields)| fields.iter().map(|field| &field.ty)).collect();
+    // The text has the name of each variant, and the name and the type of each field.
+    let names = match &item.data {
+        Data::Enum(data) => data.variants.iter().map(|variant| variant.ident.to_string()).collect(),
+        _ => vec![String::new()],
+    };
+    let described = names.iter().zip(&variants).map(|(name, (_, fields))| {
+        let fields: Vec<_> = fields.members().map(|member| format!("{}: {{}}", quote!(#member))).collect();
+        format!("{name}({})", fields.join(", "))
+    });
+    let described = format!("[{}]", described.collect::<Vec<_>>().join(" | "));
     let checks = types.iter().map(|ty| casty.bound(ty, "SortKey"));
     let ident = &item.ident;
     let (impl_generics, ty_generics, where_clause) = item.generics.split_for_impl();
@@ -68,6 +78,10 @@ fn derive(item: &DeriveInput) -> syn::Result<TokenStream> {
             #(#predicates,)*
             #(#checks,)*
         {
+            fn __describe() -> ::std::string::String {
+                ::std::format!(#described #(, <#types as #casty::SortKey>::__describe())*)
+            }
+
             #[allow(unused_variables)]
             fn __write(&self, out: &mut ::std::vec::Vec<u8>) {
                 match *self { #(#writes)* }

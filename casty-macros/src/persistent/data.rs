@@ -159,9 +159,7 @@ pub(super) fn code(model: &Model, fields: &[Field<'_>]) -> Code {
     let index_checks = args.indexes.iter().filter_map(|index| {
         let ty = index.ty(fields)?;
         let is_key = casty.bound(ty, "SortKey");
-        // The type of a field is checked with the field.
-        let is_stored = index.function.as_ref().map(|_| casty.bound(ty, "WireField")).into_iter();
-        Some(quote!(#is_key, #(#is_stored,)* for<'a> #ty: #casty::serde::Serialize + #casty::serde::de::DeserializeOwned,))
+        Some(quote!(#is_key,))
     });
     Code {
         checks: index_checks.collect(),
@@ -188,7 +186,7 @@ pub(super) fn code(model: &Model, fields: &[Field<'_>]) -> Code {
 fn index_of(index: &IndexArg, ty: &Type) -> TokenStream {
     let casty = Casty;
     let name = unraw(&index.name);
-    quote!(#casty::IndexOf { name: #name, shape: #casty::Shape::of_written::<#ty> })
+    quote!(#casty::IndexOf { name: #name, describe: <#ty as #casty::SortKey>::__describe })
 }
 
 /// Returns the constants of the indexes. An item with mistakes has them too, so that their uses are no further errors.

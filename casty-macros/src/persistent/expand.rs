@@ -281,7 +281,7 @@ pub(crate) fn stub(model: &Model, fields: &[Field<'_>]) -> TokenStream {
         }
     });
     let constants =
-        data::constants(model, fields, |_| quote!(#casty::IndexOf { name: "", shape: #casty::Shape::of::<()> }));
+        data::constants(model, fields, |_| quote!(#casty::IndexOf { name: "", describe: ::std::string::String::new }));
     quote! {
         #item
         #emits

@@ -32,12 +32,14 @@ pub enum Payload {
     MapValue,
     /// All maps of the entity together.
     Maps,
+    /// The entries that one handler adds to maps, changes or removes. Each counts with 64 bytes more than its key and value.
+    MapChanges,
     /// A value in an index.
     IndexedValue,
 }
 
 impl Payload {
-    const ALL: [Self; 11] = [
+    const ALL: [Self; 12] = [
         Self::EntityId,
         Self::Message,
         Self::Reply,
@@ -48,6 +50,7 @@ impl Payload {
         Self::MapKey,
         Self::MapValue,
         Self::Maps,
+        Self::MapChanges,
         Self::IndexedValue,
     ];
 
@@ -63,6 +66,7 @@ impl Payload {
             Self::MapKey => "a key in a map",
             Self::MapValue => "a value in a map",
             Self::Maps => "the content of the entity's maps",
+            Self::MapChanges => "the change of the entity's maps",
             Self::IndexedValue => "an indexed value",
         }
     }

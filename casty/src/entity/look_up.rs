@@ -9,7 +9,7 @@ use std::task::{Context, Poll, ready};
 use bytes::Bytes;
 use futures_util::future::{BoxFuture, ready as at_once};
 use futures_util::stream::BoxStream;
-use futures_util::{FutureExt, Stream, StreamExt, TryStreamExt};
+use futures_util::{FutureExt, Stream, StreamExt};
 use serde::{Deserialize, Serialize};
 
 use super::listing::{FIRST_PAGE, ScanError, Scanner};
@@ -46,6 +46,8 @@ impl<T: SortKey> Entry<T> {
 ///
 /// The entries come in the order of their values, and equal values in the order of their ids. A look-up loads no entity. It sees every
 /// write that was answered before it began, and has each entry that exists during the whole look-up once. Otherwise it ends with an error.
+///
+/// With [`Acknowledge::Leader`](super::Acknowledge::Leader), it sees a write only after its commit.
 ///
 /// It is no snapshot: an entity whose value changes meanwhile can be missing, or appear twice.
 #[must_use = "nothing is read until it is polled"]
@@ -92,8 +94,11 @@ impl Query {
     /// Returns the keys, each with the answer of its entity to a read.
     fn answers(&self, id_in: fn(&[u8]) -> Option<EntityId>, tag: u32, body: Result<Vec<u8>, AskFailure>) -> Answers {
         let query = self.clone();
-        let ask = move |key: Vec<u8>| {
-            let Some(id) = id_in(&key) else { return at_once(Err(query.unreadable())).boxed() };
+        let ask = move |key: Result<Vec<u8>, ScanError>| {
+            let (id, key) = match key.and_then(|key| Ok((id_in(&key).ok_or_else(|| query.unreadable())?, key))) {
+                Ok(found) => found,
+                Err(error) => return at_once(Err(error)).boxed(),
+            };
             let path = query.of.path(&id);
             let body = body.clone();
             async move {
@@ -102,7 +107,8 @@ impl Query {
             }
             .boxed()
         };
-        self.keys().map_ok(ask).try_buffered(ASKED_AT_ONCE).boxed()
+        // An error keeps its place behind the answers that are under way.
+        self.keys().map(ask).buffered(ASKED_AT_ONCE).boxed()
     }
 
     fn entry<T: SortKey>(&self, key: &[u8]) -> Result<Entry<T>, ScanError> {

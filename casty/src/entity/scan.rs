@@ -110,6 +110,12 @@ fn find(
         (None, Wanted::MapEnds(id)) => Found::MapEnds(table.map_ends(entity_type, &id)?),
         (None, Wanted::Index(range)) => match table.look_up(entity_type, &range)? {
             Some(page) => Found::Index(page),
+            // The leader of a group without such entities need not know the type.
+            None if table.ids(entity_type, &IdRange { prefix: String::new(), from: Vec::new(), limit: 1 })?
+                == (IdPage { ids: Vec::new(), next: None }) =>
+            {
+                Found::Index(IndexPage::default())
+            }
             None if has_index(types, entity_type, range.index) => {
                 Found::Building(types.builds().get(group, entity_type))
             }

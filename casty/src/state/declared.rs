@@ -1,10 +1,10 @@
 //! The maps and indexes of a state, and the names under which its shape has them.
 //!
-//! A map is stored as the field `name[]`, which has its header. Its shape is that of the values, and `name[key]` has that of the keys. An
+//! A map is stored as the field `name[]`, which has its header. Its shape is that of the values, and `name[key]` describes the keys. An
 //! index is in the shape as `index(name)`. No Rust field has such a name.
 
-use super::IndexOf;
-use crate::codec::Shape;
+use super::{IndexOf, Layout};
+use crate::base::stable_hash_parts;
 
 /// Ends the name of the field that has the header of a map.
 pub(super) const VALUES: &str = "[]";
@@ -29,8 +29,8 @@ pub struct Declared {
 pub struct MapOf {
     /// The name of the field.
     pub name: &'static str,
-    /// Returns the shape of the keys.
-    pub key: fn() -> Shape,
+    /// Describes the keys.
+    pub key: fn() -> String,
     /// The versions whose values a function converts.
     pub converted: &'static [u32],
 }
@@ -38,6 +38,19 @@ pub struct MapOf {
 impl Declared {
     /// The declarations of a state without maps and indexes.
     pub const NONE: Self = Self { maps: &[], indexes: &[] };
+
+    /// Returns the ids of the indexes that each entity has to be stored with.
+    ///
+    /// A migration or a conversion can change indexed values without a write. So the last one gets an index of its own, which has no entries.
+    /// Building it renews the entries of all others, which serve meanwhile.
+    pub(crate) fn index_ids(&self, layout: &Layout) -> Vec<u64> {
+        let migrated = layout.migrations.iter().map(|(from, _)| from);
+        let upcast = layout.events.iter().flat_map(|events| events.upcast);
+        let converted = self.maps.iter().flat_map(|map| map.converted);
+        let last = migrated.chain(upcast).chain(converted).max().filter(|_| !self.indexes.is_empty());
+        let renewal = last.map(|from| stable_hash_parts(&[b"", &from.to_le_bytes()]));
+        self.indexes.iter().map(IndexOf::id).chain(renewal).collect()
+    }
 
     pub(crate) fn is_empty(&self) -> bool {
         self.maps.is_empty() && self.indexes.is_empty()

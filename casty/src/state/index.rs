@@ -1,11 +1,11 @@
 //! The declaration of an index, and the values that an entity has in it.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::marker::PhantomData;
 
 use super::SortKey;
 use crate::base::stable_hash_parts;
-use crate::codec::{Format, Shape};
 
 /// The most entries that an entity has in all its indexes together.
 pub(crate) const INDEX_ENTRIES_MAX: usize = 64;
@@ -24,14 +24,14 @@ pub struct Index<A, T> {
 pub struct IndexOf {
     /// The name of the index.
     pub name: &'static str,
-    /// Returns the shape of its values.
-    pub shape: fn() -> Shape,
+    /// Describes its values.
+    pub describe: fn() -> String,
 }
 
 impl IndexOf {
     /// Returns the number under which tables have the index. With another type of values, it is a new index.
     pub(crate) fn id(&self) -> u64 {
-        stable_hash_parts(&[self.name.as_bytes(), Format::of(self.shape).schema().as_bytes()])
+        stable_hash_parts(&[self.name.as_bytes(), (self.describe)().as_bytes()])
     }
 }
 
@@ -78,7 +78,7 @@ pub trait Values<T>: IntoIterator<Item = T> {}
 #[diagnostic::do_not_recommend]
 impl<T, I: IntoIterator<Item = T>> Values<T> for I {}
 
-/// The encoded values of an entity, for each of its indexes.
+/// The encoded values of an entity, for each of its indexes. They are sorted and distinct.
 #[derive(Debug, Default)]
 pub struct IndexValues(pub(crate) Vec<Vec<Vec<u8>>>);
 
@@ -90,8 +90,14 @@ impl IndexValues {
 
     /// Adds the next index, which has the values of a function.
     pub fn all<T: SortKey>(&mut self, values: impl Values<T>) {
-        // One value more than the limit is enough to refuse the handler.
-        let values = values.into_iter().take(INDEX_ENTRIES_MAX + 1);
-        self.0.push(values.map(|value| super::bytes_of::<T>(&value)).collect());
+        let mut distinct = BTreeSet::new();
+        for value in values {
+            distinct.insert(super::bytes_of::<T>(&value));
+            // One value more than the limit is enough to refuse the handler.
+            if distinct.len() > INDEX_ENTRIES_MAX {
+                break;
+            }
+        }
+        self.0.push(distinct.into_iter().collect());
     }
 }

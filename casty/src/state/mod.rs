@@ -42,17 +42,17 @@ pub(crate) use shape::{Reader, Schemas, Standing, StateSchema};
 pub(crate) use shown::show;
 pub use shown::{ShowFields, hidden};
 
-pub(crate) use self::{
-    declared::Declared,
-    index::{INDEX_ENTRIES_MAX, IndexOf, IndexValues},
-    map::{Changes, MAP_PAGE_BYTES_MAX, RawMap, Restoring, StoredEntries, headers_in, maps_in, value_bytes},
-    sort_key::{AsKey, Prefixed, SortKey, bytes_of, key_of},
-};
 #[cfg(feature = "cluster")]
 pub(crate) use self::{
     declared::split_name,
     map::SHOWN_ENTRIES,
     sort_key::{span_of, span_of_prefix},
+};
+pub(crate) use self::{
+    declared::{Declared, MapOf},
+    index::{INDEX_ENTRIES_MAX, IndexOf, IndexValues},
+    map::{Changes, MAP_PAGE_BYTES_MAX, RawMap, Restoring, StoredEntries, headers_in, maps_in, value_bytes},
+    sort_key::{AsKey, Prefixed, SortKey, bytes_of, key_of},
 };
 
 // Generated code and the modules above use these.

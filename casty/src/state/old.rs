@@ -76,6 +76,11 @@ impl OldState {
         Ok(Self { of, version, fields, layout, save_default, step: Step::default() })
     }
 
+    /// Returns whether the state is stored in the version of the layout.
+    pub(super) fn is_current(&self) -> bool {
+        self.version == self.layout.version
+    }
+
     /// Upgrades the state to the version of the layout. Defaults are filled in later, by [`Persistent::load`](super::Persistent::load).
     pub(super) fn upgrade(&mut self) -> Result<(), StateError> {
         let Self { of, version: stored, layout, .. } = *self;

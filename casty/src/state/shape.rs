@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::declared::{INDEX, KEYS, VALUES, split_name};
 use super::{Declared, Layout};
 use crate::base::CollectTree;
+use crate::base::stable_hash;
 use crate::codec::Fit;
 
 /// The shape of the state that one version of a program stores: the fingerprints of its fields and of its events.
@@ -157,6 +158,19 @@ pub enum StateMismatch {
         /// The version of this program.
         version: u32,
     },
+    /// A stored field is a map in this program.
+    #[error(
+        "`{field}` is an ordinary field in the stored version {stored}, and a map in version {version} of this program: keep the \
+         field, give the map another name, and move the entries as `casty::guide::data` shows"
+    )]
+    BecameMap {
+        /// The name of the field.
+        field: String,
+        /// The version that is stored.
+        stored: u32,
+        /// The version of this program.
+        version: u32,
+    },
     /// The keys of a stored map have another type in this program.
     #[error(
         "the keys of the map `{field}` differ between the stored version {stored} and version {version} of this program: keep \
@@ -264,11 +278,12 @@ impl Reader {
     /// Adds the keys of the maps and the indexes to the shape, so that an edit of them needs a new version.
     pub(crate) fn with(mut self, declared: &Declared) -> Self {
         let keys = declared.maps.iter().map(|map| (format!("{}{KEYS}", map.name), map.key));
-        let indexes = declared.indexes.iter().map(|index| (format!("{INDEX}{})", index.name), index.shape));
-        for (name, shape) in keys.chain(indexes) {
-            let whole = shape();
-            self.shape.fields.insert(name.clone(), whole.fingerprint());
-            self.schema.fields.insert(name, whole.schema().to_string());
+        let indexes = declared.indexes.iter().map(|index| (format!("{INDEX}{})", index.name), index.describe));
+        for (name, describe) in keys.chain(indexes) {
+            // This is no schema, so only the same text fits it.
+            let text = format!("sorted {}", describe());
+            self.shape.fields.insert(name.clone(), stable_hash(text.as_bytes()));
+            self.schema.fields.insert(name, text);
         }
         for map in declared.maps {
             self.converted.extend(map.converted.iter().map(|from| (map.name.to_owned(), *from)));
@@ -338,6 +353,9 @@ impl Reader {
             let theirs = Type::field(older, None, field).or_same_in(later);
             match self.shape.fields.get(now) {
                 None if self.removed.contains(now) => {}
+                None if self.shape.fields.contains_key(&format!("{now}{VALUES}")) => {
+                    return Err(StateMismatch::BecameMap { field: field.clone(), stored, version });
+                }
                 None => return Err(StateMismatch::Unknown { field: field.clone(), stored, version }),
                 Some(_) if !self.field(now).fits(Fit::Reads, theirs) => {
                     return Err(StateMismatch::Type { field: field.clone(), stored, version });

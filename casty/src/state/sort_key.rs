@@ -29,6 +29,11 @@ use crate::base::{Direction, EntityId, Span};
     note = "write `#[derive(casty::data::SortKey)]` on your own type, and use an integer in place of a float"
 )]
 pub trait SortKey: Sized {
+    /// Describes the encoding. Clusters store this text, and take types with the same one for equal. serde cannot tell, because it does not
+    /// see a `Reverse`.
+    #[doc(hidden)]
+    fn __describe() -> String;
+
     /// Appends the bytes of the value.
     #[doc(hidden)]
     fn __write(&self, out: &mut Vec<u8>);
@@ -133,6 +138,10 @@ fn read_integer<N: TryFrom<u128> + TryFrom<i128>>(bytes: &mut &[u8]) -> Option<N
 macro_rules! integers {
     ($($integer:ty)*, $is_negative:expr) => {$(
         impl SortKey for $integer {
+            fn __describe() -> String {
+                stringify!($integer).to_owned()
+            }
+
             fn __write(&self, out: &mut Vec<u8>) {
                 let is_negative: fn(Self) -> bool = $is_negative;
                 write_integer(*self as u128, is_negative(*self), out);
@@ -149,6 +158,10 @@ integers!(u8 u16 u32 u64 u128 usize, |_| false);
 integers!(i8 i16 i32 i64 i128 isize, Self::is_negative);
 
 impl SortKey for bool {
+    fn __describe() -> String {
+        "bool".to_owned()
+    }
+
     fn __write(&self, out: &mut Vec<u8>) {
         out.push((*self).into());
     }
@@ -159,6 +172,10 @@ impl SortKey for bool {
 }
 
 impl SortKey for char {
+    fn __describe() -> String {
+        "char".to_owned()
+    }
+
     fn __write(&self, out: &mut Vec<u8>) {
         u32::from(*self).__write(out);
     }
@@ -183,6 +200,10 @@ fn read_text(bytes: &mut &[u8]) -> Option<String> {
 macro_rules! texts {
     ($($text:ty)*) => {$(
         impl SortKey for $text {
+            fn __describe() -> String {
+                "text".to_owned()
+            }
+
             fn __write(&self, out: &mut Vec<u8>) {
                 write_text(self.as_str(), out);
             }
@@ -208,6 +229,10 @@ macro_rules! texts {
 texts!(String EntityId);
 
 impl SortKey for Duration {
+    fn __describe() -> String {
+        "Duration".to_owned()
+    }
+
     fn __write(&self, out: &mut Vec<u8>) {
         self.as_nanos().__write(out);
     }
@@ -222,6 +247,10 @@ fn duration_of(nanos: u128) -> Option<Duration> {
 }
 
 impl SortKey for SystemTime {
+    fn __describe() -> String {
+        "SystemTime".to_owned()
+    }
+
     fn __write(&self, out: &mut Vec<u8>) {
         let nanos = match self.duration_since(Self::UNIX_EPOCH) {
             Ok(since) => since.as_nanos().cast_signed(),
@@ -238,6 +267,10 @@ impl SortKey for SystemTime {
 }
 
 impl<const N: usize> SortKey for [u8; N] {
+    fn __describe() -> String {
+        format!("[u8; {N}]")
+    }
+
     fn __write(&self, out: &mut Vec<u8>) {
         out.extend_from_slice(self);
     }
@@ -248,6 +281,10 @@ impl<const N: usize> SortKey for [u8; N] {
 }
 
 impl<K: SortKey> SortKey for Option<K> {
+    fn __describe() -> String {
+        format!("Option<{}>", K::__describe())
+    }
+
     fn __write(&self, out: &mut Vec<u8>) {
         self.is_some().__write(out);
         if let Some(key) = self {
@@ -261,6 +298,10 @@ impl<K: SortKey> SortKey for Option<K> {
 }
 
 impl<K: SortKey> SortKey for Reverse<K> {
+    fn __describe() -> String {
+        format!("Reverse<{}>", K::__describe())
+    }
+
     fn __write(&self, out: &mut Vec<u8>) {
         let start = out.len();
         self.0.__write(out);
@@ -281,6 +322,10 @@ impl<K: SortKey> SortKey for Reverse<K> {
 macro_rules! tuples {
     ($(($($part:ident $at:tt),*))*) => {$(
         impl<A: SortKey, $($part: SortKey),*> SortKey for (A, $($part),*) {
+            fn __describe() -> String {
+                format!("({})", [A::__describe(), $($part::__describe()),*].join(", "))
+            }
+
             fn __write(&self, out: &mut Vec<u8>) {
                 self.0.__write(out);
                 $(self.$at.__write(out);)*
@@ -322,6 +367,8 @@ mod tests {
         assert_eq!(bytes(("a\0".to_owned(), true, 'a', [7_u8; 2])), b"b\x01\x00\x01\x81a\x07\x07");
         assert_eq!(bytes((None::<u8>, Some(Reverse(1_u8)))), b"\x00\x01\x7e\xfe");
         let nanos = Duration::from_nanos(2);
+        let described = <(EntityId, Option<Reverse<i8>>, [u8; 2], (bool, char, Duration, SystemTime))>::__describe();
+        assert_eq!(described, "(text, Option<Reverse<i8>>, [u8; 2], (bool, char, Duration, SystemTime))");
         assert_eq!(bytes((nanos, SystemTime::UNIX_EPOCH - nanos)), b"\x81\x02\x7e\xfe");
     }
 

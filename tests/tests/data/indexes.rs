@@ -62,7 +62,7 @@ async fn entries_follow_changes_and_deletes_but_no_undone_handler() {
         let entries = orders.index(Order::BY_TAG).all().await.unwrap();
         entries.into_iter().map(|entry| entry.value).collect::<Vec<_>>()
     };
-    order.label(["gift", "big", "gift"].map(String::from).into()).await.unwrap();
+    order.label([&["big"][..], &["gift"; 70]].concat().into_iter().map(String::from).collect()).await.unwrap();
     assert_eq!(tags().await, ["big", "gift"]);
     order.label(["gift", "gilded"].map(String::from).into()).await.unwrap();
     assert_eq!(orders.index(Order::BY_TAG).prefix("gi").count().await, Ok(2));

@@ -3,6 +3,7 @@
 #![cfg(test)]
 
 mod clusters;
+mod hooks;
 mod indexes;
 mod library;
 mod maps;

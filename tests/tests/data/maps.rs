@@ -97,7 +97,7 @@ async fn a_handler_beyond_a_limit_is_undone() {
     };
     assert_eq!(refused(&ledger, vec!["k".repeat(513)], 1).await, Payload::MapKey);
     assert_eq!(refused(&ledger, names(&["a"]), (1 << 20) + 1).await, Payload::MapValue);
-    assert_eq!(refused(&ledger, names(&["a", "b", "c", "d"]), 1_000_000).await, Payload::State);
+    assert_eq!(refused(&ledger, names(&["a", "b", "c", "d"]), 1_000_000).await, Payload::MapChanges);
     assert_eq!(refused(&ledgers.entity("i".repeat(1_025)), names(&["a"]), 1).await, Payload::EntityId);
     ledger.file(names(&["a", "b"]), 1_000_000).await.unwrap();
     ledger.file(names(&["c", "d"]), 1_000_000).await.unwrap();

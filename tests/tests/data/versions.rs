@@ -4,8 +4,10 @@
 #[expect(dead_code, reason = "its `main` has written the fixture")]
 mod fixture;
 
+use std::cmp::Reverse;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
 use casty::data::Map;
 use casty::durable::ScanError;
@@ -63,7 +65,7 @@ macro_rules! player {
                 #[handler]
                 fn rank(&mut self, Rank(rank): Rank) {
                     self.rank = rank;
-                    $(self.$map.insert(<$key>::from(rank), rank.to_string().parse::<$value>().unwrap());)?
+                    $(self.$map.insert(serde_json::from_value::<$key>(rank.into()).unwrap(), rank.to_string().parse::<$value>().unwrap());)?
                 }
 
                 #[handler]
@@ -93,12 +95,19 @@ player!(unconverted, #[persistent(version = 3, maps(ranks))] ranks: Map<u32, Str
 player!(other_keys, #[persistent(version = 3, maps(ranks))] ranks: Map<u64, u32>);
 player!(renamed, #[persistent(version = 3, maps(past), renamed(past = ranks))] past: Map<u32, u32>);
 player!(removed, #[persistent(version = 3, removed(ranks))]);
+player!(reversed, #[persistent(version = 3, maps(ranks))] ranks: Map<Reverse<u32>, u32>);
+player!(indexed, #[persistent(index(rank))]);
+player!(doubled, #[persistent(version = 2, migrate(1 = double), index(rank))]);
 player!(forgotten, #[persistent(version = 3)]);
-player!(same_version, #[persistent(index(rank))]);
 player!(failing, #[persistent(version = 2, migrate(1 = refuse_13), index(rank))]);
 
 fn as_text(rank: u32) -> String {
     format!("was {rank}")
+}
+
+fn double(state: &mut OldState) -> Result<(), BoxError> {
+    let rank: u32 = state.take("rank")?;
+    Ok(state.put("rank", &(2 * rank))?)
 }
 
 fn refuse_13(state: &mut OldState) -> Result<(), BoxError> {
@@ -179,6 +188,15 @@ async fn an_entity_that_cannot_be_migrated_holds_up_the_index_and_is_named() {
 }
 
 #[tokio::test]
+async fn a_migration_renews_the_entries_of_an_index() {
+    let (cluster, players) = start(indexed::program()).await;
+    rank_all(&players, 3).await;
+    cluster.deploy(doubled::program()).await.unwrap();
+    cluster.advance(Duration::from_secs(5)).await;
+    assert_eq!(indexed(&players).await, [2, 4, 6]);
+}
+
+#[tokio::test]
 async fn each_entry_is_converted_from_the_version_that_wrote_it() {
     let (cluster, players) = start(mapped::program()).await;
     players.ask("ann", Rank(1)).await.unwrap();
@@ -207,6 +225,7 @@ async fn a_program_that_cannot_read_the_stored_maps_does_not_start() {
     for (program, remedy) in [
         (unconverted::program(), "add `maps(ranks(2 = …))`"),
         (other_keys::program(), "move the entries to a new map"),
+        (reversed::program(), "move the entries to a new map"),
         (forgotten::program(), "removed(ranks)"),
     ] {
         let error = cluster.deploy(program).await.unwrap_err().to_string();
@@ -218,7 +237,7 @@ async fn a_program_that_cannot_read_the_stored_maps_does_not_start() {
 async fn a_new_index_needs_a_new_version() {
     let (cluster, players) = start(plain::program()).await;
     players.ask("ann", Rank(1)).await.unwrap();
-    let error = cluster.deploy(same_version::program()).await.unwrap_err().to_string();
+    let error = cluster.deploy(indexed::program()).await.unwrap_err().to_string();
     assert!(error.contains("index(rank)") && error.contains("version"), "{error}");
 }
 

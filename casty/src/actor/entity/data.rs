@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 
+use super::EFFECT_BYTES_MAX;
 use super::effects::HandlerError;
 use super::entries::Entries;
 use super::instance::AnyInstance;
@@ -15,7 +16,8 @@ use crate::actor::{Failure, Payload, Refusal};
 use crate::base::{Direction, EntityId, Level, RangeScan, Span};
 use crate::codec::fields::is_whole;
 use crate::state::{
-    Changes, Declared, INDEX_ENTRIES_MAX, IndexOf, IndexValues, Restoring, StoredEntries, key_of, value_bytes,
+    Changes, Declared, INDEX_ENTRIES_MAX, IndexValues, Layout, MapOf, RawMap, Restoring, StoredEntries, headers_in,
+    key_of, value_bytes,
 };
 
 /// The longest key in a map, and the longest value in an index, encoded.
@@ -37,6 +39,9 @@ pub(super) struct Data {
     knows_dropped: bool,
     /// The size of all maps after the last record.
     bytes: u64,
+    maps: &'static [MapOf],
+    /// The stored map in each of these fields after the last record.
+    places: Vec<Option<u64>>,
     indexes: Vec<u64>,
     /// The content of the entity's row of indexed values after the last record. It is unknown until it is needed.
     indexed: Option<Option<Bytes>>,
@@ -49,6 +54,7 @@ pub(super) struct Data {
 pub(super) struct Prepared {
     /// Each stored map that the entity has afterwards.
     maps: Vec<(u64, Changes)>,
+    places: Vec<Option<u64>>,
     dropped: Vec<u64>,
     map_bytes: u64,
     indexed: Option<Bytes>,
@@ -64,6 +70,7 @@ impl Data {
         host: Arc<dyn Host>,
         id: EntityId,
         declared: &Declared,
+        layout: &Layout,
         stored: Vec<u64>,
         held: Vec<u64>,
     ) -> Self {
@@ -75,7 +82,9 @@ impl Data {
             id,
             held,
             bytes: 0,
-            indexes: declared.indexes.iter().map(IndexOf::id).collect(),
+            maps: declared.maps,
+            places: Vec::new(),
+            indexes: declared.index_ids(layout),
             indexed: None,
             next: None,
         }
@@ -86,9 +95,16 @@ impl Data {
         Restoring::with(self.entries.clone())
     }
 
-    /// Notes the size of the maps that an instance has loaded.
-    pub(super) fn loaded(&mut self, instance: &mut dyn AnyInstance) {
-        instance.maps(&mut |map| self.bytes += map.header.bytes);
+    /// Notes the maps that an instance has loaded. Returns whether they are those of `state`, which `after_restore` may have changed.
+    pub(super) fn loaded(&mut self, instance: &mut dyn AnyInstance, state: &[u8]) -> bool {
+        let mut has_changes = false;
+        instance.maps(&mut |map| {
+            self.bytes += map.header.bytes;
+            self.places.push(map.header.id);
+            has_changes |= map.has_changes();
+        });
+        let stored = |map: &MapOf| headers_in(state).find(|(name, _)| *name == map.name)?.1.id;
+        !has_changes && self.maps.iter().map(stored).eq(self.places.iter().copied())
     }
 
     pub(super) fn committed(&self, version: u64) {
@@ -108,13 +124,16 @@ impl Data {
             prepared.map_bytes += map.header.bytes;
             let is_used = |id| prepared.maps.iter().any(|(used, _)| *used == id);
             let id = match map.header.id {
-                Some(id) if before.contains(&id) && !is_used(id) && !map.is_foreign(&entries) => Ok(id),
+                Some(id) if before.contains(&id) && !is_used(id) && !map.is_foreign(&entries) => {
+                    self.place(map, prepared.places.len(), version).map(|()| id)
+                }
                 Some(_) => Err(HandlerError::Failed(Failure::from_text(
                     "a handler has stored a map that an earlier one has moved out of its entity".to_owned(),
                 ))),
                 None if map.has_changes() => self.new_map().map_err(HandlerError::Refused),
-                None => return,
+                None => return prepared.places.push(None),
             };
+            prepared.places.push(id.as_ref().ok().copied());
             match id {
                 Ok(id) => prepared.maps.push((id, map.seal(id, &entries, version))),
                 Err(error) => sealed = Err(error),
@@ -125,6 +144,19 @@ impl Data {
         prepared.dropped.retain(|map| prepared.maps.iter().all(|(kept, _)| kept != map));
         self.check(&mut prepared).map_err(HandlerError::Refused)?;
         Ok(prepared)
+    }
+
+    /// Notes that a stored map is in the field with this position. Fails if it has come from another one, whose conversions it needs.
+    fn place(&self, map: &mut RawMap, position: usize, version: u32) -> Result<(), HandlerError> {
+        let earlier = self.places.iter().position(|id| *id == map.header.id).filter(|earlier| *earlier != position);
+        let Some(MapOf { name, converted, .. }) = earlier.map(|earlier| self.maps[earlier]) else { return Ok(()) };
+        if converted.iter().any(|from| *from >= map.header.since) {
+            return Err(HandlerError::Refused(format!(
+                "cannot move the map `{name}` to another field: it may have values that only its own field converts; move its entries"
+            )));
+        }
+        map.header.since = map.header.since.max(version);
+        Ok(())
     }
 
     /// Prepares the record that deletes the entity.
@@ -149,7 +181,9 @@ impl Data {
 
     /// Adds the operations of the record with this version.
     pub(super) fn record(&mut self, version: u64, operations: &mut Vec<Operation>) {
-        let Some(Prepared { maps, dropped, map_bytes, indexed, writes_indexed, .. }) = self.next.take() else { return };
+        let Some(Prepared { maps, places, dropped, map_bytes, indexed, writes_indexed, .. }) = self.next.take() else {
+            return;
+        };
         for (map, changes) in &maps {
             let set = |(key, entry): (&Vec<u8>, &Option<Bytes>)| {
                 Operation::set(Space::Entries, entry_name(*map, key), entry.clone())
@@ -164,6 +198,7 @@ impl Data {
             self.indexed = Some(indexed);
         }
         self.bytes = map_bytes;
+        self.places = places;
         self.entries.record(version, maps);
     }
 
@@ -182,10 +217,7 @@ impl Data {
         }
         let longest = values.0.iter().flatten().map(Vec::len).max().unwrap_or(0);
         Refusal::check_size(Payload::IndexedValue, longest, SORT_KEY_BYTES_MAX).map_err(HandlerError::Refused)?;
-        for values in &mut values.0 {
-            values.sort_unstable();
-            values.dedup();
-        }
+        values.0.resize(self.indexes.len(), Vec::new());
         let indexed: Indexed = self.indexes.iter().copied().zip(values.0).collect();
         Ok(Some(pack(&indexed)))
     }
@@ -204,6 +236,7 @@ impl Data {
         }
         prepared.bytes += prepared.indexed.as_ref().map_or(0, |indexed| Operation::HEADER_BYTES + indexed.len());
         if prepared.bytes > 0 {
+            Refusal::check_size(Payload::MapChanges, prepared.bytes, EFFECT_BYTES_MAX)?;
             Refusal::check_size(Payload::EntityId, self.id.as_str().len(), OWNER_ID_BYTES_MAX)?;
             self.table()?;
             if self.host.level() < Level::DATA {

@@ -206,8 +206,9 @@ impl CellTask {
             return Ok(None);
         }
         let prepared = core.deep.watch(|| data.prepare(&mut **instance, recorded.layout().version))?;
-        let limits = RecordLimits { overhead: limits.overhead + prepared.bytes, ..limits };
-        limits.check(0)?;
+        // The entries have a limit of their own, so that a full state can move into a map. A full state also gets into a new index.
+        let record = limits.record + if stores == Stores::Rewritten { REWRITE_ROOM } else { 0 };
+        let limits = RecordLimits { record, snapshot: limits.snapshot.saturating_sub(prepared.bytes), ..limits };
         let change = core.deep.watch(|| recorded.next_record(events, |saver| instance.save(saver), limits))?;
         let change = change.or_else(|| (stores != Stores::Changed).then(|| recorded.first_record(limits))?);
         if stores == Stores::Rewritten && !recorded.is_stored() {
@@ -261,6 +262,9 @@ impl CellTask {
         seen
     }
 }
+
+/// The bytes by which the new fields of a version may take a state beyond its limit when it is stored for an index.
+const REWRITE_ROOM: usize = 16 << 10;
 
 /// When a record stores the state.
 #[derive(Clone, Copy, PartialEq, Eq)]

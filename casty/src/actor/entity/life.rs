@@ -140,15 +140,19 @@ impl CellTask {
             kept.is_some() || state.as_deref().is_some_and(|it| version_of(it) != Some(layout.version));
         let mut data = (!declared.is_empty() || is_of_other_version).then(|| {
             let stored = state.as_deref().map(maps_in).unwrap_or_default();
-            Box::new(Data::new(host.clone(), scope.id.clone(), declared, stored, held_maps))
+            Box::new(Data::new(host.clone(), scope.id.clone(), declared, layout, stored, held_maps))
         });
         let _maps = data.as_deref().map(Data::restoring);
-        let is_current_version = match &state {
+        let mut is_current_version = match &state {
             Some(state) => core.deep.watch(|| instance.restore(state, &events))?,
             None => false,
         };
-        if let Some(data) = &mut data {
-            data.loaded(&mut *instance);
+        if data.as_mut().is_some_and(|data| !data.loaded(&mut *instance, state.as_deref().unwrap_or_default())) {
+            if kept.is_some() {
+                return Err("its `after_restore` has changed a map in the state of a newer version".into());
+            }
+            // The entries of a map must not be stored without the fields that have changed with it, so the next record has all.
+            is_current_version = false;
         }
         let mut recorded =
             RecordedState::new(layout, (state, events), is_current_version, |saver| instance.save(saver))?;

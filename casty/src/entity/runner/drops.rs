@@ -10,6 +10,7 @@ use super::turn::Turn;
 use crate::actor::stored::{Number, Space};
 use crate::base::{Direction, Span};
 use crate::entity::table::{EntityRow, Move, RowName, SharedState, rows_prefix};
+use crate::state::MAP_PAGE_BYTES_MAX;
 
 /// The most removals that are not committed yet, and the most pages that a turn reads.
 const SWEPT_ROWS_MAX: usize = 256;
@@ -67,12 +68,13 @@ impl Drops {
         if self.removing > 0 {
             return Ok(false);
         }
+        let mut bytes = 0;
         for _ in 0..SWEPT_ROWS_MAX {
-            if self.removing >= SWEPT_ROWS_MAX {
+            if self.removing >= SWEPT_ROWS_MAX || bytes >= MAP_PAGE_BYTES_MAX {
                 break;
             }
             if !self.marks.is_empty() {
-                self.sweep(turn)?;
+                bytes += self.sweep(turn)?;
             } else if let Some(from) = self.round.take() {
                 self.read_marks(&from, turn.table)?;
             } else if self.has_more && self.removing == 0 {
@@ -97,13 +99,14 @@ impl Drops {
         Ok(())
     }
 
-    /// Removes a page of the first map, and its mark after the last one.
-    fn sweep(&mut self, turn: &mut Turn<'_>) -> io::Result<()> {
-        let Some((mark, _)) = self.marks.front() else { return Ok(()) };
+    /// Removes a page of the first map, and its mark after the last one. Returns the size of the values that it has read.
+    fn sweep(&mut self, turn: &mut Turn<'_>) -> io::Result<usize> {
+        let Some((mark, _)) = self.marks.front() else { return Ok(0) };
         let mut prefix = rows_prefix(Space::Entries, Some((mark.entity_type, Some(mark.entity.as_str()))));
         prefix.extend_from_slice(&mark.name);
         let page = turn.table.page(&prefix, &self.entries, Direction::Up, SWEPT_ROWS_MAX - self.removing)?;
         let before = turn.moves.len();
+        let bytes = page.rows.iter().map(|(_, value)| value.len()).sum();
         for (key, value) in page.rows {
             let number = EntityRow::decode(&value).ok_or(io::ErrorKind::InvalidData)?.number;
             let row = RowName { space: Space::Entries, name: [&mark.name[..], &key].concat().into(), ..mark.clone() };
@@ -114,6 +117,6 @@ impl Drops {
         }
         self.entries = page.rest.unwrap_or_default();
         self.removing += turn.moves.len() - before;
-        Ok(())
+        Ok(bytes)
     }
 }

@@ -2,24 +2,25 @@
 //!
 //! A pass lives only while its region is open. The next one lists the entities again, and skips those that are done.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use futures_util::stream::FuturesUnordered;
 use futures_util::{StreamExt, stream};
 use tokio::task::spawn_blocking;
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::sleep;
 
 use super::RunnerParts;
 use super::turn::FAILURE_DELAY_MAX;
 use crate::actor::stored::REWRITE;
 use crate::actor::{AskError, AskFailure};
-use crate::base::{EntityId, Level, StableMap, deadline, label, line};
+use crate::base::{EntityId, Level, label, line};
 use crate::entity::builds::Build;
 use crate::entity::handle::EntityPath;
 use crate::entity::table::{IdRange, Step};
 use crate::entity::types::TypeStatus;
-use crate::state::IndexOf;
 
 /// How many entities a pass stores again at a time.
 const REWRITES_MAX: usize = 32;
@@ -52,37 +53,47 @@ impl Passes {
     /// Completes the indexes of each type that this program runs, until the region closes.
     pub(super) async fn run(self) {
         let mut learned = self.0.types.learned();
-        // For each type whose pass has ended: when the next one may begin, and the delay after that.
-        let mut delays = StableMap::<u32, (Instant, Duration)>::default();
+        let mut building = BTreeSet::new();
+        let mut builds = FuturesUnordered::new();
         loop {
             learned.mark_unchanged();
-            let incomplete = self.incomplete();
-            if incomplete.is_empty() {
-                // The records of this leader name all its indexes, so only a new type can need a pass.
-                if learned.changed().await.is_err() {
-                    return;
-                }
-                continue;
+            for wanted in self.incomplete().filter(|wanted| building.insert(wanted.tag)) {
+                builds.push(self.complete(wanted.tag));
             }
-            for wanted in incomplete {
-                let (at, delay) = *delays.entry(wanted.tag).or_insert((Instant::now(), PASS_DELAY_MIN));
-                if at <= Instant::now() && self.attempt(&wanted).await {
-                    delays.insert(wanted.tag, (deadline(delay), FAILURE_DELAY_MAX.min(2 * delay)));
+            // The records of this leader name all its indexes, so only a new type can need another pass.
+            tokio::select! {
+                biased;
+                Some(tag) = builds.next() => {
+                    building.remove(&tag);
                 }
+                changed = learned.changed() => if changed.is_err() { return },
             }
-            // A type that is started meanwhile does not wait.
-            _ = timeout(self.0.router.env().idle_period(WAIT_PERIOD), learned.changed()).await;
         }
     }
 
-    fn incomplete(&self) -> Vec<Incomplete> {
+    /// Makes passes until the indexes of a type are complete. Returns the type.
+    async fn complete(&self, tag: u32) -> u32 {
+        let mut delay = WAIT_PERIOD;
+        while let Some(wanted) = { self.incomplete().find(|wanted| wanted.tag == tag) } {
+            delay = if self.attempt(&wanted).await {
+                (2 * delay).clamp(PASS_DELAY_MIN, FAILURE_DELAY_MAX)
+            } else {
+                (2 * delay).min(self.0.router.env().idle_period(WAIT_PERIOD))
+            };
+            sleep(delay).await;
+        }
+        self.0.types.builds().end(self.0.group.id(), tag);
+        tag
+    }
+
+    fn incomplete(&self) -> impl Iterator<Item = Incomplete> {
         let of = |(tag, name, shards)| {
             let TypeStatus::Known { run, store: None, .. } = self.0.types.get(tag) else { return None };
-            let indexes: Vec<_> = run.declared().indexes.iter().map(IndexOf::id).collect();
+            let indexes = run.declared().index_ids(run.layout()?);
             let is_complete = indexes.iter().all(|index| self.0.table.is_complete(tag, *index));
             (!is_complete).then_some(Incomplete { tag, name, shards, version: run.layout()?.version, indexes })
         };
-        self.0.types.all_shards().into_iter().filter_map(of).collect()
+        self.0.types.all_shards().into_iter().filter_map(of)
     }
 
     /// Makes a pass if it can begin. Returns whether it has.
@@ -177,7 +188,7 @@ impl Passes {
             match path.write(REWRITE).await {
                 Ok(_) => break,
                 // The entity or its group is busy, or about to move.
-                Err(AskFailure::MailboxFull) => sleep(WAIT_PERIOD).await,
+                Err(AskFailure::MailboxFull | AskFailure::Timeout { .. }) => sleep(WAIT_PERIOD).await,
                 Err(failure) => {
                     let why = AskError::<String>::from(failure);
                     return Err(Obstacle::Failed(format!("cannot store the entity `{}`: {why}", label(&id))));

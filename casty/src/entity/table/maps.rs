@@ -36,7 +36,7 @@ impl GroupState {
         for ((entity_type, entity, map), count) in maps {
             let row = self.row(entity_type, entity.as_str()).map_err(|error| error.to_string())?;
             let state = row.and_then(|row| row.state).unwrap_or_default();
-            let header = headers_in(&state).find(|header| header.id == map);
+            let header = headers_in(&state).map(|(_, header)| header).find(|header| header.id == map);
             if header.as_ref().is_none_or(|header| header.len != count) {
                 return Err(format!("a map of `{entity}` has {count} rows, and the header {header:?}"));
             }

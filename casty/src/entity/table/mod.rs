@@ -10,6 +10,7 @@ mod handled;
 mod ids;
 mod indexes;
 mod look;
+#[cfg(feature = "sim-core")]
 mod maps;
 mod record;
 mod replay;

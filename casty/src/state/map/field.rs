@@ -23,8 +23,8 @@ pub(crate) const SHOWN_ENTRIES: usize = 10;
 pub trait MapField: Default {
     /// The type of the values.
     type Value;
-    /// Returns the shape of the keys.
-    const KEY: fn() -> Shape;
+    /// Describes the keys.
+    const KEY: fn() -> String;
     /// Returns the shape of the values.
     const VALUE: fn() -> Shape;
 
@@ -66,7 +66,7 @@ where
     V: InMap,
 {
     type Value = V;
-    const KEY: fn() -> Shape = Shape::of_written::<K>;
+    const KEY: fn() -> String = K::__describe;
     const VALUE: fn() -> Shape = Shape::of_written::<V>;
 
     fn raw(&self) -> &RawMap {
@@ -99,7 +99,8 @@ fn take_raw(state: &mut OldState, name: &str) -> Result<Option<RawMap>, StateErr
     if !state.names().any(|stored| stored == name) {
         return Ok(None);
     }
-    Ok(Some(RawMap::restored(state.take::<Saved>(name)?, state.version())))
+    let earlier = Some(state.version()).filter(|_| !state.is_current());
+    Ok(Some(RawMap::restored(state.take::<Saved>(name)?, earlier)))
 }
 
 /// Decodes a value of an earlier version, and converts it. Generated code calls this function.

@@ -66,7 +66,8 @@ type Convert<V> = fn(u32, &[u8]) -> Option<Result<V, DecodeError>>;
 /// # Panics
 ///
 /// A method panics if a value would not read back, if a stored entry cannot be decoded, or if the map was moved out of its entity by an
-/// earlier handler. As after any panic, the handler is undone.
+/// earlier handler. As after any panic, the handler is undone. A read also panics in an `on_stop` that runs after its node has lost the
+/// entity's group.
 pub struct Map<K, V> {
     raw: RawMap,
     convert: Option<Convert<V>>,
@@ -190,6 +191,7 @@ impl<K: SortKey, V: Serialize + DeserializeOwned> Map<K, V> {
 
     fn decode(&self, entry: &[u8]) -> Result<V, DecodeError> {
         let (version, value) = split_entry(entry);
+        let version = if version == PRESENT { PRESENT } else { version.max(self.raw.header.since) };
         self.convert.and_then(|convert| convert(version, value)).unwrap_or_else(|| decode_stored(value))
     }
 }

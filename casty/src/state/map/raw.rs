@@ -64,6 +64,8 @@ pub(crate) struct Header {
     pub(crate) bytes: u64,
     /// The highest key that the map has ever had.
     pub(super) highest: Option<Vec<u8>>,
+    /// The version in which the map came into its field. Earlier entries have the type that the field had then.
+    pub(crate) since: u32,
 }
 
 /// Changed entries by their keys. Each has the version that wrote it and its value, or is removed.
@@ -103,16 +105,15 @@ pub(crate) fn value_bytes(entry: &[u8]) -> usize {
     split_entry(entry).1.len()
 }
 
-/// Returns the headers of all maps in an encoded state, also of those that this program does not know.
-pub(crate) fn headers_in(state: &[u8]) -> impl Iterator<Item = Header> {
+/// Returns the names and the headers of all maps in an encoded state, also of those that this program does not know.
+pub(crate) fn headers_in(state: &[u8]) -> impl Iterator<Item = (&str, Header)> {
     let fields = StateBytes::decode(state).map(|state| state.fields).unwrap_or_default();
-    let maps = fields.into_iter().filter(|(name, _)| name.ends_with(VALUES));
-    maps.filter_map(|(_, saved)| Some(decode::<Saved>(saved).ok()?.0))
+    fields.into_iter().filter_map(|(name, saved)| Some((name.strip_suffix(VALUES)?, decode::<Saved>(saved).ok()?.0)))
 }
 
 /// Returns the ids of those maps.
 pub(crate) fn maps_in(state: &[u8]) -> Vec<u64> {
-    headers_in(state).filter_map(|header| header.id).collect()
+    headers_in(state).filter_map(|(_, header)| header.id).collect()
 }
 
 /// Fails the handler that uses a map.
@@ -123,8 +124,9 @@ pub(super) fn fail(what: &str, why: &dyn fmt::Display) -> ! {
 }
 
 impl RawMap {
-    /// Creates the map of a state that this `version` has stored.
-    pub(in crate::state) fn restored((header, own): Saved, version: u32) -> Self {
+    /// Creates the map of a stored state. `earlier` is its version, unless that is the present one.
+    pub(in crate::state) fn restored((header, own): Saved, earlier: Option<u32>) -> Self {
+        let version = earlier.unwrap_or(PRESENT);
         let own = own.into_iter().map(|(key, entry)| (key, entry.map(|entry| stamp(entry, version)))).collect_tree();
         let stored = RESTORED.with_borrow(Clone::clone).filter(|_| header.id.is_some());
         Self { header, own, stored, filled: Mutex::default() }
@@ -147,7 +149,9 @@ impl RawMap {
 
     /// Takes the changes for a record of this `version`. From now on, the map reads them from `entries`, under `id`.
     pub(crate) fn seal(&mut self, id: u64, entries: &Arc<dyn StoredEntries>, version: u32) -> Changes {
-        self.header.id = Some(id);
+        if self.header.id.replace(id).is_none() {
+            self.header.since = version;
+        }
         self.header.revision += u64::from(self.has_changes());
         self.stored.get_or_insert_with(|| entries.clone());
         let mut changes = std::mem::take(&mut self.own);

@@ -272,12 +272,9 @@ impl Survey<'_> {
             let done: u64 = builds().filter(|(of, _)| *of == name).map(|(_, build)| build.done).sum();
             Finding {
                 status: Ok,
-                text: format!(
-                    "An index of `{}` is being built, and has {done} entities of its unfinished groups.",
-                    label(name)
-                ),
+                text: format!("The indexes of `{}` are being built. Entities done so far: {done}.", label(name)),
                 remedy:
-                    "Look-ups in it fail meanwhile. The build begins when all nodes run the program with this index."
+                    "The build begins when all nodes run the new program. Until it ends, look-ups in a new index fail."
                         .to_owned(),
             }
         };

@@ -165,6 +165,7 @@ fn shuffle<A: Actor, V: Value>(
     }
     match dice.below(32) {
         0 => ctx.delete(),
+        // In version 3, that is refused for maps with earlier values.
         1 | 2 => {
             swap(left.0, right.0);
             swap(left.1, right.1);
