@@ -66,7 +66,8 @@ type Rebuild = fn(&EntityReport, &mut Values<'_>) -> Result<(), MonitorError>;
 
 impl Shown {
     pub(super) fn of<A: Registered + Persistent + FromId>(entity_type: &str, show: Show) -> Result<Self, ShowError> {
-        let fields = A::LAYOUT.fields.iter().map(|field| field.name).collect();
+        // A map is stored under its name with brackets.
+        let fields = A::LAYOUT.fields.iter().map(|field| field.name.trim_end_matches("[]")).collect();
         Self::new(entity_type, show, fields, |report, values| report.show::<A>(values))
     }
 

@@ -31,7 +31,7 @@ impl Callers {
         Self::when(|caller, call| caller == call.id())
     }
 
-    /// Lets a function decide. It gets the name of the caller.
+    /// Lets a function decide. It gets the name of the caller, and the request.
     pub fn when(includes: impl Fn(&str, &Call) -> bool + Send + Sync + 'static) -> Self {
         Self(Arc::new(includes))
     }

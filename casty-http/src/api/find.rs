@@ -1,11 +1,14 @@
 //! A page of the entities that an index has under a value.
 
+use std::collections::BTreeSet;
 use std::fmt::Write;
+use std::future::ready;
 
+use casty::EntityId;
 use casty::data::{Entry, LookUp, SortKey};
 use casty::durable::ScanError;
-use futures_util::future::BoxFuture;
-use futures_util::{FutureExt, StreamExt, stream};
+use futures_util::stream::BoxStream;
+use futures_util::{StreamExt, TryStreamExt, stream};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
@@ -28,11 +31,11 @@ const FOUND_BYTES_MAX: usize = 4 << 20;
 /// How many entities are asked at a time.
 const ASKED_AT_ONCE: usize = 16;
 
-/// Parses the value in a path and the cursor, and looks up the ids of a page and one more.
+/// Parses the value in a path and the cursor, and begins a look-up.
 pub(super) type Search = dyn Fn(&str, &Paging) -> Result<Found, Problem> + Send + Sync;
 
-/// Each id has the cursor that continues after it.
-type Found = BoxFuture<'static, Result<Vec<(String, String)>, ScanError>>;
+/// The id of each entry, with the bytes by which the entries are sorted. They serve as the cursor.
+type Found = BoxStream<'static, Result<(String, Vec<u8>), ScanError>>;
 
 /// The parameters that choose a page.
 #[derive(Deserialize, JsonSchema)]
@@ -64,21 +67,26 @@ impl Paging {
         self.limit.unwrap_or(PAGE_ITEMS)
     }
 
-    pub(super) fn look_up<A: 'static, T>(&self, mut look_up: LookUp<A, T>) -> Result<Found, Problem>
-    where
-        T: SortKey + Serialize + DeserializeOwned + Send + 'static,
-    {
+    pub(super) fn look_up<A: 'static, T: SortKey + 'static>(
+        &self,
+        mut look_up: LookUp<A, T>,
+    ) -> Result<Found, Problem> {
         if self.reverse {
             look_up = look_up.rev();
         }
         if let Some(cursor) = &self.after {
-            let entry = from_hex(cursor).and_then(|json| serde_json::from_slice(&json).ok());
-            look_up = look_up
-                .after(&entry.ok_or_else(|| invalid("`after`", "it is no cursor", "send the `next` of a page"))?);
+            let entry = from_hex(cursor).and_then(|key| <(T, EntityId)>::__read(&mut &*key));
+            let (value, id) =
+                entry.ok_or_else(|| invalid("`after`", "it is no cursor", "send the `next` of a page"))?;
+            look_up = look_up.after(&Entry { value, id });
         }
-        // A sort key is plain data, so it has a JSON form.
-        let found = |entry: Entry<T>| (entry.id.to_string(), to_hex(&serde_json::to_vec(&entry).unwrap_or_default()));
-        Ok(look_up.limit(self.limit() + 1).all().map(move |all| Ok(all?.into_iter().map(found).collect())).boxed())
+        let found = |Entry { value, id }: Entry<T>| {
+            let mut key = Vec::new();
+            value.__write(&mut key);
+            id.__write(&mut key);
+            (id.to_string(), key)
+        };
+        Ok(look_up.limit(self.limit().saturating_add(1)).map_ok(found).boxed())
     }
 }
 
@@ -109,22 +117,40 @@ pub(super) async fn page(
     }
     // A wrong message is refused also if nothing is found. An ask that is never polled is not sent.
     drop(ask(value, None, message)?);
-    let found = match search(value, &paging)?.await {
+    let found: Vec<_> = match search(value, &paging)?.try_collect().await {
         Ok(found) => found,
         Err(failure) => return Ok(Answer::NotScanned(failure)),
     };
     let asks = found.iter().take(paging.limit()).map(|(id, _)| ask(id, None, message));
-    let mut answers = stream::iter(asks.collect::<Result<Vec<_>, _>>()?).buffered(ASKED_AT_ONCE).boxed();
-    let mut items = Vec::new();
+    let mut asks = stream::iter(asks.collect::<Result<Vec<_>, _>>()?).buffered(ASKED_AT_ONCE).boxed();
+    let mut answers = Vec::new();
     let mut bytes = 0;
     while bytes < FOUND_BYTES_MAX
-        && let Some(answer) = answers.next().await
+        && let Some(answer) = asks.next().await
     {
-        let reply = route.reply(answer)?;
-        bytes += reply.get().len();
-        items.push(Item { id: found[items.len()].0.clone(), reply });
+        if let Answer::Reply(Ok(json)) | Answer::Error(Ok(json), _) = &answer {
+            bytes += json.get().len();
+        }
+        answers.push(answer);
     }
-    let next = (items.len() < found.len()).then(|| found[items.len() - 1].1.clone());
+    drop(asks);
+    let Some((_, last)) = found[..answers.len()].last() else {
+        return Ok(Answer::Reply(to_raw_value(&Page { items: Vec::new(), next: None })));
+    };
+    let next = (answers.len() < found.len()).then(|| to_hex(last));
+
+    // An entity may have been deleted before it has replied, or have got a value that this caller must not see. So look again.
+    let is_in_page = |key: &Vec<u8>| if paging.reverse { key >= last } else { key <= last };
+    let again = search(value, &Paging { limit: Some(usize::MAX), after: paging.after.clone(), ..paging })?;
+    let again = again.map_ok(|(_, key)| key).try_take_while(|key| ready(Ok(is_in_page(key))));
+    let still_there: BTreeSet<_> = match again.try_collect().await {
+        Ok(keys) => keys,
+        Err(failure) => return Ok(Answer::NotScanned(failure)),
+    };
+    let mut items = Vec::new();
+    for ((id, _), answer) in found.iter().zip(answers).filter(|((_, key), _)| still_there.contains(key)) {
+        items.push(Item { id: id.clone(), reply: route.reply(answer)? });
+    }
     Ok(Answer::Reply(to_raw_value(&Page { items, next })))
 }
 

@@ -122,7 +122,7 @@ impl<A: Registered, Last> Routes<A, Last> {
     pub fn find<M>(
         self,
         name: &str,
-        index: Index<A, impl SortKey + Serialize + DeserializeOwned + JsonSchema + Send + 'static>,
+        index: Index<A, impl SortKey + DeserializeOwned + JsonSchema + 'static>,
     ) -> Routes<A, M>
     where
         M: WireMessage + DeserializeOwned + JsonSchema,
@@ -134,14 +134,12 @@ impl<A: Registered, Last> Routes<A, Last> {
         self.search(name, index, at)
     }
 
-    /// Works like [`find`](Self::find), but the path has the first part of a tuple, or the beginning of a text.
+    /// Works like [`find`](Self::find), but the path has the first part of a tuple, or the beginning of a text. On a text, `ann`
+    /// also finds `anna`, so do not combine that with [`Callers::owner`].
     pub fn find_prefix<M>(
         self,
         name: &str,
-        index: Index<
-            A,
-            impl Prefixed<Prefix: SortKey + DeserializeOwned + JsonSchema> + Serialize + DeserializeOwned + Send + 'static,
-        >,
+        index: Index<A, impl Prefixed<Prefix: SortKey + DeserializeOwned + JsonSchema> + 'static>,
     ) -> Routes<A, M>
     where
         M: WireMessage + DeserializeOwned + JsonSchema,
@@ -163,7 +161,7 @@ impl<A: Registered, Last> Routes<A, Last> {
     where
         M: WireMessage + DeserializeOwned + JsonSchema,
         A: Handles<M, Reply: JsonReply<<A as Handles<M>>::Ok, <A as Handles<M>>::Error>>,
-        T: SortKey + Serialize + DeserializeOwned + Send + 'static,
+        T: SortKey + 'static,
         V: DeserializeOwned + JsonSchema + 'static,
     {
         const { assert!(matches!(A::ACCESS, Access::Read), "a look-up needs a handler that takes `&self`") };

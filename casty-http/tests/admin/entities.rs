@@ -166,3 +166,33 @@ async fn stuck_work_is_listed_retried_and_discarded() {
     ann.mend().await.unwrap();
     assert_eq!(values(&desk.until(ANN, |entity| entity["reminders"] == json!([])).await)["cents"], 1);
 }
+
+#[persistent(maps(lines, secrets))]
+#[derive(Default)]
+struct Diary {
+    lines: casty::data::Map<u64, String>,
+    secrets: casty::data::Map<u64, String>,
+}
+
+#[actor(name = "admin.Diary")]
+impl Diary {
+    fn new(_: EntityId) -> Self {
+        Self::default()
+    }
+
+    #[message]
+    fn jot(&mut self, line: String) {
+        self.secrets.push(line.clone());
+        self.lines.push(line);
+    }
+}
+
+#[tokio::test]
+async fn a_map_is_shown_and_hidden_by_the_name_of_its_field() {
+    let (node, _, desk) = alone(config(1)).await;
+    let diaries = node.entities::<Diary>("diary").start().await.unwrap();
+    diaries.entity("ann").jot("rain".to_owned()).await.unwrap();
+    desk.admin.show_state(&diaries, Show::all_except(["secrets"])).unwrap();
+    let shown = values(&desk.get(&ANN.replace("account", "diary")).await.json());
+    assert_eq!((&shown["lines"]["first"], &shown["secrets"]), (&json!([[0, "rain"]]), &Value::Null), "{shown}");
+}

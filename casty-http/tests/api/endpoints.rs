@@ -1,14 +1,19 @@
 //! Look-ups, functions of the program, the callers of a route, and the status of an error type.
 
+use std::sync::LazyLock;
+
 use casty::prelude::*;
 use casty_http::{Admitted, Api, Auth, Call, Callers, Denied, Endpoint, EndpointError, Routes};
 use http::StatusCode;
 use schemars::JsonSchema;
 use serde::Deserialize;
 use serde_json::{Value, json};
+use tokio::sync::Barrier;
 
 use crate::bank::{Served, config, serve};
-use crate::client::{Response, call};
+use crate::client::{Response, call, eventually};
+
+static HANDS_OVER: LazyLock<Barrier> = LazyLock::new(|| Barrier::new(2));
 
 #[message]
 #[derive(JsonSchema)]
@@ -42,6 +47,19 @@ impl Order {
     fn add_copies(&mut self, copies: u64) -> Result<u64, TooMany> {
         self.copies += copies;
         if self.copies > 9 { Err(TooMany) } else { Ok(self.copies) }
+    }
+
+    /// Gives the order to another customer, between the two waits of the test.
+    #[message]
+    async fn hand_over(&mut self, customer: String) {
+        HANDS_OVER.wait().await;
+        HANDS_OVER.wait().await;
+        self.customer = customer;
+    }
+
+    #[message(derive(JsonSchema))]
+    fn name_customer(&self) -> String {
+        self.customer.clone()
     }
 
     /// Replies with the number, and some dots.
@@ -141,6 +159,24 @@ async fn the_cursor_of_another_value_does_not_leave_the_value_in_the_path() {
     let next = get(&server, "ann", "/order/ann/latest?limit=1").await.json()["next"].as_str().unwrap().to_owned();
     let page = get(&server, "anna", &format!("/order/anna/latest?after={next}")).await.json();
     assert_eq!(page["items"], json!([{ "id": "o4", "reply": "5" }]));
+}
+
+#[tokio::test]
+async fn an_entity_that_has_lost_the_value_before_its_reply_is_left_out() {
+    let (node, _) = shop().await;
+    let orders = node.entities::<Order>("order").start().await.unwrap();
+    let routes = Routes::new(&orders).find::<NameCustomer>("of", Order::BY_CUSTOMER);
+    let server = serve(Api::new(Auth::none()).add(routes)).await;
+    orders.entity("o4").send(HandOver { customer: "bob".to_owned() }).await.unwrap();
+    HANDS_OVER.wait().await;
+    let release = async {
+        // The look-up has found the order, and its read waits behind the handler.
+        let waiting = async || node.monitor().entity("order", "o4").await.unwrap().live.map(|live| live.waiting);
+        eventually(async || waiting().await.filter(|waiting| *waiting > 0)).await;
+        HANDS_OVER.wait().await;
+    };
+    let (page, _) = tokio::join!(server.get("/order/anna/of"), release);
+    assert_eq!(page.json(), json!({ "items": [], "next": null }));
 }
 
 #[tokio::test]
