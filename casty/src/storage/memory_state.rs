@@ -61,12 +61,10 @@ impl Table {
     fn set(&mut self, key: &[u8], value: Option<&[u8]>) {
         let place = part_of(key);
         let before = if is_ordered(key) {
-            let before = self.ordered.get(key).map(<[u8]>::len);
             match value {
                 Some(value) => self.ordered.put(key, value),
                 None => self.ordered.delete(key),
             }
-            before
         } else {
             let part = Arc::make_mut(&mut self.parts[place]);
             match (part.get_mut(key), value) {

@@ -60,30 +60,34 @@ impl OrderedRows {
         }
     }
 
-    pub(super) fn put(&mut self, key: &[u8], value: &[u8]) {
+    /// Returns the length of the value that it has replaced.
+    pub(super) fn put(&mut self, key: &[u8], value: &[u8]) -> Option<usize> {
         self.clean_a_part();
         if self.parts.is_empty() {
             self.parts.push(Default::default());
         }
         let place = self.place_of(key);
         let part = Arc::make_mut(&mut self.parts[place].1);
-        part.insert(key.into(), value.into());
+        let old = part.insert(key.into(), value.into());
         if part.len() > PART_ROWS
             && let Some(middle) = part.keys().nth(PART_ROWS / 2).map(|key| Arc::<[u8]>::from(&**key))
         {
             let upper = Arc::new(part.split_off(&*middle));
             self.parts.insert(place + 1, (middle, upper));
         }
+        old.filter(|_| owns(self.buckets, key)).map(|old| old.len())
     }
 
-    pub(super) fn delete(&mut self, key: &[u8]) {
+    /// Returns the length of the value that it has removed.
+    pub(super) fn delete(&mut self, key: &[u8]) -> Option<usize> {
         self.clean_a_part();
         let place = self.place_of(key);
-        let Some((_, part)) = self.parts.get_mut(place) else { return };
-        Arc::make_mut(part).remove(key);
+        let (_, part) = self.parts.get_mut(place)?;
+        let old = Arc::make_mut(part).remove(key);
         if part.is_empty() {
             self.parts.remove(place);
         }
+        old.filter(|_| owns(self.buckets, key)).map(|old| old.len())
     }
 
     /// Iterates over the rows from a key on.

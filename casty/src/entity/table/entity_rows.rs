@@ -210,8 +210,8 @@ impl GroupState {
             self.index(&name_of(&Space::Indexed, &Bytes::new()), content)?;
         }
         match operation {
-            // No other row depends on an entry, so the old one is not read.
-            Operation::Put { space: space @ Space::Entries, name, number, content, .. } => {
+            // These have no order rows, so the old row is not read.
+            Operation::Put { space: space @ (Space::Entries | Space::Indexed), name, number, content, .. } => {
                 let row = EntityRow {
                     number: *number,
                     timing: Timing::default(),
@@ -220,7 +220,7 @@ impl GroupState {
                 };
                 self.rows.write(&[Change::Put(&name_of(space, name).key(), &row.encode())])
             }
-            Operation::Remove { space: space @ Space::Entries, name } => {
+            Operation::Remove { space: space @ (Space::Entries | Space::Indexed), name } => {
                 self.rows.write(&[Change::Delete(&name_of(space, name).key())])
             }
             Operation::Put { space, name, number, due, content } => {

@@ -18,7 +18,7 @@ use super::{EntityRow, GroupState, RowName, SharedState};
 use crate::actor::stored::{Indexed, Space, unpack};
 use crate::base::{Direction, EntityId, Span};
 use crate::codec::fields::{DELETE, is_whole};
-use crate::state::bytes_of;
+use crate::state::SortKey;
 use crate::storage::{Change, ORDERED};
 
 /// The most entries that one scan of an index reads, including removed ones and those of another group.
@@ -103,7 +103,8 @@ fn entry_key(entity_type: u32, index: u64, value: &[u8], end: &[u8]) -> Vec<u8> 
 }
 
 fn end_of(row: &RowName) -> Vec<u8> {
-    let mut end = bytes_of::<EntityId>(&row.entity);
+    let mut end = Vec::with_capacity(row.entity.as_str().len() + 2);
+    row.entity.__write(&mut end);
     end.push(row.bucket());
     end
 }
@@ -122,11 +123,8 @@ impl GroupState {
         let new = values_in(content);
         let end = end_of(row);
         let key = |(index, value)| entry_key(row.entity_type, index, value, &end);
-        let removed: Vec<_> = difference(&old, &new).map(key).collect();
-        let added: Vec<_> = difference(&new, &old).map(key).collect();
-        let changes =
-            removed.iter().map(|key| Change::Delete(key)).chain(added.iter().map(|key| Change::Put(key, &[])));
-        self.rows.write(&changes.collect::<Vec<_>>())
+        difference(&old, &new).map(key).try_for_each(|key| self.rows.write(&[Change::Delete(&key)]))?;
+        difference(&new, &old).map(key).try_for_each(|key| self.rows.write(&[Change::Put(&key, &[])]))
     }
 
     /// Fails unless the entries of the indexes are exactly those that the indexed values of the entities give.
