@@ -39,14 +39,14 @@ enum Unit {
 const WRITES: Load = Load { call: Call::Write, callers: 256, entities: 4_096, nodes: 3 };
 const WRITE: Row = Row {
     name: "instructions of a write, 256 callers",
-    known: Some(27_000.0),
+    known: Some(23_000.0),
     unit: Unit::Instructions,
     load: WRITES,
     calls: 8_000,
     slowed: 50,
 };
 
-const ROWS: [Row; 11] = [
+const ROWS: [Row; 21] = [
     WRITE,
     Row {
         name: "instructions of a write, 4,096 callers",
@@ -58,7 +58,7 @@ const ROWS: [Row; 11] = [
     },
     Row {
         name: "instructions of a write, one hot entity",
-        known: Some(24_200.0),
+        known: Some(21_600.0),
         load: Load { entities: 1, ..WRITES },
         ..WRITE
     },
@@ -72,7 +72,7 @@ const ROWS: [Row; 11] = [
     },
     Row {
         name: "instructions of a read, 256 callers",
-        known: Some(17_900.0),
+        known: Some(14_200.0),
         load: Load { call: Call::Read, ..WRITES },
         ..WRITE
     },
@@ -104,7 +104,7 @@ const ROWS: [Row; 11] = [
     },
     Row {
         name: "allocations of a write, 256 callers",
-        known: Some(10.0),
+        known: Some(8.4),
         unit: Unit::Allocations,
         calls: 40_000,
         slowed: 3,
@@ -118,12 +118,80 @@ const ROWS: [Row; 11] = [
         calls: 0,
         slowed: 1,
     },
+    Row {
+        name: "instructions of a push, 256 callers",
+        known: Some(52_000.0),
+        load: Load { call: Call::Push(100), ..WRITES },
+        ..WRITE
+    },
+    Row {
+        name: "instructions of a push to 100 entries",
+        known: Some(57_500.0),
+        load: Load { call: Call::Push(100), entities: 1, ..WRITES },
+        calls: 2_000,
+        ..WRITE
+    },
+    Row {
+        name: "instructions of a push to 500,000 entries",
+        known: Some(59_600.0),
+        load: Load { call: Call::Push(500_000), entities: 1, ..WRITES },
+        calls: 2_000,
+        ..WRITE
+    },
+    Row {
+        name: "instructions of a page of 100 entries",
+        known: Some(341_000.0),
+        load: Load { call: Call::Page(100), entities: 1, ..WRITES },
+        calls: 2_000,
+        ..WRITE
+    },
+    Row {
+        name: "instructions of a page of 500,000 entries",
+        known: Some(375_000.0),
+        load: Load { call: Call::Page(500_000), entities: 1, ..WRITES },
+        calls: 2_000,
+        ..WRITE
+    },
+    Row {
+        name: "instructions of a pop and a push in a new queue",
+        known: Some(81_400.0),
+        load: Load { call: Call::Rotate(0), entities: 1, ..WRITES },
+        calls: 2_000,
+        ..WRITE
+    },
+    Row {
+        name: "instructions of the same after 500,000 others",
+        known: Some(81_600.0),
+        load: Load { call: Call::Rotate(500_000), entities: 1, ..WRITES },
+        calls: 2_000,
+        ..WRITE
+    },
+    Row {
+        name: "instructions of a write of an indexed value",
+        known: Some(74_600.0),
+        load: Load { call: Call::Indexed, ..WRITES },
+        ..WRITE
+    },
+    Row {
+        name: "instructions of a look-up among 10,000",
+        known: Some(180_000.0),
+        load: Load { call: Call::LookUp, entities: 10_000, nodes: 1, ..WRITES },
+        calls: 2_000,
+        ..WRITE
+    },
+    Row {
+        name: "instructions of a look-up among 1,000,000",
+        known: Some(183_000.0),
+        load: Load { call: Call::LookUp, entities: 1_000_000, nodes: 1, ..WRITES },
+        calls: 2_000,
+        ..WRITE
+    },
 ];
 
-/// Prints all counts. Fails if one has grown.
-pub fn check() -> Result<(), BoxError> {
+/// Prints the counts of maps and indexes, or all others. Fails if one has grown.
+pub fn check(of_data: bool) -> Result<(), BoxError> {
     let mut grown = Vec::new();
-    for (number, row) in ROWS.iter().enumerate() {
+    for (number, row) in ROWS.iter().enumerate().filter(|(_, row)| row.load.call.has_data() == of_data) {
         let count = count(number, row)?;
         let growth = row.known.map(|known| count / known - 1.0);
         let change = growth.map_or("not compared".to_owned(), |growth| format!("{:+.1} %", 100.0 * growth));

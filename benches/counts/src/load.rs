@@ -9,6 +9,8 @@ use casty::prelude::*;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
+use crate::data::{self, FOUND, History, Order};
+
 /// How long the cluster gets to rise to its level, and to end the work of its start.
 const SETTLING: Duration = Duration::from_millis(1_500);
 
@@ -99,6 +101,27 @@ pub enum Call {
     Read,
     /// Changes one element of a list that takes this many bytes in memory.
     Element(usize),
+    /// Adds an entry to a map that has this many.
+    Push(u64),
+    /// Reads the last 50 entries of a map that has this many.
+    Page(u64),
+    /// Takes the first of 100 entries and adds another one, after this many have been taken.
+    Rotate(u64),
+    /// Changes an indexed value.
+    Indexed,
+    /// Finds 20 entities in an index.
+    LookUp,
+    /// Prepares a map: adds the first number of entries, and removes the second.
+    Fill(u64, u64),
+    /// Prepares an index for look-ups.
+    Assign,
+}
+
+impl Call {
+    /// Returns whether it uses a map or an index.
+    pub fn has_data(self) -> bool {
+        matches!(self, Self::Push(_) | Self::Page(_) | Self::Rotate(_) | Self::Indexed | Self::LookUp)
+    }
 }
 
 /// The shape of a load.
@@ -117,6 +140,8 @@ pub struct Cluster {
     ids: Arc<[EntityId]>,
     counters: Entities<Counter>,
     lists: Entities<List>,
+    histories: Entities<History>,
+    orders: Entities<Order>,
     nodes: Arc<[Node]>,
 }
 
@@ -131,7 +156,7 @@ impl Cluster {
                 .seeds(nodes.first().map(Node::address))
                 .tls(Tls::insecure())
                 .rng_seed(number as u64)
-                .live_entities_max(load.entities)
+                .live_entities_max(if load.call == Call::LookUp { 1_000 } else { load.entities })
                 .ask_timeout(Duration::from_secs(120))
                 .election_timeout(Duration::from_millis(1_500))
                 .link_timeout(Duration::from_secs(15));
@@ -142,9 +167,11 @@ impl Cluster {
         }
         let counters = nodes[0].entities::<Counter>("counter").start().await?;
         let lists = nodes[0].entities::<List>("list").start().await?;
+        let histories = nodes[0].entities::<History>("history").start().await?;
+        let orders = nodes[0].entities::<Order>("order").start().await?;
         tokio::time::sleep(SETTLING).await;
         let ids = (0..load.entities).map(|number| format!("user-{number}").into()).collect();
-        Ok(Self { load, ids, counters, lists, nodes: nodes.into() })
+        Ok(Self { load, ids, counters, lists, histories, orders, nodes: nodes.into() })
     }
 
     pub fn nodes(&self) -> &[Node] {
@@ -153,7 +180,13 @@ impl Cluster {
 
     /// Writes each entity once.
     pub async fn create(&self) -> Result<(), BoxError> {
-        let call = if matches!(self.load.call, Call::Element(_)) { self.load.call } else { Call::Write };
+        let call = match self.load.call {
+            Call::Element(bytes) => Call::Element(bytes),
+            Call::Push(entries) | Call::Page(entries) => Call::Fill(entries, 0),
+            Call::Rotate(taken) => Call::Fill(taken + 100, taken),
+            Call::Indexed | Call::LookUp => Call::Assign,
+            _ => Call::Write,
+        };
         self.call(call, self.load.entities, |_, _, number| number).await
     }
 
@@ -178,7 +211,7 @@ impl Cluster {
     async fn call(&self, call: Call, calls: usize, choose: fn(usize, usize, usize) -> usize) -> Result<(), BoxError> {
         let (begun, mut callers) = (Arc::new(AtomicUsize::new(0)), JoinSet::new());
         for caller in 0..self.load.callers {
-            let (Self { ids, counters, lists, .. }, begun) = (self.clone(), begun.clone());
+            let (Self { ids, counters, lists, histories, orders, .. }, begun) = (self.clone(), begun.clone());
             callers.spawn(async move {
                 let numbers = std::iter::repeat_with(|| begun.fetch_add(1, Ordering::Relaxed));
                 for (turn, number) in (1..).zip(numbers.take_while(|number| *number < calls)) {
@@ -194,6 +227,13 @@ impl Cluster {
                         Call::Remind => counters.entity(id).give_later().await?,
                         Call::Read => counters.entity(id).total().await?,
                         Call::Element(bytes) => lists.entity(id).change(bytes / size_of::<u64>()).await?,
+                        Call::Push(_) => histories.entity(id).push(data::line()).await?,
+                        Call::Page(_) => histories.entity(id).page().await?,
+                        Call::Rotate(_) => histories.entity(id).rotate().await?,
+                        Call::Indexed => orders.entity(id).assign(KEYS.fetch_add(1, Ordering::Relaxed)).await?,
+                        Call::LookUp => data::look_up(&orders, entity % (ids.len() / FOUND)).await?,
+                        Call::Fill(added, removed) => data::fill(histories.entity(id), added, removed).await?,
+                        Call::Assign => orders.entity(id).assign(number % (ids.len() / FOUND)).await?,
                     };
                     if matches!(call, Call::Post | Call::Remind) {
                         POSTED.acquire().await?.forget();

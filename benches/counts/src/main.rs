@@ -3,11 +3,14 @@
 //! - `cargo run --release` prints the counts, and fails if one has grown by a tenth. It needs valgrind, Linux and x86-64.
 //! - `cargo run --release -- growth` prints time and memory for more and more entities, and for larger and larger state.
 //! - `cargo run --release -- listing` lists a million entities while callers write to them.
+//! - `cargo run --release -- data` prints the counts of maps and indexes in the same way. They take longer.
+//! - `cargo run --release -- disk` writes 5 GB into maps, and prints the memory of the node.
 //! - `cargo run --release -- reminders` sets a million reminders, and lets all fire at once.
 //!
 //! Each measurement has its own process, because the probes see the whole process.
 
 mod counts;
+mod data;
 mod growth;
 mod load;
 mod probe;
@@ -20,12 +23,14 @@ use casty::prelude::BoxError;
 fn main() -> Result<(), BoxError> {
     let args: Vec<String> = env::args().skip(1).collect();
     match args.iter().map(String::as_str).collect::<Vec<_>>()[..] {
-        [] => counts::check(),
+        [] => counts::check(false),
+        ["data"] => counts::check(true),
+        ["disk"] => data::on_disk(),
         ["growth"] => growth::report(),
         ["listing"] => growth::listing(),
         ["reminders"] => reminders::report(),
         [counts::MEASURE, row] => counts::measure(row.parse()?),
         [growth::MEASURE, step] => growth::measure(step.parse()?),
-        _ => Err("give no argument for the counts, `growth`, `listing` or `reminders`".into()),
+        _ => Err("give no argument for the counts, `data`, `disk`, `growth`, `listing` or `reminders`".into()),
     }
 }

@@ -4,11 +4,13 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use casty::cluster::{Client, ClientConfig};
+use casty::data::Map;
 use casty::prelude::*;
 use rustix::process::Signal;
+use tokio::task::JoinSet;
 
 use crate::Failure;
-use crate::load::{Caller, Load};
+use crate::load::{Caller, LINE_BYTES, Load, ORDERS_EACH, REGISTERS};
 use crate::processes::{Server, free_ports, once_started};
 
 #[persistent]
@@ -43,6 +45,65 @@ impl Caller for Entities<Register> {
     }
 }
 
+#[persistent(maps(lines))]
+struct History {
+    lines: Map<u64, String>,
+}
+
+#[actor(name = "bench.History", messages = "bench")]
+impl History {
+    fn new(_id: EntityId) -> Self {
+        Self { lines: Map::new() }
+    }
+
+    #[message]
+    fn append(&mut self, line: String) -> u64 {
+        self.lines.push(line)
+    }
+}
+
+#[persistent(index(customer))]
+struct Order {
+    customer: Option<usize>,
+}
+
+#[actor(name = "bench.Order", messages = "bench")]
+impl Order {
+    fn new(_id: EntityId) -> Self {
+        Self { customer: None }
+    }
+
+    #[message]
+    fn place(&mut self, customer: usize) {
+        self.customer = Some(customer);
+    }
+}
+
+impl Caller for (Entities<History>, Entities<Order>) {
+    async fn write(&mut self, register: usize, value: u64) -> Result<(), Failure> {
+        Ok(self.0.entity(register.to_string()).append(format!("{value:LINE_BYTES$}")).await.map(drop)?)
+    }
+
+    async fn read(&mut self, register: usize) -> Result<(), Failure> {
+        match self.1.index(Order::BY_CUSTOMER).at(Some(register)).all().await?.len() {
+            ORDERS_EACH => Ok(()),
+            found => Err(format!("casty has found {found} orders").into()),
+        }
+    }
+}
+
+async fn place_orders(orders: &Entities<Order>) -> Result<(), Failure> {
+    for round in 0..ORDERS_EACH {
+        let mut placed = JoinSet::new();
+        for customer in 0..REGISTERS {
+            let order = orders.entity((round * REGISTERS + customer).to_string());
+            placed.spawn(async move { order.place(customer).await });
+        }
+        placed.join_all().await.into_iter().collect::<Result<(), _>>()?;
+    }
+    Ok(())
+}
+
 /// Without a folder, the nodes keep their state in memory.
 pub async fn measure(load: &Load, folder: Option<&Path>, groups: Option<usize>) -> Result<Vec<String>, Failure> {
     let ports = free_ports(3)?;
@@ -60,7 +121,15 @@ pub async fn measure(load: &Load, folder: Option<&Path>, groups: Option<usize>) 
     let client =
         once_started(async || Ok(Client::connect(ClientConfig::new(&seeds).tls(Tls::insecure())).await?)).await?;
     let registers = once_started(async || Ok(client.entities::<Register>("register").await?)).await?;
-    load.measure(async || Ok(registers.clone())).await
+    if !load.tables {
+        return load.measure(async || Ok(registers.clone())).await;
+    }
+    let tables =
+        once_started(async || Ok((client.entities("history").await?, client.entities("order").await?))).await?;
+    if load.reads {
+        place_orders(&tables.1).await?;
+    }
+    load.measure(async || Ok(tables.clone())).await
 }
 
 /// The options with which the program starts itself as a node.
@@ -89,6 +158,8 @@ impl Role {
         let config = self.data.iter().fold(config.seeds(&self.seeds).expected_size(3), NodeConfig::data_dir);
         let node = Node::start(self.groups.into_iter().fold(config, NodeConfig::groups)).await?;
         node.ready().await?;
+        let _histories = node.entities::<History>("history").start().await?;
+        let _orders = node.entities::<Order>("order").start().await?;
         let _registers = node.entities::<Register>("register").start().await?;
         std::future::pending().await
     }

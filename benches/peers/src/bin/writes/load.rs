@@ -11,6 +11,12 @@ use crate::links::Links;
 /// The number of registers. No two callers write the same one.
 pub const REGISTERS: usize = 4_096;
 
+/// The size of a line in a history.
+pub const LINE_BYTES: usize = 100;
+
+/// How many orders a look-up finds. Each register stands for one customer.
+pub const ORDERS_EACH: usize = 20;
+
 /// The callers that write every register once, before the rounds.
 const FIRST_CALLERS: usize = 64;
 
@@ -32,6 +38,8 @@ pub struct Load {
     pub round: Duration,
     /// Whether the callers read instead of writing.
     pub reads: bool,
+    /// Whether a write appends to a history, and a read is a look-up in an index.
+    pub tables: bool,
     /// The delay of each link in each direction.
     pub delay: Option<Duration>,
     /// Whether system calls are counted.

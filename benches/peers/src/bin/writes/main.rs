@@ -42,6 +42,9 @@ struct Args {
     /// Read instead of writing
     #[arg(long)]
     reads: bool,
+    /// Append to histories, or with `--reads` look up 20 of 81,920 orders in an index; only casty and PostgreSQL take part
+    #[arg(long)]
+    tables: bool,
     /// Delay each link by this many milliseconds in each direction, and show round trips
     #[arg(long, value_name = "MILLISECONDS", value_parser = clap::value_parser!(u64).range(1..))]
     delay: Option<u64>,
@@ -88,6 +91,7 @@ async fn measure(args: Args) -> Result<(), Failure> {
         rounds: args.rounds,
         round: Duration::from_secs(args.seconds),
         reads: args.reads,
+        tables: args.tables,
         delay: args.delay.map(Duration::from_millis),
         counts: args.counts,
     };
@@ -95,8 +99,9 @@ async fn measure(args: Args) -> Result<(), Failure> {
         let folder = tempfile::tempdir()?;
         let cells = match system {
             System::Casty => casty::measure(&load, Some(folder.path()), None).await?,
-            System::Etcd => etcd::measure(&load, folder.path()).await?,
             System::Postgres => postgres::measure(&load, folder.path()).await?,
+            _ if args.tables => continue,
+            System::Etcd => etcd::measure(&load, folder.path()).await?,
             System::Floor if args.reads => continue,
             System::Floor => floor::measure(&load, folder.path()).await?,
             System::CastyInMemory => casty::measure(&load, None, None).await?,

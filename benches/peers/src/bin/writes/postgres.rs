@@ -10,7 +10,7 @@ use rustix::process::{Signal, geteuid};
 use tokio_postgres::{Client, NoTls, Statement};
 
 use crate::Failure;
-use crate::load::{Caller, Load, REGISTERS};
+use crate::load::{Caller, LINE_BYTES, Load, ORDERS_EACH, REGISTERS};
 use crate::processes::{Server, free_ports, once_started};
 
 /// The user `nobody`. The server refuses to run as root.
@@ -45,6 +45,43 @@ impl Caller for Connection {
     }
 }
 
+/// A connection whose statements append to a history, and look up orders.
+struct Tables(Connection);
+
+impl Caller for Tables {
+    const MAX: usize = Connection::MAX;
+
+    async fn write(&mut self, register: usize, value: u64) -> Result<(), Failure> {
+        let line = format!("{value:LINE_BYTES$}");
+        Ok(self.0.client.execute(&self.0.update, &[&(register as i32), &line]).await.map(drop)?)
+    }
+
+    async fn read(&mut self, register: usize) -> Result<(), Failure> {
+        match self.0.client.query(&self.0.select, &[&(register as i32)]).await?.len() {
+            ORDERS_EACH => Ok(()),
+            found => Err(format!("PostgreSQL has found {found} orders").into()),
+        }
+    }
+}
+
+async fn measure_tables(load: &Load, admin: &Client, port: u16) -> Result<Vec<String>, Failure> {
+    let tables = format!(
+        "CREATE TABLE lines (history int, number bigserial, line text NOT NULL, PRIMARY KEY (history, number));
+         CREATE TABLE orders (id int PRIMARY KEY, customer int NOT NULL);
+         INSERT INTO orders SELECT id, id % {REGISTERS} FROM generate_series(0, {REGISTERS} * {ORDERS_EACH} - 1) id;
+         CREATE INDEX ON orders (customer, id)"
+    );
+    admin.batch_execute(&tables).await?;
+    admin.batch_execute("VACUUM ANALYZE orders").await?;
+    load.measure(async || {
+        let client = connect(port).await?;
+        let select = client.prepare("SELECT id FROM orders WHERE customer = $1 ORDER BY id").await?;
+        let update = client.prepare("INSERT INTO lines (history, line) VALUES ($1, $2)").await?;
+        Ok(Tables(Connection { client, update, select }))
+    })
+    .await
+}
+
 pub async fn measure(load: &Load, folder: &Path) -> Result<Vec<String>, Failure> {
     if geteuid().is_root() {
         chown(folder, Some(NOBODY), Some(NOBODY))?;
@@ -70,6 +107,9 @@ pub async fn measure(load: &Load, folder: &Path) -> Result<Vec<String>, Failure>
         }
     })
     .await?;
+    if load.tables {
+        return measure_tables(load, &admin, reached).await;
+    }
     let table = "CREATE TABLE registers (id int PRIMARY KEY, value bigint NOT NULL) WITH (fillfactor = 50)";
     let rows = format!("INSERT INTO registers SELECT generate_series(0, {REGISTERS} - 1), 0");
     admin.batch_execute(&format!("{table}; {rows}; ANALYZE registers")).await?;
