@@ -1,5 +1,6 @@
 //! A persistent field whose entries stay in the table of their entity's group.
 
+mod fail;
 mod field;
 mod raw;
 #[cfg(test)]
@@ -14,12 +15,13 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use self::fail::fail;
 #[cfg(feature = "cluster")]
 pub(crate) use self::field::SHOWN_ENTRIES;
 pub use self::field::{MapField, convert_entry};
 pub use self::raw::RawMap;
 pub(crate) use self::raw::{Changes, MAP_PAGE_BYTES_MAX, Restoring, StoredEntries, headers_in, maps_in, value_bytes};
-use self::raw::{PRESENT, RawRange, fail, split_entry};
+use self::raw::{PRESENT, RawRange, split_entry};
 use super::sort_key::{bytes_of, key_of, span_of, span_of_prefix};
 use super::{AsKey, Prefixed, SortKey};
 use crate::base::{Direction, Span};

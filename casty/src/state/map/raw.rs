@@ -9,6 +9,7 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
+use super::fail::fail;
 use crate::base::{CollectTree, Direction, Page, RangeScan, Span};
 use crate::codec::decode;
 use crate::codec::fields::StateBytes;
@@ -114,13 +115,6 @@ pub(crate) fn headers_in(state: &[u8]) -> impl Iterator<Item = (&str, Header)> {
 /// Returns the ids of those maps.
 pub(crate) fn maps_in(state: &[u8]) -> Vec<u64> {
     headers_in(state).filter_map(|(_, header)| header.id).collect()
-}
-
-/// Fails the handler that uses a map.
-#[cold]
-#[expect(clippy::panic, reason = "a handler cannot go on without its entry, and a panic undoes it")]
-pub(super) fn fail(what: &str, why: &dyn fmt::Display) -> ! {
-    panic!("cannot {what} of a map: {why}")
 }
 
 impl RawMap {

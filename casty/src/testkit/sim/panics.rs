@@ -57,8 +57,10 @@ fn record(info: &PanicHookInfo<'_>) -> bool {
     matches!(recorded, Ok(Some(())))
 }
 
-/// Whether a source file belongs to casty, but not to its test kit or tests. Actors in tests may panic.
+/// Whether a source file belongs to casty, but not to its test kit or tests. Actors in tests may panic, and a map ends its handler
+/// in that way when the disk has failed.
 fn is_internal(file: &str) -> bool {
     let source = file!().strip_suffix("testkit/sim/panics.rs").unwrap_or_default();
-    file.strip_prefix(source).is_some_and(|file| !file.starts_with("testkit/") && !file.contains("/tests"))
+    let may_panic = |file: &str| file.starts_with("testkit/") || file.contains("/tests") || file == "state/map/fail.rs";
+    file.strip_prefix(source).is_some_and(|file| !may_panic(file))
 }
