@@ -41,12 +41,14 @@ async fn a_name_is_free_on_every_node_when_stopped_returns() {
     let cluster = Cluster::start(3).await;
     for round in 0..20 {
         let (here, next) = (round % 3, (round + 1) % 3);
-        let room = spawn(&cluster, here, "general").await.unwrap();
-        let elsewhere = cluster.node(next).lookup::<Room>("general").await.unwrap();
+        // With one name, the look-up could find the actor of the round before.
+        let name = format!("general-{round}");
+        let room = spawn(&cluster, here, &name).await.unwrap();
+        let elsewhere = cluster.node(next).lookup::<Room>(&name).await.unwrap();
         room.stop();
         let stopped = if round % 2 == 0 { room.stopped().boxed() } else { elsewhere.stopped().boxed() };
         timeout(DEADLINE, stopped).await.unwrap();
-        let again = spawn(&cluster, next, "general").await.unwrap();
+        let again = spawn(&cluster, next, &name).await.unwrap();
         again.stop();
         timeout(DEADLINE, again.stopped()).await.unwrap();
     }

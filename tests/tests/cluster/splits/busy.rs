@@ -7,7 +7,7 @@ use casty::cluster::{Node, NodeConfig};
 use casty::prelude::*;
 use casty_tests::cluster::{Cluster, DEADLINE, config_with_default_groups, eventually, insecure, node, ready, steady};
 use casty_tests::fault::PORT;
-use tokio::task::JoinSet;
+use tokio::task::{JoinSet, yield_now};
 use tokio::time::timeout;
 
 use super::{accounts, assert_rounds, deposit};
@@ -61,6 +61,11 @@ async fn a_leader_that_is_short_of_room_for_entities_gives_a_third_to_each_node(
     assert_rounds(cluster.node(0), USERS, 1).await;
 }
 
+fn spin() {
+    let began = Instant::now();
+    while began.elapsed() < Duration::from_micros(500) {}
+}
+
 #[persistent]
 struct Mill {
     turns: u64,
@@ -74,8 +79,7 @@ impl Mill {
 
     #[message]
     fn grind(&self) -> u64 {
-        let began = Instant::now();
-        while began.elapsed() < Duration::from_micros(500) {}
+        spin();
         self.turns
     }
 }
@@ -90,6 +94,13 @@ async fn a_leader_that_is_short_of_processor_time_splits_its_group_with_few_enti
         let mill = mills.entity(format!("mill-{number}"));
         callers.spawn(async move { while mill.grind().await.is_ok() {} });
     }
+    // On a crowded machine, the runtime would otherwise be idle while the threads of the handlers wait for a core.
+    callers.spawn(async {
+        loop {
+            spin();
+            yield_now().await;
+        }
+    });
     eventually(3 * DEADLINE, "the group splits", || node.leaders().len() == 3).await;
     assert!(callers.try_join_next().is_none(), "a call has failed");
 }
