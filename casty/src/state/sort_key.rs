@@ -6,7 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use crate::base::{Direction, EntityId, Span};
 
-/// A type that can be the key of a [`Map`](super::Map), or the value of an [`Index`](super::Index).
+/// A type that can be the key of a [`Map`](crate::data::Map), or the value of an [`Index`](crate::data::Index).
 ///
 /// Integers, `bool`, `char`, `String`, [`EntityId`], `SystemTime`, `Duration` and byte arrays have an order. So do `Option`, [`Reverse`]
 /// and tuples of such types. Derive it for a struct or an enum: the order is that of `#[derive(Ord)]`, by fields and variants as they are
