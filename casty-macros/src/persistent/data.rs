@@ -139,7 +139,8 @@ pub(super) fn code(model: &Model, fields: &[Field<'_>]) -> Code {
     }
     let maps: Vec<_> = fields.iter().filter_map(|field| Some((field, field.map?))).collect();
     let declared = maps.iter().map(|(field, map)| {
-        let (name, ty) = (field.name(), field.ty);
+        let name = field.name();
+        let ty = field.ty;
         let converted = map.conversions.iter().map(|conversion| &conversion.from);
         quote!(#casty::MapOf { name: #name, key: <#ty as #casty::MapField>::KEY, converted: &[#(#converted),*] })
     });
@@ -199,7 +200,9 @@ pub(super) fn constants(model: &Model, fields: &[Field<'_>], index_at: impl Fn(u
     let mut seen = HashSet::new();
     let indexes = model.args.indexes.iter().enumerate().filter(|(_, index)| seen.insert(index.constant()));
     let constants = indexes.filter_map(|(at, index)| {
-        let (vis, constant, ty) = (&item.vis, index.constant(), index.ty(fields)?);
+        let vis = &item.vis;
+        let constant = index.constant();
+        let ty = index.ty(fields)?;
         let doc = format!("The index `{}`.", unraw(&index.name));
         let index = index_at(at);
         Some(quote! {
@@ -221,7 +224,8 @@ pub(super) fn constants(model: &Model, fields: &[Field<'_>], index_at: impl Fn(u
 /// Returns the statement of `load` that takes a map out of the state. `default` is the function for a state without the map.
 pub(super) fn load(field: &Field<'_>, map: &MapArg, value: &Ident, default: Option<TokenStream>) -> TokenStream {
     let casty = Casty;
-    let (name, ty) = (field.stored_name(), field.ty);
+    let name = field.stored_name();
+    let ty = field.ty;
     let default = default.unwrap_or_else(|| quote!(::core::default::Default::default));
     let conversions =
         map.conversions.iter().map(|Migration { from, path }| quote!(#from => #casty::convert_entry(bytes, #path),));

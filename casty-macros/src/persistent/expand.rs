@@ -27,7 +27,8 @@ pub(crate) fn persistent(model: &Model, fields: &[Field<'_>]) -> TokenStream {
     let events = Events::of(model);
     let (event_checks, replay, emits) = (events.checks, events.replay, events.emits);
     let saves = fields.iter().map(|field| {
-        let (name, member) = (field.stored_name(), &field.member);
+        let name = field.stored_name();
+        let member = &field.member;
         if field.map.is_some() {
             return quote!(saver.map(#name, #casty::MapField::raw(&self.#member))?;);
         }
@@ -186,7 +187,9 @@ fn layout(model: &Model, fields: &[Field<'_>]) -> TokenStream {
     // An invalid version has already been reported.
     let version = args.version().unwrap_or(1);
     let fields = fields.iter().map(|field| {
-        let (name, has_default, ty) = (field.stored_name(), field.default.is_some(), field.ty);
+        let name = field.stored_name();
+        let has_default = field.default.is_some();
+        let ty = field.ty;
         if field.map.is_some() {
             return quote!(#casty::FieldOf { name: #name, has_default: false, shape: <#ty as #casty::MapField>::VALUE });
         }

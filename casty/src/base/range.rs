@@ -240,7 +240,8 @@ mod tests {
             let live = all.into_iter().filter(|(key, _)| whole.contains(key)).filter_map(|(key, it)| Some((key, it?)));
             let mut expected: Vec<_> = live.map(|(key, value)| (key, Bytes::from(value))).collect();
             for direction in [Direction::Up, Direction::Down] {
-                let (rows_max, bytes_max) = (rng.random_range(0..6), rng.random_range(0..20));
+                let rows_max = rng.random_range(0..6);
+                let bytes_max = rng.random_range(0..20);
                 let mut found = Vec::new();
                 let mut rest = Some(whole.clone());
                 while let Some(span) = rest {

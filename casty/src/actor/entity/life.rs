@@ -133,7 +133,8 @@ impl CellTask {
         } = parts;
         let scope = Arc::new(CellScope::new(id, first_hook, core.progress.clone()));
         let mut instance = create(Ledger::new(scope.clone(), host.clone()), route, system)?;
-        let (layout, has_state) = (layout.unwrap_or(&Layout::NONE), state.is_some());
+        let layout = layout.unwrap_or(&Layout::NONE);
+        let has_state = state.is_some();
         let declared = instance.declared();
         // Another version may have stored maps or indexed values, although this one has none.
         let is_of_other_version =

@@ -164,7 +164,8 @@ impl Passes {
     /// Lists the next entities of a type.
     async fn page(&self, wanted: &Incomplete, from: Vec<u8>) -> Result<Listed, String> {
         let table = self.0.table.clone();
-        let (tag, indexes) = (wanted.tag, Arc::<[u64]>::from(&*wanted.indexes));
+        let tag = wanted.tag;
+        let indexes = Arc::<[u64]>::from(&*wanted.indexes);
         let list = move || {
             let page = table.ids(tag, &IdRange { prefix: String::new(), from, limit: usize::MAX })?;
             let mut listed = Listed { missing: Vec::new(), done: 0, next: page.next };

@@ -314,7 +314,8 @@ impl Declarations {
             return Err("only its group can store them with its state; remove `stored_in`".to_owned());
         }
         if options.map_bytes_max > Some(self.map_bytes_max) {
-            let (mib, most) = (self.map_bytes_max >> 20, DISK_MAP_BYTES_MAX >> 20);
+            let mib = self.map_bytes_max >> 20;
+            let most = DISK_MAP_BYTES_MAX >> 20;
             return Err(format!("`map_bytes_max` is above {mib} MiB; a node with a `data_dir` allows {most} MiB"));
         }
         // A node that has just started learns the level from its replica of the meta group.

@@ -1,5 +1,6 @@
 //! The requests to one group: its leader, the requests in flight, and what happens to them when the leader changes.
 
+mod frames;
 mod idle;
 mod renewal;
 
@@ -8,8 +9,9 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use self::frames::{reopen, send};
 use super::RouterSettings;
-use super::arrivals::{Arrivals, announce_confirmations};
+use super::arrivals::Arrivals;
 use super::request::{Finished, NewRequest, Submit};
 use super::sender::{FrameSender, Way};
 use super::session::{Pending, Session};
@@ -17,7 +19,7 @@ use super::window::Window;
 use crate::actor::AskFailure;
 use crate::actor::stored::KEYED;
 use crate::base::{Buckets, GroupId, NodeKey, SessionId, SmallBytes, StableMap, label};
-use crate::entity::protocol::{Call, Leading, NO_REQUEST, Outcome, RegionMessage, Request, TOO_MUCH_WORK};
+use crate::entity::protocol::{Leading, NO_REQUEST, Outcome, TOO_MUCH_WORK};
 use crate::raft::{LOST_TWICE, LeaderId, LostLeaders};
 
 /// The requests of this node to one group.
@@ -534,67 +536,6 @@ impl GroupQueue {
     fn session(&mut self, id: SessionId) -> &mut Session {
         self.sessions.entry(id).or_insert_with(|| Session::beginning_at(self.first_sequence))
     }
-}
-
-/// Opens a session at the leader, and sends everything from its floor on: the unanswered requests, and a skip for each
-/// request that is answered or given up, so that the leader's cursor can pass it. Requests that were never sent leave only
-/// `with_fresh`.
-fn reopen(
-    group: GroupId,
-    id: SessionId,
-    session: &mut Session,
-    leader: Leading,
-    with_fresh: bool,
-    sender: &FrameSender,
-) {
-    let to = leader.leader;
-    let way = session.way;
-    let (first, fresh, counter) = (session.floor(), session.next(), sender.next_counter());
-    let fresh = session
-        .slots()
-        .find(|(_, slot)| slot.as_ref().is_some_and(|p| p.sent_to.is_none()))
-        .map_or(fresh, |(at, _)| at);
-    let what = Call::Open { leader: leader.leader, epoch: leader.epoch, first, fresh };
-    if !sender.send(to.node, way, RegionMessage { group, session: id, counter, what })
-        || !announce_confirmations(to.node, way, group, id, sender)
-    {
-        return;
-    }
-    for (sequence, slot) in session.slots().take_while(|(sequence, _)| with_fresh || *sequence < fresh) {
-        let sent = match slot {
-            Some(pending) => send(group, id, counter, sequence, first, pending, to, way, sender),
-            None => {
-                sender.send(to.node, way, RegionMessage { group, session: id, counter, what: Call::Skip { sequence } })
-            }
-        };
-        if !sent {
-            return;
-        }
-    }
-    session.open = Some(counter);
-    session.fresh = fresh;
-    session.opened(Instant::now());
-}
-
-#[expect(clippy::too_many_arguments, reason = "the parts of one frame, borrowed from a session that is being walked")]
-fn send(
-    group: GroupId,
-    session: SessionId,
-    counter: u64,
-    sequence: u64,
-    floor: u64,
-    pending: &mut Pending,
-    to: LeaderId,
-    way: Way,
-    sender: &FrameSender,
-) -> bool {
-    let (entity, body, lineage) = (pending.entity.clone(), pending.body.clone(), pending.lineage.clone());
-    let request = Request { sequence, floor, entity, tag: pending.tag, access: pending.access, body, lineage };
-    let sent = sender.send(to.node, way, RegionMessage { group, session, counter, what: Call::Request(request) });
-    if sent && pending.sent_to.replace(to).is_some() {
-        sender.meters.repeated(session.entity_type);
-    }
-    sent
 }
 
 /// Says why a leader does not know the tag of a request with a key.
