@@ -21,7 +21,7 @@ use crate::watched::{FileError, Watched};
 pub enum Role {
     /// Sees the health of the cluster, its nodes and its groups.
     View,
-    /// Also sees entities and stuck work.
+    /// Also sees entities, flows and stuck work.
     Inspect,
     /// Also removes nodes, starts backups, and retries or discards stuck work.
     Operate,

@@ -12,6 +12,10 @@ pub(crate) const SELF_DESCRIBING: &str = "self_describing";
 pub(crate) const UNDO_ON_ERR: &str = "undo_on_err";
 pub(crate) const RETRY_ON_ERR: &str = "retry_on_err";
 
+/// The names of the arguments of a flow's `#[message]`.
+pub(crate) const FLOW: &str = "flow";
+pub(crate) const THEN: &str = "then";
+
 /// The arguments of `#[actor]` and `#[message]`.
 #[derive(Default)]
 pub(crate) struct Args {
@@ -60,7 +64,7 @@ impl Args {
             let is_name = meta.path.is_ident("name");
             if !is_name && !meta.path.is_ident("messages") {
                 let given = meta.path.to_token_stream();
-                let allowed = "`name = \"…\"`, `version = …` and `self_describing` of a message, `messages = \"…\"` of an actor, `undo_on_err` and `retry_on_err` of an actor or a handler, `derive(…)` of a method, `local` and `crate = path` are allowed";
+                let allowed = "`name = \"…\"`, `version = …` and `self_describing` of a message, `messages = \"…\"` of an actor, `undo_on_err` and `retry_on_err` of an actor or a handler, `derive(…)` and `flow` of a method, `then = path` of a flow, `local` and `crate = path` are allowed";
                 return Err(meta.error(format!("unknown argument `{given}`; {allowed}")));
             }
             let value: LitStr = meta.value()?.parse()?;
@@ -130,6 +134,23 @@ pub(crate) fn take_flag_of_method(attrs: &mut [Attribute], flag: &str) -> Option
         attr.meta = Meta::Path(list.path.clone());
     }
     Some(found)
+}
+
+/// Removes `name = value` from the `#[message]` of a method, and returns the value.
+pub(crate) fn take_value_of_method(attrs: &mut [Attribute], name: &str) -> Option<TokenStream> {
+    let attr = attrs.iter_mut().find(|attr| attr.path().is_ident("message"))?;
+    let Meta::List(list) = &mut attr.meta else { return None };
+    let tokens: Vec<_> = std::mem::take(&mut list.tokens).into_iter().collect();
+    let mut found = None;
+    for arg in tokens.split_inclusive(is_comma) {
+        match arg {
+            [TokenTree::Ident(key), TokenTree::Punct(equals), value @ ..] if key == name && equals.as_char() == '=' => {
+                found = Some(value.iter().filter(|token| !is_comma(token)).cloned().collect());
+            }
+            _ => list.tokens.extend(arg.iter().cloned()),
+        }
+    }
+    found
 }
 
 /// Checks that a version is at least 1.

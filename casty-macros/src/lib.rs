@@ -119,6 +119,9 @@ pub fn message(args: TokenStream, item: TokenStream) -> TokenStream {
 /// No caller gets the `Err` of a reminder's or a post's handler, so it is logged and counted. With `retry_on_err`, in the same three
 /// places, such a handler is undone and tried again later, as after a panic. A caller who asks still gets the `Err`.
 ///
+/// `#[message(flow)]` marks an `async fn` of an entity that continues after any crash. It takes `flow: &mut Flow<'_, Self>` instead of
+/// `self`. If it returns a `Result`, `then = Self::method` names the method that gets it. `casty::guide::flows` has examples.
+///
 /// # Example
 ///
 /// ```ignore

@@ -5,6 +5,7 @@ pub use std::convert::Infallible;
 pub use inventory;
 pub use serde;
 
+pub use crate::actor::flow::{Flow, FlowOf, FlowOutput, IntoStep, Then, await_step, handle_flow, poll_flow};
 pub use crate::actor::format_check::FormatCheck;
 pub use crate::actor::generated::{
     Checked, FieldType, NotSerde, ReadFuture, WireField, WireFieldWithMap, read_handler, write_handler,

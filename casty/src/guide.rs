@@ -15,6 +15,10 @@ pub mod durable {}
 #[doc = include_str!("docs/data.md")]
 pub mod data {}
 
+#[cfg(feature = "cluster")]
+#[doc = include_str!("docs/flows.md")]
+pub mod flows {}
+
 #[doc = include_str!("docs/state.md")]
 pub mod state {}
 

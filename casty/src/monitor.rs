@@ -1,4 +1,4 @@
-//! The health of a cluster, its entities and its stuck work, as an operator sees them.
+//! The health of a cluster, its entities, its flows and its stuck work, as an operator sees them.
 //!
 //! [`Node::monitor`](crate::cluster::Node::monitor) returns a [`Monitor`]. The crate `casty-http` serves its reports as JSON and as a web
 //! page. Their fields have the same names there. Fields that end in `_ms` are times in milliseconds since 1970, or durations.
@@ -6,6 +6,7 @@
 pub use crate::node::services::monitor::entities::{
     EntityReport, LiveEntity, ReminderReport, RunningHandler, StoredField, StuckList, StuckReport,
 };
+pub use crate::node::services::monitor::flows::{FlowCount, FlowList, RunReport, StepReport};
 pub use crate::node::services::monitor::view::{
     ClusterReport, Disk, Event, Finding, GroupKind, GroupReport, HandlerReport, Health, Histogram, NodeDetails,
     NodeReport, NodeState, ProgramReport, ReplicaReport, ReplicaState, Status, Stop, TypeReport,

@@ -43,6 +43,7 @@ enum Route {
     CanStop,
     Ids,
     Entity,
+    Flows,
     Stuck,
     Retry,
     Discard,
@@ -64,6 +65,7 @@ impl Route {
             "/api/v1/can-stop" => (Self::CanStop, Some(Role::View)),
             "/api/v1/entities" => (Self::Ids, Some(Role::Inspect)),
             "/api/v1/entity" => (Self::Entity, Some(Role::Inspect)),
+            "/api/v1/flows" => (Self::Flows, Some(Role::Inspect)),
             "/api/v1/stuck" => (Self::Stuck, Some(Role::Inspect)),
             "/api/v1/retry" => (Self::Retry, Some(Role::Operate)),
             "/api/v1/discard" => (Self::Discard, Some(Role::Operate)),
@@ -204,6 +206,7 @@ impl Shared {
                 })
                 .await?
             }
+            Route::Flows => ok(&monitor.flows().await?),
             Route::Stuck => ok(&monitor.stuck().await?),
             Route::Retry => accepted(monitor.retry(&parse_json::<OfStuck>(&body)?.key).await?),
             Route::Discard => accepted(monitor.discard(&parse_json::<OfStuck>(&body)?.key).await?),

@@ -67,6 +67,10 @@ pub(crate) fn check(model: &mut Model, errors: &mut Errors) {
             errors.add(cfg, message);
             return false;
         }
+        if handler.flow.is_some() && is_local {
+            errors.add(name, "only an entity can store the steps of a flow: remove `local` and the type parameters of the actor");
+            return false;
+        }
         let own = handler.own.iter().flat_map(|own| &own.fields);
         if let Some(field) = own.into_iter().find(|field| params.iter().any(|param| mentions(&field.ty, &param.to_string()))) {
             let message = "a `#[message]` method cannot use the type parameters of its actor: define a message type and use `#[handler]`";

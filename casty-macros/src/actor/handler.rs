@@ -7,6 +7,7 @@ use syn::{
 };
 
 use super::deferred::Deferred;
+use super::flow::Flow;
 use super::model::last_ident;
 use super::namespace;
 use super::own_message::OwnMessage;
@@ -22,6 +23,8 @@ pub(crate) struct Handler {
     pub(crate) message: TokenStream,
     /// The generated message, if the method has `#[message]`.
     pub(crate) own: Option<OwnMessage>,
+    /// Set if the method is a flow. The other fields then describe the handler that begins or continues it.
+    pub(crate) flow: Option<Flow>,
     /// The type of the reply.
     pub(crate) reply: TokenStream,
     /// Whether the reply is a `ReplyStream`, or a `Result` with one.
@@ -121,6 +124,7 @@ impl Handler {
             ident: sig.ident.clone(),
             message,
             own,
+            flow: None,
             streams: mentions(&reply, "ReplyStream"),
             deferred,
             reply,
@@ -135,9 +139,16 @@ impl Handler {
             cfgs: method.attrs.iter().filter(|attr| attr.path().is_ident("cfg")).cloned().collect(),
         })
     }
-}
 
-impl Handler {
+    /// Parses a flow whose signature is checked.
+    pub(crate) fn of_flow(method: &ImplItemFn, message: &Attribute, actor: &Type, flow: Flow) -> syn::Result<Self> {
+        let mut handler = method.clone();
+        handler.sig.inputs[0] = syn::parse_quote!(&mut self);
+        handler.sig.asyncness = None;
+        handler.sig.output = syn::parse_quote!(-> bool);
+        Ok(Self { flow: Some(flow), ..Self::parse(&handler, Some(message), actor)? })
+    }
+
     /// Returns whether the message is one of these type parameters.
     pub(crate) fn is_parameter(&self, generics: &Generics) -> bool {
         let message = self.message.to_string();

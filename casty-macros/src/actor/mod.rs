@@ -5,6 +5,7 @@ mod check;
 mod construct;
 mod deferred;
 mod expand;
+mod flow;
 mod handler;
 mod hooks;
 mod model;

@@ -5,6 +5,7 @@ use quote::ToTokens;
 use syn::{Attribute, FnArg, Ident, ImplItem, ImplItemFn, ItemImpl, ReturnType, Type};
 
 use super::construct;
+use super::flow::Flow;
 use super::handler::Handler;
 use super::hooks::{Hook, HookKind};
 use crate::attr::{self, Args};
@@ -50,14 +51,33 @@ impl Model {
             let hook = HookKind::of(&method.sig.ident);
             let undo_on_err = attr::take_flag_of_method(&mut method.attrs, attr::UNDO_ON_ERR);
             let retry_on_err = attr::take_flag_of_method(&mut method.attrs, attr::RETRY_ON_ERR);
+            let is_flow = attr::take_flag_of_method(&mut method.attrs, attr::FLOW);
+            let then = is_flow.and_then(|_| attr::take_value_of_method(&mut method.attrs, attr::THEN));
             let role = take_role(method, hook, errors);
             if !matches!(role, Role::Plain) {
                 method.attrs.push(allow_signature_lints());
             }
             match role {
                 Role::Handler { message } => {
-                    let mut handler = errors.take(Handler::parse(method, message.as_deref(), &actor));
+                    let parsed = match (is_flow, message.as_deref()) {
+                        (None, message) => Handler::parse(method, message, &actor),
+                        (Some(_), Some(message)) => {
+                            let flow = Flow::parse(method, then, errors);
+                            Handler::of_flow(method, message, &actor, flow)
+                        }
+                        (Some(at), None) => Err(syn::Error::new(
+                            at,
+                            "the arguments of a flow form its message: write `#[message(flow)]`",
+                        )),
+                    };
+                    let mut handler = errors.take(parsed);
                     match &mut handler {
+                        Some(handler) if handler.flow.is_some() => {
+                            if let Some(at) = undo_on_err.or(retry_on_err) {
+                                let message = "an `Err` of a flow posts the undos of its calls, and goes to `then`: remove this argument";
+                                errors.push(syn::Error::new(at, message));
+                            }
+                        }
                         Some(handler) if handler.is_result => {
                             handler.undo_on_err = undo_on_err.or(args.undo_on_err);
                             handler.retries_on_err = retry_on_err.or(args.retry_on_err).is_some();

@@ -2,6 +2,7 @@
 
 use std::future::Future;
 
+use super::flow::FlowOf;
 use super::{Ctx, Directive, Failure, Port, Target, Terminated};
 
 use crate::base::{BoxError, EntityId};
@@ -28,6 +29,9 @@ pub trait Actor: Sized + Send + 'static {
     const HAS_START: bool = false;
     /// Whether [`stopped`](Self::stopped) does anything.
     const HAS_STOP: bool = false;
+    /// The handlers that are flows.
+    #[doc(hidden)]
+    const __FLOWS: &'static [FlowOf] = &[];
 
     /// Runs the handler of `msg` if the handler is a plain `fn`, and sends the reply through the message's port. Returns the
     /// message if its handler is `async`.

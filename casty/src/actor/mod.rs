@@ -20,6 +20,7 @@ pub mod entity;
 mod env;
 pub(crate) mod error;
 mod firings;
+pub(crate) mod flow;
 pub(crate) mod format_check;
 // Not hidden, because the compiler shows hidden items with their whole path, and errors name these traits.
 pub mod generated;

@@ -62,6 +62,9 @@ impl Level {
     /// The level from which a table may have the rows of maps and indexes.
     pub(crate) const DATA: u16 = 2;
 
+    /// The level from which a table may have the runs of flows, their calls and their answers.
+    pub(crate) const FLOWS: u16 = 2;
+
     /// The level from which all nodes accept the direct connections of clients.
     pub(crate) const DIRECT_CONNECTIONS: u16 = 2;
 

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use super::{ActorContract, Contract, MessageContract};
+use crate::base::line;
 use crate::codec::Fit;
 use crate::state::{Reader, Schemas};
 
@@ -57,6 +58,28 @@ impl MessageContract {
             _ => self.fingerprint == later.fingerprint,
         }
     }
+
+    /// Returns how the flow of this message has changed, and whether its runs would get stuck.
+    fn change_of_flow(&self, later: &Self) -> Option<(String, bool)> {
+        let advice = "give the new function another version, and keep this one until it has no runs";
+        let (before, now) = match (&self.steps, &later.steps) {
+            (before, now) if before == now => return None,
+            (Some(before), Some(now)) => (before, now),
+            (Some(_), None) => return Some((format!("is no longer a flow: {advice}"), true)),
+            (None, _) => {
+                return Some(("is now a flow: give the flow another version, and keep this handler".to_owned(), true));
+            }
+        };
+        // A run does not store its undos.
+        let [before, now] =
+            [before, now].map(|steps| steps.iter().filter(|step| !step.starts_with("undo ")).collect::<Vec<_>>());
+        let Some(place) = (0..before.len().max(now.len())).find(|place| before.get(*place) != now.get(*place)) else {
+            return Some(("has other undos, which also apply to the runs that have begun".to_owned(), false));
+        };
+        let [was, is] = [before, now]
+            .map(|steps| steps.get(place).map_or("the end".to_owned(), |step| format!("`{}`", line(step))));
+        Some((format!("has other steps: step {} was {was} and is {is}: {advice}", place + 1), true))
+    }
 }
 
 impl ActorContract {
@@ -75,6 +98,9 @@ impl ActorContract {
                     );
                     add(what, true);
                 }
+            }
+            if let Some((what, breaks)) = later.messages.get(key).and_then(|now| before.change_of_flow(now)) {
+                add(format!("`{name}` of version {version} {what}"), breaks);
             }
         }
         for (name, version) in later.messages.keys().filter(|key| !self.messages.contains_key(*key)) {

@@ -41,7 +41,7 @@ const WRITE: (&str, &str) = ("CASTY_CONTRACT", "write");
 
 /// The messages, replies and state of a program.
 ///
-/// Its text has one line for each message and each field. Each of these lines has the schema of the type, and the
+/// Its text has one line for each message, each field and each step of a flow. The first two have the schema of the type, and the
 /// fingerprint that earlier releases compare. Two contracts are equal if there is no [change](Self::changes_to) between them.
 #[derive(Clone, Debug)]
 pub struct Contract {
@@ -62,6 +62,8 @@ struct MessageContract {
     fingerprint: u64,
     message_shape: String,
     reply_shape: String,
+    /// If the handler is a flow: its steps and undos, such as `call Hold`.
+    steps: Option<Vec<String>>,
 }
 
 impl PartialEq for Contract {
@@ -117,7 +119,13 @@ impl ActorContract {
             let [message_summary, reply_summary] = shapes.each_ref().map(ToString::to_string);
             let fingerprint = stable_hash_parts(&[message_summary.as_bytes(), reply_summary.as_bytes()]);
             let [message_shape, reply_shape] = shapes.map(|shape| shape.schema().to_string());
-            ((message.name.to_owned(), message.version), MessageContract { fingerprint, message_shape, reply_shape })
+            let flows = actor.entity.or(actor.stateless).map_or(&[][..], |entity| entity.flows());
+            let flow = flows.iter().find(|flow| flow.tag == message.tag);
+            let steps = flow.map(|flow| flow.steps.iter().copied().map(str::to_owned).collect());
+            (
+                (message.name.to_owned(), message.version),
+                MessageContract { fingerprint, message_shape, reply_shape, steps },
+            )
         });
         Self { messages: messages.collect_tree(), state: actor.entity.and_then(|entity| entity.reader()) }
     }

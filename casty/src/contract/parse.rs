@@ -13,6 +13,8 @@ impl FromStr for Contract {
     fn from_str(text: &str) -> Result<Self, ContractError> {
         let mut actors: BTreeMap<String, ActorContract> = BTreeMap::new();
         let (mut current, mut has_schemas) = (None, false);
+        // The message of the flow whose steps follow.
+        let mut flow = None;
         for (at, line) in (1..).zip(text.lines()) {
             let words = line.trim();
             if words.is_empty() || words.starts_with('#') {
@@ -28,7 +30,9 @@ impl FromStr for Contract {
                     current = Some(name.to_owned());
                     Some(())
                 }
-                (Some((kind, rest)), Some(name)) => actors.get_mut(name).and_then(|actor| actor.line(kind, rest)),
+                (Some((kind, rest)), Some(name)) => {
+                    actors.get_mut(name).and_then(|actor| actor.line(kind, rest, &mut flow))
+                }
                 _ => None,
             };
             read.ok_or_else(|| ContractError::Line { line: at, text: line.to_owned() })?;
@@ -39,8 +43,17 @@ impl FromStr for Contract {
 
 impl ActorContract {
     /// Parses a line of an actor. Returns `None` if the line is invalid.
-    fn line(&mut self, kind: &str, rest: &str) -> Option<()> {
+    fn line(&mut self, kind: &str, rest: &str, flow: &mut Option<(String, u32)>) -> Option<()> {
+        if kind != "step" {
+            *flow = None;
+        }
         match kind {
+            "flow" => {
+                let (name, version) = rest.split_once(' ')?;
+                let key = flow.insert((name.to_owned(), version.parse().ok()?));
+                self.messages.get_mut(key)?.steps = Some(Vec::new());
+            }
+            "step" => self.messages.get_mut(flow.as_ref()?)?.steps.as_mut()?.push(rest.to_owned()),
             "message" => {
                 let (name, rest) = rest.split_once(' ')?;
                 let (version, rest) = rest.split_once(' ')?;
@@ -51,6 +64,7 @@ impl ActorContract {
                     fingerprint,
                     message_shape: message_shape.to_owned(),
                     reply_shape: reply_shape.to_owned(),
+                    steps: None,
                 };
                 self.messages.insert((name.to_owned(), version.parse().ok()?), message);
             }

@@ -21,8 +21,15 @@ impl fmt::Display for Contract {
         }
         for (name, actor) in &self.actors {
             writeln!(f, "\nactor {name}")?;
-            for ((name, version), MessageContract { fingerprint, message_shape, reply_shape }) in &actor.messages {
+            for ((name, version), MessageContract { fingerprint, message_shape, reply_shape, steps }) in &actor.messages
+            {
                 writeln!(f, "  message {name} {version} {fingerprint:016x} {message_shape} -> {reply_shape}")?;
+                if let Some(steps) = steps {
+                    writeln!(f, "    flow {name} {version}")?;
+                    for step in steps {
+                        writeln!(f, "      step {step}")?;
+                    }
+                }
             }
             if let Some(state) = &actor.state {
                 write_state(state, f)?;

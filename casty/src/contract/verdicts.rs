@@ -111,9 +111,11 @@ impl ActorContract {
                 )),
             });
         }
-        for (name, version) in self.messages.keys().filter(|key| !later.messages.contains_key(*key)) {
+        for ((name, version), before) in self.messages.iter().filter(|(key, _)| !later.messages.contains_key(*key)) {
+            let when =
+                if before.steps.is_some() { "`casty flows` shows no run of it" } else { "no stored message needs it" };
             let reason = format!(
-                "it no longer handles `{name}` of version {version}. Stop sending it first, and remove the handler when no stored message needs it."
+                "it no longer handles `{name}` of version {version}. Stop sending it first, and remove the handler when {when}."
             );
             verdicts.push((Reversibility::TwoDeploys, reason));
         }

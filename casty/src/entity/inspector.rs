@@ -8,10 +8,9 @@ use super::listing::{Ids, ScanError, Scanner};
 use super::orders::{ACTIVITY, Activity};
 use super::scan::{Found, Wanted};
 use super::stuck::{Stuck, stuck_with_count};
-use super::table::MapEnds;
-use super::table::{Committed, StuckCount};
+use super::table::{Committed, MapEnds, RunCounts, SeenRun, StuckCount};
 use super::{Declaration, EntityTypes, ExternalStore, Router};
-use crate::base::{EntityId, GroupId, Level, label};
+use crate::base::{EntityId, GroupId, Level, Span, label};
 use crate::storage::EntityKey;
 
 pub(crate) struct Inspector {
@@ -64,6 +63,30 @@ impl Inspector {
             Found::MapEnds(ends) => Ok(ends),
             other => Err(self.scanner.error(self.group_of(id), other)),
         }
+    }
+
+    /// Returns the runs of an entity's flows.
+    pub(crate) async fn runs(&self, id: &EntityId) -> Result<Vec<SeenRun>, ScanError> {
+        match self.scanner.ask_about(id, Wanted::Runs(id.as_str().to_owned())).await {
+            Found::Runs(runs) => Ok(runs),
+            other => Err(self.scanner.error(self.group_of(id), other)),
+        }
+    }
+
+    /// Counts the runs of all entities. It asks for one page at a time, because a group may have millions.
+    pub(crate) async fn count_runs(&self) -> Result<RunCounts, ScanError> {
+        let mut all = RunCounts::default();
+        let mut open: Vec<_> = self.scanner.parts().into_iter().map(|part| (part, Span::default())).collect();
+        while let Some((part, span)) = open.pop() {
+            for (part, found) in self.scanner.ask_all(part, Wanted::RunCounts(span)).await {
+                let Found::RunCounts(counts, rest) = found else { return Err(self.scanner.error(part.group, found)) };
+                for (key, count) in counts.0 {
+                    all.add(key, count);
+                }
+                open.extend(rest.map(|rest| (part, rest)));
+            }
+        }
+        Ok(all)
     }
 
     /// Returns the work of an entity. `None` if it is not in memory, or its leader does not say.

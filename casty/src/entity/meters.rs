@@ -9,7 +9,7 @@ use parking_lot::{Mutex, RwLock};
 use tokio::time::Instant;
 
 use crate::actor::blocking::{LONG_BLOCK, QUICK, QUICK_RUNS};
-use crate::actor::entity::{HandlerOutcome, HandlerTime};
+use crate::actor::entity::{HandlerOutcome, HandlerTime, RunEvent};
 use crate::base::meters::{Counter, Gauge, Histogram, describe_counter, describe_gauge, describe_seconds};
 use crate::base::{EntityId, StableMap, Tally, label, line};
 use crate::codec::tag;
@@ -21,6 +21,7 @@ const PASSIVATIONS: &str = "casty_entity_passivations_total";
 const QUEUED: &str = "casty_entity_queue_depth";
 const CALLS: &str = "casty_entity_calls_total";
 const DROPPED: &str = "casty_entity_dropped_errors_total";
+const RUNS: &str = "casty_flow_runs_total";
 const HANDLER: &str = "casty_entity_handler_seconds";
 const REPEATED: &str = "casty_requests_repeated_total";
 const UNKNOWN: &str = "casty_requests_unknown_total";
@@ -45,6 +46,8 @@ pub(crate) struct EntityMeters {
     queued: Gauge,
     /// By the address of the message's name, because comparing addresses is faster. A name can have several addresses.
     messages: RwLock<StableMap<usize, Arc<MessageMeters>>>,
+    /// The counters of each flow, in the order of [`RunEvent`].
+    runs: RwLock<StableMap<String, [Counter; 4]>>,
 }
 
 /// The metrics of one type of message. They have the label `message` too.
@@ -85,6 +88,7 @@ impl EntityMeters {
             crowded: passivations("full"),
             queued: Gauge::new(QUEUED, &labels),
             messages: RwLock::default(),
+            runs: RwLock::default(),
         }
     }
 
@@ -112,6 +116,24 @@ impl EntityMeters {
     /// Counts a handler that has deleted its entity.
     pub(super) fn deleted(&self) {
         self.deletes.increment(1);
+    }
+
+    /// Counts a run of the flow with this wire name.
+    pub(super) fn count_run(&self, flow: &str, event: RunEvent) {
+        if let Some(counters) = self.runs.read().get(flow) {
+            return counters[event as usize].increment(1);
+        }
+        let counter = |event: &'static str| {
+            let labels = [
+                ("system", Cow::from(self.system.clone())),
+                ("type", self.entity_type.clone().into()),
+                ("flow", flow.to_owned().into()),
+                ("event", event.into()),
+            ];
+            Counter::new(RUNS, &labels)
+        };
+        let counters = || ["begun", "ended", "undone", "stuck"].map(counter);
+        self.runs.write().entry(flow.to_owned()).or_insert_with(counters)[event as usize].increment(1);
     }
 
     /// Counts an entity that has left memory, with the messages that it has not handled.
@@ -319,5 +341,6 @@ fn describe() {
     describe_gauge(QUEUED, "Messages that wait for entities of this type, or are being handled.");
     describe_counter(CALLS, "Handler runs of entities, by outcome.");
     describe_counter(DROPPED, "Errors that handlers of reminders and posts have returned, and that no caller gets.");
+    describe_counter(RUNS, "Runs of flows that have begun, have ended, were undone, or have got stuck at a step.");
     describe_seconds(HANDLER, "How long handlers of entities run, without the commit.");
 }

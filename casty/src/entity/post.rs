@@ -1,9 +1,10 @@
-//! Posts, as a handler makes them.
+//! Posts, as a handler makes them, and the calls of flows.
 
 use super::EntityRef;
+use crate::actor::flow::{Call, Flow};
 use crate::actor::reminders::Addressee;
 use crate::actor::stored::{StoredMessage, When};
-use crate::actor::{Actor, Ctx, Handles, Registered, SentTo, WireMessage};
+use crate::actor::{Actor, Ctx, Handles, Registered, SentTo, WireMessage, WireReply};
 
 impl<A: Actor> Ctx<A> {
     /// Posts a message to an entity. The post is stored with the changes of the current handler, and changes its target once, however long
@@ -35,6 +36,22 @@ impl<A: Actor> Ctx<A> {
         M: WireMessage,
     {
         self.post_stored(Some((name.as_ref(), when)), addressee(to), StoredMessage::of::<M>(msg.into()));
+    }
+}
+
+impl<A: Actor> Flow<'_, A> {
+    /// Calls an entity. Its handler runs once, however long that takes, and the step returns what the handler returns.
+    ///
+    /// The call is a [post](Ctx::post), and so is its answer. Both entities handle other messages meanwhile, so an entity can also call
+    /// itself. If the handler panics, or has `retry_on_err` and returns an `Err`, it is tried again, and the flow is
+    /// [stuck](super::Entities::stuck) after a minute. Stopping a flow never interrupts a call.
+    pub fn call<B, M>(&mut self, to: &EntityRef<B>, msg: impl SentTo<B, Message = M>) -> Call<'_, B, B::Reply>
+    where
+        B: Registered + Handles<M, Reply: WireReply>,
+        M: WireMessage,
+    {
+        const { assert!(!B::REPLIES_LATER, "a flow cannot call a handler that returns a `Deferred` or a `ReplyStream`") };
+        self.call_entity::<B, M, B::Reply>((&to.entity_type, to.id()), &|| addressee(to), msg.into())
     }
 }
 

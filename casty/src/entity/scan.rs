@@ -8,11 +8,13 @@ use serde::{Deserialize, Serialize};
 
 use super::builds::Build;
 use super::protocol::Outcome;
-use super::table::{Committed, IdPage, IdRange, IndexPage, IndexRange, MapEnds, SharedState, StuckCount, StuckRow};
+use super::table::{
+    Committed, IdPage, IdRange, IndexPage, IndexRange, MapEnds, RunCounts, SeenRun, SharedState, StuckCount, StuckRow,
+};
 use super::types::TypeStatus;
 use super::{EntityTypes, SLOTS};
 use crate::actor::stored::millis;
-use crate::base::{BoxError, GroupId, SessionId, label, line};
+use crate::base::{BoxError, GroupId, SessionId, Span, label, line};
 use crate::codec::{decode, encode};
 
 /// The body of a scan.
@@ -36,6 +38,10 @@ pub(crate) enum Wanted {
     Index(IndexRange),
     /// Only nodes may ask for this. Level 2.
     MapEnds(String),
+    /// The runs of an entity. Only nodes may ask for this. Level 2.
+    Runs(String),
+    /// The numbers of runs in a span of the table. Only nodes may ask for this. Level 2.
+    RunCounts(Span),
 }
 
 /// The reply to a scan.
@@ -54,6 +60,9 @@ pub(crate) enum Found {
     /// The index lacks entities of the group.
     Building(Build),
     MapEnds(MapEnds),
+    Runs(Vec<SeenRun>),
+    /// Counts, and the span that they do not cover.
+    RunCounts(RunCounts, Option<Span>),
 }
 
 /// Returns the shard in the session of scans of a family.
@@ -67,7 +76,10 @@ pub(super) fn is_scan(session: SessionId) -> bool {
 
 /// Returns whether an encoded [`Query`] asks for the state of an entity.
 pub(super) fn reveals_state(query: &[u8]) -> bool {
-    matches!(decode(query), Ok(Query { wanted: Wanted::Entity(_) | Wanted::MapEnds(_), .. }))
+    matches!(
+        decode(query),
+        Ok(Query { wanted: Wanted::Entity(_) | Wanted::MapEnds(_) | Wanted::Runs(_) | Wanted::RunCounts(_), .. })
+    )
 }
 
 /// Answers an encoded [`Query`] from the committed rows. This may take milliseconds.
@@ -108,6 +120,12 @@ fn find(
         (None, Wanted::StuckCount) => Found::StuckCount(table.count_stuck(entity_type, millis(now))?),
         (None, Wanted::Entity(id)) => Found::Entity(table.look(entity_type, &id)?),
         (None, Wanted::MapEnds(id)) => Found::MapEnds(table.map_ends(entity_type, &id)?),
+        (None, Wanted::Runs(id)) => Found::Runs(table.runs(entity_type, &id)?),
+        (None, Wanted::RunCounts(span)) => {
+            let flows = if let TypeStatus::Known { run, .. } = types.get(entity_type) { run.flows() } else { &[] };
+            let (counts, rest) = table.count_runs(entity_type, flows, span)?;
+            Found::RunCounts(counts, rest)
+        }
         (None, Wanted::Index(range)) => match table.look_up(entity_type, &range)? {
             Some(page) => Found::Index(page),
             // The leader of a group without such entities need not know the type.

@@ -10,12 +10,12 @@ use super::handle::EntityPath;
 use super::listing::{GROUPS_AT_ONCE, Part, ScanError, Scanner};
 use super::orders::{REPAIR, Repair};
 use super::scan::{Found, Wanted};
-use super::table::{StuckCount, StuckRow};
+use super::table::{OF_RUN, StuckCount, StuckRow};
 use crate::actor::AskError;
 use crate::actor::stored::time_of;
 use crate::base::{EntityId, label, line, stable_hash_parts};
 
-/// A reminder or a post that has failed or is late, as [`Entities::stuck`](super::Entities::stuck) lists it. `Display` gives one line.
+/// A reminder, a post or a flow that has failed or is late, as [`Entities::stuck`](super::Entities::stuck) lists it. `Display` gives one line.
 ///
 /// casty keeps trying it: after a second at first, and at last every ten minutes. So it needs no repair once its cause is gone.
 #[derive(Clone)]
@@ -44,6 +44,12 @@ pub enum StuckKind {
         entity: EntityId,
         /// The number of posts that wait, including this one.
         posts: u32,
+    },
+    /// The run of a flow. [Discarding](Stuck::discard) it posts no undo.
+    #[non_exhaustive]
+    Flow {
+        /// The name of its reminder.
+        name: String,
     },
 }
 
@@ -90,10 +96,14 @@ async fn stuck_in(of: Scanner, part: Part, can_count: bool) -> Result<(Vec<Stuck
 
 impl Stuck {
     fn new(of: Scanner, mut row: StuckRow) -> Self {
+        let name = || String::from_utf8_lossy(&row.row.name).into_owned();
+        let flow = row.message.as_deref().and_then(|message| message.strip_prefix(OF_RUN)).map(str::to_owned);
         let kind = match row.target.take() {
             Some((entity_type, entity, posts)) => StuckKind::Post { entity_type, entity, posts },
-            None => StuckKind::Reminder { name: String::from_utf8_lossy(&row.row.name).into_owned() },
+            None if flow.is_some() => StuckKind::Flow { name: name() },
+            None => StuckKind::Reminder { name: name() },
         };
+        row.message = flow.or(row.message);
         Self { of, kind, row }
     }
 
@@ -120,7 +130,7 @@ impl Stuck {
         &self.row.row.entity
     }
 
-    /// Returns whether it is a reminder or a post.
+    /// Returns whether it is a reminder, a post or a flow.
     pub fn kind(&self) -> &StuckKind {
         &self.kind
     }
@@ -160,7 +170,7 @@ impl Stuck {
     }
 
     /// Removes it for good, so that the next post of its queue can follow. A reminder that repeats ends too. A new setting
-    /// that waits behind its open firing applies. An attempt that is under way may still succeed. It fails like [`retry`](Self::retry).
+    /// that waits behind its open firing applies. An attempt that is under way may still succeed. A flow ends **without its undos**. It fails like [`retry`](Self::retry).
     pub async fn discard(&self) -> Result<(), AskError> {
         self.repair(true).await
     }
@@ -183,6 +193,7 @@ impl fmt::Display for Stuck {
         write!(f, "{}/{}: ", label(&self.of.name), label(self.entity()))?;
         match &self.kind {
             StuckKind::Reminder { name } => write!(f, "the reminder `{}`", label(name))?,
+            StuckKind::Flow { name } => write!(f, "the flow `{}`", label(name))?,
             StuckKind::Post { entity_type, entity, posts } => {
                 write!(f, "post 1 of {posts} to {}/{}", label(entity_type), label(entity))?
             }

@@ -10,6 +10,7 @@ use tokio::time::timeout;
 
 use super::ClusterTopic;
 use super::inner::Inner;
+use crate::actor::flow::Flow;
 use crate::actor::registration::Outbound;
 use crate::actor::remote::{ClusterTopicError, NoEntity};
 use crate::actor::{Actor, ActorSystem, ByteTarget, Ctx, Env, FromId, Registered, Rejected, WireMessage};
@@ -89,6 +90,13 @@ impl<A: Actor> Ctx<A> {
     pub fn topic<M: WireMessage + Clone>(&self, name: &str) -> Result<ClusterTopic<M>, ClusterTopicError> {
         let node = self.env().node::<Inner>().ok_or(ClusterTopicError::NoNode)?;
         ClusterTopic::open(&node.hub, name)
+    }
+}
+
+impl<A: Actor> Flow<'_, A> {
+    /// Returns a reference to an entity, as [`Ctx::entity`] does. This is no step.
+    pub fn entity<B: Registered>(&self, entity_type: &str, id: impl Into<EntityId>) -> EntityRef<B> {
+        self.ctx().entity(entity_type, id)
     }
 }
 

@@ -79,6 +79,17 @@ impl Silent {
     fn fail(&mut self) {
         unreachable!("the reminder gets stuck");
     }
+
+    /// The entity `stuck` never gets past its step, and `undone` returns an `Err`.
+    #[message(flow, then = Self::ended)]
+    async fn walk(flow: &mut casty::durable::Flow<'_, Self>) -> Result<(), ()> {
+        let id = flow.id();
+        let result = if id.as_str() == "stuck" { Err("no answer") } else { Ok(()) };
+        flow.run("step", |_, _| std::future::ready(result)).await;
+        if id.as_str() == "undone" { Err(()) } else { Ok(()) }
+    }
+
+    fn ended(&mut self, _: Result<(), ()>) {}
 }
 
 /// Runs a test with a recorder of its own.
@@ -100,6 +111,25 @@ fn a_node_with_a_monitor_counts_stuck_work() {
         eventually(DEADLINE, "the reminder is counted", || {
             values.add(&snapshotter);
             values.get("casty_stuck_work") == Some(1.0)
+        })
+        .await;
+    });
+}
+
+#[test]
+fn runs_of_flows_are_counted() {
+    recorded(|snapshotter| async move {
+        let node = node(config(1, 1)).await;
+        ready(&node).await;
+        let silents = node.entities::<Silent>("silent").start().await.unwrap();
+        for id in ["first", "second", "undone", "stuck"] {
+            silents.entity(id).walk().await.unwrap();
+        }
+        let mut values = Values::default();
+        eventually(DEADLINE, "the runs are counted", || {
+            values.add(&snapshotter);
+            let count = |event| values.get(&format!("casty_flow_runs_total silent {}::Walk {event}", module_path!()));
+            ["begun", "ended", "undone", "stuck"].map(count) == [4.0, 2.0, 1.0, 1.0].map(Some)
         })
         .await;
     });

@@ -4,7 +4,7 @@ use std::io::{Write, stderr};
 use std::thread;
 use std::time::Duration;
 
-use casty::testkit::sim::{Faults, Scenario, Sim};
+use casty::testkit::sim::{FaultKind, Faults, Scenario, Sim};
 use casty_tests::thorough::repetitions;
 
 /// How many seeds begin between two lines of progress.
@@ -126,6 +126,14 @@ fn maps_and_indexes_stay_right_under_all_faults_and_deploys() {
     Sim::mixed().run(0..repetitions(1, 40), |scenario| scenario.maps_and_indexes(false));
     let sim = Sim::mixed_durable().lasting(Duration::from_secs(20));
     sim.run(0..repetitions(1, 40), |scenario| scenario.maps_and_indexes(true));
+}
+
+#[test]
+fn flows_stand_whole_or_not_at_all_under_all_faults_a_restore_and_a_rollback() {
+    let faults = Faults::with_disks().without(FaultKind::ClockDifference);
+    let sim = || Sim::mixed_durable().faults(faults.clone());
+    sim().restore().run(0..repetitions(1, 40), |scenario| scenario.flows(false));
+    sim().lasting(Duration::from_secs(12)).run(0..repetitions(1, 40), |scenario| scenario.flows(true));
 }
 
 #[test]

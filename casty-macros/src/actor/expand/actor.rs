@@ -5,6 +5,7 @@ use quote::{ToTokens, quote, quote_spanned};
 
 use super::{Names, handles};
 use crate::actor::deferred::Deferred;
+use crate::actor::flow::Flow;
 use crate::actor::handler::Handler;
 use crate::actor::hooks::{Hook, HookKind};
 use crate::actor::model::Model;
@@ -28,6 +29,7 @@ pub(super) fn actor(model: &Model, names: &Names<'_>) -> TokenStream {
     let dispatch = dispatch(model, names);
     let access = access(model, names);
     let message_name = message_name(model, names);
+    let flows = flows(model);
     let hooks = model.hooks.iter().map(|of| hook(of, at));
     let create = model.creates.then(|| {
         quote_spanned! {at=>
@@ -55,6 +57,7 @@ pub(super) fn actor(model: &Model, names: &Names<'_>) -> TokenStream {
             type Msg = #msg #ty_generics;
             type Handle<__T: #casty::Target<Self>> = #handle #handle_generics;
             const NAME: &'static str = #name;
+            #flows
             #dispatch
             #access
             #message_name
@@ -64,6 +67,17 @@ pub(super) fn actor(model: &Model, names: &Names<'_>) -> TokenStream {
         #from_id
         #watches
     }
+}
+
+/// Returns the list of the actor's flows, if it has any.
+fn flows(model: &Model) -> Option<TokenStream> {
+    let casty = Casty;
+    let flows = model.handlers.iter().filter_map(|Handler { flow, message, .. }| {
+        let steps = &flow.as_ref()?.steps;
+        Some(quote!(#casty::FlowOf::new::<#message>(&[#(#steps),*])))
+    });
+    let flows: Vec<_> = flows.collect();
+    (!flows.is_empty()).then(|| quote!(const __FLOWS: &'static [#casty::FlowOf] = &[#(#flows),*];))
 }
 
 /// Returns the methods that call the handlers. Handlers that are not `async` are called by a separate method, so that their
@@ -185,6 +199,18 @@ fn call(handler: &Handler) -> TokenStream {
     let casty = Casty.at(ident.span());
     // The handler may be an argument of a user's macro. `self` must still mean the receiver of the generated method.
     let receiver = syn::token::SelfValue(Span::call_site().located_at(ident.span()));
+    if let Some(Flow { then, output, .. }) = &handler.flow {
+        let flow = quote!(flow);
+        let at_output = Casty.at(*output);
+        let function = quote_spanned!(*output=> Self::#ident(#flow, #(#args),*));
+        let poll = quote_spanned!(*output=> #at_output::poll_flow(#function));
+        // Inside a closure, `then` does not decide the type of the result, so a mismatch is reported at `then`.
+        let then = match then {
+            Some(then) => quote!(|actor, result, ctx| #casty::Then::call(actor, result, ctx, #then)),
+            None => quote!(|_, _, _| ()),
+        };
+        return quote!(#casty::handle_flow(#receiver, ctx, msg, |#flow, msg| #poll, #then));
+    }
     let call = quote_spanned!(ident.span()=> Self::#ident(#receiver, #(#args),*));
     match (handler.is_async, handler.is_read) {
         (false, _) => call,

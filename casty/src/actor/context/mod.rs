@@ -264,6 +264,11 @@ impl<A: Actor> Ctx<A> {
         if let Home::Entity(entity) = &mut self.home { Some(&mut entity.ledger) } else { None }
     }
 
+    /// Returns the ledger of an actor that runs a flow.
+    pub(in crate::actor) fn flow_ledger(&mut self) -> &mut Ledger {
+        self.ledger().unwrap_or_else(|| unreachable!("only an entity runs a flow"))
+    }
+
     fn extras(&mut self) -> &mut Extras<A> {
         self.extras.get_or_insert_with(|| Box::new(Extras::new()))
     }

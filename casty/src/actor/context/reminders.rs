@@ -14,6 +14,7 @@ use super::{Ctx, Home};
 use crate::actor::cell::AnyCell;
 use crate::actor::entity::Ledger;
 use crate::actor::firings::{AnyMessage, Current, Firings};
+use crate::actor::flow::FlowOf;
 use crate::actor::registration::Outbound;
 use crate::actor::stored::{Action, StoredMessage, StoredPost, When, millis, time_of};
 use crate::actor::watch::Signal;
@@ -39,7 +40,7 @@ pub(crate) struct Addressee {
 }
 
 impl Addressee {
-    fn post(&self, message: StoredMessage) -> Result<StoredPost, String> {
+    pub(in crate::actor) fn post(&self, message: StoredMessage) -> Result<StoredPost, String> {
         self.route.refusal().map_or(Ok(()), Err)?;
         Ok(StoredPost {
             entity_type: self.entity_type.to_string(),
@@ -77,6 +78,8 @@ impl<A: Actor> Ctx<A> {
     /// setting applies, and so does one that is due when `on_start` runs. So `on_start` can set reminders each time. In an entity without
     /// state, they are stored with the first write that stores state.
     ///
+    /// The message of a [flow](crate::guide::flows) begins a run under this name. A new setting [stops](crate::guide::flows#stopping) that run.
+    ///
     /// If the reminder cannot be stored, the handler is undone, and its caller gets an error. A `&self` handler that calls this fails as if
     /// it had panicked. An actor that is no entity gets a timer. [The guide](crate::guide::durable#reminders) has examples and limits.
     pub fn remind<M: WireMessage>(&mut self, name: impl AsRef<str>, when: When, msg: impl SentTo<A, Message = M>)
@@ -84,6 +87,11 @@ impl<A: Actor> Ctx<A> {
         A: Handles<M>,
     {
         let message = StoredMessage::of::<M>(msg.into());
+        if FlowOf::has(A::__FLOWS, M::TAG)
+            && let Some(ledger) = self.ledger()
+        {
+            ledger.attempt(|ledger| ledger.check_flows());
+        }
         let body = message.as_ref().map(|message| message.body.clone()).unwrap_or_default();
         let fire = move || M::decode(&body).ok().map(|msg| A::wrap(msg, Port::none()));
         self.set_reminder(name.as_ref(), when, message.map(Action::Handle), Box::new(fire));
@@ -100,9 +108,12 @@ impl<A: Actor> Ctx<A> {
     }
 
     /// Removes a reminder, and cancels the future of its [`complete_later`](Self::complete_later). Returns whether it was set.
+    ///
+    /// If the reminder has begun a flow, that flow [stops](crate::guide::flows#stopping) at its next wait, and posts its undos.
     pub fn forget(&mut self, name: impl AsRef<str>) -> bool {
+        let now = self.now();
         match self.ledger() {
-            Some(ledger) => forget(ledger, name.as_ref()),
+            Some(ledger) => forget(ledger, name.as_ref(), now),
             None => self.extras().deferred().timers.forget(name.as_ref()),
         }
     }
@@ -244,8 +255,8 @@ fn complete(
     .boxed()
 }
 
-fn forget(ledger: &mut Ledger, name: &str) -> bool {
-    ledger.attempt(|ledger| ledger.forget(name)).unwrap_or(false)
+fn forget(ledger: &mut Ledger, name: &str, now: SystemTime) -> bool {
+    ledger.attempt(|ledger| ledger.forget(name, now)).unwrap_or(false)
 }
 
 /// If the table cannot be read, its node stops, and nothing that the handler does is committed.

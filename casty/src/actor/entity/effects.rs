@@ -31,11 +31,14 @@ impl CellTask {
         ended: std::thread::Result<()>,
     ) -> Result<(), HandlerError> {
         let ((reply, has_value), is_undone) = (self.core.take_reply(), self.instance.take_undo());
-        if let Some(error) = self.ledger().take_err() {
-            if error.retries {
-                return Err(HandlerError::Retried(error.text));
-            }
-            self.host.dropped_error(message, &self.scope.id, &error.text);
+        let is_called = self.is_called();
+        let error = self.ledger().take_err();
+        let is_err = error.is_some();
+        match error {
+            Some(error) if error.retries => return Err(HandlerError::Retried(error.text)),
+            // A flow gets the error of its call.
+            Some(error) if !is_called => self.host.dropped_error(message, &self.scope.id, &error.text),
+            _ => {}
         }
         if access == Access::Read && ended.is_ok() && self.is_deleted() {
             return Err(HandlerError::Failed(Failure::from_text(DELETE_IN_READ.to_owned())));
@@ -45,7 +48,11 @@ impl CellTask {
         }
         let reply = match (ended, reply) {
             (Err(panic), _) => return Err(HandlerError::Failed(Failure::from_panic(panic))),
-            (Ok(()), Some(_)) if self.is_of_runner() => Vec::new(),
+            (Ok(()), Some(SinkReply::Value(reply))) if is_called => {
+                self.answer_call(&reply, is_err).map_err(HandlerError::Refused)?;
+                Vec::new()
+            }
+            (Ok(()), Some(_)) if self.is_of_runner() && !is_called => Vec::new(),
             (Ok(()), Some(SinkReply::Value(reply))) => reply,
             (Ok(()), Some(SinkReply::TooDeep)) => {
                 return Err(HandlerError::Refused(Refusal::TooDeep { what: Payload::Reply }.to_string()));
@@ -70,11 +77,13 @@ impl CellTask {
             return self.undo(cause, access, Reply::Value(reply));
         }
         let sends = self.scope.take();
+        // The run of a deleted entity must not bring it back.
+        let access = if self.ledger().fires_deleted_run() { Access::Read } else { access };
         let write = match access {
             Access::Read if self.guard.is_none() => None,
             Access::Read => Some(self.seal(&reply, false).map(|_| self.next_write(None))?),
             Access::Write => {
-                let shows = has_value && !self.is_of_runner() || !sends.is_empty();
+                let shows = has_value && (is_called || !self.is_of_runner()) || !sends.is_empty();
                 let change = self.next_change(&reply, shows)?;
                 // An entity without persistent fields has no state that a write could store.
                 let exists = self.recorded.layout().fields.is_empty();
@@ -134,6 +143,7 @@ impl CellTask {
 
     /// Returns the next record of an entity that `exists` after it even if it has no state.
     fn next_write_of(&mut self, mut change: Option<Vec<u8>>, exists: bool) -> Write {
+        let is_changed = change.is_some();
         let has_state = change.as_ref().map_or(self.has_state, |change| change != DELETE);
         if has_state != self.has_state {
             self.set_has_state(has_state);
@@ -143,7 +153,7 @@ impl CellTask {
         }
         self.version += 1;
         let version = self.version;
-        let mut operations = self.ledger().take(version, exists || has_state);
+        let mut operations = self.ledger().take(version, exists || has_state, is_changed);
         if let Some(data) = &mut self.data {
             data.record(version, &mut operations);
         }

@@ -9,10 +9,11 @@ use super::ledger::{Consumed, Firing, Trigger};
 use super::life::CellTask;
 use super::{Cause, Reply, Undelivered};
 use crate::actor::env::CLOCK_TOLERANCE;
+use crate::actor::flow::FlowOf;
 use crate::actor::refusal::{KEY_REUSED, NOT_DUE};
 use crate::actor::stored::{
-    Action, Chain, FollowUp, Guard, KeyGuard, Number, Operation, PostGuard, ReminderGuard, Space, StoredMessage,
-    StoredPost, StoredReminder, StoredReply, millis, pack, unpack,
+    Action, Caller, Chain, FollowUp, Guard, KeyGuard, Number, Operation, PostGuard, ReminderGuard, RunRow, Space,
+    StoredMessage, StoredPost, StoredReminder, StoredReply, millis, pack, unpack,
 };
 use crate::actor::{Payload, Refusal};
 use crate::base::{BoxError, Lineage, RequestId, label};
@@ -42,18 +43,32 @@ pub(super) enum OpenGuard {
     Key(KeyGuard),
     /// That of a reminder or a post. The ledger has the operation that closes it.
     OfRunner,
+    /// That of a post with the call of a flow. The message has this tag.
+    Call {
+        caller: Caller,
+        tag: u32,
+    },
 }
 
 /// The result of checking a guard.
-enum Verdict {
+pub(super) enum Verdict {
     /// The guard does not hold, and this is the reply.
     Closed(Reply),
     /// The handler of this message runs. A runner's request has the operation that closes its guard.
-    Run { tag: u32, body: Bytes, closing: Option<Operation>, trigger: Trigger },
-    /// The reminder posts, or else deletes the entity. That needs no handler.
-    Act { closing: Operation, post: Option<StoredPost> },
+    Run { tag: u32, body: Bytes, closing: Option<Operation>, trigger: Trigger, caller: Option<Caller> },
+    /// The request needs no handler, and runs no hook.
+    Act { closing: Option<Operation>, act: Act },
     /// The entity is stored again for an index. That needs no handler either.
     Rewrite,
+}
+
+/// The effect of a request without a handler.
+pub(super) enum Act {
+    Post(StoredPost),
+    Delete,
+    /// Stores the value of a flow's step.
+    TakeAnswer(StoredMessage),
+    Nothing,
 }
 
 impl CellTask {
@@ -63,6 +78,7 @@ impl CellTask {
         // `on_start` may store state. It has waited, so that a late duplicate does not bring a deleted entity back.
         if !self.has_begun
             && let Ok(Verdict::Run { trigger, .. }) = &verdict
+            && (self.has_state || !matches!(trigger, Trigger::Flow(firing) if firing.is_deleted()))
         {
             // The post cannot be handled before `on_start` is, so the posts of that hook continue its chain.
             if let Trigger::Post(consumed) = trigger {
@@ -74,17 +90,17 @@ impl CellTask {
             (self.current, verdict) = (None, self.judge(&guard));
         }
         let reply = match verdict {
-            Ok(Verdict::Run { tag, body, closing, trigger }) => {
+            Ok(Verdict::Run { tag, body, closing, trigger, caller }) => {
                 match self.instance.push(request, lineage, tag, &body) {
                     Ok(()) => {
                         self.ledger().run_for(trigger);
                         if let Some(closing) = closing {
                             self.ledger().close_with(closing);
                         }
-                        self.guard = Some(Box::new(if let Guard::Key(key) = *guard {
-                            OpenGuard::Key(key)
-                        } else {
-                            OpenGuard::OfRunner
+                        self.guard = Some(Box::new(match (*guard, caller) {
+                            (Guard::Key(key), _) => OpenGuard::Key(key),
+                            (_, Some(caller)) => OpenGuard::Call { caller, tag },
+                            (_, None) => OpenGuard::OfRunner,
                         }));
                         // The next poll has a large stack, if the message needs one.
                         if self.core.deep.get() {
@@ -101,9 +117,9 @@ impl CellTask {
                     Err(_) => Reply::Full,
                 }
             }
-            Ok(Verdict::Act { closing, post }) => {
+            Ok(Verdict::Act { closing, act }) => {
                 self.taken += 1;
-                return self.act(cause, closing, post).await;
+                return self.act(cause, closing, act).await;
             }
             Ok(Verdict::Rewrite) => {
                 self.taken += 1;
@@ -118,12 +134,19 @@ impl CellTask {
         Ok(())
     }
 
-    /// Fires a reminder that has no handler.
-    async fn act(&mut self, cause: Cause, closing: Operation, post: Option<StoredPost>) -> Result<(), BoxError> {
-        let (now, is_deleted) = (self.core.env.now(), post.is_none());
+    /// Handles a request that has no handler.
+    async fn act(&mut self, cause: Cause, closing: Option<Operation>, act: Act) -> Result<(), BoxError> {
+        let now = self.core.env.now();
+        let is_deleted = matches!(act, Act::Delete);
         self.guard = Some(Box::new(OpenGuard::OfRunner));
-        self.ledger().close_with(closing);
-        post.into_iter().for_each(|post| _ = self.ledger().attempt(|ledger| ledger.post(post, now)));
+        if let Some(closing) = closing {
+            self.ledger().close_with(closing);
+        }
+        self.ledger().attempt(|ledger| match act {
+            Act::Post(post) => ledger.post(post, now),
+            Act::TakeAnswer(answer) => ledger.take_answer(&answer, now),
+            Act::Delete | Act::Nothing => Ok(()),
+        });
         match self.seal(&[], is_deleted).and_then(|_| is_deleted.then(|| self.deletion()).transpose()) {
             Ok(change) => {
                 let write = self.next_write(change);
@@ -182,7 +205,13 @@ impl CellTask {
         }
         let Some(row) = self.ledger().row(Space::Keys, key)? else {
             let id = self.ledger().id_of(&[b"key", key.as_bytes(), &fingerprint.to_le_bytes()]);
-            return Ok(Verdict::Run { tag: *tag, body: message.clone(), closing: None, trigger: Trigger::Key(id) });
+            return Ok(Verdict::Run {
+                tag: *tag,
+                body: message.clone(),
+                closing: None,
+                trigger: Trigger::Key(id),
+                caller: None,
+            });
         };
         let kept: StoredReply = unpack(&row.content).map_err(|error| error.to_string())?;
         Ok(Verdict::Closed(if kept.fingerprint != *fingerprint || !self.is_same_message(kept.tag, *tag) {
@@ -215,40 +244,44 @@ impl CellTask {
         (lowest..=highest).any(|version| tag_of_version(present.name, version) == first)
     }
 
-    fn judge_reminder(
-        &mut self,
-        ReminderGuard { name, number, result, .. }: &ReminderGuard,
-    ) -> Result<Verdict, String> {
+    fn judge_reminder(&mut self, guard: &ReminderGuard) -> Result<Verdict, String> {
+        let ReminderGuard { name, number, result, .. } = guard;
         let Some(row) = self.ledger().row(Space::Reminders, name)?.filter(|row| row.number == Some(*number)) else {
             return Ok(Verdict::Closed(Reply::Value(Vec::new())));
         };
+        if let Some(run) = row.run()? {
+            return self.judge_run(guard, run, row.failures);
+        }
         let (reminder, open) = row.reminder()?;
         let now = self.core.env.now();
         if result.is_none() && millis(now + 2 * CLOCK_TOLERANCE) < reminder.planned {
             return Err(NOT_DUE.to_owned());
         }
         let is_open = open.is_some();
-        let next = match open.and_then(|open| open.next) {
-            Some(next) => Some(next),
+        let setting = open.and_then(|open| open.next);
+        let next = match &setting {
+            Some(next) => Some(next.clone()),
             None => {
                 let planned = reminder.when.next(reminder.planned, millis(now))?;
                 planned.map(|planned| StoredReminder { planned, ..reminder.clone() })
             }
         };
-        let closing = match next {
-            Some(next) => Operation::put(Space::Reminders, name, next.planned, pack(&next)),
-            None => Operation::forget(name),
-        };
+        let closing = Operation::replace(name, next.as_ref());
         let message = match (result, &reminder.action) {
             (Some(message), _) | (None, Action::Handle(message)) => message.clone(),
-            (None, Action::Delete) => return Ok(Verdict::Act { closing, post: None }),
-            (None, Action::Post(post)) => return Ok(Verdict::Act { closing, post: Some(post.clone()) }),
+            (None, Action::Delete) => return Ok(Verdict::Act { closing: Some(closing), act: Act::Delete }),
+            (None, Action::Post(post)) => {
+                return Ok(Verdict::Act { closing: Some(closing), act: Act::Post(post.clone()) });
+            }
         };
         let is_result = result.is_some();
         // Another cluster can give a row the same number, and hardly at the same time.
         let parts: [&[u8]; 5] =
             [b"firing", name.as_bytes(), &bytes_of(*number), &reminder.planned.to_le_bytes(), &[is_result.into()]];
         let id = self.ledger().id_of(&parts);
+        if !is_result && FlowOf::has(self.instance.flows(), message.tag()) {
+            return self.begin_run(guard, RunRow::begin(id, &reminder, &message, setting), message);
+        }
         let firing = Firing { id, name: name.clone(), number: *number, reminder, is_open, is_result };
         self.runs(&message, closing, Trigger::Firing(Box::new(firing)))
     }
@@ -266,6 +299,12 @@ impl CellTask {
         {
             return Err("an earlier post is not handled".to_owned());
         }
+        if message.is_answer() {
+            return Ok(Verdict::Act {
+                closing: Some(Operation::Handled(*range)),
+                act: Act::TakeAnswer(message.clone()),
+            });
+        }
         let source = range.source;
         // Another cluster can give a post the same number, and hardly the same message too.
         let parts: [&[u8]; 5] =
@@ -282,7 +321,8 @@ impl CellTask {
 
     fn runs(&self, message: &StoredMessage, closing: Operation, trigger: Trigger) -> Result<Verdict, String> {
         let tag = message.tag_in(self.instance.name(), self.instance.messages())?;
-        Ok(Verdict::Run { tag, body: message.body.clone(), closing: Some(closing), trigger })
+        let (caller, body) = message.caller()?;
+        Ok(Verdict::Run { tag, body, closing: Some(closing), trigger, caller })
     }
 
     /// Returns the name of a message, and the format of its reply.
@@ -292,6 +332,13 @@ impl CellTask {
         message.map(|message| (message.name, Format::of(message.reply))).ok_or_else(unknown)
     }
 
+    /// Returns the schema of the reply to a message, unless these bytes would not read back.
+    pub(super) fn schema_of_stored_reply(&self, tag: u32, reply: &[u8]) -> Result<&'static str, String> {
+        let (name, format) = self.reply_format(tag)?;
+        format.verify_stored(name, reply).map_err(|error| Refusal::reason_to_encode(Payload::Reply, &error))?;
+        Ok(format.schema())
+    }
+
     /// Completes the operations of the record that has this reply, and returns their size.
     #[inline]
     pub(super) fn seal(&mut self, reply: &[u8], is_deleted: bool) -> Result<usize, HandlerError> {
@@ -299,14 +346,13 @@ impl CellTask {
             let closing = self.keep_reply(guard, reply).map_err(HandlerError::Refused)?;
             self.ledger().close_with(closing);
         }
-        Ok(self.ledger().seal(is_deleted)?)
+        Ok(self.instance.ledger().seal(is_deleted, &self.core.env)?)
     }
 
     fn keep_reply(&self, guard: &KeyGuard, reply: &[u8]) -> Result<Operation, String> {
         Refusal::check_size(Payload::Reply, reply.len(), KEYED_REPLY_BYTES_MAX)?;
-        let (name, format) = self.reply_format(guard.tag)?;
-        format.verify_stored(name, reply).map_err(|error| Refusal::reason_to_encode(Payload::Reply, &error))?;
-        let (schema, reply) = (format.schema().to_owned(), Bytes::copy_from_slice(reply));
+        let schema = self.schema_of_stored_reply(guard.tag, reply)?.to_owned();
+        let reply = Bytes::copy_from_slice(reply);
         let kept = StoredReply { tag: guard.tag, fingerprint: guard.fingerprint, schema, reply };
         // The keys of one second expire together, in one log entry.
         let due = (millis(self.core.env.now()) + guard.keep + 1).next_multiple_of(1_000);
@@ -315,7 +361,7 @@ impl CellTask {
 
     /// Returns whether a runner has sent the request whose handler runs. It wants no reply, but the cause of a failure.
     pub(super) fn is_of_runner(&self) -> bool {
-        matches!(self.guard.as_deref(), Some(OpenGuard::OfRunner))
+        matches!(self.guard.as_deref(), Some(OpenGuard::OfRunner | OpenGuard::Call { .. }))
     }
 }
 

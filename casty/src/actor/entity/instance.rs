@@ -11,6 +11,7 @@ use futures_util::future::BoxFuture;
 use super::guards::Guarded;
 use super::{Cause, Cell, Keep, Ledger, Undelivered};
 use crate::actor::context::Existence;
+use crate::actor::flow::FlowOf;
 use crate::actor::life::handle;
 use crate::actor::mailbox::Received;
 use crate::actor::registration::MessageOf;
@@ -64,6 +65,8 @@ pub(super) trait AnyInstance: Send {
     fn push(&mut self, request: RequestId, lineage: Lineage, tag: u32, body: &[u8]) -> Result<(), Undelivered>;
     /// Returns the messages that the actor handles.
     fn messages(&self) -> &'static [MessageOf];
+    /// Returns those of them that are flows.
+    fn flows(&self) -> &'static [FlowOf];
     /// Returns the entities that wait for the next fetched message, if there is one and it has no guard.
     fn peek(&self) -> Option<Callers>;
     /// Closes the mailbox. Returns the requests that will not be handled.
@@ -173,6 +176,10 @@ impl<A: Registered + FromId, K: Keep<A>> AnyInstance for Instance<A, K> {
 
     fn messages(&self) -> &'static [MessageOf] {
         A::MESSAGES
+    }
+
+    fn flows(&self) -> &'static [FlowOf] {
+        A::__FLOWS
     }
 
     fn peek(&self) -> Option<Callers> {

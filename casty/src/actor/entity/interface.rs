@@ -125,6 +125,9 @@ pub(crate) trait Host: Send + Sync + 'static {
     /// Counts a handler that has deleted the entity.
     fn deleted(&self) {}
 
+    /// Counts a run of the flow with this wire name.
+    fn count_run(&self, _flow: &'static str, _event: RunEvent) {}
+
     /// Returns the tag of the entity type.
     fn entity_type(&self) -> u32 {
         0
@@ -169,7 +172,13 @@ pub(crate) trait Rows: Send + Sync {
     /// Returns the names of an entity's reminders.
     fn reminders(&self, entity_type: u32, id: &EntityId) -> Result<BTreeSet<String>, String>;
 
+    /// Returns whether an entity of this type had a reminder when the region opened.
+    fn has_inherited_reminders(&self, entity_type: u32) -> bool;
+
     fn has_handled(&self, source: Source, number: Number) -> bool;
+
+    /// Returns the name of the entity type with this tag.
+    fn name_of(&self, entity_type: u32) -> Option<String>;
 
     /// Returns the shard of an entity, if it can get posts.
     fn shard_of(&self, entity_type: &str, id: &EntityId) -> Result<u32, String>;
@@ -199,11 +208,25 @@ pub(crate) enum Maker {
     FanOut,
 }
 
+/// What has happened to the run of a flow.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum RunEvent {
+    Begun,
+    /// It has returned no `Err`.
+    Ended,
+    /// It has returned an `Err` or has stopped, and has posted its undos.
+    Undone,
+    /// One of its steps has failed for the first time.
+    Stuck,
+}
+
 /// A row, as its cell sees it.
 pub(crate) struct Seen {
     /// `None` until it is committed.
     pub(crate) number: Option<Number>,
     pub(crate) due: u64,
+    /// How many attempts have failed.
+    pub(crate) failures: u16,
     pub(crate) content: Bytes,
 }
 

@@ -133,6 +133,7 @@ impl CellTask {
         } = parts;
         let scope = Arc::new(CellScope::new(id, first_hook, core.progress.clone()));
         let mut instance = create(Ledger::new(scope.clone(), host.clone()), route, system)?;
+        instance.ledger().may_have_waiters |= !instance.flows().is_empty();
         let layout = layout.unwrap_or(&Layout::NONE);
         let has_state = state.is_some();
         let declared = instance.declared();
@@ -299,6 +300,7 @@ impl CellTask {
     /// Runs the next handler and passes its effects to the region. Returns false if no message is left.
     async fn handle_next(&mut self) -> Result<bool, BoxError> {
         if !self.has_begun
+            && !self.ledger().fires_deleted_run()
             && let Some(callers) = self.instance.peek()
         {
             self.callers = callers;
@@ -418,7 +420,8 @@ impl CellTask {
         drop(maps);
         self.watch_state();
         self.host.report(Report::Restarted);
-        self.run_on_start(false).await
+        // The run of a deleted entity needs no `on_start`, which might store state.
+        if self.has_begun { self.run_on_start(false).await } else { Ok(()) }
     }
 
     /// Replaces a deleted actor by a new one. Its `on_start` may store state, so it waits for the next message, except in a singleton.

@@ -10,6 +10,7 @@ mod data;
 mod deep;
 mod effects;
 mod entries;
+mod flows;
 mod gate;
 mod guards;
 mod hooks;
@@ -38,8 +39,8 @@ use self::deep::Deep;
 pub(crate) use self::gate::HandlerGate;
 use self::instance::{Content, Instance, Item};
 pub(crate) use self::interface::{
-    Cause, CellHandle, CellParts, Completing, Delivery, HOOK_SHARD, Handled, Host, Maker, Reply, Report, Rows, Seen,
-    Write,
+    Cause, CellHandle, CellParts, Completing, Delivery, HOOK_SHARD, Handled, Host, Maker, Reply, Report, Rows,
+    RunEvent, Seen, Write,
 };
 pub use self::keep::{Fields, Keep, Nothing};
 pub(super) use self::ledger::Ledger;
@@ -48,6 +49,7 @@ pub use self::measured::HandlerTime;
 pub(super) use self::measured::Measured;
 pub(crate) use self::progress::Progress;
 pub(crate) use self::threads::HandlerThreads;
+use super::flow::FlowOf;
 use super::mailbox::{Mailbox, Overflow, Refused};
 use super::{Access, ActorSystem, ByteTarget, Env, Failure, FromId, Registered};
 use crate::actor::registration::Origin;
@@ -114,6 +116,12 @@ pub trait EntityType: Send + Sync {
     #[doc(hidden)]
     fn declared(&self) -> &'static Declared {
         &Declared::NONE
+    }
+
+    /// Returns the flows of the actor.
+    #[doc(hidden)]
+    fn flows(&self) -> &'static [FlowOf] {
+        &[]
     }
 
     /// Starts a cell. Its `on_start` runs later, in the task of the cell.
@@ -195,6 +203,10 @@ impl<A: Registered + FromId, K: Keep<A>> EntityType for Of<A, K> {
 
     fn declared(&self) -> &'static Declared {
         K::DECLARED
+    }
+
+    fn flows(&self) -> &'static [FlowOf] {
+        A::__FLOWS
     }
 
     fn activate(&self, spec: CellSpec) -> Result<Arc<dyn EntityCell>, BoxError> {

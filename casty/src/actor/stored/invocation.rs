@@ -18,6 +18,11 @@ impl InvocationId {
         // The version 8 and the variant of RFC 9562.
         Self(half(b"high") & !0xf000 | 0x8000, half(b"low") >> 2 | 1 << 63)
     }
+
+    /// Returns the id of the step at this place, in the run of a flow that has this id.
+    pub(crate) fn of_step(self, place: u16) -> Self {
+        Self::of(&[b"step", &self.0.to_le_bytes(), &self.1.to_le_bytes(), &place.to_le_bytes()])
+    }
 }
 
 impl fmt::Display for InvocationId {

@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::actor::registration::MessageOf;
 use crate::actor::{Payload, Refusal, WireMessage};
-use crate::base::{label, line};
+use crate::base::{label, line, stable_hash_parts};
 use crate::codec::{EncodeError, Format, Shape, buffer, stack, tag_of_version};
 
 /// The cause of a missing handler ends with these words, also in the rows of earlier releases.
@@ -43,7 +43,12 @@ impl StoredMessage {
 
     /// Returns the wire tag of the message in its version.
     pub(crate) fn tag(&self) -> u32 {
-        tag_of_version(&self.name, self.version)
+        tag_of_version(self.wire_name(), self.version)
+    }
+
+    /// Returns a hash of all its parts.
+    pub(crate) fn fingerprint(&self) -> u64 {
+        stable_hash_parts(&[self.name.as_bytes(), &self.version.to_le_bytes(), self.schema.as_bytes(), &self.body])
     }
 
     /// Returns the part of a failure's cause that names a missing handler, if that is the cause.
@@ -53,7 +58,10 @@ impl StoredMessage {
 
     /// Returns the tag of the message, if an actor with these messages can read it. The error says what its program lacks.
     pub(crate) fn tag_in(&self, actor: &str, messages: &[MessageOf]) -> Result<u32, String> {
-        let (name, version, tag) = (label(&self.name), self.version, self.tag());
+        let name = self.wire_name();
+        let name = label(&name);
+        let version = self.version;
+        let tag = self.tag();
         let Some(message) = messages.iter().find(|message| message.tag == tag) else {
             return Err(format!(
                 "`{actor}` has no handler for `{name}` of version {version}; deploy a program with it, and keep it{KEEP_THE_HANDLER}"

@@ -1,21 +1,24 @@
-//! Reminders, keys, posts, the entries of maps and indexed values, which an entity stores beside its state.
+//! Reminders, keys, posts, flows, the entries of maps and indexed values, which an entity stores beside its state.
 //!
 //! Each of them is a row of the entity. [Operations](Operation) change these rows, and are committed with the record of their handler.
 //! A request with a [guard](Guard) runs only while the guard holds, and its record closes the guard. So it changes its entity once.
 //!
 //! Logs and tables have the encoding of these types. Variants and fields must keep their order.
 
+mod call;
 #[cfg(feature = "cron")]
 mod cron;
 mod guard;
 mod invocation;
 mod message;
+mod run;
 mod when;
 
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+pub(crate) use self::call::{Answer, Caller, StepAddress};
 #[cfg(feature = "cron")]
 pub use self::cron::CronError;
 pub(crate) use self::guard::{
@@ -23,6 +26,7 @@ pub(crate) use self::guard::{
 };
 pub use self::invocation::InvocationId;
 pub(crate) use self::message::StoredMessage;
+pub(crate) use self::run::{Entry, Kind, OpenStep, RunRow, StepName, Stop, page_name};
 pub use self::when::When;
 pub(crate) use self::when::{millis, time_of};
 use crate::base::{EntityId, stable_hash_parts};
@@ -42,6 +46,8 @@ pub(crate) enum Space {
     Dropped,
     /// The [`Indexed`] values of an entity, in one row with an empty name.
     Indexed,
+    /// The pages of the journals of flows. Each name is a [`page_name`]. They are removed together with their run.
+    Steps,
 }
 
 /// Tells a row from all earlier ones of its name. The numbers of a group only grow, in the order of its log.
@@ -110,6 +116,11 @@ impl Operation {
 
     pub(crate) fn amend(name: &str, content: Bytes) -> Self {
         Self::Amend { name: name.to_owned().into(), content }
+    }
+
+    /// Returns the operation that gives a reminder its next setting, or removes it.
+    pub(crate) fn replace(name: &str, next: Option<&StoredReminder>) -> Self {
+        next.map_or_else(|| Self::forget(name), |next| Self::put(Space::Reminders, name, next.planned, pack(next)))
     }
 
     pub(crate) fn forget(name: impl AsRef<[u8]>) -> Self {
@@ -255,6 +266,9 @@ const PLAIN: u8 = 0;
 /// The first byte of a content whose value is followed by an [`OpenFiring`] or a [`Chain`].
 const EXTENDED: u8 = 1;
 
+/// The first byte of a [`RunRow`].
+const RUNNING: u8 = 2;
+
 /// Encodes the content of a row.
 pub(crate) fn pack(content: &impl Serialize) -> Bytes {
     pack_with(content, None::<&()>)
@@ -281,13 +295,16 @@ pub(crate) fn unpack_with<T: DeserializeOwned, E: DeserializeOwned>(
     content: &[u8],
 ) -> Result<(T, Option<E>), DecodeError> {
     let (value, rest) = unpack_first(content)?;
-    Ok((value, rest.map(decode).transpose()?))
+    // A run continues after the part that it shares with an open firing.
+    let is_run = RunRow::is_in(content);
+    let extension = rest.map(|rest| if is_run { decode_prefix(rest).map(|(it, _)| it) } else { decode(rest) });
+    Ok((value, extension.transpose()?))
 }
 
 fn unpack_first<T: DeserializeOwned>(content: &[u8]) -> Result<(T, Option<&[u8]>), DecodeError> {
     match content.split_first() {
         Some((&PLAIN, rest)) => Ok((decode(rest)?, None)),
-        Some((&EXTENDED, rest)) => decode_prefix(rest).map(|(value, length)| (value, rest.get(length..))),
+        Some((&(EXTENDED | RUNNING), rest)) => decode_prefix(rest).map(|(value, length)| (value, rest.get(length..))),
         _ => Err(DecodeError::Malformed { of: "a row", bytes: content.len(), why: "its format is unknown".to_owned() }),
     }
 }

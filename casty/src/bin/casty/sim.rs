@@ -6,7 +6,7 @@ use std::sync::mpsc::channel;
 use std::time::{Duration, Instant};
 use std::{io, iter, thread};
 
-use casty::testkit::sim::{Failure, Faults, Passed, Scenario, Sim};
+use casty::testkit::sim::{Failure, FaultKind, Faults, Passed, Scenario, Sim};
 use clap::{Args, ValueEnum};
 use indicatif::{ProgressBar, ProgressStyle};
 
@@ -74,6 +74,8 @@ enum Kind {
     Deploy,
     /// Maps and indexes among faults of seconds: with an odd seed through four deploys, and with every third other one through a restore
     Data,
+    /// Flows among faults of seconds: with an odd seed through a deploy and its undo, and with every third other one through a restore
+    Flows,
 }
 
 impl Kind {
@@ -84,6 +86,7 @@ impl Kind {
             4 => Self::Rush,
             13 | 15 => Self::Deploy,
             5 | 10 => Self::Data,
+            1 | 16 => Self::Flows,
             6 => Self::Restore,
             8 => Self::Long,
             _ => Self::Short,
@@ -210,6 +213,14 @@ impl Options {
                 let sim = if deploys { sim.lasting(Duration::from_secs(self.lasting.saturating_mul(3))) } else { sim };
                 let sim = if seed.is_multiple_of(6) { sim.restore() } else { sim };
                 sim.run_one(seed, |scenario| scenario.maps_and_indexes(deploys))
+            }
+            Kind::Flows => {
+                let deploys = !seed.is_multiple_of(2);
+                let faults = if self.durable { Faults::with_disks() } else { Faults::all() };
+                let sim = sim.faults(faults.without(FaultKind::ClockDifference));
+                let sim = if deploys { sim.lasting(Duration::from_secs(self.lasting.saturating_mul(2))) } else { sim };
+                let sim = if seed.is_multiple_of(6) { sim.restore() } else { sim };
+                sim.run_one(seed, |scenario| scenario.flows(deploys))
             }
         }
     }

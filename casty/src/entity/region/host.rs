@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use super::open::{CellKey, Input, Requests, Started, Starting, Surroundings};
 use super::{Region, RegionParts};
-use crate::actor::entity::{CellParts, HOOK_SHARD, HandlerGate, HandlerOutcome, HandlerTime, Host, Report, Rows};
+use crate::actor::entity::{
+    CellParts, HOOK_SHARD, HandlerGate, HandlerOutcome, HandlerTime, Host, Report, Rows, RunEvent,
+};
 use crate::actor::stored::{Action, Space, StoredReminder, millis, unpack};
 use crate::base::{BoxError, EntityId, Level, NodeKey, RequestId, SessionId, stable_hash_parts};
 use crate::entity::handle::EntityPath;
@@ -208,6 +210,10 @@ impl Host for CellHost {
 
     fn deleted(&self) {
         self.meters.deleted();
+    }
+
+    fn count_run(&self, flow: &'static str, event: RunEvent) {
+        self.meters.count_run(flow, event);
     }
 
     fn entity_type(&self) -> u32 {

@@ -124,6 +124,11 @@ impl Core {
         self.posts.len()
     }
 
+    /// Returns the entity types that have had reminders.
+    pub(super) fn reminded_types(&self) -> Vec<u32> {
+        self.reminders.types()
+    }
+
     /// Returns the number of dropped maps whose entries may still be stored.
     pub(super) fn dropped_maps(&self) -> usize {
         self.drops.len()
@@ -148,12 +153,13 @@ impl Core {
                 // The outbox has counted it since its handler ended.
                 Space::Posts => _ = self.posts.add(name, &row, false, turn)?,
                 Space::Dropped => self.drops.dropped(),
-                Space::Entries | Space::Indexed => {}
+                Space::Entries | Space::Indexed | Space::Steps => {}
             },
             Input::Removed(name) => self.reminders.changed(&name, None, turn)?,
             Input::Moved(step) => match step.row.space {
                 Space::Reminders => self.reminders.moved(&step, turn)?,
                 Space::Keys => self.keys.removed(),
+                Space::Steps => {}
                 Space::Entries | Space::Dropped | Space::Indexed => self.drops.removed(step.row.space),
                 Space::Posts => {
                     if let Some(claim) = self.posts.moved(&step, turn)? {

@@ -6,6 +6,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::turn::Turn;
+use crate::actor::entity::RunEvent;
 use crate::actor::stored::Space;
 use crate::base::meters::{Counter, Gauge, Histogram, describe_counter, describe_gauge, describe_seconds};
 use crate::base::{GroupId, label, line};
@@ -22,6 +23,7 @@ const EXPIRED: &str = "casty_keys_expired_total";
 const FAILURE_LOG_PERIOD: Duration = Duration::from_secs(10);
 
 pub(super) struct RunnerMeters {
+    system: String,
     group: GroupId,
     /// Of reminders, and of posts.
     attempts: [Counter; 2],
@@ -57,6 +59,7 @@ impl RunnerMeters {
         let expired = Counter::new(EXPIRED, &labels);
         let outbox = Gauge::new(OUTBOX, &labels);
         Self {
+            system: system.to_owned(),
             group,
             attempts: by_kind(ATTEMPTS),
             failures: by_kind(FAILURES),
@@ -95,6 +98,11 @@ impl RunnerMeters {
         }
         for (row, _) in &turn.failures {
             self.failures[kind(row.space)].increment(1);
+        }
+        for (entity_type, flow) in &turn.stuck_runs {
+            if let Some(name) = types.name(*entity_type) {
+                types.meters(&self.system, &name).count_run(flow, RunEvent::Stuck);
+            }
         }
         for millis in &turn.delays {
             self.delay.record(*millis as f64 / 1e3);

@@ -24,7 +24,7 @@ mod turn;
 
 use std::collections::BTreeSet;
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use parking_lot::Mutex;
@@ -78,6 +78,8 @@ pub(super) struct Shared {
     types: EntityTypes,
     outbox: Arc<Mutex<Outbox>>,
     crowding: Arc<Crowding>,
+    /// The entity types that had reminders when the runner started.
+    reminded: OnceLock<Vec<u32>>,
     events: mpsc::UnboundedSender<Event>,
 }
 
@@ -90,6 +92,7 @@ impl Runner {
             types: parts.types.clone(),
             outbox: Arc::new(Mutex::new(Outbox::new(parts.router.settings.outbox_posts))),
             crowding: parts.crowding.clone(),
+            reminded: OnceLock::new(),
             events,
         });
         let task = spawn_boxed(Task::new(parts.clone(), shared.clone())?.run(received));
@@ -137,6 +140,7 @@ impl Rows for Shared {
         Ok(row.map_err(unreadable)?.map(|row| Seen {
             number: Some(row.number),
             due: row.timing.due,
+            failures: row.timing.failed,
             content: row.content,
         }))
     }
@@ -167,6 +171,14 @@ impl Rows for Shared {
         };
         self.table.visit_keys(&prefix, &mut add).map_err(unreadable)?;
         Ok(names)
+    }
+
+    fn has_inherited_reminders(&self, entity_type: u32) -> bool {
+        self.reminded.get().is_none_or(|types| types.contains(&entity_type))
+    }
+
+    fn name_of(&self, entity_type: u32) -> Option<String> {
+        self.types.name(entity_type)
     }
 
     fn has_handled(&self, source: Source, number: Number) -> bool {

@@ -10,7 +10,7 @@ use super::places::Places;
 use super::sweep::Sweep;
 use super::turn::{Call, Failed, REMINDER_WAITS, Request, Setback, Turn};
 use crate::actor::entity::Completing;
-use crate::actor::stored::{Number, REMINDER, ReminderGuard, Space, StoredMessage, StoredReminder};
+use crate::actor::stored::{Number, REMINDER, ReminderGuard, RunRow, Space, StoredMessage, StoredReminder};
 use crate::base::{EntityId, StableMap};
 use crate::codec::encode;
 use crate::entity::table::{EntityRow, Move, RowName, SharedState, Timing, rows_prefix};
@@ -133,6 +133,10 @@ impl Reminders {
             self.turns.push_back(entity_type);
             Lane { agenda: Agenda::of_reminders(entity_type), has_called: false }
         })
+    }
+
+    pub(super) fn types(&self) -> Vec<u32> {
+        self.turns.iter().copied().collect()
     }
 
     /// Returns whether no handler and no future of a firing runs, and no result waits.
@@ -410,6 +414,11 @@ fn ask(opening: (u64, u64), row: &RowName, firing: &Firing, turn: &mut Turn<'_>)
 }
 
 fn fail(row: &RowName, firing: &mut Firing, stored: &EntityRow, failure: Failed, turn: &mut Turn<'_>) {
+    if stored.timing.failed == 0
+        && let Ok(Some(run)) = RunRow::of(&stored.content)
+    {
+        turn.stuck_runs.push((row.entity_type, run.flow().0.to_owned()));
+    }
     firing.phase = Phase::Moving(turn.fail(row.clone(), stored.number, stored.timing, failure));
     firing.unmarked = None;
 }

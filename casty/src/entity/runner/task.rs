@@ -77,6 +77,7 @@ impl Task {
         };
         let started_at = millis(router.env().now());
         let core = Core::new(&setting, shared.outbox.clone(), &Turn::new(started_at, 0, &parts.table))?;
+        shared.reminded.get_or_init(|| core.reminded_types());
         let meters = RunnerMeters::new(router.env().system(), group);
         Ok(Self {
             parts,
@@ -199,7 +200,7 @@ impl Task {
                 Step::Complete { .. } => continue,
             };
             // The runner has nothing to do for these rows, and they are the most frequent ones.
-            if matches!(operation.row(), Some((Space::Entries | Space::Indexed, ..))) {
+            if matches!(operation.row(), Some((Space::Entries | Space::Indexed | Space::Steps, ..))) {
                 continue;
             }
             let Some(record) = record else { continue };

@@ -52,6 +52,8 @@ pub(super) struct Turn<'a> {
     pub(super) calls: Vec<Call>,
     /// The attempts that have failed.
     pub(super) failures: Vec<(RowName, String)>,
+    /// The entity type and the flow of each run whose step has failed for the first time.
+    pub(super) stuck_runs: Vec<(u32, String)>,
     /// For each reminder that is tried for the first time: how many milliseconds it is late.
     pub(super) delays: Vec<u64>,
 }
@@ -133,6 +135,7 @@ impl<'a> Turn<'a> {
             requests: Vec::new(),
             calls: Vec::new(),
             failures: Vec::new(),
+            stuck_runs: Vec::new(),
             delays: Vec::new(),
         }
     }

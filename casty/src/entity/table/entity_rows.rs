@@ -14,7 +14,9 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::{GroupState, SharedState};
-use crate::actor::stored::{Number, OpenFiring, Operation, Space, StoredReminder, pack, unpack_with};
+use crate::actor::stored::{
+    Number, OpenFiring, Operation, RunRow, Space, StoredReminder, pack, page_name, unpack_with,
+};
 use crate::base::{Direction, EntityId, Page, RangeScan, Span, bucket_of};
 use crate::codec::plain::{Cursor, put_bytes, put_number};
 use crate::state::MAP_PAGE_BYTES_MAX;
@@ -78,6 +80,7 @@ const fn letter(space: Space) -> u8 {
         Space::Entries => b'm',
         Space::Dropped => b'd',
         Space::Indexed => b'j',
+        Space::Steps => b'f',
     }
 }
 
@@ -119,6 +122,11 @@ impl RowName {
         let rest: [&[u8]; 5] = [&entity_type, id.as_bytes(), &[END_OF_ID], &self.name, &[bucket]];
         prefix.iter().chain(&rest).for_each(|part| key.extend_from_slice(part));
         key
+    }
+
+    /// Returns the address of a page of the run that has this row.
+    pub(super) fn page(&self, name: Vec<u8>) -> Self {
+        Self { space: Space::Steps, entity_type: self.entity_type, entity: self.entity.clone(), name: name.into() }
     }
 
     pub(crate) fn bucket(&self) -> u8 {
@@ -211,7 +219,13 @@ impl GroupState {
         }
         match operation {
             // These have no order rows, so the old row is not read.
-            Operation::Put { space: space @ (Space::Entries | Space::Indexed), name, number, content, .. } => {
+            Operation::Put {
+                space: space @ (Space::Entries | Space::Indexed | Space::Steps),
+                name,
+                number,
+                content,
+                ..
+            } => {
                 let row = EntityRow {
                     number: *number,
                     timing: Timing::default(),
@@ -260,7 +274,13 @@ impl GroupState {
         let key = name.key();
         let old = EntityRow::read(&*self.rows, &key)?;
         let old_order = old.as_ref().and_then(|old| name.order_key(old.timing));
+        let is_run = |row: &EntityRow| name.space == Space::Reminders && RunRow::is_in(&row.content);
+        let old_run = old.as_ref().filter(|old| is_run(old)).map(|old| old.content.clone());
         let Some(new) = change(old) else { return Ok(()) };
+        // A run follows another one only after a plain reminder.
+        if let Some(ended) = old_run.filter(|_| !new.as_ref().is_some_and(is_run)) {
+            self.remove_pages(name, &ended)?;
+        }
         let (value, order) = (new.as_ref().map(EntityRow::encode), new.and_then(|new| name.order_key(new.timing)));
         let row = value.as_ref().map_or(Change::Delete(&key), |value| Change::Put(&key, value));
         let orders = old_order
@@ -269,6 +289,16 @@ impl GroupState {
             .into_iter()
             .chain(order.as_deref().map(|key| Change::Put(key, &[])));
         self.rows.write(&orders.chain([row]).collect::<Vec<_>>())
+    }
+
+    /// Removes the pages of the run that had this row.
+    fn remove_pages(&self, name: &RowName, content: &[u8]) -> io::Result<()> {
+        // All replicas skip a malformed run alike.
+        let pages = RunRow::of(content).ok().flatten().map_or(0, |run| run.pages);
+        for page in 0..pages {
+            self.rows.write(&[Change::Delete(&name.page(page_name(&name.name, page)).key())])?;
+        }
+        Ok(())
     }
 
     /// Fails unless each reminder and each key has its order row, and there are no other order rows.

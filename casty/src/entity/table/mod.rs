@@ -15,6 +15,7 @@ mod maps;
 mod record;
 mod replay;
 mod row;
+mod runs;
 mod snapshot;
 mod split;
 mod state;
@@ -37,7 +38,8 @@ pub(crate) use record::{
 pub(crate) use replay::Replay;
 use row::describe_row;
 pub(crate) use row::{Row, RowInfo};
+pub(crate) use runs::{Place, RunCount, RunCounts, SeenRun};
 pub(crate) use split::Child;
 pub(crate) use state::{BatchOutcome, GroupState, SharedState};
-pub(crate) use stuck::{StuckCount, StuckRow};
+pub(crate) use stuck::{OF_RUN, StuckCount, StuckRow};
 pub(crate) use versions::VersionCounts;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::{EntityRow, RowName, SharedState, Timing, due_of, order_prefix, rows_prefix};
-use crate::actor::stored::{Action, Number, Space, StoredPost, StoredReminder, unpack};
+use crate::actor::stored::{Action, Kind, Number, RunRow, Space, StoredPost, StoredReminder, unpack};
 use crate::base::{EntityId, StableMap};
 
 /// The most reminders, and the most posts, that a group lists.
@@ -21,13 +21,16 @@ const STUCK_AFTER: Duration = Duration::from_secs(60);
 /// No failure delays a row for longer. Later rows need not be read.
 const HORIZON: Duration = Duration::from_secs(2 * 3_600);
 
+/// Marks the message of a run. No wire name has a space.
+pub(crate) const OF_RUN: &str = "flow ";
+
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StuckRow {
     pub(crate) row: RowName,
     pub(crate) number: Number,
     /// For a post: the type and the id of its target, and the number of posts in its queue.
     pub(crate) target: Option<(String, EntityId, u32)>,
-    /// The wire name of the message.
+    /// The wire name of the message. That of a run begins with [`OF_RUN`], because earlier clients know no other field.
     pub(crate) message: Option<String>,
     /// When it was due first, in milliseconds.
     pub(crate) since: u64,
@@ -91,11 +94,16 @@ impl SharedState {
                     self.entity_row(&row)?.filter(|it| it.timing == timing)
             {
                 let StoredReminder { planned, action, .. } = unpack(&content).map_err(io::Error::other)?;
+                let run = RunRow::of(&content).map_err(io::Error::other)?;
+                let since = run.as_ref().and_then(|run| run.open.as_ref().filter(|open| open.kind == Kind::Call));
+                // The row of a call is due only when the call is already late.
+                let since = since.map_or(planned, |call| call.since);
                 let message = match action {
+                    Action::Handle(message) if run.is_some() => Some([OF_RUN, &message.name].concat()),
                     Action::Handle(message) | Action::Post(StoredPost { message, .. }) => Some(message.name),
                     Action::Delete => None,
                 };
-                stuck.push(StuckRow { row, number, target: None, message, since: planned, timing, why });
+                stuck.push(StuckRow { row, number, target: None, message, since, timing, why });
             }
             Ok(stuck.len() < STUCK_ROWS_MAX && due_of(key) < now + HORIZON.as_millis() as u64)
         })?;
@@ -112,7 +120,8 @@ impl SharedState {
             let Some(EntityRow { number, timing, why, content }) = self.entity_row(&row)? else { return Ok(true) };
             let post: StoredPost = unpack(&content).map_err(io::Error::other)?;
             let place = *queues.entry((row.entity.clone(), post.target())).or_insert_with(|| {
-                let (target, message) = (Some((post.entity_type, post.entity, 0)), Some(post.message.name));
+                let message = Some(post.message.wire_name().to_owned());
+                let target = Some((post.entity_type, post.entity, 0));
                 count += usize::from(is_stuck(timing, now));
                 let is_listed = is_stuck(timing, now) && stuck.len() < STUCK_ROWS_MAX;
                 stuck.extend(is_listed.then_some(StuckRow {

@@ -10,8 +10,9 @@ use super::whole::{check_body, check_round_trip, encoded};
 use crate::actor::Access;
 use crate::actor::remote::Address;
 use crate::actor::stored::{
-    Action, Chain, FollowUp, KeyGuard, Number, OpenFiring, Operation, PostGuard, PostRange, ReminderGuard, Source,
-    Space, StoredMessage, StoredPost, StoredReminder, StoredReply, When,
+    self, Action, Answer, Chain, Entry, FollowUp, InvocationId, KeyGuard, Kind, Number, OpenFiring, OpenStep,
+    Operation, PostGuard, PostRange, ReminderGuard, RunRow, Source, Space, StepAddress, StepName, Stop, StoredMessage,
+    StoredPost, StoredReminder, StoredReply, When,
 };
 use crate::base::{Caller, GroupId, Level, Lineage, NodeKey, RequestId, SessionId, SmallBytes, TraceContext};
 use crate::base::{Direction, Span};
@@ -22,6 +23,7 @@ use crate::entity::scan::{Found, Query, Wanted};
 use crate::entity::table::StuckCount;
 use crate::entity::table::{Committed, IdPage, IdRange, RowName, StuckRow, Timing};
 use crate::entity::table::{IndexPage, IndexRange, MapEnds};
+use crate::entity::table::{Place, RunCount, RunCounts, SeenRun};
 use crate::entity::{ActorOutline, AnnouncedProgram, Outline};
 use crate::entity::{
     Announcement, Call, Declaration, Leading, Outcome, RegionMessage, Request, RouterMessage, TypeNeeds,
@@ -87,6 +89,19 @@ pub fn guard(bytes: &[u8]) -> bool {
         Some((9, body)) => check::<(StoredReminder, OpenFiring)>(body),
         Some((11, body)) => check::<Operation>(body),
         Some((10, body)) => check::<(StoredPost, Chain)>(body),
+        Some((12, body)) => {
+            // An operator's request reads the journal of a run.
+            if let Ok(run) = decode::<RunRow>(body) {
+                drop((run.message(&run.tail), Entry::all(&run.tail).count()));
+            }
+            check::<RunRow>(body)
+        }
+        Some((13, body)) => {
+            if let Ok(message) = decode::<StoredMessage>(body) {
+                drop((message.caller(), message.answer()));
+            }
+            check::<StoredMessage>(body)
+        }
         Some((7, body)) => check::<Option<Activity>>(body),
         _ => false,
     }
@@ -205,6 +220,8 @@ pub(super) fn queries() -> Vec<Vec<u8>> {
             counts: false,
         }),
         Wanted::MapEnds("alice".to_owned()),
+        Wanted::Runs("alice".to_owned()),
+        Wanted::RunCounts(span()),
     ]
     .map(|wanted| encoded(&Query { shards: 7, wanted }))
     .into()
@@ -228,7 +245,16 @@ pub(super) fn guards() -> Vec<Vec<u8>> {
     let reminder = |when, action| encoded(&(5_u8, StoredReminder { when, planned: 1 << 40, action }));
     let chain = Chain { origin: 1 << 60, fan_outs: 2 };
     let deletion = |planned| StoredReminder { when: When::now(), planned, action: Action::Delete };
+    let step = StepAddress { name: name.clone(), run: InvocationId::of(&[]), place: 300 };
+    let caller = stored::Caller { entity_type: "order".to_owned(), entity: "ann".into(), step: step.clone() };
+    let mut run = RunRow::begin(step.run, &deletion(1 << 40), &message, Some(deletion(1 << 41)));
+    run.add(&Entry { step: StepName::new(Kind::With, "with"), is_err: false, schema: b"u8", value: &[7] });
+    run.open = Some(open_call());
+    run.stop = Some(Stop::Deleted);
     vec![
+        encoded(&(12_u8, run)),
+        encoded(&(13_u8, message.clone().called_by(&caller))),
+        encoded(&(13_u8, StoredMessage::answering(&Answer { step, is_err: true }, "u8", &[7]))),
         encoded(&(
             8_u8,
             PostGuard { range, behind: None, message: message.clone() },
@@ -250,6 +276,22 @@ pub(super) fn guards() -> Vec<Vec<u8>> {
     ]
 }
 
+fn open_call() -> OpenStep {
+    StepName::of_call("pay", "account", &"bob".into()).opened(1 << 40, 1 << 41)
+}
+
+fn findings_of_flows() -> [Found; 2] {
+    let name = "checkout".to_owned();
+    let flow = "shop.Checkout".to_owned();
+    let mut counts = RunCounts::default();
+    let count = RunCount { runs: 300, stuck: 1, earliest: (1 << 40, "ann".into()) };
+    counts.add((flow.clone(), 2, Place::At(Kind::Until, name.clone())), count);
+    let ended = vec![(open_call(), true)];
+    let run =
+        SeenRun { name, flow, version: 2, began: 1 << 40, is_stopped: true, count: 1, ended, open: Some(open_call()) };
+    [Found::Runs(vec![run]), Found::RunCounts(counts, Some(span()))]
+}
+
 pub(super) fn findings() -> Vec<Vec<u8>> {
     let page = IdPage { ids: vec!["alice".to_owned()], next: Some(b"bob".to_vec()) };
     let row =
@@ -269,6 +311,7 @@ pub(super) fn findings() -> Vec<Vec<u8>> {
         .chain([&Found::Index(IndexPage { keys: vec![b"key".to_vec()], count: 1, rest: Some(span()) })])
         .chain([&Found::Building(Build { done: 300, obstacle: Some("why".to_owned()), has_failed: true })])
         .chain([&Found::MapEnds(MapEnds::default())])
+        .chain(&findings_of_flows())
         .map(encoded)
         .collect()
 }

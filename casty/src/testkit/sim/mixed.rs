@@ -9,7 +9,7 @@ use super::scenario::Check;
 use super::{Client, FaultKind, Faults, Scenario, Sim};
 use crate::base::{BoxError, stable_hash};
 use crate::testkit::invariants::{judge, judge_despite_losses, judge_without_failures, rewind};
-use crate::testkit::workload::{self, Books, Clerks, Diaries, Objects, Pace, Runs, Rush, Shelves};
+use crate::testkit::workload::{self, Books, Clerks, Diaries, Objects, Pace, Runs, Rush, Shelves, Tellers};
 
 /// The range of timeouts for asks to entities in an external store, in milliseconds. The longest ones exceed the time for which
 /// a node retries a store that fails.
@@ -83,6 +83,20 @@ impl Scenario {
         let mut check = Check::new("the rows of dropped maps are removed", Shelves::check_swept);
         check.is_for_each_node = true;
         self.finally.push(check);
+    }
+
+    /// Adds flows that move money among three entities, while clients stop and replace them, and delete their owners. Each transfer must
+    /// stand whole or not at all. With `deploys`, an edited flow is rolled out and back, which needs about 20 seconds of faults.
+    ///
+    /// Leave out [`FaultKind::ClockDifference`]: after the time has gone back by an hour, a run waits for that hour.
+    pub fn flows(&mut self, deploys: bool) {
+        self.deploys(Tellers::programs().into_iter().take(if deploys { 3 } else { 1 }));
+        let [of_nodes, of_check] = std::array::repeat(Tellers::default());
+        self.configure(move |_, config| of_nodes.configure(config));
+        for _ in 0..2 {
+            self.client(Tellers::run);
+        }
+        self.finally("each flow ends, and stands whole or not at all", move |client| of_check.clone().check(client));
     }
 
     fn idle_callers(&mut self) {

@@ -4,7 +4,7 @@
 //! clock, the random numbers and the signal to stop. The clients write to shared [`Books`], and the checks of
 //! [`invariants`](super::invariants) use [`Books::recording`].
 //!
-//! The clerks, the diaries, the idle callers, the rush and the shelves only run in simulations, because their checks have to know whether anything has failed.
+//! The clerks, the diaries, the idle callers, the rush, the shelves and the tellers only run in simulations, because their checks have to know whether anything has failed.
 
 mod asking;
 mod books;
@@ -23,6 +23,7 @@ mod runs;
 mod rush;
 mod shelves;
 mod surroundings;
+mod tellers;
 
 pub use books::{Books, Notes, Recording};
 pub(super) use clerks::Clerks;
@@ -39,6 +40,7 @@ pub(super) use runs::Runs;
 pub(super) use rush::Rush;
 pub(super) use shelves::Shelves;
 pub use surroundings::Surroundings;
+pub(super) use tellers::Tellers;
 
 /// The number of bits in a token for the client's own count. The upper bits hold the number of the client.
 const COUNT_BITS: u32 = 32;

@@ -1,7 +1,8 @@
-//! The reminders, keys and posts of one entity, as its cell sees them: the rows of the table, and the operations that are not committed.
+//! The reminders, keys, posts and flows of one entity, as its cell sees them: the rows of the table, and the operations that are not committed.
 
 mod posts;
 mod reminders;
+mod runs;
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -10,10 +11,11 @@ use parking_lot::Mutex;
 
 pub(super) use self::posts::Consumed;
 pub(super) use self::reminders::Firing;
-use super::interface::{Completing, Host, Rows, Seen};
+pub(super) use self::runs::FlowFiring;
+use super::interface::{Completing, Host, Rows, RunEvent, Seen};
 use super::progress::CellScope;
-use crate::actor::stored::{Claim, InvocationId, Number, Operation, Source, Space, StoredPost};
-use crate::actor::{Payload, Refusal};
+use crate::actor::stored::{Claim, InvocationId, Number, Operation, Source, Space, StoredPost, millis};
+use crate::actor::{Env, Payload, Refusal};
 use crate::base::{EntityId, Level, RequestId};
 
 /// The longest id of an entity that has reminders, keys, posts, maps or indexes, or that gets posts, in bytes.
@@ -27,6 +29,10 @@ pub(in crate::actor) struct Ledger {
     work: Option<Box<Work>>,
     /// Whether `on_start` runs.
     pub(super) is_starting: bool,
+    /// Whether a run may wait for a condition, so that a change of the state has to wake it.
+    pub(super) may_have_waiters: bool,
+    /// Whether `on_start` could not set a reminder, because a run of the deleted entity still had its name.
+    lacks_setting: bool,
 }
 
 #[derive(Default)]
@@ -37,6 +43,8 @@ struct Work {
     deferred: Vec<Operation>,
     /// Closes the guard of the running handler. It precedes the handler's own operations, and stays if these are undone.
     closing: Option<Operation>,
+    /// Carries the reply of the running handler to the flow that has called it. It stays if the handler is undone.
+    answer: Option<StoredPost>,
     trigger: Option<Trigger>,
     own: Own,
 }
@@ -46,6 +54,7 @@ pub(super) enum Trigger {
     Key(InvocationId),
     Firing(Box<Firing>),
     Post(Consumed),
+    Flow(Box<FlowFiring>),
 }
 
 /// The requests of the running handler.
@@ -60,6 +69,12 @@ struct Own {
     /// Why the handler has to be undone.
     refusal: Option<String>,
     error: Option<Unheard>,
+    /// Whether its run waits for a condition afterwards.
+    waits: bool,
+    /// How its run has ended.
+    end: Option<RunEvent>,
+    /// The operations that wake other runs, once these are known. The record has them only if it changes the state.
+    wakes: Option<Vec<Operation>>,
 }
 
 /// The `Err` of a reminder's or a post's handler, which no caller gets.
@@ -83,7 +98,9 @@ impl From<String> for Unsealed {
 
 impl Ledger {
     pub(super) fn new(scope: Arc<CellScope>, host: Arc<dyn Host>) -> Self {
-        Self { scope, host, work: None, is_starting: false }
+        // Another program may have left runs, although this one has no flows.
+        let may_have_waiters = host.rows().is_ok_and(|table| table.has_inherited_reminders(host.entity_type()));
+        Self { scope, host, work: None, is_starting: false, may_have_waiters, lacks_setting: false }
     }
 
     pub(in crate::actor) fn id(&self) -> &EntityId {
@@ -135,7 +152,7 @@ impl Ledger {
             match changes.next() {
                 Some(Operation::Amend { content, .. }) => amended = amended.or(Some(content)),
                 Some(Operation::Put { due, content, .. }) => {
-                    break Some(Seen { number: None, due: *due, content: content.clone() });
+                    break Some(Seen { number: None, due: *due, failures: 0, content: content.clone() });
                 }
                 Some(_) => break None,
                 None => break table.row(self.host.entity_type(), self.id(), space, name.as_bytes())?,
@@ -163,6 +180,7 @@ impl Ledger {
             Some(Trigger::Post(Consumed { id, .. })) if !self.is_starting => *id,
             Some(Trigger::Key(id)) => *id,
             Some(Trigger::Firing(firing)) => firing.id,
+            Some(Trigger::Flow(firing)) => firing.id,
             Some(Trigger::Post(_)) | None => {
                 let RequestId { session, sequence } = self.scope.request();
                 self.id_of(&[b"call", &session.origin.0.to_le_bytes(), &sequence.to_le_bytes()])
@@ -223,45 +241,68 @@ impl Ledger {
         if let Some(work) = &mut self.work {
             work.own = Own::default();
             work.closing = None;
+            work.answer = None;
             work.trigger = None;
         }
     }
 
     /// Completes the operations of the next record, and returns their size.
     #[inline]
-    pub(super) fn seal(&mut self, is_deleted: bool) -> Result<usize, Unsealed> {
-        if self.work.is_none() && !is_deleted { Ok(0) } else { self.seal_work(is_deleted) }
+    pub(super) fn seal(&mut self, is_deleted: bool, env: &Env) -> Result<usize, Unsealed> {
+        if self.work.is_none() && !is_deleted && !self.may_have_waiters {
+            Ok(0)
+        } else {
+            self.seal_work(is_deleted, env)
+        }
     }
 
-    fn seal_work(&mut self, is_deleted: bool) -> Result<usize, Unsealed> {
+    fn seal_work(&mut self, is_deleted: bool, env: &Env) -> Result<usize, Unsealed> {
         if let Some(why) = self.work().own.refusal.take() {
             return Err(Unsealed::Refused(why));
         }
         self.seal_posts()?;
+        self.seal_answer();
         if is_deleted {
-            self.forget_all()?;
+            self.forget_all(env.now())?;
         } else {
             self.seal_call()?;
         }
-        let work = self.work();
-        Ok(work.deferred.iter().chain(&work.closing).chain(&work.own.operations).map(Operation::bytes).sum())
+        if self.may_have_waiters {
+            // An entity that cannot have rows has none.
+            let wakes = self.table().map_or(Ok(Vec::new()), |table| self.wakes(&*table, millis(env.now())))?;
+            self.work().own.wakes = Some(wakes);
+        }
+        let Work { deferred, closing, own, .. } = self.work();
+        let operations = deferred.iter().chain(&*closing).chain(&own.operations).chain(own.wakes.iter().flatten());
+        Ok(operations.map(Operation::bytes).sum())
     }
 
     /// Takes the operations of the record with this version. They include the deferred reminders if the entity `exists` after it.
     #[inline]
-    pub(super) fn take(&mut self, version: u64, exists: bool) -> Vec<Operation> {
-        if self.work.is_none() { Vec::new() } else { self.take_work(version, exists) }
+    pub(super) fn take(&mut self, version: u64, exists: bool, is_changed: bool) -> Vec<Operation> {
+        if self.work.is_none() { Vec::new() } else { self.take_work(version, exists, is_changed) }
     }
 
-    fn take_work(&mut self, version: u64, exists: bool) -> Vec<Operation> {
+    fn take_work(&mut self, version: u64, exists: bool, is_changed: bool) -> Vec<Operation> {
+        let mut own = std::mem::take(&mut self.work().own);
+        if let Some(wakes) = own.wakes {
+            // A run that is woken sets the flag again if it continues to wait.
+            self.may_have_waiters = !is_changed && !wakes.is_empty();
+            own.operations.extend(wakes.into_iter().filter(|_| is_changed));
+        }
+        self.may_have_waiters |= own.waits;
+        if let Some(firing) = self.flow_firing() {
+            for event in firing.is_first.then_some(RunEvent::Begun).into_iter().chain(own.end) {
+                self.host.count_run(firing.flow, event);
+            }
+        }
         let work = self.work();
-        let own = std::mem::take(&mut work.own);
         let mut operations = if exists { std::mem::take(&mut work.deferred) } else { Vec::new() };
         operations.extend(work.closing.take());
         operations.extend(own.operations);
         for operation in &operations {
-            // No handler reads a post again.
-            if operation.row().is_none_or(|(space, ..)| space != Space::Posts) {
+            // No handler reads a post again, or a page before its commit.
+            if operation.row().is_none_or(|(space, ..)| !matches!(space, Space::Posts | Space::Steps)) {
                 work.uncommitted.push_back((version, operation.clone()));
             }
         }

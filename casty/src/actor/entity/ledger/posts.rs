@@ -67,6 +67,26 @@ impl Ledger {
         Ok(())
     }
 
+    /// Sets the post that answers the call of a flow.
+    pub(in crate::actor::entity) fn answer_with(&mut self, mut answer: StoredPost) -> Result<(), String> {
+        self.address(&mut answer)?;
+        self.work().answer = Some(answer);
+        Ok(())
+    }
+
+    /// Turns the answer into an operation, after the posts of its handler. It always finds room, because it replaces its call, and its
+    /// own handling posts nothing.
+    pub(super) fn seal_answer(&mut self) {
+        let (Some(answer), Some(Trigger::Post(Consumed { chain, .. }))) = (self.work().answer.take(), self.trigger())
+        else {
+            return;
+        };
+        let content = pack_with(&answer, Some(chain));
+        let claim = Claim::of(&answer, Some(*chain), content.len());
+        self.work().own.claims.push(claim);
+        self.push(Operation::put(Space::Posts, "", answer.since, content));
+    }
+
     /// Returns the kind of handler that has made these posts, and their chain if they follow up on a post.
     fn maker_of(&self, posts: &[StoredPost]) -> (Maker, Option<Chain>) {
         let consumed = match self.trigger() {

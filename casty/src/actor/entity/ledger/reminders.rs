@@ -6,7 +6,7 @@ use std::time::SystemTime;
 use super::{Ledger, Trigger};
 use crate::actor::entity::{Completing, Rows, Seen};
 use crate::actor::stored::{
-    Action, InvocationId, Number, OpenFiring, Operation, Space, StoredPost, StoredReminder, When, millis, pack,
+    Action, InvocationId, Number, OpenFiring, Operation, Space, Stop, StoredPost, StoredReminder, When, millis, pack,
     pack_with, unpack_with,
 };
 use crate::actor::{Payload, Refusal};
@@ -41,10 +41,10 @@ impl Ledger {
 
     /// Returns the planned time of the firing whose handler runs.
     pub(in crate::actor) fn planned(&self) -> Option<u64> {
-        self.firing().map(|firing| firing.reminder.planned)
+        self.firing().map(|firing| firing.reminder.planned).or_else(|| Some(self.flow_firing()?.began))
     }
 
-    fn names(&self, table: &dyn Rows) -> Result<BTreeSet<String>, String> {
+    pub(super) fn names(&self, table: &dyn Rows) -> Result<BTreeSet<String>, String> {
         let mut names = table.reminders(self.host.entity_type(), self.id())?;
         for (_, name, content) in self.ahead().filter_map(Operation::row).filter(|row| row.0 == Space::Reminders) {
             let name = String::from_utf8_lossy(name);
@@ -64,6 +64,9 @@ impl Ledger {
         let mut reminders = Vec::new();
         for name in self.names(&*table)? {
             let Some(row) = self.row_in(&*table, Space::Reminders, &name)? else { continue };
+            if row.run()?.is_some_and(|run| run.is_forgotten()) {
+                continue;
+            }
             let (firing, open) = row.reminder()?;
             let next = open.and_then(|open| open.next);
             // A new setting waits for the open firing. That is the later one if the time of the cluster has gone back.
@@ -88,7 +91,10 @@ impl Ledger {
             Refusal::check_size(Payload::StoredMessage, message.body.len(), REMINDER_BYTES_MAX)?;
         }
         if let Some(row) = self.row(Space::Reminders, name)? {
-            return self.set_again(name, &row, when, action, now);
+            return match row.run()? {
+                Some(run) => self.set_behind_run(name, run, when, action, now),
+                None => self.set_again(name, &row, when, action, now),
+            };
         }
         if self.names(&*self.rows()?)?.len() >= REMINDERS_MAX {
             return Err(format!(
@@ -139,24 +145,36 @@ impl Ledger {
         Ok(())
     }
 
+    /// Returns whether a reminder is set. That of a stopped run is not.
+    pub(in crate::actor) fn is_set(&self, name: &str) -> Result<bool, String> {
+        let Some(row) = self.row(Space::Reminders, name)? else { return Ok(false) };
+        Ok(row.run()?.is_none_or(|run| !run.is_forgotten()))
+    }
+
     /// Removes a reminder. Returns whether it was set.
-    pub(in crate::actor) fn forget(&mut self, name: &str) -> Result<bool, String> {
-        let is_set = self.row(Space::Reminders, name)?.is_some();
-        if is_set {
-            self.push(Operation::forget(name));
+    pub(in crate::actor) fn forget(&mut self, name: &str, now: SystemTime) -> Result<bool, String> {
+        let row = self.row(Space::Reminders, name)?;
+        match row.as_ref().map(Seen::run).transpose()? {
+            Some(Some(run)) if run.is_forgotten() => return Ok(false),
+            Some(Some(run)) => self.stop_run(name, run, Stop::Forgotten, None, now),
+            Some(None) => self.push(Operation::forget(name)),
+            None => {}
         }
         if self.firing().is_some_and(|firing| firing.name == name) {
             *self.work().own.completing.get_mut() = None;
         }
-        Ok(is_set)
+        Ok(row.is_some())
     }
 
-    /// Removes all reminders of an entity that is deleted.
-    pub(super) fn forget_all(&mut self) -> Result<(), String> {
+    /// Removes all reminders of an entity that is deleted, and stops its runs.
+    pub(super) fn forget_all(&mut self, now: SystemTime) -> Result<(), String> {
         // An entity that cannot have rows has none.
         let Ok(table) = self.table() else { return Ok(()) };
         for name in self.names(&*table)? {
-            self.push(Operation::forget(name));
+            match self.row_in(&*table, Space::Reminders, &name)?.map_or(Ok(None), |row| row.run())? {
+                Some(run) => self.stop_run(&name, run, Stop::Deleted, None, now),
+                None => self.push(Operation::forget(name)),
+            }
         }
         Ok(())
     }
@@ -193,15 +211,21 @@ impl Ledger {
     /// Keeps the reminders that `on_start` has set out of its record, unless the entity has some already. Otherwise a read would create
     /// the entity.
     pub(in crate::actor::entity) fn defer_reminders(&mut self) -> Result<(), String> {
-        let Some(work) = self.work.as_deref().filter(|work| !work.own.operations.is_empty()) else { return Ok(()) };
-        let is_reminder = |(_, it): &(_, Operation)| it.row().is_some_and(|(space, ..)| space == Space::Reminders);
-        if work.uncommitted.iter().any(is_reminder)
-            || !self.rows()?.reminders(self.host.entity_type(), self.id())?.is_empty()
-        {
-            return Ok(());
+        let Some(work) = self.work.as_deref_mut().filter(|work| !work.own.operations.is_empty()) else { return Ok(()) };
+        let mut operations = std::mem::take(&mut work.own.operations);
+        let earlier = self.names(&*self.rows()?)?;
+        for name in &earlier {
+            // The runs of a deleted entity do not count.
+            if self.run(name)?.is_none_or(|run| run.stop != Some(Stop::Deleted)) {
+                self.work().own.operations = operations;
+                return Ok(());
+            }
         }
-        let work = self.work();
-        work.deferred = std::mem::take(&mut work.own.operations);
+        // The row of such a run changes before the first write, so a setting behind it cannot wait for that write.
+        let count = operations.len();
+        operations.retain(|it| it.row().is_none_or(|(_, name, _)| !earlier.contains(&*String::from_utf8_lossy(name))));
+        self.lacks_setting |= operations.len() < count;
+        self.work().deferred = operations;
         Ok(())
     }
 

@@ -7,6 +7,7 @@ use serde_json::json;
 use serde_json::value::RawValue;
 
 use super::admin::Access;
+use super::flows::{Run, relative};
 use super::stuck::Stuck;
 use crate::output::{self, Exit, Failure, Text, count, note, or_empty, print, span, table};
 
@@ -112,6 +113,9 @@ struct Entity {
     error: Option<Text>,
     live: Option<Live>,
     reminders: Vec<Reminder>,
+    /// Nodes of 0.1.1 do not send this.
+    #[serde(default)]
+    flows: Vec<Run>,
     stuck: Vec<Stuck>,
 }
 
@@ -149,7 +153,8 @@ pub(super) fn show(options: &Show) -> Result<Exit, Failure> {
     let entity = &answer.value;
     let stuck = entity.stuck.iter().map(|stuck| stuck.describe(entity.read_ms));
     let stuck = if entity.stuck.is_empty() { String::new() } else { format!("STUCK\n{}", stuck.collect::<String>()) };
-    let mut parts = vec![summary(entity), fields(entity), reminders(entity), stuck];
+    let flows = entity.flows.iter().map(|run| run.describe(entity.read_ms)).collect();
+    let mut parts = vec![summary(entity), fields(entity), reminders(entity), flows, stuck];
     parts.retain(|part| !part.is_empty());
     admin.print(&answer.json, parts.join("\n"))?;
     entity.error.iter().for_each(note);
@@ -194,10 +199,7 @@ fn fields(entity: &Entity) -> String {
 
 fn reminders(entity: &Entity) -> String {
     let row = |reminder: &Reminder| {
-        let due = match reminder.due_ms.checked_sub(entity.read_ms) {
-            Some(left) => format!("in {}", span(left)),
-            None => format!("{} ago", span(entity.read_ms - reminder.due_ms)),
-        };
+        let due = relative(reminder.due_ms, entity.read_ms);
         [reminder.name.to_string(), due, or_empty(reminder.repeats.then_some("repeats"))]
     };
     table(["REMINDER", "DUE", ""], entity.reminders.iter().map(row))

@@ -2,6 +2,7 @@
 
 mod admin;
 mod entities;
+mod flows;
 mod operations;
 mod progress;
 mod report;
@@ -29,7 +30,10 @@ pub(crate) enum Command {
     /// Show the committed state of an entity
     #[command(after_help = EXIT_CODES)]
     Entity(entities::Show),
-    /// List, retry or discard reminders and posts that keep failing
+    /// Count the runs of flows, by version and open step
+    #[command(after_help = EXIT_CODES)]
+    Flows(flows::Options),
+    /// List, retry or discard reminders, posts and flows that keep failing
     #[command(after_help = EXIT_CODES)]
     Stuck(stuck::Options),
     /// Move the replicas of a node to other nodes, and remove it from the cluster
@@ -52,6 +56,7 @@ pub(crate) fn run(command: &Command) -> Result<Exit, Failure> {
         Command::CanStop(options) => status::can_stop(options),
         Command::Entities(options) => entities::list(options),
         Command::Entity(options) => entities::show(options),
+        Command::Flows(options) => flows::list(options),
         Command::Stuck(options) => stuck::run(options),
         Command::Leave(options) => operations::leave(options),
         Command::Remove(options) => operations::remove(options),

@@ -1,4 +1,4 @@
-//! `casty stuck` lists, retries and discards reminders and posts that keep failing.
+//! `casty stuck` lists, retries and discards reminders, posts and flows that keep failing.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
@@ -20,12 +20,12 @@ pub(crate) struct Options {
 
 #[derive(Subcommand, Clone, Debug)]
 enum Action {
-    /// Try a stuck reminder or post again now
+    /// Try a stuck reminder, post or flow again now
     Retry {
         /// The key that `casty stuck` shows
         key: String,
     },
-    /// Delete a stuck reminder or post. It is never handled
+    /// Delete a stuck reminder, post or flow. It is never handled, and a flow posts no undo
     Discard {
         /// The key that `casty stuck` shows
         key: String,
@@ -101,8 +101,11 @@ fn list(admin: &Admin) -> Result<Exit, Failure> {
                 let bound = if *is_cut { "at least " } else { "" };
                 items += &format!("\nThese are {} of {bound}{count}.\n", stuck.len());
             }
+            items += "\nRemove the cause, then use `casty stuck retry KEY`. `casty stuck discard KEY` deletes the message.\n";
+            if stuck.iter().any(|stuck| stuck.kind.0 == "flow") {
+                items += "A flow that is discarded posts no undo, so the calls that it has made stand.\n";
+            }
             items
-                + "\nRemove the cause, then use `casty stuck retry KEY`. `casty stuck discard KEY` deletes the message.\n"
         }
     };
     admin.print(&answer.json, text)?;

@@ -11,12 +11,13 @@ use tokio::time::Instant;
 
 use super::MonitorError;
 use super::Monitoring;
+use super::flows::RunReport;
 use crate::actor::entity::EFFECT_BYTES_MAX;
 use crate::actor::registration::Registration;
 use crate::actor::stored::REWRITE;
 use crate::actor::stored::{FOLLOW_UP, KEYED, POST, REMINDER, millis};
 use crate::actor::{Env, FromId, Registered};
-use crate::base::{EntityId, GroupId, NodeId, label, line};
+use crate::base::{EntityId, GroupId, Level, NodeId, label, line};
 use crate::codec::fields::StateBytes;
 use crate::codec::stack;
 use crate::entity::orders::Activity;
@@ -64,8 +65,10 @@ pub struct EntityReport {
     pub fields: Vec<StoredField>,
     /// Its work, if it is in memory.
     pub live: Option<LiveEntity>,
-    /// Its reminders, by name.
+    /// Its reminders that have begun no flow, by name.
     pub reminders: Vec<ReminderReport>,
+    /// The runs of its flows, by name.
+    pub flows: Vec<RunReport>,
     /// Its stuck reminders and posts, from the last count.
     pub stuck: Vec<StuckReport>,
     #[serde(skip)]
@@ -152,9 +155,9 @@ pub struct StuckReport {
     pub entity_type: String,
     /// The id of its entity.
     pub id: EntityId,
-    /// `"reminder"` or `"post"`.
+    /// `"reminder"`, `"post"` or `"flow"`.
     pub kind: &'static str,
-    /// The name of a reminder.
+    /// The name of a reminder, or of a flow's run.
     pub name: Option<String>,
     /// The type of a post's target.
     pub target_type: Option<String>,
@@ -229,6 +232,7 @@ pub(super) fn key_of(stuck: &Stuck) -> String {
 pub(super) fn report_of(stuck: &Stuck) -> StuckReport {
     let (kind, name, target_type, target_id, posts) = match stuck.kind().clone() {
         StuckKind::Reminder { name } => ("reminder", Some(name), None, None, None),
+        StuckKind::Flow { name } => ("flow", Some(name), None, None, None),
         StuckKind::Post { entity_type, entity, posts } => ("post", None, Some(entity_type), Some(entity), Some(posts)),
     };
     StuckReport {
@@ -283,11 +287,14 @@ impl Monitoring {
     ) -> Result<EntityReport, MonitorError> {
         let inspector = self.inspector(entity_type)?;
         let stateless = || MonitorError::NotFound(format!("stored state of `{}/{}`", label(&entity_type), label(&id)));
-        let Committed { records, bytes, state, reminders } =
+        let Committed { records, bytes, state, mut reminders } =
             inspector.committed(&id).await.map_err(unread)?.ok_or_else(stateless)?;
         // A leader of an earlier release would not understand the question, and its entities have no maps.
         let has_maps = state.as_ref().is_some_and(|(state, _)| !maps_in(state).is_empty());
         let entries = if has_maps { inspector.map_ends(&id).await.map_err(unread)? } else { MapEnds::default() };
+        let may_have_runs = !reminders.is_empty() && self.core.level() >= Level::FLOWS;
+        let runs = if may_have_runs { inspector.runs(&id).await.map_err(unread)? } else { Vec::new() };
+        reminders.retain(|(name, ..)| runs.iter().all(|run| run.name != *name));
         let read_ms = millis(self.core.env().now());
         let group = inspector.group_of(&id);
         let actor = &inspector.declaration.actor;
@@ -323,6 +330,7 @@ impl Monitoring {
                 .into_iter()
                 .map(|(name, due_ms, repeats)| ReminderReport { name, due_ms, repeats })
                 .collect(),
+            flows: runs.into_iter().map(RunReport::of).collect(),
             stuck: stuck.map(report_of).collect(),
             state: Encoded(state, Arc::new(entries), self.core.env().clone()),
             id,

@@ -7,6 +7,7 @@ mod concerns;
 mod deploys;
 pub(crate) mod entities;
 mod findings;
+pub(crate) mod flows;
 mod health;
 mod history;
 mod program;
@@ -31,6 +32,7 @@ use tokio::time::Instant;
 
 use self::concerns::Setup;
 use self::entities::{EntityReport, LastListing, StuckList, key_of, report_of};
+use self::flows::FlowList;
 use self::history::History;
 use self::program::Counts;
 use self::query::{Answer, Question};
@@ -276,6 +278,11 @@ impl Monitor {
             Ok(StuckList { stuck: stuck.iter().map(report_of).collect(), count, is_cut, errors })
         }
         .boxed()
+    }
+
+    /// Counts the runs of all flows by their open step. It reads every reminder of the cluster, so it is no report to poll.
+    pub fn flows(&self) -> BoxFuture<'_, Result<FlowList, MonitorError>> {
+        async move { Ok(self.admitted()?.list_flows().await) }.boxed()
     }
 
     /// Has the stuck work with this [key](entities::StuckReport::key) tried again now, like [`Stuck::retry`].

@@ -9,6 +9,7 @@ mod list;
 mod party;
 mod register;
 pub(super) mod shelf;
+pub(super) mod teller;
 
 use std::sync::Arc;
 

@@ -1,0 +1,224 @@
+//! Checks the body of a flow, lists its steps, and lets it await nothing else.
+
+use proc_macro2::{TokenStream, TokenTree};
+use quote::{ToTokens, quote_spanned};
+use syn::punctuated::Punctuated;
+use syn::visit_mut::{self, VisitMut};
+use syn::{Block, Expr, ExprAwait, ExprLit, ExprMethodCall, Ident, Item, Lit, Macro, Token};
+
+use super::USE_WITH;
+use crate::path::Casty;
+
+/// The methods of `Flow` that make a step.
+const STEPS: &[&str] = &["call", "run", "with", "until", "sleep"];
+
+/// The macros of tokio and futures that await their arguments.
+const CONCURRENT: &[&str] = &["join", "try_join", "select", "select_biased"];
+
+const ONE_AT_A_TIME: &str =
+    "to do things at the same time, join their futures inside one `flow.run(..)`, or begin several flows";
+
+/// Turns each `x.await` of the flow itself into the await of a step. Returns the steps, or the first mistake.
+pub(super) fn rewrite(body: &mut Block, flow: &Ident) -> syn::Result<Vec<String>> {
+    let mut visitor = Body { flow, steps: Vec::new(), is_nested: false, mistake: None };
+    visitor.visit_block_mut(body);
+    visitor.mistake.map_or(Ok(visitor.steps), Err)
+}
+
+struct Body<'a> {
+    /// The name of the `&mut Flow`.
+    flow: &'a Ident,
+    steps: Vec<String>,
+    /// Whether the visitor is inside a closure or an `async` block, whose awaits are their own.
+    is_nested: bool,
+    mistake: Option<syn::Error>,
+}
+
+impl Body<'_> {
+    fn report(&mut self, at: impl ToTokens, message: String) {
+        self.mistake.get_or_insert_with(|| syn::Error::new_spanned(at, message));
+    }
+
+    /// Returns whether this calls a step on the flow.
+    fn is_step(&self, call: &ExprMethodCall) -> bool {
+        STEPS.iter().any(|step| call.method == step)
+            && matches!(&*call.receiver, Expr::Path(path) if path.path.is_ident(self.flow))
+    }
+
+    /// Lists an expression that the flow awaits, after the steps in its arguments.
+    fn awaited(&mut self, expr: &mut Expr) {
+        match expr {
+            Expr::Paren(inner) => self.awaited(&mut inner.expr),
+            Expr::Group(inner) => self.awaited(&mut inner.expr),
+            Expr::MethodCall(call) if self.is_step(call) || call.method == "undo" => {
+                if call.method == "undo" {
+                    self.awaited(&mut call.receiver);
+                }
+                for arg in &mut call.args {
+                    self.visit_expr_mut(arg);
+                }
+                let named_by = call.args.get(usize::from(call.method == "call"));
+                self.steps.push(format!("{} {}", call.method, named_by.map_or_else(|| "?".to_owned(), name_of)));
+            }
+            other => {
+                self.visit_expr_mut(other);
+                // A function may return a step.
+                self.steps.push(format!("await {}", name_of(other)));
+            }
+        }
+    }
+
+    fn nested(&mut self, visit: impl FnOnce(&mut Self)) {
+        let was_nested = std::mem::replace(&mut self.is_nested, true);
+        visit(self);
+        self.is_nested = was_nested;
+    }
+}
+
+impl VisitMut for Body<'_> {
+    fn visit_expr_mut(&mut self, expr: &mut Expr) {
+        match expr {
+            Expr::Closure(_) | Expr::Async(_) => self.nested(|body| visit_mut::visit_expr_mut(body, expr)),
+            Expr::Path(path) if path.path.is_ident("self") => {
+                self.report(path, format!("a flow has no `self`: {USE_WITH}"))
+            }
+            Expr::MethodCall(call) if self.is_step(call) => {
+                let message = format!(
+                    "a flow makes one step at a time: await this step at once, in the body of the flow; {ONE_AT_A_TIME}"
+                );
+                self.report(&call.method, message);
+            }
+            _ => visit_mut::visit_expr_mut(self, expr),
+        }
+    }
+
+    fn visit_expr_await_mut(&mut self, expr: &mut ExprAwait) {
+        if self.is_nested {
+            return visit_mut::visit_expr_await_mut(self, expr);
+        }
+        self.awaited(&mut expr.base);
+        let base = &expr.base;
+        let at = expr.await_token.span;
+        let casty = Casty.at(at);
+        *expr.base = Expr::Verbatim(quote_spanned!(at=> #casty::await_step(#base)));
+    }
+
+    /// An item in the body is no part of the flow.
+    fn visit_item_mut(&mut self, _: &mut Item) {}
+
+    fn visit_macro_mut(&mut self, mac: &mut Macro) {
+        if self.is_nested {
+            return;
+        }
+        if mac.path.segments.last().is_some_and(|last| CONCURRENT.iter().any(|name| last.ident == name)) {
+            return self.report(&mac.path, format!("a flow makes one step at a time: {ONE_AT_A_TIME}"));
+        }
+        match mac.parse_body_with(Punctuated::<Expr, Token![,]>::parse_terminated) {
+            Ok(mut args) => {
+                for arg in &mut args {
+                    self.visit_expr_mut(arg);
+                }
+                if has_await(mac.tokens.clone()) {
+                    mac.tokens = args.into_token_stream();
+                }
+            }
+            Err(_) if has_await(mac.tokens.clone()) => {
+                let message = "a flow cannot await inside this macro: await the step before it, and pass its value";
+                self.report(&mac.path, message.to_owned());
+            }
+            Err(_) => {}
+        }
+    }
+}
+
+fn has_await(tokens: TokenStream) -> bool {
+    tokens.into_iter().any(|token| match token {
+        TokenTree::Ident(ident) => ident == "await",
+        TokenTree::Group(group) => has_await(group.stream()),
+        TokenTree::Punct(_) | TokenTree::Literal(_) => false,
+    })
+}
+
+/// Returns the name in an expression: a text in quotes, or the last name of a type, a function or a constant. A variable gives `?`,
+/// because renaming it changes nothing.
+fn name_of(expr: &Expr) -> String {
+    let last = |path: &syn::Path| path.segments.last().map(|last| last.ident.to_string());
+    let name = match expr {
+        Expr::Lit(ExprLit { lit: Lit::Str(text), .. }) => Some(format!("{:?}", text.value())),
+        Expr::Struct(literal) => last(&literal.path),
+        Expr::Path(path) => last(&path.path).filter(|name| name.starts_with(char::is_uppercase)),
+        Expr::Call(call) => {
+            if let Expr::Path(function) = &*call.func {
+                last(&function.path)
+            } else {
+                None
+            }
+        }
+        Expr::Reference(inner) => Some(name_of(&inner.expr)),
+        Expr::Paren(inner) => Some(name_of(&inner.expr)),
+        Expr::Group(inner) => Some(name_of(&inner.expr)),
+        _ => None,
+    };
+    name.unwrap_or_else(|| "?".to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use syn::parse_quote;
+
+    use super::*;
+
+    fn steps(mut body: Block) -> Result<Vec<String>, String> {
+        rewrite(&mut body, &parse_quote!(flow)).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn steps_are_listed_in_the_order_of_the_source() {
+        let body = parse_quote!({
+            let offer = flow.call(&show, show::Hold { seat }).undo(Release).await?;
+            for _ in 0..3 {
+                flow.run("a\nb", |_, _| async { other().await }).await;
+            }
+            assert!(flow.until(NAME, when, |_| true).await);
+            flow.sleep(name, flow.with("time", |_, ctx| ctx.now()).await).await;
+            helper(flow).await;
+        });
+        let listed =
+            ["call Hold", "undo Release", r#"run "a\nb""#, "until NAME", r#"with "time""#, "sleep ?", "await helper"];
+        assert_eq!(steps(body).unwrap(), listed);
+    }
+
+    #[test]
+    fn only_the_awaits_of_the_flow_itself_are_wrapped() {
+        let mut body = parse_quote!({
+            first(|| async { second.await }).await;
+            println!("{}", third.await);
+        });
+        rewrite(&mut body, &parse_quote!(flow)).unwrap();
+        let text = body.to_token_stream().to_string().replace(' ', "");
+        assert!(
+            text.contains("await_step(first(") && text.contains("{second.await}") && text.contains("await_step(third)")
+        );
+    }
+
+    #[test]
+    fn a_step_that_is_not_awaited_at_once_is_a_mistake() {
+        let bodies: [Block; 4] = [
+            parse_quote!({
+                let later = flow.call(&a, A);
+            }),
+            parse_quote!({
+                join(flow.call(&a, A), flow.call(&b, B)).await;
+            }),
+            parse_quote!({
+                tokio::join!(a, b);
+            }),
+            parse_quote!({
+                async { flow.sleep("a", when).await }.await;
+            }),
+        ];
+        for body in bodies {
+            assert!(steps(body).unwrap_err().contains("one step at a time"));
+        }
+    }
+}

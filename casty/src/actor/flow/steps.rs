@@ -1,0 +1,132 @@
+//! The values that a flow awaits.
+
+use std::fmt;
+use std::future::Future;
+use std::marker::PhantomData;
+use std::pin::Pin;
+use std::task::{Context, Poll};
+
+use super::replay::Replay;
+use crate::actor::stored::{InvocationId, StoredMessage};
+use crate::actor::{Handles, SentTo, WireMessage};
+
+/// A step of a [`Flow`](super::Flow). Await it at once.
+///
+/// It is no `Future`, because only the body of a flow may await it. It borrows its flow, so a flow makes one step at a time.
+#[must_use = "a flow must await each of its steps"]
+pub struct Step<'f, T> {
+    /// `None` if the flow does not get past this step in the present firing.
+    value: Option<T>,
+    flow: PhantomData<&'f mut ()>,
+}
+
+/// The step of a flow that calls an entity `B`, whose handler returns an `R`. Await it at once, with or without an [undo](Self::undo).
+#[must_use = "a flow must await each of its steps"]
+pub struct Call<'f, B, R> {
+    replay: &'f mut Replay,
+    reply: Option<R>,
+    target: PhantomData<fn() -> B>,
+}
+
+/// One attempt of a [`run`](super::Flow::run) step.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Attempt {
+    /// The same in all attempts of this step, and different in each other step and run. Give it to the other system as its idempotency
+    /// key.
+    pub key: InvocationId,
+    /// How many earlier attempts have failed. An operator's [retry](crate::durable::Stuck::retry) sets it back to 0.
+    pub failures: u32,
+}
+
+impl<T> Step<'_, T> {
+    pub(super) fn new(value: Option<T>) -> Self {
+        Self { value, flow: PhantomData }
+    }
+}
+
+impl<'f, B, R> Call<'f, B, R> {
+    pub(super) fn new(replay: &'f mut Replay, reply: Option<R>) -> Self {
+        Self { replay, reply, target: PhantomData }
+    }
+
+    /// Names the message that takes this call back. It is [posted](crate::Ctx::post) to the same entity if the flow later returns an `Err`
+    /// or is stopped. A call whose handler has returned an `Err` is not undone.
+    ///
+    /// The undos of a flow are posted in the reverse order of their calls. Each is handled once, and its reply is dropped.
+    pub fn undo<M: WireMessage>(self, msg: impl SentTo<B, Message = M>) -> Step<'f, R>
+    where
+        B: Handles<M>,
+    {
+        let msg: M = msg.into();
+        self.replay.undo_with(Box::new(move || StoredMessage::of(msg)));
+        Step::new(self.reply)
+    }
+}
+
+impl<T> fmt::Debug for Step<'_, T> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Step").field("has_ended", &self.value.is_some()).finish_non_exhaustive()
+    }
+}
+
+impl<B, R> fmt::Debug for Call<'_, B, R> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Call").field("has_ended", &self.reply.is_some()).finish_non_exhaustive()
+    }
+}
+
+/// A value that a flow may await.
+#[diagnostic::on_unimplemented(
+    message = "a flow can await only its own steps, because it runs again from its start whenever it continues",
+    label = "this is no step of the flow",
+    note = "use `flow.call(&entity, message)` for an entity, `flow.sleep(\"name\", when)` for a pause, and `flow.run(\"name\", |_, attempt| future)` for any other future"
+)]
+pub trait IntoStep {
+    /// The value of the step.
+    type Value;
+
+    /// Returns the value, if the step has ended.
+    fn into_value(self) -> Option<Self::Value>;
+}
+
+#[diagnostic::do_not_recommend]
+impl<T> IntoStep for Step<'_, T> {
+    type Value = T;
+
+    fn into_value(self) -> Option<T> {
+        self.value
+    }
+}
+
+#[diagnostic::do_not_recommend]
+impl<B, R> IntoStep for Call<'_, B, R> {
+    type Value = R;
+
+    fn into_value(self) -> Option<R> {
+        self.reply
+    }
+}
+
+/// Returns the future of a step. The macro turns each `step.await` of a flow into `await_step(step).await`.
+///
+/// The future does not depend on the type of the step, so the compiler reports any other type only once.
+#[inline]
+pub fn await_step<T>(step: impl IntoStep<Value = T>) -> Stepped<T> {
+    Stepped(step.into_value())
+}
+
+/// The future of a step. It never wakes its task, because a flow is polled once in each firing.
+#[derive(Debug)]
+pub struct Stepped<T>(Option<T>);
+
+impl<T> Unpin for Stepped<T> {}
+
+impl<T> Future for Stepped<T> {
+    type Output = T;
+
+    #[inline]
+    fn poll(mut self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<T> {
+        self.0.take().map_or(Poll::Pending, Poll::Ready)
+    }
+}

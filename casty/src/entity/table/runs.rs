@@ -1,0 +1,183 @@
+//! Reads from a table what an operator sees of flows: the steps of an entity's runs, and the numbers of runs. Both have no values.
+
+use std::collections::BTreeMap;
+use std::io;
+
+use serde::{Deserialize, Serialize};
+
+use super::entity_rows::malformed;
+use super::{EntityRow, RowName, SharedState, rows_prefix};
+use crate::actor::flow::FlowOf;
+use crate::actor::stored::{Action, Entry, Kind, OpenStep, RunRow, Space, StoredReminder, unpack};
+use crate::base::{Direction, EntityId, RangeScan, Span};
+use crate::state::MAP_PAGE_BYTES_MAX;
+
+/// How many rows a page of counts covers, at least and unless it is the last one.
+const COUNT_PAGE_ROWS: usize = 16_384;
+
+/// How many rows are read at a time.
+const READ_ROWS: usize = 1_024;
+
+/// The most places that a count tells apart. Names of steps may come from data.
+const PLACES_MAX: usize = 1_000;
+
+/// The most steps that are listed of all runs of an entity. Further runs have only their open step.
+const LISTED_STEPS_MAX: usize = 2_048;
+
+/// A run of one entity.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct SeenRun {
+    /// The name of its reminder.
+    pub(crate) name: String,
+    pub(crate) flow: String,
+    pub(crate) version: u32,
+    pub(crate) began: u64,
+    pub(crate) is_stopped: bool,
+    /// The number of steps that have ended.
+    pub(crate) count: u16,
+    /// These steps, each with whether it is a call that was refused. Their times are 0.
+    pub(crate) ended: Vec<(OpenStep, bool)>,
+    pub(crate) open: Option<OpenStep>,
+}
+
+/// Where runs of a flow are.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) enum Place {
+    /// Their reminders have not fired.
+    Planned,
+    /// Their last step has ended, and they are due.
+    Due,
+    At(Kind, String),
+    /// At steps for which the count has no room.
+    Elsewhere,
+}
+
+/// The runs at one place.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct RunCount {
+    pub(crate) runs: u64,
+    /// How many of them have failed in their last attempt.
+    pub(crate) stuck: u64,
+    /// When the earliest one has begun or is planned, and its entity.
+    pub(crate) earliest: (u64, EntityId),
+}
+
+/// The runs of an entity type, by the wire name and the version of their flow, and their place.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct RunCounts(pub(crate) BTreeMap<(String, u32, Place), RunCount>);
+
+impl RunCounts {
+    pub(crate) fn add(&mut self, mut key: (String, u32, Place), count: RunCount) {
+        if self.0.len() >= PLACES_MAX && !self.0.contains_key(&key) {
+            key.2 = Place::Elsewhere;
+        }
+        let Some(sum) = self.0.get_mut(&key) else { return drop(self.0.insert(key, count)) };
+        sum.runs = sum.runs.saturating_add(count.runs);
+        sum.stuck = sum.stuck.saturating_add(count.stuck);
+        if count.earliest < sum.earliest {
+            sum.earliest = count.earliest;
+        }
+    }
+}
+
+impl SharedState {
+    /// Counts the runs in a span of the reminders of a type. Also returns the rest of the span. The reminders of `flows` count too.
+    pub(crate) fn count_runs(
+        &self,
+        entity_type: u32,
+        flows: &[FlowOf],
+        span: Span,
+    ) -> io::Result<(RunCounts, Option<Span>)> {
+        let store = self.lock().rows.clone();
+        let of_type = Span::prefixed(rows_prefix(Space::Reminders, Some((entity_type, None))));
+        let mut counts = RunCounts::default();
+        let mut rest = Some(span.and(of_type));
+        for _ in 0..COUNT_PAGE_ROWS / READ_ROWS {
+            let Some(span) = rest else { break };
+            let mut scan = RangeScan::new(span, Direction::Up, READ_ROWS, MAP_PAGE_BYTES_MAX);
+            store.range(&mut scan)?;
+            let page = scan.finish();
+            for (key, value) in &page.rows {
+                let name = RowName::of_key(Space::Reminders, key).ok_or_else(malformed)?;
+                let row = EntityRow::decode(value).ok_or_else(malformed)?;
+                if let Some((key, began)) = place_of(&row.content, flows)? {
+                    counts.add(
+                        key,
+                        RunCount { runs: 1, stuck: (row.timing.failed > 0).into(), earliest: (began, name.entity) },
+                    );
+                }
+            }
+            rest = page.rest;
+        }
+        Ok((counts, rest))
+    }
+
+    /// Returns the runs of an entity, by the names of their reminders. This may read a disk.
+    pub(crate) fn runs(&self, entity_type: u32, id: &str) -> io::Result<Vec<SeenRun>> {
+        let mut runs = Vec::new();
+        let mut listed = 0;
+        self.visit_keys(&rows_prefix(Space::Reminders, Some((entity_type, Some(id)))), &mut |key| {
+            let name = RowName::of_key(Space::Reminders, key).ok_or_else(malformed)?;
+            let Some(row) = self.entity_row(&name)? else { return Ok(true) };
+            let Some(run) = RunRow::of(&row.content).map_err(io::Error::other)? else { return Ok(true) };
+            listed += usize::from(run.steps);
+            let mut ended = Vec::new();
+            if listed <= LISTED_STEPS_MAX {
+                let read = |page| self.entity_row(&name.page(page)).map(|page| page.map(|page| page.content));
+                // Without its journal, the run has just ended.
+                let Some(journal) = run.journal(&name.name, read)? else { return Ok(true) };
+                ended.extend(Entry::all(&journal).skip(1).map(|entry| (entry.step.opened(0, 0), entry.is_err)));
+            }
+            let (flow, version) = run.flow();
+            runs.push(SeenRun {
+                name: String::from_utf8_lossy(&name.name).into_owned(),
+                flow: flow.to_owned(),
+                version,
+                began: run.began,
+                is_stopped: run.stop.is_some(),
+                count: run.steps,
+                ended,
+                open: run.open,
+            });
+            Ok(true)
+        })?;
+        Ok(runs)
+    }
+}
+
+/// The flow and the place of a run, and its time.
+type Placed = ((String, u32, Place), u64);
+
+/// Returns the place of a reminder, if it belongs to a flow.
+fn place_of(content: &[u8], flows: &[FlowOf]) -> io::Result<Option<Placed>> {
+    if let Some(mut run) = RunRow::of(content).map_err(io::Error::other)? {
+        let place = run.open.take().map_or(Place::Due, |open| Place::At(open.kind, open.name));
+        let (flow, version) = run.flow();
+        return Ok(Some(((flow.to_owned(), version, place), run.began)));
+    }
+    Ok(match unpack(content).map_err(io::Error::other)? {
+        StoredReminder { action: Action::Handle(message), planned, .. } if FlowOf::has(flows, message.tag()) => {
+            Some(((message.name, message.version, Place::Planned), planned))
+        }
+        _ => None,
+    })
+}
+
+#[cfg(feature = "sim-core")]
+impl super::GroupState {
+    /// Fails unless each page of a journal belongs to a run.
+    pub(crate) fn check_pages(&self, rows: &crate::storage::RowBatch) -> Result<(), String> {
+        let prefix = rows_prefix(Space::Steps, None);
+        let keys = rows.iter().filter(|(key, _)| key.starts_with(&prefix));
+        for page in keys.filter_map(|(key, _)| RowName::of_key(Space::Steps, key)) {
+            let name = page.name.slice(..page.name.len().saturating_sub(3));
+            let owner = RowName { space: Space::Reminders, name: name.clone(), ..page.clone() };
+            let row = EntityRow::read(&*self.rows, &owner.key()).map_err(|error| error.to_string())?;
+            let pages = row.and_then(|row| RunRow::of(&row.content).ok()?).map_or(0, |run| run.pages);
+            if !(0..pages).any(|number| crate::actor::stored::page_name(&name, number) == page.name) {
+                return Err(format!("a page of a flow of `{}` belongs to no run", page.entity));
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,9 @@
+//! Flows. Several actors of this test program have one wire name, so it is a program of its own.
+
+#![cfg(test)]
+
+mod clusters;
+mod edits;
+mod stage;
+mod steps;
+mod stopping;

@@ -1,0 +1,21 @@
+use casty::durable::Flow;
+use casty::prelude::*;
+
+#[persistent]
+struct Order {
+    is_paid: bool,
+}
+
+#[actor]
+impl Order {
+    fn new(_: EntityId) -> Self {
+        Self { is_paid: false }
+    }
+
+    #[message(flow)]
+    async fn checkout(flow: &mut Flow<'_, Self>) {
+        flow.with("pay", |_, _| self.is_paid = true).await;
+    }
+}
+
+fn main() {}
