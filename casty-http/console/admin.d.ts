@@ -112,14 +112,52 @@ interface Entity {
   error: string | null;
   live: { handler: { message: string; running_ms: number | null } | null; waiting: number } | null;
   reminders: { name: string; due_ms: number; repeats: boolean }[];
+  flows: Run[];
   stuck: Stuck[];
+}
+
+interface Run {
+  name: string;
+  flow: string;
+  version: number;
+  began_ms: number;
+  is_stopped: boolean;
+  steps_ended: number;
+  steps: Step[];
+}
+
+interface Step {
+  kind: 'call' | 'run' | 'with' | 'until' | 'sleep';
+  name: string;
+  target_type: string | null;
+  target_id: string | null;
+  state: 'open' | 'ended' | 'refused';
+  since_ms: number | null;
+  deadline_ms: number | null;
+}
+
+interface FlowCount {
+  type: string;
+  flow: string;
+  version: number;
+  kind: Step['kind'] | 'planned' | 'due' | 'other';
+  step: string | null;
+  runs: number;
+  stuck: number;
+  earliest_ms: number;
+  earliest_id: string;
+}
+
+interface FlowList {
+  flows: FlowCount[];
+  errors: string[];
 }
 
 interface Stuck {
   key: string;
   type: string;
   id: string;
-  kind: 'reminder' | 'post';
+  kind: 'reminder' | 'post' | 'flow';
   name: string | null;
   target_type: string | null;
   target_id: string | null;

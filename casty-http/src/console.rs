@@ -22,6 +22,7 @@ pub(crate) const ASSETS: &[(&str, &str, &str)] = &[
     asset!("entities.css", STYLE),
     asset!("entities.js", SCRIPT),
     asset!("entity.js", SCRIPT),
+    asset!("flows.js", SCRIPT),
     asset!("format.js", SCRIPT),
     asset!("groups.js", SCRIPT),
     asset!("history.js", SCRIPT),

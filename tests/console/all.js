@@ -5,6 +5,7 @@ import './figures.test.js';
 import './access.test.js';
 import './overview.test.js';
 import './entities.test.js';
+import './flows.test.js';
 import './stuck.test.js';
 import './layout.test.js';
 import './shop.test.js';

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict';
 import { DESKTOP, PHONE, fits, isAccessible, sees } from './browser.js';
 import { liveTab, open, withMock } from './fixture.js';
 import { problem } from './mock.js';
-import { report } from './reports.js';
+import { report, runs } from './reports.js';
 
 const { page } = liveTab;
 
@@ -41,6 +41,10 @@ withMock('each screen is accessible and fits, light and dark, also on a phone', 
   await sees(page, 'main', '"balance"', 'acme-000');
   await check();
 
+  await page.goto(`${mock.url}#/flows`);
+  await sees(page, 'main', 'until approval');
+  await check();
+
   await page.goto(`${mock.url}#/stuck`);
   mock.faults.cluster = problem(503, 'cannot report');
   await sees(page, 'main', 'release-hold', 'These figures are old.');
@@ -54,11 +58,12 @@ withMock("users' text stays text, and long names fit", async (mock) => {
   const text = `'">${markup}${'W'.repeat(300)}`;
   const quoted = JSON.stringify(text);
   /** Puts the text into each name. @template T @param {T} value @returns {T} */
-  const spoil = (value) => JSON.parse(JSON.stringify(value).replace(/node-(?=\d)|bank|account|payout|acme|release-hold|po-/g, quoted.slice(1, -1)));
+  const spoil = (value) => JSON.parse(JSON.stringify(value).replace(/node-(?=\d)|bank|account|payout|acme|release-hold|pay_out|approval|po-/g, quoted.slice(1, -1)));
   mock.stuck = spoil(mock.stuck);
+  mock.flows = spoil(mock.flows);
   mock.ids = spoil(mock.ids);
   mock.fields = { [text]: JSON.stringify(markup), map: `{${quoted}:[${quoted}]}` };
-  mock.entity = spoil({ actor: 'bank', node: 'node-1', reminders: [{ name: 'release-hold', due_ms: 0, repeats: true }] });
+  mock.entity = spoil({ actor: 'bank', node: 'node-1', flows: runs(), reminders: [{ name: 'release-hold', due_ms: 0, repeats: true }] });
 
   /** @param {string[]} selectors */
   async function showsText(...selectors) {
@@ -77,6 +82,8 @@ withMock("users' text stays text, and long names fit", async (mock) => {
   await showsText('.logo', 'h1', '.findings', '.tolerance', '.who', '.reason', '.handlers', '.events');
   await page.goto(`${mock.url}#/entities?${new URLSearchParams({ type: text, id: `${text}-042` })}`);
   await showsText('h1', '.side > a', '.id', '.facts', '.notice', '.key', '.string', '.command', '.list');
+  await page.goto(`${mock.url}#/flows`);
+  await showsText('.stuck h2', '.stuck small');
   await page.goto(`${mock.url}#/stuck`);
   await page.locator('.stuck').getByRole('button', { name: 'Discard…' }).first().click();
   await showsText('.stuck h2', '.cause', 'dialog');

@@ -17,7 +17,9 @@ const CSP = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 's
 const BASE = '/admin/';
 const ROLES = ['view', 'inspect', 'operate'];
 /** @type {Record<string, string>} */
-const NEEDS = { cluster: 'view', entities: 'inspect', entity: 'inspect', stuck: 'inspect', retry: 'operate', discard: 'operate' };
+const NEEDS = {
+  cluster: 'view', entities: 'inspect', entity: 'inspect', flows: 'inspect', stuck: 'inspect', retry: 'operate', discard: 'operate',
+};
 /** @type {Record<string, string>} */
 const TYPES = { html: 'text/html', js: 'text/javascript', css: 'text/css' };
 
@@ -35,6 +37,7 @@ export class Mock {
   ids = Array.from({ length: 45 }, (_, i) => `acme-${String(i).padStart(3, '0')}`);
   fields = reports.fields();
   /** @type {Partial<Entity>} */ entity = {};
+  /** @type {FlowList} */ flows = { flows: reports.flows(), errors: [] };
   /** @type {StuckList} */ stuck = { stuck: reports.stuck(), count: reports.stuck().length, is_cut: false, errors: [] };
   /** @type {Record<string, Answer | Promise<Answer | undefined> | undefined>} Replaces or delays the answers of a path. */ faults = {};
   /** @type {string | null} The role of a caller without a token, as with a program's own login. */ login = null;
@@ -79,6 +82,7 @@ export class Mock {
   /** @param {string} path @param {string} role @param {Record<string, string>} input @returns {Answer} */
   #call(path, role, { type, id, prefix = '', after, limit, key }) {
     if (path === 'cluster') return json({ ...this.report, role });
+    if (path === 'flows') return json(this.flows);
     if (path === 'stuck') return json(this.stuck);
     if (path === 'entities') {
       const rest = this.ids.slice(this.ids.indexOf(after) + 1).filter((id) => id.startsWith(prefix));

@@ -133,6 +133,22 @@ export const stuck = () => [
   },
 ];
 
+/** @returns {FlowCount[]} */
+export const flows = () => [
+  { type: 'account', flow: 'bank.PayOut', version: 1, kind: 'call', step: 'bank.Submit', runs: 1, stuck: 1, earliest_ms: START_MS - 300_000, earliest_id: 'acme-042' },
+  { type: 'account', flow: 'bank.PayOut', version: 2, kind: 'planned', step: null, runs: 12, stuck: 0, earliest_ms: START_MS + 90_000, earliest_id: 'acme-001' },
+  { type: 'account', flow: 'bank.PayOut', version: 2, kind: 'until', step: 'approval', runs: 1284, stuck: 0, earliest_ms: START_MS - 9000, earliest_id: 'acme-007' },
+];
+
+/** @returns {Run[]} */
+export const runs = () => [{
+  name: 'pay_out', flow: 'bank.PayOut', version: 2, began_ms: START_MS - 9000, is_stopped: false, steps_ended: 1,
+  steps: [
+    { kind: 'call', name: 'bank.Reserve', target_type: 'payout', target_id: 'po-1187', state: 'ended', since_ms: null, deadline_ms: null },
+    { kind: 'until', name: 'approval', target_type: null, target_id: null, state: 'open', since_ms: START_MS - 8000, deadline_ms: START_MS + 600_000 },
+  ],
+}];
+
 /** The fields of an account as JSON text, since JavaScript's numbers cannot hold all of them. `null` is hidden. */
 export const fields = () => /** @type {Record<string, string | null>} */ ({
   balance: '1284050',
@@ -154,6 +170,7 @@ export function entity(values, rest) {
     version: 3, current_version: 3, error: null,
     live: { handler: { message: 'bank.Transfer', running_ms: 6 }, waiting: 3 },
     reminders: [{ name: 'release-hold', due_ms: START_MS + 660_000, repeats: false }, { name: 'interest', due_ms: START_MS + 35_760_000, repeats: true }],
+    flows: runs(),
     ...rest,
   };
   return `{"fields":[${list.join(',')}],${JSON.stringify(others).slice(1)}`;

@@ -1,5 +1,6 @@
-// One entity: its committed state, what it does now, its replicas and its reminders.
+// One entity: its committed state, what it does now, its flows, its replicas and its reminders.
 
+import { runs } from './flows.js';
 import { bytes, clock, duration, latency, number, plural, quote, sentence, unqualified } from './format.js';
 import { print } from './json.js';
 import { html, nothing } from './lit-html.js';
@@ -68,7 +69,7 @@ function details(report, read) {
           <button class="plain" aria-label="Copy the command" @click=${() => copy(command, 'Copied the command.')}>Copy</button>
         </p>
       </section>
-      <div>${now(read)}${replicas(report.groups.find((group) => group.id === read.group))}${reminders(read)}</div>
+      <div>${now(read)}${runs(read)}${replicas(report.groups.find((group) => group.id === read.group))}${reminders(read)}</div>
     </div>`;
 }
 

@@ -13,7 +13,7 @@ export function query(entries) {
 export const entitiesLink = (entries) => `#/entities${query(entries)}`;
 
 export function route() {
-  const [, screen = 'overview', rest] = /^#\/(entities|stuck)(\?.*)?$/.exec(location.hash) ?? [];
+  const [, screen = 'overview', rest] = /^#\/(entities|flows|stuck)(\?.*)?$/.exec(location.hash) ?? [];
   const params = new URLSearchParams(rest);
   const [type, id, prefix, after] = ['type', 'id', 'prefix', 'after'].map((name) => params.get(name));
   return { screen, type, id, prefix, after };

@@ -2,6 +2,7 @@
 
 import { token } from './admin.js';
 import { entities } from './entities.js';
+import { flowCounts } from './flows.js';
 import { clock, number, sentence } from './format.js';
 import { html, nothing } from './lit-html.js';
 import { overview } from './overview.js';
@@ -14,6 +15,7 @@ import { discardDialog, stuckWork } from './stuck.js';
 const SCREENS = {
   overview: { name: 'Overview', link: '#/', view: overview },
   entities: { name: 'Entities', link: '#/entities', view: entities },
+  flows: { name: 'Flows', link: '#/flows', view: flowCounts },
   stuck: { name: 'Stuck work', link: '#/stuck', view: stuckWork },
 };
 

@@ -47,6 +47,9 @@ export const cluster = new Poll({
 /** @type {Poll<Ids>} */
 export const ids = new Poll({ parse: (text) => JSON.parse(text), done });
 
+/** @type {Poll<FlowList>} */
+export const flows = new Poll({ parse: (text) => JSON.parse(text), done, timeoutMs: 60_000 });
+
 /** @type {Poll<StuckList>} */
 export const stuck = new Poll({ parse: (text) => JSON.parse(text), done, everyMs: 5000 });
 
@@ -75,6 +78,7 @@ export function changed(change) {
   const type = screen === 'entities' && hasRole('inspect') ? currentType() : null;
   ids.watch(type === null ? null : `entities${query({ type, prefix, after, limit: '15' })}`);
   entity.watch(type === null || id === null ? null : `entity${query({ type, id })}`);
+  flows.watch(screen === 'flows' && hasRole('inspect') ? 'flows' : null);
   stuck.watch(screen === 'stuck' && hasRole('inspect') ? 'stuck' : null);
   changes.dispatchEvent(new Event('change'));
 }

@@ -1,4 +1,4 @@
-// Posts and reminders that keep failing, with the actions retry and discard.
+// Posts, reminders and flows that keep failing, with the actions retry and discard.
 
 import { Problem, request } from './admin.js';
 import { clock, duration, plural, sentence } from './format.js';
@@ -7,10 +7,16 @@ import { empty, failure, firstOf, notice, roleTooLow } from './parts.js';
 import { entitiesLink } from './route.js';
 import { changed, entity, hasRole, state, stuck, toast } from './store.js';
 
+const DISCARDS = {
+  post: 'The post is removed, and the next one of its queue follows.',
+  reminder: 'The reminder is removed, also if it repeats.',
+  flow: 'The flow is removed without its undos, so the calls that it has made stand.',
+};
+
 /** @param {Cluster} report */
 export const stuckWork = (report) => html`
   <div class="title"><h1>Stuck work</h1></div>
-  <p class="lede">Posts and reminders that keep failing. They stay stored, and the cluster tries them again.
+  <p class="lede">Posts, reminders and flows that keep failing. They stay stored, and the cluster tries them again.
     ${hasRole('inspect') && !hasRole('operate') ? html`To retry or discard them, you need the role <code>operate</code>.` : nothing}</p>
   ${hasRole('inspect') ? list(report.time_ms) : roleTooLow('stuck work')}`;
 
@@ -47,8 +53,8 @@ function list(now) {
 const link = (type, id, key) => html`<a href=${entitiesLink({ type, id })} data-key=${key}>${type}/<bdi>${id}</bdi></a>`;
 
 /** @param {Stuck} item */
-const subject = ({ key, kind, name, message, target_type: type, target_id: id }) => kind === 'reminder'
-  ? html`The reminder <code>${name}</code> is stuck.`
+const subject = ({ key, kind, name, message, target_type: type, target_id: id }) => kind !== 'post'
+  ? html`The ${kind} <code>${name}</code> is stuck.`
   : html`The post ${message && html`<code>${message}</code>`} ${type && html`to ${link(type, id ?? '', `target ${key}`)}`} is stuck.`;
 
 /** @param {Stuck} item */
@@ -103,7 +109,7 @@ export function discardDialog() {
     <dialog class="card" aria-labelledby="question" @close=${closed}>
       <h2 id="question">Discard this ${item.kind} of ${item.type}/<bdi>${item.id}</bdi>?</h2>
       <p>${subject(item)}</p>
-      <p>${item.kind === 'post' ? 'The post is removed, and the next one of its queue follows.' : 'The reminder is removed, also if it repeats.'}
+      <p>${DISCARDS[item.kind]}
         An attempt that is under way may still succeed. <b>You cannot undo this.</b></p>
       <div class="actions">
         <button class="button" autofocus @click=${close}>Cancel</button>
