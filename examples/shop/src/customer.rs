@@ -1,24 +1,22 @@
 //! A customer and their wallet.
 
-use std::time::{Duration, UNIX_EPOCH};
-
 use casty::data::Map;
-use casty::durable::When;
+use casty::durable::{Flow, Step, When};
 use casty::prelude::*;
 use schemars::JsonSchema;
 
 use crate::email::{Claim, Email, Unclaim};
-use crate::order::{Debited, Erase, Order, Place};
+use crate::order::{Checkout, Erase, Order};
 use crate::provider::Provider;
 use crate::{EMAILS, ORDERS, Refused};
 
-/// The longest id of a customer or a show. Ids are parts of the names of reminders, and of posts.
+/// The longest id of a customer or a show. Ids are parts of the steps of flows.
 const ID_BYTES_MAX: usize = 64;
 
-/// Erasure posts to each order, and one handler can make 1,024 posts.
-const ORDERS_MAX: u32 = 1_000;
+/// An erasure calls each order, and a flow can make 256 steps.
+const ORDERS_MAX: u32 = 250;
 
-/// The most card payments that run at a time. Each has a reminder.
+/// The most card payments that run at a time. Each is a flow.
 const TRANSFERS_MAX: u32 = 16;
 
 #[message]
@@ -48,7 +46,7 @@ pub struct Line {
 pub struct Customer {
     profile: Profile,
     orders: u32,
-    /// The number of the last transfer. It begins with the time, so that a later customer with this id has other keys.
+    /// The number of the last card payment.
     transfers: u128,
     statement: Map<u64, Line>,
 }
@@ -64,15 +62,18 @@ impl Customer {
         if ctx.exists() || ctx.id().as_str().contains('/') || ctx.id().as_str().len() > ID_BYTES_MAX {
             return Err(Refused::BadId);
         }
-        ctx.post(&ctx.entity::<Email>(EMAILS, &*email), Claim { customer: ctx.id() });
-        self.profile.email = email;
-        self.transfers = ctx.now().duration_since(UNIX_EPOCH).unwrap_or_default().as_micros();
+        self.profile.email = email.clone();
+        ctx.remind("register", When::now(), ClaimAddress { email });
         Ok(())
     }
 
-    #[message]
-    pub(crate) fn claimed(&mut self, is_granted: bool, ctx: &mut Ctx<Self>) {
-        if is_granted { self.profile.is_active = true } else { ctx.delete() }
+    #[message(flow)]
+    async fn claim_address(flow: &mut Flow<'_, Self>, email: String) {
+        let address = flow.entity::<Email>(EMAILS, email);
+        match flow.call(&address, Claim { customer: flow.id() }).await {
+            Ok(()) => flow.with("activate", |customer, _| customer.profile.is_active = true).await,
+            Err(_) => flow.with("delete", |_, ctx| ctx.delete()).await,
+        }
     }
 
     #[message(derive(JsonSchema))]
@@ -90,8 +91,22 @@ impl Customer {
     #[message(derive(JsonSchema))]
     pub fn top_up(&mut self, cents: u32, ctx: &mut Ctx<Self>) -> Result<(), Refused> {
         self.check_active(self.profile.open_transfers < TRANSFERS_MAX)?;
-        self.begin_transfer(cents.into(), ctx);
+        self.transfers += 1;
+        self.profile.open_transfers += 1;
+        ctx.remind(format!("top-up-{}", self.transfers), When::now(), Charge { cents: cents.into() });
         Ok(())
+    }
+
+    #[message(flow)]
+    async fn charge(flow: &mut Flow<'_, Self>, cents: i64) {
+        let is_accepted = transfer(flow, cents).await;
+        flow.with("book", |customer, _| {
+            customer.profile.open_transfers -= 1;
+            if is_accepted {
+                customer.book(Line { cents, order: None });
+            }
+        })
+        .await;
     }
 
     /// Orders a seat, and returns the id of the order.
@@ -101,20 +116,18 @@ impl Customer {
         (show.len() <= ID_BYTES_MAX).then_some(()).ok_or(Refused::BadId)?;
         self.orders += 1;
         let order = order_id(&ctx.id(), self.orders);
-        ctx.post(&ctx.entity::<Order>(ORDERS, &*order), Place { customer: ctx.id(), show, seat });
+        ctx.post(&ctx.entity::<Order>(ORDERS, &*order), Checkout { customer: ctx.id().into(), show, seat });
         Ok(order)
     }
 
     #[message]
-    pub(crate) fn debit(&mut self, order: EntityId, cents: u32, ctx: &mut Ctx<Self>) {
-        // During an erasure, the order already has its last post.
-        if self.profile.is_active {
-            let is_paid = self.profile.cents >= cents.into();
-            if is_paid {
-                self.book(Line { cents: -i64::from(cents), order: Some(order.to_string()) });
-            }
-            ctx.post(&ctx.entity::<Order>(ORDERS, order), Debited { is_paid });
+    pub(crate) fn debit(&mut self, order: EntityId, cents: u32) -> Result<(), Refused> {
+        self.check_active(true)?;
+        if self.profile.cents < cents.into() {
+            return Err(Refused::NoMoney);
         }
+        self.book(Line { cents: -i64::from(cents), order: Some(order.to_string()) });
+        Ok(())
     }
 
     /// Pays the wallet back to the card, and erases the customer, their address and their orders.
@@ -122,39 +135,21 @@ impl Customer {
     pub fn erase_all(&mut self, ctx: &mut Ctx<Self>) -> Result<(), Refused> {
         self.check_active(self.profile.open_transfers == 0)?;
         self.profile.is_active = false;
-        for order in 1..=self.orders {
-            ctx.post(&ctx.entity::<Order>(ORDERS, order_id(&ctx.id(), order)), Erase);
-        }
-        self.begin_transfer(-self.profile.cents, ctx);
+        let Profile { email, cents, .. } = self.profile.clone();
+        ctx.remind("erase", When::now(), CloseAccount { email, cents, orders: self.orders });
         Ok(())
     }
 
-    /// Calls the provider. After a crash this runs again, with the same key.
-    #[message]
-    fn transfer(&mut self, key: String, cents: i64, ctx: &mut Ctx<Self>) {
-        #[expect(clippy::expect_used, reason = "`Shop::start` says that customers need it")]
-        let provider = ctx.provided::<Provider>().expect("a provider");
-        ctx.complete_later(provider.transfer(&key, cents), move |answer| Transferred {
-            key,
-            cents,
-            is_accepted: answer.ok(),
-        });
-    }
-
-    /// Books the answer of the provider. This runs once for each call that has ended.
-    #[message]
-    fn transferred(&mut self, key: String, cents: i64, is_accepted: Option<bool>, ctx: &mut Ctx<Self>) {
-        let Some(is_accepted) = is_accepted else {
-            return ctx.remind(&key, When::after(Duration::from_secs(1)), Transfer { key: key.clone(), cents });
-        };
-        if is_accepted {
-            self.book(Line { cents, order: None });
+    #[message(flow)]
+    async fn close_account(flow: &mut Flow<'_, Self>, email: String, cents: i64, orders: u32) {
+        for number in 1..=orders {
+            let order = flow.entity::<Order>(ORDERS, order_id(&flow.id(), number));
+            flow.call(&order, Erase).await;
         }
-        self.profile.open_transfers -= 1;
-        if !self.profile.is_active {
-            ctx.post(&ctx.entity::<Email>(EMAILS, &*self.profile.email), Unclaim);
-            ctx.delete();
-        }
+        transfer(flow, -cents).await;
+        let address = flow.entity::<Email>(EMAILS, email);
+        flow.call(&address, Unclaim).await;
+        flow.with("delete", |_, ctx| ctx.delete()).await;
     }
 
     fn book(&mut self, line: Line) {
@@ -162,17 +157,18 @@ impl Customer {
         self.statement.push(line);
     }
 
-    fn begin_transfer(&mut self, cents: i64, ctx: &mut Ctx<Self>) {
-        self.transfers += 1;
-        self.profile.open_transfers += 1;
-        let key = format!("{}/{}", ctx.id(), self.transfers);
-        ctx.remind(&key, When::now(), Transfer { key: key.clone(), cents });
-    }
-
     fn check_active(&self, has_room: bool) -> Result<(), Refused> {
         self.profile.is_active.then_some(()).ok_or(Refused::NotFound)?;
         has_room.then_some(()).ok_or(Refused::Busy)
     }
+}
+
+/// Calls the provider until it answers. Each attempt has the same key, so the card pays once.
+fn transfer<'f>(flow: &'f mut Flow<'_, Customer>, cents: i64) -> Step<'f, bool> {
+    #[expect(clippy::expect_used, reason = "`Shop::start` says that customers need it")]
+    let provider = flow.provided::<Provider>().expect("a provider");
+    let customer = flow.id();
+    flow.run("card", move |_, attempt| provider.transfer(&format!("{customer}/{}", attempt.key), cents))
 }
 
 fn order_id(customer: &EntityId, number: u32) -> String {

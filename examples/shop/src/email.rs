@@ -2,8 +2,7 @@
 
 use casty::prelude::*;
 
-use crate::CUSTOMERS;
-use crate::customer::{Claimed, Customer};
+use crate::Refused;
 
 #[persistent]
 #[derive(Debug, Default)]
@@ -18,9 +17,12 @@ impl Email {
     }
 
     #[message]
-    pub(crate) fn claim(&mut self, customer: EntityId, ctx: &mut Ctx<Self>) {
-        let is_granted = *self.owner.get_or_insert_with(|| customer.clone()) == customer;
-        ctx.post(&ctx.entity::<Customer>(CUSTOMERS, customer), Claimed { is_granted });
+    pub(crate) fn claim(&mut self, customer: EntityId) -> Result<(), Refused> {
+        if self.owner.is_some() {
+            return Err(Refused::EmailTaken);
+        }
+        self.owner = Some(customer);
+        Ok(())
     }
 
     #[message]

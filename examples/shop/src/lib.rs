@@ -1,12 +1,13 @@
 //! A ticket shop. Customers charge their cards to fill their wallets, hold a seat for a while, and pay for it from their wallet.
 //!
-//! Entities never ask each other. They post, so each step is stored with the change that has caused it, and survives any crash:
+//! Each change that spans several entities is a flow, which continues after any crash:
 //!
-//! ```text
-//! Email  <- Claim --  Customer  -- Place ->  Order  -- Hold, Sell, Release ->  Show
-//!        -- Claimed ->          <- Debit --         <- Held --
-//!                               -- Debited ->
-//! ```
+//! | Flow | Steps |
+//! | --- | --- |
+//! | `Customer::claim_address` | claims the e-mail address |
+//! | `Customer::charge` | charges the card, and books the money |
+//! | `Order::checkout` | holds a seat, waits for the customer, debits the wallet, and sells the seat or releases it |
+//! | `Customer::close_account` | erases the orders, refunds the wallet, frees the address, and deletes the customer |
 #![expect(missing_docs, reason = "the fields of small types explain themselves")]
 
 pub mod customer;

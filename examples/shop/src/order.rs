@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use casty::data::SortKey;
-use casty::durable::When;
+use casty::durable::{Flow, When};
 use casty::prelude::*;
 use schemars::JsonSchema;
 
@@ -47,67 +47,53 @@ impl Order {
         Self::default()
     }
 
-    #[message]
-    pub(crate) fn place(&mut self, customer: EntityId, show: String, seat: u32, ctx: &mut Ctx<Self>) {
-        (self.customer, self.show, self.seat) = (customer.into(), show, seat);
-        ctx.post(&self.show(ctx), Hold { seat, order: ctx.id() });
-    }
+    /// Sells a seat if the customer pays in time. After an `Err` or an erasure, the seat is released.
+    #[message(flow, then = Self::checked_out)]
+    pub(crate) async fn checkout(
+        flow: &mut Flow<'_, Self>,
+        customer: String,
+        show: String,
+        seat: u32,
+    ) -> Result<(), Refused> {
+        let buyer = flow.entity::<Customer>(CUSTOMERS, &*customer);
+        let seller = flow.entity::<Show>(SHOWS, &*show);
+        flow.with("place", |order, _| *order = Self { customer, show, seat, ..Self::default() }).await;
 
-    #[message]
-    pub(crate) fn held(&mut self, offer: Option<Offer>, ctx: &mut Ctx<Self>) {
-        match offer {
-            // The order was erased meanwhile, and has released the seat.
-            _ if !ctx.exists() => {}
-            Some(Offer { cents, lasts }) => {
-                (self.status, self.cents) = (Status::Held, cents);
-                ctx.remind("expire", When::after(lasts), Expire);
-            }
-            None => self.status = Status::Refused(Refused::SeatTaken),
+        let Offer { cents, lasts } = flow.call(&seller, Hold { seat, order: flow.id() }).undo(Release { seat }).await?;
+        flow.with("offer", |order, _| order.offer(cents)).await;
+        if !flow.until("pay", When::after(lasts), |order| order.status == Status::Paying).await {
+            return Err(Refused::Expired);
         }
+        flow.call(&buyer, Debit { order: flow.id(), cents }).await?;
+        flow.call(&seller, Sell { seat, cents }).await;
+        Ok(())
     }
 
-    #[message]
-    fn expire(&mut self, ctx: &mut Ctx<Self>) {
-        self.refuse(Refused::Expired, ctx);
+    fn offer(&mut self, cents: u32) {
+        self.status = Status::Held;
+        self.cents = cents;
+    }
+
+    fn checked_out(&mut self, result: Result<(), Refused>) {
+        self.status = result.map_or_else(Status::Refused, |()| Status::Paid);
     }
 
     /// Begins to pay from the wallet.
     #[message(derive(JsonSchema))]
-    pub fn pay(&mut self, ctx: &mut Ctx<Self>) -> Result<(), Refused> {
+    pub fn pay(&mut self) -> Result<(), Refused> {
         (self.status == Status::Held).then_some(()).ok_or(Refused::NotHeld)?;
         self.status = Status::Paying;
-        ctx.forget("expire");
-        ctx.post(&ctx.entity::<Customer>(CUSTOMERS, &*self.customer), Debit { order: ctx.id(), cents: self.cents });
         Ok(())
     }
 
-    #[message]
-    pub(crate) fn debited(&mut self, is_paid: bool, ctx: &mut Ctx<Self>) {
-        if !is_paid {
-            return self.refuse(Refused::NoMoney, ctx);
-        }
-        self.status = Status::Paid;
-        ctx.post(&self.show(ctx), Sell { seat: self.seat, cents: self.cents });
-    }
-
-    /// It follows all other posts of the customer. A seat that is sold stays sold.
+    /// Stops the checkout. A seat that is paid for is still sold.
     #[message]
     pub(crate) fn erase(&mut self, ctx: &mut Ctx<Self>) {
-        self.refuse(Refused::NotFound, ctx);
         ctx.delete();
     }
 
     #[message(derive(JsonSchema))]
     pub fn get_status(&self) -> Status {
         self.status.clone()
-    }
-
-    fn refuse(&mut self, why: Refused, ctx: &mut Ctx<Self>) {
-        self.status = Status::Refused(why);
-        ctx.post(&self.show(ctx), Release { seat: self.seat, order: ctx.id() });
-    }
-
-    fn show(&self, ctx: &Ctx<Self>) -> EntityRef<Show> {
-        ctx.entity(SHOWS, &*self.show)
     }
 }

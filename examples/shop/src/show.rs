@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use casty::prelude::*;
 use schemars::JsonSchema;
 
-use crate::order::{Held, Offer, Order};
-use crate::{ORDERS, Refused};
+use crate::Refused;
+use crate::order::Offer;
 
 #[message]
 #[derive(Clone, Debug, PartialEq, Eq, JsonSchema)]
@@ -43,23 +43,16 @@ impl Show {
     }
 
     #[message]
-    pub(crate) fn hold(&mut self, seat: u32, order: EntityId, ctx: &mut Ctx<Self>) {
+    pub(crate) fn hold(&mut self, seat: u32, order: EntityId) -> Result<Offer, Refused> {
         let is_free = seat < self.seats && !self.sold.contains(&seat) && !self.held.contains_key(&seat);
-        if is_free {
-            self.held.insert(seat, order.clone());
-        }
-        ctx.post(&ctx.entity::<Order>(ORDERS, order), Held { offer: self.offer.clone().filter(|_| is_free) });
-        if !ctx.exists() {
-            // The post would otherwise create a show that nobody has created.
-            ctx.delete();
-        }
+        let offer = self.offer.clone().filter(|_| is_free).ok_or(Refused::SeatTaken)?;
+        self.held.insert(seat, order);
+        Ok(offer)
     }
 
     #[message]
-    pub(crate) fn release(&mut self, seat: u32, order: EntityId) {
-        if self.held.get(&seat) == Some(&order) {
-            self.held.remove(&seat);
-        }
+    pub(crate) fn release(&mut self, seat: u32) {
+        self.held.remove(&seat);
     }
 
     #[message]

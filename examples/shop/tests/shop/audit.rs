@@ -1,6 +1,6 @@
 //! Checks the shop after its visitors have left.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use casty::prelude::*;
@@ -48,9 +48,10 @@ async fn look(shop: &Shop, transfers: Transfers) -> Result<usize, BoxError> {
     require(is_consistent, || format!("the seats do not add up: {seats:?}"))?;
 
     let mut charged = BTreeMap::<_, i64>::new();
+    let mut topped_up = BTreeSet::new();
     for (key, cents) in &transfers {
         let customer = key.split('/').next().unwrap_or_default();
-        require(*cents <= 0 || !charged.contains_key(customer) && *cents == i64::from(TOP_UP), || {
+        require(*cents <= 0 || topped_up.insert(customer) && *cents == i64::from(TOP_UP), || {
             format!("{customer} was charged twice")
         })?;
         *charged.entry(customer).or_default() += cents;
