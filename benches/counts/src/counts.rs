@@ -6,7 +6,7 @@ use std::{env, fs};
 use casty::prelude::BoxError;
 
 use crate::load::{Call, Cluster, Load, on_one_thread};
-use crate::probe;
+use crate::{flows, probe};
 
 /// The argument of the process that measures one row.
 pub const MEASURE: &str = "measure-row";
@@ -46,7 +46,7 @@ const WRITE: Row = Row {
     slowed: 50,
 };
 
-const ROWS: [Row; 21] = [
+const ROWS: [Row; 23] = [
     WRITE,
     Row {
         name: "instructions of a write, 4,096 callers",
@@ -100,6 +100,20 @@ const ROWS: [Row; 21] = [
         name: "instructions of a write and its reminder",
         known: Some(136_100.0),
         load: Load { call: Call::Remind, ..WRITES },
+        ..WRITE
+    },
+    Row {
+        name: "instructions of a flow's first calls",
+        known: Some(300_000.0),
+        load: Load { call: Call::Flow(0), entities: 256, ..WRITES },
+        calls: 256 * flows::CALLS,
+        ..WRITE
+    },
+    Row {
+        name: "instructions of a flow's 200th call",
+        known: Some(500_000.0),
+        load: Load { call: Call::Flow(196), entities: 256, ..WRITES },
+        calls: 256 * flows::CALLS,
         ..WRITE
     },
     Row {
@@ -240,7 +254,7 @@ pub fn measure(number: usize) -> Result<(), BoxError> {
             return Ok(());
         }
         cluster.create().await?;
-        cluster.run(calls.min(4_000)).await?;
+        cluster.run(if let Call::Flow(_) = load.call { 1 } else { calls.min(4_000) }).await?;
         if unit == Unit::Allocations {
             println!("{}", probe::heap(cluster.run(calls)).await?.allocations as f64 / calls as f64);
             return Ok(());

@@ -10,6 +10,7 @@ use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
 
 use crate::data::{self, FOUND, History, Order};
+use crate::flows::{self, Walker};
 
 /// How long the cluster gets to rise to its level, and to end the work of its start.
 const SETTLING: Duration = Duration::from_millis(1_500);
@@ -97,6 +98,8 @@ pub enum Call {
     Post,
     /// The same with a reminder that fires at once.
     Remind,
+    /// The call of a flow that has made this many before. There is one run for each entity.
+    Flow(usize),
     /// Reads a number.
     Read,
     /// Changes one element of a list that takes this many bytes in memory.
@@ -142,6 +145,7 @@ pub struct Cluster {
     lists: Entities<List>,
     histories: Entities<History>,
     orders: Entities<Order>,
+    walkers: Entities<Walker>,
     nodes: Arc<[Node]>,
 }
 
@@ -156,7 +160,7 @@ impl Cluster {
                 .seeds(nodes.first().map(Node::address))
                 .tls(Tls::insecure())
                 .rng_seed(number as u64)
-                .live_entities_max(if load.call == Call::LookUp { 1_000 } else { load.entities })
+                .live_entities_max(if load.call == Call::LookUp { 1_000 } else { load.entities.max(2_000) })
                 .ask_timeout(Duration::from_secs(120))
                 .election_timeout(Duration::from_millis(1_500))
                 .link_timeout(Duration::from_secs(15));
@@ -169,9 +173,10 @@ impl Cluster {
         let lists = nodes[0].entities::<List>("list").start().await?;
         let histories = nodes[0].entities::<History>("history").start().await?;
         let orders = nodes[0].entities::<Order>("order").start().await?;
+        let walkers = nodes[0].entities::<Walker>("walker").start().await?;
         tokio::time::sleep(SETTLING).await;
         let ids = (0..load.entities).map(|number| format!("user-{number}").into()).collect();
-        Ok(Self { load, ids, counters, lists, histories, orders, nodes: nodes.into() })
+        Ok(Self { load, ids, counters, lists, histories, orders, walkers, nodes: nodes.into() })
     }
 
     pub fn nodes(&self) -> &[Node] {
@@ -181,6 +186,7 @@ impl Cluster {
     /// Writes each entity once.
     pub async fn create(&self) -> Result<(), BoxError> {
         let call = match self.load.call {
+            Call::Flow(earlier) => return flows::begin(&self.walkers, &self.ids, earlier).await,
             Call::Element(bytes) => Call::Element(bytes),
             Call::Push(entries) | Call::Page(entries) => Call::Fill(entries, 0),
             Call::Rotate(taken) => Call::Fill(taken + 100, taken),
@@ -202,8 +208,15 @@ impl Cluster {
         Ok(count)
     }
 
-    /// Makes this number of calls.
+    /// Makes this number of calls. The runs of flows can make theirs only once, so any other number begins other runs.
     pub async fn run(&self, calls: usize) -> Result<(), BoxError> {
+        if let Call::Flow(_) = self.load.call {
+            if calls == self.ids.len() * flows::CALLS {
+                return flows::stretch(&self.walkers, &self.ids).await;
+            }
+            let others: Vec<_> = self.ids.iter().map(|id| format!("{id}-{calls}").into()).collect();
+            return flows::begin(&self.walkers, &others, 1).await;
+        }
         self.call(self.load.call, calls, |caller, turn, _| caller * 131 + turn * STRIDE).await
     }
 
@@ -225,6 +238,7 @@ impl Cluster {
                         }
                         Call::Post => counters.entity(id).give(ids[number * STRIDE % ids.len()].clone()).await?,
                         Call::Remind => counters.entity(id).give_later().await?,
+                        Call::Flow(_) => return Err("flows make their own calls".into()),
                         Call::Read => counters.entity(id).total().await?,
                         Call::Element(bytes) => lists.entity(id).change(bytes / size_of::<u64>()).await?,
                         Call::Push(_) => histories.entity(id).push(data::line()).await?,

@@ -5,12 +5,14 @@
 //! - `cargo run --release -- listing` lists a million entities while callers write to them.
 //! - `cargo run --release -- data` prints the counts of maps and indexes in the same way. They take longer.
 //! - `cargo run --release -- disk` writes 5 GB into maps, and prints the memory of the node.
+//! - `cargo run --release -- flows` lets a million flows sleep, and prints the memory of the nodes.
 //! - `cargo run --release -- reminders` sets a million reminders, and lets all fire at once.
 //!
 //! Each measurement has its own process, because the probes see the whole process.
 
 mod counts;
 mod data;
+mod flows;
 mod growth;
 mod load;
 mod probe;
@@ -26,11 +28,12 @@ fn main() -> Result<(), BoxError> {
         [] => counts::check(false),
         ["data"] => counts::check(true),
         ["disk"] => data::on_disk(),
+        ["flows"] => flows::sleepers(),
         ["growth"] => growth::report(),
         ["listing"] => growth::listing(),
         ["reminders"] => reminders::report(),
         [counts::MEASURE, row] => counts::measure(row.parse()?),
         [growth::MEASURE, step] => growth::measure(step.parse()?),
-        _ => Err("give no argument for the counts, `data`, `disk`, `growth`, `listing` or `reminders`".into()),
+        _ => Err("give no argument for the counts, `data`, `disk`, `flows`, `growth`, `listing` or `reminders`".into()),
     }
 }
