@@ -5,12 +5,12 @@ pub use std::convert::Infallible;
 pub use inventory;
 pub use serde;
 
-pub use crate::actor::flow::{Flow, FlowOf, FlowOutput, IntoStep, Then, await_step, handle_flow, poll_flow};
+pub use crate::actor::flow::{Flow, FlowOf, FlowOutput, IntoStep, Then, await_step, handle_flow, in_order, poll_flow};
 pub use crate::actor::format_check::FormatCheck;
 pub use crate::actor::generated::{
     Checked, FieldType, NotSerde, ReadFuture, WireField, WireFieldWithMap, read_handler, write_handler,
 };
-pub use crate::actor::invocation::{ErrByDebug, ErrByDisplay, ErrByName, ErrText, note_err};
+pub use crate::actor::invocation::{ErrByDebug, ErrByDisplay, ErrByName, ErrText, NoError, Replied, note_err};
 pub use crate::actor::registration::{
     MessageOf, NotAnEntity, Origin, Outbound, Probe, Registered, Registration, decode_message, encode_message,
     message_of,

@@ -89,7 +89,11 @@ impl Handler {
         let is_read = match receiver(method) {
             Some(receiver) => !is_exclusive(receiver)?,
             None => {
-                let message = "a handler must be a method: take `&self` to read or `&mut self` to write";
+                let message = if sig.inputs.first().is_some_and(|first| mentions(&quote!(#first), "Flow")) {
+                    "a handler that takes a `Flow` needs `#[message(flow)]`"
+                } else {
+                    "a handler must be a method: take `&self` to read or `&mut self` to write"
+                };
                 return Err(syn::Error::new(sig.ident.span(), message));
             }
         };
@@ -318,6 +322,12 @@ mod tests {
                 fn a(msg: Get) {}
             ))
             .contains("take `&self`")
+        );
+        assert!(
+            error(quote!(
+                async fn a(flow: &mut Flow<'_, Self>) {}
+            ))
+            .contains("needs `#[message(flow)]`")
         );
         assert!(
             error(quote!(

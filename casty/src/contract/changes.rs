@@ -70,11 +70,11 @@ impl MessageContract {
                 return Some(("is now a flow: give the flow another version, and keep this handler".to_owned(), true));
             }
         };
-        // A run does not store its undos.
+        // A replay does not compare the undos.
         let [before, now] =
             [before, now].map(|steps| steps.iter().filter(|step| !step.starts_with("undo ")).collect::<Vec<_>>());
         let Some(place) = (0..before.len().max(now.len())).find(|place| before.get(*place) != now.get(*place)) else {
-            return Some(("has other undos, which also apply to the runs that have begun".to_owned(), false));
+            return Some(("has other undos; the calls that were made keep theirs".to_owned(), false));
         };
         let [was, is] = [before, now]
             .map(|steps| steps.get(place).map_or("the end".to_owned(), |step| format!("`{}`", line(step))));

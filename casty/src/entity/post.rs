@@ -43,8 +43,8 @@ impl<A: Actor> Flow<'_, A> {
     /// Calls an entity. Its handler runs once, however long that takes, and the step returns what the handler returns.
     ///
     /// The call is a [post](Ctx::post), and so is its answer. Both entities handle other messages meanwhile, so an entity can also call
-    /// itself. If the handler panics, or has `retry_on_err` and returns an `Err`, it is tried again, and the flow is
-    /// [stuck](super::Entities::stuck) after a minute. Stopping a flow never interrupts a call.
+    /// itself. If the handler panics, it is tried again, and the flow is [stuck](super::Entities::stuck) after a minute. The flow gets an
+    /// `Err` also from a handler with `retry_on_err`. Stopping a flow never interrupts a call.
     pub fn call<B, M>(&mut self, to: &EntityRef<B>, msg: impl SentTo<B, Message = M>) -> Call<'_, B, B::Reply>
     where
         B: Registered + Handles<M, Reply: WireReply>,

@@ -104,6 +104,61 @@ program!(second {
     }
 });
 
+/// Defines a program whose order is charged a fee, and is refunded when its time is over.
+macro_rules! with_fee {
+    ($name:ident, $fee:literal, $wait:literal) => {
+        program!($name {
+            #[message(flow, then = Self::ended)]
+            pub(super) async fn checkout(flow: &mut Flow<'_, Self>) -> Result<(), ()> {
+                let order = flow.entity::<Self>("order", flow.id());
+                flow.call(&order, Book { cents: $fee }).undo(Book { cents: -$fee }).await;
+                flow.sleep($wait, When::after(HOUR)).await;
+                Err(())
+            }
+
+            fn ended(&mut self, _: Result<(), ()>) {}
+
+            #[message]
+            pub(super) fn cancel(&mut self, ctx: &mut Ctx<Self>) {
+                ctx.forget("checkout");
+            }
+
+            #[message]
+            fn book(&mut self, cents: i32) {
+                self.notes.push(cents.to_string());
+            }
+        });
+    };
+}
+
+with_fee!(cheap, 5, "hold");
+with_fee!(dear, 50, "hold");
+with_fee!(renamed, 5, "keep");
+
+#[tokio::test]
+async fn a_call_keeps_its_undo_when_a_deploy_changes_both() {
+    let cluster = TestCluster::start().program(Program::of::<cheap::Order>()).await;
+    let order = cluster.entities::<cheap::Order>("order").await.entity("ann");
+    order.checkout().await.unwrap();
+    cluster.settle().await;
+    cluster.deploy(Program::of::<dear::Order>()).await.unwrap();
+    cluster.advance(2 * HOUR).await;
+    assert_eq!(order.get_notes().await.unwrap(), ["5", "-5"]);
+}
+
+#[tokio::test]
+async fn a_stop_undoes_a_waiting_run_that_no_longer_fits() {
+    let cluster = TestCluster::start().program(Program::of::<cheap::Order>()).await;
+    let order = cluster.entities::<cheap::Order>("order").await.entity("ann");
+    order.checkout().await.unwrap();
+    cluster.settle().await;
+    cluster.deploy(Program::of::<renamed::Order>()).await.unwrap();
+    assert!(cluster.try_advance(2 * HOUR).await.is_err());
+    order.cancel().await.unwrap();
+    cluster.advance(SECOND).await;
+    assert_eq!(order.get_notes().await.unwrap(), ["5", "-5"]);
+}
+
 /// Starts the first program, whose order of Ann waits for its payment.
 async fn waiting() -> (TestCluster, Entities<first::Order>) {
     let cluster = TestCluster::start().program(Program::of::<first::Order>()).await;

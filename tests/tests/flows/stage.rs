@@ -1,5 +1,6 @@
 //! A player whose flow follows a script, and the tills that it calls.
 
+use std::collections::HashSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::time::Duration;
@@ -39,6 +40,8 @@ fn world(provided: Option<Arc<Arc<World>>>) -> Arc<World> {
     provided.as_deref().cloned().unwrap_or_default()
 }
 
+type Outcome = Result<(), String>;
+
 #[persistent]
 #[derive(Default)]
 pub(crate) struct Till {
@@ -52,7 +55,7 @@ impl Till {
     }
 
     /// Refuses 0. The till `slow` takes ten seconds.
-    #[message(undo_on_err)]
+    #[message(undo_on_err, retry_on_err)]
     async fn take(&mut self, cents: u32, ctx: &mut Ctx<Self>) -> Result<u32, String> {
         self.notes.push(format!("take {cents}"));
         match ctx.id().as_str() {
@@ -63,6 +66,11 @@ impl Till {
             _ => {}
         }
         if cents == 0 { Err("nothing to take".to_owned()) } else { Ok(cents + 1) }
+    }
+
+    #[message]
+    fn refuse(&mut self) -> Outcome {
+        Err("refused".to_owned())
     }
 
     #[message]
@@ -89,6 +97,10 @@ pub(crate) enum Do {
     Take(String, u32),
     /// Reads so many bytes from a till.
     Read(usize),
+    /// Makes a call with an undo, whose handler returns an `Err` under an alias.
+    BeRefused,
+    /// Begins the flow of another player, with an undo that cancels it.
+    Invite(String),
     CallItself,
     Run,
     Note(String),
@@ -138,6 +150,12 @@ impl Player {
         Ok(())
     }
 
+    fn on_stop(&mut self, ctx: &mut Ctx<Self>) {
+        if ctx.id().as_str() == "tidy" {
+            self.notes.push("stopped".to_owned());
+        }
+    }
+
     #[message(flow, then = Self::ended)]
     pub(crate) async fn play(flow: &mut Flow<'_, Self>, script: Vec<Do>) -> Result<usize, String> {
         let world = world(flow.provided());
@@ -150,6 +168,13 @@ impl Player {
                 }
                 Do::Read(bytes) => {
                     sum += flow.call(&flow.entity::<Till>("till", "reader"), Print { bytes }).await.len()
+                }
+                Do::BeRefused => {
+                    flow.call(&flow.entity::<Till>("till", "till"), Refuse).undo(GiveBack { cents: 0 }).await?;
+                }
+                Do::Invite(player) => {
+                    let script = vec![Do::Sleep(HOUR)];
+                    flow.call(&flow.entity::<Self>("player", player), Play { script }).undo(Cancel).await;
                 }
                 Do::CallItself => flow.call(&flow.entity::<Self>("player", flow.id()), Go).await,
                 Do::Run => sum += flow.run("bank", |_, attempt| world.clone().call(attempt)).await as usize,
@@ -175,6 +200,34 @@ impl Player {
 
     fn ended(&mut self, result: Result<usize, String>) {
         self.notes.push(format!("{result:?}"));
+    }
+
+    /// Begins a chain of runs, which ends with a page whose last digit is 3.
+    #[message(flow, then = Self::turn_page)]
+    pub(crate) async fn crawl(flow: &mut Flow<'_, Self>, page: u32) -> Result<u32, ()> {
+        let world = world(flow.provided());
+        flow.run("fetch", |_, attempt| world.call(attempt)).await;
+        Ok(page)
+    }
+
+    fn turn_page(&mut self, page: Result<u32, ()>, ctx: &mut Ctx<Self>) {
+        let page = page.unwrap();
+        self.notes.push(format!("page {page}"));
+        if page % 10 < 3 {
+            ctx.remind("crawl", When::now(), Crawl { page: page + 1 });
+        }
+    }
+
+    #[message]
+    pub(crate) fn cancel_crawl(&mut self, ctx: &mut Ctx<Self>) {
+        ctx.forget("crawl");
+    }
+
+    #[message(flow)]
+    pub(crate) async fn take_all(flow: &mut Flow<'_, Self>, amounts: HashSet<u32>) {
+        for cents in amounts {
+            let _ = flow.call(&flow.entity::<Till>("till", "till"), Take { cents }).await;
+        }
     }
 
     #[message]

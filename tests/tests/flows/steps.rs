@@ -202,3 +202,37 @@ async fn a_call_to_an_unknown_type_is_stuck_until_the_type_is_started() {
     cluster.advance(HOUR).await;
     assert_eq!(ann.get_notes().await.unwrap(), ["Ok(2)"]);
 }
+
+#[tokio::test]
+async fn a_loop_over_a_hash_table_is_refused_before_its_first_step() {
+    let stage = Stage::start().await;
+    stage.ann.take_all([1, 2, 3].into()).await.unwrap();
+    let error = stage.cluster.try_advance(SECOND).await.unwrap_err().to_string();
+    assert!(error.contains("whose order differs in each replay"), "{error}");
+    assert_eq!(stage.till("till").await, [""; 0]);
+}
+
+#[tokio::test]
+async fn a_call_that_is_refused_under_an_alias_of_result_is_not_undone() {
+    let stage = Stage::playing([take("till", 1), Do::BeRefused]).await;
+    assert_eq!(stage.till("till").await, ["take 1", "give back 1"]);
+}
+
+#[tokio::test]
+async fn a_call_of_a_flow_is_undone_only_if_it_has_begun_a_run() {
+    let stage = Stage::start().await;
+    stage.players.entity("busy").play(vec![Do::Sleep(HOUR)]).await.unwrap();
+    let [busy, idle] = ["busy", "idle"].map(|player| Do::Invite(player.to_owned()));
+    stage.ann.play(vec![busy, idle, Do::Fail]).await.unwrap();
+    stage.cluster.advance(2 * HOUR).await;
+    assert_eq!(stage.players.entity("busy").get_notes().await.unwrap(), ["Ok(0)"]);
+    assert_eq!(stage.players.entity("idle").get_notes().await.unwrap(), [""; 0]);
+}
+
+#[tokio::test]
+async fn a_change_in_on_stop_does_not_load_an_entity_that_waits() {
+    let stage = Stage::start().await;
+    stage.players.entity("tidy").play(vec![Do::Until(Duration::MAX)]).await.unwrap();
+    stage.cluster.advance(6 * HOUR).await;
+    assert_eq!(stage.players.entity("tidy").get_notes().await.unwrap(), ["stopped"]);
+}

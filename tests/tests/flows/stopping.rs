@@ -163,3 +163,28 @@ async fn while_the_run_of_a_deleted_entity_ends_a_read_creates_nothing_and_a_wri
     let report = stage.cluster.node().monitor().entity("player", "hourly").await.unwrap();
     assert_eq!((report.reminders.len(), report.flows.len()), (1, 0));
 }
+
+#[tokio::test]
+async fn a_stop_ends_a_chain_whose_then_begins_the_next_run() {
+    for (next, pages) in [(None, &["page 0", "page 1"][..]), (Some(12), &["page 0", "page 1", "page 12", "page 13"])] {
+        let stage = Stage::start().await;
+        stage.ann.crawl(0).await.unwrap();
+        stage.cluster.advance(15 * SECOND).await;
+        stage.ann.cancel_crawl().await.unwrap();
+        if let Some(page) = next {
+            assert!(stage.ann.crawl(page).await.unwrap());
+        }
+        stage.cluster.advance(HOUR).await;
+        assert_eq!(stage.notes().await, pages);
+    }
+}
+
+#[tokio::test]
+async fn a_run_at_its_limit_can_be_stopped_with_its_undos() {
+    let stage = Stage::playing([vec![take("till", 1)], vec![Do::Read(1); 256]].concat()).await;
+    assert!(stage.stuck_flow().await.reason().contains("`forget` ends it with its undos"));
+    stage.ann.cancel().await.unwrap();
+    stage.cluster.advance(HOUR).await;
+    assert_eq!(stage.till("till").await, ["take 1", "give back 1"]);
+    assert!(!stage.has_runs().await);
+}

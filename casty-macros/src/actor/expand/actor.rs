@@ -87,14 +87,19 @@ fn dispatch(model: &Model, names: &Names<'_>) -> TokenStream {
     let arm = |handler: &Handler| {
         let (Handler { variant, cfgs, .. }, reply) = (handler, call(handler));
         let (reply_type, retries) = (&handler.reply, handler.retries_on_err);
-        // A reminder or a post has no caller who would see the error.
-        let note_err = quote! {
-            if let ::core::option::Option::Some(error) = <#reply_type as #casty::IntoOutcome>::error(&reply) {
-                #[allow(unused_imports)]
-                use #casty::{ErrByDebug as _, ErrByDisplay as _, ErrByName as _};
+        let error = if handler.is_result {
+            quote!(<#reply_type as #casty::IntoOutcome>::error(&reply))
+        } else {
+            quote!(#casty::Replied(&reply).casty_error())
+        };
+        // A reminder or a post has no caller who would see the error, and a flow must not undo a call that has returned one.
+        let note_err = quote! {{
+            #[allow(unused_imports)]
+            use #casty::{ErrByDebug as _, ErrByDisplay as _, ErrByName as _, NoError as _};
+            if let ::core::option::Option::Some(error) = #error {
                 #casty::note_err(ctx, #retries, &|| (&&&#casty::ErrText(error)).casty_text());
             }
-        };
+        }};
         let answer = match (&handler.deferred, handler.undo_on_err) {
             (Some(Deferred { returned, .. }), _) => quote!(#returned::answer(#reply, port);),
             (None, Some(at)) => {
@@ -111,12 +116,12 @@ fn dispatch(model: &Model, names: &Names<'_>) -> TokenStream {
                     port.reply(reply);
                 }
             }
-            (None, None) if handler.is_result => quote! {
+            (None, None) if reply_type.to_string() == "()" => quote!(port.reply(#reply);),
+            (None, None) => quote! {
                 let reply = #reply;
                 #note_err
                 port.reply(reply);
             },
-            (None, None) => quote!(port.reply(#reply);),
         };
         quote! {
             #(#cfgs)*

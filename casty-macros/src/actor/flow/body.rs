@@ -4,9 +4,12 @@ use proc_macro2::{TokenStream, TokenTree};
 use quote::{ToTokens, quote_spanned};
 use syn::punctuated::Punctuated;
 use syn::visit_mut::{self, VisitMut};
-use syn::{Block, Expr, ExprAwait, ExprLit, ExprMethodCall, Ident, Item, Lit, Macro, Token};
+use syn::{
+    Expr, ExprAwait, ExprForLoop, ExprLit, ExprMethodCall, Ident, ImplItemFn, Item, Lit, Macro, PatIdent, Token,
+};
 
 use super::USE_WITH;
+use super::captures::changed_by;
 use crate::path::Casty;
 
 /// The methods of `Flow` that make a step.
@@ -19,9 +22,10 @@ const ONE_AT_A_TIME: &str =
     "to do things at the same time, join their futures inside one `flow.run(..)`, or begin several flows";
 
 /// Turns each `x.await` of the flow itself into the await of a step. Returns the steps, or the first mistake.
-pub(super) fn rewrite(body: &mut Block, flow: &Ident) -> syn::Result<Vec<String>> {
-    let mut visitor = Body { flow, steps: Vec::new(), is_nested: false, mistake: None };
-    visitor.visit_block_mut(body);
+pub(super) fn rewrite(method: &mut ImplItemFn, flow: &Ident) -> syn::Result<Vec<String>> {
+    let mut visitor = Body { flow, steps: Vec::new(), variables: Vec::new(), is_nested: false, mistake: None };
+    visitor.visit_signature_mut(&mut method.sig);
+    visitor.visit_block_mut(&mut method.block);
     visitor.mistake.map_or(Ok(visitor.steps), Err)
 }
 
@@ -29,6 +33,8 @@ struct Body<'a> {
     /// The name of the `&mut Flow`.
     flow: &'a Ident,
     steps: Vec<String>,
+    /// The arguments and variables of the flow that are `mut`.
+    variables: Vec<Ident>,
     /// Whether the visitor is inside a closure or an `async` block, whose awaits are their own.
     is_nested: bool,
     mistake: Option<syn::Error>,
@@ -55,6 +61,13 @@ impl Body<'_> {
                     self.awaited(&mut call.receiver);
                 }
                 for arg in &mut call.args {
+                    if let Some(variable) = changed_by(arg, &self.variables) {
+                        let message = format!(
+                            "a replay skips the closure of a step, so this change of `{variable}` would be lost: return the value from \
+                             the closure, or make it a `move` closure if only it needs the change"
+                        );
+                        self.report(variable, message);
+                    }
                     self.visit_expr_mut(arg);
                 }
                 let named_by = call.args.get(usize::from(call.method == "call"));
@@ -101,6 +114,25 @@ impl VisitMut for Body<'_> {
         let at = expr.await_token.span;
         let casty = Casty.at(at);
         *expr.base = Expr::Verbatim(quote_spanned!(at=> #casty::await_step(#base)));
+    }
+
+    fn visit_expr_for_loop_mut(&mut self, expr: &mut ExprForLoop) {
+        self.visit_expr_mut(&mut expr.expr);
+        let before = self.steps.len();
+        self.visit_block_mut(&mut expr.body);
+        if self.steps.len() > before {
+            let items = &expr.expr;
+            let at = expr.in_token.span;
+            let casty = Casty.at(at);
+            *expr.expr = Expr::Verbatim(quote_spanned!(at=> #casty::in_order(#items)));
+        }
+    }
+
+    fn visit_pat_ident_mut(&mut self, pat: &mut PatIdent) {
+        if pat.mutability.is_some() && !self.is_nested {
+            self.variables.push(pat.ident.clone());
+        }
+        visit_mut::visit_pat_ident_mut(self, pat);
     }
 
     /// An item in the body is no part of the flow.
@@ -164,12 +196,13 @@ fn name_of(expr: &Expr) -> String {
 
 #[cfg(test)]
 mod tests {
-    use syn::parse_quote;
+    use syn::{Block, parse_quote};
 
     use super::*;
 
-    fn steps(mut body: Block) -> Result<Vec<String>, String> {
-        rewrite(&mut body, &parse_quote!(flow)).map_err(|error| error.to_string())
+    fn steps(body: Block) -> Result<Vec<String>, String> {
+        rewrite(&mut parse_quote!(async fn flow(mut left: u8) #body), &parse_quote!(flow))
+            .map_err(|error| error.to_string())
     }
 
     #[test]
@@ -190,15 +223,48 @@ mod tests {
 
     #[test]
     fn only_the_awaits_of_the_flow_itself_are_wrapped() {
-        let mut body = parse_quote!({
-            first(|| async { second.await }).await;
-            println!("{}", third.await);
-        });
+        let mut body = parse_quote!(
+            async fn flow() {
+                first(|| async { second.await }).await;
+                println!("{}", third.await);
+            }
+        );
         rewrite(&mut body, &parse_quote!(flow)).unwrap();
         let text = body.to_token_stream().to_string().replace(' ', "");
         assert!(
             text.contains("await_step(first(") && text.contains("{second.await}") && text.contains("await_step(third)")
         );
+    }
+
+    #[test]
+    fn a_closure_must_not_change_a_variable_of_the_flow() {
+        let check = |closure: Expr| {
+            steps(parse_quote!({
+                let (mut total, fixed) = start();
+                flow.with("a", #closure).await;
+            }))
+        };
+        for wrong in [
+            parse_quote!(|it, _| total = it.price),
+            parse_quote!(|it, _| total.parts[0] += it.price),
+            parse_quote!(|it, _| total.push(it.price)),
+            parse_quote!(|it, _| swap(&mut it.price, &mut total)),
+        ] {
+            assert!(check(wrong).unwrap_err().contains("this change of `total` would be lost"));
+        }
+        assert!(check(parse_quote!(|_, _| left -= 1)).is_err());
+        for right in [
+            parse_quote!(|it, _| it.total = total.len() + fixed),
+            parse_quote!(move |it, _| total += it.price),
+            parse_quote!(|total, _| total.price = 1),
+            parse_quote!(|it, _| {
+                let mut total = 0;
+                total += it.price;
+                total
+            }),
+        ] {
+            assert!(check(right).is_ok());
+        }
     }
 
     #[test]

@@ -1,6 +1,7 @@
 //! Parses a `#[message(flow)]` method.
 
 mod body;
+mod captures;
 
 use proc_macro2::{Span, TokenStream};
 use quote::ToTokens;
@@ -32,7 +33,7 @@ impl Flow {
             ReturnType::Type(_, ty) => first_span(ty),
             ReturnType::Default => method.sig.ident.span(),
         };
-        let checked = check_signature(method, then.is_some()).and_then(|flow| body::rewrite(&mut method.block, &flow));
+        let checked = check_signature(method, then.is_some()).and_then(|flow| body::rewrite(method, &flow));
         let steps = errors.take(checked).unwrap_or_else(|| {
             disarm(method);
             Vec::new()

@@ -1,5 +1,6 @@
 //! Tells a handler which call, post or firing it handles, and takes the errors that have no caller.
 
+use std::convert::Infallible;
 use std::fmt::{Debug, Display};
 use std::time::SystemTime;
 
@@ -71,6 +72,29 @@ fn random_id() -> InvocationId {
 pub fn note_err<A: Actor>(ctx: &mut Ctx<A>, retries: bool, text: &dyn Fn() -> String) {
     if let Some(ledger) = ctx.ledger() {
         ledger.note_err(retries, text);
+    }
+}
+
+/// Finds the `Err` in a reply whose type is not called `Result`, but may be an alias of it. Generated code calls
+/// `Replied(&reply).casty_error()`, and the compiler prefers the inherent method to that of [`NoError`].
+#[doc(hidden)]
+#[derive(Debug)]
+pub struct Replied<'a, R>(pub &'a R);
+
+#[doc(hidden)]
+pub trait NoError {
+    #[inline]
+    fn casty_error(&self) -> Option<&'static Infallible> {
+        None
+    }
+}
+
+impl<R> NoError for Replied<'_, R> {}
+
+impl<'a, T, E> Replied<'a, Result<T, E>> {
+    #[inline]
+    pub fn casty_error(&self) -> Option<&'a E> {
+        self.0.as_ref().err()
     }
 }
 

@@ -35,10 +35,11 @@ impl CellTask {
         let error = self.ledger().take_err();
         let is_err = error.is_some();
         match error {
+            // A flow gets the error of its call, like a caller who asks.
+            Some(_) if is_called => {}
             Some(error) if error.retries => return Err(HandlerError::Retried(error.text)),
-            // A flow gets the error of its call.
-            Some(error) if !is_called => self.host.dropped_error(message, &self.scope.id, &error.text),
-            _ => {}
+            Some(error) => self.host.dropped_error(message, &self.scope.id, &error.text),
+            None => {}
         }
         if access == Access::Read && ended.is_ok() && self.is_deleted() {
             return Err(HandlerError::Failed(Failure::from_text(DELETE_IN_READ.to_owned())));

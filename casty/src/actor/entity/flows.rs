@@ -6,12 +6,9 @@ use super::guards::{Act, OpenGuard, Verdict};
 use super::ledger::{FlowFiring, Trigger};
 use super::life::CellTask;
 use crate::actor::flow::{Resumed, STEP_VALUE_BYTES_MAX};
-use crate::actor::stored::{
-    Answer, Entry, Kind, Operation, ReminderGuard, RunRow, Space, StoredMessage, StoredPost, millis,
-};
+use crate::actor::stored::{Answer, Kind, Operation, ReminderGuard, RunRow, Space, StoredMessage, StoredPost, millis};
 use crate::actor::{Payload, Refusal};
 use crate::base::label;
-use crate::codec::plain::Cursor;
 
 impl CellTask {
     /// Judges a firing of a run that has begun. `failures` is the number of its attempts that have failed.
@@ -26,12 +23,12 @@ impl CellTask {
         };
         if let Some(call) = run.open.as_ref().filter(|open| open.kind == Kind::Call) {
             return Err(format!(
-                "it waits for the answer to its step {}; look for a stuck post between the two entities",
+                "it waits for the answer to its step {}; look for a stuck post between the two entities; if that was discarded, discard this run too",
                 call.name()
             ));
         }
         let message = run.message(&journal).ok_or("the journal of the flow is malformed")?;
-        self.resume(guard, run, &journal, message, failures, false)
+        self.resume(guard, run, journal, message, failures, false)
     }
 
     /// Judges the firing that begins a run.
@@ -43,14 +40,14 @@ impl CellTask {
     ) -> Result<Verdict, String> {
         self.ledger().check_flows()?;
         let journal = run.tail.clone();
-        self.resume(guard, run, &journal, message, 0, true)
+        self.resume(guard, run, journal, message, 0, true)
     }
 
     fn resume(
         &self,
         guard: &ReminderGuard,
         row: RunRow,
-        journal: &Bytes,
+        journal: Bytes,
         message: StoredMessage,
         failures: u16,
         is_first: bool,
@@ -64,12 +61,9 @@ impl CellTask {
         };
         // The closures of the first firing must see that the reminder has become a run. The firing then stores the row itself.
         let closing = is_first.then(|| Operation::put(Space::Reminders, &guard.name, row.began, row.pack()));
-        let mut steps = Cursor(journal);
-        // The first entry is the message.
-        Entry::read(&mut steps);
         let body = message.body.clone();
         let name = guard.name.clone();
-        let resumed = Resumed { name, number: guard.number, failures, row, message, steps: journal.slice_ref(steps.0) };
+        let resumed = Resumed { name, number: guard.number, failures, row, message, journal };
         let trigger = Trigger::Flow(Box::new(FlowFiring::new(flow.name, resumed, is_first)));
         Ok(Verdict::Run { tag, body, closing, trigger, caller: None })
     }

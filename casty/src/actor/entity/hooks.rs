@@ -63,6 +63,8 @@ impl CellTask {
         self.ledger().discard();
         let (before, ran) = (self.version, timeout(STOP_MAX, self.run_on_stop()).await);
         let sends = self.last_sends();
+        // A run that `on_stop` woke would load the entity again, which would stop again, without end.
+        self.ledger().wake_none();
         let recorded = match ran {
             Ok(Ok(false)) => Ok(()),
             Ok(Ok(true)) => caught(|| self.record_hook(Cause::Stop, sends, false).map_err(|why| why.to_string())),

@@ -29,8 +29,11 @@ impl FlowOf {
     }
 
     /// Returns whether one of these flows has the message with this tag.
-    pub(crate) fn has(flows: &[Self], tag: u32) -> bool {
-        flows.iter().any(|flow| flow.tag == tag)
+    pub(crate) const fn has(flows: &[Self], tag: u32) -> bool {
+        match flows {
+            [first, others @ ..] => first.tag == tag || Self::has(others, tag),
+            [] => false,
+        }
     }
 }
 
@@ -103,7 +106,9 @@ pub fn handle_flow<A: Actor, M: WireMessage, R>(
         return begin(ctx.flow_ledger(), StoredMessage::of(msg), now);
     };
     let mut replay = Replay::new(resumed, now);
-    let polled = {
+    let polled = if replay.has_halted() {
+        Poll::Pending
+    } else {
         // A stored value may have references to entities.
         let _inside = ctx.env().enter();
         poll(&mut Flow { actor, ctx, replay: &mut replay }, msg)
@@ -112,10 +117,12 @@ pub fn handle_flow<A: Actor, M: WireMessage, R>(
         Poll::Ready((undoes, result)) => (Some(undoes), Some(result)),
         Poll::Pending => (None, None),
     };
-    if replay.finish(ctx.flow_ledger(), undoes)
+    if let Some(ended) = replay.finish(ctx.flow_ledger(), undoes)
         && let Some(result) = result
     {
         then(actor, result, ctx);
+        let is_deleted = ctx.existence().is_some_and(|existence| existence.is_deleted);
+        ended.after_then(ctx.flow_ledger(), is_deleted);
     }
     if ctx.flow_ledger().take_restart() {
         ctx.stop();
@@ -137,6 +144,8 @@ fn begin(ledger: &mut Ledger, message: Result<StoredMessage, String>, now: Syste
         let message = message?;
         let name = reminder_name(&message.name);
         if ledger.is_set(&name)? {
+            // So the log shows a post that is dropped, and a flow does not undo a call that has begun nothing.
+            ledger.note_err(false, &|| format!("the flow has not begun, because its reminder `{name}` is set"));
             return Ok(false);
         }
         ledger.remind(&name, When::now(), Action::Handle(message), now).map(|()| true)

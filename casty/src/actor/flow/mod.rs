@@ -18,7 +18,7 @@ use serde::de::DeserializeOwned;
 pub use self::dispatch::{FlowOf, FlowOutput, Then, handle_flow, poll_flow};
 use self::replay::{Replay, Turn};
 pub(super) use self::replay::{Resumed, STEP_VALUE_BYTES_MAX};
-pub use self::steps::{Attempt, Call, IntoStep, Step, await_step};
+pub use self::steps::{Attempt, Call, IntoStep, Step, await_step, in_order};
 use super::message::ReplyCodec;
 use super::reminders::Addressee;
 use super::stored::{Kind, StepName, StoredMessage, When};
@@ -101,8 +101,8 @@ impl<A: Actor> Flow<'_, A> {
 
     /// Waits until `condition` holds, or until the first time of `deadline`. The step returns whether the condition holds.
     ///
-    /// The condition is checked now, and shortly after each change of the persistent fields. It may miss a state that lasts only for a
-    /// moment. The flow takes no memory while it waits. If it has been stopped, it ends here, and posts its undos.
+    /// The condition is checked now, and shortly after each change of the persistent fields, except in `on_stop`. It may miss a state that
+    /// lasts only for a moment. The flow takes no memory while it waits. If it has been stopped, it ends here, and posts its undos.
     pub fn until(&mut self, name: &str, deadline: When, condition: impl FnOnce(&A) -> bool) -> Step<'_, bool> {
         let step = StepName::new(Kind::Until, name);
         if self.replay.turn(step) == Turn::Due {

@@ -48,24 +48,26 @@ pub(in crate::actor) struct Resumed {
     pub(in crate::actor) failures: u16,
     pub(in crate::actor) row: RunRow,
     pub(in crate::actor) message: StoredMessage,
-    /// The entries of the steps that have ended.
-    pub(in crate::actor) steps: Bytes,
+    pub(in crate::actor) journal: Bytes,
 }
-
-/// Encodes the undo of a call. Most undos are never needed.
-type Undo = Box<dyn FnOnce() -> Result<StoredMessage, String> + Send>;
 
 pub(super) struct Replay {
     run: Resumed,
     now: SystemTime,
-    /// The number of steps that the function has passed, and the size of their entries in `run.steps`.
+    /// The number of steps that the function has passed, and where the last one ends in the journal.
     passed: u16,
     passed_bytes: usize,
-    /// Where the entry of the present step begins, if the step has ended.
+    /// Where the step before the present one ends, if the present one has ended.
     present: Option<usize>,
-    /// The undo of each call that has succeeded, after the beginning of its entry.
-    undos: Vec<(usize, Undo)>,
+    /// Whether the present step is a call that this firing posts.
+    is_calling: bool,
     halt: Option<Halt>,
+}
+
+/// A run that has ended, and whose result goes to `then`.
+pub(super) struct Ended {
+    /// If the run was told to stop: the name of its reminder, and the setting that replaces it.
+    stopped: Option<(String, Option<StoredReminder>)>,
 }
 
 /// Why the function does not get past a step.
@@ -90,30 +92,40 @@ pub(super) enum Turn {
 
 impl Replay {
     pub(super) fn new(run: Resumed, now: SystemTime) -> Self {
-        Self { run, now, passed: 0, passed_bytes: 0, present: None, undos: Vec::new(), halt: None }
+        // The journal has the undos, so a run that stops in its open step ends also if it no longer fits its function.
+        let halt = run.row.open.as_ref().is_some_and(|open| run.row.stops_at(open.kind)).then_some(Halt::Stops);
+        Self { run, now, passed: 0, passed_bytes: 0, present: None, is_calling: false, halt }
+    }
+
+    pub(super) fn has_halted(&self) -> bool {
+        self.halt.is_some()
     }
 
     /// Takes the next step of the function.
     pub(super) fn turn(&mut self, step: StepName<'_>) -> Turn {
         self.present = None;
+        self.is_calling = false;
         if self.halt.is_some() {
             return Turn::Nothing;
         }
-        let mut rest = Cursor(&self.run.steps[self.passed_bytes..]);
-        let ended = Entry::read(&mut rest).map(|entry| entry.step);
+        let mut rest = Cursor(&self.run.journal[self.passed_bytes..]);
+        let ended = Entry::read_step(&mut rest).map(|entry| entry.step);
         let stored = ended.or_else(|| Some(self.run.row.open.as_ref()?.name()));
         if let Some(stored) = stored.filter(|stored| *stored != step) {
             self.halt = Some(self.differs(stored, step));
             return Turn::Nothing;
         }
         if ended.is_some() {
-            self.pass(self.run.steps.len() - rest.0.len());
+            self.pass(self.run.journal.len() - rest.0.len());
             return Turn::Nothing;
         }
         if self.run.row.stops_at(step.kind) {
             self.halt = Some(Halt::Stops);
-        } else if self.run.row.open.is_none() {
-            self.halt = self.check_room(step).err().map(|why| self.failure(step, why));
+        } else if self.run.row.open.is_none()
+            && let Err(why) = self.check_room(step)
+        {
+            // The run cannot reach a step at which it may stop, so only this lets it post its undos.
+            self.halt = Some(if self.run.row.stop.is_some() { Halt::Stops } else { self.failure(step, why) });
         }
         if self.halt.is_none() { Turn::Due } else { Turn::Nothing }
     }
@@ -126,7 +138,7 @@ impl Replay {
     }
 
     fn check_room(&self, step: StepName<'_>) -> Result<(), String> {
-        let advice = "let `then` continue the work in a new run";
+        let advice = "`forget` ends it with its undos; let `then` continue such work in a new run";
         if self.run.row.steps >= STEPS_MAX {
             Err(format!("the run has made {STEPS_MAX} steps; {advice}"))
         } else if self.run.row.bytes > RUN_BYTES_MAX {
@@ -154,7 +166,7 @@ impl Replay {
     }
 
     fn entry_at(&self, start: usize) -> Option<Entry<'_>> {
-        Entry::read(&mut Cursor(&self.run.steps[start..]))
+        Entry::read_step(&mut Cursor(&self.run.journal[start..]))
     }
 
     /// Returns the value of the present step, if it has ended.
@@ -164,7 +176,7 @@ impl Replay {
     }
 
     fn bytes_of_value(&mut self, format: &Format) -> Option<&[u8]> {
-        let entry = Entry::read(&mut Cursor(&self.run.steps[self.present?..]))?;
+        let entry = Entry::read_step(&mut Cursor(&self.run.journal[self.present?..]))?;
         if entry.schema == format.schema().as_bytes() || format.reads(&String::from_utf8_lossy(entry.schema)) {
             return Some(entry.value);
         }
@@ -196,10 +208,10 @@ impl Replay {
     fn record(&mut self, step: StepName<'_>, schema: &str, value: &[u8]) {
         let entry = Entry { step, is_err: false, schema: schema.as_bytes(), value };
         self.run.row.add(&entry);
-        let mut steps = Vec::from(std::mem::take(&mut self.run.steps));
-        entry.add_to(&mut steps);
-        self.run.steps = steps.into();
-        self.pass(self.run.steps.len());
+        let mut journal = Vec::from(std::mem::take(&mut self.run.journal));
+        entry.add_to(&mut journal);
+        self.run.journal = journal.into();
+        self.pass(self.run.journal.len());
     }
 
     fn open(&mut self, step: StepName<'_>, deadline: u64) {
@@ -280,34 +292,36 @@ impl Replay {
     pub(super) fn call(&mut self, ledger: &mut Ledger, step: StepName<'_>, post: Result<StoredPost, String>) {
         debug_assert!(self.run.row.open.is_none(), "a call is posted again");
         match post.and_then(|post| ledger.call(post, self.address(), self.now)) {
-            Ok(()) => self.open(step, millis(self.now + CALL_STUCK_AFTER)),
+            Ok(()) => {
+                self.open(step, millis(self.now + CALL_STUCK_AFTER));
+                self.is_calling = true;
+            }
             Err(why) => self.halt = Some(self.failure(step, why)),
         }
     }
 
-    /// Takes the undo of the present call.
-    pub(super) fn undo_with(&mut self, undo: Undo) {
-        match (self.present, &self.run.row.open) {
-            (Some(start), _) if self.entry_at(start).is_some_and(|entry| !entry.is_err) => {
-                self.undos.push((start, undo))
-            }
+    pub(super) fn is_calling(&self) -> bool {
+        self.is_calling
+    }
+
+    /// Stores the undo of the call that this firing posts. So the undo fits its call also after the function has changed.
+    pub(super) fn keep_undo(&mut self, undo: Result<StoredMessage, String>) {
+        match undo.and_then(|undo| checked_size(&undo.body).map(drop).map(|()| undo)) {
+            Ok(undo) => self.run.row.add_undo(&undo),
             // A call must not be made if its undo could not be posted.
-            (None, Some(open)) if matches!(self.halt, Some(Halt::Waits(_))) => {
-                match undo().and_then(|undo| Ok(undo.schema.len() + checked_size(undo.body)?.len())) {
-                    Ok(bytes) => self.run.row.bytes += bytes as u64,
-                    Err(why) => self.halt = Some(self.failure(open.name(), format_args!("its undo is refused: {why}"))),
-                }
+            Err(why) => {
+                let call = self.run.row.open.as_ref();
+                self.halt = call.map(|call| self.failure(call.name(), format_args!("its undo is refused: {why}")));
             }
-            _ => {}
         }
     }
 
-    /// Adds the effects of the firing to its record. `undoes` is set if the function has returned. Returns whether `then` may run.
-    pub(super) fn finish(self, ledger: &mut Ledger, undoes: Option<bool>) -> bool {
-        ledger.attempt(|ledger| self.try_finish(ledger, undoes)).unwrap_or(false)
+    /// Adds the effects of the firing to its record. `undoes` is set if the function has returned.
+    pub(super) fn finish(self, ledger: &mut Ledger, undoes: Option<bool>) -> Option<Ended> {
+        ledger.attempt(|ledger| self.try_finish(ledger, undoes)).flatten()
     }
 
-    fn try_finish(mut self, ledger: &mut Ledger, undoes: Option<bool>) -> Result<bool, String> {
+    fn try_finish(mut self, ledger: &mut Ledger, undoes: Option<bool>) -> Result<Option<Ended>, String> {
         if let (None, Some(_)) = (&self.halt, undoes) {
             let ended = self.entry_at(self.passed_bytes).map(|entry| entry.step);
             let left = ended.or_else(|| Some(self.run.row.open.as_ref()?.name()));
@@ -317,12 +331,10 @@ impl Replay {
             (Some(Halt::Fails(why)), _) => Err(why),
             (Some(Halt::Waits(due)), None) => {
                 ledger.suspend_run(&self.run.name, self.run.row, due);
-                Ok(false)
+                Ok(None)
             }
-            (Some(Halt::Runs(future)), None) => {
-                ledger.run_step(&self.run.name, self.run.number, future).map(|()| false)
-            }
-            (Some(Halt::Stops), None) => self.end(ledger, true).map(|_| false),
+            (Some(Halt::Runs(future)), None) => ledger.run_step(&self.run.name, self.run.number, future).map(|()| None),
+            (Some(Halt::Stops), None) => self.end(ledger, true).map(|_| None),
             (None, Some(undoes)) => self.end(ledger, undoes),
             // A macro can hide these mistakes from the compiler's check.
             (None, None) => Err(self.misuse("awaits a future that is no step; put it into `flow.run`")),
@@ -334,13 +346,13 @@ impl Replay {
         format!("the flow `{}` {what}", label(&self.run.message.name))
     }
 
-    /// Ends the run. Returns whether its entity still has the life in which the run has begun.
-    fn end(mut self, ledger: &mut Ledger, undoes: bool) -> Result<bool, String> {
+    /// Ends the run. Returns nothing if its entity no longer has the life in which the run has begun.
+    fn end(self, ledger: &mut Ledger, undoes: bool) -> Result<Option<Ended>, String> {
         if undoes {
-            for (start, undo) in std::mem::take(&mut self.undos).into_iter().rev() {
-                let Some(entry) = self.entry_at(start) else { continue };
-                let (entity_type, entity) = entry.step.opened(0, 0).target;
-                ledger.post(StoredPost { entity_type, shard: 0, entity, since: 0, message: undo()? }, self.now)?;
+            let undos = Entry::undos(&self.run.journal).map_err(|error| format!("cannot read an undo: {error}"))?;
+            for (call, message) in undos.into_iter().rev() {
+                let (entity_type, entity) = call.opened(0, 0).target;
+                ledger.post(StoredPost { entity_type, shard: 0, entity, since: 0, message }, self.now)?;
             }
         }
         self.enter(ledger);
@@ -353,8 +365,22 @@ impl Replay {
             }
             next => next,
         };
-        ledger.end_run(&name, next, if undoes { RunEvent::Undone } else { RunEvent::Ended });
-        Ok(row.stop != Some(Stop::Deleted))
+        ledger.end_run(&name, next.as_ref(), if undoes { RunEvent::Undone } else { RunEvent::Ended });
+        Ok(match row.stop {
+            None => Some(Ended { stopped: None }),
+            Some(Stop::Forgotten) => Some(Ended { stopped: Some((name, next)) }),
+            Some(Stop::Deleted) => None,
+        })
+    }
+}
+
+impl Ended {
+    /// Keeps `then` from setting the reminder of a stopped run again. That would continue a chain of runs which was meant to stop, or drop
+    /// the setting that has replaced it.
+    pub(super) fn after_then(self, ledger: &mut Ledger, is_deleted: bool) {
+        if let (Some((name, next)), false) = (self.stopped, is_deleted) {
+            ledger.follow_run(&name, next.as_ref());
+        }
     }
 }
 

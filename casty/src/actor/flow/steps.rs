@@ -6,6 +6,7 @@ use std::marker::PhantomData;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 
+use super::FlowOf;
 use super::replay::Replay;
 use crate::actor::stored::{InvocationId, StoredMessage};
 use crate::actor::{Handles, SentTo, WireMessage};
@@ -53,13 +54,22 @@ impl<'f, B, R> Call<'f, B, R> {
     /// Names the message that takes this call back. It is [posted](crate::Ctx::post) to the same entity if the flow later returns an `Err`
     /// or is stopped. A call whose handler has returned an `Err` is not undone.
     ///
-    /// The undos of a flow are posted in the reverse order of their calls. Each is handled once, and its reply is dropped.
+    /// The undo is stored with its call, so a later program does not change it. The undos of a flow are posted in the reverse order of their
+    /// calls. Each is handled once, and its reply is dropped. It cannot be the message of a flow.
     pub fn undo<M: WireMessage>(self, msg: impl SentTo<B, Message = M>) -> Step<'f, R>
     where
         B: Handles<M>,
     {
-        let msg: M = msg.into();
-        self.replay.undo_with(Box::new(move || StoredMessage::of(msg)));
+        const {
+            assert!(
+                !FlowOf::has(B::__FLOWS, M::TAG),
+                "an undo cannot be the message of a flow, which is dropped while that flow runs: send a message whose handler begins the \
+                 flow with `ctx.remind`, under a name of its own"
+            );
+        }
+        if self.replay.is_calling() {
+            self.replay.keep_undo(StoredMessage::of::<M>(msg.into()));
+        }
         Step::new(self.reply)
     }
 }
@@ -116,6 +126,29 @@ pub fn await_step<T>(step: impl IntoStep<Value = T>) -> Stepped<T> {
     Stepped(step.into_value())
 }
 
+/// Returns the iterator of a `for` loop that has steps. The macro wraps each such loop.
+///
+/// # Panics
+///
+/// If the items come from a hash table. The steps of such a loop often differ only in their arguments, which a replay does not compare, so
+/// some items would be handled twice and others never.
+#[inline]
+#[track_caller]
+pub fn in_order<I: IntoIterator>(items: I) -> I::IntoIter {
+    check_order(std::any::type_name::<I::IntoIter>());
+    items.into_iter()
+}
+
+#[track_caller]
+fn check_order(iterator: &str) {
+    // A list of hash tables has an order, so only the other types of their modules count.
+    let is_unordered = |module| iterator.split(module).skip(1).any(|name| !name.starts_with("Hash"));
+    assert!(
+        !["collections::hash::map::", "collections::hash::set::"].into_iter().any(is_unordered),
+        "a flow loops over a `HashMap` or a `HashSet`, whose order differs in each replay; use a `BTreeMap`, a `BTreeSet` or a `Vec`"
+    );
+}
+
 /// The future of a step. It never wakes its task, because a flow is polled once in each firing.
 #[derive(Debug)]
 pub struct Stepped<T>(Option<T>);
@@ -128,5 +161,22 @@ impl<T> Future for Stepped<T> {
     #[inline]
     fn poll(mut self: Pin<&mut Self>, _: &mut Context<'_>) -> Poll<T> {
         self.0.take().map_or(Poll::Pending, Poll::Ready)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::{BTreeMap, HashMap, HashSet};
+    use std::panic::catch_unwind;
+
+    use super::*;
+
+    #[test]
+    fn only_the_iterators_of_hash_tables_are_refused() {
+        let map = HashMap::from([(1, 2)]);
+        assert!(catch_unwind(|| in_order(&map).count()).is_err());
+        assert!(catch_unwind(|| in_order(map.values().enumerate().skip(1)).count()).is_err());
+        assert!(catch_unwind(|| in_order(HashSet::from([1])).count()).is_err());
+        assert_eq!(in_order(vec![map.clone()]).count() + in_order(BTreeMap::from([(1, map)])).count(), 2);
     }
 }

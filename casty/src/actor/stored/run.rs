@@ -1,7 +1,8 @@
 //! The rows of a flow that has begun. All of them belong to level 2.
 //!
 //! A run takes the row of its reminder. Its *journal* is a sequence of [entries](Entry): the message, and then each step that has ended.
-//! The row has the end of the journal. Earlier parts are *pages* in [`Space::Steps`], so no step logs the whole journal again.
+//! The undo of a call precedes that call. The row has the end of the journal. Earlier parts are *pages* in [`Space::Steps`], so no step logs
+//! the whole journal again.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -31,7 +32,7 @@ pub(crate) struct RunRow {
     pub(crate) fingerprint: u64,
     /// The number of steps that have ended.
     pub(crate) steps: u16,
-    /// The size of the journal and of the undos.
+    /// The size of the journal.
     pub(crate) bytes: u64,
     pub(crate) pages: u16,
     pub(crate) tail: Bytes,
@@ -56,6 +57,8 @@ pub(crate) enum Kind {
     With,
     Until,
     Sleep,
+    /// Its value is the [`StoredMessage`] that takes the next call back.
+    Undo,
 }
 
 /// Tells a step from others.
@@ -91,7 +94,11 @@ pub(crate) struct Entry<'a> {
 }
 
 impl Kind {
-    const ALL: [Self; 6] = [Self::Message, Self::Call, Self::Run, Self::With, Self::Until, Self::Sleep];
+    const ALL: [Self; 7] = [Self::Message, Self::Call, Self::Run, Self::With, Self::Until, Self::Sleep, Self::Undo];
+
+    pub(crate) fn is_step(self) -> bool {
+        !matches!(self, Self::Message | Self::Undo)
+    }
 
     /// Returns the name of the method that makes such a step.
     pub(crate) fn name(self) -> &'static str {
@@ -102,6 +109,7 @@ impl Kind {
             Self::With => "with",
             Self::Until => "until",
             Self::Sleep => "sleep",
+            Self::Undo => "undo",
         }
     }
 }
@@ -163,6 +171,20 @@ impl<'a> Entry<'a> {
     pub(crate) fn all(journal: &'a [u8]) -> impl Iterator<Item = Self> {
         let mut rest = Cursor(journal);
         std::iter::from_fn(move || Self::read(&mut rest))
+    }
+
+    /// Reads the next step of a journal.
+    pub(crate) fn read_step(journal: &mut Cursor<'a>) -> Option<Self> {
+        std::iter::from_fn(|| Self::read(journal)).find(|entry| entry.step.kind.is_step())
+    }
+
+    /// Returns each call of a journal that has succeeded and has an undo, with that undo.
+    pub(crate) fn undos(journal: &'a [u8]) -> Result<Vec<(StepName<'a>, StoredMessage)>, DecodeError> {
+        let pairs = Self::all(journal).zip(Self::all(journal).skip(1));
+        pairs
+            .filter(|(undo, call)| undo.step.kind == Kind::Undo && !call.is_err)
+            .map(|(undo, call)| Ok((call.step, decode(undo.value)?)))
+            .collect()
     }
 }
 
@@ -231,15 +253,25 @@ impl RunRow {
         Some(StoredMessage { name: name.to_owned(), version, schema, body: journal.slice_ref(value) })
     }
 
-    /// Adds an entry to the journal, which ends the open step.
+    /// Adds the undo of the call that is open.
+    pub(crate) fn add_undo(&mut self, undo: &StoredMessage) {
+        let mut value = Vec::new();
+        // A stored message has only numbers, texts and bytes.
+        let _ = encode_into(undo, &mut value);
+        self.add(&Entry { step: StepName::new(Kind::Undo, ""), is_err: false, schema: &[], value: &value });
+    }
+
+    /// Adds an entry to the journal. That of a step ends the open step.
     pub(crate) fn add(&mut self, entry: &Entry<'_>) {
         let mut tail = Vec::from(std::mem::take(&mut self.tail));
         let before = tail.len();
         entry.add_to(&mut tail);
         self.bytes += (tail.len() - before) as u64;
-        self.steps += u16::from(entry.step.kind != Kind::Message);
         self.tail = tail.into();
-        self.open = None;
+        if entry.step.kind.is_step() {
+            self.steps += 1;
+            self.open = None;
+        }
     }
 
     /// Returns the operations that store the run under this name, and make it due at a time.
@@ -281,7 +313,7 @@ impl RunRow {
     pub(crate) fn stops_at(&self, kind: Kind) -> bool {
         match kind {
             // The reply decides whether a call has to be undone, and the calls after it complete the change.
-            Kind::Message | Kind::Call => false,
+            Kind::Message | Kind::Undo | Kind::Call => false,
             // Another system may have acted, and only `with` can book that.
             Kind::Run | Kind::With => self.stop == Some(Stop::Deleted),
             Kind::Until | Kind::Sleep => self.stop.is_some(),

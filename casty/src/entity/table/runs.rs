@@ -126,7 +126,11 @@ impl SharedState {
                 let read = |page| self.entity_row(&name.page(page)).map(|page| page.map(|page| page.content));
                 // Without its journal, the run has just ended.
                 let Some(journal) = run.journal(&name.name, read)? else { return Ok(true) };
-                ended.extend(Entry::all(&journal).skip(1).map(|entry| (entry.step.opened(0, 0), entry.is_err)));
+                ended.extend(
+                    Entry::all(&journal)
+                        .filter(|entry| entry.step.kind.is_step())
+                        .map(|entry| (entry.step.opened(0, 0), entry.is_err)),
+                );
             }
             let (flow, version) = run.flow();
             runs.push(SeenRun {

@@ -92,7 +92,7 @@ pub fn guard(bytes: &[u8]) -> bool {
         Some((12, body)) => {
             // An operator's request reads the journal of a run.
             if let Ok(run) = decode::<RunRow>(body) {
-                drop((run.message(&run.tail), Entry::all(&run.tail).count()));
+                drop((run.message(&run.tail), Entry::undos(&run.tail)));
             }
             check::<RunRow>(body)
         }

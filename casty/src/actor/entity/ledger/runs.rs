@@ -108,11 +108,16 @@ impl Ledger {
     }
 
     /// Ends the run whose handler runs. The table removes the pages of its journal.
-    pub(in crate::actor) fn end_run(&mut self, name: &str, next: Option<StoredReminder>, event: RunEvent) {
+    pub(in crate::actor) fn end_run(&mut self, name: &str, next: Option<&StoredReminder>, event: RunEvent) {
         let work = self.work();
         work.closing = None;
         work.own.end = Some(event);
-        work.own.operations.push(Operation::replace(name, next.as_ref()));
+        self.follow_run(name, next);
+    }
+
+    /// Sets or removes the reminder of a run that has ended.
+    pub(in crate::actor) fn follow_run(&mut self, name: &str, next: Option<&StoredReminder>) {
+        self.work().own.operations.push(Operation::replace(name, next));
     }
 
     /// Returns whether `on_start` has to run again, because the run that has just ended has kept it from setting a reminder.
@@ -201,6 +206,11 @@ impl Ledger {
             self.stop_run(name, run, Stop::Forgotten, next, now);
         }
         Ok(())
+    }
+
+    /// Keeps the last record of the cell from waking the runs that wait for a condition.
+    pub(in crate::actor::entity) fn wake_none(&mut self) {
+        self.may_have_waiters = false;
     }
 
     /// Returns the operations that make the runs due which wait for a condition. A run that fires checks its condition itself.
