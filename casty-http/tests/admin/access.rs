@@ -17,6 +17,7 @@ async fn each_path_needs_its_role() {
         ("GET /api/v1/entities?type=account", "", 1, 200),
         ("GET /api/v1/entity?type=account&id=ann", "", 1, 200),
         ("GET /api/v1/stuck", "", 1, 200),
+        ("GET /api/v1/flows", "", 1, 200),
         ("POST /api/v1/retry", r#"{"key": "1"}"#, 2, 404),
         ("POST /api/v1/discard", r#"{"key": "1"}"#, 2, 404),
         ("POST /api/v1/leave", r#"{"node": "node-1"}"#, 2, 409),

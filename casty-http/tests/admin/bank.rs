@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
-use casty::durable::When;
+use casty::durable::{Flow, When};
 use casty::prelude::*;
 use casty_http::{Admin, Server};
 use serde::{Deserialize, Serialize};
@@ -66,6 +66,12 @@ impl Account {
     fn audit(&mut self, ctx: &mut Ctx<Self>) {
         assert!(!ctx.provided::<IsBroken>().unwrap().0.load(Ordering::SeqCst), "the audit is broken");
         self.cents += 1;
+    }
+
+    #[message(flow)]
+    pub async fn close(flow: &mut Flow<'_, Self>) {
+        flow.with("pin", |account, _| account.pin).await;
+        flow.until("empty", When::after(Duration::MAX), |account| account.cents == 0).await;
     }
 
     #[message]

@@ -196,3 +196,20 @@ async fn a_map_is_shown_and_hidden_by_the_name_of_its_field() {
     let shown = values(&desk.get(&ANN.replace("account", "diary")).await.json());
     assert_eq!((&shown["lines"]["first"], &shown["secrets"]), (&json!([[0, "rain"]]), &Value::Null), "{shown}");
 }
+
+#[tokio::test]
+async fn runs_are_counted_by_their_open_step_and_shown_without_their_values() {
+    let (_node, accounts, desk) = alone(config(1)).await;
+    for id in ["ann", "bob"] {
+        accounts.entity(id).open(1).await.unwrap();
+        accounts.entity(id).close().await.unwrap();
+    }
+    let list = desk.until("flows", |list| list["flows"][0]["step"] == "empty" && list["flows"][0]["runs"] == 2).await;
+    let count = ["type", "flow", "version", "kind", "stuck", "earliest_id"].map(|key| list["flows"][0][key].clone());
+    assert_eq!(json!(count), json!(["account", "bank::Close", 1, "until", 0, "ann"]));
+
+    let entity = desk.until("entity?type=account&id=ann", |_| true).await;
+    let steps = &entity["flows"][0]["steps"];
+    assert_eq!([&steps[0]["name"], &steps[1]["name"], &steps[1]["kind"]], ["pin", "empty", "until"]);
+    assert!(!steps[0].to_string().contains("4711"), "{entity}");
+}

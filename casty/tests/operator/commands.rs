@@ -39,6 +39,46 @@ fn entity(text: &str) -> String {
     entity.to_string().replace("\"HUGE\"", &u128::MAX.to_string())
 }
 
+fn flows(text: &str) -> Value {
+    let count = json!({
+        "type": "order", "flow": "shop::Checkout", "version": 2, "kind": "until", "step": text, "runs": 12, "stuck": 1,
+        "earliest_ms": 0, "earliest_id": text,
+    });
+    json!({ "flows": [count], "errors": [] })
+}
+
+fn entity_with_run(text: &str) -> String {
+    let steps = json!([
+        { "kind": "call", "name": "shop::Hold", "target_type": "show", "target_id": text, "state": "done" },
+        { "kind": "until", "name": text, "state": "open", "since_ms": 60_000, "deadline_ms": 150_000 },
+    ]);
+    let run = json!({
+        "name": text, "flow": "shop::Checkout", "version": 2, "began_ms": 30_000, "is_stopped": false, "steps_ended": 1,
+        "steps": steps,
+    });
+    entity("acme").replacen('{', &format!("{{\"flows\":[{run}],"), 1)
+}
+
+#[test]
+fn flows_counts_the_runs_and_entity_shows_their_steps() {
+    let mock = Mock::new([ok(flows("pay"))]);
+    let out = mock.run(&["flows"]).out;
+    let words: Vec<_> = out.split_whitespace().collect();
+    assert_eq!(words[7..15], ["order", "shop::Checkout", "2", "until", "pay", "12", "1", "pay,"], "{out}");
+    assert_eq!(mock.requests(), ["GET /api/v1/flows"]);
+    let partial = with(flows("pay"), [("/errors", json!(["group 3 has no leader"]))]);
+    let ran = Mock::new([ok(partial)]).run(&["flows"]);
+    assert!(ran.code != 0 && ran.err.contains("group 3 has no leader"), "{ran:?}");
+
+    let out = Mock::new([ok(entity_with_run("pay"))]).run(&["entity", "account", "acme"]).out;
+    let expected = "\
+FLOW pay (shop::Checkout, version 2), begun 1m ago
+   1  call shop::Hold to show pay: done
+   2  until pay: open for 30s, ends in 1m
+";
+    assert!(out.contains(expected), "{out}");
+}
+
 #[test]
 fn status_shows_three_nodes() {
     let ran = Mock::new([ok(report(3))]).run(&["status"]);
@@ -196,6 +236,8 @@ fn text_of_users_cannot_control_the_terminal() {
     for (arguments, body) in [
         (&["status", "--all"][..], cluster.to_string()),
         (&["entity", "a", "b"], entity(HOSTILE)),
+        (&["entity", "a", "b"], entity_with_run(HOSTILE)),
+        (&["flows"], flows(HOSTILE).to_string()),
         (&["entities", "a"], json!({ "ids": [HOSTILE], "next": null }).to_string()),
         (&["stuck"], json!({ "stuck": [stuck(HOSTILE)], "errors": [HOSTILE] }).to_string()),
     ] {

@@ -36,8 +36,11 @@ impl World {
     }
 }
 
-fn world(provided: Option<Arc<Arc<World>>>) -> Arc<World> {
-    provided.as_deref().cloned().unwrap_or_default()
+/// The test and its cluster share one world.
+struct Shared(Arc<World>);
+
+fn world(provided: Option<Arc<Shared>>) -> Arc<World> {
+    provided.map(|shared| shared.0.clone()).unwrap_or_default()
 }
 
 type Outcome = Result<(), String>;
@@ -277,7 +280,7 @@ pub(crate) struct Stage {
 impl Stage {
     pub(crate) async fn start() -> Self {
         let world = Arc::new(World::default());
-        let cluster = TestCluster::start().provide(world.clone()).await;
+        let cluster = TestCluster::start().provide(Shared(world.clone())).await;
         let players = cluster.entities::<Player>("player").await;
         Self { tills: cluster.entities("till").await, ann: players.entity("ann"), players, world, cluster }
     }

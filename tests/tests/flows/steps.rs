@@ -188,7 +188,7 @@ async fn only_an_entity_in_the_cluster_runs_a_flow() {
     assert!(error.contains("a database keeps the entity"), "{error}");
 
     let local = cluster.node().spawn(Player::default()).await.unwrap();
-    assert!(matches!(local.play(Vec::new()).await, Err(AskError::Failed { .. })));
+    assert!(matches!(local.play(Vec::new()).await, Err(AskError::Failed)));
 }
 
 #[tokio::test]

@@ -226,7 +226,13 @@ impl Options {
     }
 
     fn kind_of(&self, seed: u64) -> Kind {
-        self.kind.unwrap_or(Kind::of(seed))
+        let survives_restarts = self.durable || self.nodes.min(self.replicas) >= 3;
+        match (self.kind, Kind::of(seed)) {
+            (Some(kind), _) => kind,
+            // A deploy restarts each node.
+            (None, Kind::Deploy | Kind::Data | Kind::Flows) if !survives_restarts => Kind::Short,
+            (None, kind) => kind,
+        }
     }
 
     /// Returns the arguments that repeat the run of a seed.
