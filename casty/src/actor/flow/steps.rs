@@ -141,6 +141,10 @@ pub fn in_order<I: IntoIterator>(items: I) -> I::IntoIter {
 
 #[track_caller]
 fn check_order(iterator: &str) {
+    // Each replay comes here, and this search is much faster than the ones below.
+    if !iterator.contains("::hash::") {
+        return;
+    }
     // A list of hash tables has an order, so only the other types of their modules count.
     let is_unordered = |module| iterator.split(module).skip(1).any(|name| !name.starts_with("Hash"));
     assert!(
