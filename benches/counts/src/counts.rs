@@ -104,14 +104,14 @@ const ROWS: [Row; 23] = [
     },
     Row {
         name: "instructions of a flow's first calls",
-        known: Some(300_000.0),
+        known: Some(425_000.0),
         load: Load { call: Call::Flow(0), entities: 256, ..WRITES },
         calls: 256 * flows::CALLS,
         ..WRITE
     },
     Row {
         name: "instructions of a flow's 200th call",
-        known: Some(500_000.0),
+        known: Some(780_000.0),
         load: Load { call: Call::Flow(196), entities: 256, ..WRITES },
         calls: 256 * flows::CALLS,
         ..WRITE

@@ -96,7 +96,7 @@ pub async fn look_up(orders: &Entities<Order>, customer: usize) -> Result<u64, B
 pub async fn on_disk() -> Result<(), BoxError> {
     const ENTITIES: usize = 50;
     let folder = env::temp_dir().join(format!("casty-counts-{}", process::id()));
-    let config = NodeConfig::new("127.0.0.1:0").tls(Tls::insecure()).data_dir(&folder);
+    let config = NodeConfig::new("127.0.0.1:0").tls(Tls::insecure()).node_id("node-1").data_dir(&folder);
     let node = Node::start(config.ask_timeout(std::time::Duration::from_secs(60))).await?;
     let histories = node.entities::<History>("history").start().await?;
     println!("| Entries (GB) | Most memory (MB) |\n| ---: | ---: |\n| 0 | {:.0} |", resident_bytes()? / 1e6);
