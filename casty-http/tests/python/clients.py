@@ -106,6 +106,12 @@ def use_shop(service: Generated) -> None:
         assert (status if isinstance(status, str) else status.to_dict()) == expected, status
     assert call("order_pay", orders[0], body=None) is None
     wait_until("the seat is sold", lambda: call("show_seats", "emma").sold == 1)
+    assert [line.cents for _, line in call("customer_statement", "ann")] == [-300, 500]
+    page = call("order_of_customer", "ann", limit=1)
+    rest = call("order_of_customer", "ann", after=page.next_)
+    assert [item.id for item in page.items + rest.items] == orders
+    wait_until("the order is paid", lambda: call("order_status", orders[0]) == "Paid")
+    assert [item.id for item in call("order_with_status", models.StatusType0.PAID).items] == orders[:1]
     assert call("customer_erase", "bob", body=None).error == models.Refused.NOTFOUND
 
 
