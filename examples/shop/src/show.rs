@@ -45,7 +45,10 @@ impl Show {
     #[message]
     pub(crate) fn hold(&mut self, seat: u32, order: EntityId) -> Result<Offer, Refused> {
         let is_free = seat < self.seats && !self.sold.contains(&seat) && !self.held.contains_key(&seat);
-        let offer = self.offer.clone().filter(|_| is_free).ok_or(Refused::SeatTaken)?;
+        if !is_free {
+            return Err(Refused::SeatTaken);
+        }
+        let offer = self.offer.clone().ok_or(Refused::SeatTaken)?;
         self.held.insert(seat, order);
         Ok(offer)
     }

@@ -54,7 +54,8 @@ impl CellTask {
     ) -> Result<Verdict, String> {
         let tag = message.tag_in(self.instance.name(), self.instance.messages())?;
         let Some(flow) = self.instance.flows().iter().find(|flow| flow.tag == tag) else {
-            let (name, version) = (label(&message.name), message.version);
+            let name = label(&message.name);
+            let version = message.version;
             return Err(format!(
                 "`{name}` of version {version} is no flow in this program; deploy one that has the flow"
             ));

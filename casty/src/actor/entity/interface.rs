@@ -208,7 +208,7 @@ pub(crate) enum Maker {
     FanOut,
 }
 
-/// What has happened to the run of a flow.
+/// An event in the life of a run, which the metrics count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RunEvent {
     Begun,

@@ -81,7 +81,7 @@ enum Halt {
     Fails(String),
 }
 
-/// What a step has to do.
+/// Says whether a step is made in this firing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Turn {
     /// It has not ended, and is the next one.

@@ -278,7 +278,9 @@ impl GroupState {
         let old_run = old.as_ref().filter(|old| is_run(old)).map(|old| old.content.clone());
         let Some(new) = change(old) else { return Ok(()) };
         // A run follows another one only after a plain reminder.
-        if let Some(ended) = old_run.filter(|_| !new.as_ref().is_some_and(is_run)) {
+        if let Some(ended) = old_run
+            && !new.as_ref().is_some_and(is_run)
+        {
             self.remove_pages(name, &ended)?;
         }
         let (value, order) = (new.as_ref().map(EntityRow::encode), new.and_then(|new| name.order_key(new.timing)));

@@ -288,7 +288,9 @@ impl Ledger {
         if let Some(wakes) = own.wakes {
             // A run that is woken sets the flag again if it continues to wait.
             self.may_have_waiters = !is_changed && !wakes.is_empty();
-            own.operations.extend(wakes.into_iter().filter(|_| is_changed));
+            if is_changed {
+                own.operations.extend(wakes);
+            }
         }
         self.may_have_waiters |= own.waits;
         if let Some(firing) = self.flow_firing() {

@@ -22,7 +22,9 @@ pub(super) fn reopen(
 ) {
     let to = leader.leader;
     let way = session.way;
-    let (first, fresh, counter) = (session.floor(), session.next(), sender.next_counter());
+    let first = session.floor();
+    let fresh = session.next();
+    let counter = sender.next_counter();
     let fresh = session
         .slots()
         .find(|(_, slot)| slot.as_ref().is_some_and(|p| p.sent_to.is_none()))
@@ -61,7 +63,9 @@ pub(super) fn send(
     way: Way,
     sender: &FrameSender,
 ) -> bool {
-    let (entity, body, lineage) = (pending.entity.clone(), pending.body.clone(), pending.lineage.clone());
+    let entity = pending.entity.clone();
+    let body = pending.body.clone();
+    let lineage = pending.lineage.clone();
     let request = Request { sequence, floor, entity, tag: pending.tag, access: pending.access, body, lineage };
     let sent = sender.send(to.node, way, RegionMessage { group, session, counter, what: Call::Request(request) });
     if sent && pending.sent_to.replace(to).is_some() {

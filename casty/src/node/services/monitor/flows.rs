@@ -86,7 +86,7 @@ pub struct StepReport {
 
 impl StepReport {
     fn of(OpenStep { kind, name, target, since, deadline }: OpenStep, state: &'static str) -> Self {
-        let (target_type, target_id) = (kind == Kind::Call).then_some(target).unzip();
+        let (target_type, target_id) = if kind == Kind::Call { (Some(target.0), Some(target.1)) } else { (None, None) };
         let is_open = state == "open";
         let deadline_ms = (is_open && matches!(kind, Kind::Until | Kind::Sleep)).then_some(deadline);
         Self { kind: kind.name(), name, target_type, target_id, state, since_ms: is_open.then_some(since), deadline_ms }
