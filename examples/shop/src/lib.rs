@@ -16,6 +16,7 @@ pub mod order;
 pub mod program;
 pub mod provider;
 pub mod show;
+pub mod theatre;
 
 use casty::cluster::Client;
 use casty::data::SortKey;
@@ -28,12 +29,14 @@ use crate::email::Email;
 use crate::order::{GetStatus, Order, Status};
 use crate::provider::Provider;
 use crate::show::Show;
+use crate::theatre::Theatre;
 
 /// The names of the entity types.
 const CUSTOMERS: &str = "customer";
 const EMAILS: &str = "email";
 const ORDERS: &str = "order";
 const SHOWS: &str = "show";
+const THEATRES: &str = "theatre";
 
 #[message]
 #[derive(Clone, Debug, PartialEq, Eq, SortKey, JsonSchema, thiserror::Error)]
@@ -63,6 +66,7 @@ pub struct Shop {
     pub emails: Entities<Email>,
     pub orders: Entities<Order>,
     pub shows: Entities<Show>,
+    pub theatres: Entities<Theatre>,
 }
 
 impl Shop {
@@ -72,6 +76,7 @@ impl Shop {
             emails: node.entities(EMAILS).start().await?,
             orders: node.entities(ORDERS).start().await?,
             shows: node.entities(SHOWS).start().await?,
+            theatres: node.entities(THEATRES).start().await?,
             customers: node.entities(CUSTOMERS).needs::<Provider>().start().await?,
         })
     }
@@ -82,6 +87,7 @@ impl Shop {
             emails: client.entities(EMAILS).await?,
             orders: client.entities(ORDERS).await?,
             shows: client.entities(SHOWS).await?,
+            theatres: client.entities(THEATRES).await?,
         })
     }
 

@@ -17,6 +17,17 @@ pub struct Seats {
     pub revenue: u64,
 }
 
+/// The seats of a show, which are numbered from 0. A seat that is neither held nor sold is free.
+#[message]
+#[derive(Clone, Debug, PartialEq, Eq, JsonSchema)]
+pub struct SeatMap {
+    pub seats: u32,
+    /// The price of a seat.
+    pub cents: u32,
+    pub held: BTreeSet<u32>,
+    pub sold: BTreeSet<u32>,
+}
+
 #[persistent]
 #[derive(Debug, Default)]
 pub struct Show {
@@ -70,5 +81,16 @@ impl Show {
     pub fn count_seats(&self) -> Seats {
         let (held, sold) = (self.held.len(), self.sold.len());
         Seats { free: self.seats as usize - held - sold, held, sold, revenue: self.revenue }
+    }
+
+    /// Subscribe to this for a live map.
+    #[message(derive(JsonSchema))]
+    pub fn get_map(&self) -> SeatMap {
+        SeatMap {
+            seats: self.seats,
+            cents: self.offer.as_ref().map_or(0, |offer| offer.cents),
+            held: self.held.keys().copied().collect(),
+            sold: self.sold.clone(),
+        }
     }
 }
