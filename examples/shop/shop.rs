@@ -1,4 +1,4 @@
-//! The ticket shop on three processes, with traffic and a console: `cargo run --release --example shop`.
+//! The ticket shop on three processes, with traffic, a page for customers and a console: `cargo run --release --example shop`.
 
 fn main() -> std::process::ExitCode {
     shop::program::main()

@@ -22,7 +22,7 @@ const TRANSFERS_MAX: u32 = 16;
 #[message]
 #[derive(Clone, Debug, Default, PartialEq, Eq, JsonSchema)]
 pub struct Profile {
-    /// Operators do not see it.
+    /// Operators do not see it in the state of a customer.
     #[serde(serialize_with = "casty::state::hidden")]
     pub email: String,
     /// False until the address is theirs, and again during their erasure.

@@ -1,6 +1,6 @@
 //! The payment provider: a system outside the cluster.
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::{fmt, fs, io};
 
 use futures_util::FutureExt;
@@ -33,6 +33,16 @@ impl Provider {
             let write = move || fs::create_dir_all(&folder).and_then(|()| fs::write(folder.join(name), ""));
             async move { tokio::task::spawn_blocking(write).await?.map(|()| true) }.boxed()
         })
+    }
+
+    /// Returns the cents of each transfer that [`in_folder`](Self::in_folder) has written.
+    pub fn amounts_in(folder: &Path) -> io::Result<Vec<i64>> {
+        let mut amounts = Vec::new();
+        for file in fs::read_dir(folder)? {
+            let path = file?.path();
+            amounts.extend(path.extension().and_then(|cents| cents.to_str()?.parse::<i64>().ok()));
+        }
+        Ok(amounts)
     }
 
     pub fn transfer(&self, key: &str, cents: i64) -> Answer {

@@ -1,20 +1,25 @@
 //! Runs three nodes of the shop as processes of this machine, and starts each again that the reader has killed.
+//!
+//! This process is a client of the cluster, and serves the page for customers. So the page and its streams outlive each node.
 
+use std::cell::Cell;
 use std::convert::Infallible;
 use std::net::TcpListener;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{ExitCode, Stdio};
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 use std::{env, fs, io};
 
 use casty::cluster::{Client, ClientConfig};
 use casty::prelude::*;
+use casty_http::Server;
 use futures_util::future::{join_all, try_join_all};
 use tokio::process::{Child, Command};
-use tokio::time::{Instant, interval_at, sleep};
+use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep, timeout};
 
-use super::traffic::{self, Counts, SHOW};
+use super::audit::Audit;
+use super::traffic::Traffic;
+use super::web;
 use crate::Shop;
 
 /// The command of the three processes.
@@ -24,6 +29,8 @@ pub(super) const CHILD: &str = "node-of-demo";
 const DOWNTIME: Duration = Duration::from_secs(20);
 
 const REPORT_PERIOD: Duration = Duration::from_secs(5);
+
+const AUDIT_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// How long the three nodes may take to found their cluster.
 const START_MAX: Duration = Duration::from_secs(60);
@@ -48,6 +55,9 @@ struct Demo<'a> {
     places: Vec<Place>,
     secret: String,
     token: String,
+    traffic: Traffic,
+    /// The number of nodes whose process has ended.
+    down: Cell<usize>,
 }
 
 pub(super) async fn run() -> Result<(), BoxError> {
@@ -61,20 +71,28 @@ pub(super) async fn run() -> Result<(), BoxError> {
     };
     let (places, random) =
         (addresses.as_chunks().0.iter().zip(1..).map(place).collect(), || format!("{:032x}", rand::random::<u128>()));
-    let demo = Demo { folder: folder.path(), places, secret: random(), token: random() };
+    let demo = Demo {
+        folder: folder.path(),
+        places,
+        secret: random(),
+        token: random(),
+        traffic: Traffic::default(),
+        down: Cell::new(0),
+    };
     fs::write(demo.folder.join("tokens"), format!("reader operate {}\n", demo.token))?;
     fs::write(demo.folder.join("token"), &demo.token)?;
+    fs::create_dir(demo.provider())?;
 
     println!("Starting three processes. Their data and logs are in {}.", demo.folder.display());
     let mut children = demo.places.iter().map(|place| demo.spawn(place)).collect::<io::Result<Vec<_>>>()?;
-    let last = children[2].id().unwrap_or_default();
+    let processes = [0, 1, 2].map(|node| children[node].id().unwrap_or_default());
     let restarts =
         try_join_all(demo.places.iter().zip(&mut children).map(|(place, child)| demo.keep_running(place, child)));
     let ended = tokio::select! {
         biased;
         interrupted = tokio::signal::ctrl_c() => interrupted.map_err(BoxError::from),
         Err(error) = restarts => Err(error),
-        Err(error) = demo.serve_visitors(last) => Err(error),
+        Err(error) = demo.serve_visitors(processes) => Err(error),
     };
     join_all(children.iter_mut().map(Child::kill)).await;
     ended
@@ -109,6 +127,7 @@ impl Demo<'_> {
             // So each node leads a group, although the demo keeps none busy.
             .env("CASTY_GROUPS", "3")
             .env("CASTY_DATA_DIR", self.folder.join(name))
+            .env("SHOP_PROVIDER_DIR", self.provider())
             .env("CASTY_HTTP_TOKENS_FILE", self.folder.join("tokens"))
             .env("CASTY_HTTP_BACKUP_DIR", self.folder.join("backups"));
         if cfg!(debug_assertions) {
@@ -117,7 +136,11 @@ impl Demo<'_> {
         command.arg(CHILD).stdin(Stdio::piped()).stderr(log).kill_on_drop(true).spawn()
     }
 
-    fn log_of(&self, name: &str) -> std::path::PathBuf {
+    fn provider(&self) -> PathBuf {
+        self.folder.join("provider")
+    }
+
+    fn log_of(&self, name: &str) -> PathBuf {
         self.folder.join(format!("{name}.log"))
     }
 
@@ -126,6 +149,8 @@ impl Demo<'_> {
             // `wait` would close it.
             let _stdin = child.stdin.take();
             let status = child.wait().await?;
+            self.traffic.node_ended();
+            self.down.update(|down| down + 1);
             let log = fs::read_to_string(self.log_of(&place.name))?;
             if let Some(error) = log.lines().last().and_then(|line| line.strip_prefix("error: ")) {
                 return Err(format!("{} has failed: {error}", place.name).into());
@@ -133,51 +158,78 @@ impl Demo<'_> {
             println!("{} has ended ({status}). It starts again in {} seconds.", place.name, DOWNTIME.as_secs());
             sleep(DOWNTIME).await;
             *child = self.spawn(place)?;
+            self.down.update(|down| down - 1);
             println!("{} starts again, as process {}.", place.name, child.id().unwrap_or_default());
         }
     }
 
-    /// Says what the reader can do, and then how the visitors fare. `last` is the process of the last node.
-    async fn serve_visitors(&self, last: u32) -> Result<Infallible, BoxError> {
+    /// Opens the shop, and says what the reader can do.
+    async fn serve_visitors(&self, [first, second, third]: [u32; 3]) -> Result<Infallible, BoxError> {
         let config =
             ClientConfig::new(self.places.iter().map(|place| &place.bind)).cluster_name("shop").secret(&self.secret);
         let client = Client::connect(config.connect_timeout(START_MAX).ask_timeout(START_MAX)).await?;
         let shop = Shop::find(&client).await?;
-        let (Place { api, admin, .. }, token, token_file) = (&self.places[0], &self.token, self.folder.join("token"));
+        let server = match Server::bind("127.0.0.1:8080").await {
+            Ok(server) => server,
+            Err(_) => Server::bind("127.0.0.1:0").await?,
+        };
+        let site = server.local_addr();
+        let admin = &self.places[0].admin;
+        let token = &self.token;
         let kill = if cfg!(windows) { "taskkill /F /PID" } else { "kill -9" };
         println!(
             "
+  Shop      http://{site}/
   Console   http://{admin}/#token={token}
-  Shop      http://{api}/show/{SHOW}/seats
-            http://{api}/openapi.json lists all calls
+  API       http://{site}/openapi.json
   Commands  cargo install --path casty --features cli
             export CASTY_URL=http://{admin} CASTY_TOKEN_FILE={}
             casty status
+  Processes node-1 is {first}, node-2 is {second}, node-3 is {third}
 
-Open the console. Then kill node-3 in another terminal, and watch:
+Open the shop, and buy a seat. Then kill node-3 in another terminal, and watch the shop and the console:
 
-  {kill} {last}
+  {kill} {third}
 
 The other two nodes take over, and no ticket is lost. Ctrl-C ends the shop, and deletes its data.
 ",
-            token_file.display()
+            self.folder.join("token").display()
         );
-        let counts = Counts::default();
-        let report = async {
-            let mut period = interval_at(Instant::now() + REPORT_PERIOD, REPORT_PERIOD);
-            loop {
-                period.tick().await;
-                let [answered, repeated] =
-                    [&counts.answered, &counts.repeated].map(|count| count.load(Ordering::Relaxed));
-                println!(
-                    "{answered} requests answered, {repeated} repeated; nodes that are up: {}",
-                    client.members().len()
-                );
-            }
-        };
         tokio::select! {
-            never = traffic::run(&shop, &counts) => Ok(never),
-            never = report => Ok(never),
+            never = self.traffic.run(&shop) => Ok(never),
+            never = self.report(&shop) => Ok(never),
+            () = server.serve(web::site(&shop), std::future::pending()) => Err("the web server has stopped".into()),
+        }
+    }
+
+    /// Audits the shop again and again, and prints a line each time.
+    async fn report(&self, shop: &Shop) -> Infallible {
+        let mut period = interval_at(Instant::now() + REPORT_PERIOD, REPORT_PERIOD);
+        period.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        let mut sold = 0;
+        let mut fault = None;
+        loop {
+            period.tick().await;
+            let tickets = self.traffic.tickets.get();
+            let mut verdict = match timeout(AUDIT_TIMEOUT, Audit::read(shop, &self.provider(), tickets)).await {
+                Ok(Ok(audit)) => {
+                    sold = audit.sold();
+                    fault = fault.or(audit.check().err());
+                    format!("audit ok: {audit}")
+                }
+                Ok(Err(error)) => format!("no audit: {error}"),
+                Err(_) => "no audit: the shop has not answered in time".to_owned(),
+            };
+            // The first fault stays, because sales that are under way can hide it from a later audit.
+            if let Some(fault) = &fault {
+                verdict = format!("AUDIT FAILED: {fault}");
+            }
+            let failover = match self.traffic.pause() {
+                Some(pause) => format!("last failover paused {} ms", pause.as_millis()),
+                None => "no failover yet".to_owned(),
+            };
+            let running = self.places.len() - self.down.get();
+            println!("{sold} tickets sold | {running} of 3 nodes | {failover} | {verdict}");
         }
     }
 }

@@ -1,15 +1,17 @@
 //! The commands of the shop.
 #![expect(clippy::print_stdout, reason = "an example shows what it does")]
 
+mod audit;
 mod demo;
 mod node;
 mod traffic;
 mod visit;
+mod web;
 
 use std::process::ExitCode;
 
 const USAGE: &str = "\
-usage: shop          three processes with traffic, and a console
+usage: shop          three processes with traffic, a page for customers and a console
        shop visit    one visit, step by step
        shop node     one node, with the settings of docs/configuration.md";
 

@@ -40,6 +40,10 @@ impl Lines {
         Self(receiver)
     }
 
+    pub(crate) fn all(&self) -> Vec<String> {
+        self.0.borrow().clone()
+    }
+
     /// Waits for a line with this text, and returns the rest of the line.
     pub(crate) async fn after(&self, text: &str) -> String {
         let rest = |lines: &Vec<String>| lines.iter().find_map(|line| Some(line.split_once(text)?.1.to_owned()));

@@ -188,10 +188,19 @@ async fn the_reader_of_the_example_can_kill_a_node_and_watch() {
         (report().await["health"]["headline"] == "node-3 is unreachable. All groups answer.").then_some(())
     })
     .await;
-    let api = output.after("Shop      http://").await.split_once('/').unwrap().0.parse().unwrap();
-    let sold = async || call(api, "GET /show/hamlet/seats", &[], "").await.json()["sold"].as_u64();
+    let pause = output.after("last failover paused ").await;
+    assert!(pause.split_once(" ms").unwrap().0.parse::<u64>().is_ok(), "{pause}");
+    let sold = async || {
+        let audited = |line: &String| line.contains("last failover") && line.contains("audit ok: cards");
+        output.all().into_iter().rfind(audited)?.split_once(" tickets sold")?.0.parse::<u64>().ok()
+    };
     let before = eventually(async || sold().await).await;
     eventually(async || sold().await.filter(|sold| *sold > before)).await;
+    assert!(!output.all().concat().contains("AUDIT FAILED"));
+
+    // The provider charges a card, and no wallet gets the money.
+    std::fs::write(format!("{}/provider/00.1000000", folder.trim_end_matches('.')), "").unwrap();
+    output.after("AUDIT FAILED: customers have spent ").await;
 
     signal(demo.id().unwrap(), Signal::INT);
     assert!(in_time(demo.wait()).await.unwrap().success());
