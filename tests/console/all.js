@@ -9,3 +9,4 @@ import './flows.test.js';
 import './stuck.test.js';
 import './layout.test.js';
 import './shop.test.js';
+import './demo.test.js';

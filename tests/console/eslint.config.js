@@ -10,7 +10,7 @@ export default [
   js.configs.recommended,
   { languageOptions: { globals: globals.browser }, rules: { eqeqeq: 'error', 'prefer-const': 'error' } },
   {
-    files: ['casty-http/**'],
+    files: ['casty-http/**', 'examples/**'],
     rules: { 'no-restricted-properties': ['error', ...markup.map((property) => ({ property, message: 'Use a template.' }))] },
   },
   { files: ['tests/**'], languageOptions: { globals: globals.node } },
