@@ -44,6 +44,13 @@ pub(super) fn node(reading: &mut Reading<'_>, mut config: NodeConfig) -> NodeCon
         zone(keys.zone.map(|name| name.0)),
         secret(secret(reading, "secret", keys.secret, keys.secret_file)),
         client_secret(secret(reading, "client_secret", keys.client_secret, keys.client_secret_file)),
+        second_secret(secret(reading, "second_secret", keys.second_secret, keys.second_secret_file)),
+        second_client_secret(secret(
+            reading,
+            "second_client_secret",
+            keys.second_client_secret,
+            keys.second_client_secret_file,
+        )),
         remove_after(keys.remove_after),
         election_timeout(keys.election_timeout),
         link_timeout(keys.link_timeout),
@@ -118,7 +125,9 @@ fn report(reading: &mut Reading<'_>, errors: Vec<ConfigError>, has_failed: bool)
             keys.iter().copied().find(|key| reading.source(key) != Source::Program).unwrap_or(error.setting)
         };
         let (key, why) = match error.setting {
-            "tls" | "data_dir" | "seeds" | "client_secret" if has_failed => continue,
+            "tls" | "data_dir" | "seeds" | "client_secret" | "second_secret" | "second_client_secret" if has_failed => {
+                continue;
+            }
             "tls" => (
                 "secret",
                 "cannot authenticate nodes: neither a secret nor TLS is set; set `secret_file` or `CASTY_SECRET`, or \
@@ -127,6 +136,8 @@ fn report(reading: &mut Reading<'_>, errors: Vec<ConfigError>, has_failed: bool)
             "data_dir" => ("data_dir", "a node with a folder needs a name; set `node_id` or `CASTY_NODE_ID`"),
             "secret" => (first_set(&["secret", "secret_file"]), &*error.why),
             "client_secret" => (first_set(&["client_secret", "client_secret_file"]), &*error.why),
+            "second_secret" => (first_set(&["second_secret", "second_secret_file"]), &*error.why),
+            "second_client_secret" => (first_set(&["second_client_secret", "second_client_secret_file"]), &*error.why),
             "durability" => (first_set(&["replicas", "fsync"]), &*error.why),
             "role and metadata" => (first_set(&["roles"]), &*error.why),
             key => (key, &*error.why),

@@ -14,7 +14,7 @@ use crate::storage::Fsync;
 pub(super) const SECTIONS: [&str; 3] = ["discovery", "metadata", "tls"];
 
 /// The keys whose values are never shown.
-pub(super) const SECRETS: [&str; 2] = ["secret", "client_secret"];
+pub(super) const SECRETS: [&str; 4] = ["secret", "client_secret", "second_secret", "second_client_secret"];
 
 macro_rules! keys {
     ($($key:ident: $type:ty,)*) => {
@@ -46,6 +46,10 @@ keys! {
     secret_file: PathBuf,
     client_secret: String,
     client_secret_file: PathBuf,
+    second_secret: String,
+    second_secret_file: PathBuf,
+    second_client_secret: String,
+    second_client_secret_file: PathBuf,
     durability: Preset,
     replicas: usize,
     acknowledge: AcknowledgeBy,

@@ -19,6 +19,7 @@ use super::limits::CHECKS_MAX;
 use super::membership::{Input, Observed};
 use super::transport::{Connector, FailureLog, Links, PeerTable, RefusalLog, Seeds, keep};
 use super::trust::Trust;
+use super::wrong_secrets::Recent;
 use super::{Compression, Inbound, Net, PeerEvent, Settings, Timings};
 use crate::base::{label, stable_hash_parts};
 use crate::net::wire::{ASKING, Member};
@@ -37,6 +38,10 @@ pub(crate) struct Mesh {
     has_joined: AtomicBool,
     /// The address of the last node of another cluster with the same name, and when this node has met it.
     other_cluster: Mutex<Option<(String, Instant)>>,
+    /// The nodes that have refused the secret of this node.
+    pub(super) refused_by: Mutex<Recent>,
+    /// The hosts whose secrets this node has refused.
+    pub(super) refused: Mutex<Recent>,
     pub(crate) timings: Timings,
     pub(crate) trust: Trust,
     pub(crate) compression: Compression,
@@ -85,6 +90,8 @@ impl Mesh {
             cluster_id: Mutex::default(),
             has_joined: AtomicBool::new(false),
             other_cluster: Mutex::default(),
+            refused_by: Mutex::default(),
+            refused: Mutex::default(),
             timings: settings.timings,
             compression: settings.compression,
             net,

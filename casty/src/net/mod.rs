@@ -26,6 +26,7 @@ mod sockets;
 mod transport;
 mod trust;
 pub(crate) mod wire;
+mod wrong_secrets;
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -50,6 +51,7 @@ pub(crate) use self::trust::tls::CertificateState;
 pub(crate) use self::trust::tls::pem;
 pub use self::trust::{Tls, TlsError};
 pub use self::wire::{Kind, Member, NAME_BYTES_MAX, Role, SECRET_BYTES_MIN, Secret};
+pub(crate) use self::wrong_secrets::WrongSecrets;
 
 pub(crate) use self::gateway::GatewayLink;
 #[cfg(feature = "sim")]
@@ -100,6 +102,12 @@ impl Cluster {
     /// Returns the address of a node of another cluster with the same name, if this node has met one lately.
     pub(crate) fn other_cluster(&self) -> Option<String> {
         self.mesh.other_cluster()
+    }
+
+    /// Returns with whom handshakes have lately failed because of the secret.
+    pub(crate) fn wrong_secrets(&self) -> WrongSecrets {
+        let dialled = self.mesh.refused_by.lock().addresses();
+        WrongSecrets { dialled, accepted: self.mesh.refused.lock().addresses() }
     }
 
     /// Returns the addresses of the seeds that are no members with a link to this node.

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::{ClusterError, Discovery, Tls, trust};
 use crate::base::{Backoff, Level, NodeId};
-use crate::net::wire::{Labels, Member, NAME_BYTES_MAX, Role, Secret, Versions};
+use crate::net::wire::{Access, Labels, Member, NAME_BYTES_MAX, Role, Secret, Versions};
 
 /// The settings with which a node takes part in a cluster.
 #[derive(Clone, Debug)]
@@ -34,8 +34,8 @@ pub struct Settings {
     pub tls: Option<Tls>,
     /// The secret that all nodes share and prove to each other.
     pub secret: Option<Secret>,
-    /// A second secret, with which a peer can only be a client.
-    pub(crate) client_secret: Option<Secret>,
+    /// The secrets that a dialler may prove instead, each with the rights that it gives.
+    pub(crate) other_secrets: Vec<(Secret, Access)>,
     /// Whether the node compresses the bulk frames that it sends.
     pub compression: Compression,
     /// The versions of the protocol that the node speaks.
@@ -133,7 +133,7 @@ impl Settings {
             labels: Labels::default(),
             tls: None,
             secret: None,
-            client_secret: None,
+            other_secrets: Vec::new(),
             compression: Compression::off(),
             versions: Versions::CURRENT,
             level: Level::NEWEST,

@@ -84,7 +84,7 @@ impl Node {
                 labels: config.labels.clone(),
                 tls: config.tls.clone(),
                 secret: config.secret.clone(),
-                client_secret: config.client_secret.clone(),
+                other_secrets: config.other_secrets(),
                 compression: config.compression,
                 nonces_from_seed: config.nonces_from_seed,
                 seed,

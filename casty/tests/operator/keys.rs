@@ -27,6 +27,8 @@ zone = "a"
 roles = ["web", "batch"]
 secret_file = "FOLDER/secret"
 client_secret_file = "FOLDER/client-secret"
+second_secret_file = "FOLDER/secret"
+second_client_secret_file = "FOLDER/client-secret"
 durability = "high_performance"
 replicas = 5
 acknowledge = "quorum"
@@ -60,6 +62,8 @@ const OTHER_SETTERS: &[(&str, Result<&str, &str>)] = &[
     ("role", Ok("roles")),
     ("secret", Ok("secret_file")),
     ("client_secret", Ok("client_secret_file")),
+    ("second_secret", Ok("second_secret_file")),
+    ("second_client_secret", Ok("second_client_secret_file")),
     ("replication", Err("the earlier name of `durability`")),
     ("incarnation", Err("it must differ for each start")),
     ("rng_seed", Err("only tests repeat random numbers")),
@@ -107,6 +111,8 @@ fn each_key_has_the_effect_of_its_setter() {
         .role("batch")
         .secret(SECRET)
         .client_secret("the secret of the clients")
+        .second_secret(SECRET)
+        .second_client_secret("the secret of the clients")
         .durability(durability.fsync(Fsync::Interval(Duration::from_millis(100))))
         .remove_after(seconds(60))
         .election_timeout(seconds(2))

@@ -10,7 +10,8 @@ const OF_CLIENTS: &str = "what clients may know";
 async fn node() -> Node {
     let secrets = (Some(Secret::new(OF_NODES)), Some(Secret::new(OF_CLIENTS)));
     let (secret, client_secret) = secrets;
-    Node::start(tcp(), Settings { secret, client_secret, ..settings("a", &[]) }).await
+    let other_secrets = client_secret.into_iter().map(|secret| (secret, crate::net::wire::Access::Client)).collect();
+    Node::start(tcp(), Settings { secret, other_secrets, ..settings("a", &[]) }).await
 }
 
 fn hello(id: &str, purpose: Purpose) -> Hello {

@@ -98,7 +98,7 @@ pub(crate) async fn acceptor_handshake(
         send(&mut stream, &ours.encode()).await?;
     }
     let mut exchange = Exchange::begin(Side::Acceptor, trust.secret(), channel, &ours, &theirs?)?;
-    exchange.accept_clients(trust.client_secret());
+    exchange.accept(trust.other_secrets());
     let (mut reader, mut writer) = halves(stream);
     let (Kind::HELLO, body) = reader.next(Duration::MAX).await?.ok_or(HandshakeError::Closed)? else {
         return Err(HandshakeError::NotCasty);

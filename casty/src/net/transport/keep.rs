@@ -85,6 +85,9 @@ pub(super) fn handle_link_error(mesh: &Arc<Mesh>, addr: &str, error: &HandshakeE
     if let HandshakeError::OtherCluster { ours: Some(_), theirs: Some(_) } = error {
         mesh.meet_other_cluster(addr);
     }
+    if let HandshakeError::Unproven = error {
+        mesh.refused_by.lock().add(addr);
+    }
     match error {
         HandshakeError::OtherNode { found, .. } => {
             tracing::debug!(addr = %label(&addr), error = %line(&error), "another node or incarnation answered");

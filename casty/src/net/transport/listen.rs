@@ -55,6 +55,9 @@ async fn serve(mesh: Arc<Mesh>, stream: Box<dyn Stream>, from: String, slot: Slo
         Ok(accepted) => accepted,
         Err(error) => {
             meters::handshake_failed(&mesh.cluster_name, "acceptor", error.label());
+            if let HandshakeError::Unproven = error {
+                mesh.refused.lock().add(host(&from));
+            }
             // A node that starts gives up some connections, and so does a probe of the port.
             return match error.is_broken() {
                 true => tracing::debug!(peer = %label(&from), error = %line(&error), "a handshake failed"),

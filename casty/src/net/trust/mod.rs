@@ -19,7 +19,7 @@ use nonces::Nonces;
 pub(crate) struct Trust {
     tls: Option<Tls>,
     secret: Option<Secret>,
-    client_secret: Option<Secret>,
+    other_secrets: Vec<(Secret, Access)>,
     versions: Versions,
     offers: Features,
     nonces: Nonces,
@@ -45,7 +45,7 @@ impl Trust {
         Ok(Self {
             tls: settings.tls.clone(),
             secret: settings.secret.clone(),
-            client_secret: settings.client_secret.clone(),
+            other_secrets: settings.other_secrets.clone(),
             versions: settings.versions,
             offers: secret.with(COMPRESSION).with(levels).with(Features::CLUSTER_ID),
             nonces,
@@ -57,9 +57,9 @@ impl Trust {
         self.secret.as_ref()
     }
 
-    /// Returns the secret that a client may prove instead.
-    pub(super) fn client_secret(&self) -> Option<&Secret> {
-        self.client_secret.as_ref()
+    /// Returns the secrets that a dialler may prove instead, each with the rights that it gives.
+    pub(super) fn other_secrets(&self) -> &[(Secret, Access)] {
+        &self.other_secrets
     }
 
     /// Creates a preface with a fresh nonce.

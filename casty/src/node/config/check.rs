@@ -96,13 +96,23 @@ impl NodeConfig {
         if let Err(error) = check_trust(self.tls.as_ref(), self.secret.as_ref()) {
             bad(if self.secret.is_some() { "secret" } else { "tls" }, error.to_string());
         }
-        if let Some(secret) = &self.client_secret {
+        if let Some(secret) = &self.second_secret {
             if let Err(error) = check_trust(None, Some(secret)) {
-                bad("client_secret", error.to_string());
+                bad("second_secret", error.to_string());
+            } else if self.secret.is_none() {
+                bad("second_secret", "the node has no first one: set `secret` too".to_owned());
             }
-            if self.secret.as_ref().is_none_or(|of_nodes| of_nodes.is_same(secret)) {
+        }
+        for (setting, secret) in
+            [("client_secret", &self.client_secret), ("second_client_secret", &self.second_client_secret)]
+        {
+            let Some(secret) = secret else { continue };
+            if let Err(error) = check_trust(None, Some(secret)) {
+                bad(setting, error.to_string());
+            }
+            if self.secret.is_none() || self.secret.iter().chain(&self.second_secret).any(|it| it.is_same(secret)) {
                 let why = "clients could join as nodes: give the nodes another `secret`, which clients do not know";
-                bad("client_secret", why.to_owned());
+                bad(setting, why.to_owned());
             }
         }
         errors
@@ -164,6 +174,13 @@ mod tests {
         assert_eq!(fault(of_clients().secret("a secret that clients may know")), "client_secret");
         assert_eq!(fault(config().secret("a secret of the nodes").client_secret("short")), "client_secret");
         assert_eq!(of_clients().secret("a secret of the nodes").check(), Ok(()));
+        let changing = |second| of_clients().secret("a secret of the nodes").second_secret(second);
+        assert_eq!(fault(changing("a secret that clients may know")), "client_secret");
+        assert_eq!(fault(changing("short")), "second_secret");
+        assert_eq!(fault(config().second_secret("the next secret of the nodes")), "second_secret");
+        let next = || changing("the next secret of the nodes");
+        assert_eq!(fault(next().second_client_secret("a secret of the nodes")), "second_client_secret");
+        assert_eq!(next().second_client_secret("the next secret of the clients").check(), Ok(()));
         let store = MemoryEntityStore::new;
         assert_eq!(fault(config().entity_store("a", store()).entity_store("a", store())), "entity_store");
         assert_eq!(config().entity_store("a", store()).entity_store("b", store()).check(), Ok(()));

@@ -24,6 +24,7 @@ use crate::actor::Provided;
 use crate::base::NodeId;
 use crate::entity::Choices;
 use crate::entity::{ExternalStore, GROUPS_PER_NODE, Propagator, Tracer};
+use crate::net::wire::Access;
 use crate::net::wire::ZONE_KEY;
 use crate::net::{Compression, Discovery, Labels, Net, Secret, TcpNet, Timings, Tls};
 use crate::raft::RaftSettings;
@@ -71,6 +72,8 @@ pub struct NodeConfig {
     pub(crate) tls: Option<Tls>,
     pub(super) secret: Option<Secret>,
     pub(super) client_secret: Option<Secret>,
+    pub(super) second_secret: Option<Secret>,
+    pub(super) second_client_secret: Option<Secret>,
     pub(super) compression: Compression,
     pub(super) seed: Option<u64>,
     pub(super) nonces_from_seed: bool,
@@ -134,6 +137,8 @@ impl NodeConfig {
             tls: None,
             secret: None,
             client_secret: None,
+            second_secret: None,
+            second_client_secret: None,
             compression: Compression::off(),
             seed: None,
             nonces_from_seed: false,
@@ -206,15 +211,38 @@ impl NodeConfig {
         self
     }
 
-    /// Sets a second secret, for programs that may only call the cluster. Set it as
+    /// Sets a secret for programs that may only call the cluster. Set it as
     /// [`ClientConfig::secret`](crate::cluster::ClientConfig::secret) of their clients. Whoever knows it cannot join the
     /// cluster as a node or recover groups. All nodes must have the same one, and a [`secret`](Self::secret) of their own.
     ///
-    /// With certificates, no second secret is necessary: a certificate whose extended key usage is only `clientAuth`
+    /// With certificates, no such secret is necessary: a certificate whose extended key usage is only `clientAuth`
     /// permits the same.
     pub fn client_secret(mut self, secret: impl AsRef<[u8]>) -> Self {
         self.client_secret = Some(Secret::new(secret));
         self
+    }
+
+    /// Accepts this secret like [`secret`](Self::secret), but never dials with it. To change the secret without downtime, restart all
+    /// nodes three times, one by one: with the new secret here, then with the two swapped, and then without the old one.
+    pub fn second_secret(mut self, secret: impl AsRef<[u8]>) -> Self {
+        self.second_secret = Some(Secret::new(secret));
+        self
+    }
+
+    /// Accepts this secret like [`client_secret`](Self::client_secret), while the clients change from one to the other.
+    pub fn second_client_secret(mut self, secret: impl AsRef<[u8]>) -> Self {
+        self.second_client_secret = Some(Secret::new(secret));
+        self
+    }
+
+    /// Returns the secrets that a dialler may prove instead of `secret`, each with the rights that it gives.
+    pub(super) fn other_secrets(&self) -> Vec<(Secret, Access)> {
+        let others = [
+            (&self.second_secret, Access::Node),
+            (&self.client_secret, Access::Client),
+            (&self.second_client_secret, Access::Client),
+        ];
+        others.into_iter().filter_map(|(secret, access)| Some((secret.clone()?, access))).collect()
     }
 
     /// Sets whether, and from which size on, this node compresses messages to entities on other nodes and replies to
@@ -512,6 +540,8 @@ impl fmt::Debug for NodeConfig {
             .field("tls", &self.tls)
             .field("secret", &self.secret)
             .field("client_secret", &self.client_secret)
+            .field("second_secret", &self.second_secret)
+            .field("second_client_secret", &self.second_client_secret)
             .field("labels", &self.labels)
             .field("remove_after", &self.effective_remove_after())
             .field("election_timeout", &self.election_timeout)

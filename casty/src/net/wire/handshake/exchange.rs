@@ -34,8 +34,8 @@ pub(crate) enum Access {
 pub(crate) struct Exchange {
     me: Side,
     secret: Secret,
-    /// The secret that the other side may prove instead, if it is only a client.
-    client_secret: Option<Secret>,
+    /// The secrets that the other side may prove instead in its first message, each with the rights that it gives.
+    others: Vec<(Secret, Access)>,
     access: Access,
     terms: Terms,
     /// All messages so far, from both sides. The size is bounded, because a handshake has four frames of limited size.
@@ -59,12 +59,12 @@ impl Exchange {
         };
         let transcript = [&channel[..], &dialler.encode(), &acceptor.encode()].concat();
         let secret = secret.cloned().unwrap_or_else(Secret::none);
-        Ok(Self { me, secret, client_secret: None, access: Access::Node, terms, transcript })
+        Ok(Self { me, secret, others: Vec::new(), access: Access::Node, terms, transcript })
     }
 
-    /// Lets the other side prove this secret instead of the secret of the nodes. It is then only a client.
-    pub(crate) fn accept_clients(&mut self, secret: Option<&Secret>) {
-        self.client_secret = secret.cloned();
+    /// Lets the other side prove one of these secrets instead of this side's own, and have its rights.
+    pub(crate) fn accept(&mut self, others: &[(Secret, Access)]) {
+        self.others = others.to_vec();
     }
 
     /// Returns the rights of the other side, according to the secret that it has proved.
@@ -91,10 +91,10 @@ impl Exchange {
         let proof_input = self.proof_input(self.me.other(), kind, message);
         // The comparison takes constant time, so that its duration does not reveal how much of a proof is right.
         let proves = |secret: &Secret| hmac::verify(secret.key(), &proof_input, proof).is_ok();
+        let mut others = std::mem::take(&mut self.others).into_iter();
         if !proves(&self.secret) {
-            // From now on, both sides use the secret of clients.
-            self.secret = self.client_secret.take().filter(proves).ok_or(HandshakeError::Unproven)?;
-            self.access = Access::Client;
+            // From now on, both sides use the secret that the other side has proved.
+            (self.secret, self.access) = others.find(|(secret, _)| proves(secret)).ok_or(HandshakeError::Unproven)?;
         }
         self.record(kind, body);
         Ok(message)

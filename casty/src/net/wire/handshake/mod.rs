@@ -28,8 +28,8 @@
 //! that connection. Without a secret the key is empty. The proof then binds messages to the TLS connection, and in
 //! plaintext it proves nothing.
 //!
-//! A node can have a second secret, for clients. It accepts a hello with the proof of either, and continues with that secret.
-//! A dialler that has proved the secret of clients may only call.
+//! A node can have a secret for clients, and a second one of each kind while they are changed. It accepts a hello with the proof of any
+//! of them, and continues with that secret. A dialler that has proved a secret of clients may only call.
 //!
 //! Neither side decodes a message before it has verified the proof. So a stranger cannot make a node believe that it
 //! was replaced.
