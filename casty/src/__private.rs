@@ -17,6 +17,7 @@ pub use crate::actor::registration::{
 };
 pub use crate::actor::remote::{Addressed, MadeOf, NotSpawned, RemoteType, SpawnProbe};
 pub use crate::actor::reply::{Deferred, DeferredProbe, IntoOutcome, NotDeferred, Port, Returned};
+pub use crate::actor::show_message;
 pub use crate::actor::{
     Access, Actor, Ctx, Directive, Failure, FromId, Handles, Message, Request, Target, Terminated, Undo, WatchesOthers,
     WireMessage, WireReply,
@@ -30,6 +31,7 @@ pub use crate::state::index::{Index, IndexOf, IndexValues};
 pub use crate::state::map::{MapField, RawMap, convert_entry};
 pub use crate::state::read_event;
 pub use crate::state::sort_key::SortKey;
+pub use crate::state::visit::VisitFields;
 pub use crate::state::{
     Emits, EventSourced, EventsOf, FieldOf, Layout, OldState, Persistent, Saver, ShowFields, StateError,
 };

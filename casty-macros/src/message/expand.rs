@@ -148,6 +148,10 @@ fn wire_message(model: &Model, at: &TokenStream) -> TokenStream {
             fn decode(bytes: &[u8]) -> ::core::result::Result<Self, #casty::DecodeError> {
                 #casty::decode(bytes)
             }
+
+            fn __show(bytes: &[u8], show: &mut impl #casty::ShowFields) -> bool {
+                #casty::show_message::<Self>(bytes, show)
+            }
         }
     }
 }

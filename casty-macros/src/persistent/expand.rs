@@ -42,6 +42,16 @@ pub(crate) fn persistent(model: &Model, fields: &[Field<'_>]) -> TokenStream {
         }
         quote!(show.field(#name, &self.#member);)
     });
+    let visits = fields.iter().map(|field| {
+        let name = field.name();
+        let member = &field.member;
+        let ty = field.ty;
+        if field.map.is_some() {
+            return quote!(<#ty as #casty::MapField>::visit::<Self>(#name, |actor| &actor.#member, visit););
+        }
+        let is_self_describing = model.self_describing.contains(member);
+        quote!(visit.field::<#ty>(#name, #is_self_describing, |actor| &actor.#member);)
+    });
     let save_default = save_default(model, fields);
     let keeps_all = model.args.named.is_empty() && model.args.except.is_empty();
     let back_to = model.args.back_to.as_ref().and_then(|literal| literal.base10_parse::<u32>().ok());
@@ -78,6 +88,11 @@ pub(crate) fn persistent(model: &Model, fields: &[Field<'_>]) -> TokenStream {
             #[allow(unused_variables)]
             fn __show(&self, show: &mut impl #casty::ShowFields) {
                 #(#shows)*
+            }
+
+            #[allow(unused_variables)]
+            fn __visit(visit: &mut impl #casty::VisitFields<Self>) {
+                #(#visits)*
             }
 
             #save_default

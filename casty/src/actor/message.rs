@@ -2,6 +2,7 @@
 
 use crate::codec::described::SelfDescribing;
 use crate::codec::{DecodeError, EncodeError, Format, Shape, Use, decode, encode_checked};
+use crate::state::ShowFields;
 
 /// A type that can be sent to an actor on the same node.
 #[diagnostic::on_unimplemented(
@@ -37,6 +38,17 @@ pub trait WireMessage: Message {
 
     /// Decodes a message from `bytes`, all of which must be used.
     fn decode(bytes: &[u8]) -> Result<Self, DecodeError>;
+
+    /// Decodes a message, and passes it to `show`. Returns whether it could.
+    #[doc(hidden)]
+    fn __show(_bytes: &[u8], _show: &mut impl ShowFields) -> bool {
+        false
+    }
+}
+
+/// Implements [`WireMessage::__show`]. Generated code calls it.
+pub fn show_message<M: WireMessage + serde::Serialize>(bytes: &[u8], show: &mut impl ShowFields) -> bool {
+    M::decode(bytes).map(|message| show.field(M::NAME, &message)).is_ok()
 }
 
 /// A reply that can be sent to another node: any type that serde can serialize and deserialize.

@@ -129,3 +129,5 @@ pub use crate::state::{
     self, Emits, EventSourced, EventsOf, FieldOf, Layout, Migration, OldState, Persistent, Saver, State, StateError,
     StateMismatch,
 };
+#[doc(hidden)]
+pub use message::show_message;

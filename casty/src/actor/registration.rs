@@ -11,7 +11,7 @@ use super::remote::{self, Address, RemoteType, Sender, SpawnType};
 use super::reply::{Port, ReplyForm, ReplySink, ReplySlot};
 use super::{Access, Actor, FromId, Handles, WireMessage, WireReply};
 use crate::codec::{DecodeError, EncodeError, Shape, buffer, stack};
-use crate::state::Persistent;
+use crate::state::{Persistent, ShowFields};
 
 /// An actor that can be reached from other nodes. `#[actor]` implements it.
 #[diagnostic::on_unimplemented(
@@ -28,6 +28,12 @@ pub trait Registered: Actor {
 
     /// Decodes a message from `origin`.
     fn decode(tag: u32, bytes: &[u8], origin: Origin) -> Result<Self::Msg, DecodeError>;
+
+    /// Decodes the message with this tag, and passes it to `show`. Returns whether it could.
+    #[doc(hidden)]
+    fn __show_message(_tag: u32, _bytes: &[u8], _show: &mut impl ShowFields) -> bool {
+        false
+    }
 }
 
 /// Where an encoded message comes from.

@@ -65,6 +65,9 @@ impl Level {
     /// The level from which a table may have the runs of flows, their calls and their answers.
     pub(crate) const FLOWS: u16 = 2;
 
+    /// The level from which groups answer an operator about sizes, stored messages and entries, and an operator may replace a state.
+    pub(crate) const OPERATOR: u16 = 2;
+
     /// The level from which all nodes accept the direct connections of clients.
     pub(crate) const DIRECT_CONNECTIONS: u16 = 2;
 

@@ -18,10 +18,32 @@ impl Tally {
 
     #[inline]
     pub(crate) fn record(&self, took: Duration) {
+        self.0[Self::bucket_of(took)].fetch_add(1, Ordering::Relaxed);
+    }
+
+    #[inline]
+    pub(crate) fn bucket_of(took: Duration) -> usize {
         let below = (took.as_secs().min(60) * 1_000_000 + u64::from(took.subsec_micros())).max(4) - 1;
         let octave = below.ilog2();
         let bucket = 2 * octave as usize + (below >> (octave - 1) & 1) as usize - 3;
-        self.0[bucket.min(BOUNDED)].fetch_add(1, Ordering::Relaxed);
+        bucket.min(BOUNDED)
+    }
+
+    /// Returns the duration that this percentage of the counted ones does not exceed, in microseconds. It is estimated within its bucket.
+    pub(crate) fn percentile(counts: &[u64], percent: u8) -> Option<u64> {
+        let mut rank = counts.iter().map(|count| *count as f64).sum::<f64>() * f64::from(percent) / 100.0;
+        if rank == 0.0 {
+            return None;
+        }
+        let mut lower = 0;
+        for (count, upper) in counts.iter().map(|count| *count as f64).zip(Self::bounds()) {
+            if rank <= count {
+                return Some(lower + ((upper - lower) as f64 * rank / count) as u64);
+            }
+            rank -= count;
+            lower = upper;
+        }
+        Some(lower)
     }
 
     pub(crate) fn counts(&self) -> Vec<u64> {
@@ -50,5 +72,13 @@ mod tests {
             assert_eq!([bound, bound + 1].map(Duration::from_micros).map(bucket_of), [bucket, bucket + 1]);
         }
         assert_eq!([Duration::ZERO, Duration::MAX].map(bucket_of), [0, BOUNDED]);
+    }
+
+    #[test]
+    fn a_percentile_lies_in_the_bucket_of_its_rank() {
+        assert_eq!([50, 99].map(|percent| Tally::percentile(&[0, 0, 0, 90, 10], percent)), [Some(10), Some(15)]);
+        assert_eq!(Tally::percentile(&[0, 0], 99), None);
+        let beyond = [vec![0; BOUNDED], vec![1]].concat();
+        assert_eq!(Tally::percentile(&beyond, 99), Tally::bounds().last());
     }
 }

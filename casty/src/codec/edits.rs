@@ -102,7 +102,8 @@ impl<'a> Edits<'a> {
                 splices.push(Splice { at: end - stored.len()..end, with: change.since(field) });
                 continue;
             }
-            let (old, length) = (old.ok_or(OtherValue)?, change.number().ok_or(Malformed)?);
+            let old = old.ok_or(OtherValue)?;
+            let length: usize = change.number().ok_or(Malformed)?;
             splices.push(Splice { at: end - stored.len()..end - old.len(), with: change.since(field) });
             if change.array().ok_or(Malformed)? != stable_hash(old).to_le_bytes() {
                 return Err(OtherValue);

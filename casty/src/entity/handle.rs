@@ -163,7 +163,7 @@ impl<A: Registered> Entities<A> {
     }
 
     fn scanner(&self) -> Scanner {
-        Scanner { router: self.router.clone(), name: self.name.clone(), shards: self.shards }
+        Scanner::new(self.router.clone(), self.name.clone(), self.shards)
     }
 
     /// Returns the name of the entity type.
@@ -273,6 +273,8 @@ pub(super) struct EntityPath {
     pub(super) entity_type: u32,
     shard: u32,
     pub(super) id: EntityId,
+    /// Whether its requests pass those that wait for the window, as the requests of handlers do.
+    pub(super) is_urgent: bool,
 }
 
 impl EntityPath {
@@ -280,12 +282,13 @@ impl EntityPath {
     pub(super) fn new(router: Arc<Router>, entity_type: &str, shards: u32, id: EntityId) -> Self {
         let shard = shard_of(id.as_str(), shards);
         let home = home_of(entity_type, shard, id.as_str(), router.families().unwrap_or(1));
-        Self { router, home, entity_type: tag(entity_type), shard, id }
+        Self { router, home, entity_type: tag(entity_type), shard, id, is_urgent: false }
     }
 
     /// Creates the address of an entity whose family and shard are already known.
     pub(super) fn of(router: Arc<Router>, family: GroupId, entity_type: u32, shard: u32, id: EntityId) -> Self {
-        Self { router, home: Home { family, bucket: bucket_of(entity_type, id.as_str()) }, entity_type, shard, id }
+        let home = Home { family, bucket: bucket_of(entity_type, id.as_str()) };
+        Self { router, home, entity_type, shard, id, is_urgent: false }
     }
 
     /// Returns the group of the entity, as far as this node knows.
@@ -331,7 +334,7 @@ impl EntityPath {
             reply,
             deadline,
             timeout: to_ms(deadline.duration_since(Instant::now())),
-            nested: scope::is_nested(),
+            nested: self.is_urgent || scope::is_nested(),
             is_suspect: false,
             lineage,
         }
@@ -384,7 +387,7 @@ impl ByteTarget for EntityPath {
     }
 
     fn cancel(&self, ticket: u64) -> bool {
-        self.router.cancel(self.home, ticket)
+        self.router.cancel(self.home, ticket, &self.id)
     }
 
     fn env(&self) -> &Env {

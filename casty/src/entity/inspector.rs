@@ -1,4 +1,4 @@
-//! Reads the entities of a type by its name, for operators. It starts no entity, and waits in no mailbox.
+//! Reads the entities of a type by its name, for operators. A read starts no entity, and waits in no mailbox.
 
 use std::sync::Arc;
 
@@ -8,7 +8,7 @@ use super::listing::{Ids, ScanError, Scanner};
 use super::orders::{ACTIVITY, Activity};
 use super::scan::{Found, Wanted};
 use super::stuck::{Stuck, stuck_with_count};
-use super::table::{Committed, MapEnds, RunCounts, SeenRun, StuckCount};
+use super::table::{Committed, MapEnds, RunCounts, SeenRun, Sizes, StuckCount, StuckRow};
 use super::{Declaration, EntityTypes, ExternalStore, Router};
 use crate::base::{EntityId, GroupId, Level, Span, label};
 use crate::storage::EntityKey;
@@ -21,9 +21,15 @@ pub(crate) struct Inspector {
 
 impl Inspector {
     pub(crate) fn new(router: Arc<Router>, types: &EntityTypes, declaration: Declaration) -> Self {
-        let scanner = Scanner { router, name: declaration.name.as_str().into(), shards: declaration.shards };
+        let scanner = Scanner::new(router, declaration.name.as_str().into(), declaration.shards);
         let store = declaration.store.as_deref().and_then(|store| types.store(store)).cloned();
         Self { declaration, scanner, store }
+    }
+
+    /// Lets the questions about one entity pass the calls that wait for it, so that an overloaded entity can be inspected.
+    pub(crate) fn urgent(mut self) -> Self {
+        self.scanner.is_urgent = true;
+        self
     }
 
     pub(crate) fn ids(&self, prefix: String) -> Ids {
@@ -89,8 +95,64 @@ impl Inspector {
         Ok(all)
     }
 
+    /// Counts all entities, and finds the largest ones. It asks for one page at a time.
+    pub(crate) async fn sizes(&self) -> Result<Sizes, ScanError> {
+        let mut all = Sizes::default();
+        let mut open: Vec<_> = self.scanner.parts().into_iter().map(|part| (part, Vec::new())).collect();
+        while let Some((part, from)) = open.pop() {
+            for (part, found) in self.scanner.ask_all(part, Wanted::Sizes(from)).await {
+                let Found::Sizes(sizes, next) = found else { return Err(self.scanner.error(part.group, found)) };
+                all.add(sizes);
+                open.extend(next.map(|next| (part, next)));
+            }
+        }
+        Ok(all)
+    }
+
+    /// Returns the handle of stuck work that was listed earlier.
+    pub(crate) fn stuck_row(&self, row: StuckRow) -> Stuck {
+        Stuck::new(self.scanner.clone(), row)
+    }
+
     /// Returns the work of an entity. `None` if it is not in memory, or its leader does not say.
     pub(crate) async fn activity(&self, id: &EntityId) -> Option<Activity> {
         self.scanner.path(id).of_region().order(ACTIVITY, &()).await.ok().flatten()
+    }
+}
+
+#[cfg(feature = "export")]
+mod transfer {
+    use super::{Found, Inspector, ScanError, Wanted};
+    use crate::actor::AskFailure;
+    use crate::actor::stored::{PUT, Put};
+    use crate::base::{Direction, EntityId, Span};
+    use crate::codec::{decode, encode};
+    use crate::entity::table::EntryPage;
+
+    impl Inspector {
+        /// Returns the first entries in a span of an entity's map.
+        pub(crate) async fn entries(
+            &self,
+            id: &EntityId,
+            map: u64,
+            span: Span,
+            direction: Direction,
+        ) -> Result<EntryPage, ScanError> {
+            match self.scanner.ask_about(id, Wanted::Entries { id: id.as_str().to_owned(), map, span, direction }).await
+            {
+                Found::Entries(page) => Ok(page),
+                other => Err(self.scanner.error(self.group_of(id), other)),
+            }
+        }
+
+        /// Has an entity replace or delete its state. Returns the stored names of the fields that a replacement has changed.
+        pub(crate) async fn put(&self, id: &EntityId, put: &Put) -> Result<Vec<String>, AskFailure> {
+            let body = encode(put).map_err(|error| AskFailure::Unavailable { reason: error.to_string() })?;
+            let reply = self.scanner.path(id).write(PUT, body).await?;
+            match put {
+                Put::Delete => Ok(Vec::new()),
+                Put::Change(_) => decode(&reply).map_err(|error| AskFailure::Unknown { reason: error.to_string() }),
+            }
+        }
     }
 }

@@ -129,6 +129,8 @@ pub(super) struct Scanner {
     pub(super) router: Arc<Router>,
     pub(super) name: Arc<str>,
     pub(super) shards: u32,
+    /// Whether its questions about one entity pass the calls that wait for this entity.
+    pub(super) is_urgent: bool,
 }
 
 /// The buckets from the first one of a group up to `end`. The group may have given some of them to children.
@@ -187,6 +189,10 @@ impl Merge {
 }
 
 impl Scanner {
+    pub(super) fn new(router: Arc<Router>, name: Arc<str>, shards: u32) -> Self {
+        Self { router, name, shards, is_urgent: false }
+    }
+
     pub(super) fn exists(self, id: EntityId) -> BoxFuture<'static, Result<bool, ScanError>> {
         async move {
             match self.ask_about(&id, Wanted::Exists(id.as_str().to_owned())).await {
@@ -301,7 +307,9 @@ impl Scanner {
     }
 
     pub(super) fn path(&self, id: &EntityId) -> EntityPath {
-        EntityPath::new(self.router.clone(), &self.name, self.shards, id.clone())
+        let mut path = EntityPath::new(self.router.clone(), &self.name, self.shards, id.clone());
+        path.is_urgent = self.is_urgent;
+        path
     }
 
     /// Returns the answer of a group, and the bucket after the last one that it covers.

@@ -8,6 +8,7 @@ use std::time::Duration;
 use parking_lot::{Mutex, RwLock};
 use tokio::time::Instant;
 
+use super::ranking::Ranking;
 use crate::actor::blocking::{LONG_BLOCK, QUICK, QUICK_RUNS};
 use crate::actor::entity::{HandlerOutcome, HandlerTime, RunEvent};
 use crate::base::meters::{Counter, Gauge, Histogram, describe_counter, describe_gauge, describe_seconds};
@@ -30,6 +31,12 @@ const FEEDS: &str = "casty_subscription_feeds";
 /// A node logs one dropped error of each message in this time at most.
 const DROPPED_LOG_PERIOD: Duration = Duration::from_secs(10);
 
+/// One in this many deliveries to an entity is ranked.
+const SAMPLE_EVERY: u64 = 16;
+
+/// An entity counts as overloaded from this many waiting requests on.
+const BACKLOG_MIN: usize = 16;
+
 /// The metrics of the entities of one type on a node. They have the labels `system` and `type`.
 pub(crate) struct EntityMeters {
     system: String,
@@ -48,6 +55,15 @@ pub(crate) struct EntityMeters {
     messages: RwLock<StableMap<usize, Arc<MessageMeters>>>,
     /// The counters of each flow, in the order of [`RunEvent`].
     runs: RwLock<StableMap<String, [Counter; 4]>>,
+    load: Mutex<Load>,
+}
+
+/// The entities with the most requests since this was last taken.
+#[derive(Default)]
+pub(crate) struct Load {
+    pub(crate) delivered: Ranking,
+    /// The most requests that have waited at one time.
+    pub(crate) waiting: Ranking,
 }
 
 /// The metrics of one type of message. They have the label `message` too.
@@ -89,6 +105,7 @@ impl EntityMeters {
             queued: Gauge::new(QUEUED, &labels),
             messages: RwLock::default(),
             runs: RwLock::default(),
+            load: Mutex::default(),
         }
     }
 
@@ -148,9 +165,28 @@ impl EntityMeters {
         if crowded { &self.crowded } else { &self.idle }.increment(1);
     }
 
-    /// Counts a message that an entity has accepted.
-    pub(super) fn queued(&self) {
+    /// Counts a message that an entity has accepted as its delivery with this number, behind `waiting` others.
+    #[inline]
+    pub(super) fn queued(&self, entity_type: u32, id: &EntityId, delivery: u64, waiting: usize) {
         self.queued.increment(1.0);
+        // The first deliveries all count, so that a node with few calls has exact figures.
+        if delivery <= SAMPLE_EVERY {
+            self.rank(entity_type, id, 1, waiting);
+        } else if delivery.is_multiple_of(SAMPLE_EVERY) {
+            self.rank(entity_type, id, SAMPLE_EVERY, waiting);
+        }
+    }
+
+    fn rank(&self, entity_type: u32, id: &EntityId, deliveries: u64, waiting: usize) {
+        let mut load = self.load.lock();
+        load.delivered.add(entity_type, id, deliveries);
+        if waiting >= BACKLOG_MIN {
+            load.waiting.raise(entity_type, id, waiting as u64);
+        }
+    }
+
+    pub(crate) fn take_load(&self) -> Load {
+        std::mem::take(&mut self.load.lock())
     }
 
     /// Counts a message that an entity has taken out of its mailbox.

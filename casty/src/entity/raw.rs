@@ -29,9 +29,9 @@ impl EntityPath {
         self.call(tag, Access::Read, body)
     }
 
-    /// Does the same for a write without a body.
-    pub(super) fn write(&self, tag: u32) -> BoxFuture<'_, Answer> {
-        self.call(tag, Access::Write, Vec::new())
+    /// Does the same for a write.
+    pub(super) fn write(&self, tag: u32, body: Vec<u8>) -> BoxFuture<'_, Answer> {
+        self.call(tag, Access::Write, body)
     }
 
     fn call(&self, tag: u32, access: Access, body: Vec<u8>) -> BoxFuture<'_, Answer> {

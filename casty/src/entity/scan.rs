@@ -9,12 +9,13 @@ use serde::{Deserialize, Serialize};
 use super::builds::Build;
 use super::protocol::Outcome;
 use super::table::{
-    Committed, IdPage, IdRange, IndexPage, IndexRange, MapEnds, RunCounts, SeenRun, SharedState, StuckCount, StuckRow,
+    Committed, EntryPage, IdPage, IdRange, IndexPage, IndexRange, MapEnds, RowName, RunCounts, SeenRun, SharedState,
+    Sizes, StuckCount, StuckRow,
 };
 use super::types::TypeStatus;
 use super::{EntityTypes, SLOTS};
-use crate::actor::stored::millis;
-use crate::base::{BoxError, GroupId, SessionId, Span, label, line};
+use crate::actor::stored::{Number, StoredMessage, millis};
+use crate::base::{BoxError, Direction, GroupId, SessionId, Span, label, line};
 use crate::codec::{decode, encode};
 
 /// The body of a scan.
@@ -42,6 +43,17 @@ pub(crate) enum Wanted {
     Runs(String),
     /// The numbers of runs in a span of the table. Only nodes may ask for this. Level 2.
     RunCounts(Span),
+    /// The sizes of the entities from this id on. Only nodes may ask for this. Level 2.
+    Sizes(Vec<u8>),
+    /// The message of a reminder or a post, if its row has this number. Only nodes may ask for this. Level 2.
+    Message(RowName, Number),
+    /// The first entries in a span of the map with this id. Only nodes may ask for this. Level 2.
+    Entries {
+        id: String,
+        map: u64,
+        span: Span,
+        direction: Direction,
+    },
 }
 
 /// The reply to a scan.
@@ -63,6 +75,10 @@ pub(crate) enum Found {
     Runs(Vec<SeenRun>),
     /// Counts, and the span that they do not cover.
     RunCounts(RunCounts, Option<Span>),
+    /// Sizes, and where the next page begins.
+    Sizes(Sizes, Option<Vec<u8>>),
+    Message(Option<StoredMessage>),
+    Entries(EntryPage),
 }
 
 /// Returns the shard in the session of scans of a family.
@@ -76,10 +92,16 @@ pub(super) fn is_scan(session: SessionId) -> bool {
 
 /// Returns whether an encoded [`Query`] asks for the state of an entity.
 pub(super) fn reveals_state(query: &[u8]) -> bool {
-    matches!(
-        decode(query),
-        Ok(Query { wanted: Wanted::Entity(_) | Wanted::MapEnds(_) | Wanted::Runs(_) | Wanted::RunCounts(_), .. })
-    )
+    decode(query).is_ok_and(|Query { wanted, .. }| match wanted {
+        Wanted::Exists(_) | Wanted::Ids(_) | Wanted::Stuck | Wanted::StuckCount | Wanted::Index(_) => false,
+        Wanted::Entity(_)
+        | Wanted::MapEnds(_)
+        | Wanted::Runs(_)
+        | Wanted::RunCounts(_)
+        | Wanted::Sizes(_)
+        | Wanted::Message(..)
+        | Wanted::Entries { .. } => true,
+    })
 }
 
 /// Answers an encoded [`Query`] from the committed rows. This may take milliseconds.
@@ -121,6 +143,14 @@ fn find(
         (None, Wanted::Entity(id)) => Found::Entity(table.look(entity_type, &id)?),
         (None, Wanted::MapEnds(id)) => Found::MapEnds(table.map_ends(entity_type, &id)?),
         (None, Wanted::Runs(id)) => Found::Runs(table.runs(entity_type, &id)?),
+        (None, Wanted::Sizes(from)) => {
+            let (sizes, next) = table.sizes(entity_type, from)?;
+            Found::Sizes(sizes, next)
+        }
+        (None, Wanted::Message(row, number)) => Found::Message(table.message(&row, number)?),
+        (None, Wanted::Entries { id, map, span, direction }) => {
+            Found::Entries(table.entries(entity_type, &id, map, &span, direction)?)
+        }
         (None, Wanted::RunCounts(span)) => {
             let flows = if let TypeStatus::Known { run, .. } = types.get(entity_type) { run.flows() } else { &[] };
             let (counts, rest) = table.count_runs(entity_type, flows, span)?;

@@ -6,13 +6,12 @@ use std::time::SystemTime;
 use futures_util::future::BoxFuture;
 use futures_util::{FutureExt, StreamExt, TryStreamExt, stream};
 
-use super::handle::EntityPath;
 use super::listing::{GROUPS_AT_ONCE, Part, ScanError, Scanner};
 use super::orders::{REPAIR, Repair};
 use super::scan::{Found, Wanted};
 use super::table::{OF_RUN, StuckCount, StuckRow};
 use crate::actor::AskError;
-use crate::actor::stored::time_of;
+use crate::actor::stored::{StoredMessage, time_of};
 use crate::base::{EntityId, label, line, stable_hash_parts};
 
 /// A reminder, a post or a flow that has failed or is late, as [`Entities::stuck`](super::Entities::stuck) lists it. `Display` gives one line.
@@ -95,22 +94,21 @@ async fn stuck_in(of: Scanner, part: Part, can_count: bool) -> Result<(Vec<Stuck
 }
 
 impl Stuck {
-    fn new(of: Scanner, mut row: StuckRow) -> Self {
+    pub(super) fn new(of: Scanner, row: StuckRow) -> Self {
         let name = || String::from_utf8_lossy(&row.row.name).into_owned();
-        let flow = row.message.as_deref().and_then(|message| message.strip_prefix(OF_RUN)).map(str::to_owned);
-        let kind = match row.target.take() {
+        let is_flow = row.message.as_deref().is_some_and(|message| message.starts_with(OF_RUN));
+        let kind = match row.target.clone() {
             Some((entity_type, entity, posts)) => StuckKind::Post { entity_type, entity, posts },
-            None if flow.is_some() => StuckKind::Flow { name: name() },
+            None if is_flow => StuckKind::Flow { name: name() },
             None => StuckKind::Reminder { name: name() },
         };
-        row.message = flow.or(row.message);
         Self { of, kind, row }
     }
 
     /// Describes a row of the entity type with this name and number of shards.
     #[cfg(feature = "testkit")]
     pub(crate) fn of_row(router: std::sync::Arc<super::Router>, name: &str, shards: u32, row: StuckRow) -> Self {
-        Self::new(Scanner { router, name: name.into(), shards }, row)
+        Self::new(Scanner::new(router, name.into(), shards), row)
     }
 
     /// Returns the name of the type of its [entity](Self::entity).
@@ -137,7 +135,19 @@ impl Stuck {
 
     /// Returns the wire name of its message. A reminder that deletes has none.
     pub fn message(&self) -> Option<&str> {
-        self.row.message.as_deref()
+        self.row.message.as_deref().map(|message| message.strip_prefix(OF_RUN).unwrap_or(message))
+    }
+
+    pub(crate) fn row(&self) -> &StuckRow {
+        &self.row
+    }
+
+    /// Reads its message. Returns `None` if it is gone, has no message, or has a large one.
+    pub(crate) async fn read_message(&self) -> Result<Option<StoredMessage>, ScanError> {
+        match self.of.ask_about(self.entity(), Wanted::Message(self.row.row.clone(), self.row.number)).await {
+            Found::Message(message) => Ok(message),
+            other => Err(self.of.error(self.of.path(self.entity()).group(), other)),
+        }
     }
 
     /// Returns when it should have been handled.
@@ -176,8 +186,8 @@ impl Stuck {
     }
 
     fn repair(&self, discards: bool) -> BoxFuture<'static, Result<(), AskError>> {
-        let (Scanner { router, name, shards }, StuckRow { row, number, .. }) = (&self.of, &self.row);
-        let path = EntityPath::new(router.clone(), name, *shards, row.entity.clone()).of_region();
+        let StuckRow { row, number, .. } = &self.row;
+        let path = self.of.path(&row.entity).of_region();
         let repair = Repair {
             is_post: matches!(self.kind, StuckKind::Post { .. }),
             name: row.name.clone(),

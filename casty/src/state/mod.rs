@@ -24,6 +24,7 @@ mod saver;
 mod shape;
 mod shown;
 pub(crate) mod sort_key;
+pub(crate) mod visit;
 
 use bytes::Bytes;
 
@@ -39,8 +40,8 @@ pub(crate) use recorded::{RecordError, RecordLimits, RecordedState};
 use saver::Captured;
 pub use shape::StateMismatch;
 pub(crate) use shape::{Reader, Schemas, Standing, StateSchema};
-pub(crate) use shown::show;
 pub use shown::{ShowFields, hidden};
+pub(crate) use shown::{masked, show};
 
 #[cfg(feature = "cluster")]
 pub(crate) use self::{
@@ -71,6 +72,16 @@ pub fn save<A: Persistent>(actor: &A) -> Result<Vec<u8>, EncodeError> {
     let mut captured = Captured::new(A::LAYOUT);
     captured.capture(|saver| actor.save(saver))?;
     captured.check()?;
+    captured.encode()
+}
+
+/// Encodes the fields that `save` passes, without a check.
+pub(crate) fn encode_fields(
+    layout: &'static Layout,
+    save: impl FnOnce(&mut Saver<'_>) -> Result<(), EncodeError>,
+) -> Result<Vec<u8>, EncodeError> {
+    let mut captured = Captured::new(layout);
+    captured.capture(save)?;
     captured.encode()
 }
 

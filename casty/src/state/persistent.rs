@@ -1,5 +1,6 @@
 //! The trait that `#[persistent]` implements.
 
+use super::visit::VisitFields;
 use super::{Declared, IndexValues, Layout, OldState, RawMap, Saver, ShowFields, StateError};
 use crate::codec::EncodeError;
 
@@ -52,6 +53,10 @@ pub trait Persistent: Sized {
     /// Passes each persistent field to `show`. The name avoids those of users' traits.
     #[doc(hidden)]
     fn __show(&self, _show: &mut impl ShowFields) {}
+
+    /// Passes the name and the type of each persistent field to `visit`.
+    #[doc(hidden)]
+    fn __visit(_visit: &mut impl VisitFields<Self>) {}
 
     /// Applies an encoded event. `stored` is the version of the layout that recorded it.
     fn replay(&mut self, _stored: u32, _event: &[u8]) -> Result<(), StateError> {

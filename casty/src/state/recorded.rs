@@ -123,6 +123,11 @@ impl RecordedState {
         }
     }
 
+    /// Returns whether the row has fields of a newer version.
+    pub(crate) fn keeps_newer_fields(&self) -> bool {
+        self.kept.is_some()
+    }
+
     /// Returns the layout of the state.
     pub(crate) fn layout(&self) -> &'static Layout {
         match &self.kind {

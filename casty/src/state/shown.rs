@@ -13,12 +13,13 @@ pub trait ShowFields {
 }
 
 thread_local! {
-    static IS_SHOWING: Cell<bool> = const { Cell::new(false) };
+    /// Set while values are shown. It says whether a hidden part has been replaced.
+    static HAS_MASKED: Cell<Option<bool>> = const { Cell::new(None) };
 }
 
-/// Hides a part of a persistent field from operators: `#[serde(serialize_with = "casty::state::hidden")]`.
+/// Hides a part of a persistent field or of a message from operators: `#[serde(serialize_with = "casty::state::hidden")]`.
 ///
-/// The console and `casty entity` show the text `"hidden"` instead. Everywhere else the value is written as usual: in stored state, in
+/// The console and the command `casty` show the text `"hidden"` instead. Everywhere else the value is written as usual: in stored state, in
 /// messages, and in JSON.
 ///
 /// ```
@@ -31,21 +32,30 @@ thread_local! {
 /// ```
 pub fn hidden<T: Serialize + ?Sized, S: Serializer>(value: &T, serializer: S) -> Result<S::Ok, S::Error> {
     // `is_human_readable` cannot decide this. serde buffers some flattened values with a serializer that always says yes.
-    if IS_SHOWING.get() { serializer.serialize_str("hidden") } else { value.serialize(serializer) }
+    if HAS_MASKED.get().is_none() {
+        return value.serialize(serializer);
+    }
+    HAS_MASKED.set(Some(true));
+    serializer.serialize_str("hidden")
 }
 
 /// Passes the persistent fields of `actor` to `show`.
 pub(crate) fn show<A: Persistent>(actor: &A, show: &mut impl ShowFields) {
+    masked(|| actor.__show(show));
+}
+
+/// Runs `serialize`, in which the [`hidden`] parts of values are replaced. Also returns whether there were any.
+pub(crate) fn masked<T>(serialize: impl FnOnce() -> T) -> (T, bool) {
     /// Resets the flag, also after a panic.
     struct Showing;
 
     impl Drop for Showing {
         fn drop(&mut self) {
-            IS_SHOWING.set(false);
+            HAS_MASKED.set(None);
         }
     }
 
-    IS_SHOWING.set(true);
+    HAS_MASKED.set(Some(false));
     let _showing = Showing;
-    actor.__show(show);
+    (serialize(), HAS_MASKED.get() == Some(true))
 }

@@ -58,6 +58,11 @@ impl Ledger {
         self.lines.range(..before).rev().take(count).collect()
     }
 
+    #[message]
+    pub(crate) fn lines(&self) -> usize {
+        self.lines.len()
+    }
+
     /// Replies with the balance, the number of lines, and their sum.
     #[message]
     pub(crate) fn totals(&self) -> (i64, usize, i64) {

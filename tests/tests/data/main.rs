@@ -7,4 +7,5 @@ mod hooks;
 mod indexes;
 mod library;
 mod maps;
+mod rows;
 mod versions;

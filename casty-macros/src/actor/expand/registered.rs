@@ -94,6 +94,14 @@ fn implementation(model: &Model, names: &Names<'_>) -> TokenStream {
                     tag,
                 })
             }
+
+            #[allow(unused_variables)]
+            fn __show_message(tag: u32, bytes: &[u8], show: &mut impl #casty::ShowFields) -> bool {
+                #(if tag == <#messages as #casty::WireMessage>::TAG {
+                    return <#messages as #casty::WireMessage>::__show(bytes, show);
+                })*
+                false
+            }
         }
     }
 }

@@ -142,6 +142,7 @@ pub(super) fn activate(actor: &dyn EntityType, spec: CellSpec) -> Result<Arc<dyn
         first_hook,
         callers,
         begins_later: false,
+        begins_with_repair: false,
         host,
         route,
         system,

@@ -21,10 +21,10 @@ use crate::state::{
 };
 
 /// The longest key in a map, and the longest value in an index, encoded.
-const SORT_KEY_BYTES_MAX: usize = 512;
+pub(crate) const SORT_KEY_BYTES_MAX: usize = 512;
 
 /// The largest value in a map, encoded.
-const MAP_VALUE_BYTES_MAX: usize = 1 << 20;
+pub(crate) const MAP_VALUE_BYTES_MAX: usize = 1 << 20;
 
 /// The maps and the indexed values of an entity. A cell also has this without any, if another version has stored its state.
 pub(super) struct Data {
@@ -109,6 +109,11 @@ impl Data {
 
     pub(super) fn committed(&self, version: u64) {
         self.entries.committed(version);
+    }
+
+    /// Returns the version whose commit frees much memory.
+    pub(super) fn large_record(&self) -> Option<u64> {
+        self.entries.large_record()
     }
 
     /// Computes the indexed values, and takes the changes of the maps for a record of the state's `version`. After an error, the instance

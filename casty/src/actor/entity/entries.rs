@@ -28,7 +28,13 @@ struct Ahead {
     maps: BTreeMap<u64, Uncommitted>,
     /// The same entries in the order of their records, each as its version, its map and its key.
     order: VecDeque<(u64, u64, Vec<u8>)>,
+    /// The version of the last record that has many bytes of entries, until it is committed.
+    large: Option<u64>,
 }
+
+/// An idle entity keeps the entries of its last records only below this number and size. Otherwise it wakes once more, to drop them.
+const IDLE_ENTRIES: usize = 16;
+const IDLE_ENTRY_BYTES: usize = 2 << 10;
 
 /// Why a map cannot be read whose rows are being removed.
 const DROPPED: &str = "an earlier handler has moved the map out of its entity";
@@ -37,7 +43,7 @@ impl Entries {
     /// Creates the entries of an entity whose stored state has these maps.
     pub(super) fn new(host: Arc<dyn Host>, id: EntityId, maps: Vec<u64>) -> Self {
         let maps = maps.into_iter().map(|map| (map, BTreeMap::new())).collect();
-        Self { host, id, ahead: Mutex::new(Ahead { maps, order: VecDeque::new() }) }
+        Self { host, id, ahead: Mutex::new(Ahead { maps, order: VecDeque::new(), large: None }) }
     }
 
     /// Returns the maps that the entity has after its last record.
@@ -47,20 +53,30 @@ impl Entries {
 
     /// Takes a record. It has the changes of each map that the entity still has.
     pub(super) fn record(&self, version: u64, changed: Vec<(u64, Changes)>) {
-        let Ahead { maps, order } = &mut *self.ahead.lock();
+        let Ahead { maps, order, large } = &mut *self.ahead.lock();
+        let mut bytes = 0;
         maps.retain(|map, _| changed.iter().any(|(kept, _)| kept == map));
         for (map, changes) in changed {
             let entries = maps.entry(map).or_default();
             for (key, entry) in changes {
+                bytes += key.len() + entry.as_ref().map_or(0, Bytes::len);
                 order.push_back((version, map, key.clone()));
                 entries.insert(key, (version, entry));
             }
         }
+        if bytes >= IDLE_ENTRY_BYTES || order.len() > IDLE_ENTRIES {
+            *large = Some(version);
+        }
+    }
+
+    /// Returns the version whose commit frees much memory.
+    pub(super) fn large_record(&self) -> Option<u64> {
+        self.ahead.lock().large
     }
 
     /// Forgets the entries that the table has, because the records up to this version are committed.
     pub(super) fn committed(&self, committed: u64) {
-        let Ahead { maps, order } = &mut *self.ahead.lock();
+        let Ahead { maps, order, large } = &mut *self.ahead.lock();
         while let Some((version, map, key)) = order.pop_front_if(|(version, ..)| *version <= committed) {
             // A later record may have changed the entry again.
             if let Some(entries) = maps.get_mut(&map)
@@ -68,6 +84,9 @@ impl Entries {
             {
                 entries.remove(&key);
             }
+        }
+        if large.take_if(|version| *version <= committed).is_some() {
+            order.shrink_to_fit();
         }
     }
 

@@ -12,8 +12,8 @@ use crate::actor::env::CLOCK_TOLERANCE;
 use crate::actor::flow::FlowOf;
 use crate::actor::refusal::{KEY_REUSED, NOT_DUE};
 use crate::actor::stored::{
-    Action, Caller, Chain, FollowUp, Guard, KeyGuard, Number, Operation, PostGuard, ReminderGuard, RunRow, Space,
-    StoredMessage, StoredPost, StoredReminder, StoredReply, millis, pack, unpack,
+    Action, Caller, Chain, FollowUp, Guard, KeyGuard, Number, Operation, PostGuard, Put, ReminderGuard, Replacement,
+    RunRow, Space, StoredMessage, StoredPost, StoredReminder, StoredReply, millis, pack, unpack,
 };
 use crate::actor::{Payload, Refusal};
 use crate::base::{BoxError, Lineage, RequestId, label};
@@ -60,6 +60,8 @@ pub(super) enum Verdict {
     Act { closing: Option<Operation>, act: Act },
     /// The entity is stored again for an index. That needs no handler either.
     Rewrite,
+    /// An operator replaces its state.
+    Replace(Replacement),
 }
 
 /// The effect of a request without a handler.
@@ -74,6 +76,12 @@ pub(super) enum Act {
 impl CellTask {
     /// Answers a request whose guard does not hold. Otherwise its message becomes the next one.
     pub(super) async fn check_guard(&mut self, Guarded { request, lineage, guard }: Guarded) -> Result<(), BoxError> {
+        if !matches!(*guard, Guard::Put(_))
+            && let Some(why) = self.unreadable.take()
+        {
+            self.current = Some(request);
+            return Err(*why);
+        }
         let (cause, mut verdict) = (Cause::Request(request), self.judge(&guard));
         // `on_start` may store state. It has waited, so that a late duplicate does not bring a deleted entity back.
         if !self.has_begun
@@ -124,6 +132,10 @@ impl CellTask {
             Ok(Verdict::Rewrite) => {
                 self.taken += 1;
                 return self.rewrite(cause);
+            }
+            Ok(Verdict::Replace(replacement)) => {
+                self.taken += 1;
+                return self.replace(cause, replacement).await;
             }
             Ok(Verdict::Closed(reply)) => reply,
             Err(why) => Reply::Refused(why),
@@ -192,6 +204,8 @@ impl CellTask {
             Guard::Post(guard, follow_up) => self.judge_post(guard, *follow_up),
             Guard::Rewrite if self.has_state => Ok(Verdict::Rewrite),
             Guard::Rewrite => Ok(Verdict::Closed(Reply::Value(Vec::new()))),
+            Guard::Put(Put::Delete) => Ok(Verdict::Act { closing: None, act: Act::Delete }),
+            Guard::Put(Put::Change(replacement)) => Ok(Verdict::Replace(replacement.clone())),
         }
     }
 

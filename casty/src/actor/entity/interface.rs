@@ -39,6 +39,8 @@ pub struct CellParts {
     pub(crate) callers: Callers,
     /// Whether `on_start` waits for the first handler, because the guard of the first request may not hold.
     pub(crate) begins_later: bool,
+    /// Whether the first request replaces or deletes the state, which then need not be readable.
+    pub(crate) begins_with_repair: bool,
     pub(crate) host: Arc<dyn Host>,
     /// The route to the entity itself.
     pub(crate) route: Arc<dyn ByteTarget>,

@@ -32,6 +32,9 @@ const BACKLOG_MAX: Duration = Duration::from_secs(2);
 /// After this many messages of timers, the next one waits until their effects are released. No window limits them.
 const TICKS_AHEAD_MAX: u32 = 256;
 
+/// A shorter handler is not the reason why callers give up.
+const LONG_HANDLER: Duration = Duration::from_millis(1);
+
 /// Why a cell ends without an error.
 enum End {
     /// The region stopped the cell.
@@ -58,7 +61,9 @@ pub(super) struct CellTask {
     pub(super) has_events: bool,
     /// Whether the entity has state after the last record.
     pub(super) has_state: bool,
-    is_singleton: bool,
+    pub(super) is_singleton: bool,
+    /// Why the stored state cannot be loaded. The actor then has the values of `new`, and the cell takes only an operator's repair.
+    pub(super) unreadable: Option<Box<BoxError>>,
     /// The entities that wait for the next `on_start`.
     pub(super) callers: Callers,
     /// The request whose handler is running.
@@ -77,6 +82,8 @@ pub(super) struct CellTask {
     pub(super) has_begun: bool,
     /// Whether no handler has run since the entity was woken.
     was_idle: bool,
+    /// Whether the next messages wait because of the last handler itself, and not for a thread.
+    is_behind: bool,
     /// Whether only a restart can undo the last handler.
     pub(super) must_restart: bool,
     /// Counts the messages. The cell yields to other tasks whenever this wraps around.
@@ -101,7 +108,8 @@ impl CellTask {
         // `new` and `Deserialize` are the user's code.
         let begins_later = parts.begins_later && !parts.is_singleton;
         let task = std::panic::catch_unwind(AssertUnwindSafe(|| Self::new(parts, core, layout, create)));
-        let task = task.map_err(|panic| format!("the actor panicked: {}", Failure::from_panic(panic).reason))??;
+        let task = task.unwrap_or_else(panicked)?;
+        let begins_later = begins_later || task.unreadable.is_some();
         let (core, host) = (task.core.clone(), task.host.clone());
         let (may_block, threads) = (core.may_block.clone(), core.env.handler_threads());
         let run = WithStack::new(task.run(begins_later), core).boxed();
@@ -126,6 +134,7 @@ impl CellTask {
             is_singleton,
             first_hook,
             callers,
+            begins_with_repair,
             host,
             route,
             system,
@@ -145,9 +154,18 @@ impl CellTask {
             Box::new(Data::new(host.clone(), scope.id.clone(), declared, layout, stored, held_maps))
         });
         let _maps = data.as_deref().map(Data::restoring);
-        let mut is_current_version = match &state {
-            Some(state) => core.deep.watch(|| instance.restore(state, &events))?,
-            None => false,
+        let mut restore =
+            || state.as_ref().map_or(Ok(false), |state| core.deep.watch(|| instance.restore(state, &events)));
+        let restored = std::panic::catch_unwind(AssertUnwindSafe(&mut restore)).unwrap_or_else(panicked);
+        let mut unreadable = None;
+        let mut is_current_version = match restored {
+            Ok(is_current_version) => is_current_version,
+            Err(error) if begins_with_repair && kept.is_none() => {
+                unreadable = Some(Box::new(error));
+                instance.restart(&scope.id, None, &[])?;
+                false
+            }
+            Err(error) => return Err(error),
         };
         if data.as_mut().is_some_and(|data| !data.loaded(&mut *instance, state.as_deref().unwrap_or_default())) {
             if kept.is_some() {
@@ -174,6 +192,7 @@ impl CellTask {
             has_events,
             has_state,
             is_singleton,
+            unreadable,
             callers,
             current,
             passed: None,
@@ -183,6 +202,7 @@ impl CellTask {
             last_tick: (0, 0),
             has_begun,
             was_idle: true,
+            is_behind: false,
             must_restart: false,
             handled: 0,
             finish_at: None,
@@ -209,7 +229,6 @@ impl CellTask {
     }
 
     async fn end(mut self, ended: std::thread::Result<Result<End, BoxError>>) {
-        let panicked = |panic| Err(format!("the actor panicked: {}", Failure::from_panic(panic).reason).into());
         self.leave_gate();
         match ended.unwrap_or_else(panicked) {
             Ok(End::Passivated) => return self.passivate().await,
@@ -223,6 +242,9 @@ impl CellTask {
 
     /// Begins to run the instance.
     pub(super) async fn begin(&mut self) -> Result<(), BoxError> {
+        if let Some(why) = self.unreadable.take() {
+            return Err(*why);
+        }
         self.has_begun = true;
         self.run_on_start(self.is_singleton).await?;
         self.core.may_block.end();
@@ -236,7 +258,7 @@ impl CellTask {
         loop {
             match poll_fn(|cx| self.poll_next(cx)).await {
                 Received::Batch => {
-                    self.was_idle = true;
+                    self.was_idle = !self.is_behind;
                     if let Some(end) = Box::pin(self.handle_fetched()).await? {
                         return Ok(end);
                     }
@@ -289,6 +311,13 @@ impl CellTask {
         if let Poll::Ready(received) = self.instance.poll_recv(cx) {
             return Poll::Ready(received);
         }
+        self.is_behind = false;
+        if let Some(data) = &self.data
+            && let Some(version) = data.large_record()
+            && self.core.progress.poll(cx, version, 0).is_ready()
+        {
+            data.committed(self.core.progress.committed());
+        }
         if self.ticks >= TICKS_AHEAD_MAX
             && ready!(self.core.progress.poll(cx, self.last_tick.0, self.last_tick.1)).is_err()
         {
@@ -327,8 +356,11 @@ impl CellTask {
         }
         self.passed = Some(message);
         let id = cause.request().unwrap_or_else(|| self.scope.next_hook());
+        let mut waited = LONG_HANDLER;
         if !self.host.is_quick(message) {
+            let began = Instant::now();
             self.core.may_block.begin(Some((id, message))).await;
+            waited = began.elapsed().max(waited);
         }
         let is_tick = cause == Cause::Timer;
         self.taken += u64::from(!is_tick);
@@ -357,6 +389,7 @@ impl CellTask {
         let handler = if let Some(request) = lineage.span() { traced(handler, request) } else { handler };
         let handler = AssertUnwindSafe(scope::enter(self.scope.clone(), handler)).catch_unwind();
         let (ended, took) = Measured::new(handler).await;
+        self.is_behind = took.total > waited;
         let recorded = self.record_handler(cause, access, message, ended);
         if is_tick {
             (self.ticks, self.last_tick) = (self.ticks + 1, (self.version, self.sends));
@@ -413,7 +446,7 @@ impl CellTask {
     }
 
     /// Restarts the actor from its last record.
-    async fn restart(&mut self) -> Result<(), BoxError> {
+    pub(super) async fn restart(&mut self) -> Result<(), BoxError> {
         let (state, records) = self.recorded.snapshot_and_events()?;
         let maps = self.data.as_deref().map(Data::restoring);
         self.instance.restart(&self.scope.id, state.as_ref(), records)?;
@@ -427,6 +460,7 @@ impl CellTask {
     /// Replaces a deleted actor by a new one. Its `on_start` may store state, so it waits for the next message, except in a singleton.
     pub(super) async fn forget(&mut self) -> Result<(), BoxError> {
         self.has_begun = false;
+        self.unreadable = None;
         self.ledger().drop_deferred();
         self.instance.restart(&self.scope.id, None, &[])?;
         let layout = self.recorded.layout();
@@ -447,6 +481,10 @@ impl CellTask {
         }
         self.host.report(Report::Gone);
     }
+}
+
+pub(super) fn panicked<T>(panic: Box<dyn std::any::Any + Send>) -> Result<T, BoxError> {
+    Err(format!("the actor panicked: {}", Failure::from_panic(panic).reason).into())
 }
 
 /// Runs a handler in a span below that of its request.

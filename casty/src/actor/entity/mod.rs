@@ -21,6 +21,7 @@ mod ledger;
 mod life;
 mod measured;
 mod progress;
+mod put;
 mod threads;
 
 #[cfg(all(test, feature = "cluster"))]
@@ -35,6 +36,8 @@ use bytes::Bytes;
 
 use self::blocking::MayBlock;
 pub use self::compat::{Effect, EntityCell, Journal, What};
+#[cfg(feature = "export")]
+pub(crate) use self::data::{MAP_VALUE_BYTES_MAX, SORT_KEY_BYTES_MAX};
 use self::deep::Deep;
 pub(crate) use self::gate::HandlerGate;
 use self::instance::{Content, Instance, Item};

@@ -4,7 +4,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::{Chain, Number, PostRange, StoredMessage};
-use crate::codec::{DecodeError, decode, tag};
+use crate::codec::{DecodeError, decode, decode_prefix, tag};
 
 pub(crate) const KEYED: u32 = tag("casty.keyed");
 pub(crate) const REMINDER: u32 = tag("casty.reminder");
@@ -13,6 +13,8 @@ pub(crate) const POST: u32 = tag("casty.post");
 pub(crate) const FOLLOW_UP: u32 = tag("casty.follow-up");
 /// Level 2.
 pub(crate) const REWRITE: u32 = tag("casty.rewrite");
+/// Level 2.
+pub(crate) const PUT: u32 = tag("casty.put");
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Guard {
@@ -21,6 +23,25 @@ pub(crate) enum Guard {
     Post(PostGuard, Option<FollowUp>),
     /// Holds while the entity has state. It has no handler: the cell stores the state and its indexed values as its program has them.
     Rewrite,
+    /// An operator's change of the state. It has no handler, and needs no condition, because a repetition changes nothing more.
+    Put(Put),
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Put {
+    Delete,
+    Change(Replacement),
+}
+
+/// New values of an entity's fields and entries.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Replacement {
+    /// The version of the state in which they are encoded.
+    pub(crate) version: u32,
+    /// The fields by their stored names. All others keep their values. A map among them loses its entries.
+    pub(crate) fields: Vec<(String, Bytes)>,
+    /// The entries that are set afterwards, each with the position of its map and its key.
+    pub(crate) entries: Vec<(usize, Vec<u8>, Bytes)>,
 }
 
 /// Holds while the entity has no row for the key.
@@ -32,6 +53,13 @@ pub(crate) struct KeyGuard {
     pub(crate) keep: u64,
     pub(crate) tag: u32,
     pub(crate) message: Bytes,
+}
+
+impl KeyGuard {
+    /// Returns the tag of the message in an encoded guard.
+    pub(crate) fn tag_in(guard: &[u8]) -> Option<u32> {
+        decode_prefix::<(&str, u64, u64, u32)>(guard).ok().map(|((.., tag), _)| tag)
+    }
 }
 
 /// Holds while the row of the reminder has this number.
@@ -69,10 +97,10 @@ impl Guard {
         tag == KEYED || Self::is_of_runner(tag)
     }
 
-    /// Returns whether requests with this tag fire a reminder, deliver a post or build an index. Only runners may send them.
+    /// Returns whether requests with this tag fire a reminder, deliver a post, build an index or repair a state. Only nodes may send them.
     #[inline]
     pub(crate) fn is_of_runner(tag: u32) -> bool {
-        matches!(tag, REMINDER | POST | FOLLOW_UP | REWRITE)
+        matches!(tag, REMINDER | POST | FOLLOW_UP | REWRITE | PUT)
     }
 
     /// Decodes the body of a request that [has a guard](Self::has_tag).
@@ -82,6 +110,7 @@ impl Guard {
             REMINDER => decode(body).map(Self::Reminder),
             POST => decode(body).map(|guard| Self::Post(guard, None)),
             REWRITE => Ok(Self::Rewrite),
+            PUT => decode(body).map(Self::Put),
             _ => decode(body).map(|(guard, follow_up)| Self::Post(guard, Some(follow_up))),
         }
     }

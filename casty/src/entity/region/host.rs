@@ -145,6 +145,7 @@ impl Surroundings for OnNode {
             first_hook: RequestId { session, sequence },
             callers: requests.callers,
             begins_later: requests.begin_with_guard,
+            begins_with_repair: requests.begin_with_repair,
             host,
             route,
             system,

@@ -2,6 +2,7 @@
 //! and sends requests again that a lost leader did not answer.
 
 mod arrivals;
+mod calls;
 mod family;
 mod group_queue;
 mod request;
@@ -21,6 +22,7 @@ use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
 use self::arrivals::needs_confirmation;
+pub(crate) use self::calls::{CallCount, Calls, FailureKind};
 use self::family::Family;
 use self::group_queue::{GroupQueue, STATE_LOST};
 pub(super) use self::request::{Finished, NewRequest, Submit};
@@ -32,7 +34,7 @@ use super::subscribe::Feeds;
 use super::tracer::record_failure;
 use super::{FrameTransport, Regions, Tracer};
 use crate::actor::{AskFailure, DeadReason, Env};
-use crate::base::{Buckets, GroupId, Home, NodeKey, stable_hash_parts};
+use crate::base::{Buckets, EntityId, GroupId, Home, NodeKey, stable_hash_parts};
 
 /// How often the router checks deadlines and silent leaders while requests are in flight.
 const TICK: Duration = Duration::from_millis(10);
@@ -172,6 +174,13 @@ impl Router {
         self.sender.meters.totals()
     }
 
+    /// Takes the counts of the calls that have ended since this was last called.
+    pub(crate) fn take_calls(&self) -> Calls {
+        let mut calls = Calls::default();
+        self.each(&mut |queue| calls.add(std::mem::take(&mut queue.calls)));
+        calls
+    }
+
     /// Sets the number of data groups at the founding. Until then, all requests are refused.
     pub(crate) fn set_families(&self, families: u16) {
         let family =
@@ -273,8 +282,8 @@ impl Router {
     }
 
     /// Removes a request that is still queued. Returns `true` if it will never be sent.
-    pub(super) fn cancel(&self, home: Home, ticket: u64) -> bool {
-        self.owner(home).is_some_and(|mut queue| queue.window.cancel(ticket))
+    pub(super) fn cancel(&self, home: Home, ticket: u64, entity: &EntityId) -> bool {
+        self.owner(home).is_some_and(|mut queue| queue.cancel(ticket, entity))
     }
 
     /// Handles the messages of a group's region on `from`.

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use super::calls::CountedCall;
 use super::sender::Way;
 use crate::actor::Access;
 use crate::actor::reply::ReplySlot;
@@ -32,6 +33,9 @@ pub(super) struct Pending {
     /// The last leader that the request was sent to, which may have applied it. `None` if the request never left.
     pub(super) sent_to: Option<LeaderId>,
     pub(super) lost: LostLeaders,
+    pub(super) call: Option<CountedCall>,
+    /// Whether its leader was told not to begin it any more.
+    pub(super) is_withdrawn: bool,
 }
 
 impl Pending {
@@ -240,6 +244,8 @@ mod tests {
             timeout: Duration::ZERO,
             sent_to: None,
             lost: LostLeaders::default(),
+            call: None,
+            is_withdrawn: false,
         }
     }
 

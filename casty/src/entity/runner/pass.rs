@@ -186,7 +186,7 @@ impl Passes {
     async fn rewrite(&self, wanted: &Incomplete, id: EntityId) -> Result<(), Obstacle> {
         let path = EntityPath::new(self.0.router.clone(), &wanted.name, wanted.shards, id.clone());
         loop {
-            match path.write(REWRITE).await {
+            match path.write(REWRITE, Vec::new()).await {
                 Ok(_) => break,
                 // The entity or its group is busy, or about to move.
                 Err(AskFailure::MailboxFull | AskFailure::Timeout { .. }) => sleep(WAIT_PERIOD).await,

@@ -17,6 +17,9 @@ const LOOK_BYTES_MAX: usize = 12 << 20;
 /// How many rows of a map are read at a time. A queue may begin with many removed ones.
 const LOOK_PAGE_ROWS: usize = 256;
 
+/// How many rows a page of an export has.
+const ENTRY_PAGE_ROWS: usize = 4_096;
+
 /// The committed rows of an entity that has state.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Committed {
@@ -56,7 +59,29 @@ impl StoredEntries for MapEnds {
     }
 }
 
+/// The first entries in a span of a map, by their keys.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct EntryPage {
+    pub(crate) entries: Vec<(Vec<u8>, Bytes)>,
+    /// The part of the span that they do not cover.
+    pub(crate) rest: Option<Span>,
+}
+
 impl SharedState {
+    /// Returns the first entries in a span of an entity's map. This may read a disk.
+    pub(crate) fn entries(
+        &self,
+        entity_type: u32,
+        id: &str,
+        map: u64,
+        span: &Span,
+        direction: Direction,
+    ) -> io::Result<EntryPage> {
+        let prefix = [rows_prefix(Space::Entries, Some((entity_type, Some(id)))), map_name(map)].concat();
+        let page = self.contents(&prefix, span, direction, ENTRY_PAGE_ROWS)?;
+        Ok(EntryPage { entries: page.rows, rest: page.rest })
+    }
+
     /// Returns the entries that an operator sees of an entity's maps. A map has none if the earlier ones have used up the room.
     pub(crate) fn map_ends(&self, entity_type: u32, id: &str) -> io::Result<MapEnds> {
         let state = self.lock().row(entity_type, id)?.and_then(|row| row.state).unwrap_or_default();

@@ -16,6 +16,7 @@ mod record;
 mod replay;
 mod row;
 mod runs;
+mod sizes;
 mod snapshot;
 mod split;
 mod state;
@@ -28,6 +29,7 @@ pub(crate) use entity_rows::{EntityRow, Move, RowName, Timing, due_of, order_pre
 pub(crate) use external::ExternalRow;
 pub(crate) use ids::{IdPage, IdRange};
 pub(crate) use indexes::{IndexPage, IndexRange};
+pub(crate) use look::EntryPage;
 pub(crate) use look::{Committed, MapEnds};
 #[cfg(feature = "sim")]
 pub(crate) use record::is_known;
@@ -39,6 +41,7 @@ pub(crate) use replay::Replay;
 use row::describe_row;
 pub(crate) use row::{Row, RowInfo};
 pub(crate) use runs::{Place, RunCount, RunCounts, SeenRun};
+pub(crate) use sizes::Sizes;
 pub(crate) use split::Child;
 pub(crate) use state::{BatchOutcome, GroupState, SharedState};
 pub(crate) use stuck::{OF_RUN, StuckCount, StuckRow};

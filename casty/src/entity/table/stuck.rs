@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::{EntityRow, RowName, SharedState, Timing, due_of, order_prefix, rows_prefix};
-use crate::actor::stored::{Action, Kind, Number, RunRow, Space, StoredPost, StoredReminder, unpack};
+use crate::actor::stored::{Action, Kind, Number, RunRow, Space, StoredMessage, StoredPost, StoredReminder, unpack};
 use crate::base::{EntityId, StableMap};
 
 /// The most reminders, and the most posts, that a group lists.
@@ -14,6 +14,9 @@ const STUCK_ROWS_MAX: usize = 256;
 
 /// The most reminders that a group counts.
 const STUCK_COUNTED_MAX: usize = 1_000_000;
+
+/// The largest message that is read for an operator.
+const SHOWN_MESSAGE_BYTES_MAX: usize = 256 << 10;
 
 /// A row counts as stuck when it is this late.
 const STUCK_AFTER: Duration = Duration::from_secs(60);
@@ -82,6 +85,20 @@ impl SharedState {
         })?;
         let (_, queues) = self.stuck_posts(entity_type, now)?;
         Ok(StuckCount { count: reminders + queues, is_cut: reminders == STUCK_COUNTED_MAX })
+    }
+
+    /// Returns the message of a reminder or a post, unless the row has another number or the message is too large.
+    pub(crate) fn message(&self, name: &RowName, number: Number) -> io::Result<Option<StoredMessage>> {
+        let Some(row) = self.entity_row(name)?.filter(|row| row.number == number) else { return Ok(None) };
+        let message = if name.space == Space::Posts {
+            unpack::<StoredPost>(&row.content).map_err(io::Error::other)?.message
+        } else {
+            match unpack::<StoredReminder>(&row.content).map_err(io::Error::other)?.action {
+                Action::Handle(message) | Action::Post(StoredPost { message, .. }) => message,
+                Action::Delete => return Ok(None),
+            }
+        };
+        Ok((message.body.len() <= SHOWN_MESSAGE_BYTES_MAX).then_some(message))
     }
 
     fn stuck_reminders(&self, entity_type: u32, now: u64) -> io::Result<Vec<StuckRow>> {

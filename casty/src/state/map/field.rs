@@ -9,6 +9,7 @@ use super::raw::{RawRange, Saved};
 use super::{Convert, Map, RawMap};
 use crate::base::{Direction, Span};
 use crate::codec::{DecodeError, Shape, decode_stored};
+use crate::state::visit::VisitFields;
 use crate::state::{OldState, ShowFields, SortKey, StateError, key_of};
 
 /// How many entries of each end of a map an operator sees.
@@ -39,6 +40,9 @@ pub trait MapField: Default {
 
     /// Shows the size of the map, and its first and last entries.
     fn show(&self, name: &'static str, show: &mut impl ShowFields);
+
+    /// Passes the field to `visit` with the types of its keys and values.
+    fn visit<A>(name: &'static str, get: fn(&A) -> &Self, visit: &mut impl VisitFields<A>);
 }
 
 /// The type of a key or a value.
@@ -92,6 +96,10 @@ where
         let mut last = end(Direction::Down);
         last.reverse();
         show.field(name, &Shown { len: self.len(), bytes: self.bytes(), first, last });
+    }
+
+    fn visit<A>(name: &'static str, get: fn(&A) -> &Self, visit: &mut impl VisitFields<A>) {
+        visit.map(name, get);
     }
 }
 

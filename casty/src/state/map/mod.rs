@@ -20,12 +20,14 @@ use self::fail::fail;
 pub(crate) use self::field::SHOWN_ENTRIES;
 pub use self::field::{MapField, convert_entry};
 pub use self::raw::RawMap;
+#[cfg(feature = "export")]
+pub(crate) use self::raw::empty_map;
 pub(crate) use self::raw::{Changes, MAP_PAGE_BYTES_MAX, Restoring, StoredEntries, headers_in, maps_in, value_bytes};
 use self::raw::{PRESENT, RawRange, split_entry};
 use super::sort_key::{bytes_of, key_of, span_of, span_of_prefix};
 use super::{AsKey, Prefixed, SortKey};
 use crate::base::{Direction, Span};
-use crate::codec::{DecodeError, Use, decode_stored, encode_checked};
+use crate::codec::{DecodeError, EncodeError, Use, decode_stored, encode_checked};
 
 /// Reads a value that an earlier version has written, if that version has a function for it.
 type Convert<V> = fn(u32, &[u8]) -> Option<Result<V, DecodeError>>;
@@ -211,11 +213,29 @@ impl<V: Serialize + DeserializeOwned> Map<u64, V> {
 }
 
 fn entry_of<V: Serialize + DeserializeOwned>(value: &V) -> Bytes {
+    encode_entry(value).unwrap_or_else(|error| fail("store a value", &error))
+}
+
+/// Encodes a value as an entry of the running program.
+pub(crate) fn encode_entry<V: Serialize + DeserializeOwned>(value: &V) -> Result<Bytes, EncodeError> {
     let mut entry = vec![PRESENT as u8];
-    if let Err(error) = encode_checked(value, Use::Stored, &mut entry) {
-        fail("store a value", &error);
+    encode_checked(value, Use::Stored, &mut entry)?;
+    Ok(entry.into())
+}
+
+#[cfg(feature = "export")]
+impl<K: SortKey, V: Serialize + DeserializeOwned> Map<K, V> {
+    /// Iterates over all entries. Those that cannot be decoded are `None`.
+    pub(crate) fn try_iter(&self) -> impl Iterator<Item = Option<(K, V)>> {
+        let mut entries = RawRange::new(&self.raw, Span::default());
+        let raw = std::iter::from_fn(move || entries.next(Direction::Up));
+        raw.map(|(key, entry)| Some((key_of(&key)?, self.decode(&entry).ok()?)))
     }
-    entry.into()
+
+    /// Returns the highest key that the map has ever had.
+    pub(crate) fn highest(&self) -> Option<K> {
+        key_of(self.raw.header.highest.as_deref()?)
+    }
 }
 
 impl<K, V> Default for Map<K, V> {

@@ -117,7 +117,19 @@ pub(crate) fn maps_in(state: &[u8]) -> Vec<u64> {
     headers_in(state).filter_map(|(_, header)| header.id).collect()
 }
 
+/// Returns the encoded field of a map without entries, which has had this highest key.
+#[cfg(feature = "export")]
+pub(crate) fn empty_map(highest: Option<Vec<u8>>) -> Result<Vec<u8>, crate::codec::EncodeError> {
+    crate::codec::encode::<Saved>(&(Header { highest, ..Header::default() }, Vec::new()))
+}
+
 impl RawMap {
+    /// Adds or replaces an entry. This panics if the stored entries cannot be read.
+    pub(crate) fn put(&mut self, key: Vec<u8>, entry: Bytes) {
+        let old = self.get(&key);
+        self.set(key, old.as_ref(), Some(entry));
+    }
+
     /// Creates the map of a stored state. `earlier` is its version, unless that is the present one.
     pub(in crate::state) fn restored((header, own): Saved, earlier: Option<u32>) -> Self {
         let version = earlier.unwrap_or(PRESENT);

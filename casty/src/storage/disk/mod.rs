@@ -18,6 +18,8 @@ mod lock;
 mod log;
 mod meters;
 mod offline;
+#[cfg(feature = "export")]
+mod offline_table;
 mod overlay;
 mod point_in_time;
 mod read_only;

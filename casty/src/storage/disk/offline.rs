@@ -21,7 +21,7 @@ pub(super) const BACKUP: &str = "backup.redb";
 
 /// The file of a node that does not run, or a backup of a node's file.
 pub(crate) struct OfflineFile {
-    store: StoreFile,
+    pub(super) store: StoreFile,
     identity: Identity,
     synced: bool,
 }

@@ -14,14 +14,15 @@ use crate::actor::stored::{
     Operation, PostGuard, PostRange, ReminderGuard, RunRow, Source, Space, StepAddress, StepName, Stop, StoredMessage,
     StoredPost, StoredReminder, StoredReply, When,
 };
+use crate::actor::stored::{Put, Replacement};
 use crate::base::{Caller, GroupId, Level, Lineage, NodeKey, RequestId, SessionId, SmallBytes, TraceContext};
 use crate::base::{Direction, Span};
 use crate::codec::decode;
 use crate::entity::Build;
 use crate::entity::orders::{Activity, Repair, Watch};
 use crate::entity::scan::{Found, Query, Wanted};
-use crate::entity::table::StuckCount;
 use crate::entity::table::{Committed, IdPage, IdRange, RowName, StuckRow, Timing};
+use crate::entity::table::{EntryPage, Sizes, StuckCount};
 use crate::entity::table::{IndexPage, IndexRange, MapEnds};
 use crate::entity::table::{Place, RunCount, RunCounts, SeenRun};
 use crate::entity::{ActorOutline, AnnouncedProgram, Outline};
@@ -96,6 +97,7 @@ pub fn guard(bytes: &[u8]) -> bool {
             }
             check::<RunRow>(body)
         }
+        Some((14, body)) => check::<Put>(body),
         Some((13, body)) => {
             if let Ok(message) = decode::<StoredMessage>(body) {
                 drop((message.caller(), message.answer()));
@@ -222,6 +224,12 @@ pub(super) fn queries() -> Vec<Vec<u8>> {
         Wanted::MapEnds("alice".to_owned()),
         Wanted::Runs("alice".to_owned()),
         Wanted::RunCounts(span()),
+        Wanted::Sizes(b"bob".to_vec()),
+        Wanted::Message(
+            RowName { space: Space::Posts, entity_type: 2, entity: "alice".into(), name: Bytes::from_static(b"name") },
+            Number { term: 4, count: 300 },
+        ),
+        Wanted::Entries { id: "alice".to_owned(), map: 300, span: span(), direction: Direction::Up },
     ]
     .map(|wanted| encoded(&Query { shards: 7, wanted }))
     .into()
@@ -251,7 +259,14 @@ pub(super) fn guards() -> Vec<Vec<u8>> {
     run.add(&Entry { step: StepName::new(Kind::With, "with"), is_err: false, schema: b"u8", value: &[7] });
     run.open = Some(open_call());
     run.stop = Some(Stop::Deleted);
+    let replacement = Replacement {
+        version: 2,
+        fields: vec![(name.clone(), body.clone())],
+        entries: vec![(1, vec![7], body.clone())],
+    };
     vec![
+        encoded(&(14_u8, Put::Delete)),
+        encoded(&(14_u8, Put::Change(replacement))),
         encoded(&(12_u8, run)),
         encoded(&(13_u8, message.clone().called_by(&caller))),
         encoded(&(13_u8, StoredMessage::answering(&Answer { step, is_err: true }, "u8", &[7]))),
@@ -292,6 +307,17 @@ fn findings_of_flows() -> [Found; 2] {
     [Found::Runs(vec![run]), Found::RunCounts(counts, Some(span()))]
 }
 
+fn findings_of_operators() -> [Found; 3] {
+    let body = Bytes::from_static(b"body");
+    let sizes = Sizes { entities: 300, bytes: 1 << 40, largest: vec![((2, "alice".into()), 300)] };
+    let message = StoredMessage { name: "pay".to_owned(), version: 2, schema: "u8".to_owned(), body: body.clone() };
+    [
+        Found::Sizes(sizes, Some(b"bob".to_vec())),
+        Found::Message(Some(message)),
+        Found::Entries(EntryPage { entries: vec![(vec![7], body)], rest: Some(span()) }),
+    ]
+}
+
 pub(super) fn findings() -> Vec<Vec<u8>> {
     let page = IdPage { ids: vec!["alice".to_owned()], next: Some(b"bob".to_vec()) };
     let row =
@@ -312,6 +338,7 @@ pub(super) fn findings() -> Vec<Vec<u8>> {
         .chain([&Found::Building(Build { done: 300, obstacle: Some("why".to_owned()), has_failed: true })])
         .chain([&Found::MapEnds(MapEnds::default())])
         .chain(&findings_of_flows())
+        .chain(&findings_of_operators())
         .map(encoded)
         .collect()
 }

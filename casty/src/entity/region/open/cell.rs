@@ -93,7 +93,7 @@ impl Cell {
         let (request, lineage) = (accepted.id(), std::mem::take(&mut accepted.request.lineage));
         let delivery = Delivery { request, tag: accepted.request.tag, body: &accepted.request.body, guard, lineage };
         self.handle.deliver(delivery, writable)?;
-        self.meters.queued();
+        self.meters.queued(request.session.entity_type, &accepted.request.entity, self.delivered + 1, self.unhandled);
         if self.unhandled == 0 {
             self.last_used = now;
         }

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 
 use super::cell::Cell;
 use super::{Accepted, CellKey, Requests};
-use crate::actor::stored::Guard;
+use crate::actor::stored::{Guard, PUT};
 use crate::base::{EntityId, StableMap};
 use crate::entity::region::LiveEntities;
 
@@ -268,6 +268,7 @@ impl Entity {
         Requests {
             callers: (!callers.is_empty()).then(|| callers.into()),
             begin_with_guard: self.waiting.first().is_some_and(|first| Guard::has_tag(first.request.tag)),
+            begin_with_repair: self.waiting.first().is_some_and(|first| first.request.tag == PUT),
             are_of_runner: !self.waiting.is_empty() && self.waiting.iter().all(Accepted::is_of_runner),
         }
     }

@@ -92,6 +92,7 @@ pub(crate) struct Requests {
     /// The entities that wait for the first of them.
     pub(crate) callers: Callers,
     pub(crate) begin_with_guard: bool,
+    pub(crate) begin_with_repair: bool,
     /// Whether there are only reminders and posts.
     pub(crate) are_of_runner: bool,
 }

@@ -1,5 +1,7 @@
 //! The requests to one group: its leader, the requests in flight, and what happens to them when the leader changes.
 
+mod backlog;
+mod ends;
 mod frames;
 mod idle;
 mod renewal;
@@ -9,16 +11,18 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use self::backlog::Backlogs;
 use self::frames::{reopen, send};
 use super::RouterSettings;
 use super::arrivals::Arrivals;
+use super::calls::{Calls, CountedCall, FailureKind};
 use super::request::{Finished, NewRequest, Submit};
 use super::sender::{FrameSender, Way};
 use super::session::{Pending, Session};
 use super::window::Window;
 use crate::actor::AskFailure;
-use crate::actor::stored::KEYED;
-use crate::base::{Buckets, GroupId, NodeKey, SessionId, SmallBytes, StableMap, label};
+use crate::actor::entity::GIVEN_UP;
+use crate::base::{Buckets, EntityId, GroupId, NodeKey, SessionId, StableMap, label};
 use crate::entity::protocol::{Leading, NO_REQUEST, Outcome, TOO_MUCH_WORK};
 use crate::raft::{LOST_TWICE, LeaderId, LostLeaders};
 
@@ -50,6 +54,8 @@ pub(in crate::entity) struct GroupQueue {
     span_max: u64,
     pub(in crate::entity) window: Window,
     arrivals: Arrivals,
+    backlogs: Backlogs,
+    pub(super) calls: Calls,
 }
 
 /// A session may run ahead of its oldest unanswered request by this many windows.
@@ -82,6 +88,8 @@ impl GroupQueue {
             span_max: SPAN_WINDOWS * settings.window as u64,
             window: Window::new(settings.window),
             arrivals: Arrivals::default(),
+            backlogs: Backlogs::default(),
+            calls: Calls::default(),
         }
     }
 
@@ -113,6 +121,8 @@ impl GroupQueue {
             earlier: self.earlier.clone(),
             window: self.window.sibling(),
             arrivals,
+            backlogs: Backlogs::default(),
+            calls: Calls::default(),
             ..*self
         }
     }
@@ -156,11 +166,13 @@ impl GroupQueue {
             sender.post.reconnect();
             // The sender of a message without a reply would not learn of a later failure.
             if request.reply.is_none() || !self.awaits_leader(sender) {
+                self.calls.refuse(&request, now, FailureKind::Unavailable);
                 return Submit::Unavailable(request, reason);
             }
         }
         let id = self.session_id(request.entity_type, request.shard);
         if self.sessions.get(&id).is_some_and(|session| session.span() >= self.span_max) {
+            self.calls.refuse(&request, now, FailureKind::Overloaded);
             return Submit::Full(request);
         }
         if self.window.enter(&request) {
@@ -169,8 +181,18 @@ impl GroupQueue {
         }
         match waker {
             Some(waker) if !request.nested => Submit::Waiting(self.window.wait(request, waker.clone())),
-            _ => Submit::Full(request),
+            _ => {
+                self.calls.refuse(&request, now, FailureKind::Overloaded);
+                Submit::Full(request)
+            }
         }
+    }
+
+    /// Removes a request that waits for the window. Returns `true` if it will never be sent.
+    pub(super) fn cancel(&mut self, ticket: u64, entity: &EntityId) -> bool {
+        let Some(waiter) = self.window.cancel(ticket) else { return false };
+        self.calls.record(waiter.call, entity, Instant::now(), Some(FailureKind::Overloaded));
+        true
     }
 
     /// Handles the result of a request.
@@ -203,6 +225,10 @@ impl GroupQueue {
             Outcome::Value(bytes) => Ok(bytes),
             Outcome::Failed => Err(AskFailure::Failed),
             Outcome::Full => Err(AskFailure::MailboxFull),
+            // Only the caller of a withdrawn ask still waits for this answer.
+            Outcome::Unavailable(reason) if reason == GIVEN_UP || reason == TOO_MUCH_WORK => {
+                Err(AskFailure::MailboxFull)
+            }
             Outcome::Unavailable(reason) => Err(AskFailure::unavailable(reason)),
             Outcome::Unknown(reason) => Err(AskFailure::Unknown { reason }),
         };
@@ -322,6 +348,7 @@ impl GroupQueue {
     /// Ends overdue requests, and opens sessions that are closed. Fails all requests if the group has had no leader
     /// for too long.
     pub(super) fn tick(&mut self, now: Instant, sender: &FrameSender, finished: &mut Vec<Finished>) {
+        self.backlogs.expire(now);
         if !self.is_busy() {
             return self.window.tick(now);
         }
@@ -330,6 +357,7 @@ impl GroupQueue {
             return;
         }
         self.end_overdue(now, finished);
+        self.withdraw_late_asks(now);
         self.leave_earlier_origins();
         self.arrivals.send_all(self.group, sender);
         for (id, session) in &mut self.sessions {
@@ -356,44 +384,18 @@ impl GroupQueue {
                     self.session(SessionId { origin, ..id }).push(pending);
                     continue;
                 }
-                let Pending { entity, reply, lineage, .. } = pending;
+                let Pending { entity, reply, lineage, call, .. } = pending;
                 self.window.leave(id.entity_type, &entity);
+                self.calls.record(call, &entity, Instant::now(), Some(FailureKind::Unknown));
                 let end = Err(AskFailure::Unknown { reason: STATE_LOST.to_owned() });
                 finished.push(Finished { entity_type: id.entity_type, entity, reply, lineage, end });
             }
         }
     }
 
-    /// Fails all requests. A request that never left was certainly not applied; a request that left may have been.
-    pub(super) fn fail_all(&mut self, reason: &str, finished: &mut Vec<Finished>) {
-        for (id, session) in &mut self.sessions {
-            session.open = None;
-            for sequence in session.find(|_| true) {
-                let Some(Pending { entity, reply, lineage, sent_to, .. }) = session.take(sequence) else { continue };
-                self.window.leave(id.entity_type, &entity);
-                let reason = reason.to_owned();
-                let end = match sent_to {
-                    Some(_) => AskFailure::Unknown { reason },
-                    None => AskFailure::Unavailable { reason },
-                };
-                finished.push(Finished { entity_type: id.entity_type, entity, reply, lineage, end: Err(end) });
-            }
-        }
-        for (request, waker) in self.window.drain() {
-            let end = Err(AskFailure::Unavailable { reason: reason.to_owned() });
-            finished.push(Finished {
-                entity_type: request.entity_type,
-                entity: request.entity,
-                reply: request.reply,
-                lineage: request.lineage,
-                end,
-            });
-            waker.wake();
-        }
-    }
-
     /// Gives a request that was admitted its sequence, and sends it if the leader is known.
     fn start(&mut self, request: NewRequest, admitted_at: Instant, sender: &FrameSender) {
+        let call = CountedCall::of(&request);
         let NewRequest {
             entity_type,
             shard,
@@ -429,6 +431,8 @@ impl GroupQueue {
             timeout,
             sent_to,
             lost,
+            call,
+            is_withdrawn: false,
         });
         let Some(leader) = leader else { return };
         // A session changes its way only without requests in flight, because opening it again would repeat them.
@@ -450,65 +454,6 @@ impl GroupQueue {
         if !send(group, id, counter, sequence, floor, pending, leader.leader, way, sender) {
             session.open = None;
         }
-    }
-
-    /// Ends one request, and frees its place in the window.
-    fn end(
-        &mut self,
-        id: SessionId,
-        sequence: u64,
-        end: Result<SmallBytes, AskFailure>,
-        now: Instant,
-        finished: &mut Vec<Finished>,
-    ) {
-        let Some(pending) = self.sessions.get_mut(&id).and_then(|session| session.take(sequence)) else { return };
-        self.window.leave(id.entity_type, &pending.entity);
-        let end = end.map_err(|failure| explain_refusal(pending.tag, failure));
-        self.window.ended(now.duration_since(pending.admitted_at), end.is_ok());
-        let Pending { entity, reply, lineage, .. } = pending;
-        finished.push(Finished { entity_type: id.entity_type, entity, reply, lineage, end });
-    }
-
-    /// Admits waiting requests to free places in the window. Those that would be too late fail.
-    pub(super) fn admit_waiting(&mut self, now: Instant, sender: &FrameSender, finished: &mut Vec<Finished>) {
-        let mut refused = Vec::new();
-        while let Some((request, waker)) = self.window.admit(now, &mut refused) {
-            self.start(request, now, sender);
-            waker.wake();
-        }
-        finished.extend(refused.into_iter().map(full));
-    }
-
-    /// Ends the asks whose deadline has passed. A late send stays, unless its session would have to refuse other requests.
-    fn end_overdue(&mut self, now: Instant, finished: &mut Vec<Finished>) {
-        let overdue = |session: &Session| {
-            let is_long = session.span() >= self.span_max;
-            session.find(|pending| pending.deadline <= now && (pending.open.is_none() || is_long))
-        };
-        let late: Vec<_> = self.sessions.iter().map(|(id, session)| (*id, overdue(session))).collect();
-        if late.iter().any(|(_, sequences)| !sequences.is_empty()) {
-            self.window.timed_out(now);
-        }
-        for (id, sequences) in late {
-            for sequence in sequences {
-                let session = self.sessions.get(&id);
-                let awaits_reply = session.is_some_and(|session| session.awaits_reply(sequence));
-                let sent_for = session.and_then(|session| session.sent_for(sequence));
-                let end = sent_for.map_or_else(|| self.never_sent(), |after| AskFailure::Timeout { after });
-                self.end(id, sequence, Err(end), now, finished);
-                // The request may still wait in the region, and does not have to run any more. A message without a reply does.
-                if let Some(leader) = self.leader.filter(|_| awaits_reply) {
-                    self.arrivals.add(leader.leader.node, id, sequence);
-                }
-            }
-        }
-        finished.extend(self.window.overdue(now).into_iter().map(full));
-    }
-
-    /// Returns the failure of a request that was certainly not applied, because it never left.
-    fn never_sent(&self) -> AskFailure {
-        let reason = format!("it was not sent in time, because the leader of group {} was not reachable", self.group);
-        AskFailure::Unavailable { reason }
     }
 
     fn lose_leader(&mut self, now: Instant) {
@@ -535,30 +480,5 @@ impl GroupQueue {
 
     fn session(&mut self, id: SessionId) -> &mut Session {
         self.sessions.entry(id).or_insert_with(|| Session::beginning_at(self.first_sequence))
-    }
-}
-
-/// Says why a leader does not know the tag of a request with a key.
-fn explain_refusal(tag: u32, failure: AskFailure) -> AskFailure {
-    match failure {
-        AskFailure::Unavailable { reason } if tag == KEYED && reason.contains(&format!("{KEYED:#010x}")) => {
-            AskFailure::unavailable("cannot use a key: the leader runs casty 0.1.0; upgrade all nodes")
-        }
-        other => other,
-    }
-}
-
-/// Returns the result of a request that has waited for the window in vain.
-fn full((request, waker): (NewRequest, Waker)) -> Finished {
-    // The result wakes a caller that waits for one.
-    if request.reply.is_none() {
-        waker.wake();
-    }
-    Finished {
-        entity_type: request.entity_type,
-        entity: request.entity,
-        reply: request.reply,
-        lineage: request.lineage,
-        end: Err(AskFailure::MailboxFull),
     }
 }

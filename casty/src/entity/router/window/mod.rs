@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use super::calls::CountedCall;
 use super::request::NewRequest;
 use crate::base::{EntityId, StableMap};
 
@@ -69,11 +70,17 @@ pub(in crate::entity) struct Window {
     blocked: StableMap<Key, VecDeque<Waiting>>,
     /// The wakers of the waiting requests, by ticket. A ticket that is missing here no longer waits, even if it is
     /// still in a queue.
-    wakers: StableMap<u64, Waker>,
+    wakers: StableMap<u64, Waiter>,
     next_ticket: u64,
 }
 
 type Key = (u32, EntityId);
+
+/// The caller of a request that waits.
+pub(super) struct Waiter {
+    waker: Waker,
+    pub(super) call: Option<CountedCall>,
+}
 
 struct Waiting {
     ticket: u64,
@@ -137,7 +144,7 @@ impl Window {
     pub(super) fn wait(&mut self, request: NewRequest, waker: Waker) -> u64 {
         let (ticket, key) = (self.next_ticket, request.key());
         self.next_ticket += 1;
-        self.wakers.insert(ticket, waker);
+        self.wakers.insert(ticket, Waiter { waker, call: CountedCall::of(&request) });
         let waiting = Waiting { ticket, request, was_first: false };
         if self.has_share(&key) {
             self.queue.push_back(waiting);
@@ -197,7 +204,7 @@ impl Window {
                 let timeout = next.request.timeout;
                 let needed = (SPARE * self.latency).min(timeout - timeout / FRESH_SHARE);
                 if next.request.deadline < now + needed {
-                    refused.extend(self.wakers.remove(&next.ticket).map(|waker| (next.request, waker)));
+                    refused.extend(self.wakers.remove(&next.ticket).map(|it| (next.request, it.waker)));
                     self.unblock(&key);
                     continue;
                 }
@@ -218,7 +225,7 @@ impl Window {
                 self.unblock(&key);
             }
             self.take(key);
-            let waker = self.wakers.remove(&next.ticket)?;
+            let waker = self.wakers.remove(&next.ticket)?.waker;
             return Some((next.request, waker));
         }
         None
@@ -271,7 +278,7 @@ impl Window {
         let all = self.queue.drain(..).chain(self.blocked.drain().flat_map(|(_, blocked)| blocked));
         let mut drained = Vec::new();
         for Waiting { ticket, request, .. } in all {
-            drained.extend(self.wakers.remove(&ticket).map(|waker| (request, waker)));
+            drained.extend(self.wakers.remove(&ticket).map(|it| (request, it.waker)));
         }
         drained
     }
@@ -289,7 +296,7 @@ impl Window {
                     place += 1;
                 } else if let Some(Waiting { ticket, request, .. }) = queue.remove(place) {
                     left_queue.extend(is_for_window.then(|| request.key()));
-                    overdue.extend(wakers.remove(&ticket).map(|waker| (request, waker)));
+                    overdue.extend(wakers.remove(&ticket).map(|it| (request, it.waker)));
                 }
             }
         }
@@ -301,17 +308,17 @@ impl Window {
     /// Returns `true` once the holder of `ticket` no longer waits. Until then `waker` replaces its waker.
     pub(in crate::entity) fn poll(&mut self, ticket: u64, waker: &Waker) -> bool {
         match self.wakers.get_mut(&ticket) {
-            Some(place) => {
-                place.clone_from(waker);
+            Some(waiter) => {
+                waiter.waker.clone_from(waker);
                 false
             }
             None => true,
         }
     }
 
-    /// Cancels a ticket. Returns `true` if it was still waiting.
-    pub(in crate::entity) fn cancel(&mut self, ticket: u64) -> bool {
-        self.wakers.remove(&ticket).is_some()
+    /// Cancels a ticket. Returns its caller if it was still waiting.
+    pub(super) fn cancel(&mut self, ticket: u64) -> Option<Waiter> {
+        self.wakers.remove(&ticket)
     }
 
     fn entity_limit(&self) -> usize {

@@ -70,7 +70,7 @@ fn waiting_requests_are_admitted_in_order() {
         assert!(window.enter(&request(&format!("{entity}"))));
     }
     let tickets: Vec<_> = ["a", "b", "c"].map(|e| window.wait(request(e), Waker::noop().clone())).into();
-    assert!(window.cancel(tickets[1]) && !window.cancel(tickets[1]));
+    assert!(window.cancel(tickets[1]).is_some() && window.cancel(tickets[1]).is_none());
     for entity in 0..3 {
         window.leave(1, &format!("{entity}").into());
     }
@@ -113,7 +113,7 @@ fn a_request_that_returns_to_the_queue_of_its_entity_is_not_overtaken() {
 #[test]
 fn the_requests_behind_one_that_is_withdrawn_overdue_or_refused_are_admitted() {
     let ends: [fn(&mut Window, u64); 3] = [
-        |window, ticket| assert!(window.cancel(ticket)),
+        |window, ticket| assert!(window.cancel(ticket).is_some()),
         |window, _| assert_eq!(window.overdue(Instant::now() + STEP).len(), 1),
         |window, _| window.too_much_work(Instant::now()),
     ];

@@ -1,0 +1,59 @@
+//! Reads the table of a group in a file that no node uses.
+
+use std::io;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use redb::ReadTransaction;
+
+use super::OfflineFile;
+use super::rows::{self, Generation};
+use super::tables;
+use crate::base::{Buckets, GroupId, RangeScan};
+use crate::storage::{Change, FrozenRows, KeyScan, StagedRows, StateStore};
+
+/// The rows of a group as of its snapshot. They cannot be changed.
+struct OfflineTable {
+    file: Arc<OfflineFile>,
+    place: (Generation, Buckets),
+}
+
+impl OfflineFile {
+    /// Returns the table of a group as of its snapshot, if it has one.
+    pub(crate) fn table(self: &Arc<Self>, group: GroupId) -> io::Result<Option<Box<dyn StateStore>>> {
+        let place = self.store.read(|read| tables::snapshot_place(read, group))?;
+        Ok(place.map(|place| Box::new(OfflineTable { file: self.clone(), place: place.rows() }) as _))
+    }
+}
+
+impl OfflineTable {
+    fn read<T>(&self, read: impl FnOnce(&ReadTransaction) -> Result<T, redb::Error>) -> io::Result<T> {
+        Ok(self.file.store.read(read)?)
+    }
+}
+
+impl StateStore for OfflineTable {
+    fn get(&self, key: &[u8]) -> io::Result<Option<Bytes>> {
+        self.read(|read| rows::get(read, self.place.0, key))
+    }
+
+    fn scan(&self, scan: &mut KeyScan) -> io::Result<()> {
+        self.read(|read| rows::scan(read, self.place.0, scan, &|_| false))
+    }
+
+    fn range(&self, scan: &mut RangeScan) -> io::Result<()> {
+        self.read(|read| rows::range(read, self.place, scan))
+    }
+
+    fn write(&self, _: &[Change<'_>]) -> io::Result<()> {
+        Err(io::ErrorKind::ReadOnlyFilesystem.into())
+    }
+
+    fn freeze(&self) -> io::Result<FrozenRows> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
+    fn stage(&self) -> io::Result<Box<dyn StagedRows>> {
+        Err(io::ErrorKind::ReadOnlyFilesystem.into())
+    }
+}
