@@ -5,8 +5,10 @@
 //! are left. [`recover_lost_groups`] continues the groups of a running cluster that have lost the majority of their replicas.
 
 pub use crate::client::{recover_group, recover_lost_groups};
+#[cfg(feature = "config")]
+pub use crate::node::services::backup::BackupFolder;
 pub use crate::node::services::backup::{BackupCluster, BackupProgress, ClusterBackup, ClusterBackupError, recover_as};
 pub use crate::node::{
-    CompactError, GroupRecovery, InspectedEntity, InspectedGroup, Inspection, RecoverError, RecoverGroupError,
+    CompactError, GroupRecovery, InspectedEntity, InspectedGroup, Inspection, Recover, RecoverError, RecoverGroupError,
     RecoveredGroup, Recovery, inspect, recover,
 };

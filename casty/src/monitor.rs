@@ -3,10 +3,19 @@
 //! [`Node::monitor`](crate::cluster::Node::monitor) returns a [`Monitor`]. The crate `casty-http` serves its reports as JSON and as a web
 //! page. Their fields have the same names there. Fields that end in `_ms` are times in milliseconds since 1970, or durations.
 
+pub use crate::node::services::backup::BackupReport;
+pub use crate::node::services::monitor::calls::CallReport;
+pub use crate::node::services::monitor::charts::{Chart, ProcessReport, Sample};
 pub use crate::node::services::monitor::entities::{
-    EntityReport, LiveEntity, ReminderReport, RunningHandler, StoredField, StuckList, StuckReport,
+    EntityReport, LiveEntity, ReminderReport, RunningHandler, StoredField,
 };
 pub use crate::node::services::monitor::flows::{FlowCount, FlowList, RunReport, StepReport};
+pub use crate::node::services::monitor::stuck::{StuckCause, StuckList, StuckMessage, StuckReport};
+pub use crate::node::services::monitor::top::{BusyEntity, LargeEntity, OverloadedEntity, TopReport, TypeSize};
+#[cfg(feature = "export")]
+pub use crate::node::services::monitor::transfer::{
+    Export, ExportSummary, ImportError, ImportReport, ImportedEntity, JsonLines,
+};
 pub use crate::node::services::monitor::view::{
     ClusterReport, Disk, Event, Finding, GroupKind, GroupReport, HandlerReport, Health, Histogram, NodeDetails,
     NodeReport, NodeState, ProgramReport, ReplicaReport, ReplicaState, Status, Stop, TypeReport,

@@ -143,6 +143,32 @@ pub(crate) struct Known {
     types: BTreeMap<u32, (String, String)>,
 }
 
+/// Opens the tables of a backup of the cluster in which the entities of a type are. Fails unless they have this actor.
+#[cfg(feature = "export")]
+pub(crate) fn tables_of_backup(
+    folder: &Path,
+    entity_type: &str,
+    actor: &str,
+) -> Result<Vec<crate::entity::table::SharedState>, BoxError> {
+    use crate::entity::table::{GroupState, SharedState};
+
+    let manifest = ClusterBackup::read(folder)?;
+    if manifest.types_in_databases.iter().any(|name| name == entity_type) {
+        return Err("a database keeps them, so the backup does not have them".into());
+    }
+    let file = Arc::new(OfflineFile::open(&folder.join(crate::storage::ClusterFile::NAME))?);
+    let known = known(&file, &file.group(GroupId::META)?)?;
+    if let Some((_, other)) = known.types.values().find(|(name, other)| name == entity_type && other != actor) {
+        return Err(format!("in the backup, they have the actor `{}`", label(other)).into());
+    }
+    let mut tables = Vec::new();
+    // The groups of such a backup have no entries after their snapshots.
+    for group in file.groups()?.into_iter().filter(|group| group.is_data(known.data_groups)) {
+        tables.extend(file.table(group)?.map(|rows| SharedState::new(GroupState::new(rows))));
+    }
+    Ok(tables)
+}
+
 /// Returns the commands that the snapshot of a group lacks, with their indexes.
 pub(crate) fn commands_after_snapshot(stored: &StoredGroup) -> Vec<(u64, Bytes)> {
     let saved = stored.snapshot.as_ref().map(|snapshot| snapshot.through.index);

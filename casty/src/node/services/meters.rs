@@ -108,6 +108,7 @@ impl Meters {
             self.measure_once(&gauges);
             self.measure_concerns(&gauges);
             self.monitoring.record_history();
+            self.monitoring.record_period();
         }
     }
 

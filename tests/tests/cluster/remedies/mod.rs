@@ -1,9 +1,12 @@
 //! Each test provokes a finding of the health, follows its remedy, and ends with `ok`.
 
+mod calls;
+mod charts;
 mod machines;
 mod majority;
 mod nodes;
 mod replicas;
+mod secrets;
 mod settings;
 mod stuck;
 

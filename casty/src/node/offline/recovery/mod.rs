@@ -117,6 +117,12 @@ pub enum RecoverError {
         /// The length of the name.
         bytes: usize,
     },
+    /// No node would accept the new name of the node.
+    #[error("cannot rename the node: the name has {bytes} bytes; use 1 to {NAME_BYTES_MAX}")]
+    NodeName {
+        /// The length of the name.
+        bytes: usize,
+    },
 }
 
 /// Builds a cluster of one node in the folder `into`. Its state comes from one [backup of a cluster](crate::node::Node::backup_cluster),
@@ -135,7 +141,7 @@ pub async fn recover(
     from: impl IntoIterator<Item = PathBuf>,
     into: impl AsRef<Path>,
 ) -> Result<Recovery, RecoverError> {
-    recover_into(from.into_iter().collect(), into.as_ref().to_owned(), None).await
+    Recover::new(from, into).await
 }
 
 /// Builds a cluster like [`recover`], with another [name](crate::node::NodeConfig::cluster_name), for a copy that runs beside the original.
@@ -147,21 +153,59 @@ pub async fn recover_as(
     into: impl AsRef<Path>,
     cluster_name: impl Into<String>,
 ) -> Result<Recovery, RecoverError> {
-    recover_into(from.into_iter().collect(), into.as_ref().to_owned(), Some(cluster_name.into())).await
+    Recover::new(from, into).cluster_name(cluster_name).await
+}
+
+/// Builds a cluster like [`recover`] when you await it, and can give it new names.
+#[derive(Clone, Debug)]
+#[must_use = "nothing is recovered until it is awaited"]
+pub struct Recover {
+    from: Vec<PathBuf>,
+    into: PathBuf,
+    cluster_name: Option<String>,
+    node_id: Option<NodeId>,
+}
+
+impl Recover {
+    /// Prepares to build a cluster of one node in the folder `into`.
+    pub fn new(from: impl IntoIterator<Item = PathBuf>, into: impl AsRef<Path>) -> Self {
+        Self { from: from.into_iter().collect(), into: into.as_ref().to_owned(), cluster_name: None, node_id: None }
+    }
+
+    /// Gives the cluster another name, like [`recover_as`].
+    pub fn cluster_name(mut self, name: impl Into<String>) -> Self {
+        self.cluster_name = Some(name.into());
+        self
+    }
+
+    /// Sets the [`node_id`](crate::node::NodeConfig::node_id) of the node. Default: that of one of the old nodes.
+    pub fn node_id(mut self, id: impl Into<NodeId>) -> Self {
+        self.node_id = Some(id.into());
+        self
+    }
+}
+
+impl IntoFuture for Recover {
+    type Output = Result<Recovery, RecoverError>;
+    type IntoFuture = BoxFuture<'static, Self::Output>;
+
+    fn into_future(self) -> Self::IntoFuture {
+        recover_into(self)
+    }
 }
 
 /// Does the work of [`recover`]. This is not generic, so that it is compiled with casty.
-fn recover_into(
-    from: Vec<PathBuf>,
-    into: PathBuf,
-    name: Option<String>,
-) -> BoxFuture<'static, Result<Recovery, RecoverError>> {
+fn recover_into(plan: Recover) -> BoxFuture<'static, Result<Recovery, RecoverError>> {
     async move {
-        if let Some(bytes) = name.as_ref().map(String::len).filter(|bytes| !(1..=NAME_BYTES_MAX).contains(bytes)) {
+        let is_wrong = |bytes: &usize| !(1..=NAME_BYTES_MAX).contains(bytes);
+        if let Some(bytes) = plan.cluster_name.as_ref().map(String::len).filter(is_wrong) {
             return Err(RecoverError::Name { bytes });
         }
-        let to = into.clone();
-        let gathered = spawn_blocking(move || gather(&from, &to, name)).await.map_err(io::Error::other)??;
+        if let Some(bytes) = plan.node_id.as_ref().map(|id| id.as_str().len()).filter(is_wrong) {
+            return Err(RecoverError::NodeName { bytes });
+        }
+        let into = plan.into.clone();
+        let gathered = spawn_blocking(move || gather(plan)).await.map_err(io::Error::other)??;
         let Gathered { identity, last_incarnation, charter, level, placed, seen, mut recovery } = gathered;
         let opened = {
             let identity = identity.clone();
@@ -235,7 +279,7 @@ struct Source {
 }
 
 /// Reads all files, and copies the longest log of each group to the new folder.
-fn gather(from: &[PathBuf], into: &Path, name: Option<String>) -> Result<Gathered, RecoverError> {
+fn gather(Recover { from, into, cluster_name, node_id }: Recover) -> Result<Gathered, RecoverError> {
     let sources = from.iter().map(|path| Source::open(path)).collect::<Result<Vec<_>, _>>()?;
     let first = sources.first().ok_or(RecoverError::NoMeta)?;
     if let Some(backup) = sources.iter().find(|source| source.backup.is_some() && sources.len() > 1) {
@@ -280,8 +324,8 @@ fn gather(from: &[PathBuf], into: &Path, name: Option<String>) -> Result<Gathere
     let holds = |source: &&Source| held.get(&source.node.key).copied().unwrap_or_default();
     let primary = sources.iter().max_by_key(holds).ok_or(RecoverError::NoMeta)?;
     let Identity { node, cluster } = primary.salvage.identity().clone();
-    let identity = Identity { node, cluster: name.unwrap_or(cluster) };
-    OfflineFile::gather(into, &identity, best)?;
+    let identity = Identity { node: node_id.unwrap_or(node), cluster: cluster_name.unwrap_or(cluster) };
+    OfflineFile::gather(&into, &identity, best)?;
     let machines = machines.into_iter().map(|(name, _)| name).collect();
     let recovery = Recovery {
         node: identity.node.clone(),

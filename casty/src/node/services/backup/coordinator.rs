@@ -54,6 +54,9 @@ impl BackupCluster {
                     let folder = self.folder.display();
                     let ClusterBackup { groups, bytes, pause, .. } = &backup;
                     tracing::info!(folder = %line(&folder), groups, bytes, ?pause, "the cluster is backed up");
+                    if self.is_reported {
+                        backups.note_own(&self.folder, &backup);
+                    }
                     return Ok(backup);
                 }
                 Err(error) => return Err(error),

@@ -9,7 +9,7 @@ use std::{fmt, fs, io};
 use crate::base::stable_hash;
 use crate::codec::{decode, encode_into};
 use crate::node::RecoverError;
-use crate::storage::ClusterFile;
+use crate::storage::{ClusterFile, OfflineFile};
 
 /// The name of the file.
 pub(super) const MANIFEST: &str = "cluster.manifest";
@@ -46,6 +46,9 @@ pub struct ClusterBackup {
 }
 
 impl ClusterBackup {
+    /// The names of the files in the folder of a backup. Copy them in this order, so that a copy with the last one is complete.
+    pub const FILES: [&str; 2] = [ClusterFile::NAME, MANIFEST];
+
     /// Reads the manifest in a folder, and checks the size of the data file. This blocks, but takes no longer for a large backup.
     /// [`inspect`](crate::admin::inspect) checks all data.
     ///
@@ -54,6 +57,31 @@ impl ClusterBackup {
     /// Fails with [`RecoverError::Incomplete`] if the folder has no complete backup, for example while one is being written.
     pub fn read(folder: impl AsRef<Path>) -> Result<Self, RecoverError> {
         Self::read_in(folder.as_ref())
+    }
+
+    /// Reads the manifest like [`read`](Self::read), and checks all data of the backup in constant memory. This blocks.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the backup is incomplete or damaged.
+    pub fn verify(folder: impl AsRef<Path>) -> Result<Self, RecoverError> {
+        Self::verify_in(folder.as_ref())
+    }
+
+    fn verify_in(folder: &Path) -> Result<Self, RecoverError> {
+        let backup = Self::read_in(folder)?;
+        let file = OfflineFile::open(&folder.join(ClusterFile::NAME))?;
+        let groups = file.groups()?;
+        for group in &groups {
+            // Reading checks the sums of the snapshot and of each row.
+            file.group(*group)?;
+            file.each_row(*group, |_, _| {})?;
+        }
+        if groups.len() != backup.groups {
+            let why = format!("it has {} groups instead of {}", groups.len(), backup.groups);
+            return Err(RecoverError::Incomplete { folder: folder.to_owned(), why });
+        }
+        Ok(backup)
     }
 
     fn read_in(folder: &Path) -> Result<Self, RecoverError> {

@@ -5,6 +5,8 @@
 
 mod coordinator;
 mod error;
+#[cfg(feature = "config")]
+mod folder;
 mod leader;
 mod manifest;
 mod output;
@@ -14,20 +16,25 @@ mod tests;
 
 use std::fmt;
 use std::future::IntoFuture;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
 use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
+use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
 
 pub use self::error::ClusterBackupError;
+#[cfg(feature = "config")]
+pub use self::folder::BackupFolder;
 use self::leader::Sessions;
 pub use self::manifest::ClusterBackup;
 use self::protocol::{Answer, BackupMessage, Part};
 use super::polls::Polls;
-use crate::base::NodeKey;
+use crate::actor::stored::millis;
+use crate::base::{NodeId, NodeKey};
 use crate::codec::{DecodeError, decode, encode};
 use crate::net::Lane;
 use crate::net::wire::Kind;
@@ -50,6 +57,22 @@ pub(crate) struct Backups {
     /// The number of attempts that this process has begun.
     attempts: AtomicU64,
     sessions: Sessions,
+    /// The newest backup of which this node has heard.
+    last: Mutex<Option<BackupReport>>,
+}
+
+/// A complete backup of the cluster, and its place.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct BackupReport {
+    /// The node that has written it.
+    pub node: NodeId,
+    /// The name of its folder.
+    pub name: String,
+    /// The moment at which the cluster had this state.
+    pub time_ms: u64,
+    /// The size of its data file.
+    pub bytes: u64,
 }
 
 /// How far a [backup of the cluster](crate::cluster::Node::backup_cluster) has come. It begins again at zero if the backup has to start over.
@@ -70,16 +93,24 @@ pub struct BackupCluster {
     backups: Arc<Backups>,
     folder: PathBuf,
     on_progress: Box<dyn Fn(BackupProgress) + Send + Sync>,
+    is_reported: bool,
 }
 
 impl BackupCluster {
     pub(crate) fn new(backups: Arc<Backups>, folder: PathBuf) -> Self {
-        Self { backups, folder, on_progress: Box::new(|_| {}) }
+        Self { backups, folder, on_progress: Box::new(|_| {}), is_reported: true }
     }
 
     /// Calls `report` when the groups are known, and after each part of their state. It must not block.
     pub fn on_progress(mut self, report: impl Fn(BackupProgress) + Send + Sync + 'static) -> Self {
         self.on_progress = Box::new(report);
+        self
+    }
+
+    /// Keeps the backup out of the [reports](crate::monitor::ClusterReport::last_backup), because its folder is temporary. Call
+    /// [`Monitor::note_backup`](crate::monitor::Monitor::note_backup) when a copy is safe.
+    pub fn unreported(mut self) -> Self {
+        self.is_reported = false;
         self
     }
 }
@@ -114,7 +145,32 @@ impl Backups {
             running: tokio::sync::Mutex::default(),
             attempts: AtomicU64::new(0),
             sessions: Sessions::default(),
+            last: Mutex::default(),
         })
+    }
+
+    pub(crate) fn last(&self) -> Option<BackupReport> {
+        self.last.lock().clone()
+    }
+
+    /// Remembers a backup if it is the newest one.
+    pub(crate) fn note(&self, backup: Option<BackupReport>) {
+        let time_of = |backup: &Option<BackupReport>| backup.as_ref().map(|backup| backup.time_ms);
+        let mut last = self.last.lock();
+        if time_of(&backup) > time_of(&last) {
+            *last = backup;
+        }
+    }
+
+    /// Remembers a backup that this node has written into `folder`.
+    pub(crate) fn note_own(&self, folder: &Path, backup: &ClusterBackup) {
+        let name = folder.file_name().unwrap_or_default().to_string_lossy().into_owned();
+        self.note(Some(BackupReport {
+            node: self.core.id().clone(),
+            name,
+            time_ms: millis(backup.time),
+            bytes: backup.bytes,
+        }));
     }
 
     /// Handles a step of a backup.

@@ -5,12 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::Monitoring;
+use super::charts::ProcessReport;
 use super::program::ProgramState;
+use super::traffic::NodeCalls;
 use super::words::argument;
 use crate::base::{CollectTree, GroupId};
 use crate::entity::Build;
-use crate::net::{CertificateState, Tls};
+use crate::net::{CertificateState, Tls, WrongSecrets};
 use crate::node::NodeConfig;
+use crate::node::services::backup::BackupReport;
 
 /// The settings and conditions of a node that can cause a finding. Only nodes that can read level 2 send them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -31,6 +34,14 @@ pub(crate) struct Concerns {
     pub(crate) program: ProgramState,
     /// The entity types whose indexes are incomplete in groups that it leads.
     pub(crate) builds: BTreeMap<String, Build>,
+    pub(crate) calls: Vec<NodeCalls>,
+    /// The time that these calls cover.
+    pub(crate) calls_span_ms: u64,
+    pub(crate) process: ProcessReport,
+    /// The newest backup that it knows.
+    pub(crate) backup: Option<BackupReport>,
+    pub(crate) wrong_secrets: WrongSecrets,
+    pub(crate) accepts_second_secret: bool,
 }
 
 /// The settings of this node that findings and remedies mention.
@@ -39,6 +50,7 @@ pub(super) struct Setup {
     holds_reminders: bool,
     tls: Option<Tls>,
     has_secret: bool,
+    accepts_second_secret: bool,
 }
 
 impl Setup {
@@ -48,6 +60,7 @@ impl Setup {
             holds_reminders: config.holds_reminders,
             tls: config.tls.clone(),
             has_secret: config.secret.is_some(),
+            accepts_second_secret: config.second_secret.is_some() || config.second_client_secret.is_some(),
         }
     }
 
@@ -85,9 +98,16 @@ impl Monitoring {
             start_fault: self.start_fault.lock().clone(),
             other_cluster: self.core.links().cluster().and_then(|cluster| cluster.other_cluster()),
             machines: machines.filter(|group| self.core.host().group(*group).is_some()).collect(),
-            program: ProgramState::default(),
             builds: named_builds.collect_tree(),
+            backup: self.backups.last(),
+            wrong_secrets: self.wrong_secrets(),
+            accepts_second_secret: self.setup.accepts_second_secret,
+            ..Concerns::default()
         }
+    }
+
+    pub(super) fn wrong_secrets(&self) -> WrongSecrets {
+        self.core.links().cluster().map(|cluster| cluster.wrong_secrets()).unwrap_or_default()
     }
 
     /// Reads the files of the certificate if a check is due. Otherwise only a new link would notice that they have changed.

@@ -1,37 +1,30 @@
-//! The reports of single entities, and of stuck work.
+//! The reports of single entities.
 
 use std::fmt;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use serde::Serialize;
-use tokio::time::Instant;
 
 use super::MonitorError;
 use super::Monitoring;
 use super::flows::RunReport;
+use super::stuck::{StuckReport, is_post_to};
 use crate::actor::entity::EFFECT_BYTES_MAX;
 use crate::actor::registration::Registration;
-use crate::actor::stored::REWRITE;
 use crate::actor::stored::{FOLLOW_UP, KEYED, POST, REMINDER, millis};
+use crate::actor::stored::{PUT, REWRITE};
 use crate::actor::{Env, FromId, Registered};
-use crate::base::{EntityId, GroupId, Level, NodeId, label, line};
+use crate::base::{EntityId, GroupId, Level, NodeId, label};
 use crate::codec::fields::StateBytes;
 use crate::codec::stack;
 use crate::entity::orders::Activity;
+use crate::entity::table::Committed;
 use crate::entity::table::MapEnds;
-use crate::entity::table::{Committed, StuckCount};
-use crate::entity::{Inspector, ScanError, Stuck, StuckKind};
+use crate::entity::{Inspector, ScanError};
 use crate::state::{self, Layout, Persistent, ShowFields};
 use crate::state::{Restoring, maps_in, split_name};
-
-/// The shortest time between two counts of the stuck work.
-const COUNT_PERIOD: Duration = Duration::from_secs(10);
-
-/// A count is followed by a pause that is at least this many times as long, because it reads many rows.
-const PAUSE_FACTOR: u32 = 20;
 
 /// The committed state of an entity, and its work.
 #[derive(Clone, Debug, Serialize)]
@@ -71,6 +64,8 @@ pub struct EntityReport {
     pub flows: Vec<RunReport>,
     /// Its stuck reminders and posts, from the last count.
     pub stuck: Vec<StuckReport>,
+    /// The stuck posts of other entities to this one, from the last count.
+    pub stuck_incoming: Vec<StuckReport>,
     #[serde(skip)]
     state: Encoded,
     /// The oldest version whose programs can read the state.
@@ -130,62 +125,6 @@ pub struct ReminderReport {
     pub repeats: bool,
 }
 
-/// The stuck work of all entity types.
-#[derive(Clone, Debug, Serialize)]
-#[non_exhaustive]
-pub struct StuckList {
-    /// The stuck reminders and posts, the oldest first.
-    pub stuck: Vec<StuckReport>,
-    /// The number of all stuck reminders and posts. It is above the length of the list if a group has more than it lists.
-    pub count: usize,
-    /// Whether there may be even more than `count`.
-    pub is_cut: bool,
-    /// Why the work of some types is missing.
-    pub errors: Vec<String>,
-}
-
-/// A stuck reminder, or the first post of a stuck queue. The methods of [`Stuck`] explain the fields.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
-#[non_exhaustive]
-pub struct StuckReport {
-    /// Names it for [`retry`](super::Monitor::retry) and [`discard`](super::Monitor::discard), on any node.
-    pub key: String,
-    /// The type of its entity.
-    #[serde(rename = "type")]
-    pub entity_type: String,
-    /// The id of its entity.
-    pub id: EntityId,
-    /// `"reminder"`, `"post"` or `"flow"`.
-    pub kind: &'static str,
-    /// The name of a reminder, or of a flow's run.
-    pub name: Option<String>,
-    /// The type of a post's target.
-    pub target_type: Option<String>,
-    /// The id of a post's target.
-    pub target_id: Option<EntityId>,
-    /// The number of posts in its queue.
-    pub posts: Option<u32>,
-    /// The wire name of its message.
-    pub message: Option<String>,
-    /// When it should have been handled.
-    pub since_ms: u64,
-    /// How many attempts have failed.
-    pub failures: u32,
-    /// Why the last one has failed.
-    pub reason: String,
-}
-
-/// The result of the last listing of stuck work.
-#[derive(Default)]
-pub(super) struct LastListing {
-    stuck: Option<(Arc<[Stuck]>, StuckCount)>,
-    /// When the next count may begin, unless one is under way.
-    next: Option<Instant>,
-    is_counting: bool,
-    /// Whether an operator has changed stuck work since the last count began.
-    is_outdated: bool,
-}
-
 impl EntityReport {
     /// Creates an actor with this state as the entity's node would, and passes its persistent fields to `show`. Migrations, defaults and
     /// events apply. `on_start` does not run. This can take a while, so call it on a thread that may block.
@@ -225,32 +164,6 @@ impl EntityReport {
 
 type Rebuild<'a> = &'a mut dyn FnMut(&Bytes, &[Bytes]) -> Result<(), &'static str>;
 
-pub(super) fn key_of(stuck: &Stuck) -> String {
-    format!("{:012x}", stuck.key() >> 16)
-}
-
-pub(super) fn report_of(stuck: &Stuck) -> StuckReport {
-    let (kind, name, target_type, target_id, posts) = match stuck.kind().clone() {
-        StuckKind::Reminder { name } => ("reminder", Some(name), None, None, None),
-        StuckKind::Flow { name } => ("flow", Some(name), None, None, None),
-        StuckKind::Post { entity_type, entity, posts } => ("post", None, Some(entity_type), Some(entity), Some(posts)),
-    };
-    StuckReport {
-        key: key_of(stuck),
-        entity_type: stuck.entity_type().to_owned(),
-        id: stuck.entity().clone(),
-        kind,
-        name,
-        target_type,
-        target_id,
-        posts,
-        message: stuck.message().map(str::to_owned),
-        since_ms: millis(stuck.since()),
-        failures: stuck.failures(),
-        reason: stuck.reason().to_owned(),
-    }
-}
-
 fn live(actor: Option<&Registration>, Activity { running, waiting }: Activity) -> LiveEntity {
     let messages = actor.map_or(&[][..], |registration| registration.messages);
     let name_of = |tag| match tag {
@@ -258,13 +171,14 @@ fn live(actor: Option<&Registration>, Activity { running, waiting }: Activity) -
         POST | FOLLOW_UP => "a post",
         KEYED => "a request with a key",
         REWRITE => "the build of an index",
+        PUT => "a repair",
         _ => messages.iter().find(|message| message.tag == tag).map_or("a message", |message| message.name),
     };
     let handler = running.map(|(tag, running_ms)| RunningHandler { message: name_of(tag).to_owned(), running_ms });
     LiveEntity { handler, waiting }
 }
 
-fn unread(error: ScanError) -> MonitorError {
+pub(super) fn unread(error: ScanError) -> MonitorError {
     match error {
         ScanError::Unavailable { group, reason, .. } => {
             MonitorError::Unavailable(format!("cannot read an entity of group {group}: {reason}"))
@@ -285,8 +199,15 @@ impl Monitoring {
         entity_type: &str,
         id: EntityId,
     ) -> Result<EntityReport, MonitorError> {
-        let inspector = self.inspector(entity_type)?;
-        let stateless = || MonitorError::NotFound(format!("stored state of `{}/{}`", label(&entity_type), label(&id)));
+        let inspector = self.inspector(entity_type)?.urgent();
+        self.count_stuck();
+        let stuck = self.last_stuck();
+        let stuck_incoming: Vec<_> =
+            stuck.iter().filter(|stuck| is_post_to(stuck, entity_type, &id)).map(StuckReport::of).collect();
+        let stateless = || {
+            let posts = if stuck_incoming.is_empty() { "" } else { "; posts to it are stuck, see `casty stuck`" };
+            MonitorError::NotFound(format!("stored state of `{}/{}`{posts}", label(&entity_type), label(&id)))
+        };
         let Committed { records, bytes, state, mut reminders } =
             inspector.committed(&id).await.map_err(unread)?.ok_or_else(stateless)?;
         // A leader of an earlier release would not understand the question, and its entities have no maps.
@@ -308,8 +229,6 @@ impl Monitoring {
             })
         });
         let version = decoded.as_ref().map(|(state, _)| state.version);
-        self.count_stuck();
-        let stuck = self.last_stuck();
         let stuck = stuck.iter().filter(|stuck| (stuck.entity_type(), stuck.entity()) == (entity_type, &id));
         Ok(EntityReport {
             entity_type: entity_type.to_owned(),
@@ -331,67 +250,10 @@ impl Monitoring {
                 .map(|(name, due_ms, repeats)| ReminderReport { name, due_ms, repeats })
                 .collect(),
             flows: runs.into_iter().map(RunReport::of).collect(),
-            stuck: stuck.map(report_of).collect(),
+            stuck: stuck.map(StuckReport::of).collect(),
+            stuck_incoming,
             state: Encoded(state, Arc::new(entries), self.core.env().clone()),
             id,
         })
-    }
-
-    /// Lists the stuck work of all types, the oldest first. Also returns its number, and why types are missing.
-    pub(super) async fn list_stuck(&self) -> (Arc<[Stuck]>, StuckCount, Vec<String>) {
-        let mut stuck = Vec::new();
-        let mut count = StuckCount::default();
-        let mut errors = Vec::new();
-        let mut declared = self.entity_types.declared();
-        // Entities have no reminders or posts in a database, or at level 0.
-        declared.retain(|declaration| declaration.store.is_none() && self.core.level() > 0);
-        for declaration in declared {
-            match Inspector::new(self.core.router().clone(), &self.entity_types, declaration)
-                .stuck(self.core.level())
-                .await
-            {
-                Ok((listed, counted)) => {
-                    stuck.extend(listed);
-                    count.add(counted);
-                }
-                Err(error) => errors.push(line(&error).to_string()),
-            }
-        }
-        stuck.sort_unstable_by_key(|stuck| (stuck.since(), stuck.key()));
-        let stuck = Arc::<[Stuck]>::from(stuck);
-        self.listing.lock().stuck = errors.is_empty().then(|| (stuck.clone(), count));
-        (stuck, count, errors)
-    }
-
-    pub(super) fn last_stuck(&self) -> Arc<[Stuck]> {
-        self.listing.lock().stuck.clone().unwrap_or_default().0
-    }
-
-    /// Returns the count of the last listing, and begins the next one if it is due.
-    pub(crate) fn count_stuck(self: &Arc<Self>) -> Option<StuckCount> {
-        let mut listing = self.listing.lock();
-        let begun = Instant::now();
-        if !listing.is_counting
-            && (listing.is_outdated || listing.next.is_none_or(|next| next <= begun))
-            && !self.core.readiness().stops()
-        {
-            listing.is_counting = true;
-            listing.is_outdated = false;
-            let monitoring = self.clone();
-            self.core.tasks().spawn(async move {
-                let (.., errors) = monitoring.list_stuck().await;
-                // A count that has waited for a group in vain was no work.
-                let pause = if errors.is_empty() { PAUSE_FACTOR * begun.elapsed() } else { Duration::ZERO };
-                let mut listing = monitoring.listing.lock();
-                listing.is_counting = false;
-                listing.next = Some(Instant::now() + pause.max(COUNT_PERIOD));
-            });
-        }
-        listing.stuck.as_ref().map(|(_, count)| *count)
-    }
-
-    /// Has the next report count again.
-    pub(super) fn stuck_has_changed(&self) {
-        self.listing.lock().is_outdated = true;
     }
 }

@@ -30,6 +30,7 @@ impl Survey<'_> {
         let mut findings = Vec::new();
         findings.extend(self.lost_groups());
         findings.extend(self.unwritable_groups());
+        findings.extend(self.secrets());
         findings.extend(self.unreachable_nodes());
         findings.extend(self.unfit_nodes());
         findings.extend(self.incomplete_groups());
@@ -41,6 +42,7 @@ impl Survey<'_> {
         findings.extend(self.held_reminders());
         findings.extend(self.deploys());
         findings.extend(self.index_builds());
+        findings.extend(self.failing_calls());
         findings.extend(self.notes(stuck));
         findings.sort_by_key(|finding| Reverse(finding.status));
         findings
@@ -52,9 +54,10 @@ impl Survey<'_> {
             "Start the nodes that have stopped. If they run, check the network of this node. If their data is lost, run `{}`.",
             self.recover
         );
-        let down = self.nodes(|node| self.is_down(node));
-        let mut findings =
-            Vec::from_iter(self.finding(Status::Unknown, &down, ["is unreachable", "are unreachable"], &remedy));
+        let down = self.nodes(|node| self.is_down(node) && !self.has_other_secret(node));
+        let mut findings = self.secrets();
+        findings.extend(self.finding(Status::Unknown, &down, ["is unreachable", "are unreachable"], &remedy));
+        findings.sort_by_key(|finding| Reverse(finding.status));
         // These can be the reason why the node is cut off.
         findings.extend(self.other_cluster());
         findings.extend(self.certificates());
@@ -88,7 +91,7 @@ impl Survey<'_> {
     }
 
     fn unreachable_nodes(&self) -> Vec<Finding> {
-        let down = self.nodes(|node| self.is_down(node));
+        let down = self.nodes(|node| self.is_down(node) && !self.has_other_secret(node));
         let name = match down[..] {
             [only] => argument(self.topology.nodes()[&only].id.as_str()),
             _ => "NODE".to_owned(),
@@ -342,7 +345,7 @@ impl Survey<'_> {
         notes.into_iter().flatten().collect()
     }
 
-    fn nodes(&self, test: impl Fn(NodeKey) -> bool) -> Vec<NodeKey> {
+    pub(super) fn nodes(&self, test: impl Fn(NodeKey) -> bool) -> Vec<NodeKey> {
         self.topology.nodes().keys().copied().filter(|node| test(*node)).collect()
     }
 
@@ -350,7 +353,7 @@ impl Survey<'_> {
         self.nodes(|node| self.vitals.get(&node).is_some_and(&test))
     }
 
-    fn nodes_concerned(&self, test: impl Fn(&Concerns) -> bool) -> Vec<NodeKey> {
+    pub(super) fn nodes_concerned(&self, test: impl Fn(&Concerns) -> bool) -> Vec<NodeKey> {
         self.nodes(|node| self.concerns(node).is_some_and(&test))
     }
 
@@ -359,7 +362,13 @@ impl Survey<'_> {
     }
 
     /// Returns a finding about nodes, if there are any. The verb has a form for one node, and one for several.
-    fn finding(&self, status: Status, nodes: &[NodeKey], [one, many]: [&str; 2], remedy: &str) -> Option<Finding> {
+    pub(super) fn finding(
+        &self,
+        status: Status,
+        nodes: &[NodeKey],
+        [one, many]: [&str; 2],
+        remedy: &str,
+    ) -> Option<Finding> {
         let text = format!("{} {}.", self.names(nodes.iter().copied(), "and"), form(nodes.len(), one, many));
         (!nodes.is_empty()).then(|| Finding { status, text, remedy: remedy.to_owned() })
     }

@@ -1,8 +1,10 @@
 //! Shows a cluster to its operators.
 //!
-//! [`report`] asks the nodes with a [`query`], [`survey`] derives the state of each group, and [`health`] judges by the [`findings`]. Nothing is sent while
-//! nobody asks.
+//! [`report`] asks the nodes with a [`query`], [`survey`] derives the state of each group, and [`health`] judges by the [`findings`]. While nobody
+//! asks, the nodes send only the samples of the [`charts`].
 
+pub(crate) mod calls;
+pub(crate) mod charts;
 mod concerns;
 mod deploys;
 pub(crate) mod entities;
@@ -10,16 +12,24 @@ mod findings;
 pub(crate) mod flows;
 mod health;
 mod history;
+mod process;
 mod program;
 pub(crate) mod query;
+mod recount;
 mod removal;
 mod report;
+mod secrets;
+pub(crate) mod stuck;
 mod survey;
+pub(crate) mod top;
+mod traffic;
+#[cfg(feature = "export")]
+pub(crate) mod transfer;
 pub(crate) mod view;
 mod words;
 
 use std::fmt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, SystemTime};
@@ -30,18 +40,21 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use self::charts::Charts;
 use self::concerns::Setup;
-use self::entities::{EntityReport, LastListing, StuckList, key_of, report_of};
+use self::entities::EntityReport;
 use self::flows::FlowList;
 use self::history::History;
 use self::program::Counts;
 use self::query::{Answer, Question};
+use self::stuck::LastListing;
+use self::top::Census;
+use self::traffic::Traffic;
 use self::view::{ClusterReport, Health, Status, Stop};
-use super::backup::{BackupCluster, Backups};
+use super::backup::{BackupCluster, Backups, ClusterBackup};
 use crate::actor::stored::millis;
 use crate::base::{EntityId, NodeId, label, line};
-use crate::entity::table::StuckCount;
-use crate::entity::{EntityTypes, Ids, ScanError, Stuck};
+use crate::entity::{EntityTypes, Ids, ScanError};
 use crate::node::NodeConfig;
 use crate::node::cluster::leave::has_replacement;
 use crate::node::cluster::placement::Reconciler;
@@ -75,6 +88,9 @@ pub(crate) struct Monitoring {
     history: Mutex<History>,
     listing: Mutex<LastListing>,
     counts: Counts,
+    traffic: Mutex<Traffic>,
+    charts: Mutex<Charts>,
+    census: watch::Sender<Census>,
     /// Its receivers wait for a request to leave.
     leave: watch::Sender<()>,
     started_ms: OnceLock<u64>,
@@ -147,6 +163,9 @@ impl Monitoring {
             history: Mutex::default(),
             listing: Mutex::default(),
             counts: Counts::default(),
+            traffic: Mutex::default(),
+            charts: Mutex::default(),
+            census: watch::Sender::default(),
             leave: watch::Sender::default(),
             started_ms: OnceLock::new(),
             will_stop: AtomicBool::new(false),
@@ -271,41 +290,9 @@ impl Monitor {
         async move { self.admitted()?.entity_report(entity_type, EntityId::from(id)).await }.boxed()
     }
 
-    /// Lists the stuck reminders and posts of all entity types, like [`Entities::stuck`](crate::cluster::Entities::stuck).
-    pub fn stuck(&self) -> BoxFuture<'_, Result<StuckList, MonitorError>> {
-        async move {
-            let (stuck, StuckCount { count, is_cut }, errors) = self.admitted()?.list_stuck().await;
-            Ok(StuckList { stuck: stuck.iter().map(report_of).collect(), count, is_cut, errors })
-        }
-        .boxed()
-    }
-
     /// Counts the runs of all flows by their open step. It reads every reminder of the cluster, so it is no report to poll.
     pub fn flows(&self) -> BoxFuture<'_, Result<FlowList, MonitorError>> {
         async move { Ok(self.admitted()?.list_flows().await) }.boxed()
-    }
-
-    /// Has the stuck work with this [key](entities::StuckReport::key) tried again now, like [`Stuck::retry`].
-    pub fn retry<'a>(&'a self, key: &'a str) -> BoxFuture<'a, Result<(), MonitorError>> {
-        self.repair(key, false).boxed()
-    }
-
-    /// Removes the stuck work with this [key](entities::StuckReport::key) for good, like [`Stuck::discard`].
-    pub fn discard<'a>(&'a self, key: &'a str) -> BoxFuture<'a, Result<(), MonitorError>> {
-        self.repair(key, true).boxed()
-    }
-
-    async fn repair(&self, key: &str, discards: bool) -> Result<(), MonitorError> {
-        let monitoring = self.admitted()?;
-        let (listed, _, errors) = monitoring.list_stuck().await;
-        let Some(stuck) = listed.iter().find(|stuck: &&Stuck| key_of(stuck) == key) else {
-            let gone =
-                || MonitorError::NotFound(format!("stuck work with the key `{}`; it may have succeeded", label(&key)));
-            return Err(errors.into_iter().next().map_or_else(gone, MonitorError::Unavailable));
-        };
-        let repaired = if discards { stuck.discard().await } else { stuck.retry().await };
-        monitoring.stuck_has_changed();
-        repaired.map_err(|error| MonitorError::Unavailable(format!("cannot change the stuck work: {}", line(&error))))
     }
 
     /// Asks the program of a node to [leave](crate::cluster::Node::leave) the cluster, and returns when it has agreed. Only a program that waits in
@@ -356,6 +343,13 @@ impl Monitor {
     /// Returns the builder of [`Node::backup_cluster`](crate::cluster::Node::backup_cluster).
     pub fn backup_cluster(&self, folder: impl Into<PathBuf>) -> Result<BackupCluster, MonitorError> {
         Ok(BackupCluster::new(self.admitted()?.backups.clone(), folder.into()))
+    }
+
+    /// Tells the reports of all nodes about a backup that this node has written into `folder`, for example before its last start.
+    pub fn note_backup(&self, folder: &Path, backup: &ClusterBackup) {
+        if let Some(monitoring) = self.monitoring.upgrade() {
+            monitoring.backups.note_own(folder, backup);
+        }
     }
 
     /// Returns the node if it belongs to a cluster.

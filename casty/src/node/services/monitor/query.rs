@@ -9,35 +9,56 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::Monitoring;
+use super::charts::Sample;
 use super::concerns::Concerns;
+use super::traffic::Ranks;
 use super::view::{Disk, Event, HandlerReport, Histogram, NodeDetails, TypeReport};
 use crate::actor::stored::millis;
-use crate::base::{GroupId, NodeKey, Tally, label};
+use crate::base::{GroupId, NodeId, NodeKey, Tally, label};
 use crate::net::Lane;
 use crate::net::wire::Kind;
 use crate::node::peers::Capability;
+use crate::node::services::backup::BackupReport;
 use crate::raft::Group;
 
 /// The most entity types, and the most handlers, in the answer of a node. These are the busiest ones.
 const REPORTED_MAX: usize = 512;
 
 /// How long a report waits for the figures of a node.
-const VITALS_MAX: Duration = Duration::from_millis(500);
+pub(super) const VITALS_MAX: Duration = Duration::from_millis(500);
 
 /// The content of a frame of the kind [`Kind::QUERY`].
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Query {
-    Ask { id: u64, question: Question },
-    Answer { id: u64, answer: Answer },
+    Ask {
+        id: u64,
+        question: Question,
+    },
+    Answer {
+        id: u64,
+        answer: Answer,
+    },
+    /// The sender's last period, and the newest backup that it knows. Level 2.
+    News {
+        sample: Sample,
+        backup: Option<BackupReport>,
+    },
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Question {
     Vitals,
     /// Asks the program of the node to leave the cluster.
     Leave,
     /// Asks for the vitals and the concerns. Level 2.
     Concerns,
+    /// Level 2.
+    Ranks,
+    /// Asks for the samples of one node, or of the cluster. Level 2.
+    Chart {
+        node: Option<NodeId>,
+        after_ms: u64,
+    },
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -46,6 +67,11 @@ pub(crate) enum Answer {
     /// Whether the program obeys.
     Leaves(bool),
     Concerns(Box<Vitals>, Box<Concerns>),
+    Ranks {
+        ranks: Ranks,
+        span_ms: u64,
+    },
+    Chart(Vec<Sample>),
 }
 
 /// All that a node says about itself.
@@ -112,8 +138,11 @@ impl Monitoring {
         let question = if has_concerns { Question::Concerns } else { Question::Vitals };
         match self.query(node, question, VITALS_MAX).await? {
             Answer::Vitals(vitals) => Some(*vitals),
-            Answer::Concerns(vitals, concerns) => Some(Vitals { concerns: Some(*concerns), ..*vitals }),
-            Answer::Leaves(_) => None,
+            Answer::Concerns(vitals, concerns) => {
+                self.backups.note(concerns.backup.clone());
+                Some(Vitals { concerns: Some(*concerns), ..*vitals })
+            }
+            Answer::Leaves(_) | Answer::Ranks { .. } | Answer::Chart(_) => None,
         }
     }
 
@@ -123,10 +152,16 @@ impl Monitoring {
                 _ = self.send_query(from, &Query::Answer { id, answer: self.answer(question) })
             }
             Query::Answer { id, answer } => self.core.calls().answered(from, id, answer),
+            Query::News { sample, backup } => {
+                self.backups.note(backup);
+                if let Some(node) = self.core.name_of(from) {
+                    self.charts.lock().add(node, sample, millis(self.core.env().now()));
+                }
+            }
         }
     }
 
-    fn send_query(&self, to: NodeKey, query: &Query) -> bool {
+    pub(super) fn send_query(&self, to: NodeKey, query: &Query) -> bool {
         let encoded = crate::codec::encode(query).unwrap_or_default();
         self.core.links().send(to, Lane::Bulk, Kind::QUERY, &mut |out| out.extend_from_slice(&encoded))
     }
@@ -135,8 +170,20 @@ impl Monitoring {
         match question {
             Question::Vitals => Answer::Vitals(Box::new(self.vitals())),
             Question::Concerns => {
-                let concerns = Concerns { program: self.program(), ..self.concerns() };
+                let mut concerns = Concerns { program: self.program(), ..self.concerns() };
+                concerns.process = self.charts.lock().process.clone();
+                let traffic = self.traffic.lock();
+                concerns.calls = traffic.calls();
+                concerns.calls_span_ms = traffic.span_ms();
+                drop(traffic);
                 Answer::Concerns(Box::new(self.vitals()), Box::new(concerns))
+            }
+            Question::Ranks => {
+                let traffic = self.traffic.lock();
+                Answer::Ranks { ranks: traffic.ranks(), span_ms: traffic.span_ms() }
+            }
+            Question::Chart { node, after_ms } => {
+                Answer::Chart(self.charts.lock().samples(node.as_ref(), after_ms, millis(self.core.env().now())))
             }
             Question::Leave => {
                 let obeys = self.core.readiness().is_leaving() || self.leave.send(()).is_ok();
@@ -262,7 +309,13 @@ pub(crate) fn samples() -> Vec<Query> {
         dead_letters: vec![Event { time_ms: 7, status: super::view::Status::Degraded, text: "why".to_owned() }],
         ..Vitals::default()
     };
-    let asks = [Question::Vitals, Question::Leave, Question::Concerns].map(|question| Query::Ask { id: 1, question });
+    let chart = Question::Chart { node: Some("a".into()), after_ms: 300 };
+    let questions = [Question::Vitals, Question::Leave, Question::Concerns, Question::Ranks, chart];
+    let asks = questions.map(|question| Query::Ask { id: 1, question });
+    let sample = Sample { time_ms: 300, nodes: 1, calls: 2, call_p99_us: Some(300), ..Sample::default() };
+    let backup = Some(BackupReport { node: "a".into(), name: "monday".to_owned(), time_ms: 300, bytes: 1 });
+    let ranks = Ranks { delivered: vec![((7, "alice".into()), 300)], ..Ranks::default() };
+    let count = crate::entity::CallCount { times: vec![0, 300], failures: [1, 0, 0, 0, 0, 2] };
     let concerns = Concerns {
         expected_size: 3,
         holds_reminders: true,
@@ -276,10 +329,18 @@ pub(crate) fn samples() -> Vec<Query> {
             counts: [((GroupId(3), 7), [(2, 300)].into())].into(),
         },
         builds: [("order".to_owned(), crate::entity::Build { done: 300, obstacle: None, has_failed: true })].into(),
+        calls: vec![super::traffic::NodeCalls { count, ..Default::default() }],
+        backup: backup.clone(),
+        wrong_secrets: crate::net::WrongSecrets { dialled: vec!["a:1".to_owned()], accepted: vec!["b".to_owned()] },
         ..Concerns::default()
     };
-    let answers =
-        [Answer::Vitals(Box::new(vitals)), Answer::Leaves(true), Answer::Concerns(Box::default(), Box::new(concerns))];
+    let answers = [
+        Answer::Vitals(Box::new(vitals)),
+        Answer::Leaves(true),
+        Answer::Concerns(Box::default(), Box::new(concerns)),
+        Answer::Ranks { ranks, span_ms: 300 },
+        Answer::Chart(vec![sample.clone()]),
+    ];
     let answers = answers.map(|answer| Query::Answer { id: 1, answer });
-    asks.into_iter().chain(answers).collect()
+    asks.into_iter().chain(answers).chain([Query::News { sample, backup }]).collect()
 }

@@ -9,6 +9,7 @@ use futures_util::future::join_all;
 use super::Monitoring;
 use super::history::{EVENTS_MAX, History};
 use super::query::Vitals;
+use super::secrets::refused_by;
 use super::survey::Survey;
 use super::view::{ClusterReport, Finding, HandlerReport, Health, NodeReport, NodeState, Status, Stop, TypeReport};
 use crate::actor::stored::{StoredMessage, millis};
@@ -29,6 +30,8 @@ impl ClusterReport {
             groups: Vec::new(),
             types: Vec::new(),
             handlers: Vec::new(),
+            calls: Vec::new(),
+            last_backup: None,
             stuck: None,
             stuck_is_cut: false,
             events: Vec::new(),
@@ -63,6 +66,8 @@ impl Monitoring {
         report.groups.sort_unstable_by_key(|group| group.id);
         let declared = self.entity_types.declared().into_iter().map(|declaration| declaration.name);
         report.types = types(declared, &survey.vitals);
+        report.calls = survey.calls();
+        report.last_backup = self.backups.last();
         report.handlers = handlers(survey.vitals);
         report.stuck = stuck.map(|stuck| stuck.count);
         report.stuck_is_cut = stuck.is_some_and(|stuck| stuck.is_cut);
@@ -95,7 +100,9 @@ impl Monitoring {
             leave_warning: None,
             program: None,
             details: Some(details),
+            process: None,
         });
+        report.health.findings.extend(refused_by(&self.wrong_secrets().dialled, Status::Unknown));
         report.health.findings.extend(self.stalled_cluster().await);
         report
     }
@@ -135,6 +142,10 @@ impl Monitoring {
                 survey.recover = self.recover_command(&member.addr);
             }
         }
+        let history = self.history.lock();
+        let address = |node: &NodeKey| Some((*node, history.node(*node)?.member.as_ref()?.addr.clone()));
+        survey.addresses = topology.nodes().keys().filter_map(address).collect_tree();
+        drop(history);
         survey.set_versions(self.entity_types.with_versions(), self.reconciler.unfit());
         let stuck = self.last_stuck();
         survey.missing_handler =
@@ -173,6 +184,7 @@ impl Monitoring {
             leave_warning: lost_redundancy(survey.topology, node),
             program: None,
             details: survey.vitals.get(&node).map(|vitals| vitals.details.clone()),
+            process: survey.concerns(node).map(|concerns| concerns.process.clone()).filter(|it| it.cores > 0),
         }
     }
 }

@@ -27,6 +27,8 @@ pub(super) struct Survey<'a> {
     pub(super) unused: Vec<Standing>,
     /// The nodes of the cluster that run again without their data, and wait to be admitted.
     pub(super) returned: BTreeSet<NodeKey>,
+    /// The last known address of each node.
+    pub(super) addresses: BTreeMap<NodeKey, String>,
     /// The entity types with several versions.
     pub(super) versions: Vec<Versions>,
     /// The nodes that have said that they should not lead.
@@ -171,6 +173,7 @@ impl<'a> Survey<'a> {
             groups,
             unused,
             returned: BTreeSet::new(),
+            addresses: BTreeMap::new(),
             versions: Vec::new(),
             unfit: BTreeSet::new(),
             newer: Vec::new(),

@@ -4,7 +4,10 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use super::calls::CallReport;
+use super::charts::ProcessReport;
 use crate::base::{GroupId, NodeId};
+use crate::node::services::backup::BackupReport;
 
 /// A cluster, as one of its nodes sees it.
 #[derive(Clone, Debug, Serialize)]
@@ -26,6 +29,10 @@ pub struct ClusterReport {
     pub types: Vec<TypeReport>,
     /// The handlers of entities. The figures are sums over the nodes with [details](NodeReport::details).
     pub handlers: Vec<HandlerReport>,
+    /// The calls of the last minute, by type and message.
+    pub calls: Vec<CallReport>,
+    /// The newest complete backup that any node has written.
+    pub last_backup: Option<BackupReport>,
     /// The number of stuck reminders and queues of posts. It is counted in the background, so it is `None` at first, and while a
     /// group does not answer.
     pub stuck: Option<usize>,
@@ -110,6 +117,8 @@ pub struct NodeReport {
     pub program: Option<ProgramReport>,
     /// Its own figures. `None` if it is unreachable, runs casty 0.1.0, or has not answered in time.
     pub details: Option<NodeDetails>,
+    /// Its process. `None` like its [program](Self::program), and in its first seconds.
+    pub process: Option<ProcessReport>,
 }
 
 /// The program of a node.

@@ -1,0 +1,192 @@
+//! The calls of the last minute on one node: how many have failed, how long they took, and which entities got them.
+
+use std::borrow::Cow;
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
+
+use super::Monitoring;
+use crate::base::meters::{Counter, describe_counter};
+use crate::base::{EntityId, label};
+use crate::entity::ranking::{Ranked, Ranking};
+use crate::entity::{CallCount, FailureKind};
+
+const CALLS: &str = "casty_calls_total";
+
+/// How often a node takes its counts.
+pub(super) const PERIOD: Duration = Duration::from_secs(5);
+
+/// The number of periods that a node keeps.
+const PERIODS: usize = 12;
+
+/// The number of periods in each of the [latest spans](NodeCalls::latest).
+const SPAN_PERIODS: usize = 2;
+
+/// The most messages in the answer of a node. These have the most failures, and then the most calls.
+const REPORTED_CALLS_MAX: usize = 512;
+
+/// The log names an entity after this many of its calls have timed out or found no room in one period.
+const LOGGED_FAILURES_MIN: u64 = 10;
+
+/// The log names one such entity in this time at most.
+const LOG_PERIOD: Duration = Duration::from_secs(30);
+
+/// The periods of the last minute, the newest first.
+#[derive(Default)]
+pub(super) struct Traffic {
+    periods: VecDeque<Period>,
+    logged_at: Option<Instant>,
+}
+
+struct Period {
+    length: Duration,
+    /// By the names of the type and of the message.
+    calls: BTreeMap<(String, &'static str), CallCount>,
+    ranks: Ranks,
+}
+
+/// The first entities by three figures.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Ranks {
+    /// The requests that the entities on this node have got.
+    pub(super) delivered: Vec<Ranked>,
+    /// The most requests that have waited for them at one time.
+    pub(super) waiting: Vec<Ranked>,
+    /// The calls of this node that have timed out or found no room.
+    pub(super) failed: Vec<Ranked>,
+}
+
+/// The calls of one node with one message to one type, in the last minute.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct NodeCalls {
+    pub(super) entity_type: String,
+    pub(super) message: String,
+    pub(super) count: CallCount,
+    /// All calls and the failed ones, in each of the last three spans of ten seconds.
+    pub(super) latest: [(u64, u64); 3],
+}
+
+impl Ranks {
+    /// Merges the ranks of several periods or nodes.
+    pub(super) fn merged<'a>(all: impl Iterator<Item = &'a Self>) -> Self {
+        let mut delivered = Ranking::default();
+        let mut waiting = Ranking::default();
+        let mut failed = Ranking::default();
+        for ranks in all {
+            for ((entity_type, id), requests) in &ranks.delivered {
+                delivered.add(*entity_type, id, *requests);
+            }
+            for ((entity_type, id), requests) in &ranks.waiting {
+                waiting.raise(*entity_type, id, *requests);
+            }
+            for ((entity_type, id), calls) in &ranks.failed {
+                failed.add(*entity_type, id, *calls);
+            }
+        }
+        Self { delivered: delivered.top(), waiting: waiting.top(), failed: failed.top() }
+    }
+}
+
+impl Traffic {
+    /// Returns the time that the periods cover, in milliseconds.
+    pub(super) fn span_ms(&self) -> u64 {
+        self.periods.iter().map(|period| period.length.as_millis() as u64).sum()
+    }
+
+    pub(super) fn ranks(&self) -> Ranks {
+        Ranks::merged(self.periods.iter().map(|period| &period.ranks))
+    }
+
+    pub(super) fn calls(&self) -> Vec<NodeCalls> {
+        let mut sums = BTreeMap::<_, NodeCalls>::new();
+        for (age, period) in self.periods.iter().enumerate() {
+            for (key, count) in &period.calls {
+                let sum = sums.entry(key).or_default();
+                sum.count.add(count);
+                if let Some((calls, failed)) = sum.latest.get_mut(age / SPAN_PERIODS) {
+                    *calls += count.calls();
+                    *failed += count.failed();
+                }
+            }
+        }
+        let named = |((entity_type, message), sum): (&(String, &str), NodeCalls)| NodeCalls {
+            entity_type: entity_type.clone(),
+            message: (*message).to_owned(),
+            ..sum
+        };
+        let mut calls: Vec<_> = sums.into_iter().map(named).collect();
+        calls.sort_by_key(|it| std::cmp::Reverse((it.count.failed(), it.count.calls())));
+        calls.truncate(REPORTED_CALLS_MAX);
+        calls
+    }
+}
+
+impl Monitoring {
+    /// Ends a period of this length. Returns the sum of its calls.
+    pub(super) fn end_period(&self, length: Duration) -> CallCount {
+        let taken = self.core.router().take_calls();
+        let mut calls = BTreeMap::<_, CallCount>::new();
+        let mut sum = CallCount::default();
+        for ((entity_type, message), count) in taken.counts {
+            sum.add(&count);
+            if let Some(names) = self.names_of(entity_type, message) {
+                self.export_calls(&names, &count);
+                calls.entry(names).or_default().add(&count);
+            }
+        }
+        let loads = self.entity_types.all_meters().into_iter().map(|meters| meters.take_load());
+        let mut parts: Vec<_> = loads
+            .map(|load| Ranks { delivered: load.delivered.top(), waiting: load.waiting.top(), failed: Vec::new() })
+            .collect();
+        parts.push(Ranks { failed: taken.overloaded.top(), ..Ranks::default() });
+        let ranks = Ranks::merged(parts.iter());
+        if let Some(((entity_type, id), failed)) = ranks.failed.first() {
+            self.log_overload(*entity_type, id, *failed);
+        }
+        let mut traffic = self.traffic.lock();
+        traffic.periods.truncate(PERIODS - 1);
+        traffic.periods.push_front(Period { length, calls, ranks });
+        sum
+    }
+
+    /// Returns the names of an entity type and of one of its messages. The versions of a message share their name.
+    fn names_of(&self, entity_type: u32, message: u32) -> Option<(String, &'static str)> {
+        let declaration = self.entity_types.named(&self.entity_types.name(entity_type)?)?;
+        let messages = self.entity_types.actor(&declaration.actor).map_or(&[][..], |actor| actor.messages);
+        let message = messages.iter().find(|it| it.tag == message).map_or("a message", |it| it.name);
+        Some((declaration.name, message))
+    }
+
+    fn export_calls(&self, (entity_type, message): &(String, &'static str), count: &CallCount) {
+        describe_counter(CALLS, "Calls of this node to entities, by the outcome that their callers have seen.");
+        let answered = ("answered", count.calls() - count.failed());
+        for (outcome, calls) in FailureKind::NAMES.into_iter().zip(count.failures).chain([answered]) {
+            let labels = [
+                ("system", Cow::from(self.core.system().name().to_owned())),
+                ("type", entity_type.clone().into()),
+                ("message", (*message).into()),
+                ("outcome", outcome.into()),
+            ];
+            // A series that begins at zero has a rate at its first failure.
+            Counter::new(CALLS, &labels).increment(calls);
+        }
+    }
+
+    fn log_overload(&self, entity_type: u32, id: &EntityId, calls: u64) {
+        let mut traffic = self.traffic.lock();
+        if calls < LOGGED_FAILURES_MIN || traffic.logged_at.is_some_and(|at| at.elapsed() < LOG_PERIOD) {
+            return;
+        }
+        traffic.logged_at = Some(Instant::now());
+        drop(traffic);
+        let entity_type = self.entity_types.name(entity_type).unwrap_or_default();
+        tracing::warn!(
+            entity_type = %label(&entity_type),
+            entity = %label(id),
+            calls,
+            "calls to an entity have timed out or found no room; `casty top` lists the overloaded entities"
+        );
+    }
+}

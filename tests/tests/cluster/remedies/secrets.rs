@@ -1,0 +1,87 @@
+//! The secret changes while the cluster serves.
+
+use std::time::Duration;
+
+use casty::cluster::{Client, ClientConfig};
+use casty::monitor::Status;
+use casty::prelude::*;
+use casty_tests::cluster::{Cluster, insecure, node, ready};
+use casty_tests::fault::PORT;
+use casty_tests::health::{all_is_well, finding, health_with};
+
+use super::calls::Page;
+use super::patient;
+
+const OLD: &str = "the secret that has leaked";
+const NEW: &str = "the secret that nobody knows";
+
+/// Stops a node, and starts it with other settings at the same address.
+async fn restart(
+    cluster: &mut Cluster,
+    place: usize,
+    number: usize,
+    settings: impl Fn(NodeConfig) -> NodeConfig,
+) -> usize {
+    cluster.take(place).shutdown().await;
+    let config =
+        insecure(&format!("node-{number}:{PORT}")).node_id(format!("node-{number}")).expected_size(3).groups(3);
+    let config = config.net(cluster.network.of(number - 1)).seeds(cluster.live().map(|(_, node)| node.address()));
+    cluster.add(node(settings(patient(config))).await)
+}
+
+async fn connects(cluster: &Cluster, secret: &str) -> bool {
+    let config = ClientConfig::new(cluster.live().map(|(_, node)| node.address())).net(cluster.network.of(9));
+    Client::connect(config.tls(Tls::insecure()).secret(secret)).await.is_ok()
+}
+
+#[tokio::test(start_paused = true)]
+async fn three_rounds_of_restarts_change_the_secret_and_lose_no_write() {
+    let mut cluster = Cluster::start_paused(3, |config| patient(config).secret(OLD)).await;
+    let mut places = [0, 1, 2];
+    let mut likes = 0;
+    for (secret, second) in [(OLD, Some(NEW)), (NEW, Some(OLD)), (NEW, None)] {
+        for number in 1..=3 {
+            let settings =
+                |config: NodeConfig| second.into_iter().fold(config.secret(secret), NodeConfig::second_secret);
+            places[number - 1] = restart(&mut cluster, places[number - 1], number, settings).await;
+            let node = cluster.node(places[number - 1]);
+            ready(node).await;
+            let pages = node.entities::<Page>("page").start().await.unwrap();
+            health_with(node, |health| health.status == Status::Ok).await;
+            likes += 1;
+            assert_eq!(pages.entity("ann").like(0).await, Ok(likes));
+        }
+        if second.is_some() {
+            finding(cluster.node(places[0]), Status::Ok, "accept a second secret").await;
+        }
+        assert_eq!([connects(&cluster, OLD).await, connects(&cluster, NEW).await], [second.is_some(), true]);
+    }
+    finding(cluster.node(places[0]), Status::Ok, "have a wrong secret").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_with_a_wrong_secret_is_reported_as_that_on_both_sides() {
+    let mut cluster = Cluster::start_paused(3, |config| patient(config).secret(OLD)).await;
+    all_is_well(cluster.node(0)).await;
+    cluster.crash(2);
+    let config =
+        insecure(&format!("node-3:{PORT}")).node_id("node-3").expected_size(3).groups(3).net(cluster.network.of(2));
+    let wrong = cluster.add(node(config.seeds([format!("node-1:{PORT}")]).secret(NEW)).await);
+    // The report has to stay right when the first attempts are long past.
+    tokio::time::sleep(Duration::from_secs(120)).await;
+    finding(cluster.node(0), Status::Degraded, "node-3 has another secret").await;
+    assert!(cluster.node(0).monitor().cluster().await.health.headline.starts_with("node-3 has another secret."));
+    finding(cluster.node(wrong), Status::Unknown, "refuses the secret of this node").await;
+
+    let right = restart(&mut cluster, wrong, 3, |config| config.secret(OLD)).await;
+    all_is_well(cluster.node(right)).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn clients_change_their_secret_while_the_nodes_accept_both() {
+    let nodes = "the secret of the nodes";
+    let cluster =
+        Cluster::start_paused(1, |config| config.secret(nodes).client_secret(OLD).second_client_secret(NEW)).await;
+    assert!(connects(&cluster, OLD).await && connects(&cluster, NEW).await);
+    assert!(!connects(&cluster, "the secret of another cluster").await);
+}
