@@ -1,0 +1,110 @@
+//! Exports and imports entities as JSON lines.
+//!
+//! An entity has one line with its fields, and then one line for each entry of its maps. So no line grows with a map, and each can be
+//! applied by itself.
+
+mod export;
+mod import;
+mod read;
+mod sources;
+mod values;
+mod write;
+
+use std::collections::BTreeSet;
+use std::fmt;
+
+pub use self::export::{Export, ExportSummary};
+pub use self::import::{ImportError, ImportReport, ImportedEntity};
+use super::{MonitorError, Monitoring};
+use crate::actor::{FromId, Registered};
+use crate::base::{Level, label};
+use crate::entity::Inspector;
+use crate::state::{Layout, Persistent, split_name};
+
+/// Writes and reads the entities of one type as JSON lines, for [`Monitor::export`](super::Monitor::export) and
+/// [`Monitor::import`](super::Monitor::import).
+///
+/// ```text
+/// {"type":"account","id":"ann","version":1,"fields":{"cents":70},"maps":{"lines":{"highest":1}},"hidden":{"pin":null}}
+/// {"type":"account","id":"ann","map":"lines","key":0,"value":100}
+/// {"type":"account","id":"ann","map":"lines","key":1,"value":-30}
+/// ```
+///
+/// Values have the JSON of serde. One that this would not give back exactly, such as NaN, is written as `{"$bytes":"…"}`, with its stored
+/// bytes in hexadecimal. `hidden` has the fields that are hidden, or have [hidden](crate::state::hidden) parts. An import keeps their
+/// stored values. The lines have no reminders, posts, runs of flows or keys of requests.
+#[derive(Clone)]
+pub struct JsonLines {
+    entity_type: String,
+    actor: &'static str,
+    layout: &'static Layout,
+    /// The fields that an export has.
+    shown: BTreeSet<&'static str>,
+    has_hidden_parts: bool,
+    write: write::WriteEntity,
+    read: read::ReadLine,
+}
+
+impl JsonLines {
+    /// Describes the entity type or the singleton with this name, whose actor is `A`. An export has all fields, without their hidden parts.
+    pub fn of<A: Registered + Persistent + FromId>(entity_type: impl Into<String>) -> Self {
+        Self {
+            entity_type: entity_type.into(),
+            actor: A::NAME,
+            layout: A::LAYOUT,
+            shown: names(A::LAYOUT).collect(),
+            has_hidden_parts: false,
+            write: write::entity::<A>,
+            read: read::line::<A>,
+        }
+    }
+
+    /// Hides the fields for which `is_shown` returns `false`.
+    pub fn only(mut self, is_shown: impl Fn(&str) -> bool) -> Self {
+        self.shown.retain(|name| is_shown(name));
+        self
+    }
+
+    /// Lets an export have all fields, with their hidden parts.
+    pub fn with_hidden(mut self) -> Self {
+        self.shown = names(self.layout).collect();
+        self.has_hidden_parts = true;
+        self
+    }
+
+    /// Returns the name of the entity type.
+    pub fn entity_type(&self) -> &str {
+        &self.entity_type
+    }
+}
+
+impl fmt::Debug for JsonLines {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("JsonLines").field("entity_type", &self.entity_type).finish_non_exhaustive()
+    }
+}
+
+/// Iterates over the names of the fields and maps, as the program has them.
+fn names(layout: &'static Layout) -> impl Iterator<Item = &'static str> {
+    layout.fields.iter().map(|field| split_name(field.name).0)
+}
+
+impl Monitoring {
+    /// Returns the inspector of a type, if the cluster runs it with the actor of `lines`.
+    fn inspector_for(&self, lines: &JsonLines) -> Result<Inspector, MonitorError> {
+        let inspector = self.inspector(&lines.entity_type)?;
+        if inspector.declaration.actor != lines.actor {
+            let name = label(&lines.entity_type);
+            return Err(MonitorError::Refused(format!("cannot use `{name}`: its entities have another actor")));
+        }
+        Ok(inspector)
+    }
+
+    fn check_level(&self) -> Result<(), MonitorError> {
+        if self.core.level() < Level::OPERATOR {
+            let why = "cannot change entities before the cluster has the level of casty 0.1.2; upgrade all nodes";
+            return Err(MonitorError::Refused(why.to_owned()));
+        }
+        Ok(())
+    }
+}

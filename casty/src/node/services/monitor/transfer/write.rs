@@ -1,0 +1,187 @@
+//! Writes the lines of one entity.
+
+use std::io::{self, Write};
+
+use bytes::Bytes;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::JsonLines;
+use super::values::{self, Json};
+use crate::actor::FromId;
+use crate::base::EntityId;
+use crate::state::map::Map;
+use crate::state::visit::VisitFields;
+use crate::state::{self, Persistent, SortKey};
+
+/// Why the lines of an entity are missing or incomplete. No error has a value of the state.
+pub(super) enum Unwritten {
+    Entity(String),
+    Output(io::Error),
+}
+
+/// The state of an entity, and the events after it.
+pub(super) type Encoded = (Bytes, Vec<Bytes>);
+
+/// Writes an entity, and returns the number of its entries.
+pub(super) type WriteEntity = fn(&JsonLines, &EntityId, &Encoded, &mut dyn Write) -> Result<u64, Unwritten>;
+
+pub(super) fn entity<A: Persistent + FromId>(
+    lines: &JsonLines,
+    id: &EntityId,
+    (state, events): &Encoded,
+    out: &mut dyn Write,
+) -> Result<u64, Unwritten> {
+    let failed = |why: &str| Unwritten::Entity(why.to_owned());
+    let mut actor = A::create(id).ok_or_else(|| failed("it has no `new(EntityId)`"))?;
+    state::rebuild(&mut actor, state, events).map_err(|_| failed("this program cannot decode or migrate its state"))?;
+    let mut head = Head { actor: &actor, members: Members::of(lines) };
+    A::__visit(&mut head);
+    let begin = format!(r#"{{"type":{},"id":{}"#, quoted(&lines.entity_type), quoted(id.as_str()));
+    out.write_all(head.members.line(&begin)?.as_bytes()).map_err(Unwritten::Output)?;
+    let mut entries = Entries { actor: &actor, lines, begin: &begin, out, written: Ok(0) };
+    A::__visit(&mut entries);
+    entries.written
+}
+
+fn quoted(text: &str) -> String {
+    serde_json::Value::from(text).to_string()
+}
+
+/// The members of an entity's first line, each as `"name":value`.
+struct Members<'a> {
+    lines: &'a JsonLines,
+    fields: Vec<String>,
+    maps: Vec<String>,
+    hidden: Vec<String>,
+    unserializable: Option<&'static str>,
+}
+
+impl<'a> Members<'a> {
+    fn of(lines: &'a JsonLines) -> Self {
+        Self { lines, fields: Vec::new(), maps: Vec::new(), hidden: Vec::new(), unserializable: None }
+    }
+
+    /// Returns whether the export has a field. Otherwise the line only names it.
+    fn shows(&mut self, name: &str) -> bool {
+        let is_shown = self.lines.shown.contains(name);
+        if !is_shown {
+            self.hidden.push(format!("{}:null", quoted(name)));
+        }
+        is_shown
+    }
+
+    fn add_field(&mut self, name: &'static str, json: Option<Json>) {
+        match json {
+            Some(Json::Exact(json)) => self.fields.push(format!("{}:{json}", quoted(name))),
+            Some(Json::Masked(json)) => self.hidden.push(format!("{}:{json}", quoted(name))),
+            None => self.unserializable = Some(name),
+        }
+    }
+
+    fn add_map(&mut self, name: &str, highest: Option<Json>) {
+        self.maps.push(match highest {
+            Some(Json::Exact(json)) => format!(r#"{}:{{"highest":{json}}}"#, quoted(name)),
+            Some(Json::Masked(_)) | None => format!("{}:{{}}", quoted(name)),
+        });
+    }
+
+    fn line(&self, begin: &str) -> Result<String, Unwritten> {
+        if let Some(name) = self.unserializable {
+            return Err(Unwritten::Entity(format!("its field `{name}` cannot be serialized")));
+        }
+        if self.fields.len() + self.maps.len() + self.hidden.len() != self.lines.layout.fields.len() {
+            return Err(Unwritten::Entity("only `#[persistent]` lists the fields of a state".to_owned()));
+        }
+        let mut line =
+            format!(r#"{begin},"version":{},"fields":{{{}}}"#, self.lines.layout.version, self.fields.join(","));
+        for (name, members) in [("maps", &self.maps), ("hidden", &self.hidden)] {
+            if !members.is_empty() {
+                line += &format!(r#","{name}":{{{}}}"#, members.join(","));
+            }
+        }
+        Ok(line + "}\n")
+    }
+}
+
+struct Head<'a, A> {
+    actor: &'a A,
+    members: Members<'a>,
+}
+
+impl<A> VisitFields<A> for Head<'_, A> {
+    fn field<T: Serialize + DeserializeOwned>(
+        &mut self,
+        name: &'static str,
+        is_self_describing: bool,
+        get: fn(&A) -> &T,
+    ) {
+        if self.members.shows(name) {
+            let json = values::write(get(self.actor), is_self_describing, self.members.lines.has_hidden_parts);
+            self.members.add_field(name, json);
+        }
+    }
+
+    fn map<K, V>(&mut self, name: &'static str, get: fn(&A) -> &Map<K, V>)
+    where
+        K: SortKey + Serialize + DeserializeOwned,
+        V: Serialize + DeserializeOwned,
+    {
+        if self.members.shows(name) {
+            let has_hidden_parts = self.members.lines.has_hidden_parts;
+            let highest = get(self.actor).highest().and_then(|key| values::write(&key, false, has_hidden_parts));
+            self.members.add_map(name, highest);
+        }
+    }
+}
+
+struct Entries<'a, A> {
+    actor: &'a A,
+    lines: &'a JsonLines,
+    /// The begin of each line, with the type and the id.
+    begin: &'a str,
+    out: &'a mut dyn Write,
+    written: Result<u64, Unwritten>,
+}
+
+impl<A> VisitFields<A> for Entries<'_, A> {
+    fn field<T: Serialize + DeserializeOwned>(&mut self, _: &'static str, _: bool, _: fn(&A) -> &T) {}
+
+    fn map<K, V>(&mut self, name: &'static str, get: fn(&A) -> &Map<K, V>)
+    where
+        K: SortKey + Serialize + DeserializeOwned,
+        V: Serialize + DeserializeOwned,
+    {
+        let Ok(before) = self.written else { return };
+        if !self.lines.shown.contains(name) {
+            return;
+        }
+        let has_hidden_parts = self.lines.has_hidden_parts;
+        let mut entries = get(self.actor).try_iter().map(|entry| {
+            let (key, value) = entry?;
+            Some((values::write(&key, false, has_hidden_parts)?, values::write(&value, false, has_hidden_parts)?))
+        });
+        self.written = write_entries(self.begin, name, &mut entries, self.out).map(|written| before + written);
+    }
+}
+
+fn write_entries(
+    begin: &str,
+    map: &str,
+    entries: &mut dyn Iterator<Item = Option<(Json, Json)>>,
+    out: &mut dyn Write,
+) -> Result<u64, Unwritten> {
+    let name = quoted(map);
+    let mut written = 0;
+    for entry in entries {
+        let unreadable = || Unwritten::Entity(format!("an entry of its map `{map}` cannot be decoded"));
+        let (key, member, value) = match entry.ok_or_else(unreadable)? {
+            (Json::Exact(key), Json::Exact(value)) => (key, "value", value),
+            (Json::Exact(key) | Json::Masked(key), Json::Exact(value) | Json::Masked(value)) => (key, "hidden", value),
+        };
+        let line = format!("{begin},\"map\":{name},\"key\":{key},\"{member}\":{value}}}\n");
+        out.write_all(line.as_bytes()).map_err(Unwritten::Output)?;
+        written += 1;
+    }
+    Ok(written)
+}
