@@ -23,6 +23,12 @@ use crate::problem::{Kind, Problem};
 /// The largest body of a request, in bytes.
 const BODY_BYTES_MAX: usize = 1 << 20;
 
+/// The largest body with lines of an import, in bytes.
+const IMPORT_BYTES_MAX: usize = 30 << 20;
+
+/// The content type of JSON lines.
+pub(crate) const JSON_LINES: &str = "application/x-ndjson";
+
 /// The most bytes that the unfinished bodies of a service have together, beyond their own shares.
 const BODIES_BYTES_MAX: usize = 64 << 20;
 
@@ -84,13 +90,37 @@ impl Budget {
 /// An empty body needs the content type too, because browsers let any page post other types to any server.
 pub(crate) async fn read_json(
     headers: &HeaderMap,
-    mut body: axum::body::Body,
+    body: axum::body::Body,
     budget: &Budget,
 ) -> Result<Vec<u8>, Problem> {
     if !is_json(headers) {
         let detail = "cannot read the body: it is not declared as JSON; send `Content-Type: application/json`";
         return Err(Problem::new(Kind::UnsupportedMediaType, detail));
     }
+    read(headers, body, budget, BODY_BYTES_MAX).await
+}
+
+/// Reads a body that is declared as JSON lines.
+pub(crate) async fn read_lines(
+    headers: &HeaderMap,
+    body: axum::body::Body,
+    budget: &Budget,
+) -> Result<Vec<u8>, Problem> {
+    let declared = headers.get(CONTENT_TYPE).and_then(|value| value.to_str().ok()?.split(';').next());
+    if !declared.is_some_and(|declared| declared.trim().eq_ignore_ascii_case(JSON_LINES)) {
+        let detail =
+            format!("cannot read the body: it is not declared as JSON lines; send `Content-Type: {JSON_LINES}`");
+        return Err(Problem::new(Kind::UnsupportedMediaType, detail));
+    }
+    read(headers, body, budget, IMPORT_BYTES_MAX).await
+}
+
+async fn read(
+    headers: &HeaderMap,
+    mut body: axum::body::Body,
+    budget: &Budget,
+    bytes_max: usize,
+) -> Result<Vec<u8>, Problem> {
     let is_plain = |coding: &HeaderValue| coding.is_empty() || coding.as_bytes().eq_ignore_ascii_case(b"identity");
     if !headers.get_all(CONTENT_ENCODING).iter().all(is_plain) {
         let detail = "cannot read the body: it is compressed; send it without `Content-Encoding`";
@@ -100,7 +130,7 @@ pub(crate) async fn read_json(
         let mut json = Vec::new();
         let mut taken = Vec::new();
         // The size hint has the rest of a declared length, so a large body is refused before it is sent.
-        while (json.len() as u64).saturating_add(body.size_hint().lower()) <= BODY_BYTES_MAX as u64 {
+        while (json.len() as u64).saturating_add(body.size_hint().lower()) <= bytes_max as u64 {
             let Some(frame) = body.frame().await else { return Ok(json) };
             let frame = frame.map_err(|error| invalid("the body", error, "send it again"))?;
             let data: &[u8] = frame.data_ref().map_or(&[], |data| data);
@@ -109,7 +139,7 @@ pub(crate) async fn read_json(
             budget.grow(&mut taken, before, json.capacity())?;
             json.extend_from_slice(data);
         }
-        let detail = format!("cannot read the body: it has more than {BODY_BYTES_MAX} bytes; send less");
+        let detail = format!("cannot read the body: it has more than {bytes_max} bytes; send less");
         Err(Problem::new(Kind::TooLarge, detail))
     };
     let mut json = tokio::time::timeout(BODY_TIMEOUT, read).await.map_err(|_| {

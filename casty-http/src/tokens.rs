@@ -25,6 +25,10 @@ pub enum Role {
     Inspect,
     /// Also removes nodes, starts backups, and retries or discards stuck work.
     Operate,
+    /// Also exports entities, and downloads backups. A backup has all values, also the hidden ones.
+    Export,
+    /// Also imports, replaces and deletes the entities of the types for which the program [allows it](crate::Admin::allow_repair).
+    Repair,
 }
 
 impl Role {
@@ -33,6 +37,8 @@ impl Role {
             Self::View => "view",
             Self::Inspect => "inspect",
             Self::Operate => "operate",
+            Self::Export => "export",
+            Self::Repair => "repair",
         }
     }
 }
@@ -67,7 +73,10 @@ impl Roles for Role {
     const FORM: TokenForm = TokenForm::WithRole;
 
     fn named(name: Option<&str>) -> Self {
-        [Self::Inspect, Self::Operate].into_iter().find(|role| Some(role.name()) == name).unwrap_or(Self::View)
+        [Self::Inspect, Self::Operate, Self::Export, Self::Repair]
+            .into_iter()
+            .find(|role| Some(role.name()) == name)
+            .unwrap_or(Self::View)
     }
 }
 
@@ -162,7 +171,7 @@ mod tests {
             (ANN.into(), "write `NAME ROLE TOKEN`"),
             (format!("ann {ANN}").into(), "write `NAME ROLE TOKEN`"),
             (format!("ann {ANN} view").into(), "write `NAME ROLE TOKEN`"),
-            (format!("ann admin {ANN}").into(), "`view`, `inspect` or `operate`"),
+            (format!("ann admin {ANN}").into(), "`view`, `inspect`, `operate`, `export` or `repair`"),
             (format!("ann view {ANN} {ANN}").into(), "write `NAME ROLE TOKEN`"),
             (format!("{ANN} view ann").into(), "16 or more characters"),
             (format!("ann view “{ANN}”").into(), "all ASCII"),

@@ -14,7 +14,7 @@ use crate::tokens::{Holder, Role, TokenHash, Tokens, bearer};
 pub struct Operator(pub(super) Holder<Role>);
 
 impl Operator {
-    /// Creates an operator. The log has the name with each use of the roles `inspect` and `operate`.
+    /// Creates an operator. The log has the name with each use of a role above `view`.
     pub fn new(name: impl Into<String>, role: Role) -> Self {
         Self(Holder { name: name.into().into(), role })
     }

@@ -1,32 +1,38 @@
 //! Makes the backups that operators ask for, in one folder, and removes old ones.
 
+use std::fs;
 use std::num::NonZeroUsize;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
-use std::{fs, io};
+use std::time::{SystemTime, UNIX_EPOCH};
 
-use casty::admin::ClusterBackup;
+use casty::admin::{BackupFolder, ClusterBackup};
 use casty::monitor::Monitor;
-use casty::text::line;
+use casty::text::{label, line};
 use parking_lot::Mutex;
 use serde::Serialize;
+use tempfile::TempDir;
+use tokio::sync::watch;
 use tokio::task::spawn_blocking;
 
 use crate::meters;
 use crate::problem::{Kind, Problem};
 
-/// The file that a backup writes last.
-const MANIFEST: &str = "cluster.manifest";
-
-/// A backup without its manifest is no longer being written after this time.
-const ABANDONED_AGE: Duration = Duration::from_secs(86_400);
-
 /// The folder of the backups, and the last one that this process was asked for.
 pub(super) struct Backups {
-    folder: PathBuf,
+    folder: BackupFolder,
     keep: Option<NonZeroUsize>,
-    last: Mutex<Option<Backup>>,
+    last: Mutex<Option<watch::Receiver<Backup>>>,
+    /// Removes the folder, if it exists only for one download.
+    temporary: Option<TempDir>,
+}
+
+/// A backup that runs or has ended.
+pub(super) struct Begun {
+    pub(super) name: String,
+    pub(super) path: PathBuf,
+    pub(super) progress: watch::Receiver<Backup>,
+    of: Arc<Backups>,
 }
 
 #[derive(Clone, Default, Serialize)]
@@ -56,68 +62,134 @@ fn millis(time: SystemTime) -> u64 {
     time.duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as u64)
 }
 
-/// Returns the name of the backup that begins at this time. Windows allows no colons in it.
-fn name_at(time: SystemTime) -> String {
-    humantime::format_rfc3339_seconds(time).to_string().replace(':', "-")
+impl Backup {
+    pub(super) fn has_ended(&self) -> bool {
+        self.state != State::Running
+    }
+
+    pub(super) fn is_done(&self) -> bool {
+        self.state == State::Done
+    }
+
+    fn end(&mut self, backup: Result<ClusterBackup, String>) {
+        self.ended_ms = Some(millis(SystemTime::now()));
+        match backup {
+            Ok(backup) => {
+                self.state = State::Done;
+                self.bytes = backup.bytes;
+                self.pause_ms = Some(backup.pause.as_secs_f64() * 1e3);
+                self.machines_left_out = backup.machines_left_out;
+            }
+            Err(error) => {
+                self.state = State::Failed;
+                self.error = Some(error);
+            }
+        }
+    }
 }
 
-fn is_name(name: &str) -> bool {
-    name.split_once('T')
-        .is_some_and(|(day, time)| humantime::parse_rfc3339(&format!("{day}T{}", time.replace('-', ":"))).is_ok())
-}
-
-/// Returns the folders that have the name of a backup, the newest first, with their manifests if they are complete.
-fn list(folder: &Path) -> io::Result<Vec<(PathBuf, Option<ClusterBackup>)>> {
-    let mut paths = fs::read_dir(folder)?.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>()?;
-    paths.retain(|path| path.file_name().and_then(|name| name.to_str()).is_some_and(is_name));
-    paths.sort_unstable_by(|a, b| b.cmp(a));
-    Ok(paths.into_iter().map(|path| (path.clone(), ClusterBackup::read(path).ok())).collect())
+impl Begun {
+    /// Counts a temporary backup as made, because its files were sent.
+    pub(super) fn note_copy(&self, monitor: &Monitor) {
+        if self.of.temporary.is_some()
+            && let Ok(backup) = ClusterBackup::read(&self.path)
+        {
+            meters::backed_up(backup.time);
+            monitor.note_backup(&self.path, &backup);
+        }
+    }
 }
 
 impl Backups {
     /// Reads when the newest backup of this cluster in the folder was made.
-    pub(super) fn open(folder: PathBuf, keep: Option<NonZeroUsize>, cluster: &str) -> Self {
-        let complete = list(&folder).into_iter().flatten().filter_map(|(_, backup)| backup);
-        meters::backed_up(
-            complete.filter(|backup| backup.cluster == cluster).map(|backup| backup.time).max().unwrap_or(UNIX_EPOCH),
-        );
-        Self { folder, keep, last: Mutex::default() }
+    pub(super) fn open(folder: PathBuf, keep: Option<NonZeroUsize>, cluster: &str, monitor: &Monitor) -> Self {
+        let folder = BackupFolder::new(folder);
+        let newest = folder.newest(cluster);
+        meters::backed_up(newest.as_ref().map_or(UNIX_EPOCH, |(_, backup)| backup.time));
+        if let Some((path, backup)) = newest {
+            monitor.note_backup(&path, &backup);
+        }
+        Self { folder, keep, last: Mutex::default(), temporary: None }
+    }
+
+    /// Creates the folder for one download from a node that keeps no backups.
+    pub(super) fn temporary() -> Result<Self, Problem> {
+        let folder = TempDir::with_prefix("casty-backup-").map_err(|error| {
+            let detail =
+                format!("cannot begin a backup: this node has no temporary folder: {error}; set `http.backup_dir`");
+            Problem::new(Kind::Refused, detail)
+        })?;
+        Ok(Self {
+            folder: BackupFolder::new(folder.path()),
+            keep: None,
+            last: Mutex::default(),
+            temporary: Some(folder),
+        })
     }
 
     pub(super) fn last(&self) -> Option<Backup> {
-        self.last.lock().clone()
+        Some(self.last.lock().as_ref()?.borrow().clone())
     }
 
-    /// Begins a backup, and returns its name.
-    pub(super) fn begin(self: Arc<Self>, monitor: &Monitor) -> Result<String, Problem> {
-        let (now, mut last) = (SystemTime::now(), self.last.lock());
-        let name = name_at(now);
-        if let Some(last) = last.as_ref().filter(|last| last.state == State::Running || last.name == name) {
+    /// Returns the folder of the backup with this name.
+    pub(super) fn find(backups: Option<&Self>, name: &str) -> Result<PathBuf, Problem> {
+        let path = backups.and_then(|backups| backups.folder.path_of(name)).filter(|path| path.is_dir());
+        path.ok_or_else(|| {
+            let detail = format!(
+                "cannot find the backup `{}` in the `http.backup_dir` of this node; ask the node that has written it, or copy it there",
+                label(&name)
+            );
+            Problem::new(Kind::NotFound, detail)
+        })
+    }
+
+    pub(super) fn begin(self: Arc<Self>, monitor: &Monitor) -> Result<Begun, Problem> {
+        let now = SystemTime::now();
+        let name = BackupFolder::name_at(now);
+        let mut last = self.last.lock();
+        if let Some(last) =
+            last.as_ref().map(|last| last.borrow()).filter(|last| !last.has_ended() || last.name == name)
+        {
             let detail =
                 format!("cannot begin a backup: the backup {} runs or has just ended; try again later", last.name);
             return Err(Problem::new(Kind::Refused, detail));
         }
-        let (path, watched) = (self.folder.join(&name), self.clone());
-        let backup = monitor.backup_cluster(&path)?.on_progress(move |progress| {
-            watched.update(|last| {
-                (last.groups_done, last.groups, last.bytes) = (progress.groups_done, progress.groups, progress.bytes)
+        let path = self.folder.path().join(&name);
+        let (state, progress) =
+            watch::channel(Backup { name: name.clone(), started_ms: millis(now), ..Backup::default() });
+        let running = state.clone();
+        let mut backup = monitor.backup_cluster(&path)?.on_progress(move |progress| {
+            running.send_modify(|backup| {
+                backup.groups_done = progress.groups_done;
+                backup.groups = progress.groups;
+                backup.bytes = progress.bytes;
             });
         });
-        *last = Some(Backup { name: name.clone(), started_ms: millis(now), ..Backup::default() });
+        if self.temporary.is_some() {
+            backup = backup.unreported();
+        }
+        *last = Some(progress.clone());
         drop(last);
+        let begun = Begun { name, path: path.clone(), progress, of: self.clone() };
         tokio::spawn(async move {
             let backup = backup.await.map_err(|error| line(&error).to_string());
-            drop(spawn_blocking(move || self.end(&path, backup)).await);
+            let end = move || {
+                self.tidy(&path, &backup);
+                state.send_modify(|state| state.end(backup));
+            };
+            drop(spawn_blocking(end).await);
         });
-        Ok(name)
+        Ok(begun)
     }
 
-    fn end(&self, path: &Path, backup: Result<ClusterBackup, String>) {
-        match &backup {
+    /// Removes the folders that the end of a backup makes needless.
+    fn tidy(&self, path: &Path, backup: &Result<ClusterBackup, String>) {
+        match backup {
+            Ok(_) if self.temporary.is_some() => {}
             Ok(backup) => {
                 meters::backed_up(backup.time);
-                if let Err(error) = self.remove_old(path, backup) {
-                    tracing::error!(folder = %line(&self.folder.display()), error = %line(&error), "cannot remove old backups");
+                if let Some(Err(error)) = self.keep.map(|keep| self.folder.remove_old(path, keep)) {
+                    tracing::error!(folder = %line(&self.folder.path().display()), error = %line(&error), "cannot remove old backups");
                 }
             }
             Err(error) => {
@@ -126,37 +198,5 @@ impl Backups {
                 drop(fs::remove_dir(path));
             }
         }
-        self.update(|last| {
-            last.ended_ms = Some(millis(SystemTime::now()));
-            match backup {
-                Ok(backup) => {
-                    last.state = State::Done;
-                    last.bytes = backup.bytes;
-                    last.pause_ms = Some(backup.pause.as_secs_f64() * 1e3);
-                    last.machines_left_out = backup.machines_left_out;
-                }
-                Err(error) => (last.state, last.error) = (State::Failed, Some(error)),
-            }
-        });
-    }
-
-    /// Removes the backups of this cluster that are older than those to keep, and the remains of backups that a crash has cut off. Other
-    /// nodes and clusters may share the folder, so all else stays.
-    fn remove_old(&self, newest: &Path, backup: &ClusterBackup) -> io::Result<()> {
-        let Some(keep) = self.keep else { return Ok(()) };
-        let (mut kept, abandoned) = (1, self.folder.join(name_at(backup.time - ABANDONED_AGE)));
-        for (path, older) in list(&self.folder)?.into_iter().filter(|(path, _)| **path < *newest) {
-            let is_ours = older.is_some_and(|older| older.cluster == backup.cluster);
-            kept += usize::from(is_ours);
-            if is_ours && kept > keep.get() || path < abandoned && !fs::exists(path.join(MANIFEST))? {
-                fs::remove_dir_all(&path)?;
-                tracing::info!(folder = %line(&path.display()), "removed an old backup");
-            }
-        }
-        Ok(())
-    }
-
-    fn update(&self, change: impl FnOnce(&mut Backup)) {
-        self.last.lock().as_mut().map(change);
     }
 }

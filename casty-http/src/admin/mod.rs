@@ -2,9 +2,13 @@
 
 mod access;
 mod backups;
+mod data;
+mod download;
 mod json;
+mod output;
 mod routes;
 mod state;
+mod stuck;
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -19,7 +23,7 @@ use bytes::Bytes;
 use casty::BoxError;
 use casty::actor::{FromId, Registered};
 use casty::cluster::{Entities, Node};
-use casty::monitor::Monitor;
+use casty::monitor::{JsonLines, Monitor};
 use casty::state::Persistent;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
@@ -38,7 +42,7 @@ use crate::body::{Body, Budget};
 use crate::tokens::{TokenHash, Tokens};
 use crate::watched::FileError;
 
-/// The most requests of the roles `inspect` and `operate` that run at a time.
+/// The most requests of the roles above `view` that run at a time.
 const ADMIN_REQUESTS_MAX: usize = 16;
 
 /// A service for operators: probes, metrics, the console, and the JSON behind the console and the command `casty`.
@@ -77,6 +81,9 @@ struct Config {
     metrics_need_token: bool,
     /// By the name of the entity type.
     shown: BTreeMap<String, Arc<Shown>>,
+    /// The types whose exports have all values.
+    exported: BTreeMap<String, JsonLines>,
+    repairable: BTreeMap<String, JsonLines>,
     backups: Option<Arc<Backups>>,
 }
 
@@ -114,7 +121,8 @@ impl Admin {
         self.change(|config| config.access.login = Some(Arc::new(move |head| login(head).boxed())))
     }
 
-    /// Shows values of the state of an entity type to the role `inspect`. By default, operators see only the names and sizes of fields.
+    /// Shows values of the state of an entity type to the role `inspect`, and lets the role `export` export them. By default, operators
+    /// see only the names and sizes of fields.
     ///
     /// # Errors
     ///
@@ -137,6 +145,26 @@ impl Admin {
         Ok(self.change(|config| drop(config.shown.insert(name.to_owned(), shown))))
     }
 
+    /// Lets the exports of an entity type have all values, also those that are not shown and those that are [hidden](casty::state::hidden).
+    pub fn allow_full_export<A: Registered + Persistent + FromId>(&self, entities: &Entities<A>) -> &Self {
+        self.allow_full_export_of::<A>(entities.name())
+    }
+
+    /// Works like [`allow_full_export`](Self::allow_full_export) for the singleton or the entity type with this name.
+    pub fn allow_full_export_of<A: Registered + Persistent + FromId>(&self, name: &str) -> &Self {
+        self.change(|config| drop(config.exported.insert(name.to_owned(), JsonLines::of::<A>(name).with_hidden())))
+    }
+
+    /// Lets the role `repair` import, replace and delete the entities of a type. No handler checks their new values.
+    pub fn allow_repair<A: Registered + Persistent + FromId>(&self, entities: &Entities<A>) -> &Self {
+        self.allow_repair_of::<A>(entities.name())
+    }
+
+    /// Works like [`allow_repair`](Self::allow_repair) for the singleton or the entity type with this name.
+    pub fn allow_repair_of<A: Registered + Persistent + FromId>(&self, name: &str) -> &Self {
+        self.change(|config| drop(config.repairable.insert(name.to_owned(), JsonLines::of::<A>(name))))
+    }
+
     /// Serves the text of a Prometheus recorder at `/metrics`.
     pub fn metrics(&self, render: impl Fn() -> String + Send + Sync + 'static) -> &Self {
         self.change(|config| config.render = Some(Arc::new(render)))
@@ -150,7 +178,7 @@ impl Admin {
     /// Lets the role `operate` [back up the cluster](Node::backup_cluster). Each backup gets a folder in this one, named after its time.
     /// After a backup, all but the newest `keep` are removed.
     pub fn backups(&self, folder: impl Into<PathBuf>, keep: Option<NonZeroUsize>) -> &Self {
-        let backups = Arc::new(Backups::open(folder.into(), keep, &self.0.cluster));
+        let backups = Arc::new(Backups::open(folder.into(), keep, &self.0.cluster, &self.0.monitor));
         self.change(|config| config.backups = Some(backups))
     }
 

@@ -6,7 +6,7 @@ use axum::extract::OriginalUri;
 use axum::response::{IntoResponse, Redirect, Response};
 use casty::monitor::{ClusterReport, MonitorError};
 use casty::text::{label, line};
-use futures_util::{StreamExt, TryStreamExt};
+use futures_util::{FutureExt, StreamExt, TryStreamExt};
 use http::header::{
     ALLOW, CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS,
 };
@@ -15,12 +15,16 @@ use http::{Method, StatusCode};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
-use tokio::task::spawn_blocking;
+use tokio::sync::OwnedSemaphorePermit;
+use tokio::task::{JoinError, spawn_blocking};
 
-use super::Shared;
-use super::backups::Backup;
+use super::backups::{Backup, Backups};
+use super::data::{Change, Export};
+use super::output::streamed;
 use super::state::Entity;
-use crate::body::{invalid, json_response, parse_json, parse_query, read_json};
+use super::stuck::{self, Repair};
+use super::{Shared, download};
+use crate::body::{JSON_LINES, invalid, json_response, parse_json, parse_query, read_json, read_lines};
 use crate::console::{ASSETS, PAGE};
 use crate::problem::{Kind, Problem};
 use crate::tokens::Role;
@@ -40,7 +44,9 @@ enum Route {
     Page,
     Asset { content_type: &'static str, text: &'static str },
     Cluster,
+    Chart,
     CanStop,
+    Top,
     Ids,
     Entity,
     Flows,
@@ -51,10 +57,15 @@ enum Route {
     Remove,
     RemoveMachine,
     Backup,
+    DownloadBackup,
+    Export,
+    Import,
+    PutBack,
+    Delete,
 }
 
 impl Route {
-    /// Returns the route of a path, and the role that it needs. Only the routes of [`Role::Operate`] take `POST`.
+    /// Returns the route of a path, and the role that it needs.
     fn of(path: &str, metrics: Option<Role>) -> Option<(Self, Option<Role>)> {
         Some(match path {
             "/livez" => (Self::Live, None),
@@ -62,7 +73,9 @@ impl Route {
             "/metrics" => (Self::Metrics, metrics),
             "/" => (Self::Page, None),
             "/api/v1/cluster" => (Self::Cluster, Some(Role::View)),
+            "/api/v1/chart" => (Self::Chart, Some(Role::View)),
             "/api/v1/can-stop" => (Self::CanStop, Some(Role::View)),
+            "/api/v1/top" => (Self::Top, Some(Role::Inspect)),
             "/api/v1/entities" => (Self::Ids, Some(Role::Inspect)),
             "/api/v1/entity" => (Self::Entity, Some(Role::Inspect)),
             "/api/v1/flows" => (Self::Flows, Some(Role::Inspect)),
@@ -73,6 +86,11 @@ impl Route {
             "/api/v1/remove" => (Self::Remove, Some(Role::Operate)),
             "/api/v1/remove-machine" => (Self::RemoveMachine, Some(Role::Operate)),
             "/api/v1/backup" => (Self::Backup, Some(Role::Operate)),
+            "/api/v1/download-backup" => (Self::DownloadBackup, Some(Role::Export)),
+            "/api/v1/export" => (Self::Export, Some(Role::Export)),
+            "/api/v1/import" => (Self::Import, Some(Role::Repair)),
+            "/api/v1/put-back" => (Self::PutBack, Some(Role::Repair)),
+            "/api/v1/delete" => (Self::Delete, Some(Role::Repair)),
             _ => {
                 let &(_, content_type, text) =
                     ASSETS.iter().find(|(name, ..)| path.strip_prefix("/assets/") == Some(name))?;
@@ -96,8 +114,10 @@ struct OfMachine {
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct OfStuck {
-    key: String,
+struct OfChart {
+    node: Option<String>,
+    #[serde(default)]
+    after_ms: u64,
 }
 
 #[derive(Deserialize)]
@@ -147,7 +167,8 @@ impl Shared {
         let Some((route, needed)) = Route::of(head.uri.path(), config.metrics_need_token.then_some(Role::View)) else {
             return Err(Problem::new(Kind::NotFound, "cannot find the path: it is unknown; `/` has the console"));
         };
-        let method = if needed == Some(Role::Operate) { Method::POST } else { Method::GET };
+        let changes = needed >= Some(Role::Operate) && !matches!(route, Route::Export);
+        let method = if changes { Method::POST } else { Method::GET };
         if head.method != method && (&head.method, &method) != (&Method::HEAD, &Method::GET) {
             let problem = Problem::new(
                 Kind::MethodNotAllowed,
@@ -159,17 +180,25 @@ impl Shared {
             Some(needed) => Some(config.access.admit(&head, needed).await?),
             None => None,
         };
-        let body =
-            if method == Method::POST { read_json(&head.headers, body, &self.budget).await? } else { Vec::new() };
+        let body = match route {
+            Route::Import => read_lines(&head.headers, body, &self.budget).await?,
+            _ if changes => read_json(&head.headers, body, &self.budget).await?,
+            _ => Vec::new(),
+        };
         let mut permit = None;
         if let Some(operator) = operator.as_ref().filter(|_| needed > Some(Role::View)) {
             let busy = |_| Problem::new(Kind::Unavailable, "cannot begin the request: too many others run; try again");
             permit = Some(self.requests.clone().try_acquire_owned().map_err(busy)?);
             let (path, query) = (head.uri.path(), head.uri.query().unwrap_or_default());
-            let arguments = if method == Method::POST { String::from_utf8_lossy(&body) } else { query.into() };
+            // The lines of an import may have hidden values.
+            let arguments =
+                if changes && !matches!(route, Route::Import) { String::from_utf8_lossy(&body) } else { query.into() };
             tracing::info!(operator = %label(&operator.name), path = %label(&path), arguments = %line(&arguments), "an operator has made a request");
         }
-        let (monitor, accepted) = (&self.monitor, |()| answer(StatusCode::ACCEPTED, &json!({})));
+        let monitor = &self.monitor;
+        let accepted = |()| answer(StatusCode::ACCEPTED, &json!({}));
+        let name = || operator.as_ref().map(|operator| operator.name.clone()).unwrap_or_default();
+        let change = || Change { monitor: monitor.clone(), config: config.clone(), operator: name() };
         match route {
             Route::Live => Ok(probe(monitor.is_alive(), "the node has ended; restart its process")),
             Route::Ready => Ok(probe(config.is_ready && monitor.is_serving(), "the node starts, leaves or stops")),
@@ -186,15 +215,17 @@ impl Shared {
             }
             Route::Page => Ok(add_slash(&head).unwrap_or_else(|| file("text/html; charset=utf-8", PAGE))),
             Route::Asset { content_type, text } => Ok(file(content_type, text)),
-            Route::Cluster => {
-                let (report, role) = (monitor.cluster().await, operator.map(|operator| operator.role));
-                ok(&Cluster {
-                    report: &report,
-                    role,
-                    backup: config.backups.as_ref().and_then(|backups| backups.last()),
-                })
-            }
+            Route::Cluster => ok(&Cluster {
+                report: &*monitor.cluster().await,
+                role: operator.map(|operator| operator.role),
+                backup: config.backups.as_ref().and_then(|backups| backups.last()),
+            }),
             Route::CanStop => ok(&monitor.can_stop(&query::<OfNode>(&head)?.node).await?),
+            Route::Chart => {
+                let OfChart { node, after_ms } = query(&head)?;
+                ok(&monitor.chart(node.as_deref(), after_ms).await?)
+            }
+            Route::Top => ok(&monitor.top().await?),
             Route::Ids => self.ids(query(&head)?).await,
             Route::Entity => {
                 let OfEntity { r#type, id } = query(&head)?;
@@ -207,9 +238,12 @@ impl Shared {
                 .await?
             }
             Route::Flows => ok(&monitor.flows().await?),
-            Route::Stuck => ok(&monitor.stuck().await?),
-            Route::Retry => accepted(monitor.retry(&parse_json::<OfStuck>(&body)?.key).await?),
-            Route::Discard => accepted(monitor.discard(&parse_json::<OfStuck>(&body)?.key).await?),
+            Route::Stuck => ok(&stuck::list(monitor, &config, query(&head)?).await?),
+            Route::Retry | Route::Discard => {
+                let discards = matches!(route, Route::Discard);
+                let repair = Repair { monitor: monitor.clone(), config: config.clone(), operator: name(), discards };
+                answer(StatusCode::ACCEPTED, &to_the_end(permit, repair.run(parse_json(&body)?)).await?)
+            }
             Route::Leave | Route::Remove => {
                 let OfNode { node } = parse_json(&body)?;
                 // Afterwards, the report may no longer have the node.
@@ -228,13 +262,46 @@ impl Shared {
                 let missing = || {
                     Problem::new(
                         Kind::Refused,
-                        "cannot begin a backup: this node has no folder for it; set `http.backup_dir`",
+                        "cannot begin a backup: this node has no folder for it; set `http.backup_dir`, or use `casty backup --into`",
                     )
                 };
                 answer(
                     StatusCode::ACCEPTED,
-                    &json!({ "name": config.backups.clone().ok_or_else(missing)?.begin(monitor)? }),
+                    &json!({ "name": config.backups.clone().ok_or_else(missing)?.begin(monitor)?.name }),
                 )
+            }
+            Route::DownloadBackup => {
+                let Nothing {} = parse_json(if body.is_empty() { b"{}" } else { &body })?;
+                let backups = config.backups.clone().map_or_else(|| Backups::temporary().map(Arc::new), Ok)?;
+                let begun = backups.begin(monitor)?;
+                let monitor = monitor.clone();
+                Ok(streamed(&head, "application/octet-stream", move |out| {
+                    let _permit = permit;
+                    download::send(&monitor, begun, out)
+                }))
+            }
+            Route::Export => {
+                let export = Export::prepare(monitor, &config, query(&head)?).await?;
+                let monitor = monitor.clone();
+                Ok(streamed(&head, JSON_LINES, move |out| {
+                    let _permit = permit;
+                    export.write_to(&monitor, out)
+                }))
+            }
+            Route::Import => ok(&to_the_end(permit, change().import(query(&head)?, body.into())).await?),
+            Route::PutBack => {
+                let of = parse_json(&body)?;
+                let change = change();
+                blocking(move || {
+                    let _permit = permit;
+                    ok(&change.put_back(of)?)
+                })
+                .await?
+            }
+            Route::Delete => {
+                let OfEntity { r#type, id } = parse_json(&body)?;
+                to_the_end(permit, change().delete(r#type, id)).await?;
+                ok(&json!({}))
             }
         }
     }
@@ -261,10 +328,20 @@ fn query<T: DeserializeOwned>(head: &Parts) -> Result<T, Problem> {
     parse_query(head.uri.query().unwrap_or_default())
 }
 
-async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Problem> {
-    spawn_blocking(work)
-        .await
-        .map_err(|_| Problem::new(Kind::Failed, "cannot answer: the program has panicked; see its log"))
+pub(super) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, Problem> {
+    spawn_blocking(work).await.map_err(panicked)
+}
+
+/// Runs a change of data also if its caller goes away, so that the log has all that was changed.
+async fn to_the_end<T: Send + 'static>(
+    permit: Option<OwnedSemaphorePermit>,
+    change: impl Future<Output = Result<T, Problem>> + Send + 'static,
+) -> Result<T, Problem> {
+    tokio::spawn(change.inspect(move |_| drop(permit))).await.map_err(panicked)?
+}
+
+fn panicked(_: JoinError) -> Problem {
+    Problem::new(Kind::Failed, "cannot answer: the program has panicked; see its log")
 }
 
 fn ok(value: &impl Serialize) -> Result<Response, Problem> {

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use casty::actor::{FromId, Registered};
-use casty::monitor::{EntityReport, MonitorError};
+use casty::monitor::{EntityReport, JsonLines, MonitorError, StuckMessage};
 use casty::state::{Persistent, ShowFields};
 use casty::text::label;
 use serde::Serialize;
@@ -15,6 +15,9 @@ use super::json::to_json;
 /// The most bytes of JSON for the fields of one entity. They share it equally.
 const SHOWN_BYTES_MAX: usize = 1 << 20;
 
+/// The most bytes of JSON for the message of stuck work.
+const SHOWN_CONTENT_BYTES_MAX: usize = 4 << 10;
+
 /// The persistent fields whose values [`Admin::show_state`](crate::Admin::show_state) shows.
 ///
 /// To hide a part of a field, mark it with [`casty::state::hidden`].
@@ -22,22 +25,30 @@ const SHOWN_BYTES_MAX: usize = 1 << 20;
 pub struct Show {
     names: BTreeSet<String>,
     shows_named: bool,
+    shows_messages: bool,
 }
 
 impl Show {
-    /// Shows all fields, also those that the program gets later.
+    /// Shows all fields, also those that the program gets later, and the messages of stuck work for these entities.
     pub fn all() -> Self {
-        Self { names: BTreeSet::new(), shows_named: false }
+        Self { names: BTreeSet::new(), shows_named: false, shows_messages: true }
     }
 
     /// Shows all fields but these.
     pub fn all_except<S: Into<String>>(fields: impl IntoIterator<Item = S>) -> Self {
-        Self { names: fields.into_iter().map(Into::into).collect(), shows_named: false }
+        Self { names: fields.into_iter().map(Into::into).collect(), shows_named: false, shows_messages: false }
     }
 
     /// Shows only these fields.
     pub fn only<S: Into<String>>(fields: impl IntoIterator<Item = S>) -> Self {
         Self { shows_named: true, ..Self::all_except(fields) }
+    }
+
+    /// Also shows the messages of stuck work for these entities. Only [`all`](Self::all) does so by itself, because a message may carry the
+    /// value of a field that is not shown.
+    pub fn and_messages(mut self) -> Self {
+        self.shows_messages = true;
+        self
     }
 }
 
@@ -60,7 +71,13 @@ impl fmt::Debug for ShowError {
 pub(super) struct Shown {
     fields: BTreeSet<&'static str>,
     rebuild: Rebuild,
+    /// Set if the messages to these entities are shown.
+    decode: Option<Decode>,
+    /// Exports the fields that are shown.
+    pub(super) lines: JsonLines,
 }
+
+type Decode = fn(&StuckMessage, &mut Content) -> Result<(), MonitorError>;
 
 type Rebuild = fn(&EntityReport, &mut Values<'_>) -> Result<(), MonitorError>;
 
@@ -68,17 +85,50 @@ impl Shown {
     pub(super) fn of<A: Registered + Persistent + FromId>(entity_type: &str, show: Show) -> Result<Self, ShowError> {
         // A map is stored under its name with brackets.
         let fields = A::LAYOUT.fields.iter().map(|field| field.name.trim_end_matches("[]")).collect();
-        Self::new(entity_type, show, fields, |report, values| report.show::<A>(values))
+        let lines = JsonLines::of::<A>(entity_type);
+        Self::new(
+            lines,
+            show,
+            fields,
+            |report, values| report.show::<A>(values),
+            |message, content| message.show::<A>(content),
+        )
     }
 
-    fn new(entity_type: &str, show: Show, fields: Vec<&'static str>, rebuild: Rebuild) -> Result<Self, ShowError> {
+    fn new(
+        lines: JsonLines,
+        show: Show,
+        fields: Vec<&'static str>,
+        rebuild: Rebuild,
+        decode: Decode,
+    ) -> Result<Self, ShowError> {
         if let Some(field) = show.names.iter().find(|name| !fields.contains(&name.as_str())) {
-            return Err(ShowError { entity_type: entity_type.to_owned(), field: field.clone(), fields });
+            return Err(ShowError { entity_type: lines.entity_type().to_owned(), field: field.clone(), fields });
         }
-        Ok(Self {
-            fields: fields.into_iter().filter(|name| show.names.contains(*name) == show.shows_named).collect(),
-            rebuild,
-        })
+        let fields: BTreeSet<_> =
+            fields.into_iter().filter(|name| show.names.contains(*name) == show.shows_named).collect();
+        let lines = lines.only(|name| fields.contains(name));
+        Ok(Self { fields, rebuild, decode: show.shows_messages.then_some(decode), lines })
+    }
+
+    pub(super) fn shows_messages(&self) -> bool {
+        self.decode.is_some()
+    }
+
+    /// Returns the JSON of a message to these entities, if it is shown and can be decoded. This runs the user's code.
+    pub(super) fn content_of(&self, message: &StuckMessage) -> Option<Box<RawValue>> {
+        let mut content = Content(String::new());
+        self.decode?(message, &mut content).ok()?;
+        RawValue::from_string(content.0).ok()
+    }
+}
+
+/// The JSON of a message.
+struct Content(String);
+
+impl ShowFields for Content {
+    fn field<T: Serialize + ?Sized>(&mut self, _: &'static str, value: &T) {
+        self.0 = to_json(value, SHOWN_CONTENT_BYTES_MAX).0;
     }
 }
 
@@ -125,7 +175,7 @@ impl Entity {
         };
         let (mut fields, mut error): (Vec<_>, _) =
             (report.fields.iter().map(|stored| field(&stored.name, None)).collect(), None);
-        if let Some(Shown { fields: shown, rebuild }) = shown {
+        if let Some(Shown { fields: shown, rebuild, .. }) = shown {
             let mut values = Values { shown, fields: Vec::new(), is_cut: false };
             match rebuild(&report, &mut values) {
                 Ok(()) if values.fields.is_empty() && !fields.is_empty() => {

@@ -2,7 +2,7 @@
 
 use casty_http::{Admin, Operator, Role, Server};
 
-use crate::bank::{alone, config, token};
+use crate::bank::{ROLES, alone, config, token};
 use crate::client::{JSON, call};
 
 #[tokio::test]
@@ -14,6 +14,8 @@ async fn each_path_needs_its_role() {
     let requests = [
         ("GET /api/v1/cluster", "", 0, 200),
         ("GET /api/v1/can-stop?node=node-1", "", 0, 200),
+        ("GET /api/v1/chart", "", 0, 200),
+        ("GET /api/v1/top", "", 1, 200),
         ("GET /api/v1/entities?type=account", "", 1, 200),
         ("GET /api/v1/entity?type=account&id=ann", "", 1, 200),
         ("GET /api/v1/stuck", "", 1, 200),
@@ -24,6 +26,11 @@ async fn each_path_needs_its_role() {
         ("POST /api/v1/remove", r#"{"node": "node-1"}"#, 2, 409),
         ("POST /api/v1/remove-machine", r#"{"name": "tally"}"#, 2, 404),
         ("POST /api/v1/backup", "{}", 2, 409),
+        ("POST /api/v1/download-backup", "{}", 3, 200),
+        ("GET /api/v1/export", "", 3, 200),
+        ("POST /api/v1/import", "", 4, 415),
+        ("POST /api/v1/put-back", r#"{"type": "acount", "id": "ann", "backup": "1"}"#, 4, 404),
+        ("POST /api/v1/delete", r#"{"type": "acount", "id": "ann"}"#, 4, 404),
     ];
     assert_eq!(
         include_str!("../../src/admin/routes.rs").matches("\"/api/v1/").count(),
@@ -37,7 +44,7 @@ async fn each_path_needs_its_role() {
         for headers in [&[JSON][..], &[JSON, &token("guess")], &[JSON, "authorization: Bearer "]] {
             assert_eq!(call(desk.address, target, headers, body).await.status, 401, "{target} {headers:?}");
         }
-        for (rank, role) in ["view", "inspect", "operate"].into_iter().enumerate() {
+        for (rank, role) in ROLES.into_iter().enumerate() {
             let response = call(desk.address, target, &[JSON, &token(role)], body).await;
             assert_eq!(response.status, if rank < too_low { 403 } else { status }, "{target} {role}: {response:?}");
             assert_eq!(call(locked, target, &[JSON, &token(role)], body).await.status, 401, "{target}");

@@ -4,8 +4,8 @@ use std::fs;
 use std::num::NonZeroUsize;
 use std::path::Path;
 
-use casty::admin::ClusterBackup;
-use serde_json::json;
+use casty::admin::{ClusterBackup, Recover};
+use serde_json::{Value, json};
 
 use crate::bank::{alone, config};
 
@@ -52,4 +52,47 @@ async fn a_backup_that_fails_says_why() {
     assert_eq!(desk.post("backup", json!({})).await.status, 202);
     let backup = desk.until("cluster", |report| report["backup"]["state"] != "running").await["backup"].clone();
     assert!(backup["state"] == "failed" && backup["error"].as_str().unwrap().starts_with("cannot "), "{backup}");
+}
+
+/// Stores the files of a download in a folder.
+fn unpack(mut answer: &[u8], folder: &Path) {
+    fs::create_dir(folder).unwrap();
+    while let Some(end) = answer.iter().position(|byte| *byte == b'\n') {
+        let line: Value = serde_json::from_slice(&answer[..end]).unwrap();
+        answer = &answer[end + 1..];
+        if let Some(name) = line["file"].as_str() {
+            let (file, rest) = answer.split_at(line["bytes"].as_u64().unwrap() as usize);
+            fs::write(folder.join(name), file).unwrap();
+            answer = rest;
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_download_from_a_node_without_a_folder_is_restored_under_a_new_name() {
+    let (_node, accounts, desk) = alone(config(1)).await;
+    accounts.entity("ann").open(1).await.unwrap();
+    let (status, answer) = desk.download("download-backup", Some(("application/json", Vec::new()))).await;
+    let copy = desk.folder.path().join("copy");
+    unpack(&answer, &copy);
+    let backup = ClusterBackup::verify(&copy).unwrap();
+    assert_eq!((status, &*backup.cluster), (200, "casty"));
+    desk.until("cluster", |report| report["last_backup"]["bytes"] == backup.bytes).await;
+
+    let folder = desk.folder.path().join("restored");
+    assert_eq!(Recover::new([copy.clone()], &folder).node_id("node-7").await.unwrap().node.as_str(), "node-7");
+    let (_restored, accounts, desk) = alone(config(7).data_dir(&folder)).await;
+    assert_eq!(accounts.entity("ann").card_number().await.unwrap(), "4111-1111");
+    let report = desk.until("cluster", |report| report["health"]["status"] == "ok").await;
+    assert_eq!(report["health"]["headline"], "The only node is up.");
+
+    let file = copy.join(ClusterBackup::FILES[0]);
+    let mut bytes = fs::read(&file).unwrap();
+    let places: Vec<_> = (0..bytes.len() - 9).filter(|at| bytes[*at..].starts_with(b"4111-1111")).collect();
+    for at in places {
+        bytes[at] = b'5';
+    }
+    fs::write(file, bytes).unwrap();
+    assert!(ClusterBackup::read(&copy).is_ok());
+    assert!(ClusterBackup::verify(&copy).unwrap_err().to_string().contains("damaged"));
 }

@@ -84,6 +84,8 @@ pub fn config(number: usize) -> NodeConfig {
     NodeConfig::new("127.0.0.1:0").tls(Tls::insecure()).node_id(format!("node-{number}")).provide(IsBroken(true.into()))
 }
 
+pub const ROLES: [&str; 5] = ["view", "inspect", "operate", "export", "repair"];
+
 /// Returns the header with the token of a role.
 pub fn token(role: &str) -> String {
     format!("authorization: Bearer {role}-0123456789abcdef")
@@ -99,7 +101,7 @@ pub struct Desk {
 impl Desk {
     pub async fn of(node: &Node) -> Self {
         let (folder, admin) = (tempfile::tempdir().unwrap(), Admin::new(node));
-        let tokens = ["view", "inspect", "operate"].map(|role| format!("{role}er {role} {role}-0123456789abcdef\n"));
+        let tokens = ROLES.map(|role| format!("{role}er {role} {role}-0123456789abcdef\n"));
         std::fs::write(folder.path().join("tokens"), tokens.concat()).unwrap();
         admin.token_file(folder.path().join("tokens")).unwrap();
         let server = Server::bind("127.0.0.1:0").await.unwrap();
@@ -113,7 +115,25 @@ impl Desk {
     }
 
     pub async fn post(&self, path: &str, body: Value) -> Response {
-        call(self.address, &format!("POST /api/v1/{path}"), &[&token("operate"), JSON], &body.to_string()).await
+        call(self.address, &format!("POST /api/v1/{path}"), &[&token("repair"), JSON], &body.to_string()).await
+    }
+
+    /// Returns the status and the whole body of an answer that may be a stream. With a body, the request is a POST of that type.
+    pub async fn download(&self, path: &str, body: Option<(&'static str, Vec<u8>)>) -> (u16, Vec<u8>) {
+        let url = format!("http://{}/api/v1/{path}", self.address);
+        let request = move || {
+            let agent = ureq::Agent::config_builder().proxy(None).http_status_as_error(false).build().new_agent();
+            let token = "Bearer repair-0123456789abcdef";
+            let mut response = match body {
+                Some((content_type, body)) => {
+                    agent.post(url).content_type(content_type).header("authorization", token).send(body)
+                }
+                None => agent.get(url).header("authorization", token).call(),
+            }
+            .unwrap();
+            (response.status().as_u16(), response.body_mut().with_config().limit(1 << 30).read_to_vec().unwrap())
+        };
+        tokio::task::spawn_blocking(request).await.unwrap()
     }
 
     /// Waits until an answer fulfils a condition.

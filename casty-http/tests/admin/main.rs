@@ -8,5 +8,9 @@ mod bank;
 #[allow(dead_code, reason = "the tests of `Api` use the rest")]
 #[path = "../api/client.rs"]
 mod client;
+mod data;
 mod entities;
 mod health;
+#[path = "../api/log.rs"]
+mod log;
+mod stuck;

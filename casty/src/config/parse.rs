@@ -21,7 +21,7 @@ use crate::net::pem::{self, PemFault};
 const TOKEN_BYTES_MIN: usize = 16;
 
 /// The roles of operators.
-const ROLES: [&str; 3] = ["view", "inspect", "operate"];
+const ROLES: [&str; 5] = ["view", "inspect", "operate", "export", "repair"];
 
 /// Why a text cannot be read. `Display` gives the cause and its remedy, and never a token or a key.
 #[derive(Clone, PartialEq, Eq, thiserror::Error)]
@@ -105,7 +105,7 @@ pub enum TokenForm {
 pub struct Token {
     /// The name of its holder. It is empty for a token that stands alone.
     pub name: String,
-    /// `view`, `inspect` or `operate`.
+    /// `view`, `inspect`, `operate`, `export` or `repair`.
     pub role: Option<&'static str>,
     /// The token itself.
     pub secret: String,
@@ -152,7 +152,7 @@ fn token(line: &[u8], form: TokenForm) -> Result<Option<Token>, String> {
     let wrong_form = || {
         let expected = match form {
             TokenForm::Named => "`NAME TOKEN`",
-            TokenForm::WithRole => "`NAME ROLE TOKEN` with the role `view`, `inspect` or `operate`",
+            TokenForm::WithRole => "`NAME ROLE TOKEN` with the role `view`, `inspect`, `operate`, `export` or `repair`",
             TokenForm::Own => "the token alone, or `NAME ROLE TOKEN`",
         };
         format!("the line has the wrong form; write {expected}")

@@ -24,6 +24,7 @@ const SAFE: &[&str] = &[
     "groups",
     "handlers",
     "index",
+    "is_certain",
     "items",
     "kind",
     "known",

@@ -28,7 +28,9 @@ pub(super) async fn run() -> ExitCode {
             .show_state(&shop.emails, Show::all())?
             .show_state(&shop.orders, Show::all())?
             .show_state(&shop.shows, Show::all())?
-            .show_state(&shop.theatres, Show::all())?;
+            .show_state(&shop.theatres, Show::all())?
+            .allow_repair(&shop.customers)
+            .allow_repair(&shop.orders);
         let auth = tokens_file.map_or(Ok(Auth::none()), Auth::token_file)?;
         app.serve(web::api(&shop, auth));
         Ok(())
