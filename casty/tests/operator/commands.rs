@@ -250,6 +250,76 @@ fn text_of_users_cannot_control_the_terminal() {
     assert_eq!(Mock::new([problem(409, HOSTILE)]).run(&["stuck"]).err.lines().count(), 1);
 }
 
+fn stuck_with(key: &str, cause: &str) -> Value {
+    let mut stuck = with(stuck("ann"), [("/key", json!(key))]);
+    stuck["cause"] = json!(cause);
+    stuck["content"] = json!({ "cents": 73_519 });
+    stuck
+}
+
+#[test]
+fn stuck_work_is_listed_and_discarded_by_its_cause() {
+    let items = [stuck_with("1", "rare"), stuck_with("2", "common"), stuck_with("3", "common")];
+    let listed = Mock::new([ok(json!({ "stuck": items, "errors": [] }))]).run(&["stuck"]).out;
+    assert!(
+        listed.starts_with("CAUSE common: 2 items\n2  ") && listed.contains("\n    {\"cents\":73519}\n"),
+        "{listed}"
+    );
+
+    let mock =
+        Mock::new([ok(json!({ "stuck": items[1..], "errors": [] })), response(202, json!({ "done": items[1..] }))]);
+    let ran = mock.run(&["stuck", "discard", "--cause", "common"]);
+    assert!(ran.code == 0 && ran.out.contains("73519") && ran.out.contains("Discarded 2 items"), "{ran:?}");
+    assert_eq!(mock.requests(), ["GET /api/v1/stuck?cause=common", r#"POST /api/v1/discard {"keys":["2","3"]}"#]);
+
+    // A node of 0.1.1 lists everything, whatever the query says.
+    let older = Mock::new([ok(json!({ "stuck": [stuck("ann")], "errors": [] }))]);
+    assert_eq!((older.run(&["stuck", "discard", "--cause", "common"]).code, older.requests().len()), (1, 1));
+    assert_eq!(
+        [older.run(&["stuck", "discard"]).code, older.run(&["stuck", "retry", "1", "--cause", "rare"]).code],
+        [2, 2]
+    );
+}
+
+#[cfg(target_os = "linux")]
+#[test]
+fn a_discard_asks_at_a_terminal() {
+    use std::io::Write;
+
+    use rustix::pty::{OpenptFlags, ioctl_tiocgptpeer, openpt, unlockpt};
+
+    for (answer, code, requests) in [("\n", 1, 1), ("y\n", 0, 2)] {
+        let mock = Mock::new([ok(json!({ "stuck": [stuck_with("1", "rare")], "errors": [] })), response(202, "{}")]);
+        let flags = OpenptFlags::RDWR | OpenptFlags::NOCTTY | OpenptFlags::CLOEXEC;
+        let mut keyboard = std::fs::File::from(openpt(flags).unwrap());
+        unlockpt(&keyboard).unwrap();
+        let terminal = ioctl_tiocgptpeer(&keyboard, flags).unwrap();
+        keyboard.write_all(answer.as_bytes()).unwrap();
+        let ran = Ran::from(mock.command(&["stuck", "discard", "1"]).stdin(terminal).output().unwrap());
+        assert!(ran.err.contains("73519") && ran.err.contains("Discard 1 item for good? [y/N]"), "{ran:?}");
+        assert_eq!((ran.code, mock.requests().len()), (code, requests));
+    }
+}
+
+#[test]
+fn calls_and_top_entities_stay_text() {
+    let call = json!({
+        "type": HOSTILE, "message": HOSTILE, "calls": 200, "per_second": 3.3, "failed": 50, "causes": { "timeout": 50 },
+        "is_failing": true, "p50_us": 800, "p99_us": 5_000_000,
+    });
+    let calls = Mock::new([ok(json!({ "calls": [call] }))]).run(&["calls"]);
+    assert!(calls.code == 1 && calls.out.ends_with("3.3   25.0%  800 µs  5.0 s  50 timeout\n"), "{calls:?}");
+    let entities = json!([{ "type": "page", "id": HOSTILE, "failed": 1_200, "per_second": 5.0, "bytes": 2_048 }]);
+    let top = json!({
+        "types": [{ "name": HOSTILE, "stored": 7, "bytes": null }], "busiest": entities, "overloaded": entities, "largest": entities,
+        "counted_ms": 1, "errors": [],
+    });
+    let top = Mock::new([ok(top)]).run(&["top"]);
+    assert!(top.code == 0 && top.out.contains("1,200") && top.out.contains("2.00 KiB"), "{top:?}");
+    assert_eq!([calls.out.lines().count(), top.out.lines().count()], [2, 11]);
+    assert!(!(calls.out + &top.out).contains('\u{1b}'));
+}
+
 #[test]
 fn stuck_work_is_retried_and_discarded_by_its_key() {
     let mock =

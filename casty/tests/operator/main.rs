@@ -5,6 +5,7 @@
 mod certs;
 mod commands;
 mod contract;
+mod data;
 mod keys;
 mod mock;
 mod recover;

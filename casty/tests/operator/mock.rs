@@ -44,7 +44,7 @@ impl Mock {
     }
 
     /// Calls `respond` with the number of each request that has the token.
-    pub(crate) fn start(has_tls: bool, mut respond: impl FnMut(usize) -> String + Send + 'static) -> Self {
+    pub(crate) fn start<R: Into<Vec<u8>>>(has_tls: bool, mut respond: impl FnMut(usize) -> R + Send + 'static) -> Self {
         let (folder, listener) = (Folder::new(), TcpListener::bind("127.0.0.1:0").unwrap());
         let url = format!("http{}://{}", if has_tls { "s" } else { "" }, listener.local_addr().unwrap());
         folder.write("token", format!("{TOKEN}\n"));
@@ -54,7 +54,7 @@ impl Mock {
         let mut respond = move |request: String, has_token: bool| {
             let number = received.lock().len();
             received.lock().push(request);
-            if has_token { respond(number) } else { problem(401, "cannot accept the token") }
+            if has_token { respond(number).into() } else { problem(401, "cannot accept the token").into() }
         };
         thread::spawn(move || {
             for stream in listener.incoming().map(Result::unwrap) {
@@ -99,7 +99,7 @@ fn tls(folder: &Folder) -> Arc<ServerConfig> {
         .into()
 }
 
-fn serve(stream: impl Read + Write, respond: &mut impl FnMut(String, bool) -> String) -> std::io::Result<()> {
+fn serve(stream: impl Read + Write, respond: &mut impl FnMut(String, bool) -> Vec<u8>) -> std::io::Result<()> {
     let mut stream = BufReader::new(stream);
     let mut head = String::new();
     while stream.read_line(&mut head)? > 2 {}
@@ -108,10 +108,10 @@ fn serve(stream: impl Read + Write, respond: &mut impl FnMut(String, bool) -> St
     (&mut stream)
         .take(header("content-length").map_or(0, |length| length.parse().unwrap()))
         .read_to_string(&mut body)?;
-    assert!(body.is_empty() || header("content-type") == Some("application/json"));
+    assert!(body.is_empty() || matches!(header("content-type"), Some("application/json" | "application/x-ndjson")));
     let request = format!("{} {body}", head.split(" HTTP/").next().unwrap());
     let response = respond(request.trim_end().to_owned(), header("authorization") == Some(&format!("Bearer {TOKEN}")));
-    stream.get_mut().write_all(response.as_bytes())?;
+    stream.get_mut().write_all(&response)?;
     stream.get_mut().flush()
 }
 

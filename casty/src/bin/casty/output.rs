@@ -1,7 +1,7 @@
 //! Exit codes, and output that is safe for a terminal and for a closed pipe.
 
 use std::fmt::{self, Display, Write as _};
-use std::io::{self, ErrorKind, Write as _};
+use std::io::{self, ErrorKind, IsTerminal, Write as _};
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -53,6 +53,19 @@ pub(crate) fn note(text: impl Display) {
     let _ = writeln!(io::stderr(), "{text}");
 }
 
+/// Asks the person at the terminal whether to continue. A script is not asked.
+pub(crate) fn confirm(question: impl Display) -> Result<(), Failure> {
+    if !io::stdin().is_terminal() {
+        return Ok(());
+    }
+    let _ = write!(io::stderr(), "{question} [y/N] ");
+    let mut answer = String::new();
+    match io::stdin().read_line(&mut answer).map(|_| answer.trim().to_lowercase()).as_deref() {
+        Ok("y" | "yes") => Ok(()),
+        _ => Err(Exit::Refused.because("nothing was changed")),
+    }
+}
+
 /// A text from the cluster. `Display` escapes its control characters.
 #[derive(Clone, Debug, Default, Deserialize, PartialEq, Eq)]
 pub(crate) struct Text(pub(crate) String);
@@ -96,7 +109,21 @@ pub(crate) fn or_empty(value: Option<impl Display>) -> String {
 
 /// Returns "1 group" or "1,200 groups".
 pub(crate) fn count(number: u64, noun: &str) -> String {
-    format!("{} {noun}{}", indicatif::HumanCount(number), if number == 1 { "" } else { "s" })
+    count_of(number, noun, &format!("{noun}s"))
+}
+
+/// Returns "1 entity" or "1,200 entities".
+pub(crate) fn count_of(number: u64, one: &str, many: &str) -> String {
+    format!("{} {}", indicatif::HumanCount(number), if number == 1 { one } else { many })
+}
+
+/// Returns a short time, such as `1.2 ms`.
+pub(crate) fn latency(microseconds: u64) -> String {
+    match microseconds {
+        ..1_000 => format!("{microseconds} µs"),
+        ..1_000_000 => format!("{:.1} ms", microseconds as f64 / 1e3),
+        _ => format!("{:.1} s", microseconds as f64 / 1e6),
+    }
 }
 
 /// Returns a time in its two largest units, such as `3h 5m`.

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use casty::admin::{RecoverGroupError, recover, recover_as, recover_group, recover_lost_groups};
+use casty::admin::{Recover, RecoverGroupError, recover_group, recover_lost_groups};
 use casty::cluster::{Client, ClientConfig, GroupId, Tls};
 use clap::Args;
 use tokio::runtime::Runtime;
@@ -25,12 +25,15 @@ pub(crate) struct Options {
     /// these groups continue, instead of all lost ones: their numbers, or `meta`, which has to be the first
     #[arg(required_unless_present = "running", value_name = "FOLDER|GROUP")]
     from: Vec<PathBuf>,
-    /// The folder for the only node of the new cluster. The node gets the name of one of the old nodes
+    /// The folder for the only node of the new cluster. Without `--node`, the node gets the name of one of the old nodes
     #[arg(long, value_name = "FOLDER", required_unless_present = "running", conflicts_with = "running")]
     into: Option<PathBuf>,
     /// Give the new cluster another name, for a copy that runs beside the original
     #[arg(long = "as", value_name = "NAME", conflicts_with = "running")]
     name: Option<String>,
+    /// The `node_id` of the new cluster's first node, so that all nodes can have new names
+    #[arg(long, value_name = "NAME", conflicts_with = "running")]
+    node: Option<String>,
     /// The address of a node of the running cluster that has kept its data
     #[arg(long, value_name = "HOST:PORT")]
     running: Option<String>,
@@ -68,7 +71,7 @@ struct Access {
 pub(crate) fn run(options: &Options) -> ExitCode {
     let done = match (&options.running, &options.into) {
         (Some(address), _) => continue_groups(address, options),
-        (None, Some(into)) => create(&options.from, into, options.name.as_deref()),
+        (None, Some(into)) => create(options, into),
         (None, None) => Err("set the folder of the new cluster with `--into`".to_owned()),
     };
     match done {
@@ -80,12 +83,15 @@ pub(crate) fn run(options: &Options) -> ExitCode {
     }
 }
 
-fn create(from: &[PathBuf], into: &Path, name: Option<&str>) -> Result<(), String> {
-    let recovery = match name {
-        Some(name) => runtime()?.block_on(recover_as(from.to_vec(), into, name)),
-        None => runtime()?.block_on(recover(from.to_vec(), into)),
-    };
-    let recovery = recovery.map_err(|error| error.to_string())?;
+fn create(options: &Options, into: &Path) -> Result<(), String> {
+    let mut recover = Recover::new(options.from.clone(), into);
+    if let Some(name) = &options.name {
+        recover = recover.cluster_name(name);
+    }
+    if let Some(node) = &options.node {
+        recover = recover.node_id(node.as_str());
+    }
+    let recovery = runtime()?.block_on(recover.into_future()).map_err(|error| error.to_string())?;
     print!("{recovery}");
     println!(
         "start {} with the folder {}, and not as an observer; give all other nodes empty folders",
@@ -93,7 +99,7 @@ fn create(from: &[PathBuf], into: &Path, name: Option<&str>) -> Result<(), Strin
         into.display()
     );
     println!("set `join_only` on all nodes, so that the empty ones found no second cluster");
-    if name.is_some() {
+    if options.name.is_some() {
         println!("let its nodes hold their reminders, so that they do not repeat the work of the original");
     }
     Ok(())

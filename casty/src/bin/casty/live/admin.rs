@@ -1,7 +1,8 @@
 //! The client of the admin service.
 
+use std::fmt::Display;
 use std::fs::File;
-use std::io::Read;
+use std::io::{BufRead, BufReader, Read};
 use std::ops::ControlFlow;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -10,10 +11,10 @@ use std::{env, thread};
 use casty::config::parse::{self, ParseError, TokenForm};
 use clap::Args;
 use serde::Deserialize;
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use ureq::http::{Response, Uri};
 use ureq::tls::{Certificate, TlsConfig};
-use ureq::{Agent, Body};
+use ureq::{Agent, Body, RequestBuilder};
 
 use super::progress::Progress;
 use crate::output::{self, Exit, Failure, Text, print};
@@ -23,6 +24,9 @@ const ANSWER_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
 /// The largest file with a token or with certificates that the commands read.
 const CREDENTIAL_BYTES_MAX: u64 = 1024 * 1024;
+
+/// A longer timeout would overflow the clock.
+const LONGEST_TIMEOUT: Duration = Duration::from_secs(u32::MAX as u64);
 
 /// The time between two requests of a command that waits.
 const POLL_EVERY: Duration = Duration::from_millis(500);
@@ -91,9 +95,19 @@ impl Access {
         }
         // The token goes only to the host of the URL, so neither a proxy nor a redirect is used.
         let config = Agent::config_builder().proxy(None).max_redirects(0).http_status_as_error(false);
-        let timeout = self.timeout.min(Duration::from_secs(u32::MAX.into()));
+        let timeout = self.timeout.min(LONGEST_TIMEOUT);
         let agent = config.tls_config(tls.build()).timeout_global(Some(timeout)).build().new_agent();
         Ok(Admin { agent, url, token: token_in(&token)?, prints_json: self.json })
+    }
+}
+
+/// Returns the exit code for the status of a problem.
+pub(super) fn exit_of(status: u16) -> Exit {
+    match status {
+        403 | 404 | 409 => Exit::Refused,
+        400..500 => Exit::Usage,
+        503 => Exit::Unavailable,
+        _ => Exit::Unknown,
     }
 }
 
@@ -156,6 +170,61 @@ impl Admin {
         self.answer(path, request.header("authorization", format!("Bearer {}", self.token)).send(body.to_string()))
     }
 
+    /// Posts JSON lines.
+    pub(super) fn post_lines<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        query: &[(&str, &str)],
+        lines: &[u8],
+    ) -> Result<Answer<T>, Failure> {
+        let request = self.agent.post(format!("{}/api/v1/{path}", self.url)).query_pairs(query.iter().copied());
+        let request = request.content_type("application/x-ndjson");
+        self.answer(path, request.header("authorization", format!("Bearer {}", self.token)).send(lines))
+    }
+
+    /// Makes a request whose answer may be of any size, and may take `wait`. Without a query, it is a POST.
+    pub(super) fn download(
+        &self,
+        path: &str,
+        query: Option<&[(&str, &str)]>,
+        wait: Duration,
+    ) -> Result<impl BufRead + use<>, Failure> {
+        let url = format!("{}/api/v1/{path}", self.url);
+        let token = format!("Bearer {}", self.token);
+        let response = match query {
+            Some(query) => {
+                let request = self.agent.get(url).query_pairs(query.iter().copied()).header("authorization", token);
+                self.waiting(request, wait).call()
+            }
+            None => {
+                let request = self.agent.post(url).content_type("application/json").header("authorization", token);
+                self.waiting(request, wait).send("{}")
+            }
+        };
+        match response {
+            Ok(response) if response.status() == 200 => {
+                Ok(BufReader::with_capacity(256 << 10, response.into_body().into_reader()))
+            }
+            other => Err(self
+                .answer::<IgnoredAny>(path, other)
+                .map_or_else(|failure| failure, |_| self.strange("it has no data"))),
+        }
+    }
+
+    /// Lets only the connection have the usual timeout.
+    fn waiting<B>(&self, request: RequestBuilder<B>, wait: Duration) -> RequestBuilder<B> {
+        let timeout = self.agent.config().timeouts().global;
+        request.config().timeout_connect(timeout).timeout_global(Some(wait.min(LONGEST_TIMEOUT))).build()
+    }
+
+    /// Returns the failure for an answer that no node would give.
+    pub(super) fn strange(&self, why: impl Display) -> Failure {
+        let url = &self.url;
+        Exit::Unknown.because(format_args!(
+            "cannot use the answer of {url}: {why}; check that the URL is the admin address of a node"
+        ))
+    }
+
     /// Sends a GET request repeatedly. `judge` ends the wait, or says what the command waits for. Missing answers do not end the wait,
     /// because a node may restart. Returns the last answer, or the last failure.
     pub(super) fn watch<T: DeserializeOwned>(
@@ -196,31 +265,24 @@ impl Admin {
         let mut response = response.map_err(|error| self.no_answer(&error))?;
         let body = response.body_mut().with_config().limit(ANSWER_BYTES_MAX).lossy_utf8(true).read_to_string();
         let (status, json, url) = (response.status(), body.map_err(|error| self.no_answer(&error))?, &self.url);
-        let strange = |why: String| Exit::Unknown.because(format_args!("cannot use the answer of {url}: {why}"));
         if status.is_success() {
             return match serde_json::from_str(&json) {
                 Ok(value) => Ok(Answer { value, json }),
-                Err(error) => Err(strange(format!("{error}; check that the URL is the admin address of a node"))),
+                Err(error) => Err(self.strange(error)),
             };
         }
         if status.is_redirection() {
             let target = response.headers().get("location").and_then(|target| target.to_str().ok()).unwrap_or_default();
-            return Err(strange(format!(
-                "it is a redirect to `{target}`; if you trust that address, use it as the URL"
+            return Err(Exit::Unknown.because(format_args!(
+                "cannot use the answer of {url}: it is a redirect to `{target}`; if you trust that address, use it as the URL"
             )));
         }
         // Each admin service has these paths. Exit code 1 would say that the cluster is degraded.
         let is_other_service = status == 404 && matches!(path, "cluster" | "stuck");
         let Some(Problem { detail }) = serde_json::from_str(&json).ok().filter(|_| !is_other_service) else {
-            return Err(strange(format!("its status is {status}; check that the URL is the admin address of a node")));
+            return Err(self.strange(format_args!("its status is {status}")));
         };
-        let exit = match status.as_u16() {
-            403 | 404 | 409 => Exit::Refused,
-            400..500 => Exit::Usage,
-            503 => Exit::Unavailable,
-            _ => Exit::Unknown,
-        };
-        Err(exit.because(detail))
+        Err(exit_of(status.as_u16()).because(detail))
     }
 
     fn no_answer(&self, error: &ureq::Error) -> Failure {

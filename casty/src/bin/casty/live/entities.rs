@@ -117,6 +117,9 @@ struct Entity {
     #[serde(default)]
     flows: Vec<Run>,
     stuck: Vec<Stuck>,
+    /// Nodes of 0.1.1 do not send this either.
+    #[serde(default)]
+    stuck_incoming: Vec<Stuck>,
 }
 
 #[derive(Deserialize)]
@@ -151,10 +154,13 @@ pub(super) fn show(options: &Show) -> Result<Exit, Failure> {
     let answer =
         admin.with_progress(|| admin.get::<Entity>("entity", &[("type", &options.name), ("id", &options.id)]))?;
     let entity = &answer.value;
-    let stuck = entity.stuck.iter().map(|stuck| stuck.describe(entity.read_ms));
-    let stuck = if entity.stuck.is_empty() { String::new() } else { format!("STUCK\n{}", stuck.collect::<String>()) };
+    let stuck = |title: &str, stuck: &[Stuck]| {
+        let items: String = stuck.iter().map(|stuck| stuck.describe(entity.read_ms)).collect();
+        if items.is_empty() { items } else { format!("{title}\n{items}") }
+    };
     let flows = entity.flows.iter().map(|run| run.describe(entity.read_ms)).collect();
-    let mut parts = vec![summary(entity), fields(entity), reminders(entity), flows, stuck];
+    let mut parts = vec![summary(entity), fields(entity), reminders(entity), flows];
+    parts.extend([stuck("STUCK", &entity.stuck), stuck("POSTS THAT FAIL HERE", &entity.stuck_incoming)]);
     parts.retain(|part| !part.is_empty());
     admin.print(&answer.json, parts.join("\n"))?;
     entity.error.iter().for_each(note);

@@ -1,13 +1,18 @@
 //! The commands for a running cluster. They call the admin service of one node over HTTP.
 
 mod admin;
+mod download;
 mod entities;
+mod export;
 mod flows;
+mod import;
 mod operations;
 mod progress;
+mod repair;
 mod report;
 mod status;
 mod stuck;
+mod traffic;
 
 use clap::Subcommand;
 
@@ -24,6 +29,15 @@ pub(crate) enum Command {
     /// Check whether a node may stop now without stopping a group
     #[command(after_help = EXIT_CODES)]
     CanStop(status::CanStop),
+    /// Show the rate, the failures and the latency of calls in the last minute, by type and message
+    #[command(after_help = EXIT_CODES)]
+    Calls(traffic::Calls),
+    /// Name the busiest, the largest and the most overloaded entities, and count the entities of each type
+    #[command(after_help = EXIT_CODES)]
+    Top(traffic::Top),
+    /// Show the figures of the last hour, of the cluster or of one node
+    #[command(after_help = EXIT_CODES)]
+    Chart(traffic::Chart),
     /// List the ids of the entities of a type
     #[command(after_help = EXIT_CODES)]
     Entities(entities::List),
@@ -36,6 +50,18 @@ pub(crate) enum Command {
     /// List, retry or discard reminders, posts and flows that keep failing
     #[command(after_help = EXIT_CODES)]
     Stuck(stuck::Options),
+    /// Write entities as JSON lines, from the running cluster or from a backup
+    #[command(after_help = EXIT_CODES)]
+    Export(export::Options),
+    /// Create or replace entities from the lines of an export
+    #[command(after_help = EXIT_CODES)]
+    Import(import::Options),
+    /// Give one entity its value from a backup
+    #[command(after_help = EXIT_CODES)]
+    PutBack(repair::PutBack),
+    /// Delete one entity, with its maps, reminders and flows
+    #[command(after_help = EXIT_CODES)]
+    Delete(repair::Delete),
     /// Move the replicas of a node to other nodes, and remove it from the cluster
     #[command(after_help = EXIT_CODES)]
     Leave(operations::Leave),
@@ -45,7 +71,7 @@ pub(crate) enum Command {
     /// Remove a state machine that no program starts any more, and delete its state
     #[command(after_help = EXIT_CODES)]
     RemoveMachine(operations::RemoveMachine),
-    /// Back up the whole cluster at one moment, into `http.backup_dir` of the node at the URL
+    /// Back up the whole cluster at one moment, into `http.backup_dir` of the node at the URL, or into a folder of this machine
     #[command(after_help = EXIT_CODES)]
     Backup(operations::Backup),
 }
@@ -54,10 +80,17 @@ pub(crate) fn run(command: &Command) -> Result<Exit, Failure> {
     match command {
         Command::Status(options) => status::status(options),
         Command::CanStop(options) => status::can_stop(options),
+        Command::Calls(options) => traffic::calls(options),
+        Command::Top(options) => traffic::top(options),
+        Command::Chart(options) => traffic::chart(options),
         Command::Entities(options) => entities::list(options),
         Command::Entity(options) => entities::show(options),
         Command::Flows(options) => flows::list(options),
         Command::Stuck(options) => stuck::run(options),
+        Command::Export(options) => export::run(options),
+        Command::Import(options) => import::run(options),
+        Command::PutBack(options) => repair::put_back(options),
+        Command::Delete(options) => repair::delete(options),
         Command::Leave(options) => operations::leave(options),
         Command::Remove(options) => operations::remove(options),
         Command::RemoveMachine(options) => operations::remove_machine(options),

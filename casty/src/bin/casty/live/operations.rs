@@ -1,6 +1,8 @@
 //! `casty leave`, `remove`, `remove-machine` and `backup` start an operation, and follow it in the cluster report.
 
+use std::num::NonZeroUsize;
 use std::ops::ControlFlow::{Break, Continue};
+use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Args;
@@ -9,6 +11,7 @@ use serde::de::IgnoredAny;
 use serde_json::json;
 
 use super::admin::{Access, Admin, duration};
+use super::download;
 use super::report::{CLUSTER, Cluster};
 use crate::output::{Exit, Failure, Text, count, note};
 
@@ -44,6 +47,12 @@ pub(crate) struct RemoveMachine {
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Backup {
+    /// Download the backup into a new folder below this one, and verify it. This needs the role `export`, and works with any node
+    #[arg(long, value_name = "FOLDER")]
+    into: Option<PathBuf>,
+    /// Then remove all but this many backups of the cluster from that folder
+    #[arg(long, value_name = "NUMBER", requires = "into")]
+    keep: Option<NonZeroUsize>,
     /// How long to wait for the end. The backup continues after that
     #[arg(long, value_name = "TIME", default_value = "1h", value_parser = duration)]
     wait: Duration,
@@ -146,6 +155,9 @@ pub(super) fn backup(options: &Backup) -> Result<Exit, Failure> {
     }
 
     let admin = options.access.admin()?;
+    if let Some(into) = &options.into {
+        return download::run(&admin, into, options.keep, options.wait);
+    }
     let progress = admin.progress();
     let Started { name } = admin.post("backup", &json!({}))?.value;
     let last = admin.watch(&progress, CLUSTER, options.wait, |cluster: &Cluster| match cluster.backup() {

@@ -17,6 +17,7 @@ pub(super) struct Cluster {
     pub(super) groups: Vec<Group>,
     pub(super) types: Vec<Type>,
     pub(super) backup: Option<Box<serde_json::value::RawValue>>,
+    pub(super) last_backup: Option<LastBackup>,
 }
 
 impl Cluster {
@@ -76,6 +77,21 @@ pub(super) struct Node {
     pub(super) stop: Stop,
     pub(super) program: Option<Program>,
     pub(super) details: Option<Details>,
+    pub(super) process: Option<Process>,
+}
+
+#[derive(Deserialize)]
+pub(super) struct Process {
+    pub(super) processor_percent: Option<u64>,
+    pub(super) memory_bytes: Option<u64>,
+}
+
+#[derive(Deserialize)]
+pub(super) struct LastBackup {
+    pub(super) node: Text,
+    pub(super) name: Text,
+    pub(super) time_ms: u64,
+    pub(super) bytes: u64,
 }
 
 #[derive(Deserialize)]
@@ -140,6 +156,10 @@ pub(super) struct Backup {
 }
 
 impl Backup {
+    pub(super) fn lacks_machines(&self) -> bool {
+        !self.machines_left_out.is_empty()
+    }
+
     pub(super) fn sentence(&self) -> String {
         let Self { name, groups_done, groups, .. } = self;
         let bytes = indicatif::HumanBytes(self.bytes);

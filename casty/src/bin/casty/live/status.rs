@@ -4,10 +4,10 @@ use std::ops::ControlFlow::{Break, Continue};
 use std::time::Duration;
 
 use clap::Args;
-use indicatif::HumanCount;
+use indicatif::{HumanBytes, HumanCount};
 
 use super::admin::{Access, duration};
-use super::report::{CLUSTER, Cluster, Group, Node, Stop};
+use super::report::{Backup, CLUSTER, Cluster, Group, LastBackup, Node, Stop};
 use crate::output::{Exit, Failure, count, or_empty, span, table};
 
 /// The number of nodes, findings and types beyond which `status` shortens their lists.
@@ -111,6 +111,8 @@ fn nodes(cluster: &Cluster, rows: usize) -> String {
             cluster.groups.iter().filter(|group| group.leader.as_ref() == Some(&node.id)).count().to_string(),
             cluster.replicas_on(&node.id.0).to_string(),
             or_empty(details.map(|details| HumanCount(details.entities))),
+            or_empty(node.process.as_ref().and_then(|it| it.processor_percent).map(|percent| format!("{percent}%"))),
+            or_empty(node.process.as_ref().and_then(|it| it.memory_bytes).map(HumanBytes)),
             or_empty(disk.map(|disk| format!("{:.0}%", disk.used_bytes as f64 * 100.0 / disk.total_bytes as f64))),
             if node.stop.allowed { "yes" } else { "no" }.to_owned(),
             remark,
@@ -127,6 +129,8 @@ fn nodes(cluster: &Cluster, rows: usize) -> String {
         ">LEADS",
         ">GROUPS",
         ">ENTITIES",
+        ">CPU",
+        ">MEMORY",
         ">DISK",
         "MAY STOP",
         "",
@@ -183,7 +187,14 @@ fn totals(cluster: &Cluster, rows: usize) -> String {
         let types: Vec<_> = types.chain(more.map(|more| format!("and {}", count(more as u64, "more type")))).collect();
         lines.push(format!("Entities in memory: {}", types.join("; ")));
     }
-    lines.extend(cluster.backup().map(|(backup, _)| backup.sentence()));
+    // The line of the last backup says the rest.
+    let is_news =
+        |backup: &Backup| backup.state.0 != "done" || cluster.last_backup.is_none() || backup.lacks_machines();
+    lines.extend(cluster.backup().map(|(backup, _)| backup).filter(is_news).map(|backup| backup.sentence()));
+    if let Some(LastBackup { node, name, time_ms, bytes }) = &cluster.last_backup {
+        let age = span(cluster.time_ms.saturating_sub(*time_ms));
+        lines.push(format!("Last backup: {name}, {age} ago, {}, written by {node}.", HumanBytes(*bytes)));
+    }
     lines.push(format!("Answered by {}.\n", cluster.served_by));
     lines.join("\n")
 }

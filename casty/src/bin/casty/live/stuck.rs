@@ -1,34 +1,53 @@
 //! `casty stuck` lists, retries and discards reminders, posts and flows that keep failing.
 
+use std::collections::HashSet;
+use std::io::{self, IsTerminal};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use clap::{Args, Subcommand};
-use serde::Deserialize;
-use serde::de::IgnoredAny;
+use serde::{Deserialize, Serialize};
 use serde_json::json;
+use serde_json::value::RawValue;
 
-use super::admin::{Access, Admin};
-use crate::output::{Exit, Failure, Text, count, note, or_empty, span};
+use super::admin::{Access, Admin, Answer};
+use crate::output::{self, Exit, Failure, Text, confirm, count, note, or_empty, span};
+
+/// How many items of each cause the list of all causes has.
+const ITEMS_OF_CAUSE: usize = 5;
+
+/// How many keys one request has.
+const KEYS_AT_ONCE: usize = 200;
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Options {
     #[command(subcommand)]
     action: Option<Action>,
+    /// Take all work with this cause, as `casty stuck` names it
+    #[arg(long, global = true)]
+    cause: Option<String>,
     #[command(flatten)]
     access: Access,
 }
 
 #[derive(Subcommand, Clone, Debug)]
 enum Action {
-    /// Try a stuck reminder, post or flow again now
+    /// Try stuck reminders, posts or flows again now
     Retry {
-        /// The key that `casty stuck` shows
-        key: String,
+        /// The keys that `casty stuck` shows
+        #[arg(value_name = "KEY")]
+        keys: Vec<String>,
+        /// Try all stuck work again
+        #[arg(long, conflicts_with = "keys")]
+        all: bool,
     },
-    /// Delete a stuck reminder, post or flow. It is never handled, and a flow posts no undo
+    /// Delete stuck reminders, posts or flows. They are never handled, and a flow posts no undo
     Discard {
-        /// The key that `casty stuck` shows
-        key: String,
+        /// The keys that `casty stuck` shows
+        #[arg(value_name = "KEY")]
+        keys: Vec<String>,
+        /// Do not ask at a terminal
+        #[arg(long, short)]
+        yes: bool,
     },
 }
 
@@ -56,10 +75,22 @@ pub(super) struct Stuck {
     since_ms: u64,
     failures: u64,
     reason: Text,
+    /// Nodes of 0.1.1 send neither this nor the next field.
+    #[serde(default)]
+    cause: Text,
+    content: Option<Box<RawValue>>,
+}
+
+/// The answer to a retry or a discard. That of a node of 0.1.1 is empty.
+#[derive(Default, Deserialize, Serialize)]
+#[serde(default)]
+struct Repaired {
+    done: Vec<Box<RawValue>>,
+    errors: Vec<String>,
 }
 
 impl Stuck {
-    /// Returns two lines: what is stuck, and why.
+    /// Returns the lines that say what is stuck, and why.
     pub(super) fn describe(&self, now_ms: u64) -> String {
         let Self { key, r#type, id, kind, reason, .. } = self;
         let what = or_empty(self.name.as_ref().or(self.message.as_ref()).map(|what| format!(" {what}")));
@@ -67,8 +98,10 @@ impl Stuck {
             self.target_type.as_ref().map(|target| format!(" to {target} {}", or_empty(self.target_id.as_ref())));
         let behind = self.posts.filter(|posts| *posts > 1).map(|posts| format!(", and {} more behind it", posts - 1));
         let (failures, age) = (count(self.failures, "failure"), span(now_ms.saturating_sub(self.since_ms)));
+        let content =
+            or_empty(self.content.as_ref().map(|content| format!("    {}\n", output::json(content.get(), false))));
         format!(
-            "{key}  {type} {id}: {kind}{what}{}{}\n    {failures} in {age}: {reason}\n",
+            "{key}  {type} {id}: {kind}{what}{}{}\n{content}    {failures} in {age}: {reason}\n",
             or_empty(target),
             or_empty(behind)
         )
@@ -77,38 +110,175 @@ impl Stuck {
 
 pub(super) fn run(options: &Options) -> Result<Exit, Failure> {
     let admin = options.access.admin()?;
-    let (path, key, result) = match &options.action {
-        None => return list(&admin),
-        Some(Action::Retry { key }) => ("retry", key, "is tried again now; `casty stuck` lists it if it fails again"),
-        Some(Action::Discard { key }) => ("discard", key, "is discarded"),
-    };
-    let answer = admin.with_progress(|| admin.post::<IgnoredAny>(path, &json!({ "key": key })))?;
-    admin.print(&answer.json, format!("{} {result}\n", Text(key.clone())))?;
-    Ok(Exit::Ok)
+    let cause = options.cause.as_deref();
+    let choose_one =
+        |choices| Err(Exit::Usage.because(format_args!("cannot tell which work is meant; give {choices}")));
+    match &options.action {
+        None => list(&admin, cause),
+        Some(Action::Retry { keys, all }) => match (keys.is_empty(), cause, all) {
+            (false, None, false) => finish(&admin, repair(&admin, "retry", keys)?, false),
+            (true, Some(_), false) | (true, None, true) => retry_all(&admin, cause),
+            _ => choose_one("keys, or `--cause`, or `--all`"),
+        },
+        Some(Action::Discard { keys, yes }) if keys.is_empty() == cause.is_some() => discard(&admin, keys, cause, *yes),
+        Some(Action::Discard { .. }) => choose_one("keys, or `--cause`"),
+    }
 }
 
-fn list(admin: &Admin) -> Result<Exit, Failure> {
-    let answer = admin.with_progress(|| admin.get::<List>("stuck", &[]))?;
+fn now_ms() -> u64 {
+    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |time| time.as_millis() as u64)
+}
+
+fn listed(admin: &Admin, cause: Option<&str>) -> Result<Answer<List>, Failure> {
+    let query = Vec::from_iter(cause.map(|cause| ("cause", cause)));
+    let answer = admin.with_progress(|| admin.get::<List>("stuck", &query))?;
+    // An earlier release ignores the query, and its whole list must not be discarded.
+    if answer.value.stuck.iter().any(|stuck| cause.is_some_and(|cause| stuck.cause.0 != cause)) {
+        return Err(Exit::Refused.because("cannot choose by cause: the node runs an earlier release; give keys"));
+    }
+    Ok(answer)
+}
+
+fn list(admin: &Admin, cause: Option<&str>) -> Result<Exit, Failure> {
+    let answer = listed(admin, cause)?;
     let List { stuck, count, is_cut, errors } = &answer.value;
-    let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |time| time.as_millis() as u64);
-    let text = match (stuck.is_empty(), errors.is_empty()) {
-        (true, true) => "Nothing is stuck.\n".to_owned(),
-        (true, false) => String::new(),
-        (false, _) => {
-            let mut items: String = stuck.iter().map(|stuck| stuck.describe(now_ms)).collect();
+    let text = match (stuck.is_empty(), errors.is_empty(), cause) {
+        (true, true, None) => "Nothing is stuck.\n".to_owned(),
+        (true, true, Some(_)) => "Nothing with this cause is stuck.\n".to_owned(),
+        (true, false, _) => String::new(),
+        (false, ..) => {
+            let mut text = by_cause(stuck, if cause.is_some() { usize::MAX } else { ITEMS_OF_CAUSE });
             let count = count.unwrap_or_default().max(stuck.len());
-            if count > stuck.len() || *is_cut {
+            if cause.is_none() && (count > stuck.len() || *is_cut) {
                 let bound = if *is_cut { "at least " } else { "" };
-                items += &format!("\nThese are {} of {bound}{count}.\n", stuck.len());
+                text += &format!("\nThese are {} of {bound}{count}.\n", stuck.len());
             }
-            items += "\nRemove the cause, then use `casty stuck retry KEY`. `casty stuck discard KEY` deletes the message.\n";
-            if stuck.iter().any(|stuck| stuck.kind.0 == "flow") {
-                items += "A flow that is discarded posts no undo, so the calls that it has made stand.\n";
+            text += "\nRemove the cause, then use `casty stuck retry KEY`. `casty stuck discard KEY` deletes the message.\n";
+            if !stuck[0].cause.0.is_empty() {
+                text += "Both take `--cause CAUSE` instead of keys.\n";
             }
-            items
+            text + undo_warning(stuck)
         }
     };
     admin.print(&answer.json, text)?;
     errors.iter().for_each(note);
     Ok(if errors.is_empty() { Exit::Ok } else { Exit::Unavailable })
+}
+
+fn undo_warning(stuck: &[Stuck]) -> &'static str {
+    let has_flow = stuck.iter().any(|stuck| stuck.kind.0 == "flow");
+    if has_flow { "A flow that is discarded posts no undo, so the calls that it has made stand.\n" } else { "" }
+}
+
+/// Describes the first items of each cause, the most frequent cause first.
+fn by_cause(stuck: &[Stuck], items_max: usize) -> String {
+    let now_ms = now_ms();
+    let mut sorted: Vec<_> = stuck.iter().collect();
+    sorted.sort_by_key(|stuck| &stuck.cause.0);
+    let mut causes: Vec<_> = sorted.chunk_by(|one, other| one.cause == other.cause).collect();
+    causes.sort_by_key(|items| std::cmp::Reverse(items.len()));
+    let describe = |items: &&[&Stuck]| {
+        let cause = &items[0].cause;
+        if cause.0.is_empty() {
+            return items.iter().map(|stuck| stuck.describe(now_ms)).collect();
+        }
+        let mut text = format!("CAUSE {cause}: {}\n", count(items.len() as u64, "item"));
+        text.extend(items.iter().take(items_max).map(|stuck| stuck.describe(now_ms)));
+        if items.len() > items_max {
+            text += &format!("and {} more; `casty stuck --cause {cause}` lists them\n", items.len() - items_max);
+        }
+        text
+    };
+    causes.iter().map(describe).collect::<Vec<_>>().join("\n")
+}
+
+/// Retries or discards the work with these keys. Also returns the number of items that were changed.
+fn repair(admin: &Admin, path: &str, keys: &[String]) -> Result<(Repaired, usize), Failure> {
+    let progress = admin.progress();
+    if let [key] = keys {
+        return Ok((admin.post(path, &json!({ "key": key }))?.value, 1));
+    }
+    let mut all = Repaired::default();
+    for part in keys.chunks(KEYS_AT_ONCE) {
+        match admin.post::<Repaired>(path, &json!({ "keys": part })) {
+            Ok(Answer { value: Repaired { done, errors }, .. }) => {
+                all.done.extend(done);
+                all.errors.extend(errors);
+            }
+            Err(failure) if all.done.is_empty() => return Err(failure),
+            // The output must still say what was dropped so far.
+            Err(failure) => {
+                all.errors.push(failure.text);
+                break;
+            }
+        }
+        progress.set(format!("{} of {}", all.done.len(), keys.len()));
+    }
+    let changed = all.done.len();
+    Ok((all, changed))
+}
+
+/// Lists again after each round, because a list has only the first items of each group.
+fn retry_all(admin: &Admin, cause: Option<&str>) -> Result<Exit, Failure> {
+    let mut all = Repaired::default();
+    let mut changed = 0;
+    let mut seen = HashSet::new();
+    loop {
+        let List { stuck, count, errors, .. } = listed(admin, cause)?.value;
+        let keys: Vec<_> = stuck.into_iter().map(|stuck| stuck.key.0).filter(|key| seen.insert(key.clone())).collect();
+        if keys.is_empty() {
+            all.errors.extend(errors.into_iter().map(|error| error.0));
+            return finish(admin, (all, changed), false);
+        }
+        let (Repaired { done, errors }, more) = repair(admin, "retry", &keys)?;
+        all.done.extend(done);
+        all.errors.extend(errors);
+        changed += more;
+        // The list was complete. Work that gets stuck from now on is new, and would keep this loop running.
+        if count.is_none_or(|count| count <= keys.len()) {
+            return finish(admin, (all, changed), false);
+        }
+    }
+}
+
+/// Discards only work that was listed before the question. The posts behind it may be of another kind.
+fn discard(admin: &Admin, keys: &[String], cause: Option<&str>, is_sure: bool) -> Result<Exit, Failure> {
+    let asks = !is_sure && io::stdin().is_terminal();
+    if cause.is_none() && !asks {
+        return finish(admin, repair(admin, "discard", keys)?, true);
+    }
+    let mut stuck = match keys {
+        [key] => admin.with_progress(|| admin.get::<List>("stuck", &[("key", key)]))?.value.stuck,
+        _ => listed(admin, cause)?.value.stuck,
+    };
+    stuck.retain(|stuck| cause.is_some() || keys.contains(&stuck.key.0));
+    if stuck.is_empty() {
+        return Err(Exit::Refused.because("cannot find such stuck work; it may have succeeded"));
+    }
+    if asks {
+        let items = count(stuck.len() as u64, "item");
+        confirm(format_args!("{}\n{}Discard {items} for good?", by_cause(&stuck, 20), undo_warning(&stuck)))?;
+    }
+    let listed: Vec<_> = stuck.into_iter().map(|stuck| stuck.key.0).collect();
+    let (mut repaired, changed) = repair(admin, "discard", &listed)?;
+    let unlisted = keys.iter().filter(|key| !listed.contains(key));
+    repaired.errors.extend(unlisted.map(|key| format!("cannot find stuck work with the key `{key}`")));
+    finish(admin, (repaired, changed), true)
+}
+
+fn finish(admin: &Admin, (repaired, changed): (Repaired, usize), is_discard: bool) -> Result<Exit, Failure> {
+    let items = count(changed as u64, "item");
+    let text = if is_discard {
+        let now_ms = now_ms();
+        let dropped = repaired.done.iter().filter_map(|json| serde_json::from_str::<Stuck>(json.get()).ok());
+        let dropped: String = dropped.map(|stuck| stuck.describe(now_ms)).collect();
+        format!("{dropped}Discarded {items}. The node has logged this. `casty stuck` shows what is left.\n")
+    } else {
+        format!("Trying {items} again now. `casty stuck` lists those that fail again.\n")
+    };
+    admin.print(&serde_json::to_string(&repaired).unwrap_or_default(), text)?;
+    for error in &repaired.errors {
+        note(Text(error.clone()));
+    }
+    Ok(if repaired.errors.is_empty() { Exit::Ok } else { Exit::Refused })
 }

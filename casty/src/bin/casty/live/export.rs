@@ -1,0 +1,169 @@
+//! `casty export` writes entities as JSON lines.
+
+use std::io::{self, BufRead, BufWriter, ErrorKind, IsTerminal, Read, Write};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::Args;
+use indicatif::HumanBytes;
+use serde::Deserialize;
+use serde_json::value::RawValue;
+use tempfile::NamedTempFile;
+
+use super::admin::{Access, Admin, duration, exit_of};
+use super::import::TRANSFER_LINE_BYTES_MAX;
+use crate::output::{self, Exit, Failure, Text, count, count_of, note};
+
+#[derive(Args, Clone, Debug)]
+pub(crate) struct Options {
+    /// The name of the entity type
+    #[arg(value_name = "TYPE", required_unless_present = "all")]
+    name: Option<String>,
+    /// The id of one entity
+    #[arg(allow_negative_numbers = true)]
+    id: Option<String>,
+    /// Export all types whose values the program shows
+    #[arg(long, conflicts_with = "name")]
+    all: bool,
+    /// Read the backup with this name in `http.backup_dir` of the node, so that all entities are of one moment
+    #[arg(long, value_name = "NAME")]
+    backup: Option<String>,
+    /// Write to this file instead of stdout. It is created only if the export comes to its end
+    #[arg(long, short, value_name = "FILE")]
+    out: Option<PathBuf>,
+    /// How long the export may take
+    #[arg(long, value_name = "TIME", default_value = "24h", value_parser = duration)]
+    wait: Duration,
+    #[command(flatten)]
+    access: Access,
+}
+
+/// The last line of the node's answer.
+#[derive(Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum Last {
+    End(Box<RawValue>),
+    Error { status: u16, detail: Text },
+}
+
+#[derive(Deserialize)]
+struct Summary {
+    entities: u64,
+    entries: u64,
+    failed: u64,
+    errors: Vec<Text>,
+    changed: u64,
+    changed_entities: Vec<Text>,
+    left_out: Vec<Text>,
+}
+
+pub(super) fn run(options: &Options) -> Result<Exit, Failure> {
+    let admin = options.access.admin()?;
+    let mut file = options.out.as_deref().map(create_beside).transpose()?;
+    let arguments = [("type", &options.name), ("id", &options.id), ("backup", &options.backup)];
+    let query: Vec<_> = arguments.into_iter().filter_map(|(key, value)| Some((key, value.as_deref()?))).collect();
+    let mut answer = admin.with_progress(|| admin.download("export", Some(&query), options.wait))?;
+    let end = match &mut file {
+        Some(file) => copy(&admin, &mut answer, file.as_file_mut(), false)?,
+        None => copy(&admin, &mut answer, &mut io::stdout().lock(), io::stdout().is_terminal())?,
+    };
+    // The reader of stdout has had enough.
+    let Some(end) = end else { return Ok(Exit::Ok) };
+    let summary: Summary = serde_json::from_str(end.get()).map_err(|error| admin.strange(error))?;
+    let entities = count_of(summary.entities, "entity", "entities");
+    let text = format!("Exported {entities} and {} of maps.", count_of(summary.entries, "entry", "entries"));
+    if let Some((file, path)) = file.zip(options.out.as_ref()) {
+        file.as_file().sync_all().map_err(unwritable)?;
+        file.persist(path).map_err(|error| unwritable(error.error))?;
+        admin.print(end.get(), text + "\n")?;
+    } else {
+        note(text);
+    }
+    warn(&summary);
+    Ok(if summary.failed == 0 { Exit::Ok } else { Exit::Refused })
+}
+
+/// Creates a file that only its owner can read, and that can take the place of `path`.
+fn create_beside(path: &Path) -> Result<NamedTempFile, Failure> {
+    if path.exists() && !path.is_file() {
+        return Err(
+            Exit::Usage.because(format_args!("cannot write `{}`: it is no plain file; use stdout", path.display()))
+        );
+    }
+    let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
+    NamedTempFile::with_prefix_in(".casty-export-", folder).map_err(unwritable)
+}
+
+fn unwritable(error: io::Error) -> Failure {
+    Exit::Usage.because(format_args!("cannot write the export: {error}"))
+}
+
+/// Copies the lines of entities, and returns the summary. Returns `None` if `out` is a pipe that was closed.
+fn copy(
+    admin: &Admin,
+    answer: &mut dyn BufRead,
+    out: &mut dyn Write,
+    is_terminal: bool,
+) -> Result<Option<Box<RawValue>>, Failure> {
+    let cut_off = |why: &dyn std::fmt::Display| {
+        Exit::Unknown
+            .because(format_args!("cannot finish the export: {why}; the lines so far are incomplete, so export again"))
+    };
+    let closed =
+        |error: io::Error| if error.kind() == ErrorKind::BrokenPipe { Ok(None) } else { Err(unwritable(error)) };
+    let progress = admin.progress();
+    let mut out = BufWriter::with_capacity(256 << 10, out);
+    let mut line = Vec::new();
+    let mut lines = 0;
+    let mut bytes = 0;
+    loop {
+        line.clear();
+        answer.take(TRANSFER_LINE_BYTES_MAX as u64).read_until(b'\n', &mut line).map_err(|error| cut_off(&error))?;
+        if line.last() != Some(&b'\n') {
+            return Err(cut_off(&"the node has stopped, or a line is too long"));
+        }
+        if !line.starts_with(br#"{"type":"#) {
+            break;
+        }
+        let written = match is_terminal {
+            true => writeln!(out, "{}", output::json(&String::from_utf8_lossy(&line), false)),
+            false => out.write_all(&line),
+        };
+        if let Err(error) = written {
+            return closed(error);
+        }
+        lines += 1;
+        bytes += line.len() as u64;
+        if lines % 256 == 1 {
+            progress.set(format!("exported {}, {}", count(lines, "line"), HumanBytes(bytes)));
+        }
+    }
+    if let Err(error) = out.flush() {
+        return closed(error);
+    }
+    match serde_json::from_slice(&line).map_err(|error| admin.strange(error))? {
+        Last::End(summary) => Ok(Some(summary)),
+        Last::Error { status, detail } => Err(exit_of(status).because(detail)),
+    }
+}
+
+fn warn(Summary { failed, errors, changed, changed_entities, left_out, .. }: &Summary) {
+    let joined = |names: &[Text]| names.iter().map(Text::to_string).collect::<Vec<_>>().join(", ");
+    if !left_out.is_empty() {
+        note(format_args!(
+            "warning: the export lacks these types, whose values the program does not show: {}",
+            joined(left_out)
+        ));
+    }
+    if *changed > 0 {
+        note(format_args!(
+            "warning: the maps of {} have changed while they were read, such as {}; use `--backup` for one moment",
+            count_of(*changed, "entity", "entities"),
+            joined(changed_entities)
+        ));
+    }
+    errors.iter().for_each(note);
+    if *failed > 0 {
+        note(format_args!("the export lacks {}, or parts of them", count_of(*failed, "entity", "entities")));
+    }
+}

@@ -1,0 +1,173 @@
+//! `casty import` sends the lines of a file to a node, in parts.
+
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, Read, Seek};
+use std::path::PathBuf;
+
+use clap::Args;
+use serde::de::IgnoredAny;
+use serde::{Deserialize, Serialize};
+
+use super::admin::{Access, Admin};
+use crate::output::{Exit, Failure, count, count_of};
+
+/// The longest line of an export or an import, in bytes.
+pub(super) const TRANSFER_LINE_BYTES_MAX: usize = 24 << 20;
+
+/// A part ends before the next entity when it has this many lines or bytes.
+const PART: (u64, usize) = (2_000, 1 << 20);
+
+/// With this many bytes, a part also ends among the entries of one entity.
+const LARGE_PART_BYTES: usize = 4 << 20;
+
+#[derive(Args, Clone, Debug)]
+pub(crate) struct Options {
+    /// A file with the lines of `casty export`, or `-` for stdin. All lines of a file are checked before the first is written
+    file: PathBuf,
+    /// Only check the lines
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    access: Access,
+}
+
+#[derive(Default, Deserialize, Serialize)]
+struct Imported {
+    entities: u64,
+    entries: u64,
+    changed: u64,
+}
+
+pub(super) fn run(options: &Options) -> Result<Exit, Failure> {
+    let admin = options.access.admin()?;
+    let mut pass = Pass { admin: &admin, is_dry: options.dry_run, size: None };
+    let imported = if options.file.as_os_str() == "-" {
+        pass.send(&mut io::stdin().lock())?
+    } else {
+        let unreadable = |error| Exit::Usage.because(format_args!("cannot read `{}`: {error}", options.file.display()));
+        let mut file = BufReader::with_capacity(256 << 10, File::open(&options.file).map_err(unreadable)?);
+        let metadata = file.get_ref().metadata().map_err(unreadable)?;
+        // A pipe can be read only once.
+        if metadata.is_file() {
+            pass.size = Some(metadata.len());
+            if !options.dry_run {
+                Pass { is_dry: true, ..pass }.send(&mut file)?;
+                file.rewind().map_err(unreadable)?;
+            }
+        }
+        pass.send(&mut file)?
+    };
+    let entities = count_of(imported.entities, "entity", "entities");
+    let entries = count_of(imported.entries, "entry", "entries");
+    let text = match options.dry_run {
+        true => format!("The lines are valid: {entities} and {entries} of maps. Nothing was changed.\n"),
+        false => format!("Imported {entities} and {entries} of maps.\n"),
+    };
+    admin.print(&serde_json::to_string(&imported).unwrap_or_default(), text)?;
+    Ok(Exit::Ok)
+}
+
+/// One reading of the input.
+#[derive(Clone, Copy)]
+struct Pass<'a> {
+    admin: &'a Admin,
+    is_dry: bool,
+    /// The size of the input, if that is known.
+    size: Option<u64>,
+}
+
+impl Pass<'_> {
+    fn send(self, input: &mut dyn BufRead) -> Result<Imported, Failure> {
+        let progress = self.admin.progress();
+        let mut parts = Parts { input, next_line: Vec::new(), lines: 0 };
+        let mut all = Imported::default();
+        let mut bytes = 0;
+        loop {
+            let first_line = parts.lines + 1;
+            let part = parts.next().map_err(|failure| self.explain(failure, first_line))?;
+            // An empty input is sent too, so that a wrong token or URL does not pass.
+            if part.is_empty() && first_line > 1 {
+                return Ok(all);
+            }
+            let number = first_line.to_string();
+            let query = [("first_line", number.as_str()), ("dry_run", if self.is_dry { "true" } else { "false" })];
+            let answer = self.admin.post_lines::<Imported>("import", &query, &part);
+            let Imported { entities, entries, changed } =
+                answer.map_err(|failure| self.explain(failure, first_line))?.value;
+            all.entities += entities;
+            all.entries += entries;
+            all.changed += changed;
+            if part.is_empty() {
+                return Ok(all);
+            }
+            bytes += part.len() as u64;
+            let share = self.size.map(|size| format!(", {}%", bytes * 100 / size.max(1))).unwrap_or_default();
+            progress.set(format!(
+                "{} {}{share}",
+                if self.is_dry { "checked" } else { "imported" },
+                count(parts.lines, "line")
+            ));
+        }
+    }
+
+    /// Adds to a failure what has been changed before it.
+    fn explain(self, failure: Failure, first_line: u64) -> Failure {
+        let state = match first_line {
+            _ if self.is_dry => "nothing was changed".to_owned(),
+            1 => "some lines may be imported; the import can be repeated".to_owned(),
+            _ => format!(
+                "the lines before {first_line} are imported, and some later ones may be; the import can be repeated"
+            ),
+        };
+        Failure { text: format!("{}\n{state}", failure.text), ..failure }
+    }
+}
+
+/// Cuts an input into parts. An entity and its entries are in one part if they are small, so that they are committed together.
+struct Parts<'a> {
+    input: &'a mut dyn BufRead,
+    /// A line that is read, and belongs to the next part.
+    next_line: Vec<u8>,
+    /// The number of lines in the parts so far.
+    lines: u64,
+}
+
+impl Parts<'_> {
+    /// Returns the next part, which is empty at the end of the input.
+    fn next(&mut self) -> Result<Vec<u8>, Failure> {
+        let mut part = Vec::new();
+        let before = self.lines;
+        loop {
+            if self.next_line.is_empty() {
+                self.read_line()?;
+            }
+            let is_full = self.lines - before >= PART.0 || part.len() >= PART.1;
+            if self.next_line.is_empty() || is_full && (part.len() >= LARGE_PART_BYTES || !is_entry(&self.next_line)) {
+                return Ok(part);
+            }
+            part.append(&mut self.next_line);
+            self.lines += 1;
+        }
+    }
+
+    fn read_line(&mut self) -> Result<(), Failure> {
+        let number = self.lines + 1;
+        let read = self.input.take(TRANSFER_LINE_BYTES_MAX as u64 + 1).read_until(b'\n', &mut self.next_line);
+        match read {
+            Ok(..=TRANSFER_LINE_BYTES_MAX) => Ok(()),
+            Ok(_) => Err(Exit::Refused.because(format_args!(
+                "cannot import line {number}: it has more than {TRANSFER_LINE_BYTES_MAX} bytes; write each object on a line of its own"
+            ))),
+            Err(error) => Err(Exit::Usage.because(format_args!("cannot read line {number}: {error}"))),
+        }
+    }
+}
+
+fn is_entry(line: &[u8]) -> bool {
+    #[derive(Deserialize)]
+    struct Line {
+        map: Option<IgnoredAny>,
+    }
+
+    serde_json::from_slice(line).is_ok_and(|line: Line| line.map.is_some())
+}

@@ -1,0 +1,112 @@
+//! The commands that move data: `export`, `import` and `backup --into`.
+
+use std::fs;
+
+use casty::admin::ClusterBackup;
+use casty::cluster::{Node, NodeConfig, Tls};
+use ring::digest::{SHA256, digest};
+use serde_json::json;
+
+use super::Folder;
+use super::mock::{Mock, ok, problem};
+
+const LINES: &str = "{\"type\":\"a\",\"id\":\"1\",\"version\":1,\"fields\":{}}\n";
+
+fn end(failed: u64) -> String {
+    let end = json!({
+        "entities": 1, "entries": 0, "failed": failed, "errors": [], "changed": 0, "changed_entities": [], "left_out": ["b"],
+    });
+    format!("{}\n", json!({ "end": end }))
+}
+
+#[test]
+fn an_export_becomes_a_file_only_if_it_comes_to_its_end() {
+    let error = r#"{"error":{"status":503,"detail":"cannot reach group 2"}}"#;
+    for (rest, code, is_kept) in
+        [(end(0), 0, true), (end(1), 1, true), (String::new(), 4, false), (format!("{error}\n"), 3, false)]
+    {
+        let mock = Mock::new([ok(format!("{LINES}{rest}"))]);
+        let file = mock.folder.write("all.jsonl", "earlier");
+        let ran = mock.run(&["export", "--all", "--out", "all.jsonl"]);
+        assert_eq!(
+            (ran.code, &*fs::read_to_string(file).unwrap()),
+            (code, if is_kept { LINES } else { "earlier" }),
+            "{ran:?}"
+        );
+        assert_eq!(fs::read_dir(mock.folder.path(".")).unwrap().count(), 2, "only the token is there too");
+        assert_eq!(ran.err.contains("lacks these types"), is_kept);
+    }
+    let mock = Mock::new([ok(format!("{LINES}{}", end(0)))]);
+    assert_eq!(mock.run(&["export", "a", "1", "--backup", "x"]).out, LINES);
+    assert_eq!(mock.requests(), ["GET /api/v1/export?type=a&id=1&backup=x"]);
+}
+
+#[test]
+fn an_import_checks_the_whole_file_first_and_keeps_an_entity_with_its_entries() {
+    let entry = "{\"type\":\"a\",\"id\":\"1\",\"map\":\"m\",\"key\":0,\"value\":0}\n";
+    let file = [LINES.repeat(1_999), entry.repeat(3), LINES.to_owned()].concat();
+    let counts = || ok(json!({ "entities": 1_000, "entries": 2, "changed": 1 }));
+    let queries = |mock: &Mock| -> Vec<_> {
+        mock.requests().iter().map(|request| request.split([' ', '?']).nth(2).unwrap().to_owned()).collect()
+    };
+    let mock = Mock::new([counts()]);
+    mock.folder.write("in", &file);
+    assert_eq!(mock.run(&["import", "in"]).out, "Imported 2,000 entities and 4 entries of maps.\n");
+    let parts = |is_dry| [1, 2_003].map(|line| format!("first_line={line}&dry_run={is_dry}"));
+    assert_eq!(queries(&mock), [parts(true), parts(false)].concat());
+
+    let mock = Mock::new([counts(), problem(409, "cannot import line 2003: it lacks `id`")]);
+    mock.folder.write("in", &file);
+    let ran = mock.run(&["import", "in"]);
+    assert_eq!((ran.code, &*ran.err), (1, "cannot import line 2003: it lacks `id`\nnothing was changed\n"));
+    assert_eq!(queries(&mock), parts(true));
+}
+
+/// Returns the answer of a node that sends these files as the backup with this name.
+fn download(name: &str, files: &[Vec<u8>; 2], hashed: &[Vec<u8>; 2]) -> Vec<u8> {
+    let backup =
+        |state| json!({ "backup": { "state": state, "name": name, "groups_done": 2, "groups": 2, "bytes": 1 } });
+    let mut answer =
+        format!("HTTP/1.1 200 OK\r\nconnection: close\r\n\r\n{}\n{}\n", backup("running"), backup("done")).into_bytes();
+    for ((name, file), hashed) in ClusterBackup::FILES.iter().zip(files).zip(hashed) {
+        let hex: String = digest(&SHA256, hashed).as_ref().iter().map(|byte| format!("{byte:02x}")).collect();
+        answer.extend(format!("{}\n", json!({ "file": name, "bytes": file.len() })).bytes());
+        answer.extend(file);
+        answer.extend(format!("{}\n", json!({ "sha256": hex })).bytes());
+    }
+    answer
+}
+
+#[tokio::test]
+async fn only_a_verified_download_is_kept_and_replaces_older_copies() {
+    let node = Node::start(NodeConfig::new("127.0.0.1:0").tls(Tls::insecure()).cluster_name("the-bank")).await.unwrap();
+    node.ready().await.unwrap();
+    let folder = Folder::new();
+    node.backup_cluster(folder.path("backup")).await.unwrap();
+    let files = ClusterBackup::FILES.map(|name| fs::read(folder.path("backup").join(name)).unwrap());
+    let mut damaged = files.clone();
+    damaged[0][4_096..].fill(7);
+    let day = |day: u8| format!("2999-01-0{day}T02-00-00Z");
+    let whole = download(&day(3), &files, &files);
+    let cases = [
+        (download(&day(1), &files, &files), 0, day(1)),
+        (download(&day(2), &files, &files), 0, day(2)),
+        (whole[..whole.len() / 2].to_vec(), 4, day(2)),
+        (download(&day(3), &damaged, &files), 4, day(2)),
+        (download(&day(3), &damaged, &damaged), 1, day(2)),
+        (download("../outside", &files, &files), 4, day(2)),
+    ];
+    let copies = folder.path("copies");
+    for (answer, code, kept) in cases {
+        let ran = Mock::start(false, move |_| answer.clone()).run(&[
+            "backup",
+            "--into",
+            copies.to_str().unwrap(),
+            "--keep",
+            "1",
+        ]);
+        let names: Vec<_> =
+            fs::read_dir(&copies).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
+        assert_eq!((ran.code, names), (code, vec![kept]), "{ran:?}");
+    }
+}
