@@ -1,4 +1,24 @@
-# Backs up the whole cluster each night, to the volume `backups` of shop-0. That node keeps the last seven.
+# Backs up the whole cluster each night through any node that is ready, and keeps the last 14 verified copies on a volume of their own.
+apiVersion: v1
+kind: Service
+metadata:
+  name: shop-admin
+spec:
+  selector: { app: shop }
+  ports:
+    - { name: admin, port: 9001 }
+---
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  name: shop-backup-copies
+spec:
+  # Name a class whose volumes do not fail together with those of the nodes.
+  # storageClassName: elsewhere
+  accessModes: [ReadWriteOnce]
+  resources:
+    requests: { storage: 100Gi }
+---
 apiVersion: batch/v1
 kind: CronJob
 metadata:
@@ -28,17 +48,30 @@ spec:
           containers:
             - name: backup
               image: registry.example.org/shop:1
-              command: [casty, backup, --url, "http://shop-0.shop-nodes:9001", --token-file, /etc/shop/backup.token]
+              command:
+                - casty
+                - backup
+                - --url
+                - http://shop-admin:9001
+                - --token-file
+                - /etc/shop/backup.token
+                - --into
+                - /var/backups/shop
+                - --keep
+                - "14"
               resources:
-                requests: { cpu: 10m, memory: 64Mi }
-                limits: { memory: 64Mi }
+                requests: { cpu: 100m, memory: 256Mi }
+                limits: { memory: 256Mi }
               securityContext:
                 allowPrivilegeEscalation: false
                 readOnlyRootFilesystem: true
                 capabilities: { drop: [ALL] }
               volumeMounts:
                 - { name: token, mountPath: /etc/shop, readOnly: true }
+                - { name: copies, mountPath: /var/backups/shop }
           volumes:
+            - name: copies
+              persistentVolumeClaim: { claimName: shop-backup-copies }
             - name: token
               secret:
                 secretName: shop

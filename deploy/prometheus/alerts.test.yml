@@ -152,3 +152,16 @@ tests:
           - { labels: '{alertname="CastyCertificateNeedsRenewal", job="casty-a", instance="1"}', value: 1 }
           - { labels: '{alertname="CastyRemindersHeld", job="casty-a", instance="1"}', value: 1 }
           - { labels: '{alertname="CastyMachineNotStarted", job="casty-a"}', value: 1 }
+
+  - name: a lasting share of failed calls is an alert, and a few are none
+    interval: 1m
+    input_series:
+      - *up
+      - { series: 'casty_calls_total{job="casty-a", type="page", message="Like", outcome="answered"}', values: "0+90x20" }
+      - { series: 'casty_calls_total{job="casty-a", type="page", message="Like", outcome="timeout"}', values: "0+10x20" }
+      - { series: 'casty_calls_total{job="casty-b", type="page", message="Like", outcome="answered"}', values: "0+99x20" }
+      - { series: 'casty_calls_total{job="casty-b", type="page", message="Like", outcome="timeout"}', values: "0+1x20" }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 20m
+        exp_samples: [{ labels: '{alertname="CastyCallsFail", job="casty-a", type="page", message="Like"}', value: 1 }]

@@ -117,6 +117,16 @@ groups:
           summary: "Calls to entities of the type {{ $labels.type }} keep ending without an answer."
           action: Look for slow handlers or overload in the console. These calls may have been applied.
 
+      - alert: CastyCallsFail
+        expr: >-
+          sum by (job, type, message) (rate(casty_calls_total{outcome!="answered"}[5m]))
+          / sum by (job, type, message) (rate(casty_calls_total[5m])) > 0.05
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "Over 5 % of the calls of {{ $labels.message }} to {{ $labels.type }} fail."
+          action: "`casty calls` shows the causes, and `casty top` the overloaded entities."
+
       # The leader of the meta group counts. The range bridges a change of that leader.
       - alert: CastyStuckMessages
         expr: max by (job) (max_over_time(casty_stuck_work[5m])) > 0

@@ -145,7 +145,7 @@ def call_entities(work: Path, api: str) -> None:
 
 
 def check_backups(work: Path, admin: str) -> None:
-    """The commands of the CronJob and of the timer work, and the last seven backups stay."""
+    """The commands of the CronJob and of the timer work, the node keeps seven backups, and each has a copy."""
     pod = manifest("backup.yaml", "CronJob")["jobTemplate"]["spec"]["template"]["spec"]
     unit = (DEPLOY / "systemd/shop-backup.service").read_text()
     commands = [pod["containers"][0]["command"], shlex.split(re.findall("ExecStart=(.*)", unit)[0])]
@@ -153,10 +153,14 @@ def check_backups(work: Path, admin: str) -> None:
     for _, *arguments in commands * 4:
         arguments[arguments.index("--url") + 1] = admin
         arguments[arguments.index("--token-file") + 1] = str(work / "secrets/backup.token")
+        arguments[arguments.index("--into") + 1] = str(work / "copies")
         names.append(re.findall(r"Backup (\S+) is complete", run(PROGRAMS / "casty", *arguments))[0])
         time.sleep(1)  # The name of a backup is the second in which it began.
     kept = sorted(os.listdir(work / "backups-0"))
     assert kept == sorted(names[1:]), (kept, names)
+    assert sorted(os.listdir(work / "copies")) == sorted(names)
+    copy = str(work / "copies" / names[0])
+    run(PROGRAMS / "casty", "recover", "--into", str(work / "restored"), "--node", "new-0", copy)
 
 
 def queries() -> list[str]:
