@@ -1,6 +1,6 @@
 // The answers of `Admin`. Times that end in `_ms` are of the nodes' clocks.
 
-type Role = 'view' | 'inspect' | 'operate';
+type Role = 'view' | 'inspect' | 'operate' | 'export' | 'repair';
 type Status = 'ok' | 'degraded' | 'unavailable' | 'unknown';
 
 /** Counts since the start of a node: one for each of `Cluster.bucket_bounds_us`, and one for all larger values. */

@@ -57,6 +57,14 @@ withMock('a role sees and asks for only what it may', async (mock) => {
   assert.equal(await page.locator('main button').count(), 0);
 });
 
+withMock('the roles above operate may do all that it may, and see the export command', async (mock) => {
+  for (const role of /** @type {const} */ (['operate', 'export', 'repair'])) {
+    await open(mock, role, '#/entities?type=account&id=acme-042');
+    await sees(page, '.entity', '"balance"', 'Retry now');
+    assert.equal((await textOf(page, '.command')).includes('casty export account acme-042'), role !== 'operate');
+  }
+});
+
 withMock("a program's own login needs no token", async (mock) => {
   mock.login = 'view';
   await page.goto(mock.url);

@@ -15,7 +15,7 @@ const CSP = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 's
   + "base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
 /** The mock is nested, so that an absolute URL in the page fails. */
 const BASE = '/admin/';
-const ROLES = ['view', 'inspect', 'operate'];
+const ROLES = ['view', 'inspect', 'operate', 'export', 'repair'];
 /** @type {Record<string, string>} */
 const NEEDS = {
   cluster: 'view', entities: 'inspect', entity: 'inspect', flows: 'inspect', stuck: 'inspect', retry: 'operate', discard: 'operate',

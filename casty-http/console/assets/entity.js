@@ -6,7 +6,7 @@ import { print } from './json.js';
 import { html, nothing } from './lit-html.js';
 import { REPLICAS, copy, empty, failure, firstOf, head, icon, notice, prose, swatch } from './parts.js';
 import { entitiesLink, route } from './route.js';
-import { changed, entity } from './store.js';
+import { changed, entity, hasRole } from './store.js';
 import { stuckNotice } from './stuck.js';
 import { fields } from './values.js';
 
@@ -43,7 +43,7 @@ function copyValues({ values, fields: all }) {
 function details(report, read) {
   const { type, id, version, current_version: current } = read;
   const words = `${quote(type)} ${quote(id)}`;
-  const command = type[0] === '-' || id[0] === '-' ? `casty entity --json -- ${words}` : `casty entity ${words} --json`;
+  const isLikeOption = type[0] === '-' || id[0] === '-';
   const [stuck, more] = firstOf(read.stuck, 3, 'stuck items');
   const isAllHidden = read.fields.length && !read.error && !read.fields.some((field) => field.is_shown);
   /** @param {string} name @param {unknown} value @param {string} [note] */
@@ -64,14 +64,19 @@ function details(report, read) {
           html`<p class="legend"><span><i class="cell changed"></i>Just changed</span></p>`)}
         <div class="json">${fields(read)}</div>
         ${isAllHidden ? html`<p class="none">Values are hidden until the program calls <code>show_state</code>.</p>` : nothing}
-        <p class="command">
-          <code>${command}</code>
-          <button class="plain" aria-label="Copy the command" @click=${() => copy(command, 'Copied the command.')}>Copy</button>
-        </p>
+        ${command(isLikeOption ? `casty entity --json -- ${words}` : `casty entity ${words} --json`, 'the command')}
+        ${hasRole('export') ? command(`casty export ${isLikeOption ? '-- ' : ''}${words}`, 'the export command') : nothing}
       </section>
       <div>${now(read)}${runs(read)}${replicas(report.groups.find((group) => group.id === read.group))}${reminders(read)}</div>
     </div>`;
 }
+
+/** @param {string} text @param {string} name */
+const command = (text, name) => html`
+  <p class="command">
+    <code>${text}</code>
+    <button class="plain" aria-label="Copy ${name}" @click=${() => copy(text, `Copied ${name}.`)}>Copy</button>
+  </p>`;
 
 /** @param {Entity} read */
 function now({ live }) {

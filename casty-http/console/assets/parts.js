@@ -69,8 +69,7 @@ export const empty = (name, title, text) =>
 
 /** @param {string} what */
 export const roleTooLow = (what) => empty('lock', `Your role cannot read ${what}`,
-  html`You have the role <code>${cluster.value?.role}</code>. Sign in with a token that has <code>inspect</code> or
-    <code>operate</code>.`);
+  html`You have the role <code>${cluster.value?.role}</code>. Sign in with a token that has <code>inspect</code> or a higher role.`);
 
 /**
  * Returns the first items of a list, and a button for the others.

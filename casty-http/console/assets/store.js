@@ -62,7 +62,7 @@ export const entity = new Poll({
 
 /** @param {Role} role */
 export function hasRole(role) {
-  const roles = ['view', 'inspect', 'operate'];
+  const roles = ['view', 'inspect', 'operate', 'export', 'repair'];
   return roles.indexOf(cluster.value?.role ?? '') >= roles.indexOf(role);
 }
 
