@@ -24,13 +24,17 @@ interface Cluster {
   groups: Group[];
   types: { name: string; in_memory: number }[];
   handlers: Handler[];
+  calls: Calls[];
   events: { time_ms: number; status: Status; text: string }[];
   /** How many posts and reminders are stuck, if they have been counted. */
   stuck: number | null;
   /** Whether more may be stuck. */
   stuck_is_cut: boolean;
   bucket_bounds_us: number[];
+  /** The last backup that the serving node has begun. */
   backup: Backup | null;
+  /** The newest complete backup of any node. */
+  last_backup: { node: string; name: string; time_ms: number; bytes: number } | null;
 }
 
 interface Member {
@@ -44,6 +48,7 @@ interface Member {
   /** The id is equal for programs with the same entity types, versions and messages. */
   program: { id: string; versions: Record<string, number> } | null;
   details: Details | null;
+  process: { cores: number; processor_percent: number | null; memory_bytes: number | null; memory_max_bytes: number | null } | null;
 }
 
 interface Details {
@@ -77,6 +82,42 @@ interface Handler {
   message: string;
   panics: number;
   time: Histogram;
+}
+
+/** The calls with one message in the last minute, as their callers have seen them. */
+interface Calls {
+  type: string;
+  message: string;
+  calls: number;
+  per_second: number;
+  failed: number;
+  causes: Record<string, number>;
+  is_failing: boolean;
+  p50_us: number;
+  p99_us: number;
+}
+
+interface Chart {
+  period_ms: number;
+  samples: Sample[];
+}
+
+/** The figures of the period that ends at `time_ms`. */
+interface Sample {
+  time_ms: number;
+  nodes: number;
+  calls: number;
+  failed: number;
+  call_p99_us: number | null;
+  handled: number;
+  commit_p99_us: number | null;
+  sync_p99_us: number | null;
+  entities: number;
+  unknown_outcomes: number;
+  repeated: number;
+  processor_percent: number | null;
+  memory_bytes: number | null;
+  disk_used_bytes: number | null;
 }
 
 interface Backup {

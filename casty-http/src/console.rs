@@ -28,6 +28,7 @@ pub(crate) const ASSETS: &[(&str, &str, &str)] = &[
     asset!("history.js", SCRIPT),
     asset!("json.js", SCRIPT),
     asset!("lit-html.js", SCRIPT),
+    asset!("node.js", SCRIPT),
     asset!("nodes.js", SCRIPT),
     asset!("overview.css", STYLE),
     asset!("overview.js", SCRIPT),

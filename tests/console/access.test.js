@@ -50,7 +50,7 @@ withMock('a role sees and asks for only what it may', async (mock) => {
   await sees(page, 'main', 'Your role cannot read entities');
   await page.getByRole('link', { name: 'Stuck work' }).click();
   await sees(page, 'main', 'Your role cannot read stuck work');
-  assert.equal(mock.count('cluster'), mock.requests.length);
+  assert.equal(mock.count('cluster') + mock.count('chart'), mock.requests.length);
 
   await open(mock, 'inspect', '#/stuck');
   await sees(page, 'main', 'account/acme-042', 'you need the role operate');

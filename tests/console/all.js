@@ -4,6 +4,7 @@ import './files.test.js';
 import './figures.test.js';
 import './access.test.js';
 import './overview.test.js';
+import './charts.test.js';
 import './entities.test.js';
 import './flows.test.js';
 import './stuck.test.js';

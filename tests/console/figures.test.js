@@ -5,16 +5,9 @@ import { execFileSync } from 'node:child_process';
 import { test } from 'node:test';
 
 import { bytes, duration, latency, quote } from '../../casty-http/console/assets/format.js';
-import { History, p99, sum } from '../../casty-http/console/assets/history.js';
+import { baseline, p99, wantedAfter, withReport, withSamples } from '../../casty-http/console/assets/history.js';
 import { parse, print } from '../../casty-http/console/assets/json.js';
-import { report } from './reports.js';
-
-/** @param {Cluster[]} reports */
-function historyOf(reports) {
-  const history = new History();
-  reports.forEach((now, i) => history.add(now, reports[i - 1] ?? null));
-  return history;
-}
+import { START_MS, report, samples } from './reports.js';
 
 test('JSON keeps its numbers, strings and the order of its keys', () => {
   const text = String.raw`{"9":340282366920938463463374607431768211455,"1":[-0.0,1e+300,null,[],{}],"a\"]":"\\","__proto__":"}, "}`;
@@ -41,18 +34,24 @@ test('the 99th percentile lies in its bucket', () => {
   assert.deepEqual([[0, 0, 0], [98, 2, 0], [99, 0, 1], [0, 0, 5]].map(of), [null, 15, 10, 20]);
 });
 
-test('rates leave out a node that restarts, and a pause of the page', () => {
-  const reports = [0, 2, 3, 4, 60, 61].map((second) => report({ nodes: 3, second }));
-  for (const { nodes, time_ms: time } of reports.slice(2)) {
-    Object.assign(nodes[2].details ?? {}, { started_ms: reports[2].time_ms, calls: 5_000_000 + time - reports[2].time_ms });
-  }
-  assert.deepEqual(historyOf(reports).samples.map((sample) => sample.calls), [null, 3000, 2000, 3000, null, 3000]);
-  assert.equal(sum(historyOf(reports.slice(0, 4)).handlers.map((step) => step.seconds)), 3);
+test('only reports of the last minute and of the same processes are compared', () => {
+  const all = [0, 10, 10, 20, 30, 65].map((second) => report({ nodes: 3, second }));
+  for (const { nodes } of all.slice(4)) Object.assign(nodes[2].details ?? {}, { started_ms: START_MS + 25_000 });
+  const recent = all.reduce(withReport, []);
+  const second = (/** @type {Cluster | undefined} */ it) => it && (it.time_ms - START_MS) / 1000;
+  assert.deepEqual(recent.map(second), [10, 20, 30, 65]);
+  assert.deepEqual([undefined, 'node-1', 'node-3'].map((node) => second(baseline(recent, node))), [30, 10, 30]);
+  assert.equal(baseline(recent.slice(0, 3)), undefined);
 });
 
-test('the history is bounded, and ignores a repeated report', () => {
-  const often = historyOf(Array.from({ length: 700 }, (_, i) => report({ nodes: 1, second: Math.floor(i / 2) / 10 })));
-  assert.deepEqual([often.samples.length, often.syncs.length, often.handlers.length], [300, 300, 300]);
-  const long = historyOf(Array.from({ length: 400 }, (_, i) => report({ nodes: 1, second: i * 2 })));
-  assert.deepEqual([long.samples.length, long.syncs.length, long.handlers.length], [150, 30, 30]);
+test('a chart keeps an hour, and takes the late figures of its newest samples', () => {
+  const hour = { period_ms: 5000, samples: samples(report()) };
+  assert.equal(wantedAfter(null, START_MS), 0);
+  assert.equal(wantedAfter(hour, START_MS + 7000), START_MS - 10_000);
+  // The clock of the nodes was set back.
+  assert.equal(wantedAfter(hour, START_MS - 60_000), START_MS - 70_000);
+  const next = samples(report({ nodes: 6, second: 10 })).slice(-4);
+  const joined = withSamples(hour, { ...hour, samples: next });
+  assert.deepEqual(joined.samples, [...hour.samples.slice(2, -2), ...next]);
+  assert.deepEqual(withSamples(hour, { ...hour, samples: [] }), hour);
 });

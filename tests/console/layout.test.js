@@ -5,7 +5,7 @@ import assert from 'node:assert/strict';
 import { DESKTOP, PHONE, fits, isAccessible, sees } from './browser.js';
 import { liveTab, open, withMock } from './fixture.js';
 import { problem } from './mock.js';
-import { report, runs } from './reports.js';
+import { report, runs, withFailingCalls } from './reports.js';
 
 const { page } = liveTab;
 
@@ -26,11 +26,17 @@ withMock('each screen is accessible and fits, light and dark, also on a phone', 
   await sees(page, 'main', 'The token was refused.');
   await check();
 
-  mock.report = report({ down: [4] });
+  mock.report = withFailingCalls(report({ down: [4] }));
   mock.report.nodes[1].details = null;
   await open(mock, 'operate', '#/', page);
   await page.locator('[data-key="stop node-1"]').click();
+  await sees(page, '.charts', 'Failed calls');
   await check();
+
+  await page.goto(`${mock.url}#/node?id=node-1`);
+  await sees(page, '.charts', 'Processor');
+  await check();
+  await page.goBack();
 
   mock.report = report({ nodes: 100, groups: 200, down: [41, 42], second: 1 });
   await sees(page, 'main', 'Show all 100 nodes');
@@ -79,7 +85,9 @@ withMock("users' text stays text, and long names fit", async (mock) => {
   await showsText('.groups', '.who');
   mock.report = spoil(report({ down: [4], second: 1 }));
   await page.locator('.matrix .stop button').first().click();
-  await showsText('.logo', 'h1', '.findings', '.tolerance', '.who', '.reason', '.handlers', '.events');
+  await showsText('.logo', 'h1', '.findings', '.outlook', '.who', '.reason', '.messages', '.events');
+  await page.locator('.who a').first().click();
+  await showsText('h1', '.facts', '.program');
   await page.goto(`${mock.url}#/entities?${new URLSearchParams({ type: text, id: `${text}-042` })}`);
   await showsText('h1', '.side > a', '.id', '.facts', '.notice', '.key', '.string', '.command', '.list');
   await page.goto(`${mock.url}#/flows`);

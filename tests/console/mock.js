@@ -18,7 +18,8 @@ const BASE = '/admin/';
 const ROLES = ['view', 'inspect', 'operate', 'export', 'repair'];
 /** @type {Record<string, string>} */
 const NEEDS = {
-  cluster: 'view', entities: 'inspect', entity: 'inspect', flows: 'inspect', stuck: 'inspect', retry: 'operate', discard: 'operate',
+  cluster: 'view', chart: 'view',
+  entities: 'inspect', entity: 'inspect', flows: 'inspect', stuck: 'inspect', retry: 'operate', discard: 'operate',
 };
 /** @type {Record<string, string>} */
 const TYPES = { html: 'text/html', js: 'text/javascript', css: 'text/css' };
@@ -36,12 +37,13 @@ export class Mock {
   report = reports.report();
   ids = Array.from({ length: 45 }, (_, i) => `acme-${String(i).padStart(3, '0')}`);
   fields = reports.fields();
+  /** @type {Sample[] | null} Replaces the samples that follow from the report. */ samples = null;
   /** @type {Partial<Entity>} */ entity = {};
   /** @type {FlowList} */ flows = { flows: reports.flows(), errors: [] };
   /** @type {StuckList} */ stuck = { stuck: reports.stuck(), count: reports.stuck().length, is_cut: false, errors: [] };
   /** @type {Record<string, Answer | Promise<Answer | undefined> | undefined>} Replaces or delays the answers of a path. */ faults = {};
   /** @type {string | null} The role of a caller without a token, as with a program's own login. */ login = null;
-  /** @type {string[]} The path and the body of each request to the API. */ requests = [];
+  /** @type {string[]} The path of each request to the API, and its body or query. */ requests = [];
 
   #server = createServer(async (request, response) => {
     const [status, type, body] = await this.#answer(request);
@@ -64,14 +66,14 @@ export class Mock {
 
   /** @param {import('node:http').IncomingMessage} request @returns {Promise<Answer>} */
   async #answer(request) {
-    const { pathname, searchParams } = new URL(request.url ?? '', this.url);
+    const { pathname, search, searchParams } = new URL(request.url ?? '', this.url);
     const name = pathname.startsWith(BASE) ? pathname.slice(BASE.length) || 'index.html' : '';
     const file = /^(?:index|assets\/[\w-]+)\.(html|js|css)$/.exec(name);
     if (file) return [200, TYPES[file[1]], await readFile(new URL(name, FOLDER), 'utf8')];
     const path = name.replace('api/v1/', '');
     if (!NEEDS[path]) return problem(404, 'cannot find this path');
     const body = await text(request);
-    this.requests.push(`${path} ${body}`);
+    this.requests.push(`${path} ${body || search}`);
     const role = request.headers.authorization?.replace('Bearer ', '') ?? this.login ?? '';
     if (!ROLES.includes(role)) return problem(401, 'cannot accept the token: it is not in the file of tokens');
     if (ROLES.indexOf(role) < ROLES.indexOf(NEEDS[path])) return problem(403, `cannot answer: the role ${role} is too low`);
@@ -80,8 +82,12 @@ export class Mock {
   }
 
   /** @param {string} path @param {string} role @param {Record<string, string>} input @returns {Answer} */
-  #call(path, role, { type, id, prefix = '', after, limit, key }) {
+  #call(path, role, { type, id, prefix = '', after, limit, key, node, after_ms: afterMs }) {
     if (path === 'cluster') return json({ ...this.report, role });
+    if (path === 'chart') {
+      const samples = (this.samples ?? reports.samples(this.report, node)).filter((sample) => sample.time_ms > Number(afterMs ?? 0));
+      return json({ period_ms: reports.PERIOD_MS, samples });
+    }
     if (path === 'flows') return json(this.flows);
     if (path === 'stuck') return json(this.stuck);
     if (path === 'entities') {

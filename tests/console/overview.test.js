@@ -5,20 +5,18 @@ import assert from 'node:assert/strict';
 import { sees, textOf } from './browser.js';
 import { button, focus, open, page, pending, tabTo, tick, withMock } from './fixture.js';
 import { problem } from './mock.js';
-import { START_MS, report, waiting } from './reports.js';
+import { START_MS, report, waiting, withFailingCalls } from './reports.js';
 
 withMock('a lost node shows without a reload, with the groups that depend on another', async (mock) => {
   await open(mock, 'view');
   mock.report = report({ second: 1 });
   await tick();
-  await sees(page, '.charts', 'Calls 5,000/s', 'Commit time, p99 5ms');
-  await sees(page, 'tbody', 'statement / Render 199 ms 42 0 account / Transfer');
+  await sees(page, '.nodes', 'node-1 10.0.1.11:8001 25,000 2 ms 58%');
 
   mock.report = report({ second: 2, down: [4] });
   await tick();
-  await sees(page, '.hero', 'Degraded', 'node-4 is unreachable.', 'again with the same node_id,', '0 more nodes may fail', 'node-4 in 8 min 16 s');
+  await sees(page, '.hero', 'Degraded', 'node-4 is unreachable.', 'again with the same node_id,', 'No other node may fail.', 'node-4 in 8 min 16 s');
   await sees(page, '.down', 'node-4', 'Unreachable since 13:58:18');
-  await sees(page, '.charts', 'Calls 4,000/s', 'node-4 lost');
   assert.equal(await page.title(), 'Degraded · Overview · bank · casty');
 
   await tabTo('stop node-1');
@@ -26,6 +24,34 @@ withMock('a lost node shows without a reload, with the groups that depend on ano
   await sees(page, '.reason', 'Stopping node-1 would stop 4 groups.');
   const marked = await page.locator('.foot .hit').evaluateAll((tiles) => tiles.map((tile) => tile.getAttribute('title')?.split(':')[0]));
   assert.deepEqual(marked, ['Group 3', 'Group 8', 'Group 13', 'Group 18']);
+});
+
+withMock('the heading and the findings say each thing once', async (mock) => {
+  mock.report = withFailingCalls(report({ down: [4] }));
+  await open(mock, 'view');
+  await sees(page, '.findings', 'Start node-4 again', '25 % of the calls of bank.Deposit to account fail.');
+  const hero = await textOf(page, '.hero');
+  assert.deepEqual([hero.match(/is unreachable/g)?.length, hero.match(/may fail/g)?.length], [1, 1]);
+
+  const [text, remedy] = ['2 of 21 groups cannot store writes.', 'Enlarge the disk.'];
+  mock.report.health = { status: 'unavailable', headline: text, advice: remedy, may_fail: null, findings: [{ status: 'unavailable', text, remedy }] };
+  await tick();
+  await sees(page, 'h1', text, remedy);
+  assert.equal(await page.locator('.findings li').count(), 0);
+});
+
+withMock('failing calls come first with their causes, beside the time of their handlers', async (mock) => {
+  await open(mock, 'view');
+  await sees(page, '.messages', 'handlers since the start');
+  assert.match(await textOf(page, '.messages tbody'), /^statement \/ Render – 42 192 ms 199 ms – 199 ms – account \/ Transfer/);
+
+  mock.report = withFailingCalls(report({ second: 1 }));
+  // No handler has run for these calls.
+  mock.report.calls.push({ ...mock.report.calls[0], message: 'bank.Close', calls: 5, failed: 5, causes: { refused: 5 } });
+  await tick();
+  await sees(page, '.messages .down', 'account / Deposit 90,000 timed out, 1,800 found no room 25% 6,120 2.1 ms >1 s 6,120 100 µs');
+  assert.match(await textOf(page, '.messages tbody p'), /^account \/ Deposit account \/ Balance statement \/ Close statement \/ Render /);
+  await sees(page, '.messages', 'handlers of the last 1 s', '5 refused 100%', 'payout / Submit – – – – 118 5 ms 3');
 });
 
 withMock('figures are old after three seconds without an answer, and polls do not overlap', async (mock) => {
@@ -81,11 +107,14 @@ withMock('each state of a node and of the cluster has its words', async (mock) =
   const mixed = report({ down: [3, 4], second: 1 });
   mixed.nodes[1].details = null;
   mixed.nodes[4].state = 'leaving';
-  await shows({ ...mixed, handlers: [] }, 'Unavailable', '8 groups have no majority', 'No details', 'Leaving', 'No handler has run');
+  await shows({ ...mixed, handlers: [], calls: [] }, 'Unavailable', '8 of 21 groups have no majority', 'No details', 'Leaving', 'No handler has run');
   const backup = { name: '', started_ms: START_MS, ended_ms: START_MS, groups_done: 3, groups: 21, bytes: 2048, pause_ms: 4, error: null };
   await shows({ ...mixed, backup: { ...backup, state: 'running' } }, 'A backup is running 3 of 21 groups');
-  await shows({ ...mixed, backup: { ...backup, state: 'done' } }, 'Last backup 14:00:00, 2 KiB');
-  await shows({ ...mixed, backup: { ...backup, state: 'failed', error: 'cannot write' } }, 'The last backup failed', 'Cannot write.');
+  await shows({ ...mixed, backup: { ...backup, state: 'done' } }, 'Last backup 12 h ago 2026-01-15T02-00-00Z on node-2, 3 GiB');
+  const failed = { ...backup, state: /** @type {const} */ ('failed'), error: 'cannot write' };
+  await shows({ ...mixed, backup: failed, last_backup: null }, 'A backup on node-1 failed', 'Cannot write.', 'Last backup None is known');
+  await shows({ ...mixed, backup: { ...failed, started_ms: 0 } }, '12 h ago');
+  assert.doesNotMatch(await textOf(page, '.outlook'), /failed/);
 });
 
 withMock('100 nodes show their problems first, and the focus stays on its node', async (mock) => {

@@ -1,6 +1,7 @@
 // Made-up answers of `Admin` for the mock.
 
 export const BOUNDS = [10, 20, 50, 100, 200, 500, 1e3, 2e3, 5e3, 1e4, 2e4, 5e4, 1e5, 2e5, 5e5, 1e6];
+export const PERIOD_MS = 5000;
 export const START_MS = Date.UTC(2026, 0, 15, 14, 0, 0);
 
 /** Returns a histogram with all values in the bucket of `us`. @param {number} us @param {number} count */
@@ -30,7 +31,7 @@ export function report({ nodes = 5, groups: count = nodes * 4, down = [], second
     served_by: 'node-1',
     time_ms: time,
     role: 'operate',
-    health: health(nodes, lost, groups, lacking),
+    health: health(nodes, lost, groups),
     nodes: ids.map((id, i) => {
       const isDown = lost.includes(id);
       const stops = lacking.filter((group) => group.spare === 0 && group.replicas.some(({ node }) => node === id));
@@ -45,12 +46,17 @@ export function report({ nodes = 5, groups: count = nodes * 4, down = [], second
         stop: { allowed: !stops.length, groups: stops.map((group) => group.id), reason },
         program: isDown ? null : { id: '5f3a91c2', versions: { account: 1, payout: 1, statement: 1 } },
         details: isDown ? null : details(i, second),
+        process: isDown ? null : { cores: 4, processor_percent: 120, memory_bytes: 3 * 2 ** 29, memory_max_bytes: 2 ** 33 },
       };
     }),
     groups,
     types: [{ name: 'account', in_memory: 118_204 }, { name: 'payout', in_memory: 8652 }, { name: 'statement', in_memory: 511 }],
     handlers: handlers.map(([type, message, us, rate]) => ({
       type, message: `bank.${message}`, panics: type === 'payout' ? 3 : 0, time: histogram(us, rate * (second + 100)),
+    })),
+    calls: handlers.filter(([type]) => type !== 'payout').map(([type, message, us, rate]) => ({
+      type, message: `bank.${message}`, calls: rate * 60, per_second: rate, failed: 0, causes: {}, is_failing: false,
+      p50_us: us + 2000, p99_us: us + 9000,
     })),
     events: [
       ...lost.map((id) => ({ time_ms: START_MS - 102_000, status: /** @type {Status} */ ('unavailable'), text: `${id} became unreachable` })),
@@ -62,7 +68,39 @@ export function report({ nodes = 5, groups: count = nodes * 4, down = [], second
     stuck_is_cut: false,
     bucket_bounds_us: BOUNDS,
     backup: null,
+    last_backup: { node: 'node-2', name: '2026-01-15T02-00-00Z', time_ms: START_MS - 43_200_000, bytes: 3 * 2 ** 30 },
   };
+}
+
+/** Lets a quarter of the calls of `Deposit` fail, and a few of `Balance`. @param {Cluster} cluster */
+export function withFailingCalls(cluster) {
+  const [deposit, balance] = cluster.calls.slice(-2);
+  Object.assign(deposit, { failed: 91_800, causes: { overloaded: 1800, timeout: 90_000 }, is_failing: true, p99_us: 1e6 });
+  Object.assign(balance, { failed: 12, causes: { unavailable: 12 } });
+  const remedy = 'Most time out or find no room. `casty top` names the overloaded entities.';
+  cluster.health.findings.push({ status: 'degraded', text: '25 % of the calls of `bank.Deposit` to `account` fail.', remedy });
+  return cluster;
+}
+
+/**
+ * Returns the hour before a report, of the cluster or of one node. Each node has 1,000 calls a second until it is lost, and some
+ * calls fail in the 20 s after that.
+ * @param {Cluster} cluster @param {string} [id] @returns {Sample[]}
+ */
+export function samples(cluster, id) {
+  const members = cluster.nodes.filter((node) => node.id === (id ?? node.id));
+  const last = cluster.time_ms - (cluster.time_ms % PERIOD_MS);
+  return Array.from({ length: 720 }, (_, i) => last - (719 - i) * PERIOD_MS).flatMap((time) => {
+    const nodes = members.filter((node) => time < (node.unreachable_since_ms ?? Infinity)).length;
+    const isHit = cluster.nodes.some(({ unreachable_since_ms: lost }) => lost && time >= lost && time < lost + 20_000);
+    const wave = Math.sin((time - START_MS) / 200_000);
+    return nodes ? [{
+      time_ms: time, nodes, calls: nodes * 5000, failed: isHit ? 600 : 0, call_p99_us: isHit ? 900_000 : Math.round(12_000 + 3000 * wave),
+      handled: Math.round(nodes * (6000 + 900 * wave)), commit_p99_us: Math.round(5000 + 900 * wave), sync_p99_us: 1500,
+      entities: nodes * 30_000, unknown_outcomes: isHit ? 5 : 0, repeated: isHit ? 40 : 0,
+      processor_percent: Math.round(nodes * (120 + 30 * wave)), memory_bytes: nodes * 3 * 2 ** 29, disk_used_bytes: nodes * 58 * 2 ** 30,
+    }] : [];
+  });
 }
 
 /** @param {number} id @param {string[]} ids @param {string[]} lost @returns {Group} */
@@ -76,21 +114,20 @@ function group(id, ids, lost) {
   return { id, kind: id ? 'entities' : 'meta', leader, spare, is_moving: false, replicas };
 }
 
-/** @param {number} nodes @param {string[]} lost @param {Group[]} groups @param {Group[]} lacking @returns {Cluster['health']} */
-function health(nodes, lost, groups, lacking) {
+/** @param {number} nodes @param {string[]} lost @param {Group[]} groups @returns {Cluster['health']} */
+function health(nodes, lost, groups) {
   if (!lost.length) {
     return { status: 'ok', headline: `All ${nodes} nodes are up.`, advice: 'Any 1 node may fail.', may_fail: 1, findings: [] };
   }
   const stopped = groups.filter((group) => group.spare < 0).length;
-  const text = `${lacking.length} of ${groups.length} groups lack a replica.`;
+  const text = `${lost.join(' and ')} ${lost.length > 1 ? 'are' : 'is'} unreachable.`;
   const remedy = `Start ${lost[0]} again with the same \`node_id\`, and stop no other node until it has caught up.`;
   const findings = [{ status: /** @type {Status} */ ('degraded'), text, remedy }];
   if (stopped) {
     const headline = `${stopped} of ${groups.length} groups have no majority.`;
     return { status: 'unavailable', headline, advice: `Start ${lost.join(' or ')}.`, may_fail: null, findings };
   }
-  const headline = `${lost.join(' and ')} ${lost.length > 1 ? 'are' : 'is'} unreachable. All groups answer.`;
-  return { status: 'degraded', headline, advice: 'No other node may fail.', may_fail: 0, findings };
+  return { status: 'degraded', headline: `${text} All groups answer.`, advice: 'No other node may fail.', may_fail: 0, findings };
 }
 
 /** Each node has 1,000 calls a second. @param {number} i @param {number} second @returns {Details} */
@@ -117,7 +154,7 @@ export function waiting() {
     ...alone,
     health: { status: 'unknown', headline, advice: 'Start the other nodes.', may_fail: null, findings: [] },
     nodes: [{ ...node, stop: { allowed: false, groups: [], reason: headline }, details: { ...details(1, 0), waits_for: '2 more founders' } }],
-    groups: [], types: [], handlers: [], events: [], stuck: null,
+    groups: [], types: [], handlers: [], calls: [], events: [], stuck: null,
   };
 }
 

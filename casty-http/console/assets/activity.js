@@ -1,44 +1,78 @@
-// The slowest handlers, and the latest events.
+// The calls and handlers of each message, and the latest events.
 
-import { clock, latency, number, plural, unqualified } from './format.js';
-import { handlerKey, p99, sum, total } from './history.js';
+import { clock, latency, number, percent, plural, unqualified } from './format.js';
+import { baseline, handlerKey, p99, since, sum } from './history.js';
 import { html, nothing } from './lit-html.js';
-import { firstOf, head, mark, meter } from './parts.js';
+import { firstOf, head, mark } from './parts.js';
 import { state } from './store.js';
 
-/** @param {Cluster} report */
-export function handlers(report) {
-  const steps = state.history.handlers;
-  const seconds = sum(steps.map((step) => step.seconds));
-  const rows = report.handlers.map((handler) => {
-    const counts = seconds ? total(steps, handlerKey(handler)) : handler.time.counts;
-    return { ...handler, slow: p99(counts, report.bucket_bounds_us) ?? 0, calls: sum(counts) };
-  });
-  const [shown, more] = firstOf(rows.sort((a, b) => b.slow - a.slow || b.panics - a.panics), 7, 'handlers');
-  const allPanics = sum(rows.map((row) => row.panics));
-  const period = seconds >= 55 ? 'Last minute' : seconds ? `Last ${Math.round(seconds)} s` : 'Since the start';
+/** @typedef {{ type: string, message: string, calls?: Calls, runs?: number, slow?: number | null, panics?: number }} Row */
+
+/** @type {Record<string, string>} */
+const CAUSES = { timeout: 'timed out', overloaded: 'found no room', unknown: 'with an unknown outcome' };
+
+/** @param {Calls} calls */
+const share = ({ failed, calls }) => (failed < calls / 1000 ? '<0.1%' : percent((100 * failed) / calls));
+
+/** Compares rows, the failing ones first, and then the slow ones. @param {Row} a @param {Row} b */
+function worstFirst(a, b) {
+  const ranks = (/** @type {Row} */ { calls, slow }) =>
+    [Number(calls?.is_failing ?? 0), calls?.failed ?? 0, Math.max(calls?.p99_us ?? 0, slow ?? 0)];
+  const ofA = ranks(a);
+  return ranks(b).map((rank, i) => rank - ofA[i]).find(Boolean) ?? 0;
+}
+
+/** One row has both times of a message, so that a slow handler and a long wait can be told apart. @param {Cluster} report */
+export function messages(report) {
+  const before = baseline(state.recent);
+  const seconds = before ? (report.time_ms - before.time_ms) / 1000 : 0;
+  const earlier = new Map(before?.handlers.map((handler) => [handlerKey(handler), handler.time]));
+  /** @type {Map<string, Row>} */
+  const rows = new Map();
+  for (const handler of report.handlers) {
+    const counts = since(handler.time, earlier.get(handlerKey(handler)));
+    rows.set(handlerKey(handler), { ...handler, runs: sum(counts), slow: p99(counts, report.bucket_bounds_us) });
+  }
+  for (const calls of report.calls) {
+    rows.set(handlerKey(calls), { ...rows.get(handlerKey(calls)), type: calls.type, message: calls.message, calls });
+  }
+  const failing = report.calls.filter((calls) => calls.is_failing).length;
+  const [shown, more] = firstOf([...rows.values()].sort(worstFirst), Math.max(7, failing), 'messages');
+  const allPanics = sum(report.handlers.map((handler) => handler.panics));
+  const period = seconds >= 55 ? '' : seconds ? `, handlers of the last ${Math.round(seconds)} s` : ', handlers since the start';
+  const time = (/** @type {number | null | undefined} */ us) => us && `${us === report.bucket_bounds_us.at(-1) ? '>' : ''}${latency(us)}`;
+  /** @param {string} unit @param {unknown} text */
+  const cell = (unit, text, style = '') => html`<td class="n ${text ? style : 'dim blank'}" data-unit=${unit}>${text || '–'}</td>`;
   return html`
-    <section class="card handlers">
-      ${head('Slowest handlers', `${period}, all nodes`,
+    <section class="card messages">
+      ${head('Messages', `Calls of the last minute${period}`,
         allPanics && more !== nothing ? html`<span class="end">${plural(allPanics, 'panic')} in all</span>` : nothing)}
-      ${rows.length ? html`
+      ${rows.size ? html`
         <table>
           <thead><tr>
-            <th>Message</th><th class="n">p99</th><th class="scale">10 µs to 1 s, log scale</th><th class="n">Calls/s</th>
+            <th>Message</th>
+            ${['Failed', 'Calls/s', 'Caller p50', 'Caller p99', 'Handled/s', 'Handler p99'].map((name) => html`<th class="n">${name}</th>`)}
             <th class="n" title="Since the nodes started">Panics</th>
           </tr></thead>
-          <tbody>${shown.map(({ type, message, slow, calls, panics }) => html`
-            <tr>
-              <th class="cut" scope="row" title="${type} / ${message}">
-                <span class="dim">${type} /</span> ${unqualified(message)}
+          <tbody>${shown.map(({ type, message, calls, runs, slow, panics }) => html`
+            <tr class=${calls?.is_failing ? 'down' : ''}>
+              <th scope="row">
+                <p class="cut" title="${type} / ${message}"><span class="dim">${type} /</span> ${unqualified(message)}</p>
+                <small>${Object.entries(calls?.causes ?? {}).sort((a, b) => b[1] - a[1])
+                  .map(([cause, count]) => `${number(count)} ${CAUSES[cause] ?? cause}`).join(', ')}</small>
               </th>
-              <td class="n">${slow === report.bucket_bounds_us.at(-1) ? '>' : ''}${slow ? latency(slow) : '–'}</td>
-              <td class="scale">${meter(Math.log10(slow / 10) / 5)}</td>
-              <td class="n">${seconds ? number(calls / seconds) : '–'}</td>
-              <td class="n ${panics ? 'error' : 'dim'}">${number(panics)}</td>
+              ${cell('failed', calls?.failed && share(calls), 'error')}
+              ${cell('calls/s', calls && number(calls.per_second))}
+              ${cell('p50', time(calls?.p50_us))}
+              ${cell('p99', time(calls?.p99_us))}
+              ${cell('handled/s', seconds && runs && number(runs / seconds))}
+              ${cell('handler p99', time(slow))}
+              ${cell('panics', panics && number(panics), 'error')}
             </tr>`)}
           </tbody>
-        </table>${more}` : html`<p class="none">No handler has run yet.</p>`}
+        </table>${more}
+        <p class="none">The time of a caller includes the mailbox and the commit. Clients, reminders and posts count only as handled.</p>`
+        : html`<p class="none">No handler has run yet.</p>`}
     </section>`;
 }
 

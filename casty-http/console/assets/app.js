@@ -28,7 +28,7 @@ function navigate() {
   const left = place;
   place = JSON.stringify([screen, type, id]);
   if (left !== place) state.opened.clear();
-  state.discarding = null;
+  state.discarding = state.pointedMs = null;
   if (secret) signIn(secret);
   else changed();
   if (left && left !== place) scrollTo(0, 0);

@@ -4,8 +4,8 @@ import { runs } from './flows.js';
 import { bytes, clock, duration, latency, number, plural, quote, sentence, unqualified } from './format.js';
 import { print } from './json.js';
 import { html, nothing } from './lit-html.js';
-import { REPLICAS, copy, empty, failure, firstOf, head, icon, notice, prose, swatch } from './parts.js';
-import { entitiesLink, route } from './route.js';
+import { REPLICAS, copy, empty, fact, failure, firstOf, head, icon, notice, prose, swatch } from './parts.js';
+import { entitiesLink, nodeLink, route } from './route.js';
 import { changed, entity, hasRole } from './store.js';
 import { stuckNotice } from './stuck.js';
 import { fields } from './values.js';
@@ -46,8 +46,6 @@ function details(report, read) {
   const isLikeOption = type[0] === '-' || id[0] === '-';
   const [stuck, more] = firstOf(read.stuck, 3, 'stuck items');
   const isAllHidden = read.fields.length && !read.error && !read.fields.some((field) => field.is_shown);
-  /** @param {string} name @param {unknown} value @param {string} [note] */
-  const fact = (name, value, note) => html`<div><dt>${name}</dt><dd>${value} <span class="dim">${note}</span></dd></div>`;
   return html`
     <dl class="facts">
       ${fact(read.live ? 'Runs on' : 'Read from', read.node ?? '–')}
@@ -100,7 +98,8 @@ const replicas = (group) => group && html`
     ${head('Replicas', `Group ${group.id}`)}
     <ul class="list">${group.replicas.map(({ node, state }) => html`
       <li class=${state === 'unreachable' ? 'down' : ''}>
-        ${swatch(state)}<span class="cut" title=${node}>${node}</span> <span class="end">${REPLICAS[state].toLowerCase()}</span>
+        ${swatch(state)}<a class="cut" href=${nodeLink(node)} title=${node}>${node}</a>
+        <span class="end">${REPLICAS[state].toLowerCase()}</span>
       </li>`)}
     </ul>
   </section>`;

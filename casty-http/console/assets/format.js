@@ -11,6 +11,9 @@ export const number = (value) => (value < 10 ? short : whole).format(value);
 /** @param {number} count @param {string} noun */
 export const plural = (count, noun) => `${number(count)} ${noun}${count === 1 ? '' : 's'}`;
 
+/** @param {number} value */
+export const percent = (value) => `${number(value)}%`;
+
 /** @param {number} count */
 export function bytes(count) {
   const power = Math.min(4, Math.floor(Math.log2(count || 1) / 10));

@@ -1,10 +1,11 @@
 // The table of nodes. A small cluster has a matrix of its replicas. A large one lists its worst nodes first.
 
-import { bytes, clock, duration, latency, number, plural } from './format.js';
+import { bytes, clock, latency, number, plural } from './format.js';
 import { groupLabel, groupTitle, spare } from './groups.js';
-import { p99, total } from './history.js';
+import { baseline, p99, since } from './history.js';
 import { html, nothing } from './lit-html.js';
 import { REPLICAS, firstOf, head, icon, meter, prose, spoken, swatch, typed } from './parts.js';
+import { nodeLink } from './route.js';
 import { changed, state } from './store.js';
 
 const MATRIX_NODES_MAX = 12;
@@ -78,21 +79,22 @@ export function nodes(report) {
 
 /** @param {Cluster} report @param {Member} node @param {Replicas} replicas @param {number[]} stopped */
 function row(report, node, replicas, stopped) {
-  const { id, details, stop } = node;
+  const { id, stop } = node;
   const isSelected = state.selectedNode === id;
   const isDown = node.state === 'unreachable';
   const place = [node.state === 'leaving' && 'Leaving', program(report, node), node.address, node.zone].filter(Boolean).join(' · ');
   const sign = isDown ? icon('unavailable') : node.state === 'leaving' ? icon('next') : html`<i></i>`;
-  const since = node.unreachable_since_ms;
+  const lost = node.unreachable_since_ms;
   return html`
     <div class="row ${isDown ? 'down' : ''}" role="row">
       <div class="who" role="rowheader">
         <span class="mark ${isDown ? 'unavailable' : node.state === 'up' ? 'ok' : 'degraded'}">${sign}${spoken(node.state)}</span>
-        <p><b class="clamp" title=${id}>${id}</b> <small class="cut" title=${place}>${place}</small></p>
+        <p><a href=${nodeLink(id)} data-key="node ${id}"><b class="clamp" title=${id}>${id}</b></a>
+          <small class="cut" title=${place}>${place}</small></p>
       </div>
       <div role="cell" class="replicas">${cells(report, replicas, isSelected ? stopped : [])}</div>
       ${isDown ? html`
-        <div role="cell" class="rest" aria-colspan="4"><b>Unreachable</b> ${since && `since ${clock(since, report.time_ms)}`}</div>`
+        <div role="cell" class="rest" aria-colspan="4"><b>Unreachable</b> ${lost && `since ${clock(lost, report.time_ms)}`}</div>`
       : html`${figures(report, node)}
         <div role="cell" class="stop">
           <button class="button ${stop.allowed ? 'ok' : 'degraded'}" data-key="stop ${id}" aria-expanded=${isSelected}
@@ -104,22 +106,13 @@ function row(report, node, replicas, stopped) {
         </div>`}
     </div>
     ${isSelected && !isDown ? html`
-      <div class="reason" role="row"><p role="cell" aria-colspan="6"><b>${prose(stop.reason)}</b>
-        ${details && `Release ${details.release}, up for ${duration(report.time_ms - details.started_ms)}.`}
-        ${node.program && `Program ${node.program.id}${versions(report, node)}.`}</p></div>` : nothing}`;
+      <div class="reason" role="row"><p role="cell" aria-colspan="6"><b>${prose(stop.reason)}</b></p></div>` : nothing}`;
 }
 
 /** Names the program of a node while the programs differ. @param {Cluster} report @param {Member} node */
 function program(report, node) {
   const differs = report.nodes.some((other) => other.program && other.program.id !== node.program?.id);
   return differs && node.program ? `Program ${node.program.id}` : null;
-}
-
-/** Lists the versions in which the program of a node differs from another one. @param {Cluster} report @param {Member} node */
-function versions(report, node) {
-  return Object.entries(node.program?.versions ?? {})
-    .filter(([type, version]) => report.nodes.some((other) => other.program && other.program.versions[type] !== version))
-    .map(([type, version]) => `, ${type} version ${version}`).join('');
 }
 
 /** @param {Cluster} report @param {Replicas} replicas @param {number[]} stopped */
@@ -146,8 +139,8 @@ function figures(report, node) {
     const text = details ? prose(`Waits for ${details.waits_for}`) : 'No details: slow, or an older release';
     return html`<div role="cell" class="lack" aria-colspan="3">${text}</div>`;
   }
-  const { syncs } = state.history;
-  const sync = p99(syncs.length > 1 ? total(syncs, node.id) : details.sync_time.counts, report.bucket_bounds_us);
+  const before = baseline(state.recent, node.id)?.nodes.find(({ id }) => id === node.id)?.details;
+  const sync = p99(since(details.sync_time, before?.sync_time), report.bucket_bounds_us);
   const { disk } = details;
   const share = diskShare(node);
   return html`

@@ -1,8 +1,8 @@
 // The overview, and the health of the cluster at its top.
 
-import { events, handlers } from './activity.js';
-import { charts } from './charts.js';
-import { bytes, clock, duration, plural, sentence } from './format.js';
+import { events, messages } from './activity.js';
+import { SERIES, charts } from './charts.js';
+import { bytes, clock, duration, sentence } from './format.js';
 import { groups } from './groups.js';
 import { html, nothing } from './lit-html.js';
 import { fitsMatrix, nodes } from './nodes.js';
@@ -11,15 +11,16 @@ import { firstOf, mark, meter, pill, prose } from './parts.js';
 /** @param {Cluster} report */
 export function overview(report) {
   const { status, headline, advice } = report.health;
-  const [findings, more] = firstOf(report.health.findings, 3, 'findings');
+  const [findings, more] = firstOf(newsOf(report.health), 3, 'findings');
   const hasGroups = report.groups.length > 0;
+  const { calls, failed, callTime, nodes: reporting, handled, unknown, commitTime, entities } = SERIES;
   return html`
     <div class="hero">
       <div>
         <div role="status">
           ${pill(status)}
           <h1 class=${headline.length + advice.length > 110 ? 'long' : ''}>
-            ${headline.split(/(?<=\.) /).map((part) => html`<b>${part}</b> `)}<span>${prose(advice)}</span>
+            ${headline.split(/(?<=\.) /).map((part) => html`<b>${prose(part)}</b> `)}<span>${prose(advice)}</span>
           </h1>
         </div>
         <ul class="findings">${findings.map((finding) => html`
@@ -27,51 +28,48 @@ export function overview(report) {
         </ul>
         ${more}
       </div>
-      ${hasGroups ? tolerance(report) : nothing}
+      ${hasGroups ? html`
+        <section class="card outlook ${status}" aria-label="Removal and backup">
+          ${removal(report)}${attempt(report)}${lastBackup(report)}
+        </section>` : nothing}
     </div>
+    ${hasGroups ? charts(report.time_ms, [calls, failed, callTime, reporting, handled, unknown, commitTime, entities]) : nothing}
     ${report.nodes.length ? nodes(report) : nothing}
     ${hasGroups && !fitsMatrix(report) ? groups(report) : nothing}
-    ${hasGroups ? charts(report) : nothing}
-    <div class="halves">${hasGroups ? handlers(report) : nothing}${events(report)}</div>`;
+    ${hasGroups ? messages(report) : nothing}
+    ${events(report)}`;
 }
 
-/** @param {Cluster} report */
-function tolerance(report) {
-  const { status, may_fail: count } = report.health;
-  const down = report.nodes.filter((node) => node.state === 'unreachable');
-  const [next] = down.filter((node) => node.removal_ms).sort((a, b) => Number(a.removal_ms) - Number(b.removal_ms));
-  const stopped = report.groups.filter((group) => group.spare < 0).length;
-  let [figure, label] = [`${count}`, `${down.length ? 'more ' : ''}${count === 1 ? 'node' : 'nodes'} may fail`];
-  if (count === null) [figure, label] = ['?', 'nodes may fail'];
-  if (status === 'unavailable' && stopped) {
-    [figure, label] = [`${stopped}`, `${stopped === 1 ? 'group has' : 'groups have'} no majority`];
-  }
-  const up = report.nodes.length - down.length;
-  return html`
-    <section class="card tolerance ${status}" aria-label="Tolerance">
-      <p class="figure"><strong>${figure}</strong> <span><b>${label}</b> <small>${up} of
-        ${plural(report.nodes.length, 'node')} ${up === 1 ? 'is' : 'are'} ${status === 'unknown' ? 'reachable' : 'up'}</small></span></p>
-      ${next && removal(next, report.time_ms)}
-      ${report.backup && backup(report.backup, report.time_ms)}
-    </section>`;
+/** Returns the findings without the parts that the heading has. It quotes the worst one. @param {Cluster['health']} health */
+function newsOf({ headline, advice, findings }) {
+  const [worst, ...rest] = findings;
+  if (!worst || !headline.startsWith(worst.text)) return findings;
+  return worst.remedy === advice ? rest : [{ ...worst, text: '' }, ...rest];
 }
 
 /** @param {string} text @param {string} value @param {unknown} [below] */
 const line = (text, value, below) => html`<div class="line"><p><span>${text}</span> <b>${value}</b></p>${below}</div>`;
 
-/** @param {Member} node @param {number} now */
-function removal(node, now) {
-  const [start, end] = [node.unreachable_since_ms ?? now, node.removal_ms ?? now];
+/** Shows the next removal of a node. @param {Cluster} report */
+function removal({ nodes: all, time_ms: now }) {
+  const [node] = all.filter((it) => it.state === 'unreachable' && it.removal_ms).sort((a, b) => Number(a.removal_ms) - Number(b.removal_ms));
+  if (!node) return nothing;
+  const start = node.unreachable_since_ms ?? now;
+  const end = Number(node.removal_ms);
   if (end <= now) return line(`The removal of ${node.id}`, 'is due');
   return line(`The cluster removes ${node.id} in`, duration(end - now), meter((now - start) / (end - start)));
 }
 
-/** @param {Backup} last @param {number} now */
-function backup(last, now) {
-  const ended = clock(last.ended_ms ?? now, now);
-  if (last.state === 'done') return line('Last backup', `${ended}, ${bytes(last.bytes)}`);
-  if (last.state === 'failed') {
-    return line('The last backup failed', ended, html`<p class="error">${sentence(last.error ?? '')}</p>`);
+/** Shows the backup of the serving node while it runs, and its failure until a later one succeeds. @param {Cluster} report */
+function attempt({ backup, last_backup: last, served_by: node, time_ms: now }) {
+  if (backup?.state === 'running') {
+    return line('A backup is running', `${backup.groups_done} of ${backup.groups} groups`, meter(backup.groups_done / backup.groups));
   }
-  return line('A backup is running', `${last.groups_done} of ${last.groups} groups`, meter(last.groups_done / last.groups));
+  if (backup?.state !== 'failed' || (last && last.time_ms > backup.started_ms)) return nothing;
+  return line(`A backup on ${node} failed`, clock(backup.ended_ms ?? now, now), html`<p class="error">${prose(sentence(backup.error ?? ''))}</p>`);
 }
+
+/** @param {Cluster} report */
+const lastBackup = ({ last_backup: last, time_ms: now }) => last
+  ? line('Last backup', `${duration(now - last.time_ms)} ago`, html`<small><code>${last.name}</code> on ${last.node}, ${bytes(last.bytes)}</small>`)
+  : line('Last backup', 'None is known');

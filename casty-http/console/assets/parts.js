@@ -55,6 +55,9 @@ export const swatch = (replica) => html`<i class="cell is-${replica}"></i>`;
 /** The head of a card. @param {string} title @param {unknown} [note] @param {unknown} [end] */
 export const head = (title, note, end) => html`<div class="head"><h2>${title}</h2><p>${note}</p>${end}</div>`;
 
+/** An entry of the list `facts`. @param {string} name @param {unknown} value @param {unknown} [note] */
+export const fact = (name, value, note) => html`<div><dt>${name}</dt><dd>${value} <span class="dim">${note}</span></dd></div>`;
+
 /** @param {Status} status @param {unknown} title @param {unknown} text @param {unknown} [actions] */
 export const notice = (status, title, text, actions) =>
   html`<div class="notice ${status}">${icon(status)}<p><b>${title}</b> ${text}</p>${actions}</div>`;

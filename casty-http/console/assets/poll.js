@@ -13,9 +13,9 @@ export class Poll {
   #options;
 
   /**
-   * Without `everyMs`, a path is read until it has an answer.
+   * Without `everyMs`, a path is read until it has an answer. `address` completes the path of each request.
    * @param {{ parse: (text: string, before: T | null) => T, done: (error: Problem | null) => void,
-   *   everyMs?: number, timeoutMs?: number }} options
+   *   address?: (path: string, before: T | null) => string, everyMs?: number, timeoutMs?: number }} options
    */
   constructor(options) {
     this.#options = options;
@@ -42,11 +42,11 @@ export class Poll {
   async refresh() {
     this.#cancel();
     if (this.#path === null) return;
-    const { parse, done, everyMs = 5000, timeoutMs } = this.#options;
+    const { parse, done, address, everyMs = 5000, timeoutMs } = this.#options;
     const abort = (this.#running = new AbortController());
     const next = performance.now() + everyMs;
     try {
-      const text = await request(this.#path, { abort, timeoutMs });
+      const text = await request(address?.(this.#path, this.value) ?? this.#path, { abort, timeoutMs });
       if (abort !== this.#running) return;
       this.value = parse(text, this.value);
       this.error = null;

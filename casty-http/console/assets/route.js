@@ -12,8 +12,11 @@ export function query(entries) {
 /** @param {Query} entries */
 export const entitiesLink = (entries) => `#/entities${query(entries)}`;
 
+/** @param {string} id */
+export const nodeLink = (id) => `#/node${query({ id })}`;
+
 export function route() {
-  const [, screen = 'overview', rest] = /^#\/(entities|flows|stuck)(\?.*)?$/.exec(location.hash) ?? [];
+  const [, screen = 'overview', rest] = /^#\/(node|entities|flows|stuck)(\?.*)?$/.exec(location.hash) ?? [];
   const params = new URLSearchParams(rest);
   const [type, id, prefix, after] = ['type', 'id', 'prefix', 'after'].map((name) => params.get(name));
   return { screen, type, id, prefix, after };

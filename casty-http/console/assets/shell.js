@@ -5,15 +5,17 @@ import { entities } from './entities.js';
 import { flowCounts } from './flows.js';
 import { clock, number, sentence } from './format.js';
 import { html, nothing } from './lit-html.js';
+import { nodeView } from './node.js';
 import { overview } from './overview.js';
 import { STATUSES, failure, icon, notice, onSubmit, pill } from './parts.js';
 import { entitiesLink, route } from './route.js';
 import { cluster, hasRole, signIn, signOut, state, stuck } from './store.js';
 import { discardDialog, stuckWork } from './stuck.js';
 
-/** @type {Record<string, { name: string, link: string, view: (report: Cluster) => unknown }>} */
+/** @type {Record<string, { name: string, link?: string, view: (report: Cluster) => unknown }>} */
 const SCREENS = {
   overview: { name: 'Overview', link: '#/', view: overview },
+  node: { name: 'Node', view: nodeView },
   entities: { name: 'Entities', link: '#/entities', view: entities },
   flows: { name: 'Flows', link: '#/flows', view: flowCounts },
   stuck: { name: 'Stuck work', link: '#/stuck', view: stuckWork },
@@ -58,7 +60,7 @@ function header(report) {
   return html`
     <header><div class="wrap">
       <p class="logo">${logo}<b>casty</b><span class="dim">/</span><span class="cut">${report.name}</span></p>
-      <nav aria-label="Screens">${Object.entries(SCREENS).map(([screen, { name, link }]) => html`
+      <nav aria-label="Screens">${Object.entries(SCREENS).map(([screen, { name, link }]) => link && html`
         <a href=${link} aria-current=${screen === current ? 'page' : nothing}>
           ${name} ${screen === 'stuck' && count ? html`<span class="count">${isCut ? 'at least ' : nothing}${number(count)}</span>` : nothing}
         </a>`)}

@@ -1,7 +1,7 @@
 // What the page knows. Each change ends in `changed`, which draws the page again.
 
 import { token } from './admin.js';
-import { History } from './history.js';
+import { wantedAfter, withReport, withSamples } from './history.js';
 import { shownFields } from './json.js';
 import { Poll } from './poll.js';
 import { query, route } from './route.js';
@@ -12,13 +12,15 @@ const OLD_AFTER_MS = 3000;
 const TOAST_MS = 6000;
 
 const initial = () => ({
-  history: new History(),
+  /** @type {Cluster[]} The reports of the last minute. */ recent: [],
   isOld: false,
   asksForToken: false,
   refusal: '',
   toast: '',
   nodeFilter: '',
   /** @type {string | null} */ selectedNode: null,
+  /** @type {number | null} The minutes that the reader has chosen for the charts. */ minutes: null,
+  /** @type {number | null} The time at which the reader points in a chart. */ pointedMs: null,
   /** @type {Stuck | null} */ discarding: null,
   /** @type {Map<string, number>} How many entries the reader has opened of a list or a value. */ opened: new Map(),
 });
@@ -33,13 +35,21 @@ export const cluster = new Poll({
   everyMs: 1000,
   timeoutMs: 5000,
   done,
-  parse(text, before) {
+  parse(text) {
     const report = JSON.parse(text);
-    state.history.add(report, before);
+    state.recent = withReport(state.recent, report);
     state.isOld = state.asksForToken = false;
     expectReport();
     return report;
   },
+});
+
+/** @type {Poll<Chart>} The last hour of the cluster, or of the open node. */
+export const chart = new Poll({
+  address: (path, before) => `${path}${path.includes('?') ? '&' : '?'}after_ms=${wantedAfter(before, cluster.value?.time_ms ?? 0)}`,
+  parse: (text, before) => withSamples(before, JSON.parse(text)),
+  done,
+  everyMs: 5000,
 });
 
 // The node logs each of the following reads, so they are rare.
@@ -75,6 +85,8 @@ export function changed(change) {
   // The first request goes out without a token too, because the program may have a login of its own.
   cluster.watch(state.asksForToken && !token.get() ? null : 'cluster');
   const { screen, id, prefix, after } = route();
+  const hasCharts = cluster.value && (screen === 'overview' || screen === 'node');
+  chart.watch(hasCharts ? `chart${query({ node: screen === 'node' ? id ?? '' : null })}` : null);
   const type = screen === 'entities' && hasRole('inspect') ? currentType() : null;
   ids.watch(type === null ? null : `entities${query({ type, prefix, after, limit: '15' })}`);
   entity.watch(type === null || id === null ? null : `entity${query({ type, id })}`);
