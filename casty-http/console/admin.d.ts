@@ -132,6 +132,16 @@ interface Backup {
   error: string | null;
 }
 
+interface Top {
+  /** The figures are missing until the first count has ended, and for entities in a database. */
+  types: { name: string; stored: number | null; bytes: number | null }[];
+  busiest: { type: string; id: string; per_second: number }[];
+  overloaded: { type: string; id: string; failed: number; waiting: number }[];
+  largest: { type: string; id: string; bytes: number }[];
+  counted_ms: number | null;
+  errors: string[];
+}
+
 interface Ids {
   ids: string[];
   next: string | null;

@@ -38,5 +38,6 @@ pub(crate) const ASSETS: &[(&str, &str, &str)] = &[
     asset!("shell.js", SCRIPT),
     asset!("store.js", SCRIPT),
     asset!("stuck.js", SCRIPT),
+    asset!("top.js", SCRIPT),
     asset!("values.js", SCRIPT),
 ];

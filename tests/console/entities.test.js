@@ -12,6 +12,25 @@ const U128 = '340282366920938463463374607431768211455';
 /** @param {string} expected */
 const copied = (expected) => eventually(async () => assert.equal(await page.evaluate(() => navigator.clipboard.readText()), expected));
 
+withMock('the start names the entities that stand out, is read rarely, and leads to each', async (mock) => {
+  await open(mock, 'inspect', '#/entities');
+  await sees(page, '.types', 'Counted at 13:59:40', 'account 118,204 1,204,311 7 GiB', 'statement 511 – –');
+  await sees(page, '.top', 'account/acme-042 91,800 failed, up to 1,024 waited payout/po-1187 up to 40 waited', 'acme-041 600/s', '310 MiB');
+  await tick(14);
+  assert.deepEqual([mock.count('top'), mock.count('entities')], [1, 0]);
+  mock.top = { ...mock.top, overloaded: [], largest: [], counted_ms: null, errors: ['cannot include the calls of node-4'] };
+  await tick();
+  await sees(page, 'main', 'Cannot include the calls of node-4.', 'Not counted yet', 'No entity is overloaded.', 'The count is under way.');
+
+  await page.getByRole('link', { name: 'account/acme-041' }).click();
+  await sees(page, '.entity', 'account / acme-041', '"balance"');
+  await tick(15);
+  assert.equal(mock.count('top'), 2);
+  mock.faults.top = problem(503, 'cannot begin the request');
+  await page.getByRole('link', { name: 'Top entities' }).click();
+  await sees(page, 'main', 'The top entities are missing.', 'account 118,204 – –');
+});
+
 withMock('numbers are shown and copied exactly', async (mock) => {
   mock.fields = { id: '9007199254740993', pin: null, nested: `{"sum":[${U128},-0.10]}` };
   await open(mock, 'inspect', ACCOUNT);
@@ -68,6 +87,7 @@ withMock('large values fold, by keyboard and across updates', async (mock) => {
 withMock('pages, the search and the back button lead to an entity', async (mock) => {
   mock.ids.push('-a/../b c&d#+');
   await open(mock, 'inspect', '#/entities');
+  await page.getByRole('link', { name: 'account', exact: true }).click();
   await sees(page, 'main', 'Select an entity', 'acme-014');
   await tabTo('next');
   await page.keyboard.press('Enter');

@@ -43,6 +43,10 @@ withMock('each screen is accessible and fits, light and dark, also on a phone', 
   await check();
 
   mock.report = report();
+  await page.goto(`${mock.url}#/entities`);
+  await sees(page, 'main', 'Most overloaded');
+  await check();
+
   await page.goto(`${mock.url}#/entities?type=account&id=acme-042`);
   await sees(page, 'main', '"balance"', 'acme-000');
   await check();
@@ -67,6 +71,7 @@ withMock("users' text stays text, and long names fit", async (mock) => {
   const spoil = (value) => JSON.parse(JSON.stringify(value).replace(/node-(?=\d)|bank|account|payout|acme|release-hold|pay_out|approval|po-/g, quoted.slice(1, -1)));
   mock.stuck = spoil(mock.stuck);
   mock.flows = spoil(mock.flows);
+  mock.top = spoil(mock.top);
   mock.ids = spoil(mock.ids);
   mock.fields = { [text]: JSON.stringify(markup), map: `{${quoted}:[${quoted}]}` };
   mock.entity = spoil({ actor: 'bank', node: 'node-1', flows: runs(), reminders: [{ name: 'release-hold', due_ms: 0, repeats: true }] });
@@ -90,6 +95,8 @@ withMock("users' text stays text, and long names fit", async (mock) => {
   await showsText('h1', '.facts', '.program');
   await page.goto(`${mock.url}#/entities?${new URLSearchParams({ type: text, id: `${text}-042` })}`);
   await showsText('h1', '.side > a', '.id', '.facts', '.notice', '.key', '.string', '.command', '.list');
+  await page.goto(`${mock.url}#/entities`);
+  await showsText('.types', '.top .list');
   await page.goto(`${mock.url}#/flows`);
   await showsText('.stuck h2', '.stuck small');
   await page.goto(`${mock.url}#/stuck`);

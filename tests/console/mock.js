@@ -19,7 +19,7 @@ const ROLES = ['view', 'inspect', 'operate', 'export', 'repair'];
 /** @type {Record<string, string>} */
 const NEEDS = {
   cluster: 'view', chart: 'view',
-  entities: 'inspect', entity: 'inspect', flows: 'inspect', stuck: 'inspect', retry: 'operate', discard: 'operate',
+  top: 'inspect', entities: 'inspect', entity: 'inspect', flows: 'inspect', stuck: 'inspect', retry: 'operate', discard: 'operate',
 };
 /** @type {Record<string, string>} */
 const TYPES = { html: 'text/html', js: 'text/javascript', css: 'text/css' };
@@ -36,6 +36,7 @@ export class Mock {
   url = '';
   report = reports.report();
   ids = Array.from({ length: 45 }, (_, i) => `acme-${String(i).padStart(3, '0')}`);
+  top = reports.top();
   fields = reports.fields();
   /** @type {Sample[] | null} Replaces the samples that follow from the report. */ samples = null;
   /** @type {Partial<Entity>} */ entity = {};
@@ -88,6 +89,7 @@ export class Mock {
       const samples = (this.samples ?? reports.samples(this.report, node)).filter((sample) => sample.time_ms > Number(afterMs ?? 0));
       return json({ period_ms: reports.PERIOD_MS, samples });
     }
+    if (path === 'top') return json(this.top);
     if (path === 'flows') return json(this.flows);
     if (path === 'stuck') return json(this.stuck);
     if (path === 'entities') {

@@ -158,6 +158,19 @@ export function waiting() {
   };
 }
 
+/** @returns {Top} */
+export const top = () => ({
+  types: [
+    { name: 'account', stored: 1_204_311, bytes: 7 * 2 ** 30 }, { name: 'payout', stored: 88_120, bytes: 41 * 2 ** 20 },
+    { name: 'statement', stored: null, bytes: null },
+  ],
+  busiest: Array.from({ length: 20 }, (_, i) => ({ type: 'account', id: `acme-0${42 - i}`, per_second: 2400 / (i + 1) ** 2 })),
+  overloaded: [{ type: 'account', id: 'acme-042', failed: 91_800, waiting: 1024 }, { type: 'payout', id: 'po-1187', failed: 0, waiting: 40 }],
+  largest: [{ type: 'account', id: 'acme-007', bytes: 310 * 2 ** 20 }, { type: 'account', id: 'acme-042', bytes: 6348 }],
+  counted_ms: START_MS - 20_000,
+  errors: [],
+});
+
 /** @returns {Stuck[]} */
 export const stuck = () => [
   {

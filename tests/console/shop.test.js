@@ -90,8 +90,8 @@ test('real nodes serve the page', { skip: !BINARY && 'SHOP_BINARY is not set' },
     await call(`${customer}/order-seat`, { show, seat: 1 });
 
     await page.getByRole('link', { name: 'Entities' }).click();
-    await page.getByRole('link', { name: /^customer/ }).click();
-    await page.getByRole('link', { name: id }).click();
+    await page.getByRole('link', { name: 'customer', exact: true }).click();
+    await page.getByRole('link', { name: id, exact: true }).click();
     await sees(page, '.entity', `customer / ${id}`, '"email": "hidden"', `casty entity customer '${id}' --json`);
     await page.keyboard.type(`/order/${id}/0001\n`);
     await sees(page, '.json', `"${id}"`, `"${show}"`);

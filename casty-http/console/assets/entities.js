@@ -5,23 +5,25 @@ import { number, sentence } from './format.js';
 import { html, nothing } from './lit-html.js';
 import { empty, firstOf, icon, onSubmit, prose, roleTooLow, typed } from './parts.js';
 import { entitiesLink, route } from './route.js';
-import { changed, currentType, hasRole, ids } from './store.js';
+import { changed, hasRole, ids } from './store.js';
+import { topEntities } from './top.js';
 
 const TYPING_MS = 250;
 let typing = 0;
 
 /** @param {Cluster} report */
 export function entities(report) {
-  const type = currentType();
-  if (!hasRole('inspect') || type === null) {
+  const { type, id, prefix } = route();
+  if (!hasRole('inspect') || (type === null && !report.types.length)) {
     return html`<div class="title"><h1>Entities</h1></div>${hasRole('inspect')
       ? empty('search', 'No entity types', 'A type appears here when a node has started it.') : roleTooLow('entities')}`;
   }
-  const { id, prefix } = route();
+  if (type === null) return topEntities(report);
   const [types, more] = firstOf(report.types, 12, 'types');
   return html`
     <div class="entities ${id === null ? '' : 'is-open'}">
       <nav class="side" aria-label="Entities">
+        <a class="back" href="#/entities">${icon('back')}Top entities</a>
         <p class="caption"><span>Types</span> <span>In memory</span></p>
         ${types.map(({ name, in_memory: count }) => html`
           <a href=${entitiesLink({ type: name })} data-key="type ${name}" title=${name} aria-current=${name === type}>
@@ -49,7 +51,7 @@ function search(event) {
   clearTimeout(typing);
   typing = window.setTimeout(() => {
     if (location.hash !== from) return;
-    history.replaceState(null, '', entitiesLink({ type: currentType(), id: route().id, prefix }));
+    history.replaceState(null, '', entitiesLink({ type: route().type, id: route().id, prefix }));
     changed();
   }, TYPING_MS);
 }

@@ -2,8 +2,7 @@
 
 import { clock, duration, number, sentence, unqualified } from './format.js';
 import { html, nothing } from './lit-html.js';
-import { empty, failure, firstOf, head, notice, roleTooLow } from './parts.js';
-import { entitiesLink } from './route.js';
+import { empty, entityLink, failure, firstOf, head, notice, roleTooLow } from './parts.js';
 import { flows, hasRole } from './store.js';
 
 /** @type {Record<string, string>} */
@@ -34,7 +33,7 @@ function list(now) {
             <div>
               <h2><span title=${flow}>${unqualified(flow)}</span> <span class="dim">version ${version}</span></h2>
               <p>${step(kind, name)}</p>
-              <small>Earliest: <a href=${entitiesLink({ type, id })}>${type}/<bdi>${id}</bdi></a>,
+              <small>Earliest: ${entityLink(type, id)},
                 ${time > now ? `in ${duration(time - now)}` : `since ${clock(time, now)}`}</small>
             </div>
             <p class="age"><b>${number(runs)} ${runs === 1 ? 'run' : 'runs'}</b>
@@ -56,8 +55,7 @@ export function runs({ flows: all, read_ms: now }) {
       <ul class="list">
         ${run.steps.length > 8 ? html`<li class="dim">${run.steps.length - 8} earlier steps</li>` : nothing}
         ${run.steps.slice(-8).map((it) => html`
-          <li><span class="cut">${step(it.kind, it.name)} ${it.target_type && html`
-            <a href=${entitiesLink({ type: it.target_type, id: it.target_id })}>${it.target_type}/<bdi>${it.target_id}</bdi></a>`}</span>
+          <li><span class="cut">${step(it.kind, it.name)} ${it.target_type && entityLink(it.target_type, it.target_id ?? '')}</span>
             <span class="end">${state(it)}</span></li>`)}
       </ul>
     </section>`)}${more}`;

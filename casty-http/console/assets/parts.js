@@ -2,6 +2,7 @@
 
 import { number, sentence } from './format.js';
 import { html, nothing } from './lit-html.js';
+import { entitiesLink } from './route.js';
 import { changed, cluster, state, toast } from './store.js';
 
 const CIRCLE = 'M8 1.8a6.2 6.2 0 1 0 0 12.4A6.2 6.2 0 0 0 8 1.8Z';
@@ -51,6 +52,10 @@ export const meter = (share) =>
 
 /** @param {ReplicaState} replica */
 export const swatch = (replica) => html`<i class="cell is-${replica}"></i>`;
+
+/** @param {string} type @param {string} id @param {string} [key] */
+export const entityLink = (type, id, key) =>
+  html`<a href=${entitiesLink({ type, id })} data-key=${key ?? nothing}>${type}/<bdi>${id}</bdi></a>`;
 
 /** The head of a card. @param {string} title @param {unknown} [note] @param {unknown} [end] */
 export const head = (title, note, end) => html`<div class="head"><h2>${title}</h2><p>${note}</p>${end}</div>`;

@@ -57,6 +57,9 @@ export const chart = new Poll({
 /** @type {Poll<Ids>} */
 export const ids = new Poll({ parse: (text) => JSON.parse(text), done });
 
+/** @type {Poll<Top>} */
+export const top = new Poll({ parse: (text) => JSON.parse(text), done, everyMs: 15_000 });
+
 /** @type {Poll<FlowList>} */
 export const flows = new Poll({ parse: (text) => JSON.parse(text), done, timeoutMs: 60_000 });
 
@@ -76,9 +79,6 @@ export function hasRole(role) {
   return roles.indexOf(cluster.value?.role ?? '') >= roles.indexOf(role);
 }
 
-/** Returns the type that the screen of entities lists. */
-export const currentType = () => route().type ?? cluster.value?.types[0]?.name ?? null;
-
 /** Applies a change, reads what the current screen needs, and draws it. @param {Partial<typeof state>} [change] */
 export function changed(change) {
   Object.assign(state, change);
@@ -87,7 +87,9 @@ export function changed(change) {
   const { screen, id, prefix, after } = route();
   const hasCharts = cluster.value && (screen === 'overview' || screen === 'node');
   chart.watch(hasCharts ? `chart${query({ node: screen === 'node' ? id ?? '' : null })}` : null);
-  const type = screen === 'entities' && hasRole('inspect') ? currentType() : null;
+  const showsEntities = screen === 'entities' && hasRole('inspect');
+  const type = showsEntities ? route().type : null;
+  top.watch(showsEntities && type === null ? 'top' : null);
   ids.watch(type === null ? null : `entities${query({ type, prefix, after, limit: '15' })}`);
   entity.watch(type === null || id === null ? null : `entity${query({ type, id })}`);
   flows.watch(screen === 'flows' && hasRole('inspect') ? 'flows' : null);
