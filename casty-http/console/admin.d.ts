@@ -165,6 +165,8 @@ interface Entity {
   reminders: { name: string; due_ms: number; repeats: boolean }[];
   flows: Run[];
   stuck: Stuck[];
+  /** The stuck posts of other entities to this one. */
+  stuck_incoming: Stuck[];
 }
 
 interface Run {
@@ -217,10 +219,21 @@ interface Stuck {
   since_ms: number;
   failures: number;
   reason: string;
+  cause: string;
+  /** The message, which only the first items of a list have. The page replaces the value with its JSON text. */
+  content?: unknown;
+}
+
+interface Repaired {
+  done: Stuck[];
+  errors: string[];
 }
 
 interface StuckList {
+  /** The oldest first. */
   stuck: Stuck[];
+  /** The most frequent first. A count includes the items that `?key=` leaves out. */
+  causes: { key: string; count: number; oldest: string }[];
   /** The number of all stuck items, also of those that the list lacks. */
   count: number;
   /** Whether there may be even more. */

@@ -34,6 +34,7 @@ pub(crate) const ASSETS: &[(&str, &str, &str)] = &[
     asset!("overview.js", SCRIPT),
     asset!("parts.js", SCRIPT),
     asset!("poll.js", SCRIPT),
+    asset!("repair.js", SCRIPT),
     asset!("route.js", SCRIPT),
     asset!("shell.js", SCRIPT),
     asset!("store.js", SCRIPT),

@@ -28,5 +28,5 @@ withMock('the question before a discard says that a flow posts no undo', async (
   mock.stuck.stuck = [{ ...stuck()[1], kind: 'flow', name: 'pay_out' }];
   await open(mock, 'operate', '#/stuck');
   await button('Discard…').click();
-  await sees(page, 'dialog', 'The flow pay_out is stuck.', 'without its undos');
+  await sees(page, 'dialog', 'Discard this flow? account/acme-007 pay_out', 'without its undos');
 });

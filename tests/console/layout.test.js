@@ -5,7 +5,7 @@ import assert from 'node:assert/strict';
 import { DESKTOP, PHONE, fits, isAccessible, sees } from './browser.js';
 import { liveTab, open, withMock } from './fixture.js';
 import { problem } from './mock.js';
-import { report, runs, withFailingCalls } from './reports.js';
+import { manyStuck, report, runs, withFailingCalls } from './reports.js';
 
 const { page } = liveTab;
 
@@ -55,11 +55,12 @@ withMock('each screen is accessible and fits, light and dark, also on a phone', 
   await sees(page, 'main', 'until approval');
   await check();
 
+  mock.stuck.stuck.push(...manyStuck(30));
   await page.goto(`${mock.url}#/stuck`);
   mock.faults.cluster = problem(503, 'cannot report');
   await sees(page, 'main', 'release-hold', 'These figures are old.');
   await check();
-  await page.getByRole('button', { name: 'Discard…' }).first().click();
+  await page.getByRole('button', { name: 'Discard 31…' }).click();
   await check();
 }, liveTab);
 
@@ -69,6 +70,7 @@ withMock("users' text stays text, and long names fit", async (mock) => {
   const quoted = JSON.stringify(text);
   /** Puts the text into each name. @template T @param {T} value @returns {T} */
   const spoil = (value) => JSON.parse(JSON.stringify(value).replace(/node-(?=\d)|bank|account|payout|acme|release-hold|pay_out|approval|po-/g, quoted.slice(1, -1)));
+  mock.stuck.stuck[0].content = { bank: 'account' };
   mock.stuck = spoil(mock.stuck);
   mock.flows = spoil(mock.flows);
   mock.top = spoil(mock.top);
@@ -101,5 +103,5 @@ withMock("users' text stays text, and long names fit", async (mock) => {
   await showsText('.stuck h2', '.stuck small');
   await page.goto(`${mock.url}#/stuck`);
   await page.locator('.stuck').getByRole('button', { name: 'Discard…' }).first().click();
-  await showsText('.stuck h2', '.cause', 'dialog');
+  await showsText('.stuck h2', '.cause', '.stuck .content', 'dialog h2', 'dialog .content');
 }, liveTab);

@@ -41,7 +41,7 @@ export class Mock {
   /** @type {Sample[] | null} Replaces the samples that follow from the report. */ samples = null;
   /** @type {Partial<Entity>} */ entity = {};
   /** @type {FlowList} */ flows = { flows: reports.flows(), errors: [] };
-  /** @type {StuckList} */ stuck = { stuck: reports.stuck(), count: reports.stuck().length, is_cut: false, errors: [] };
+  /** @type {{ stuck: Stuck[], errors: string[] }} */ stuck = { stuck: reports.stuck(), errors: [] };
   /** @type {Record<string, Answer | Promise<Answer | undefined> | undefined>} Replaces or delays the answers of a path. */ faults = {};
   /** @type {string | null} The role of a caller without a token, as with a program's own login. */ login = null;
   /** @type {string[]} The path of each request to the API, and its body or query. */ requests = [];
@@ -79,11 +79,12 @@ export class Mock {
     if (!ROLES.includes(role)) return problem(401, 'cannot accept the token: it is not in the file of tokens');
     if (ROLES.indexOf(role) < ROLES.indexOf(NEEDS[path])) return problem(403, `cannot answer: the role ${role} is too low`);
     if (body && request.headers['content-type'] !== 'application/json') return problem(415, 'cannot read the body');
-    return (await this.faults[path]) ?? this.#call(path, role, { ...Object.fromEntries(searchParams), ...JSON.parse(body || '{}') });
+    const fault = await this.faults[path];
+    return fault ?? (body ? this.#repair(path, JSON.parse(body).keys) : this.#call(path, role, Object.fromEntries(searchParams)));
   }
 
   /** @param {string} path @param {string} role @param {Record<string, string>} input @returns {Answer} */
-  #call(path, role, { type, id, prefix = '', after, limit, key, node, after_ms: afterMs }) {
+  #call(path, role, { type, id, prefix = '', after, limit, key, cause, node, after_ms: afterMs }) {
     if (path === 'cluster') return json({ ...this.report, role });
     if (path === 'chart') {
       const samples = (this.samples ?? reports.samples(this.report, node)).filter((sample) => sample.time_ms > Number(afterMs ?? 0));
@@ -91,7 +92,7 @@ export class Mock {
     }
     if (path === 'top') return json(this.top);
     if (path === 'flows') return json(this.flows);
-    if (path === 'stuck') return json(this.stuck);
+    if (path === 'stuck') return this.#listStuck(key, cause);
     if (path === 'entities') {
       const rest = this.ids.slice(this.ids.indexOf(after) + 1).filter((id) => id.startsWith(prefix));
       const ids = rest.slice(0, Number(limit));
@@ -99,15 +100,34 @@ export class Mock {
     }
     if (path === 'entity') {
       if (!this.ids.includes(id)) return problem(404, `cannot read ${type}/${id}: it has no state; check the id`);
-      const stuck = this.stuck.stuck.filter((item) => item.id === id);
-      return [200, 'application/json', reports.entity(this.fields, { type, id, stuck, ...this.entity })];
+      const all = this.stuck.stuck.map((item) => ({ ...item, content: undefined }));
+      const stuck = all.filter((item) => item.id === id);
+      const incoming = all.filter((item) => item.target_id === id);
+      return [200, 'application/json', reports.entity(this.fields, { type, id, stuck, stuck_incoming: incoming, ...this.entity })];
     }
-    if (!this.stuck.stuck.some((item) => item.key === key)) return problem(404, `cannot ${path} it: it is no longer stuck`);
-    if (path === 'discard') {
-      const stuck = this.stuck.stuck.filter((item) => item.key !== key);
-      this.stuck = { ...this.stuck, stuck, count: stuck.length };
-    }
-    return json({}, 202);
+    return problem(405, 'cannot use this method');
+  }
+
+  /** @param {string} [key] @param {string} [cause] @returns {Answer} */
+  #listStuck(key, cause) {
+    const all = this.stuck.stuck.toSorted((a, b) => a.since_ms - b.since_ms);
+    const listed = all.filter((item) => item.key === (key ?? item.key) && item.cause === (cause ?? item.cause));
+    if (key && !listed.length) return problem(404, 'cannot find stuck work with this key');
+    const causes = [...new Set(listed.map((item) => item.cause))].map((of) => {
+      const items = all.filter((item) => item.cause === of);
+      return { key: of, count: items.length, oldest: items[0].key };
+    }).sort((a, b) => b.count - a.count);
+    const shown = new Set(causes.flatMap((of) => listed.filter((item) => item.cause === of.key).slice(0, cause ? 100 : 10)));
+    const stuck = listed.map((item) => (shown.has(item) ? item : { ...item, content: undefined }));
+    return json({ stuck, causes, count: all.length, is_cut: false, errors: this.stuck.errors });
+  }
+
+  /** @param {string} path @param {string[]} keys @returns {Answer} */
+  #repair(path, keys) {
+    if (keys.length > 1000) return problem(400, 'cannot read the body: it needs up to 1000 `keys`');
+    const done = this.stuck.stuck.filter((item) => keys.includes(item.key));
+    if (path === 'discard') this.stuck.stuck = this.stuck.stuck.filter((item) => !done.includes(item));
+    return json({ done, errors: Array(keys.length - done.length).fill(`cannot ${path} it: it is no longer stuck`) }, 202);
   }
 }
 

@@ -176,12 +176,19 @@ export const stuck = () => [
   {
     key: '9f3a61c07be2', type: 'account', id: 'acme-042', kind: 'post', name: null, target_type: 'payout', target_id: 'po-1187',
     posts: 3, message: 'bank.Submit', since_ms: START_MS - 300_000, failures: 14, reason: 'the handler of bank.Submit panicked',
+    cause: 'c0ffee01', content: { cents: 12_900, iban: 'hidden' },
   },
   {
     key: '07c1d2e94ab0', type: 'account', id: 'acme-007', kind: 'reminder', name: 'release-hold', target_type: null, target_id: null,
     posts: null, message: null, since_ms: START_MS - 45_000, failures: 5, reason: 'this program has no handler for bank.Release',
+    cause: 'c0ffee02',
   },
 ];
+
+/** Returns later posts with the cause of the first stuck item. @param {number} count @returns {Stuck[]} */
+export const manyStuck = (count) => Array.from({ length: count }, (_, i) => ({
+  ...stuck()[0], key: `post-${i}`, id: `acme-${100 + i}`, posts: 1, since_ms: START_MS - 200_000 + i, content: { cents: 100 + i, iban: 'hidden' },
+}));
 
 /** @returns {FlowCount[]} */
 export const flows = () => [

@@ -24,9 +24,9 @@ let place = '';
 
 function navigate() {
   const secret = takeToken();
-  const { screen, type, id } = route();
+  const { screen, type, id, cause, key } = route();
   const left = place;
-  place = JSON.stringify([screen, type, id]);
+  place = JSON.stringify([screen, type, id, cause, key]);
   if (left !== place) state.opened.clear();
   state.discarding = state.pointedMs = null;
   if (secret) signIn(secret);

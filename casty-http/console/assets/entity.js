@@ -6,8 +6,8 @@ import { print } from './json.js';
 import { html, nothing } from './lit-html.js';
 import { REPLICAS, copy, empty, fact, failure, firstOf, head, icon, notice, prose, swatch } from './parts.js';
 import { entitiesLink, nodeLink, route } from './route.js';
-import { changed, entity, hasRole } from './store.js';
-import { stuckNotice } from './stuck.js';
+import { changed, entity, hasRole, stuck } from './store.js';
+import { stuckNotices } from './stuck.js';
 import { fields } from './values.js';
 
 /** @typedef {NonNullable<typeof entity.value>} Read */
@@ -16,6 +16,8 @@ import { fields } from './values.js';
 export function entityView(report, type, id) {
   const { value, error, isPaused } = entity;
   const { prefix, after } = route();
+  // The page reads this list only for an entity without state.
+  const incoming = stuck.value?.stuck.filter((item) => item.target_type === type && item.target_id === id) ?? [];
   const pause = () => {
     entity.pause(!isPaused);
     changed();
@@ -28,6 +30,7 @@ export function entityView(report, type, id) {
         <button class="button" @click=${pause}>${isPaused ? 'Resume' : 'Pause'} updates</button>
         <button class="button" @click=${() => copyValues(value)}>Copy JSON</button>`}
     </div>
+    ${stuckNotices(incoming, true, report.time_ms)}
     ${error?.status === 404 ? empty('search', 'Not found', prose(sentence(error.message)))
       : failure(value ? `This state is old. It was read at ${clock(value.read_ms)}.` : 'The read has failed.', error)}
     ${value ? details(report, value) : error ? nothing : html`<p class="hint">Loading…</p>`}`;
@@ -44,7 +47,6 @@ function details(report, read) {
   const { type, id, version, current_version: current } = read;
   const words = `${quote(type)} ${quote(id)}`;
   const isLikeOption = type[0] === '-' || id[0] === '-';
-  const [stuck, more] = firstOf(read.stuck, 3, 'stuck items');
   const isAllHidden = read.fields.length && !read.error && !read.fields.some((field) => field.is_shown);
   return html`
     <dl class="facts">
@@ -54,7 +56,8 @@ function details(report, read) {
       ${fact('State version', version, version === current ? '(current)' : `(this node has ${current})`)}
       ${fact('Actor', read.actor)}
     </dl>
-    ${stuck.map((item) => stuckNotice(item, report.time_ms))}${more}
+    ${stuckNotices(read.stuck, false, report.time_ms)}
+    ${stuckNotices(read.stuck_incoming, true, report.time_ms)}
     ${read.error && notice('degraded', 'The values are missing.', prose(sentence(read.error)))}
     <div class="columns">
       <section class="card state">

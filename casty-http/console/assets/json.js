@@ -40,3 +40,12 @@ export function shownFields(answer) {
   }
   return { text: '{}', entries };
 }
+
+/** Parses a list of stuck work, and keeps each message as text. @param {string} answer @returns {StuckList} */
+export function stuckList(answer) {
+  const list = JSON.parse(answer);
+  for (const [i, item] of parse(answer).entries?.get('"stuck"')?.entries ?? []) {
+    list.stuck[i].content = item.entries?.get('"content"')?.text;
+  }
+  return list;
+}

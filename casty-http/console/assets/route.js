@@ -12,14 +12,17 @@ export function query(entries) {
 /** @param {Query} entries */
 export const entitiesLink = (entries) => `#/entities${query(entries)}`;
 
+/** @param {Query} entries */
+export const stuckLink = (entries) => `#/stuck${query(entries)}`;
+
 /** @param {string} id */
 export const nodeLink = (id) => `#/node${query({ id })}`;
 
 export function route() {
   const [, screen = 'overview', rest] = /^#\/(node|entities|flows|stuck)(\?.*)?$/.exec(location.hash) ?? [];
   const params = new URLSearchParams(rest);
-  const [type, id, prefix, after] = ['type', 'id', 'prefix', 'after'].map((name) => params.get(name));
-  return { screen, type, id, prefix, after };
+  const [type, id, prefix, after, cause, key] = ['type', 'id', 'prefix', 'after', 'cause', 'key'].map((name) => params.get(name));
+  return { screen, type, id, prefix, after, cause, key };
 }
 
 /** Returns the token of a link `#token=…`, and removes it from the address. */

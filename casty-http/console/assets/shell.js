@@ -8,9 +8,10 @@ import { html, nothing } from './lit-html.js';
 import { nodeView } from './node.js';
 import { overview } from './overview.js';
 import { STATUSES, failure, icon, notice, onSubmit, pill } from './parts.js';
+import { discardDialog } from './repair.js';
 import { entitiesLink, route } from './route.js';
 import { cluster, hasRole, signIn, signOut, state, stuck } from './store.js';
-import { discardDialog, stuckWork } from './stuck.js';
+import { stuckWork } from './stuck.js';
 
 /** @type {Record<string, { name: string, link?: string, view: (report: Cluster) => unknown }>} */
 const SCREENS = {

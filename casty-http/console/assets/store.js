@@ -2,7 +2,7 @@
 
 import { token } from './admin.js';
 import { wantedAfter, withReport, withSamples } from './history.js';
-import { shownFields } from './json.js';
+import { shownFields, stuckList } from './json.js';
 import { Poll } from './poll.js';
 import { query, route } from './route.js';
 /** @import { Problem } from './admin.js' */
@@ -21,7 +21,7 @@ const initial = () => ({
   /** @type {string | null} */ selectedNode: null,
   /** @type {number | null} The minutes that the reader has chosen for the charts. */ minutes: null,
   /** @type {number | null} The time at which the reader points in a chart. */ pointedMs: null,
-  /** @type {Stuck | null} */ discarding: null,
+  /** @type {{ items: Stuck[], rest: number, opener: string } | null} */ discarding: null,
   /** @type {Map<string, number>} How many entries the reader has opened of a list or a value. */ opened: new Map(),
 });
 
@@ -64,7 +64,7 @@ export const top = new Poll({ parse: (text) => JSON.parse(text), done, everyMs: 
 export const flows = new Poll({ parse: (text) => JSON.parse(text), done, timeoutMs: 60_000 });
 
 /** @type {Poll<StuckList>} */
-export const stuck = new Poll({ parse: (text) => JSON.parse(text), done, everyMs: 5000 });
+export const stuck = new Poll({ parse: stuckList, done, everyMs: 5000 });
 
 /** @type {Poll<Entity & { values: Json, before?: Json }>} */
 export const entity = new Poll({
@@ -84,7 +84,7 @@ export function changed(change) {
   Object.assign(state, change);
   // The first request goes out without a token too, because the program may have a login of its own.
   cluster.watch(state.asksForToken && !token.get() ? null : 'cluster');
-  const { screen, id, prefix, after } = route();
+  const { screen, id, prefix, after, cause, key } = route();
   const hasCharts = cluster.value && (screen === 'overview' || screen === 'node');
   chart.watch(hasCharts ? `chart${query({ node: screen === 'node' ? id ?? '' : null })}` : null);
   const showsEntities = screen === 'entities' && hasRole('inspect');
@@ -93,7 +93,9 @@ export function changed(change) {
   ids.watch(type === null ? null : `entities${query({ type, prefix, after, limit: '15' })}`);
   entity.watch(type === null || id === null ? null : `entity${query({ type, id })}`);
   flows.watch(screen === 'flows' && hasRole('inspect') ? 'flows' : null);
-  stuck.watch(screen === 'stuck' && hasRole('inspect') ? 'stuck' : null);
+  // An entity without state has no report, but posts to it can be stuck.
+  if (entity.error?.status === 404) stuck.watch('stuck');
+  else stuck.watch(screen === 'stuck' && hasRole('inspect') ? `stuck${query({ cause, key })}` : null);
   changes.dispatchEvent(new Event('change'));
 }
 
@@ -111,9 +113,9 @@ export function signOut(refusal = '') {
 }
 
 /** Shows the result of an action for some seconds. @param {string} text */
-export function toast(text) {
+export function toast(text, ms = TOAST_MS) {
   clearTimeout(toastTimer);
-  toastTimer = window.setTimeout(() => changed({ toast: '' }), TOAST_MS);
+  toastTimer = window.setTimeout(() => changed({ toast: '' }), ms);
   changed({ toast: text });
 }
 

@@ -1,119 +1,101 @@
-// Posts, reminders and flows that keep failing, with the actions retry and discard.
+// Posts, reminders and flows that keep failing, by their cause.
 
-import { Problem, request } from './admin.js';
-import { clock, duration, plural, sentence } from './format.js';
+import { clock, duration, number, plural, sentence } from './format.js';
 import { html, nothing } from './lit-html.js';
-import { empty, failure, firstOf, notice, roleTooLow } from './parts.js';
-import { entitiesLink } from './route.js';
-import { changed, entity, hasRole, state, stuck, toast } from './store.js';
+import { empty, entityLink, failure, firstOf, icon, notice, roleTooLow } from './parts.js';
+import { actions, content } from './repair.js';
+import { route, stuckLink } from './route.js';
+import { hasRole, stuck } from './store.js';
 
-const DISCARDS = {
-  post: 'The post is removed, and the next one of its queue follows.',
-  reminder: 'The reminder is removed, also if it repeats.',
-  flow: 'The flow is removed without its undos, so the calls that it has made stand.',
-};
+/** How many items a cause shows beside other causes. */
+const PREVIEW_ITEMS_MAX = 3;
 
 /** @param {Cluster} report */
-export const stuckWork = (report) => html`
-  <div class="title"><h1>Stuck work</h1></div>
-  <p class="lede">Posts, reminders and flows that keep failing. They stay stored, and the cluster tries them again.
-    ${hasRole('inspect') && !hasRole('operate') ? html`To retry or discard them, you need the role <code>operate</code>.` : nothing}</p>
-  ${hasRole('inspect') ? list(report.time_ms) : roleTooLow('stuck work')}`;
+export function stuckWork(report) {
+  const { cause, key } = route();
+  const isFiltered = cause !== null || key !== null;
+  return html`
+    ${isFiltered ? html`<a class="back" href="#/stuck">${icon('back')}All causes</a>` : nothing}
+    <div class="title"><h1>Stuck work</h1></div>
+    <p class="lede">Posts, reminders and flows that keep failing. They stay stored, and the cluster tries them again.
+      ${hasRole('inspect') && !hasRole('operate') ? html`To retry or discard them, you need the role <code>operate</code>.` : nothing}</p>
+    ${hasRole('inspect') ? list(report.time_ms, isFiltered) : roleTooLow('stuck work')}`;
+}
 
-/** @param {number} now */
-function list(now) {
+/** @param {number} now @param {boolean} isFiltered */
+function list(now, isFiltered) {
   const { value, error } = stuck;
+  const gone = empty('ok', 'This work is no longer stuck', 'It has succeeded, has been discarded, or now fails for another cause.');
+  if (isFiltered && error?.status === 404) return gone;
   if (!value) return failure('The list is missing.', error) ?? html`<p class="hint">Loading…</p>`;
-  const [shown, more] = firstOf([...value.stuck].sort((a, b) => a.since_ms - b.since_ms), 25, 'items');
-  const isClear = !error && !value.errors.length;
+  const [shown, more] = firstOf(value.causes, 10, 'causes');
+  const isClear = !error && !value.errors.length && !shown.length;
   return html`
     ${failure('This list is old.', error)}
     ${value.errors.length ? notice('degraded', 'This list is incomplete.', value.errors.map(sentence).join(' ')) : nothing}
-    ${value.is_cut || value.count > value.stuck.length
-      ? html`<p class="hint">${value.is_cut ? 'At least ' : nothing}${plural(value.count, 'item')} are stuck. The groups list only their first ones.</p>`
+    ${value.is_cut || (!isFiltered && value.count > value.stuck.length)
+      ? html`<p class="lede">${value.is_cut ? 'At least ' : nothing}${plural(value.count, 'item')} are stuck. The groups list only their first ones.</p>`
       : nothing}
-    ${shown.length ? html`
-      <section class="card stuck">
-        <ul class="list">${shown.map((item) => html`
-          <li>
-            <div>
-              <h2>${link(item.type, item.id, `owner ${item.key}`)}</h2>
-              <p>${subject(item)} ${behind(item)}</p>
-              <code class="cause">${item.reason}</code>
-            </div>
-            <p class="age"><b>${duration(now - item.since_ms)}</b>
-              <small>${plural(item.failures, 'failure')} since ${clock(item.since_ms, now)}</small></p>
-            ${actions(item)}
-          </li>`)}
-        </ul>${more}
-      </section>` : isClear ? empty('ok', 'Nothing is stuck', 'No post or reminder keeps failing.') : nothing}`;
+    ${shown.map(({ key, count }) => causeCard(value.stuck.filter((item) => item.cause === key), count, now, isFiltered))}${more}
+    ${isClear ? (isFiltered ? gone : empty('ok', 'Nothing is stuck', 'No post or reminder keeps failing.')) : nothing}`;
 }
 
-/** @param {string} type @param {string} id @param {string} key */
-const link = (type, id, key) => html`<a href=${entitiesLink({ type, id })} data-key=${key}>${type}/<bdi>${id}</bdi></a>`;
+/** @param {Stuck[]} items The oldest first. @param {number} count @param {number} now @param {boolean} isFiltered */
+function causeCard(items, count, now, isFiltered) {
+  const [{ cause, kind, type, message, target_type: target, reason }] = items;
+  const [shown, more] = isFiltered ? firstOf(items, 25, 'items') : [items.slice(0, PREVIEW_ITEMS_MAX), nothing];
+  return html`
+    <section class="card stuck">
+      <div class="summary">
+        <div>
+          <h2>${plural(items.length, kind)} ${message && html`<code>${message}</code>`} ${target ? `from ${type} to ${target}` : `of ${type}`}</h2>
+          <code class="cause">${reason}</code>
+        </div>
+        ${items.length > 1 ? actions(items, `cause ${cause}`) : nothing}
+      </div>
+      <ul class="list">${shown.map((item) => html`
+        <li>
+          <div>
+            <p>${entityLink(item.type, item.id, `owner ${item.key}`)} ${item.target_type ? html`to ${targetLink(item)}` : html`<code>${item.name}</code>`}</p>
+            ${item.reason === reason ? nothing : html`<small>${item.reason}</small>`}
+            ${messageOf(item)}
+            ${behind(item) && html`<small>${behind(item)}</small>`}
+          </div>
+          <p class="age"><b>${duration(now - item.since_ms)}</b>
+            <small>${plural(item.failures, 'failure')} since ${clock(item.since_ms, now)}</small></p>
+          ${actions([item], item.key)}
+        </li>`)}
+      </ul>${more}
+      ${more === nothing && count > shown.length
+        ? html`<a class="more" href=${stuckLink({ cause })} data-key="cause ${cause}">Show all ${number(count)} with this cause</a>` : nothing}
+    </section>`;
+}
+
+/** A list has the messages of only its first items, and a list of one item has all that the program shows. @param {Stuck} item */
+function messageOf(item) {
+  if (item.content !== undefined || !item.message) return content(item);
+  return route().key === null ? html`<small>${detailsLink(item)}</small>`
+    : html`<small>The message is not shown. The program hides it or cannot decode it, or it is too large.</small>`;
+}
 
 /** @param {Stuck} item */
-const subject = ({ key, kind, name, message, target_type: type, target_id: id }) => kind !== 'post'
-  ? html`The ${kind} <code>${name}</code> is stuck.`
-  : html`The post ${message && html`<code>${message}</code>`} ${type && html`to ${link(type, id ?? '', `target ${key}`)}`} is stuck.`;
+const detailsLink = ({ key }) => html`<a href=${stuckLink({ key })} data-key="message ${key}">Show the message</a>`;
+
+/** @param {Stuck} item */
+const targetLink = ({ key, target_type: type, target_id: id }) => entityLink(type ?? '', id ?? '', `target ${key}`);
 
 /** @param {Stuck} item */
 const behind = ({ posts }) => (posts && posts > 1 ? `${plural(posts - 1, 'later post')} ${posts > 2 ? 'wait' : 'waits'} behind it.` : '');
 
-/** @param {Stuck} item @param {number} now */
-export const stuckNotice = (item, now) => notice('degraded', subject(item),
-  `${plural(item.failures, 'failure')} in ${duration(now - item.since_ms)}: ${item.reason.replace(/\.$/, '')}. ${behind(item)}`,
-  actions(item));
-
-/** @param {Stuck} item */
-const actions = (item) => hasRole('operate') ? html`
-  <div class="actions">
-    <button class="button" data-key="discard ${item.key}" @click=${() => confirmDiscard(item)}>Discard…</button>
-    <button class="button primary" data-key="retry ${item.key}" @click=${() => act('retry', item)}>Retry now</button>
-  </div>` : nothing;
-
-/** @param {'retry' | 'discard'} action @param {Stuck} item */
-async function act(action, { key, kind }) {
-  try {
-    await request(action, { body: { key } });
-    toast(action === 'retry' ? `The ${kind} is being tried again.` : `The ${kind} was discarded.`);
-  } catch (error) {
-    const { status, message } = Problem.from(error);
-    toast(status ? sentence(message) : `The node did not answer. Check whether the ${kind} is still listed.`);
+/** Shows the stuck work of an entity, or the posts that fail at it. @param {Stuck[]} items @param {boolean} isIncoming @param {number} now */
+export function stuckNotices(items, isIncoming, now) {
+  const [shown, more] = firstOf(items, 3, isIncoming ? 'posts that fail here' : 'stuck items');
+  /** @param {Stuck} item */
+  function subject(item) {
+    if (item.kind !== 'post') return html`The ${item.kind} <code>${item.name}</code> is stuck.`;
+    const end = isIncoming ? html`from ${entityLink(item.type, item.id, `owner ${item.key}`)} fails here` : html`to ${targetLink(item)} is stuck`;
+    return html`The post ${item.message && html`<code>${item.message}</code>`} ${end}.`;
   }
-  stuck.refresh();
-  entity.refresh();
-}
-
-/** @param {Stuck} item */
-function confirmDiscard(item) {
-  changed({ discarding: item });
-  document.querySelector('dialog')?.showModal();
-}
-
-/** The dialog keeps the item for which it was opened, also if the list changes behind it. */
-export function discardDialog() {
-  const item = state.discarding;
-  if (!item) return nothing;
-  const close = () => document.querySelector('dialog')?.close();
-  const closed = () => {
-    changed({ discarding: null });
-    const opener = document.querySelector(`[data-key="discard ${CSS.escape(item.key)}"]`) ?? document.querySelector('main');
-    /** @type {HTMLElement} */ (opener).focus();
-  };
-  const discard = () => {
-    close();
-    act('discard', item);
-  };
-  return html`
-    <dialog class="card" aria-labelledby="question" @close=${closed}>
-      <h2 id="question">Discard this ${item.kind} of ${item.type}/<bdi>${item.id}</bdi>?</h2>
-      <p>${subject(item)}</p>
-      <p>${DISCARDS[item.kind]}
-        An attempt that is under way may still succeed. <b>You cannot undo this.</b></p>
-      <div class="actions">
-        <button class="button" autofocus @click=${close}>Cancel</button>
-        <button class="button danger" @click=${discard}>Discard</button>
-      </div>
-    </dialog>`;
+  return [shown.map((item) => notice('degraded', subject(item), html`${plural(item.failures, 'failure')} in ${duration(now - item.since_ms)}:
+    ${item.reason.replace(/\.$/, '')}. ${behind(item)} ${item.message && detailsLink(item)}`, actions([item], item.key))), more];
 }

@@ -1,0 +1,105 @@
+// Retries and discards stuck work. A request names its items by their keys, so it never takes work that became stuck later.
+
+import { Problem, request } from './admin.js';
+import { number, plural, sentence } from './format.js';
+import { stuckList } from './json.js';
+import { html, nothing } from './lit-html.js';
+import { query } from './route.js';
+import { changed, entity, hasRole, state, stuck, toast } from './store.js';
+
+/** The most keys that `Admin` takes in one request. */
+const KEYS_MAX = 1000;
+const REPAIR_MS = 120_000;
+const DISCARDS = {
+  post: 'A discarded post is removed, and the next one of its queue follows.',
+  reminder: 'A discarded reminder is removed, also if it repeats.',
+  flow: 'A discarded flow is removed without its undos, so the calls that it has made stand.',
+};
+
+/** @param {Stuck} item */
+export const content = ({ content: text }) =>
+  text === undefined ? nothing : html`<code class="content">${text === 'null' ? 'The message has no fields.' : text}</code>`;
+
+/** The buttons for one item, or for several with one cause. @param {Stuck[]} items @param {string} name Identifies the buttons. */
+export function actions(items, name) {
+  if (!hasRole('operate')) return nothing;
+  const isBulk = items.length > 1;
+  return html`
+    <div class="actions">
+      <button class="button" data-key="discard ${name}" @click=${() => confirmDiscard(items, `discard ${name}`)}>
+        ${isBulk ? `Discard ${number(Math.min(items.length, KEYS_MAX))}…` : 'Discard…'}</button>
+      <button class="button ${isBulk ? 'primary' : ''}" data-key="retry ${name}" @click=${() => act('retry', items)}>
+        ${isBulk ? `Retry all ${number(items.length)}` : 'Retry now'}</button>
+    </div>`;
+}
+
+/** @param {'retry' | 'discard'} action @param {Stuck[]} items */
+async function act(action, items) {
+  const all = plural(items.length, items[0].kind);
+  toast(`${action === 'retry' ? 'Retrying' : 'Discarding'} ${all}…`, REPAIR_MS);
+  let done = 0;
+  const errors = [];
+  try {
+    for (let start = 0; start < items.length; start += KEYS_MAX) {
+      const keys = items.slice(start, start + KEYS_MAX).map(({ key }) => key);
+      /** @type {Repaired} */
+      const answer = JSON.parse(await request(action, { body: { keys }, timeoutMs: REPAIR_MS }));
+      done += answer.done.length;
+      errors.push(...answer.errors);
+    }
+  } catch (error) {
+    const { status, message } = Problem.from(error);
+    errors.unshift(status ? message : 'The node did not answer, and may still go on. Check what is still listed.');
+  }
+  const count = done < items.length ? `${number(done)} of ${all}` : all;
+  const result = done ? `${count} ${action === 'retry' ? 'will be tried again now' : 'discarded'}. ` : '';
+  toast(result + (errors.length ? sentence(errors[0]) : ''));
+  stuck.refresh();
+  entity.refresh();
+}
+
+/** Opens the dialog, and then adds the messages that the items lack. @param {Stuck[]} all @param {string} opener */
+async function confirmDiscard(all, opener) {
+  const items = all.slice(0, KEYS_MAX).map((item) => ({ ...item }));
+  changed({ discarding: { items, rest: all.length - items.length, opener } });
+  document.querySelector('dialog')?.showModal();
+  if (items.every((item) => item.content !== undefined || !item.message)) return;
+  const [{ key, cause }] = items;
+  const answer = await request(`stuck${query(items.length > 1 ? { cause } : { key })}`, {}).catch(() => null);
+  // The dialog names each item without its message too.
+  if (answer === null) return;
+  const contents = new Map(stuckList(answer).stuck.map((item) => [item.key, item.content]));
+  for (const item of items) item.content ??= contents.get(item.key);
+  changed();
+}
+
+/** The dialog keeps the items for which it was opened, also if the list changes behind it. */
+export function discardDialog() {
+  if (!state.discarding) return nothing;
+  const { items, rest, opener } = state.discarding;
+  const [{ kind, message }] = items;
+  const close = () => document.querySelector('dialog')?.close();
+  const closed = () => {
+    changed({ discarding: null });
+    const element = document.querySelector(`[data-key="${CSS.escape(opener)}"]`) ?? document.querySelector('main');
+    /** @type {HTMLElement} */ (element).focus();
+  };
+  const discard = () => {
+    close();
+    act('discard', items);
+  };
+  return html`
+    <dialog class="card" aria-labelledby="question" @close=${closed}>
+      <h2 id="question">Discard ${items.length > 1 ? `these ${plural(items.length, kind)}` : `this ${kind}`}${message && html` <code>${message}</code>`}?</h2>
+      <ul class="dropped" tabindex="0" aria-label="The work to discard">${items.map((item) => html`
+        <li>${item.type}/<bdi>${item.id}</bdi> ${item.target_type ? html`to ${item.target_type}/<bdi>${item.target_id}</bdi>` : html`<code>${item.name}</code>`}
+          ${content(item)}</li>`)}
+      </ul>
+      ${rest ? html`<p>These are the oldest ones. Repeat the discard for the other ${number(rest)}.</p>` : nothing}
+      <p>${DISCARDS[kind]} An attempt that is under way may still succeed. <b>You cannot undo this.</b></p>
+      <div class="actions">
+        <button class="button" autofocus @click=${close}>Cancel</button>
+        <button class="button danger" @click=${discard}>Discard</button>
+      </div>
+    </dialog>`;
+}
