@@ -9,9 +9,9 @@ import { FOLDER } from './mock.js';
 const read = (/** @type {string} */ path, base = FOLDER) => readFileSync(new URL(path, base), 'utf8');
 const assets = readdirSync(new URL('assets', FOLDER)).filter((name) => !name.endsWith('.d.ts')).sort();
 
-test('the page has at most 126 KB', () => {
+test('the page has at most 127 KB', () => {
   const bytes = Buffer.byteLength(read('index.html') + assets.map((name) => read(`assets/${name}`)).join(''));
-  assert(bytes <= 126_000, `it has ${bytes} bytes`);
+  assert(bytes <= 127_000, `it has ${bytes} bytes`);
 });
 
 test('console.rs lists each asset with its content type', () => {

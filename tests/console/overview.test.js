@@ -29,7 +29,7 @@ withMock('a lost node shows without a reload, with the groups that depend on ano
 withMock('the heading and the findings say each thing once', async (mock) => {
   mock.report = withFailingCalls(report({ down: [4] }));
   await open(mock, 'view');
-  await sees(page, '.findings', 'Start node-4 again', '25 % of the calls of bank.Deposit to account fail.');
+  await sees(page, '.findings', 'Start node-4 again', '25 % of the calls of bank::Deposit to account fail.');
   const hero = await textOf(page, '.hero');
   assert.deepEqual([hero.match(/is unreachable/g)?.length, hero.match(/may fail/g)?.length], [1, 1]);
 

@@ -52,10 +52,10 @@ export function report({ nodes = 5, groups: count = nodes * 4, down = [], second
     groups,
     types: [{ name: 'account', in_memory: 118_204 }, { name: 'payout', in_memory: 8652 }, { name: 'statement', in_memory: 511 }],
     handlers: handlers.map(([type, message, us, rate]) => ({
-      type, message: `bank.${message}`, panics: type === 'payout' ? 3 : 0, time: histogram(us, rate * (second + 100)),
+      type, message, panics: type === 'payout' ? 3 : 0, time: histogram(us, rate * (second + 100)),
     })),
     calls: handlers.filter(([type]) => type !== 'payout').map(([type, message, us, rate]) => ({
-      type, message: `bank.${message}`, calls: rate * 60, per_second: rate, failed: 0, causes: {}, is_failing: false,
+      type, message: `bank::${message}`, calls: rate * 60, per_second: rate, failed: 0, causes: {}, is_failing: false,
       p50_us: us + 2000, p99_us: us + 9000,
     })),
     events: [
@@ -78,7 +78,7 @@ export function withFailingCalls(cluster) {
   Object.assign(deposit, { failed: 91_800, causes: { overloaded: 1800, timeout: 90_000 }, is_failing: true, p99_us: 1e6 });
   Object.assign(balance, { failed: 12, causes: { unavailable: 12 } });
   const remedy = 'Most time out or find no room. `casty top` names the overloaded entities.';
-  cluster.health.findings.push({ status: 'degraded', text: '25 % of the calls of `bank.Deposit` to `account` fail.', remedy });
+  cluster.health.findings.push({ status: 'degraded', text: '25 % of the calls of `bank::Deposit` to `account` fail.', remedy });
   return cluster;
 }
 

@@ -90,6 +90,7 @@ test('real nodes serve the page', { skip: !BINARY && 'SHOP_BINARY is not set' },
     await call(`${customer}/order-seat`, { show, seat: 1 });
 
     await page.getByRole('link', { name: 'Entities' }).click();
+    await sees(page, '.top .list', `customer/${id}`);
     await page.getByRole('link', { name: 'customer', exact: true }).click();
     await page.getByRole('link', { name: id, exact: true }).click();
     await sees(page, '.entity', `customer / ${id}`, '"email": "hidden"', `casty entity customer '${id}' --json`);
@@ -100,9 +101,19 @@ test('real nodes serve the page', { skip: !BINARY && 'SHOP_BINARY is not set' },
     await sees(page, 'main', 'Nothing is stuck');
   });
 
-  await t.test('a killed node shows without a reload', async (t) => {
+  await t.test('the calls and the handler of a message share a row', async () => {
     await page.getByRole('link', { name: 'Overview' }).click();
-    await sees(page, 'main', 'Healthy', 'All 3 nodes are up.', 'customer / Register');
+    await eventually(async () => {
+      await fetch(`${api}customer/nobody/profile`);
+      const rows = page.locator('.messages tr', { hasText: 'customer / GetProfile' });
+      assert.equal(await rows.count(), 1);
+      assert.match(await rows.locator('[data-unit="p99"]').innerText(), /\d/);
+      assert.match(await rows.locator('[data-unit="handler p99"]').innerText(), /\d/);
+    });
+  });
+
+  await t.test('a killed node shows without a reload', async (t) => {
+    await sees(page, 'main', 'Healthy', 'All 3 nodes are up.', 'Nodes that report 3');
     await page.evaluate('window.isSameLoad = true');
     const start = performance.now();
     await nodes[2].kill();
@@ -112,6 +123,11 @@ test('real nodes serve the page', { skip: !BINARY && 'SHOP_BINARY is not set' },
     assert(await page.evaluate('window.isSameLoad'));
     await fits(page);
     await isAccessible(page);
+
+    await page.reload();
+    await sees(page, '.history', 'A node stopped reporting at');
+    await page.getByRole('link', { name: 'node-3' }).click();
+    await sees(page, 'main', 'Unreachable since', 'Processor', 'Memory');
 
     await nodes[0].kill();
     await sees(page, '.outage', 'These figures are old.');

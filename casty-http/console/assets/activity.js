@@ -27,17 +27,19 @@ export function messages(report) {
   const before = baseline(state.recent);
   const seconds = before ? (report.time_ms - before.time_ms) / 1000 : 0;
   const earlier = new Map(before?.handlers.map((handler) => [handlerKey(handler), handler.time]));
-  /** @type {Map<string, Row>} */
-  const rows = new Map();
-  for (const handler of report.handlers) {
+  /** @type {Row[]} */
+  const rows = report.handlers.map((handler) => {
     const counts = since(handler.time, earlier.get(handlerKey(handler)));
-    rows.set(handlerKey(handler), { ...handler, runs: sum(counts), slow: p99(counts, report.bucket_bounds_us) });
-  }
+    return { ...handler, runs: sum(counts), slow: p99(counts, report.bucket_bounds_us) };
+  });
   for (const calls of report.calls) {
-    rows.set(handlerKey(calls), { ...rows.get(handlerKey(calls)), type: calls.type, message: calls.message, calls });
+    // A call has the wire name of its message, and a handler has the name of the Rust type. By default, their last parts are equal.
+    const row = rows.find((it) => !it.calls && it.type === calls.type && unqualified(it.message) === unqualified(calls.message));
+    if (row) row.calls = calls;
+    else rows.push({ type: calls.type, message: calls.message, calls });
   }
   const failing = report.calls.filter((calls) => calls.is_failing).length;
-  const [shown, more] = firstOf([...rows.values()].sort(worstFirst), Math.max(7, failing), 'messages');
+  const [shown, more] = firstOf(rows.sort(worstFirst), Math.max(7, failing), 'messages');
   const allPanics = sum(report.handlers.map((handler) => handler.panics));
   const period = seconds >= 55 ? '' : seconds ? `, handlers of the last ${Math.round(seconds)} s` : ', handlers since the start';
   const time = (/** @type {number | null | undefined} */ us) => us && `${us === report.bucket_bounds_us.at(-1) ? '>' : ''}${latency(us)}`;
@@ -47,7 +49,7 @@ export function messages(report) {
     <section class="card messages">
       ${head('Messages', `Calls of the last minute${period}`,
         allPanics && more !== nothing ? html`<span class="end">${plural(allPanics, 'panic')} in all</span>` : nothing)}
-      ${rows.size ? html`
+      ${rows.length ? html`
         <table>
           <thead><tr>
             <th>Message</th>

@@ -114,7 +114,7 @@ function plot(series, { samples, period, start, end, step, at, losses }) {
     <div class="chart ${isFault && highest ? 'unavailable' : ''}">
       <h3>${title}</h3>
       <p class="figure">${figure === null ? '–' : html`${format(figure)}<small>${unit}</small>`}</p>
-      <p class="dim">${series.note?.(samples) ?? (peak ? `Highest: ${format(highest)} at ${clock(peak.time).slice(0, 5)}` : 'No figures')}</p>
+      <p class="dim">${series.note?.(samples) ?? (peak?.value ? `Highest: ${format(highest)} at ${clock(peak.time).slice(0, 5)}` : 'None in this time')}</p>
       <div class="plot" aria-hidden="true">
         <p class="scale">${peak ? [format(top), format(top / 2), 0].map((label) => html`<span>${label}</span>`) : nothing}</p>
         <svg viewBox="0 0 100 100" preserveAspectRatio="none" @pointermove=${point} @pointerleave=${() => changed({ pointedMs: null })}>

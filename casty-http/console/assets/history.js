@@ -11,7 +11,7 @@ export const sum = (values) => values.reduce((a, b) => a + b, 0);
 /** @param {Histogram} now @param {Histogram} [before] */
 export const since = (now, before) => now.counts.map((count, i) => Math.max(0, count - (before?.counts[i] ?? 0)));
 
-/** @param {Handler | Calls} handler */
+/** @param {Handler} handler */
 export const handlerKey = ({ type, message }) => JSON.stringify([type, message]);
 
 /** Returns the 99th percentile in microseconds, interpolated in its bucket. @param {number[]} counts @param {number[]} bounds */

@@ -9,6 +9,7 @@ import { hasRole, stuck } from './store.js';
 
 /** How many items a cause shows beside other causes. */
 const PREVIEW_ITEMS_MAX = 3;
+const HIDDEN = 'The message is not shown. The program hides it or cannot decode it, or it is too large.';
 
 /** @param {Cluster} report */
 export function stuckWork(report) {
@@ -43,6 +44,8 @@ function list(now, isFiltered) {
 /** @param {Stuck[]} items The oldest first. @param {number} count @param {number} now @param {boolean} isFiltered */
 function causeCard(items, count, now, isFiltered) {
   const [{ cause, kind, type, message, target_type: target, reason }] = items;
+  // A list has the messages of only its first items. A list of one cause reads at least the oldest one.
+  const showsMessages = items.some((item) => item.content !== undefined);
   const [shown, more] = isFiltered ? firstOf(items, 25, 'items') : [items.slice(0, PREVIEW_ITEMS_MAX), nothing];
   return html`
     <section class="card stuck">
@@ -50,6 +53,7 @@ function causeCard(items, count, now, isFiltered) {
         <div>
           <h2>${plural(items.length, kind)} ${message && html`<code>${message}</code>`} ${target ? `from ${type} to ${target}` : `of ${type}`}</h2>
           <code class="cause">${reason}</code>
+          ${message && !showsMessages ? html`<small>${isFiltered ? HIDDEN : detailsLink(items[0])}</small>` : nothing}
         </div>
         ${items.length > 1 ? actions(items, `cause ${cause}`) : nothing}
       </div>
@@ -58,7 +62,7 @@ function causeCard(items, count, now, isFiltered) {
           <div>
             <p>${entityLink(item.type, item.id, `owner ${item.key}`)} ${item.target_type ? html`to ${targetLink(item)}` : html`<code>${item.name}</code>`}</p>
             ${item.reason === reason ? nothing : html`<small>${item.reason}</small>`}
-            ${messageOf(item)}
+            ${showsMessages && item.content === undefined ? html`<small>${detailsLink(item)}</small>` : content(item)}
             ${behind(item) && html`<small>${behind(item)}</small>`}
           </div>
           <p class="age"><b>${duration(now - item.since_ms)}</b>
@@ -69,13 +73,6 @@ function causeCard(items, count, now, isFiltered) {
       ${more === nothing && count > shown.length
         ? html`<a class="more" href=${stuckLink({ cause })} data-key="cause ${cause}">Show all ${number(count)} with this cause</a>` : nothing}
     </section>`;
-}
-
-/** A list has the messages of only its first items, and a list of one item has all that the program shows. @param {Stuck} item */
-function messageOf(item) {
-  if (item.content !== undefined || !item.message) return content(item);
-  return route().key === null ? html`<small>${detailsLink(item)}</small>`
-    : html`<small>The message is not shown. The program hides it or cannot decode it, or it is too large.</small>`;
 }
 
 /** @param {Stuck} item */
