@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use casty::cluster::{Client, ClientConfig};
-use casty::monitor::Status;
+use casty::cluster::{Client, ClientConfig, GroupId};
+use casty::monitor::{Health, Status};
 use casty::prelude::*;
-use casty_tests::cluster::{Cluster, insecure, node, ready};
+use casty_tests::cluster::{Cluster, Folders, insecure, node, ready};
 use casty_tests::fault::PORT;
 use casty_tests::health::{all_is_well, finding, health_with};
 
@@ -75,6 +75,20 @@ async fn a_node_with_a_wrong_secret_is_reported_as_that_on_both_sides() {
 
     let right = restart(&mut cluster, wrong, 3, |config| config.secret(OLD)).await;
     all_is_well(cluster.node(right)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_with_a_wrong_secret_does_not_recover_beside_the_nodes_that_refuse_it() {
+    let folders = Folders::new(3);
+    let mut cluster = Cluster::start_in_with(&folders, |config| patient(config).secret(OLD)).await;
+    all_is_well(cluster.node(0)).await;
+    cluster.crash(2);
+    cluster.begin_restart_with(&folders, [2], |config| patient(config).secret(NEW)).await;
+    let is_refused = |health: &Health| health.findings.iter().any(|it| it.text.contains("secret"));
+    let health = health_with(cluster.node(2), is_refused).await;
+    assert!(health.findings.iter().all(|finding| !finding.remedy.contains("casty recover")), "{health}");
+    let error = cluster.node(2).recover_group(GroupId::META).await.unwrap_err().to_string();
+    assert!(error.contains("runs, and refuses the secret of this node"), "{error}");
 }
 
 #[tokio::test(start_paused = true)]

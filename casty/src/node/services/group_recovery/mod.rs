@@ -24,7 +24,7 @@ use self::plan::{Plan, evict};
 pub use self::report::{GroupRecovery, RecoverGroupError};
 pub(crate) use self::report::{RecoveryAnswer, ReplicaReport};
 use super::polls::{Poll, Polls};
-use crate::base::{BUCKETS, GroupId, NodeKey, line};
+use crate::base::{BUCKETS, GroupId, NodeKey, label, line};
 use crate::entity::table::encode_split;
 use crate::net::Member;
 use crate::node::cluster::meta::{Command, Topology, Verdict};
@@ -76,6 +76,14 @@ impl Recoveries {
         }
         let replicas = self.survey(group, &topology).await?;
         let plan = Plan::new(group, &topology, &replicas)?;
+        // Such a node is unreachable, but it runs, and may be part of a majority that still takes writes.
+        if let Some(address) = self.core.links().cluster().and_then(|it| it.wrong_secrets().dialled.pop()) {
+            let why = format!(
+                "the node at {} runs, and refuses the secret of this node; give all nodes the same secret, or stop it",
+                label(&address)
+            );
+            return Err(interrupted(group, &why));
+        }
         let epoch = match group {
             GroupId::META => 0,
             _ => self.give_up(group, &plan, deadline).await?,

@@ -50,10 +50,11 @@ impl Survey<'_> {
 
     /// Returns the findings of a node that may be the one that is cut off.
     pub(super) fn findings_of_minority(&self) -> Vec<Finding> {
-        let remedy = format!(
-            "Start the nodes that have stopped. If they run, check the network of this node. If their data is lost, run `{}`.",
-            self.recover
-        );
+        let mut remedy = "Start the nodes that have stopped. If they run, check the network of this node.".to_owned();
+        // Nodes that refuse a secret are running, and a recovery would make a second cluster beside them.
+        if !self.is_any_secret_refused() {
+            remedy += &format!(" If their data is lost, run `{}`.", self.recover);
+        }
         let down = self.nodes(|node| self.is_down(node) && !self.has_other_secret(node));
         let mut findings = self.secrets();
         findings.extend(self.finding(Status::Unknown, &down, ["is unreachable", "are unreachable"], &remedy));

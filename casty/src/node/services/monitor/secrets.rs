@@ -25,6 +25,13 @@ impl Survey<'_> {
         self.is_down(node) && all.any(|concerns| concerns.wrong_secrets.dialled.contains(address))
     }
 
+    pub(super) fn is_any_secret_refused(&self) -> bool {
+        self.vitals
+            .values()
+            .filter_map(|vitals| vitals.concerns.as_ref())
+            .any(|it| !it.wrong_secrets.dialled.is_empty())
+    }
+
     pub(super) fn secrets(&self) -> Vec<Finding> {
         let others = self.nodes(|node| self.has_other_secret(node));
         let mut findings = Vec::new();
