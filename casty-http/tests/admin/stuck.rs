@@ -1,11 +1,14 @@
 //! Stuck work by its cause, with its messages.
 
+use std::time::Duration;
+
 use casty::prelude::*;
 use casty_http::Show;
 use serde_json::{Value, json};
 
 use crate::bank::{Card, Desk, alone, config};
 use crate::log::Log;
+use casty::durable::{Flow, When};
 
 #[persistent]
 struct Payer {
@@ -23,6 +26,17 @@ impl Payer {
         self.paid += cents;
         let card = Card { number: "4111-2222".into(), expires: "2029-04".into() };
         ctx.post(&ctx.entity::<Self>("payer", to), Credit { cents, card });
+    }
+
+    #[message]
+    fn order(&mut self, note: String, ctx: &mut Ctx<Self>) {
+        ctx.remind("order", When::now(), Ship { note });
+    }
+
+    #[message(flow)]
+    async fn ship(flow: &mut Flow<'_, Self>, note: String) {
+        flow.sleep("pack", When::after(Duration::from_millis(1))).await;
+        flow.with("pay", |payer, _| assert!(payer.paid > note.len() as u64, "it is not paid")).await;
     }
 
     #[message(retry_on_err)]
@@ -88,4 +102,20 @@ async fn a_type_with_a_field_that_is_not_shown_shows_its_messages_only_if_it_say
     assert_eq!((&answer["done"][0]["id"], answer["done"][0].get("content")), (&json!("bob"), None));
     let (_node, _, list) = with_stuck_posts(Show::all_except(["paid"]).and_messages()).await;
     assert_eq!(of(&list, "bob")["content"]["cents"], 7);
+}
+
+#[tokio::test]
+async fn a_stuck_flow_shows_the_message_that_has_begun_it() {
+    let (node, _, desk) = alone(config(1)).await;
+    let payers = node.entities::<Payer>("payer").start().await.unwrap();
+    desk.admin.show_state(&payers, Show::all()).unwrap();
+    // The longer message is in a page of the journal.
+    let notes = [("ann", "urgent".to_owned()), ("bob", "x".repeat(2_000))];
+    for (id, note) in &notes {
+        payers.entity(*id).order(note.clone()).await.unwrap();
+    }
+    let list = desk.until("stuck", |list| list["count"] == 2).await;
+    for (id, note) in notes {
+        assert_eq!([&of(&list, id)["kind"], &of(&list, id)["content"]["note"]], ["flow", &note]);
+    }
 }

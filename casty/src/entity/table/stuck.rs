@@ -87,11 +87,17 @@ impl SharedState {
         Ok(StuckCount { count: reminders + queues, is_cut: reminders == STUCK_COUNTED_MAX })
     }
 
-    /// Returns the message of a reminder or a post, unless the row has another number or the message is too large.
+    /// Returns the message of a reminder, a run or a post, unless the row has another number or the message is too large.
     pub(crate) fn message(&self, name: &RowName, number: Number) -> io::Result<Option<StoredMessage>> {
         let Some(row) = self.entity_row(name)?.filter(|row| row.number == number) else { return Ok(None) };
         let message = if name.space == Space::Posts {
             unpack::<StoredPost>(&row.content).map_err(io::Error::other)?.message
+        } else if let Some(run) = RunRow::of(&row.content).map_err(io::Error::other)? {
+            let page = |page| self.entity_row(&name.page(page)).map(|row| row.map(|row| row.content));
+            let Some(message) = run.journal(&name.name, page)?.and_then(|journal| run.message(&journal)) else {
+                return Ok(None);
+            };
+            message
         } else {
             match unpack::<StoredReminder>(&row.content).map_err(io::Error::other)?.action {
                 Action::Handle(message) | Action::Post(StoredPost { message, .. }) => message,

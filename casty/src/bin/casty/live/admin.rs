@@ -162,12 +162,20 @@ impl Admin {
 
     pub(super) fn get<T: DeserializeOwned>(&self, path: &str, query: &[(&str, &str)]) -> Result<Answer<T>, Failure> {
         let request = self.agent.get(format!("{}/api/v1/{path}", self.url)).query_pairs(query.iter().copied());
-        self.answer(path, request.header("authorization", format!("Bearer {}", self.token)).call())
+        let response = request.header("authorization", format!("Bearer {}", self.token)).call();
+        // Each admin service has these paths, unless a key is asked for. Exit code 1 would say that the cluster is degraded.
+        let must_exist = matches!(path, "cluster" | "stuck") && query.iter().all(|(name, _)| *name != "key");
+        match response {
+            Ok(response) if must_exist && response.status() == 404 => {
+                Err(self.strange(format_args!("its status is {}", response.status())))
+            }
+            response => self.answer(response),
+        }
     }
 
     pub(super) fn post<T: DeserializeOwned>(&self, path: &str, body: &serde_json::Value) -> Result<Answer<T>, Failure> {
         let request = self.agent.post(format!("{}/api/v1/{path}", self.url)).content_type("application/json");
-        self.answer(path, request.header("authorization", format!("Bearer {}", self.token)).send(body.to_string()))
+        self.answer(request.header("authorization", format!("Bearer {}", self.token)).send(body.to_string()))
     }
 
     /// Posts JSON lines.
@@ -179,7 +187,7 @@ impl Admin {
     ) -> Result<Answer<T>, Failure> {
         let request = self.agent.post(format!("{}/api/v1/{path}", self.url)).query_pairs(query.iter().copied());
         let request = request.content_type("application/x-ndjson");
-        self.answer(path, request.header("authorization", format!("Bearer {}", self.token)).send(lines))
+        self.answer(request.header("authorization", format!("Bearer {}", self.token)).send(lines))
     }
 
     /// Makes a request whose answer may be of any size, and may take `wait`. Without a query, it is a POST.
@@ -205,9 +213,9 @@ impl Admin {
             Ok(response) if response.status() == 200 => {
                 Ok(BufReader::with_capacity(256 << 10, response.into_body().into_reader()))
             }
-            other => Err(self
-                .answer::<IgnoredAny>(path, other)
-                .map_or_else(|failure| failure, |_| self.strange("it has no data"))),
+            other => {
+                Err(self.answer::<IgnoredAny>(other).map_or_else(|failure| failure, |_| self.strange("it has no data")))
+            }
         }
     }
 
@@ -252,11 +260,7 @@ impl Admin {
         print(if self.prints_json { output::json(json, false) + "\n" } else { text }).map(drop)
     }
 
-    fn answer<T: DeserializeOwned>(
-        &self,
-        path: &str,
-        response: Result<Response<Body>, ureq::Error>,
-    ) -> Result<Answer<T>, Failure> {
+    fn answer<T: DeserializeOwned>(&self, response: Result<Response<Body>, ureq::Error>) -> Result<Answer<T>, Failure> {
         #[derive(Deserialize)]
         struct Problem {
             detail: Text,
@@ -277,9 +281,7 @@ impl Admin {
                 "cannot use the answer of {url}: it is a redirect to `{target}`; if you trust that address, use it as the URL"
             )));
         }
-        // Each admin service has these paths. Exit code 1 would say that the cluster is degraded.
-        let is_other_service = status == 404 && matches!(path, "cluster" | "stuck");
-        let Some(Problem { detail }) = serde_json::from_str(&json).ok().filter(|_| !is_other_service) else {
+        let Ok(Problem { detail }) = serde_json::from_str(&json) else {
             return Err(self.strange(format_args!("its status is {status}")));
         };
         Err(exit_of(status.as_u16()).because(detail))

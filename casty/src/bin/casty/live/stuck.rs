@@ -157,7 +157,7 @@ fn list(admin: &Admin, cause: Option<&str>) -> Result<Exit, Failure> {
             if !stuck[0].cause.0.is_empty() {
                 text += "Both take `--cause CAUSE` instead of keys.\n";
             }
-            text + undo_warning(stuck)
+            text + &discard_warnings(stuck)
         }
     };
     admin.print(&answer.json, text)?;
@@ -165,9 +165,17 @@ fn list(admin: &Admin, cause: Option<&str>) -> Result<Exit, Failure> {
     Ok(if errors.is_empty() { Exit::Ok } else { Exit::Unavailable })
 }
 
-fn undo_warning(stuck: &[Stuck]) -> &'static str {
-    let has_flow = stuck.iter().any(|stuck| stuck.kind.0 == "flow");
-    if has_flow { "A flow that is discarded posts no undo, so the calls that it has made stand.\n" } else { "" }
+/// Returns the lines about the effects of a discard that reach beyond its message.
+fn discard_warnings(stuck: &[Stuck]) -> String {
+    let has = |kind| stuck.iter().any(|stuck| stuck.kind.0 == kind);
+    let mut text = String::new();
+    if has("reminder") {
+        text += "A discarded reminder that repeats never fires again, until the program sets it anew.\n";
+    }
+    if has("flow") {
+        text += "A flow that is discarded posts no undo, so the calls that it has made stand.\n";
+    }
+    text
 }
 
 /// Describes the first items of each cause, the most frequent cause first.
@@ -257,7 +265,7 @@ fn discard(admin: &Admin, keys: &[String], cause: Option<&str>, is_sure: bool) -
     }
     if asks {
         let items = count(stuck.len() as u64, "item");
-        confirm(format_args!("{}\n{}Discard {items} for good?", by_cause(&stuck, 20), undo_warning(&stuck)))?;
+        confirm(format_args!("{}\n{}Discard {items} for good?", by_cause(&stuck, 20), discard_warnings(&stuck)))?;
     }
     let listed: Vec<_> = stuck.into_iter().map(|stuck| stuck.key.0).collect();
     let (mut repaired, changed) = repair(admin, "discard", &listed)?;

@@ -134,6 +134,7 @@ pub(super) fn top(options: &Top) -> Result<Exit, Failure> {
     let largest = largest.iter().take(options.limit).map(|it| [name(it), HumanBytes(it.bytes).to_string()]);
     let types = types
         .iter()
+        .filter(|it| it.stored.is_some())
         .map(|it| [it.name.to_string(), or_empty(it.stored.map(HumanCount)), or_empty(it.bytes.map(HumanBytes))]);
     let mut parts = vec![
         table(["OVERLOADED IN THE LAST MINUTE", ">FAILED CALLS", ">MOST WAITING"], overloaded),
