@@ -6,8 +6,12 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use casty::monitor::{ExportSummary, ImportError, ImportReport, ImportedEntity, JsonLines, Monitor, MonitorError};
+use casty::durable::ScanError;
+use casty::monitor::{
+    ExportSummary, ImportError, ImportReport, ImportedEntity, JsonLines, Monitor, MonitorError, Overwritten,
+};
 use casty::text::{label, line};
+use futures_util::TryStreamExt;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use tokio::runtime::Handle;
@@ -65,6 +69,9 @@ pub(super) struct Imported {
     changed: usize,
     /// The names of the fields that have changed in any of them.
     fields: BTreeSet<String>,
+    /// Only a dry run has this.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    overwritten: Option<Overwritten>,
 }
 
 impl Export {
@@ -94,8 +101,8 @@ impl Export {
         let mut export = Self { types: Vec::new(), left_out: Vec::new(), id, backup };
         for name in report.types.iter().map(|it| &it.name) {
             match lines_of(name) {
-                Some(lines) => export.types.push(lines),
-                None => export.left_out.push(name.clone()),
+                Some(lines) if !is_in_database(monitor, name).await? => export.types.push(lines),
+                _ => export.left_out.push(name.clone()),
             }
         }
         Ok(export)
@@ -127,6 +134,10 @@ impl Export {
     }
 }
 
+async fn is_in_database(monitor: &Monitor, entity_type: &str) -> Result<bool, MonitorError> {
+    Ok(matches!(monitor.ids(entity_type, "")?.try_next().await, Err(ScanError::InDatabase { .. })))
+}
+
 /// One operator's request to change entities.
 pub(super) struct Change {
     pub(super) monitor: Monitor,
@@ -146,8 +157,8 @@ impl Change {
             true => self.monitor.check_import(&types, lines, first_line).await?,
             false => self.monitor.import(&types, lines, first_line).await?,
         };
-        let mut imported = Imported::default();
-        self.record(report, "", &mut imported).map_err(|error| Problem::new(kind_of(&error), error.to_string()))?;
+        let mut imported = Imported { overwritten: dry_run.then(|| report.overwritten.clone()), ..Imported::default() };
+        self.record(report, "", &mut imported).map_err(|(kind, error)| Problem::new(kind, error.to_string()))?;
         Ok(imported)
     }
 
@@ -155,7 +166,7 @@ impl Change {
         self.lines_of(&entity_type)?;
         let deleted = self.monitor.delete(&entity_type, &id).await;
         let is_certain = deleted.is_ok();
-        if is_certain || matches!(deleted, Err(MonitorError::Unavailable(_))) {
+        if is_certain || matches!(deleted, Err(MonitorError::Unknown(_))) {
             tracing::warn!(
                 operator = %label(&self.operator),
                 entity_type = %label(&entity_type),
@@ -208,7 +219,8 @@ impl Change {
     }
 
     /// Logs the entities that an import has changed, and adds them to `imported`.
-    fn record(&self, report: ImportReport, backup: &str, imported: &mut Imported) -> Result<(), ImportError> {
+    fn record(&self, report: ImportReport, backup: &str, imported: &mut Imported) -> Result<(), (Kind, ImportError)> {
+        let is_certain = report.written.iter().all(|entity| entity.is_certain);
         let mut alike = BTreeMap::<_, Vec<_>>::new();
         for ImportedEntity { entity_type, id, changed, is_certain, .. } in report.written {
             if !changed.is_empty() || !is_certain {
@@ -233,12 +245,13 @@ impl Change {
         }
         imported.entities += report.entities;
         imported.entries += report.entries;
-        report.error.map_or(Ok(()), Err)
+        match report.error {
+            None => Ok(()),
+            Some(error) if error.is_wrong => Err((Kind::Refused, error)),
+            Some(error) if is_certain => Err((Kind::Unavailable, error)),
+            Some(error) => Err((Kind::UnknownOutcome, error)),
+        }
     }
-}
-
-fn kind_of(error: &ImportError) -> Kind {
-    if error.is_wrong { Kind::Refused } else { Kind::Unavailable }
 }
 
 /// Imports the lines that are written to it.
@@ -259,9 +272,7 @@ impl Importer<'_> {
         let recorded = self.change.record(report, self.backup, &mut self.imported);
         // All parts are those of one entity.
         self.imported.changed = self.imported.changed.min(1);
-        recorded.map_err(|error| {
-            Problem::new(kind_of(&error), format!("cannot put the entity back: {}; try again", error.cause))
-        })
+        recorded.map_err(|(kind, error)| Problem::new(kind, format!("cannot put the entity back: {}", error.cause)))
     }
 }
 

@@ -155,6 +155,7 @@ impl From<MonitorError> for Problem {
         let kind = match error {
             MonitorError::NotFound(_) => Kind::NotFound,
             MonitorError::Refused(_) => Kind::Refused,
+            MonitorError::Unknown(_) => Kind::UnknownOutcome,
             _ => Kind::Unavailable,
         };
         Self::new(kind, error.to_string())

@@ -11,8 +11,8 @@ use futures_util::future::try_join_all;
 use serde_json::{Value, json};
 
 use crate::bank::{Desk, alone, config};
-use crate::client::eventually;
 use crate::log::Log;
+use casty::storage::MemoryEntityStore;
 
 #[persistent(maps(readings, notes), index(town))]
 #[derive(Default)]
@@ -219,7 +219,7 @@ async fn a_wrong_line_is_refused_with_its_number_and_cause_and_nothing_is_writte
     assert_eq!(meters.exists("b").await, Ok(false));
     assert_eq!(import(&desk, "", format!("\u{feff}{head}\r\n\r\n\u{feff}{entry}")).await.1["entries"], 1);
     let (status, answer) = import(&desk, "", entry.replace(r#""id":"b""#, r#""id":"c""#)).await;
-    assert!(status != 200 && meters.exists("c").await == Ok(false), "an entry creates no entity: {answer}");
+    assert!(status == 409 && meters.exists("c").await == Ok(false), "an entry creates no entity: {answer}");
 }
 
 #[tokio::test]
@@ -300,11 +300,10 @@ async fn an_entity_that_cannot_be_loaded_is_replaced_or_deleted_and_never_starts
     assert_eq!(export(&desk, "type=lock").await.1["end"]["failed"], 2);
     let line = |rest: &str| format!(r#"{{"type":"lock","id":"a","version":1,{rest}}}"#);
     for refused in [r#""hidden":{"number":null}"#, r#""fields":{"number":13}"#] {
-        assert_ne!(import(&desk, "", line(refused)).await.0, 200);
+        assert_eq!(import(&desk, "", line(refused)).await.0, 409);
         assert!(locks.entity("a").turn(1).await.is_err());
     }
-    // A repair that waits behind a failing call fails with it.
-    eventually(async || (import(&desk, "", line(r#""fields":{"number":7}"#)).await.0 == 200).then_some(())).await;
+    assert_eq!(import(&desk, "", line(r#""fields":{"number":7}"#)).await.0, 200);
     assert_eq!(locks.entity("a").turn(1).await, Ok(8));
     assert_eq!(desk.post("delete", json!({"type": "lock", "id": "b"})).await.status, 200);
     assert_eq!(locks.entity("b").turn(1).await, Ok(1));
@@ -318,4 +317,15 @@ async fn a_cluster_that_is_not_upgraded_exports_and_refuses_changes() {
     let (line, _) = export(&desk, "type=account").await;
     let (status, answer) = import(&desk, "", line).await;
     assert!(status == 409 && answer["detail"].as_str().unwrap().contains("upgrade all nodes"), "{answer}");
+}
+
+#[tokio::test]
+async fn an_export_of_all_types_names_those_in_a_database() {
+    let (node, meters, desk) = start(config(1).entity_store("db", MemoryEntityStore::default())).await;
+    let polls = node.entities::<Poll>("poll").stored_in("db").start().await.unwrap();
+    desk.admin.show_state(&polls, Show::all()).unwrap();
+    polls.entity("mayor").cast("ann".to_owned()).await.unwrap();
+    meters.entity("a").install("Ulm".to_owned()).await.unwrap();
+    let (_, last) = export(&desk, "").await;
+    assert_eq!([&last["end"]["entities"], &last["end"]["left_out"]], [&json!(1), &json!(["account", "poll"])]);
 }

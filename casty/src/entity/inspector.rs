@@ -124,7 +124,7 @@ impl Inspector {
 mod transfer {
     use super::{Found, Inspector, ScanError, Wanted};
     use crate::actor::AskFailure;
-    use crate::actor::stored::{PUT, Put};
+    use crate::actor::stored::{PUT, Put, Replaced};
     use crate::base::{Direction, EntityId, Span};
     use crate::codec::{decode, encode};
     use crate::entity::table::EntryPage;
@@ -145,12 +145,12 @@ mod transfer {
             }
         }
 
-        /// Has an entity replace or delete its state. Returns the stored names of the fields that a replacement has changed.
-        pub(crate) async fn put(&self, id: &EntityId, put: &Put) -> Result<Vec<String>, AskFailure> {
+        /// Has an entity replace or delete its state.
+        pub(crate) async fn put(&self, id: &EntityId, put: &Put) -> Result<Replaced, AskFailure> {
             let body = encode(put).map_err(|error| AskFailure::Unavailable { reason: error.to_string() })?;
             let reply = self.scanner.path(id).write(PUT, body).await?;
             match put {
-                Put::Delete => Ok(Vec::new()),
+                Put::Delete => Ok(Ok(Vec::new())),
                 Put::Change(_) => decode(&reply).map_err(|error| AskFailure::Unknown { reason: error.to_string() }),
             }
         }

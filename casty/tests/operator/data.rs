@@ -20,21 +20,17 @@ fn end(failed: u64) -> String {
 }
 
 #[test]
-fn an_export_becomes_a_file_only_if_it_comes_to_its_end() {
+fn an_export_becomes_a_file_only_if_it_is_complete() {
     let error = r#"{"error":{"status":503,"detail":"cannot reach group 2"}}"#;
-    for (rest, code, is_kept) in
-        [(end(0), 0, true), (end(1), 1, true), (String::new(), 4, false), (format!("{error}\n"), 3, false)]
-    {
+    for (rest, code) in [(end(0), 0), (end(1), 1), (String::new(), 4), (format!("{error}\n"), 3)] {
         let mock = Mock::new([ok(format!("{LINES}{rest}"))]);
         let file = mock.folder.write("all.jsonl", "earlier");
+        let incomplete = mock.folder.write("all.jsonl.incomplete", "of a command that was killed");
         let ran = mock.run(&["export", "--all", "--out", "all.jsonl"]);
-        assert_eq!(
-            (ran.code, &*fs::read_to_string(file).unwrap()),
-            (code, if is_kept { LINES } else { "earlier" }),
-            "{ran:?}"
-        );
-        assert_eq!(fs::read_dir(mock.folder.path(".")).unwrap().count(), 2, "only the token is there too");
-        assert_eq!(ran.err.contains("lacks these types"), is_kept);
+        let expected = if code == 0 { LINES } else { "earlier" };
+        assert_eq!((ran.code, &*fs::read_to_string(file).unwrap()), (code, expected), "{ran:?}");
+        assert_eq!(fs::read_to_string(incomplete).ok().as_deref(), (code == 1).then_some(LINES));
+        assert_eq!(ran.err.contains("lacks these types"), code <= 1);
     }
     let mock = Mock::new([ok(format!("{LINES}{}", end(0)))]);
     assert_eq!(mock.run(&["export", "a", "1", "--backup", "x"]).out, LINES);
@@ -45,20 +41,26 @@ fn an_export_becomes_a_file_only_if_it_comes_to_its_end() {
 fn an_import_checks_the_whole_file_first_and_keeps_an_entity_with_its_entries() {
     let entry = "{\"type\":\"a\",\"id\":\"1\",\"map\":\"m\",\"key\":0,\"value\":0}\n";
     let file = [LINES.repeat(1_999), entry.repeat(3), LINES.to_owned()].concat();
-    let counts = || ok(json!({ "entities": 1_000, "entries": 2, "changed": 1 }));
+    let counts = || {
+        let overwritten = json!({ "entities": 3, "fields": ["cents"], "entries": 5 });
+        ok(json!({ "entities": 1_000, "entries": 2, "changed": 1, "fields": ["m"], "overwritten": overwritten }))
+    };
     let queries = |mock: &Mock| -> Vec<_> {
         mock.requests().iter().map(|request| request.split([' ', '?']).nth(2).unwrap().to_owned()).collect()
     };
     let mock = Mock::new([counts()]);
     mock.folder.write("in", &file);
-    assert_eq!(mock.run(&["import", "in"]).out, "Imported 2,000 entities and 4 entries of maps.\n");
+    assert_eq!(mock.run(&["import", "in"]).out, "Imported 2,000 entities and 4 entries of maps. Changed fields: m.\n");
     let parts = |is_dry| [1, 2_003].map(|line| format!("first_line={line}&dry_run={is_dry}"));
     assert_eq!(queries(&mock), [parts(true), parts(false)].concat());
+    let losses =
+        "The lines change 6 stored entities.\nFields with other values: cents.\nThe maps lose their 10 entries,";
+    assert!(mock.run(&["import", "in", "--dry-run"]).out.contains(losses));
 
     let mock = Mock::new([counts(), problem(409, "cannot import line 2003: it lacks `id`")]);
     mock.folder.write("in", &file);
     let ran = mock.run(&["import", "in"]);
-    assert_eq!((ran.code, &*ran.err), (1, "cannot import line 2003: it lacks `id`\nnothing was changed\n"));
+    assert_eq!((ran.code, &*ran.err), (1, "cannot import line 2003: it lacks `id` (nothing was changed)\n"));
     assert_eq!(queries(&mock), parts(true));
 }
 
@@ -97,6 +99,9 @@ async fn only_a_verified_download_is_kept_and_replaces_older_copies() {
         (download("../outside", &files, &files), 4, day(2)),
     ];
     let copies = folder.path("copies");
+    let abandoned = copies.join(".unfinished-1");
+    fs::create_dir_all(&abandoned).unwrap();
+    fs::File::open(abandoned).unwrap().set_modified(std::time::UNIX_EPOCH).unwrap();
     for (answer, code, kept) in cases {
         let ran = Mock::start(false, move |_| answer.clone()).run(&[
             "backup",

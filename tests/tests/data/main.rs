@@ -7,5 +7,6 @@ mod hooks;
 mod indexes;
 mod library;
 mod maps;
+mod repairs;
 mod rows;
 mod versions;

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use casty::data::Map;
 use casty::durable::ScanError;
-use casty::monitor::Status;
+use casty::monitor::{JsonLines, Status};
 use casty::prelude::*;
 use casty::state::OldState;
 use casty::testkit::{Program, TestCluster};
@@ -21,6 +21,7 @@ use casty_tests::health::finding;
 use tokio::time::timeout;
 
 use crate::library::swept;
+use crate::repairs::{export, import};
 
 /// Sets the rank, and adds it to the map of its program, if that has one.
 #[message(name = "data.Rank")]
@@ -163,6 +164,22 @@ async fn a_rollback_keeps_a_new_map_and_its_index_is_built_again() {
 
     cluster.deploy(mapped::program()).await.unwrap();
     assert_eq!(indexed(&players).await, [3, 6, 7]);
+    assert_eq!(players.ask("p1", GetRanks).await.unwrap(), ["4"]);
+}
+
+#[tokio::test]
+async fn after_a_rollback_an_export_has_the_older_fields_and_its_import_keeps_the_newer_ones() {
+    let (cluster, players) = start(plain::program()).await;
+    cluster.deploy(mapped::program()).await.unwrap();
+    players.ask("p1", Rank(4)).await.unwrap();
+    cluster.deploy(plain::program()).await.unwrap();
+    let lines = JsonLines::of::<plain::Player>("player");
+    let line = export(&cluster, &lines).await;
+    assert_eq!(line, "{\"type\":\"player\",\"id\":\"p1\",\"version\":1,\"fields\":{\"rank\":4}}\n");
+    assert_eq!(import(&cluster, &lines, &line.replace('4', "5")).await.error, None);
+
+    cluster.deploy(mapped::program()).await.unwrap();
+    assert_eq!(indexed(&players).await, [5]);
     assert_eq!(players.ask("p1", GetRanks).await.unwrap(), ["4"]);
 }
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 use tracing::{Instrument, Span};
 
 use super::blocking::CellFuture;
@@ -34,6 +34,9 @@ const TICKS_AHEAD_MAX: u32 = 256;
 
 /// A shorter handler is not the reason why callers give up.
 const LONG_HANDLER: Duration = Duration::from_millis(1);
+
+/// The region delivers a waiting repair at once, unless it has no room for it. A singleton then begins without it.
+const REPAIR_ARRIVES_WITHIN: Duration = Duration::from_millis(100);
 
 /// Why a cell ends without an error.
 enum End {
@@ -106,10 +109,9 @@ impl CellTask {
     ) -> Result<(), BoxError> {
         let _inside = core.env.clone().enter();
         // `new` and `Deserialize` are the user's code.
-        let begins_later = parts.begins_later && !parts.is_singleton;
+        let begins_later = parts.begins_with_repair || parts.begins_later && !parts.is_singleton;
         let task = std::panic::catch_unwind(AssertUnwindSafe(|| Self::new(parts, core, layout, create)));
         let task = task.unwrap_or_else(panicked)?;
-        let begins_later = begins_later || task.unreadable.is_some();
         let (core, host) = (task.core.clone(), task.host.clone());
         let (may_block, threads) = (core.may_block.clone(), core.env.handler_threads());
         let run = WithStack::new(task.run(begins_later), core).boxed();
@@ -251,9 +253,26 @@ impl CellTask {
         Ok(())
     }
 
+    /// Lets a singleton take the repair that waits for it before it begins, because its `on_start` may fail until then.
+    async fn begin_after_repair(&mut self) -> Result<Option<End>, BoxError> {
+        if let Ok(Received::Batch) = timeout(REPAIR_ARRIVES_WITHIN, poll_fn(|cx| self.poll_next(cx))).await
+            && let Some(end) = self.handle_fetched().await?
+        {
+            return Ok(Some(end));
+        }
+        if !self.has_begun {
+            self.begin().await?;
+        }
+        Ok(None)
+    }
+
     async fn handle_messages(&mut self, begins_later: bool) -> Result<End, BoxError> {
         if !begins_later {
             Box::pin(self.begin()).await?;
+        } else if self.is_singleton
+            && let Some(end) = Box::pin(self.begin_after_repair()).await?
+        {
+            return Ok(end);
         }
         loop {
             match poll_fn(|cx| self.poll_next(cx)).await {

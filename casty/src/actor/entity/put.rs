@@ -8,41 +8,43 @@ use super::data::Data;
 use super::guards::OpenGuard;
 use super::life::{CellTask, panicked};
 use super::{Cause, Reply, Report};
-use crate::actor::stored::Replacement;
+use crate::actor::stored::{Replaced, Replacement};
 use crate::base::BoxError;
 use crate::codec::encode;
 use crate::codec::fields::StateBytes;
-use crate::state::{RecordedState, encode_fields};
+use crate::state::map::with_entries;
+use crate::state::{RecordedState, encode_fields, split_name};
 
 impl CellTask {
-    /// Applies a replacement in one record, and continues with a new actor. The reply names the stored fields that have changed.
+    /// Applies a replacement in one record, and continues with a new actor.
     pub(super) async fn replace(&mut self, cause: Cause, replacement: Replacement) -> Result<(), BoxError> {
         self.guard = Some(Box::new(OpenGuard::OfRunner));
-        let (state, changed) = match self.replaced_state(&replacement) {
+        let reply = |replaced: Replaced| Reply::Value(encode(&replaced).unwrap_or_default());
+        // `new`, `Serialize`, `Deserialize` and `after_restore` are the user's code.
+        let replaced = catch_unwind(AssertUnwindSafe(|| self.replaced_state(&replacement)));
+        let (state, changed) = match replaced.unwrap_or_else(panicked) {
             Ok(replaced) => replaced,
             Err(why) => {
-                self.refuse(cause, why.to_string());
+                self.report(cause, None, reply(Err(why.to_string())), Vec::new());
                 return Ok(());
             }
         };
-        // `new`, `Deserialize` and `after_restore` are the user's code.
-        let recorded = catch_unwind(AssertUnwindSafe(|| self.record_replacement(&state, replacement)));
-        match recorded.unwrap_or_else(panicked) {
+        match catch_unwind(AssertUnwindSafe(|| self.record_replacement(&state))).unwrap_or_else(panicked) {
             Ok(change) => {
                 self.unreadable = None;
                 let write = self.next_write(change);
-                self.report(cause, Some(write), Reply::Value(encode(&changed).unwrap_or_default()), Vec::new());
+                self.report(cause, Some(write), reply(Ok(changed)), Vec::new());
                 self.host.report(Report::Restarted);
-                if self.has_begun || self.is_singleton { self.begin().await } else { Ok(()) }
+                if self.has_begun { self.begin().await } else { Ok(()) }
             }
             Err(why) => {
-                self.refuse(cause, why.to_string());
+                self.report(cause, None, reply(Err(why.to_string())), Vec::new());
                 self.restart().await
             }
         }
     }
 
-    /// Returns the present state with the new fields, and the names of those that change.
+    /// Returns the present state with the new fields and entries, and the names of the fields that change.
     fn replaced_state(&self, replacement: &Replacement) -> Result<(Bytes, Vec<String>), BoxError> {
         let Replacement { version, fields, entries } = replacement;
         let layout = self.recorded.layout();
@@ -68,27 +70,30 @@ impl CellTask {
                 changed.push(name.clone());
             }
         }
+        // The entries belong into the state before it is restored, because `after_restore` may read them.
+        let _maps = self.data.as_deref().map(Data::restoring);
+        let mut filled = Vec::new();
         for (position, map) in self.instance.declared().maps.iter().enumerate() {
-            if entries.iter().any(|(of, ..)| *of == position) {
-                changed.push(map.name.to_owned());
+            let mut own = entries.iter().filter(|(of, ..)| *of == position).peekable();
+            if own.peek().is_some() {
+                let field = state.fields.iter().find(|(name, _)| split_name(name).0 == map.name);
+                let (name, field) = field.ok_or("its state lacks a map")?;
+                filled.push((*name, with_entries(field, own.map(|(_, key, entry)| (key.clone(), entry.clone())))?));
             }
+        }
+        for (name, field) in &filled {
+            state.fields.insert(name, field);
+            changed.push((*name).to_owned());
         }
         Ok((state.encode()?.into(), changed))
     }
 
-    /// Gives a new actor this state and the entries, and returns the change for their record. After an error, the actor has to restart.
-    fn record_replacement(&mut self, state: &Bytes, replacement: Replacement) -> Result<Option<Vec<u8>>, BoxError> {
+    /// Gives a new actor this state, and returns the change for its record. After an error, the actor has to restart.
+    fn record_replacement(&mut self, state: &Bytes) -> Result<Option<Vec<u8>>, BoxError> {
         let maps = self.data.as_deref().map(Data::restoring);
         let Self { core, instance, scope, .. } = self;
         core.deep.watch(|| instance.restart(&scope.id, Some(state), &[]))?;
         drop(maps);
-        let mut position = 0;
-        self.instance.maps(&mut |map| {
-            for (_, key, entry) in replacement.entries.iter().filter(|(of, ..)| *of == position) {
-                map.put(key.clone(), entry.clone());
-            }
-            position += 1;
-        });
         self.watch_state();
         if !self.has_events {
             return Ok(self.next_change(&[], true)?);

@@ -44,6 +44,9 @@ pub(crate) struct Replacement {
     pub(crate) entries: Vec<(usize, Vec<u8>, Bytes)>,
 }
 
+/// The reply to a [`Replacement`]: the stored names of the fields that have changed, or why the entity does not take it.
+pub(crate) type Replaced = Result<Vec<String>, String>;
+
 /// Holds while the entity has no row for the key.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct KeyGuard {

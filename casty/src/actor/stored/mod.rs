@@ -22,7 +22,7 @@ pub(crate) use self::call::{Answer, Caller, StepAddress};
 #[cfg(feature = "cron")]
 pub use self::cron::CronError;
 pub(crate) use self::guard::{
-    FOLLOW_UP, FollowUp, Guard, KEYED, KeyGuard, POST, PUT, PostGuard, Put, REMINDER, REWRITE, ReminderGuard,
+    FOLLOW_UP, FollowUp, Guard, KEYED, KeyGuard, POST, PUT, PostGuard, Put, REMINDER, REWRITE, ReminderGuard, Replaced,
     Replacement,
 };
 pub use self::invocation::InvocationId;

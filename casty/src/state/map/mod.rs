@@ -22,7 +22,9 @@ pub use self::field::{MapField, convert_entry};
 pub use self::raw::RawMap;
 #[cfg(feature = "export")]
 pub(crate) use self::raw::empty_map;
-pub(crate) use self::raw::{Changes, MAP_PAGE_BYTES_MAX, Restoring, StoredEntries, headers_in, maps_in, value_bytes};
+pub(crate) use self::raw::{
+    Changes, MAP_PAGE_BYTES_MAX, Restoring, StoredEntries, headers_in, maps_in, value_bytes, with_entries,
+};
 use self::raw::{PRESENT, RawRange, split_entry};
 use super::sort_key::{bytes_of, key_of, span_of, span_of_prefix};
 use super::{AsKey, Prefixed, SortKey};

@@ -10,10 +10,10 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
 use super::fail::fail;
-use crate::base::{CollectTree, Direction, Page, RangeScan, Span};
-use crate::codec::decode;
+use crate::base::{BoxError, CollectTree, Direction, Page, RangeScan, Span};
 use crate::codec::fields::StateBytes;
 use crate::codec::plain::{Cursor, put_number};
+use crate::codec::{decode, encode};
 use crate::state::declared::VALUES;
 
 /// How many rows a range reads first. Each further page has twice as many.
@@ -120,16 +120,20 @@ pub(crate) fn maps_in(state: &[u8]) -> Vec<u64> {
 /// Returns the encoded field of a map without entries, which has had this highest key.
 #[cfg(feature = "export")]
 pub(crate) fn empty_map(highest: Option<Vec<u8>>) -> Result<Vec<u8>, crate::codec::EncodeError> {
-    crate::codec::encode::<Saved>(&(Header { highest, ..Header::default() }, Vec::new()))
+    encode::<Saved>(&(Header { highest, ..Header::default() }, Vec::new()))
+}
+
+/// Returns the encoded field of a map after these entries are set. This panics if the stored entries cannot be read.
+pub(crate) fn with_entries(field: &[u8], entries: impl Iterator<Item = (Vec<u8>, Bytes)>) -> Result<Vec<u8>, BoxError> {
+    let mut map = RawMap::restored(decode(field)?, None);
+    for (key, entry) in entries {
+        let old = map.get(&key);
+        map.set(key, old.as_ref(), Some(entry));
+    }
+    Ok(encode(&map.saved())?)
 }
 
 impl RawMap {
-    /// Adds or replaces an entry. This panics if the stored entries cannot be read.
-    pub(crate) fn put(&mut self, key: Vec<u8>, entry: Bytes) {
-        let old = self.get(&key);
-        self.set(key, old.as_ref(), Some(entry));
-    }
-
     /// Creates the map of a stored state. `earlier` is its version, unless that is the present one.
     pub(in crate::state) fn restored((header, own): Saved, earlier: Option<u32>) -> Self {
         let version = earlier.unwrap_or(PRESENT);

@@ -23,12 +23,16 @@ use crate::output::{Exit, Failure, Text};
 /// The longest line between the files of a backup.
 const FRAME_LINE_BYTES: u64 = 1 << 20;
 
+/// The prefix of a folder that still receives its files.
+const UNFINISHED: &str = ".unfinished-";
+
 /// Makes a backup, and stores it in a new folder of `into`.
 pub(super) fn run(admin: &Admin, into: &Path, keep: Option<NonZeroUsize>, wait: Duration) -> Result<Exit, Failure> {
     let unwritable =
         |error| Exit::Usage.because(format_args!("cannot write the backup into `{}`: {error}", into.display()));
     fs::create_dir_all(into).map_err(unwritable)?;
-    let unfinished = TempDir::with_prefix_in(".unfinished-", into).map_err(unwritable)?;
+    remove_abandoned(into, wait).map_err(unwritable)?;
+    let unfinished = TempDir::with_prefix_in(UNFINISHED, into).map_err(unwritable)?;
     let progress = admin.progress();
     let mut answer = admin.download("download-backup", None, wait)?;
     let (backup, mut json) = await_backup(&mut answer, &progress)?;
@@ -59,6 +63,19 @@ pub(super) fn run(admin: &Admin, into: &Path, keep: Option<NonZeroUsize>, wait: 
     json["path"] = json!(path.0);
     admin.print(&json.to_string(), format!("{}\nIts copy is verified, and is in {path}.\n", backup.sentence()))?;
     Ok(Exit::Ok)
+}
+
+/// Removes the folders of commands that were killed. One that is younger than `wait` may belong to a command that runs.
+fn remove_abandoned(folder: &Path, wait: Duration) -> io::Result<()> {
+    for entry in fs::read_dir(folder)? {
+        let entry = entry?;
+        let is_old =
+            || entry.metadata().and_then(|it| it.modified()).is_ok_and(|at| at.elapsed().is_ok_and(|age| age > wait));
+        if entry.file_name().to_string_lossy().starts_with(UNFINISHED) && is_old() {
+            fs::remove_dir_all(entry.path())?;
+        }
+    }
+    Ok(())
 }
 
 fn cut_off(why: impl Display) -> Failure {

@@ -1,5 +1,6 @@
 //! `casty export` writes entities as JSON lines.
 
+use std::fs;
 use std::io::{self, BufRead, BufWriter, ErrorKind, IsTerminal, Read, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -28,7 +29,7 @@ pub(crate) struct Options {
     /// Read the backup with this name in `http.backup_dir` of the node, so that all entities are of one moment
     #[arg(long, value_name = "NAME")]
     backup: Option<String>,
-    /// Write to this file instead of stdout. It is created only if the export comes to its end
+    /// Write to this file instead of stdout. Until the export is complete, the lines are in FILE.incomplete
     #[arg(long, short, value_name = "FILE")]
     out: Option<PathBuf>,
     /// How long the export may take
@@ -74,7 +75,13 @@ pub(super) fn run(options: &Options) -> Result<Exit, Failure> {
     let text = format!("Exported {entities} and {} of maps.", count_of(summary.entries, "entry", "entries"));
     if let Some((file, path)) = file.zip(options.out.as_ref()) {
         file.as_file().sync_all().map_err(unwritable)?;
-        file.persist(path).map_err(|error| unwritable(error.error))?;
+        if summary.failed == 0 {
+            file.persist(path).map_err(|error| unwritable(error.error))?;
+        } else {
+            // The file may have an earlier export, which is better than this one.
+            let (_, kept) = file.keep().map_err(|error| unwritable(error.error))?;
+            note(format_args!("the lines are in `{}`", Text(kept.display().to_string())));
+        }
         admin.print(end.get(), text + "\n")?;
     } else {
         note(text);
@@ -91,7 +98,11 @@ fn create_beside(path: &Path) -> Result<NamedTempFile, Failure> {
         );
     }
     let folder = path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    NamedTempFile::with_prefix_in(".casty-export-", folder).map_err(unwritable)
+    let mut name = path.file_name().unwrap_or_default().to_owned();
+    name.push(".incomplete");
+    // An earlier export may have left it. If it cannot be removed, the next step says why.
+    drop(fs::remove_file(folder.join(&name)));
+    tempfile::Builder::new().prefix(&name).rand_bytes(0).tempfile_in(folder).map_err(unwritable)
 }
 
 fn unwritable(error: io::Error) -> Failure {
@@ -151,7 +162,7 @@ fn warn(Summary { failed, errors, changed, changed_entities, left_out, .. }: &Su
     let joined = |names: &[Text]| names.iter().map(Text::to_string).collect::<Vec<_>>().join(", ");
     if !left_out.is_empty() {
         note(format_args!(
-            "warning: the export lacks these types, whose values the program does not show: {}",
+            "warning: the export lacks these types, which are in a database or whose values the program does not show: {}",
             joined(left_out)
         ));
     }

@@ -1,5 +1,6 @@
 //! `casty import` sends the lines of a file to a node, in parts.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Seek};
 use std::path::PathBuf;
@@ -9,7 +10,7 @@ use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
 use super::admin::{Access, Admin};
-use crate::output::{Exit, Failure, count, count_of};
+use crate::output::{Exit, Failure, Text, confirm, count, count_of};
 
 /// The longest line of an export or an import, in bytes.
 pub(super) const TRANSFER_LINE_BYTES_MAX: usize = 24 << 20;
@@ -24,9 +25,12 @@ const LARGE_PART_BYTES: usize = 4 << 20;
 pub(crate) struct Options {
     /// A file with the lines of `casty export`, or `-` for stdin. All lines of a file are checked before the first is written
     file: PathBuf,
-    /// Only check the lines
+    /// Only check the lines, and say which stored data they would replace
     #[arg(long)]
     dry_run: bool,
+    /// Do not ask at a terminal before stored data is replaced
+    #[arg(long, short)]
+    yes: bool,
     #[command(flatten)]
     access: Access,
 }
@@ -36,6 +40,66 @@ struct Imported {
     entities: u64,
     entries: u64,
     changed: u64,
+    #[serde(default)]
+    fields: BTreeSet<String>,
+    /// Only a dry run has this.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    overwritten: Option<Overwritten>,
+}
+
+#[derive(Default, Deserialize, Serialize)]
+struct Overwritten {
+    entities: u64,
+    fields: BTreeSet<String>,
+    entries: u64,
+}
+
+impl Imported {
+    fn add(&mut self, part: Self) {
+        self.entities += part.entities;
+        self.entries += part.entries;
+        self.changed += part.changed;
+        self.fields.extend(part.fields);
+        if let Some(part) = part.overwritten {
+            let all = self.overwritten.get_or_insert_default();
+            all.entities += part.entities;
+            all.fields.extend(part.fields);
+            all.entries += part.entries;
+        }
+    }
+
+    fn lines(&self) -> String {
+        let entities = count_of(self.entities, "entity", "entities");
+        format!("{entities} and {} of maps", count_of(self.entries, "entry", "entries"))
+    }
+
+    /// Returns the lines that say which stored data the import replaces, if it does.
+    fn losses(&self) -> Option<String> {
+        let Overwritten { entities, fields, entries } = self.overwritten.as_ref().filter(|it| it.entities > 0)?;
+        let mut text = format!(
+            "The lines change {}.
+",
+            count_of(*entities, "stored entity", "stored entities")
+        );
+        text += &format!(
+            "Fields with other values: {}.
+",
+            names(fields)
+        );
+        if *entries > 0 {
+            text += &format!(
+                "The maps lose their {}, and get those of the lines.
+",
+                count_of(*entries, "entry", "entries")
+            );
+        }
+        Some(text)
+    }
+}
+
+fn names(fields: &BTreeSet<String>) -> String {
+    let names: Vec<_> = fields.iter().map(|name| Text(name.clone()).to_string()).collect();
+    if names.is_empty() { "none".to_owned() } else { names.join(", ") }
 }
 
 pub(super) fn run(options: &Options) -> Result<Exit, Failure> {
@@ -51,17 +115,21 @@ pub(super) fn run(options: &Options) -> Result<Exit, Failure> {
         if metadata.is_file() {
             pass.size = Some(metadata.len());
             if !options.dry_run {
-                Pass { is_dry: true, ..pass }.send(&mut file)?;
+                let checked = Pass { is_dry: true, ..pass }.send(&mut file)?;
+                if let (Some(losses), false) = (checked.losses(), options.yes) {
+                    confirm(format_args!("{losses}Import {}?", checked.lines()))?;
+                }
                 file.rewind().map_err(unreadable)?;
             }
         }
         pass.send(&mut file)?
     };
-    let entities = count_of(imported.entities, "entity", "entities");
-    let entries = count_of(imported.entries, "entry", "entries");
+    let lines = imported.lines();
     let text = match options.dry_run {
-        true => format!("The lines are valid: {entities} and {entries} of maps. Nothing was changed.\n"),
-        false => format!("Imported {entities} and {entries} of maps.\n"),
+        true => {
+            format!("The lines are valid: {lines}.\n{}Nothing was changed.\n", imported.losses().unwrap_or_default())
+        }
+        false => format!("Imported {lines}. Changed fields: {}.\n", names(&imported.fields)),
     };
     admin.print(&serde_json::to_string(&imported).unwrap_or_default(), text)?;
     Ok(Exit::Ok)
@@ -92,11 +160,7 @@ impl Pass<'_> {
             let number = first_line.to_string();
             let query = [("first_line", number.as_str()), ("dry_run", if self.is_dry { "true" } else { "false" })];
             let answer = self.admin.post_lines::<Imported>("import", &query, &part);
-            let Imported { entities, entries, changed } =
-                answer.map_err(|failure| self.explain(failure, first_line))?.value;
-            all.entities += entities;
-            all.entries += entries;
-            all.changed += changed;
+            all.add(answer.map_err(|failure| self.explain(failure, first_line))?.value);
             if part.is_empty() {
                 return Ok(all);
             }
@@ -119,7 +183,7 @@ impl Pass<'_> {
                 "the lines before {first_line} are imported, and some later ones may be; the import can be repeated"
             ),
         };
-        Failure { text: format!("{}\n{state}", failure.text), ..failure }
+        Failure { text: format!("{} ({state})", failure.text), ..failure }
     }
 }
 

@@ -67,7 +67,7 @@ pub(super) fn put_back(PutBack { target, backup, access }: &PutBack) -> Result<E
         true => format!("{entity} already has its value from the backup.\n"),
         false => format!("{entity} has its value from the backup. Replaced: {}.\n", fields.join(", ")),
     };
-    admin.print(&answer.json, text)?;
+    admin.print(&answer.json, text + "Its reminders, posts and flows were not put back.\n")?;
     Ok(Exit::Ok)
 }
 

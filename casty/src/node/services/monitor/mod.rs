@@ -12,6 +12,7 @@ mod findings;
 pub(crate) mod flows;
 mod health;
 mod history;
+mod meters;
 mod process;
 mod program;
 pub(crate) mod query;
@@ -127,6 +128,9 @@ pub enum MonitorError {
     /// A node or a group has not answered. A later attempt may succeed.
     #[error("{0}")]
     Unavailable(String),
+    /// A change was not answered, and may be applied or not.
+    #[error("{0}")]
+    Unknown(String),
 }
 
 impl From<ScanError> for MonitorError {

@@ -1,6 +1,5 @@
 //! The calls of the last minute on one node: how many have failed, how long they took, and which entities got them.
 
-use std::borrow::Cow;
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
@@ -8,12 +7,10 @@ use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::Monitoring;
-use crate::base::meters::{Counter, describe_counter};
+use super::meters::count_calls;
 use crate::base::{EntityId, label};
+use crate::entity::CallCount;
 use crate::entity::ranking::{Ranked, Ranking};
-use crate::entity::{CallCount, FailureKind};
-
-const CALLS: &str = "casty_calls_total";
 
 /// How often a node takes its counts.
 pub(super) const PERIOD: Duration = Duration::from_secs(5);
@@ -132,7 +129,7 @@ impl Monitoring {
         for ((entity_type, message), count) in taken.counts {
             sum.add(&count);
             if let Some(names) = self.names_of(entity_type, message) {
-                self.export_calls(&names, &count);
+                count_calls(self.core.system().name(), &names, &count);
                 calls.entry(names).or_default().add(&count);
             }
         }
@@ -157,21 +154,6 @@ impl Monitoring {
         let messages = self.entity_types.actor(&declaration.actor).map_or(&[][..], |actor| actor.messages);
         let message = messages.iter().find(|it| it.tag == message).map_or("a message", |it| it.name);
         Some((declaration.name, message))
-    }
-
-    fn export_calls(&self, (entity_type, message): &(String, &'static str), count: &CallCount) {
-        describe_counter(CALLS, "Calls of this node to entities, by the outcome that their callers have seen.");
-        let answered = ("answered", count.calls() - count.failed());
-        for (outcome, calls) in FailureKind::NAMES.into_iter().zip(count.failures).chain([answered]) {
-            let labels = [
-                ("system", Cow::from(self.core.system().name().to_owned())),
-                ("type", entity_type.clone().into()),
-                ("message", (*message).into()),
-                ("outcome", outcome.into()),
-            ];
-            // A series that begins at zero has a rate at its first failure.
-            Counter::new(CALLS, &labels).increment(calls);
-        }
     }
 
     fn log_overload(&self, entity_type: u32, id: &EntityId, calls: u64) {

@@ -15,9 +15,10 @@ use crate::actor::Env;
 use crate::base::{EntityId, label, line};
 use crate::codec::fields::version_of;
 use crate::codec::{stack, tag};
+use crate::entity::EntityTypes;
 use crate::node::offline::inspection::tables_of_backup;
 use crate::node::services::monitor::{Monitor, MonitorError};
-use crate::state::Restoring;
+use crate::state::{Restoring, narrow};
 
 /// The most entities that a summary names, of each kind.
 const NAMED_ENTITIES_MAX: usize = 10;
@@ -44,7 +45,7 @@ pub struct ExportSummary {
     pub failed: u64,
     /// The first ten of them, with the causes.
     pub errors: Vec<String>,
-    /// The number of entities whose large maps have changed while they were read. Their entries may be newer than their fields.
+    /// The number of entities whose maps have kept changing while they were read. Their entries may be newer than their fields.
     pub changed: u64,
     /// The first ten of them, each as `type/id`.
     pub changed_entities: Vec<String>,
@@ -82,6 +83,7 @@ impl Export {
         let failed = |why: &dyn std::fmt::Display| format!("cannot export `{name}`: {}", line(&why));
         let monitoring = self.monitor.admitted()?;
         let env = monitoring.core.env().clone();
+        let types = monitoring.entity_types.clone();
         let mut source: Box<dyn Source> = if let Some(folder) = &self.backup {
             let tables = tables_of_backup(folder, &self.lines.entity_type, self.lines.actor);
             let tables = tables.map_err(|error| MonitorError::Refused(failed(&error)))?;
@@ -92,12 +94,24 @@ impl Export {
         };
         // A long export must not keep its node alive.
         drop(monitoring);
-        let unavailable = |why: String| MonitorError::Unavailable(failed(&why));
+        stack::on_large(|| self.write_all(&mut *source, &env, &types, out, summary))
+    }
+
+    fn write_all(
+        &self,
+        source: &mut dyn Source,
+        env: &Arc<Env>,
+        types: &EntityTypes,
+        out: &mut dyn Write,
+        summary: &mut ExportSummary,
+    ) -> Result<(), MonitorError> {
+        let name = label(&self.lines.entity_type);
+        let unavailable = |why: String| MonitorError::Unavailable(format!("cannot export `{name}`: {}", line(&why)));
         let mut is_found = false;
         while let Some(stored) = source.next().map_err(unavailable)? {
             is_found = true;
             let entity = format!("{name}/{}", label(&stored.id));
-            match self.write_one(&env, &stored, out) {
+            match self.write_one(env, types, &stored, out) {
                 Ok(entries) => {
                     summary.entities += 1;
                     summary.entries += entries;
@@ -125,18 +139,28 @@ impl Export {
         }
     }
 
-    fn write_one(&self, env: &Arc<Env>, stored: &Stored, out: &mut dyn Write) -> Result<u64, Unwritten> {
-        let failed = |why: &str| Err(Unwritten::Entity(why.to_owned()));
-        let Some(state) = &stored.state else { return failed("its state and its events are too large") };
-        if version_of(&state.0) > Some(self.lines.layout.version) {
-            return failed("a newer program has stored it; ask one of its nodes");
+    fn write_one(
+        &self,
+        env: &Arc<Env>,
+        types: &EntityTypes,
+        stored: &Stored,
+        out: &mut dyn Write,
+    ) -> Result<u64, Unwritten> {
+        let failed = |why: &str| Unwritten::Entity(why.to_owned());
+        let JsonLines { entity_type, layout, write, .. } = &self.lines;
+        let (mut state, events) =
+            stored.state.clone().ok_or_else(|| failed("its state and its events are too large"))?;
+        if let Some(version) = version_of(&state).filter(|version| *version > layout.version) {
+            if !types.keeps(tag(entity_type), layout.version, version) {
+                return Err(failed("a newer program has stored it; ask one of its nodes"));
+            }
+            // After a rollback, the export has the fields that this program sees.
+            narrow(&mut state, layout).map_err(|_| failed("its stored state is damaged"))?;
         }
-        stack::on_large(|| {
-            let _inside = env.enter();
-            let _maps = Restoring::with(stored.entries.clone());
-            let written = catch_unwind(AssertUnwindSafe(|| (self.lines.write)(&self.lines, &stored.id, state, out)));
-            written.unwrap_or_else(|_| failed("the program has panicked, or its entries cannot be read; see the log"))
-        })
+        let _inside = env.enter();
+        let _maps = Restoring::with(stored.entries.clone());
+        let written = catch_unwind(AssertUnwindSafe(|| write(&self.lines, &stored.id, &(state, events), out)));
+        written.unwrap_or_else(|_| Err(failed("the program has panicked, or its entries cannot be read; see the log")))
     }
 }
 

@@ -3,9 +3,12 @@
 //! An entity has one line with its fields, and then one line for each entry of its maps. So no line grows with a map, and each can be
 //! applied by itself.
 
+mod check;
 mod export;
 mod import;
+mod plan;
 mod read;
+mod report;
 mod sources;
 mod values;
 mod write;
@@ -14,7 +17,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 pub use self::export::{Export, ExportSummary};
-pub use self::import::{ImportError, ImportReport, ImportedEntity};
+pub use self::report::{ImportError, ImportReport, ImportedEntity, Overwritten};
 use super::{MonitorError, Monitoring};
 use crate::actor::{FromId, Registered};
 use crate::base::{Level, label};
@@ -29,6 +32,8 @@ use crate::state::{Layout, Persistent, split_name};
 /// {"type":"account","id":"ann","map":"lines","key":0,"value":100}
 /// {"type":"account","id":"ann","map":"lines","key":1,"value":-30}
 /// ```
+///
+/// An import also takes `{"type":"account","id":"ann","version":1,"set":{"cents":75}}`, which changes only these fields.
 ///
 /// Values have the JSON of serde. One that this would not give back exactly, such as NaN, is written as `{"$bytes":"…"}`, with its stored
 /// bytes in hexadecimal. `hidden` has the fields that are hidden, or have [hidden](crate::state::hidden) parts. An import keeps their

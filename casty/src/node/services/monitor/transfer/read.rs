@@ -51,6 +51,10 @@ impl<'de> Deserialize<'de> for Object<'de> {
 }
 
 impl<'a> Object<'a> {
+    fn has(&self, name: &str) -> bool {
+        self.0.iter().any(|(member, _)| member == name)
+    }
+
     /// Takes the JSON of a member.
     pub(super) fn take(&mut self, name: &str) -> Result<Option<&'a str>, String> {
         let mut found = self.0.extract_if(.., |(member, _)| member == name);
@@ -85,7 +89,7 @@ impl<'a> Object<'a> {
 }
 
 pub(super) fn line<A: Persistent>(lines: &JsonLines, mut line: Object<'_>) -> Result<Read, String> {
-    if line.0.iter().any(|(name, _)| name == "map") {
+    if line.has("map") {
         let mut entry = Entry::of(line)?;
         A::__visit(&mut entry);
         return entry.finish();
@@ -98,6 +102,8 @@ pub(super) fn line<A: Persistent>(lines: &JsonLines, mut line: Object<'_>) -> Re
 /// The first line of an entity.
 struct Fields<'a> {
     fields: Object<'a>,
+    /// Whether `fields` are those of the member `set`, so that all others keep their values.
+    is_partial: bool,
     maps: Object<'a>,
     hidden: Object<'a>,
     read: Vec<(String, Bytes)>,
@@ -110,10 +116,12 @@ struct Fields<'a> {
 impl<'a> Fields<'a> {
     fn of(lines: &JsonLines, line: &mut Object<'a>) -> Result<Self, String> {
         let version = line.need::<u32>("version");
-        let fields = line.object("fields")?;
-        let maps = line.object("maps")?;
-        let hidden = line.object("hidden")?;
-        line.end("the line", "`type`, `id`, `version`, `fields`, `maps` and `hidden`")?;
+        let is_partial = line.has("set");
+        let (fields, maps, hidden) = match is_partial {
+            true => (line.object("set")?, Object::default(), Object::default()),
+            false => (line.object("fields")?, line.object("maps")?, line.object("hidden")?),
+        };
+        line.end("the line", "`type`, `id`, `version`, and either `set` or `fields`, `maps` and `hidden`")?;
         let version = version?;
         let own = lines.layout.version;
         if version != own {
@@ -121,7 +129,7 @@ impl<'a> Fields<'a> {
                 "it has version {version} of the state, and this program has {own}; export it again, or adapt its fields and its `version`"
             ));
         }
-        Ok(Self { fields, maps, hidden, read: Vec::new(), visited: 0, missing: None, error: None })
+        Ok(Self { fields, is_partial, maps, hidden, read: Vec::new(), visited: 0, missing: None, error: None })
     }
 
     /// Adds a field that `encode` makes from its JSON, unless the line keeps the stored value.
@@ -134,6 +142,7 @@ impl<'a> Fields<'a> {
             (Ok(Some(_)), Ok(Some(_))) => Err(format!("it has `{name}` in `{member}` and in `hidden`; remove one")),
             (Ok(Some(json)), Ok(None)) => encode(json).map_err(|why| format!("`{name}` is wrong: {why}")),
             (Ok(None), Ok(Some(_))) => return,
+            (Ok(None), Ok(None)) if self.is_partial => return,
             (Ok(None), Ok(None)) => {
                 self.missing.get_or_insert((name, member));
                 return;
@@ -153,7 +162,8 @@ impl<'a> Fields<'a> {
             return Err(error);
         }
         // A misspelt name is also a missing one, and this error says more.
-        for (member, object) in [("`fields`", &self.fields), ("`maps`", &self.maps), ("`hidden`", &self.hidden)] {
+        let fields = if self.is_partial { "`set`" } else { "`fields`" };
+        for (member, object) in [(fields, &self.fields), ("`maps`", &self.maps), ("`hidden`", &self.hidden)] {
             if !object.0.is_empty() {
                 object.end(member, list(names(lines.layout).map(|name| format!("`{name}`")), "and"))?;
             }
@@ -210,7 +220,7 @@ impl<'a> Entry<'a> {
         let map: String = line.need("map")?;
         if line.take("hidden")?.is_some() {
             return Err(format!(
-                "its entry has hidden parts; to keep the stored map, remove the lines of `{}`, and move it from `maps` to `hidden`",
+                "its entry has hidden parts; change single fields with `set`, or remove the lines of `{}` and move it from `maps` to `hidden`",
                 label(&map)
             ));
         }
