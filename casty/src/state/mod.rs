@@ -29,6 +29,7 @@ pub(crate) mod visit;
 use bytes::Bytes;
 
 pub use by_hand::State;
+pub(crate) use declared::split_name;
 pub(crate) use emitted::{Emitted, EmittedEvents};
 pub use error::StateError;
 pub use events::EventSourced;
@@ -43,17 +44,16 @@ pub(crate) use shape::{Reader, Schemas, Standing, StateSchema};
 pub use shown::{ShowFields, hidden};
 pub(crate) use shown::{masked, show};
 
-#[cfg(feature = "cluster")]
-pub(crate) use self::{
-    declared::split_name,
-    map::SHOWN_ENTRIES,
-    sort_key::{span_of, span_of_prefix},
-};
 pub(crate) use self::{
     declared::{Declared, MapOf},
     index::{INDEX_ENTRIES_MAX, IndexOf, IndexValues},
     map::{Changes, MAP_PAGE_BYTES_MAX, RawMap, Restoring, StoredEntries, headers_in, maps_in, value_bytes},
     sort_key::{AsKey, Prefixed, SortKey, bytes_of, key_of},
+};
+#[cfg(feature = "cluster")]
+pub(crate) use self::{
+    map::SHOWN_ENTRIES,
+    sort_key::{span_of, span_of_prefix},
 };
 
 // Generated code and the modules above use these.

@@ -270,7 +270,11 @@ mod tests {
         for sent_to in [Some(first), Some(second), None] {
             session.push(Pending { sent_to, ..request() });
         }
-        assert_eq!([session.leader_lost(first), session.leader_lost(first)], [[]; 2], "the same leader counts once");
+        assert_eq!(
+            [session.leader_lost(first), session.leader_lost(first)],
+            [[0_u64; 0]; 2],
+            "the same leader counts once"
+        );
         for (_, slot) in session.slots().take(2) {
             slot.unwrap().sent_to = Some(second);
         }

@@ -282,10 +282,10 @@ mod tests {
     #[test]
     fn each_record_must_have_the_next_version() {
         let mut state = state();
-        assert_eq!(apply(&mut state, &[write(1, 0, b"x"), write(2, 1, b"y")]), []);
+        assert_eq!(apply(&mut state, &[write(1, 0, b"x"), write(2, 1, b"y")]), [0_u32; 0]);
         assert_eq!(apply(&mut state, &[write(1, 2, b"z"), write(4, 3, b"z")]), [0, 1]);
         assert_eq!(state.row(7, "a").unwrap(), Some(Row { version: 2, state: stored(b"y"), events: Vec::new() }));
-        assert_eq!(apply(&mut state, &[write(3, 4, b"w")]), []);
+        assert_eq!(apply(&mut state, &[write(3, 4, b"w")]), [0_u32; 0]);
     }
 
     #[test]
@@ -359,7 +359,7 @@ mod tests {
     #[test]
     fn a_request_is_applied_only_once() {
         let mut state = state();
-        assert_eq!(apply(&mut state, &[write(1, 0, b"x")]), []);
+        assert_eq!(apply(&mut state, &[write(1, 0, b"x")]), [0_u32; 0]);
         assert_eq!(apply(&mut state, &[write(2, 0, b"again")]), [0]);
         assert_eq!(state.row(7, "a").unwrap().unwrap().version, 1);
     }
@@ -371,7 +371,7 @@ mod tests {
         assert_eq!(apply(&mut state, &[rubbish, write(1, 1, b"x")]), [0]);
         assert_eq!(state.sessions().recorded(rubbish.request.unwrap()), None);
         let some = whole_values(&Fields::from([("other", &b"y"[..])]));
-        assert_eq!(apply(&mut state, &[Record { change: Some(&some), ..write(2, 2, b"") }]), []);
+        assert_eq!(apply(&mut state, &[Record { change: Some(&some), ..write(2, 2, b"") }]), [0_u32; 0]);
         let fields = Fields::from([("field", &b"x"[..]), ("other", &b"y"[..])]);
         let both = StateBytes { version: 1, fields }.encode().unwrap();
         assert_eq!(state.row(7, "a").unwrap(), Some(Row { version: 2, state: Some(both.into()), events: Vec::new() }));

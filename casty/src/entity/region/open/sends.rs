@@ -82,7 +82,7 @@ mod tests {
     fn sends_leave_in_the_order_of_their_handlers() {
         let mut sends = Sends::of(1, &"entity".into());
         let [first, second, third] = std::array::from_fn(|_| held_sends(&mut sends));
-        assert_eq!(numbers(sends.release(second)), []);
+        assert_eq!(numbers(sends.release(second)), [0_u64; 0]);
         assert_eq!(numbers(sends.release(first)), [1, 2]);
         assert_eq!(numbers(sends.release(third)), [3]);
     }

@@ -169,7 +169,7 @@ fn a_write_is_answered_and_sends_after_its_commit_and_later_ones_share_the_next_
     let mut test = Test::running(Kind::Plain);
     (0..2).for_each(|_| drop(test.request()));
     assert_eq!([0, 1, 2].map(|it| test.handled(it, Some(it + 1))).concat(), NOTHING);
-    assert_eq!(test.sent(), []);
+    assert_eq!(test.sent(), [0_u64; 0]);
     assert_eq!((test.commit(), test.sent()), (vec!["0".to_owned()], vec![1]));
     assert_eq!(test.commit(), ["1", "2"]);
     assert_eq!((test.sent(), test.open_requests()), (vec![2, 3], 0));

@@ -286,6 +286,6 @@ mod tests {
         for node in 0..2 * CHARTED_NODES_MAX {
             charts.add(node.to_string().into(), sample(end - PERIOD_MS), end);
         }
-        assert!(charts.nodes.len() == CHARTED_NODES_MAX && charts.nodes.contains_key(&"right".into()));
+        assert!(charts.nodes.len() == CHARTED_NODES_MAX && charts.nodes.contains_key(&NodeId::from("right")));
     }
 }
