@@ -121,7 +121,7 @@ pub(crate) fn count_of(number: u64, one: &str, many: &str) -> String {
 pub(crate) fn latency(microseconds: u64) -> String {
     match microseconds {
         ..1_000 => format!("{microseconds} µs"),
-        ..1_000_000 => format!("{:.1} ms", microseconds as f64 / 1e3),
+        1_000..1_000_000 => format!("{:.1} ms", microseconds as f64 / 1e3),
         _ => format!("{:.1} s", microseconds as f64 / 1e6),
     }
 }

@@ -13,6 +13,8 @@ use parking_lot::Mutex;
 use tokio::task::JoinSet;
 use tokio::time::{interval, sleep};
 
+type Results = Arc<Mutex<Vec<Result<u64, AskError>>>>;
+
 #[persistent(maps(photos))]
 #[derive(Default)]
 pub(super) struct Page {
@@ -66,7 +68,7 @@ async fn start(settings: impl Fn(NodeConfig) -> NodeConfig) -> (Cluster, Vec<Ent
 }
 
 /// Sends an entity twice the calls that it can handle. Returns their results so far.
-fn overload(page: EntityRef<Page>) -> (JoinSet<()>, Arc<Mutex<Vec<Result<u64, AskError>>>>) {
+fn overload(page: EntityRef<Page>) -> (JoinSet<()>, Results) {
     let results = Arc::<Mutex<Vec<_>>>::default();
     let kept = results.clone();
     let callers = every(100, move || {
