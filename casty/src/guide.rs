@@ -1,4 +1,7 @@
 //! The guide: one page for each topic.
+//!
+//! Read the pages in this order: [`actors`], [`entities`], [`durable`], [`data`], [`flows`], [`testing`], [`state`], [`deploys`] and
+//! [`cluster`].
 
 #[doc = include_str!("docs/actors.md")]
 pub mod actors {}
@@ -19,6 +22,9 @@ pub mod data {}
 #[doc = include_str!("docs/flows.md")]
 pub mod flows {}
 
+#[doc = include_str!("docs/testing.md")]
+pub mod testing {}
+
 #[doc = include_str!("docs/state.md")]
 pub mod state {}
 
@@ -29,6 +35,3 @@ pub mod deploys {}
 #[cfg(feature = "cluster")]
 #[doc = include_str!("docs/cluster.md")]
 pub mod cluster {}
-
-#[doc = include_str!("docs/testing.md")]
-pub mod testing {}
