@@ -1,0 +1,267 @@
+"""Causes the incident of each runbook, follows the page, and checks that the data has survived."""
+
+import contextlib
+import os
+import re
+import shutil
+import subprocess
+import threading
+import urllib.error
+from collections.abc import Callable, Iterator
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from pages import CheckError
+from stage import FOUNDERS, Stage, wait_until
+
+
+class NotStagedError(Exception):
+    """This machine cannot cause the incident."""
+
+
+def found(stage: Stage) -> None:
+    """Starts three nodes, in which Ann has 100 cents and Bob has 50."""
+    stage.start(*FOUNDERS)
+    stage.call("ann/deposit", {"cents": 100})
+    stage.call("bob/deposit", {"cents": 50})
+
+
+def restart_all(stage: Stage) -> None:
+    stage.follow("Restart all nodes", page="deploy-and-roll-back")
+
+
+def deploy_and_roll_back(stage: Stage) -> None:
+    found(stage)
+    stage.run("../node-1/opt/shop/v1/shop contract old.contract")
+    stage.run("../node-1/opt/shop/v2/shop contract new.contract")
+    stage.follow("Deploy", 1, 2, 3)
+    stage.call("bob/deposit", {"cents": 1})
+    stage.follow("Deploy", 4, 5)
+    stage.follow("Restart all nodes")
+    stage.follow("Deploy", 7)
+    stage.run("""echo '{"type":"account","id":"ann","version":2,"set":{"note":"vip"}}' | casty import -""")
+    stage.call("ann/deposit", {"cents": 1})
+    stage.follow("Roll back", 1)
+    stage.follow("Restart all nodes")
+    stage.follow("Roll back", 3)
+    stage.call("ann/deposit", {"cents": 1})
+    stage.expect_balance("ann", 102)
+
+    # The rollback has kept the field that only version 2 knows.
+    stage.run("ssh node-1 ln -sf /opt/shop/v2/shop /usr/local/bin/shop && ssh node-1 systemctl restart shop")
+    if '"note":"vip"' not in stage.run("casty export account ann"):
+        raise CheckError("the rollback has lost the new field")
+
+
+def retire_a_state_machine(stage: Stage) -> None:
+    for machine in FOUNDERS:
+        stage.run(f"ssh {machine} touch with-rates")
+    found(stage)
+    for machine in FOUNDERS:
+        stage.run(f"ssh {machine} rm with-rates")
+    stage.follow("Retire a state machine", 1, 2, 3)
+    stage.run("ssh node-3 systemctl restart shop")
+    stage.follow("Retire a state machine", 4)
+    stage.expect_balance("ann", 100)
+
+
+def change_nodes(stage: Stage) -> None:
+    found(stage)
+    stage.kill("node-3")
+    stage.follow("Start a node that has stopped")
+    stage.kill("node-2")
+    stage.follow("Replace a node")
+    stage.expect_balance("ann", 100, "node-2")
+    stage.follow("Add a node")
+    stage.expect_balance("ann", 100, "node-4")
+    stage.follow("Remove a running node")
+    stage.follow("Add a node", 2, 3)
+    stage.lose("node-4")
+    stage.follow("Remove a node that is gone")
+    stage.expect_balance("ann", 100)
+
+
+def back_up_and_restore(stage: Stage) -> None:
+    found(stage)
+    stage.follow("Back up")
+    stage.call("ann/deposit", {"cents": 1})
+    stage.follow("Restore")
+    stage.expect_balance("ann", 100, "node-3")
+
+
+def lose_a_majority(stage: Stage) -> None:
+    found(stage)
+    stage.kill("node-2", "node-3")
+    stage.follow("Choose a procedure")
+    stage.follow("A: Start the nodes again")
+    stage.call("ann/deposit", {"cents": 1})
+    stage.run("casty status --wait 2m")
+    log = stage.folder / "node-1/log"
+    downs = log.read_text().count("a node is down")
+    stage.lose("node-2", "node-3")
+    # With the long `link_timeout` of this check, that takes longer than `casty recover` waits for it.
+    wait_until("node-1 knows that both are down", lambda: log.read_text().count("a node is down") >= downs + 2)
+    stage.follow("B: Continue on the running nodes")
+    stage.expect_balance("ann", 101, "node-3")
+
+
+def lose_all_nodes_but_a_folder(stage: Stage) -> None:
+    found(stage)
+    stage.expect_balance("bob", 50)
+    stage.lose("node-2", "node-3")
+    stage.kill("node-1")
+    stage.follow("C: Build a new cluster from the remaining folders")
+    stage.follow("Restore", 4, 5, 6, page="back-up-and-restore")
+    stage.expect_balance("ann", 100, "node-3")
+
+
+@contextlib.contextmanager
+def small_disk(folder: Path) -> Iterator[None]:
+    mounted = subprocess.run(
+        ["mount", "-t", "tmpfs", "-o", "size=128m", "tmpfs", folder], capture_output=True, text=True, check=False
+    )
+    if mounted.returncode != 0:
+        raise NotStagedError(f"a small disk needs root or user namespaces: {mounted.stderr.strip()}")
+    try:
+        yield
+    finally:
+        subprocess.run(["umount", "--lazy", folder], check=True)
+
+
+def fill_a_disk(stage: Stage) -> None:
+    data = stage.folder / "node-2/var/lib/shop"
+    with small_disk(data):
+        found(stage)
+        with (data / "casty.redb.given-up-1").open("wb") as ballast:
+            os.posix_fallocate(ballast.fileno(), 0, shutil.disk_usage(data).free - 4 * 1024 * 1024)
+        stage.call("ann/deposit", {"cents": 1})
+        stage.follow("Steps")
+        stage.call("ann/deposit", {"cents": 1}, "node-2")
+        stage.expect_balance("ann", 102)
+
+
+def rotate_the_secret(stage: Stage) -> None:
+    found(stage)
+    old_secret = (stage.folder / "node-1/etc/shop/secret").read_text()
+    for steps in [(1, 2), (3, 4), (5,)]:
+        stage.follow("Change the secret of the nodes", *steps)
+        restart_all(stage)
+    stage.follow("Change the secret of the nodes", 6)
+    stage.expect_balance("ann", 100)
+    for machine in FOUNDERS:
+        if (stage.folder / machine / "etc/shop/secret").read_text() == old_secret:
+            raise CheckError(f"{machine} still has the old secret")
+    stage.run("cp page.token old.token")
+    stage.follow("Change a token")
+
+
+def issue(stage: Stage, folder: str, days: int) -> None:
+    """Creates a certificate for each founder. The CA is the one in the folder, or a new one."""
+    hosts = " ".join(f"--host {machine},127.0.0.1" for machine in FOUNDERS)
+    stage.run(f"casty certs --out {folder} --days {days} {hosts}")
+
+
+def expiry(stage: Stage, machine: str) -> float:
+    """Returns when the certificate expires that a node uses."""
+    metrics = stage.run(f"curl --silent --noproxy '*' http://{machine}.example.org:9001/metrics")
+    return float(re.findall(r"^casty_certificate_expiry_timestamp_seconds\S* (\S+)", metrics, re.MULTILINE)[0])
+
+
+def rotate_certificates(stage: Stage) -> None:
+    issue(stage, "first", 365)
+    for machine in FOUNDERS:
+        stage.run(f"ssh {machine} tee /etc/shop/ca.pem <first/ca.pem")
+        stage.run(f"ssh {machine} tee /etc/shop/node.pem <first/{machine}.pem")
+        stage.run(f"ssh {machine} tee /etc/shop/node.key <first/{machine}.key")
+    stage.edit(
+        "# /etc/shop/shop.toml on node-1, node-2 and node-3\n"
+        '+tls.ca_file = "/etc/shop/ca.pem"\n'
+        '+tls.cert_file = "/etc/shop/node.pem"\n'
+        '+tls.key_file = "/etc/shop/node.key"'
+    )
+    found(stage)
+    stage.run("mkdir renewed && cp first/ca.* renewed")
+    issue(stage, "renewed", 730)
+    expiries = [expiry(stage, machine) for machine in FOUNDERS]
+    stage.follow("Renew the certificates of the nodes")
+    wait_until("the nodes use the new files", lambda: all(expiry(stage, it) > max(expiries) for it in FOUNDERS))
+    issue(stage, "new-ca", 365)
+    stage.follow("Change the CA")
+    restart_all(stage)
+    stage.expect_balance("ann", 100)
+
+
+@contextlib.contextmanager
+def callers(stage: Stage, path: str, count: int) -> Iterator[None]:
+    """Repeats a call in several threads, whatever the answers are."""
+    is_over = threading.Event()
+
+    def repeat() -> None:
+        while not is_over.wait(0.2):
+            with contextlib.suppress(urllib.error.HTTPError):
+                stage.call(path, {})
+
+    with ThreadPoolExecutor(count) as threads:
+        running = [threads.submit(repeat) for _ in range(count)]
+        try:
+            yield
+        finally:
+            is_over.set()
+    for caller in running:
+        caller.result()
+
+
+def overload_an_entity(stage: Stage) -> None:
+    found(stage)
+    with callers(stage, "ann/print-statement", 40):
+        stage.follow("Find the entity")
+    stage.follow("Check")
+
+
+def get_work_stuck(stage: Stage) -> None:
+    found(stage)
+    for machine in FOUNDERS:
+        stage.run(f"ssh {machine} touch mail-is-down")
+    stage.call("ann/order-receipt", {})
+    stage.call("bob/order-receipt", {})
+    stage.follow("Find the cause")
+    # casty tries again by itself, each time later. The page must come before the next attempt, to find something to retry.
+    wait_until("the attempts are rare", lambda: len(re.findall(r" [5-9] failures", stage.run("casty stuck"))) == 2)
+    for machine in FOUNDERS:
+        stage.run(f"ssh {machine} rm mail-is-down")
+    stage.follow("Retry")
+    stage.call("bob/close", {})
+    stage.call("ann/pay", {"to": "bob", "cents": 30})
+    stage.follow("Discard")
+    stage.expect_balance("bob", 50)
+
+
+def repair_an_entity(stage: Stage) -> None:
+    found(stage)
+    stage.run("casty backup")
+    stage.call("ann/deposit", {"cents": 900})
+    stage.follow("Save the entity first")
+    stage.follow("Change one field")
+    stage.expect_balance("ann", 75)
+    stage.follow("Replace the whole state")
+    stage.expect_balance("ann", 1000)
+    stage.follow("Put back the state of a backup")
+    stage.expect_balance("ann", 100)
+    stage.follow("Delete the entity")
+    stage.expect_balance("ann", 0)
+    stage.expect_balance("bob", 50)
+    stage.follow("See who has changed an entity")
+
+
+# Each incident has its own cluster. The slowest pages are first, because several run at a time.
+INCIDENTS: dict[str, list[Callable[[Stage], None]]] = {
+    "hot-entity": [overload_an_entity],
+    "nodes": [change_nodes],
+    "lost-majority": [lose_a_majority, lose_all_nodes_but_a_folder],
+    "secrets-and-certificates": [rotate_the_secret, rotate_certificates],
+    "deploy-and-roll-back": [deploy_and_roll_back, retire_a_state_machine],
+    "stuck-work": [get_work_stuck],
+    "back-up-and-restore": [back_up_and_restore],
+    "full-disk": [fill_a_disk],
+    "repair-one-entity": [repair_an_entity],
+}
