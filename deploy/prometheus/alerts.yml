@@ -9,6 +9,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} does not answer."
           action: Start the node again. After `remove_after`, the cluster removes it.
+          runbook: docs/runbooks/nodes.md
 
       # In a job that other programs share, only the metrics of the nodes show that they answer.
       - alert: CastyClusterDown
@@ -18,6 +19,7 @@ groups:
         annotations:
           summary: No node answers.
           action: Start the nodes again with their folders, or check the targets of Prometheus.
+          runbook: docs/runbooks/lost-majority.md
 
       - alert: CastyNodeUnreachable
         expr: max by (job) (casty_nodes{state="unreachable"}) > 0
@@ -26,6 +28,7 @@ groups:
         annotations:
           summary: Some nodes cannot reach each other.
           action: "`casty status` names them. If they run, check the network."
+          runbook: docs/runbooks/nodes.md
 
       - alert: CastyTooFewNodes
         expr: max by (job, system) (sum without (state) (casty_nodes)) < max by (job, system) (casty_nodes_expected)
@@ -34,6 +37,7 @@ groups:
         annotations:
           summary: The cluster has fewer nodes than its `expected_size`.
           action: Start another node with an empty folder, or lower `expected_size` on all nodes.
+          runbook: docs/runbooks/nodes.md
 
       - alert: CastyOtherCluster
         expr: max by (job, system) (casty_other_cluster_met) > 0
@@ -42,6 +46,7 @@ groups:
         annotations:
           summary: Two clusters have the same name, so callers may write to either of them.
           action: "`casty status` has the address of the other one. Stop the cluster that does not have your data."
+          runbook: docs/troubleshooting.md
 
       - alert: CastyCertificateNeedsRenewal
         expr: max by (job, instance) (casty_certificate_needs_renewal) > 0
@@ -50,6 +55,7 @@ groups:
         annotations:
           summary: "The certificate of {{ $labels.instance }} expires soon, or its files are not valid."
           action: Replace the files. Do not restart the node before that.
+          runbook: docs/runbooks/secrets-and-certificates.md
 
       # Remove this alert for a copy that holds its reminders on purpose.
       - alert: CastyRemindersHeld
@@ -59,6 +65,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} fires no reminders."
           action: Remove `hold_reminders`, and restart the node.
+          runbook: docs/runbooks/deploy-and-roll-back.md
 
       - alert: CastyMachineNotStarted
         expr: min by (job, system) (casty_machines_not_started) > 0
@@ -67,6 +74,7 @@ groups:
         annotations:
           summary: No program starts all state machines of the cluster, so backups may lack one.
           action: "`casty status` names it. Start it again, or run `casty remove-machine`."
+          runbook: docs/runbooks/deploy-and-roll-back.md
 
       # A cluster of one or two nodes never tolerates a loss. Remove this alert for such a cluster.
       - alert: CastyNoLossTolerated
@@ -76,6 +84,7 @@ groups:
         annotations:
           summary: The loss of one more node would stop a group.
           action: Stop no node. `casty status` says which one to start.
+          runbook: docs/runbooks/nodes.md
 
       - alert: CastyGroupWithoutLeader
         expr: max by (job, instance) (casty_groups_without_leader) > 0
@@ -84,6 +93,7 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} knows no leader of some groups, so its calls to their entities fail."
           action: "`casty status` says which nodes to start."
+          runbook: docs/runbooks/lost-majority.md
 
       - alert: CastySlowSync
         expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(casty_log_sync_seconds_bucket[5m]))) > 0.1
@@ -92,6 +102,7 @@ groups:
         annotations:
           summary: "More than 1% of the syncs of {{ $labels.instance }} take over 100 ms."
           action: Writes and elections wait for the disk. Use a faster one.
+          runbook: docs/troubleshooting.md
 
       - alert: CastyDiskFillsUp
         expr: min by (job, instance) (predict_linear(casty_disk_free_bytes[6h], 24 * 3600)) < 0
@@ -100,6 +111,7 @@ groups:
         annotations:
           summary: "At this rate, the disk of {{ $labels.instance }} is full within a day."
           action: Enlarge the disk.
+          runbook: docs/runbooks/full-disk.md
 
       - alert: CastyDiskAlmostFull
         expr: min by (job, instance) (casty_disk_free_bytes) < 1024 * 1024 * 1024
@@ -108,6 +120,7 @@ groups:
         annotations:
           summary: "The disk of {{ $labels.instance }} has less than 1 GiB of free space."
           action: Free some space. Below 16 MiB, the node refuses writes.
+          runbook: docs/runbooks/full-disk.md
 
       - alert: CastyUnknownOutcomes
         expr: sum by (job, type) (increase(casty_requests_unknown_total[5m])) > 0
@@ -116,6 +129,7 @@ groups:
         annotations:
           summary: "Calls to entities of the type {{ $labels.type }} keep ending without an answer."
           action: Look for slow handlers or overload in the console. These calls may have been applied.
+          runbook: docs/runbooks/hot-entity.md
 
       - alert: CastyCallsFail
         expr: >-
@@ -126,6 +140,7 @@ groups:
         annotations:
           summary: "Over 5 % of the calls of {{ $labels.message }} to {{ $labels.type }} fail."
           action: "`casty calls` shows the causes, and `casty top` the overloaded entities."
+          runbook: docs/runbooks/hot-entity.md
 
       # The leader of the meta group counts. The range bridges a change of that leader.
       - alert: CastyStuckMessages
@@ -135,6 +150,7 @@ groups:
         annotations:
           summary: "Stuck reminders and queues of posts: {{ $value }}."
           action: "`casty stuck` shows the reason."
+          runbook: docs/runbooks/stuck-work.md
 
       # The range remembers the last backup while the node that has it is down.
       - alert: CastyBackupTooOld
@@ -144,6 +160,7 @@ groups:
         annotations:
           summary: The cluster has no backup of the last 26 hours.
           action: Run `casty backup`, which shows the error. Check the timer or the CronJob.
+          runbook: docs/runbooks/back-up-and-restore.md
 
       - alert: CastyBackupNotConfigured
         expr: max by (job) (casty_ready) unless on (job) max_over_time(casty_backup_last_success_timestamp_seconds[26h])
@@ -152,3 +169,4 @@ groups:
         annotations:
           summary: No node can take a backup.
           action: Set `http.backup_dir` on a node.
+          runbook: docs/runbooks/back-up-and-restore.md

@@ -78,6 +78,15 @@ def check_dockerfile() -> None:
     assert f"FROM rust:{channel}-" in (DEPLOY / "docker/Dockerfile").read_text()
 
 
+def check_runbooks() -> None:
+    """Each alert names a page that exists, and the index of the runbooks names each alert."""
+    index = (DEPLOY.parent / "docs/runbooks/README.md").read_text()
+    for group in yaml.safe_load((DEPLOY / "prometheus/alerts.yml").read_text())["groups"]:
+        for rule in group["rules"]:
+            assert (DEPLOY.parent / rule["annotations"]["runbook"]).is_file(), rule
+            assert f"`{rule['alert']}`" in index, rule
+
+
 def free_addresses(count: int) -> list[str]:
     with ExitStack() as stack:
         sockets = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(count)]
@@ -203,6 +212,7 @@ def main() -> None:
         check_settings(work)
         check_units(work)
         check_dockerfile()
+        check_runbooks()
         with cluster(work) as (admin, api):
             token = work / "secrets/admin.token"
             print(run(PROGRAMS / "casty", "status", "--wait", "60s", "--url", admin, "--token-file", token))
