@@ -14,7 +14,7 @@ pub(in crate::actor) struct Existence {
 }
 
 impl<A: Actor> Ctx<A> {
-    /// Deletes the entity when the current handler has ended. After the reply, it is like an entity that was never called.
+    /// Deletes the entity when the current handler has ended. After the reply, it has no state. The keys of its requests stay until they expire.
     ///
     /// The reply and the sends of the handler leave as usual. Its reminders, timers, futures and subscriptions to topics end, and `on_stop` does not run.
     /// The next message meets an actor from `new`, and `on_start` runs before it. [The guide](crate::guide::entities#deleting-and-listing)
