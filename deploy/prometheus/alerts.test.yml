@@ -162,6 +162,6 @@ tests:
       - { series: 'casty_calls_total{job="casty-b", type="page", message="Like", outcome="answered"}', values: "0+99x20" }
       - { series: 'casty_calls_total{job="casty-b", type="page", message="Like", outcome="timeout"}', values: "0+1x20" }
     promql_expr_test:
-      - expr: *firing
+      - expr: count by (alertname, job, type, message) (ALERTS{alertstate="firing"})
         eval_time: 20m
         exp_samples: [{ labels: '{alertname="CastyCallsFail", job="casty-a", type="page", message="Like"}', value: 1 }]
