@@ -2,6 +2,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU16, Ordering};
 use std::time::Duration;
 
 use futures_util::FutureExt;
@@ -41,6 +42,8 @@ pub(crate) struct Core {
     agreed: Arc<Agreed>,
     /// The last announcement of this node's leadership of the meta group.
     meta_leading: Mutex<Option<Leading>>,
+    /// The highest level for which a leader has asked this process to prepare.
+    expected_level: AtomicU16,
 }
 
 impl Core {
@@ -67,6 +70,7 @@ impl Core {
             readiness: Readiness::default(),
             agreed: Arc::default(),
             meta_leading: Mutex::default(),
+            expected_level: AtomicU16::default(),
         })
     }
 
@@ -148,6 +152,16 @@ impl Core {
     /// Returns the level of the cluster, as far as this node knows.
     pub(super) fn level(&self) -> u16 {
         self.topology().map_or(0, |topology| topology.level().number)
+    }
+
+    /// Notes that the cluster is about to rise to this level.
+    pub(super) fn expect_level(&self, level: u16) {
+        self.expected_level.fetch_max(level, Ordering::Relaxed);
+    }
+
+    /// Returns whether other nodes may already be at a level that this node has not applied.
+    pub(super) fn awaits_rise(&self) -> bool {
+        self.expected_level.load(Ordering::Relaxed) > self.level()
     }
 
     /// Returns the name of a node of the cluster.

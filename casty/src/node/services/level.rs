@@ -68,6 +68,7 @@ impl Upgrades {
         {
             return;
         }
+        self.core.expect_level(level.number);
         let upgrades = self.clone();
         self.core.tasks().spawn(async move {
             let Level { number, release } = &level;

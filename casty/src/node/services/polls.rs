@@ -27,7 +27,7 @@ const PERIOD: Duration = Duration::from_millis(5);
 /// A question whose answer is a number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Poll {
-    /// 1 if the node knows the entity type with this tag.
+    /// 1 if the node knows the entity type with this tag, and does not wait for the rise of the level.
     KnowsType(u32),
     /// The highest term that the node has seen in the announcement of a leader, or in the number of a handled post.
     HighestTerm,
@@ -52,7 +52,8 @@ impl Polls {
     /// Returns this node's answer to a poll.
     pub(crate) fn answer(&self, poll: Poll) -> u64 {
         match poll {
-            Poll::KnowsType(tag) => self.entity_types.shards(tag).is_some().into(),
+            // A node that lags behind the rise would fail the first posts from the nodes that have seen it.
+            Poll::KnowsType(tag) => (self.entity_types.shards(tag).is_some() && !self.core.awaits_rise()).into(),
             Poll::HighestTerm => {
                 let tables = self.replicas.tables();
                 let handled = tables.iter().map(|table| table.lock().highest_handled_term());
@@ -122,5 +123,33 @@ impl Polls {
             return None;
         }
         self.core.calls().ask(node, deadline, |id| links.control(node, &ControlMessage::Poll { id, poll })).await.ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::entity::Declaration;
+    use crate::node::rig::Rig;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_node_that_awaits_a_rise_holds_up_the_start_of_a_type() {
+        let rig = Rig::new(&["a", "b"]).await;
+        let polls = Polls::new(rig.core.clone(), rig.entity_types.clone(), rig.replicas.clone());
+        let declaration = Declaration {
+            name: "account".to_owned(),
+            actor: "bank.Account".to_owned(),
+            shards: 1,
+            single: false,
+            store: None,
+            state: Vec::new(),
+            schemas: Default::default(),
+        };
+        let poll = Poll::KnowsType(declaration.tag());
+        rig.entity_types.learn([declaration]);
+        rig.core.expect_level(rig.core.level());
+        assert_eq!(polls.answer(poll), 1);
+        rig.core.expect_level(rig.core.level() + 1);
+        assert_eq!(polls.answer(poll), 0);
     }
 }
