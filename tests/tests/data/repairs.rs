@@ -99,6 +99,7 @@ async fn after_restore_sees_the_imported_entries() {
     );
     assert_eq!(ann.book(1, 0).await.unwrap().2, 71);
     assert_eq!(import(&cluster, &lines, &[entry("ann", 1, -40), entry("ann", 7, 5)].concat()).await.error, None);
+    assert_eq!(check(&cluster, &lines, ANN, 1).await.overwritten.entries, 4, "a replaced entry counts once");
     assert_eq!(ann.book(0, 0).await.unwrap().2, 66);
     cluster.restart().await;
     assert_eq!(ann.book(0, 0).await.unwrap().2, 66);
