@@ -5,7 +5,7 @@ use std::time::Duration;
 use casty::cluster::{Client, ClientConfig, GroupId};
 use casty::monitor::{Health, Status};
 use casty::prelude::*;
-use casty_tests::cluster::{Cluster, Folders, insecure, node, ready};
+use casty_tests::cluster::{Cluster, DEADLINE, Folders, eventually, insecure, node, ready};
 use casty_tests::fault::PORT;
 use casty_tests::health::{all_is_well, finding, health_with};
 
@@ -84,7 +84,9 @@ async fn a_node_with_a_wrong_secret_does_not_recover_beside_the_nodes_that_refus
     all_is_well(cluster.node(0)).await;
     cluster.crash(2);
     cluster.begin_restart_with(&folders, [2], |config| patient(config).secret(NEW)).await;
-    let is_refused = |health: &Health| health.findings.iter().any(|it| it.text.contains("secret"));
+    eventually(DEADLINE, "the node has opened its data", || cluster.statuses().contains_key(&(2, GroupId::META))).await;
+    let has = |health: &Health, text| health.findings.iter().any(|finding| finding.text.contains(text));
+    let is_refused = |health: &Health| has(health, "secret") && has(health, "unreachable");
     let health = health_with(cluster.node(2), is_refused).await;
     assert!(health.findings.iter().all(|finding| !finding.remedy.contains("casty recover")), "{health}");
     let error = cluster.node(2).recover_group(GroupId::META).await.unwrap_err().to_string();
