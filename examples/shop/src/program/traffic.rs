@@ -34,7 +34,7 @@ const ORDERS: u32 = 100;
 /// A request belongs to a failover if it began no later than this after the end of the node.
 const FAILOVER_WINDOW: Duration = Duration::from_secs(2);
 
-/// What the visitors have experienced.
+/// The results of the visitors' requests.
 #[derive(Default)]
 pub(super) struct Traffic {
     /// The orders that visitors have seen paid.

@@ -70,7 +70,7 @@ impl GroupQueue {
                 let end = sent_for.map_or_else(|| self.never_sent(), |after| AskFailure::Timeout { after });
                 self.end(id, sequence, Err(end), now, finished);
                 // The request may still wait in the region, and does not have to run any more. A message without a reply does.
-                if let Some(leader) = self.leader.filter(|_| awaits_reply) {
+                if awaits_reply && let Some(leader) = self.leader {
                     self.arrivals.add(leader.leader.node, id, sequence);
                 }
             }

@@ -52,14 +52,11 @@ fn overwritten(stored: &Committed, replacement: &Replacement) -> Overwritten {
     let mut overwritten = Overwritten { entities: 1, ..Overwritten::default() };
     for (name, value) in &replacement.fields {
         let before = comparable.as_ref().and_then(|state| state.fields.get(name.as_str()));
-        match split_name(name) {
-            (plain, "") if before.is_none_or(|before| **before != **value) => {
-                _ = overwritten.fields.insert(plain.to_owned())
-            }
-            (_, "") => {}
-            (map, _) => {
-                overwritten.entries += headers_in(&state).find(|(name, _)| *name == map).map_or(0, |(_, it)| it.len)
-            }
+        let (name, map_suffix) = split_name(name);
+        if !map_suffix.is_empty() {
+            overwritten.entries += headers_in(&state).find(|(map, _)| *map == name).map_or(0, |(_, header)| header.len);
+        } else if before.is_none_or(|before| **before != **value) {
+            overwritten.fields.insert(name.to_owned());
         }
     }
     overwritten

@@ -34,17 +34,17 @@ impl Planned {
     async fn write(self, inspector: &Inspector) -> (Option<ImportedEntity>, Option<ImportError>) {
         let entity_type = inspector.declaration.name.clone();
         let mut entity = ImportedEntity { entity_type, id: self.id, changed: BTreeSet::new(), is_certain: true };
-        for (done, (line, replacement)) in self.writes.into_iter().enumerate() {
+        for (done, (number, replacement)) in self.writes.into_iter().enumerate() {
             let error = match put(inspector, &entity.id, &Put::Change(replacement)).await {
                 Ok(Ok(changed)) => {
                     entity.changed.extend(changed.iter().map(|name| split_name(name).0.to_owned()));
                     continue;
                 }
-                Ok(Err(cause)) => ImportError { line, cause: crate::base::line(&cause).to_string(), is_wrong: true },
+                Ok(Err(cause)) => ImportError { line: number, cause: line(&cause).to_string(), is_wrong: true },
                 Err(failure) => {
                     entity.is_certain = !may_be_applied(&failure);
                     let is_wrong = matches!(failure, AskFailure::TooLarge { .. } | AskFailure::TooDeep { .. });
-                    ImportError { line, cause: describe(failure), is_wrong }
+                    ImportError { line: number, cause: describe(failure), is_wrong }
                 }
             };
             return ((done > 0 || !entity.is_certain).then_some(entity), Some(error));

@@ -50,7 +50,8 @@ impl Plan {
             return Ok(());
         }
         let mut object: Object<'_> = serde_json::from_str(text).map_err(|error| {
-            let (why, column) = (without_place(&error), error.column());
+            let why = without_place(&error);
+            let column = error.column();
             format!(
                 "it is not one JSON object: {why} at column {column}; write each object on one line, as `jq -c` does"
             )
