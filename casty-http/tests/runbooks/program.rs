@@ -1,4 +1,4 @@
-//! What both versions of the program share. It runs a node, or writes its contract with the arguments `contract FILE`.
+//! The shared part of both versions of the program. It runs a node, or writes its contract with the arguments `contract FILE`.
 
 use std::path::Path;
 use std::process::ExitCode;

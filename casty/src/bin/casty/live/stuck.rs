@@ -170,7 +170,7 @@ fn discard_warnings(stuck: &[Stuck]) -> String {
     let has = |kind| stuck.iter().any(|stuck| stuck.kind.0 == kind);
     let mut text = String::new();
     if has("reminder") {
-        text += "A discarded reminder that repeats never fires again, until the program sets it anew.\n";
+        text += "A discarded reminder that repeats never fires again, until the program sets it again.\n";
     }
     if has("flow") {
         text += "A flow that is discarded posts no undo, so the calls that it has made stand.\n";
