@@ -3,9 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use casty::actor::{Handles, Port};
+use casty::data::Map;
 use casty::prelude::*;
 use casty::testkit::decoders::{self, Decoder};
 use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
 
 /// A recursive type: a folder may contain folders, and may link to a next one.
 #[derive(Clone, Default, Serialize, Deserialize)]
@@ -48,18 +50,23 @@ pub enum Burn {
 }
 
 /// The actor under test.
-#[persistent(drawers, labels, pages, folder)]
+#[persistent(maps(loans, weights))]
+#[derive(Default)]
 pub struct Cabinet {
     drawers: BTreeMap<String, Vec<Vec<u8>>>,
     labels: Vec<Option<String>>,
     pages: u64,
     folder: Folder,
+    loans: Map<(String, i64), Option<Option<char>>>,
+    weights: Map<u64, f64>,
+    #[self_describing]
+    notes: Value,
 }
 
 #[actor(name = "office.Cabinet")]
 impl Cabinet {
     fn new(_: EntityId) -> Self {
-        Self { drawers: BTreeMap::new(), labels: Vec::new(), pages: 0, folder: Folder::default() }
+        Self::default()
     }
 
     #[handler]
@@ -81,11 +88,12 @@ impl Cabinet {
     }
 }
 
-/// Returns all decoders of casty, those of this actor's messages and state, and that of self-describing values.
+/// Returns all decoders of casty, those of this actor's messages, state and imports, and that of self-describing values.
 pub fn decoders() -> Vec<Decoder> {
     let message = Decoder { name: "message", run: decoders::message::<Cabinet>, samples: messages };
     let state = Decoder { name: "state", run: decoders::state::<Cabinet>, samples: states };
-    decoders::ALL.iter().copied().chain([message, state, crate::letter::DECODER]).collect()
+    let import = Decoder { name: "import", run: decoders::import::<Cabinet>, samples: imports };
+    decoders::ALL.iter().copied().chain([message, state, import, crate::letter::DECODER]).collect()
 }
 
 fn file() -> File {
@@ -112,13 +120,28 @@ fn messages() -> Vec<Vec<u8>> {
     all
 }
 
-fn states() -> Vec<Vec<u8>> {
-    let empty = Cabinet::new("empty".into());
-    let full = Cabinet {
+fn full() -> Cabinet {
+    let mut full = Cabinet {
         drawers: BTreeMap::from([("letters".to_owned(), file().pages)]),
         labels: vec![None, Some("old".to_owned())],
         pages: 2,
         folder: folder(),
+        notes: json!({"a": [null, -1, 0.5]}),
+        ..Cabinet::default()
     };
-    vec![decoders::state_sample(&empty), decoders::state_sample(&full)]
+    // JSON cannot hold `Some(None)` and NaN.
+    full.loans.extend([(("ann".to_owned(), -1), Some(Some('é'))), (("bob".to_owned(), 300), Some(None))]);
+    full.weights.extend([(0, 0.1), (300, f64::NAN)]);
+    full
+}
+
+fn states() -> Vec<Vec<u8>> {
+    vec![decoders::state_sample(&Cabinet::default()), decoders::state_sample(&full())]
+}
+
+fn imports() -> Vec<Vec<u8>> {
+    let set = r#"{"type":"sample","id":"ann","version":1,"set":{"pages":75}}"#;
+    let hidden = r#"{"type":"sample","id":"ann","version":1,"fields":{"pages":1,"labels":[]},"maps":{"loans":{}},
+        "hidden":{"drawers":null,"folder":null,"weights":null,"notes":null}}"#;
+    vec![decoders::import_sample("ann", &full()), set.into(), hidden.replace('\n', "").into()]
 }

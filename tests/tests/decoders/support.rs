@@ -25,6 +25,7 @@ const OPEN_ENDED: &[&str] = &[
     "client_word",
     "relayed",
     "schema",
+    "import",
 ];
 
 /// Returns whether no valid body of this decoder begins with another valid body.

@@ -3,7 +3,9 @@
 use bytes::Bytes;
 
 use super::whole::check_body;
-use crate::actor::stored::{Number, Operation, PostRange, Source, Space};
+use crate::actor::stored::{
+    Indexed, Number, Operation, PostRange, Source, Space, entry_name, map_name, pack, page_name,
+};
 use crate::base::{BUCKETS, NodeKey, RequestId, SessionId, stable_hash};
 use crate::codec::edits::{Edit, encode_edits, whole_values};
 use crate::codec::fields::{ChangeBytes, Fields, StateBytes};
@@ -127,7 +129,12 @@ fn expire(origin: NodeKey) -> Vec<u8> {
     expire.unwrap_or_default()
 }
 
-pub(super) fn log_entries() -> Vec<Vec<u8>> {
+pub(super) fn all_log_entries() -> Vec<Vec<u8>> {
+    [log_entries(), vec![entry_of_data()]].concat()
+}
+
+/// Returns entries that one table can apply in this order.
+fn log_entries() -> Vec<Vec<u8>> {
     let last = RequestId { session: SessionId { origin: NodeKey(9), entity_type: 1, shard: 7 }, sequence: 12 };
     [entries(), splits(), vec![encode_end_sessions(&[last]).into()]].concat()
 }
@@ -196,6 +203,35 @@ fn steps() -> Vec<Step> {
     operations.into_iter().map(|operation| Step::Of(0, operation)).chain(moves.map(Step::Move)).collect()
 }
 
+/// Returns an entry for an empty table, with the steps of maps, indexes and flows.
+fn entry_of_data() -> Vec<u8> {
+    let whole = change(&ChangeBytes::Whole(StateBytes { version: 1, fields: Fields::from([("balance", &b"7"[..])]) }));
+    let record = Record {
+        entity_type: 1,
+        entity: "alice",
+        version: 1,
+        request: None,
+        floor: 0,
+        change: Some(&whole),
+        reply: Reply::Value(b""),
+    };
+    let content = Bytes::from_static(b"content");
+    let indexed = |values: Indexed| Operation::set(Space::Indexed, Vec::new(), Some(pack(&values)));
+    let operations = [
+        Operation::set(Space::Entries, entry_name(300, b"key"), Some(content.clone())),
+        Operation::set(Space::Entries, entry_name(300, b"old"), None),
+        Operation::set(Space::Dropped, map_name(7), Some(Bytes::new())),
+        indexed(vec![(1 << 60, vec![b"a".to_vec(), b"b".to_vec()])]),
+        indexed(vec![(1 << 60, vec![b"b".to_vec()]), (7, Vec::new())]),
+        Operation::put(Space::Reminders, "name", 1 << 40, content.clone()),
+        Operation::amend("name", super::nodes::run_row().pack()),
+        Operation::set(Space::Steps, page_name(b"name", 0), Some(content)),
+    ];
+    let complete = Step::Complete { entity_type: 1, indexes: vec![1 << 60] };
+    let steps: Vec<_> = operations.into_iter().map(|operation| Step::Of(0, operation)).chain([complete]).collect();
+    with_steps(&[record], &steps)
+}
+
 pub(super) fn snapshots() -> Vec<Vec<u8>> {
     tables().iter().map(|table| encoded_table(table).0).collect()
 }
@@ -212,15 +248,16 @@ fn in_pinned_order(batch: &RowBatch) -> Vec<u8> {
     sorted.build().bytes().to_vec()
 }
 
-/// Returns one table for each number of applied entries, from none to all.
+/// Returns one table for each number of applied entries, from none to all, and one with maps, indexes and flows.
 fn tables() -> Vec<SharedState> {
-    let made = |count: usize| {
+    let made = |entries: &[Vec<u8>]| {
         let mut table = table();
-        for (index, entry) in (1..).zip(log_entries()).take(count) {
-            let applied = table.apply(index, &entry.into());
+        for (index, entry) in (1..).zip(entries) {
+            let applied = table.apply(index, &entry.clone().into());
             assert!(applied.is_ok());
         }
         table
     };
-    (0..=log_entries().len()).map(made).collect()
+    let entries = log_entries();
+    (0..=entries.len()).map(|count| made(&entries[..count])).chain([made(&[entry_of_data()])]).collect()
 }

@@ -10,20 +10,26 @@ mod actors;
 mod backups;
 mod clients;
 mod consensus;
+#[cfg(feature = "export")]
+mod import;
 mod links;
 mod nodes;
 mod remote;
 mod schemas;
+mod sort_keys;
 mod whole;
 
 pub use actors::{message, message_sample, state, state_sample};
 pub use backups::backup;
 pub use clients::{client_word, relayed};
 pub use consensus::{consensus, log_entry, rows, snapshot};
+#[cfg(feature = "export")]
+pub use import::{import, import_sample};
 pub use links::{compressed, frame, gossip, handshake};
 pub use nodes::{announcement, control, guard, machine, query, scan, scanned, to_region, to_router};
 pub use remote::{actor_word, answer, call, published};
 pub use schemas::schema;
+pub use sort_keys::sort_key;
 
 /// A decoder of casty, with its name and valid inputs.
 #[derive(Clone, Copy)]
@@ -36,14 +42,14 @@ pub struct Decoder {
     pub samples: fn() -> Vec<Vec<u8>>,
 }
 
-/// All decoders except those of messages and states, which depend on an actor.
+/// All decoders except those of messages, states and imports, which depend on an actor.
 pub const ALL: &[Decoder] = &[
     Decoder { name: "frame", run: frame, samples: links::frames },
     Decoder { name: "compressed", run: compressed, samples: links::compressed_frames },
     Decoder { name: "handshake", run: handshake, samples: links::messages },
     Decoder { name: "gossip", run: gossip, samples: crate::net::samples },
     Decoder { name: "consensus", run: consensus, samples: crate::raft::samples },
-    Decoder { name: "log_entry", run: log_entry, samples: consensus::log_entries },
+    Decoder { name: "log_entry", run: log_entry, samples: consensus::all_log_entries },
     Decoder { name: "snapshot", run: snapshot, samples: consensus::snapshots },
     Decoder { name: "rows", run: rows, samples: consensus::batches },
     Decoder { name: "to_region", run: to_region, samples: nodes::calls },
@@ -63,4 +69,5 @@ pub const ALL: &[Decoder] = &[
     Decoder { name: "scanned", run: scanned, samples: nodes::findings },
     Decoder { name: "guard", run: guard, samples: nodes::guards },
     Decoder { name: "schema", run: schema, samples: schemas::pairs },
+    Decoder { name: "sort_key", run: sort_key, samples: sort_keys::pairs },
 ];

@@ -252,13 +252,8 @@ pub(super) fn guards() -> Vec<Vec<u8>> {
     };
     let reminder = |when, action| encoded(&(5_u8, StoredReminder { when, planned: 1 << 40, action }));
     let chain = Chain { origin: 1 << 60, fan_outs: 2 };
-    let deletion = |planned| StoredReminder { when: When::now(), planned, action: Action::Delete };
     let step = StepAddress { name: name.clone(), run: InvocationId::of(&[]), place: 300 };
     let caller = stored::Caller { entity_type: "order".to_owned(), entity: "ann".into(), step: step.clone() };
-    let mut run = RunRow::begin(step.run, &deletion(1 << 40), &message, Some(deletion(1 << 41)));
-    run.add(&Entry { step: StepName::new(Kind::With, "with"), is_err: false, schema: b"u8", value: &[7] });
-    run.open = Some(open_call());
-    run.stop = Some(Stop::Deleted);
     let replacement = Replacement {
         version: 2,
         fields: vec![(name.clone(), body.clone())],
@@ -267,7 +262,7 @@ pub(super) fn guards() -> Vec<Vec<u8>> {
     vec![
         encoded(&(14_u8, Put::Delete)),
         encoded(&(14_u8, Put::Change(replacement))),
-        encoded(&(12_u8, run)),
+        encoded(&(12_u8, run_row())),
         encoded(&(13_u8, message.clone().called_by(&caller))),
         encoded(&(13_u8, StoredMessage::answering(&Answer { step, is_err: true }, "u8", &[7]))),
         encoded(&(
@@ -289,6 +284,20 @@ pub(super) fn guards() -> Vec<Vec<u8>> {
         encoded(&(6_u8, StoredReply { tag: 6, fingerprint: 9, schema: "u8".to_owned(), reply: body })),
         encoded(&(7_u8, Some(Activity { running: Some((6, 300)), waiting: 2 }))),
     ]
+}
+
+pub(super) fn run_row() -> RunRow {
+    let body = Bytes::from_static(b"body");
+    let message = StoredMessage { name: "name".to_owned(), version: 2, schema: "u8".to_owned(), body };
+    let mut run = RunRow::begin(InvocationId::of(&[]), &deletion(1 << 40), &message, Some(deletion(1 << 41)));
+    run.add(&Entry { step: StepName::new(Kind::With, "with"), is_err: false, schema: b"u8", value: &[7] });
+    run.open = Some(open_call());
+    run.stop = Some(Stop::Deleted);
+    run
+}
+
+fn deletion(planned: u64) -> StoredReminder {
+    StoredReminder { when: When::now(), planned, action: Action::Delete }
 }
 
 fn open_call() -> OpenStep {

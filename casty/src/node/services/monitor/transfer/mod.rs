@@ -3,6 +3,8 @@
 //! An entity has one line with its fields, and then one line for each entry of its maps. So no line grows with a map, and each can be
 //! applied by itself.
 
+#[cfg(feature = "sim")]
+mod alone;
 mod check;
 mod export;
 mod import;

@@ -11,6 +11,9 @@ use crate::base::{EntityId, StableMap, label, line};
 /// A record gets no further entry after this many bytes of entries.
 const IMPORTED_ENTRY_BYTES_MAX: usize = 1 << 20;
 
+/// The cause of a line for which the program has panicked.
+pub(super) const PANICKED: &str = "the program has panicked; see its log";
+
 /// The writes of one entity, each with the number of its first line.
 pub(super) struct Planned {
     /// The position of its type among those of the import.
@@ -34,7 +37,7 @@ impl Plan {
         let mut plan = Self::default();
         for (number, text) in (first_line..).zip(text.split(|byte| *byte == b'\n')) {
             let added = catch_unwind(AssertUnwindSafe(|| plan.add(types, number, text)));
-            if let Err(cause) = added.unwrap_or_else(|_| Err("the program has panicked; see its log".to_owned())) {
+            if let Err(cause) = added.unwrap_or_else(|_| Err(PANICKED.to_owned())) {
                 plan.report.error = Some(ImportError { line: number, cause: line(&cause).to_string(), is_wrong: true });
                 break;
             }
