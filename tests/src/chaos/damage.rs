@@ -1,5 +1,6 @@
 //! Tracks what is broken and chooses the next fault. This code does no I/O, so that a seed determines all faults.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use rand::rngs::StdRng;
@@ -21,6 +22,8 @@ pub(super) struct Damage {
     /// The number of replicas of each group.
     replicas: usize,
     splits: usize,
+    /// The nodes whose processes have started before the present rollout.
+    outdated: BTreeSet<usize>,
     rng: StdRng,
 }
 
@@ -54,12 +57,26 @@ const PAUSED_MAX: usize = 2;
 /// The most splits in a round. Each group takes processor time.
 const SPLITS_MAX: usize = 6;
 
+/// How many times as often as a kill a node gets the program that is being rolled out.
+const DEPLOY_WEIGHT: u32 = 8;
+
 impl Damage {
     /// Returns the state of a healthy cluster. `can_part` and `can_delay` say which faults the network supports.
     pub(super) fn none(nodes: usize, replicas: usize, can_part: bool, can_delay: bool, seed: u64) -> Self {
         let nodes = vec![Node::WHOLE; nodes];
         let rng = StdRng::seed_from_u64(seed);
-        Self { nodes, parted: false, slow: false, can_part, can_delay, durable: false, replicas, splits: 0, rng }
+        Self {
+            nodes,
+            parted: false,
+            slow: false,
+            can_part,
+            can_delay,
+            durable: false,
+            replicas,
+            splits: 0,
+            outdated: BTreeSet::new(),
+            rng,
+        }
     }
 
     /// Sets that the nodes keep their replicas when their processes are killed.
@@ -122,6 +139,16 @@ impl Damage {
     /// Returns the lost nodes whose processes run.
     pub(super) fn lost(&self) -> Vec<usize> {
         (0..self.nodes.len()).filter(|node| !self.nodes[*node].has_replicas && self.is_up(*node)).collect()
+    }
+
+    /// Records that a rollout begins. Stopped nodes get its program with their next start.
+    pub(super) fn begin_rollout(&mut self) {
+        self.outdated = (0..self.nodes.len()).filter(|node| self.nodes[*node].state != State::Down).collect();
+    }
+
+    /// Returns a node whose process has an earlier program.
+    pub(super) fn outdated(&self) -> Option<usize> {
+        self.outdated.iter().copied().find(|node| self.nodes[*node].state != State::Down)
     }
 
     /// Returns the time until the next fault.
@@ -189,6 +216,9 @@ impl Damage {
             if matches!(node.state, State::Up | State::Paused) && weight > 0 {
                 possible.push((weight, Fault::Kill(number)));
             }
+            if node.state == State::Up && self.outdated.contains(&number) && weight > 0 {
+                possible.push((DEPLOY_WEIGHT * weight, Fault::Deploy(number)));
+            }
             if node.state == State::Up && node.has_replicas && room && (!self.durable || self.all_run()) {
                 possible.push((weight, Fault::Leave(number)));
             }
@@ -246,7 +276,7 @@ impl Damage {
         Fault::Slow(Quality { delay, jitter, loss: f64::from(self.rng.random_range(0..50)) / 1_000.0 })
     }
 
-    fn record(&mut self, fault: &Fault) {
+    pub(super) fn record(&mut self, fault: &Fault) {
         match fault {
             Fault::Kill(node) => {
                 let killed = &mut self.nodes[*node];
@@ -259,7 +289,14 @@ impl Damage {
                     .for_each(|node| node.state = State::Down);
             }
             Fault::Leave(node) => self.nodes[*node] = Node { state: State::Leaving, has_replicas: false, left: true },
-            Fault::Restart(node) => (self.nodes[*node].state, self.nodes[*node].left) = (State::Up, false),
+            Fault::Restart(node) => {
+                (self.nodes[*node].state, self.nodes[*node].left) = (State::Up, false);
+                self.outdated.remove(node);
+            }
+            Fault::Deploy(node) => {
+                self.record(&Fault::Kill(*node));
+                self.record(&Fault::Restart(*node));
+            }
             Fault::Resume(node) => self.nodes[*node].state = State::Up,
             Fault::Pause(node) => self.nodes[*node].state = State::Paused,
             Fault::Part(..) => self.parted = true,
@@ -273,8 +310,6 @@ impl Damage {
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeSet;
-
     use super::*;
 
     #[test]
@@ -284,9 +319,12 @@ mod tests {
             let mut damage = Damage::none(5, 5, true, true, seed);
             let mut lost = BTreeSet::new();
             for step in 0..500 {
+                if damage.outdated().is_none() {
+                    damage.begin_rollout();
+                }
                 let fault = damage.next();
                 kinds.insert(fault.to_string().split([' ', ':']).next().unwrap().to_owned());
-                if let Fault::Kill(node) | Fault::Leave(node) = fault {
+                if let Fault::Kill(node) | Fault::Deploy(node) | Fault::Leave(node) = fault {
                     lost.insert(node);
                     lost_at_all.insert((seed, node));
                 }
@@ -308,7 +346,7 @@ mod tests {
             }
         }
         assert_eq!(lost_at_all.len(), 250, "every node in every run");
-        assert_eq!(kinds.len(), 9, "{kinds:?}");
+        assert_eq!(kinds.len(), 10, "{kinds:?}");
     }
 
     #[test]

@@ -11,6 +11,8 @@ pub(super) enum Fault {
     /// Kills all processes at once.
     KillAll,
     Restart(usize),
+    /// Stops a node, and starts it with the program that is being rolled out.
+    Deploy(usize),
     Leave(usize),
     Pause(usize),
     Resume(usize),
@@ -29,6 +31,7 @@ impl fmt::Display for Fault {
             Self::Kill(node) => write!(f, "kill node-{}", node + 1),
             Self::KillAll => f.write_str("kill-all"),
             Self::Restart(node) => write!(f, "restart node-{}", node + 1),
+            Self::Deploy(node) => write!(f, "deploy to node-{}", node + 1),
             Self::Leave(node) => write!(f, "leave node-{}", node + 1),
             Self::Pause(node) => write!(f, "pause node-{}", node + 1),
             Self::Resume(node) => write!(f, "resume node-{}", node + 1),

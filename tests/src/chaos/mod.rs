@@ -3,6 +3,8 @@
 //! A run is a sequence of rounds. Each round starts a new cluster, injects faults, and then checks everything that the
 //! clients observed.
 //!
+//! Among the faults, programs with other maps, indexes and flows are rolled out and back. The last one is rolled out after the faults.
+//!
 //! A node may be killed, or leave, if each group keeps a majority of its replicas. A node that lost its replicas counts as
 //! lost until the other nodes report that all replicas are rebuilt. Nodes that keep their state on disks lose nothing when
 //! they are killed, so any number of them may be killed, also all at once.

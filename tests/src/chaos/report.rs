@@ -39,6 +39,10 @@ pub struct RoundReport {
     pub leaves: usize,
     /// The number of nodes that were restarted after they were killed or had left, and got all their replicas back.
     pub replaced: usize,
+    /// The number of programs that all nodes got, not counting the first one.
+    pub rollouts: usize,
+    /// The number of transfers that flows have made or undone.
+    pub transfers: usize,
     /// The number of data groups at the end.
     pub groups: usize,
     /// The longest time without an answered write while a majority of the replicas ran and was connected, by object.
@@ -86,6 +90,7 @@ impl fmt::Display for RoundReport {
         write!(f, ", longest failover {}", Ms(self.longest_failover_ms))?;
         write!(f, ", recovered within {}, replicas rebuilt within {}", Ms(self.recovery_ms), Ms(self.whole_ms))?;
         write!(f, ", {} left, {} replaced, {} groups", self.leaves, self.replaced, self.groups)?;
+        write!(f, ", {} rollouts, {} transfers by flows", self.rollouts, self.transfers)?;
         if *late_asks > 0 {
             write!(f, ", {late_asks} asks late by up to {latest_ask_ms} ms")?;
         }
@@ -112,7 +117,8 @@ impl fmt::Display for Report {
         let whole = self.rounds.iter().filter_map(|round| round.whole_ms).max();
         let (leaves, replaced) = (sum(|round| round.leaves), sum(|round| round.replaced));
         write!(f, ", longest recovery {}, replicas rebuilt within {}", Ms(recovery), Ms(whole))?;
-        write!(f, "; {leaves} nodes left, {replaced} took the places of others")
+        write!(f, "; {leaves} nodes left, {replaced} took the places of others")?;
+        write!(f, "; {} rollouts, {} transfers by flows", sum(|round| round.rollouts), sum(|round| round.transfers))
     }
 }
 

@@ -1,11 +1,12 @@
 //! One round: starts a cluster, injects faults, and checks what the clients observed.
 
 use std::collections::BTreeSet;
+use std::fmt;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use casty::testkit::invariants::judge;
-use casty::testkit::workload::{Notes, Recording};
+use casty::testkit::workload::{MapsAndFlows, Notes, Recording};
 use futures_util::future::try_join_all;
 use tokio::task::{JoinError, JoinSet};
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep_until};
@@ -18,7 +19,7 @@ use super::report::RoundReport;
 use super::sight::find_recovered;
 use super::windows::Windows;
 use crate::processes::node::{Answer, Order};
-use crate::processes::{HarnessError, Network, Processes, Quality, Setup, skipped, unavailable};
+use crate::processes::{HarnessError, Network, Process, Processes, Quality, Setup, skipped, unavailable};
 
 /// The time within which a cluster must answer requests again after the faults have ended.
 const RECOVERY_LIMIT: Duration = Duration::from_secs(10);
@@ -34,6 +35,9 @@ const WHOLE_LIMIT: Duration = Duration::from_secs(20);
 
 /// How often the nodes are asked whether every group has all its replicas.
 const LOOK_PERIOD: Duration = Duration::from_millis(50);
+
+/// How long the checks of maps, indexes and flows may take. Each of the three gives up earlier.
+const CHECK_LIMIT: Duration = Duration::from_secs(70);
 
 /// How long a node may take to leave. The node itself gives up earlier.
 const LEAVE_LIMIT: Duration = Duration::from_secs(65);
@@ -71,6 +75,7 @@ pub async fn round(wires: Wires, mut setup: Setup, plan: Plan) -> Result<RoundRe
     // The more replicas there are, the more nodes may be lost at a time.
     setup.replicas = (setup.founders - 1 + setup.founders % 2).min(REPLICAS_MAX);
     setup.remove_after = REMOVE_AFTER;
+    setup.rollout = Some(0);
     let network = network(wires, setup.founders + plan.spares)?;
     let mut report = RoundReport { seed: plan.seed, wires: describe(&network).to_owned(), ..RoundReport::default() };
     let mut round = Round::begin(network, setup, plan).await?;
@@ -89,6 +94,7 @@ pub async fn round(wires: Wires, mut setup: Setup, plan: Plan) -> Result<RoundRe
     };
     let mut recording = gather(round.processes.histories()?)?;
     recording.notes = notes;
+    report.violations.extend(round.processes.violations()?);
     round.write(&mut report, recording);
     if let Some(evidence) = round.plan.evidence.as_ref().filter(|_| !report.is_good()) {
         keep(round.processes.folder(), &evidence.join(format!("round-{}", report.seed)))?;
@@ -107,6 +113,9 @@ struct Round {
     leaving: JoinSet<(usize, Result<(), HarnessError>)>,
     leaves: usize,
     replaced: usize,
+    /// The number of the program that is being rolled out.
+    program: usize,
+    rollouts: usize,
     /// The descriptions of all faults and repairs.
     done: Vec<String>,
     /// For each kill of a node in a healthy cluster: the time of the kill, and the time of the next fault.
@@ -133,6 +142,8 @@ impl Round {
             leaving: JoinSet::new(),
             leaves: 0,
             replaced: 0,
+            program: 0,
+            rollouts: 0,
             done: Vec::new(),
             kills: Vec::new(),
             faults: Default::default(),
@@ -145,8 +156,9 @@ impl Round {
         self.load().await?;
         self.inject_faults().await?;
         self.recover().await?;
-        self.become_whole().await?;
+        self.whole = self.become_whole(self.faults.1).await?;
         self.write_all().await?;
+        self.deploy_last_program(report).await?;
         self.finish(report).await
     }
 
@@ -165,6 +177,9 @@ impl Round {
             self.replaced += find_recovered(&self.processes, &mut self.damage).await?;
             if next >= end {
                 break;
+            }
+            if self.program < MapsAndFlows::LAST_PROGRAM && self.is_rolled_out() {
+                self.begin_rollout(self.program + 1);
             }
             let is_healthy = self.damage.is_calm() && self.damage.is_whole() && self.damage.all_run();
             let fault = self.damage.next();
@@ -197,6 +212,42 @@ impl Round {
         Ok(())
     }
 
+    /// Returns whether all processes have the present program, and have started its entity types.
+    fn is_rolled_out(&self) -> bool {
+        let is_ready = |node: &usize| self.processes.process(*node).is_ok_and(Process::is_ready);
+        self.damage.outdated().is_none() && self.processes.running().iter().all(is_ready)
+    }
+
+    fn begin_rollout(&mut self, program: usize) {
+        self.log(format_args!("roll out program {program}"));
+        self.program = program;
+        self.rollouts += 1;
+        self.processes.roll_out(program);
+        self.damage.begin_rollout();
+    }
+
+    /// Gives each node the last program, which the final checks need.
+    async fn deploy_last_program(&mut self, report: &mut RoundReport) -> Result<(), HarnessError> {
+        if self.program < MapsAndFlows::LAST_PROGRAM {
+            self.begin_rollout(MapsAndFlows::LAST_PROGRAM);
+        }
+        // A node without a disk may only stop while all groups are whole.
+        while self.damage.is_whole()
+            && let Some(node) = self.damage.outdated()
+        {
+            self.damage.record(&Fault::Deploy(node));
+            self.apply(&Fault::Deploy(node)).await?;
+            self.processes.all_ready(RECOVERY_LIMIT).await?;
+            self.load().await?;
+            if self.become_whole(self.processes.clock().now()).await?.is_none() {
+                report
+                    .violations
+                    .push(format!("some group did not have all its replicas within {WHOLE_LIMIT:?} after a deploy"));
+            }
+        }
+        Ok(())
+    }
+
     /// Waits until all nodes are ready and each of them can read every object.
     async fn recover(&mut self) -> Result<(), HarnessError> {
         let deadline = Instant::now() + RECOVERY_LIMIT;
@@ -212,19 +263,19 @@ impl Round {
         }
     }
 
-    /// Waits until every group has all its replicas again, but at most for `WHOLE_LIMIT`.
-    async fn become_whole(&mut self) -> Result<(), HarnessError> {
+    /// Waits until every group has all its replicas again, and returns how long after `since` that was. Gives up after `WHOLE_LIMIT`.
+    async fn become_whole(&mut self, since: Duration) -> Result<Option<Duration>, HarnessError> {
         let mut looks = interval(LOOK_PERIOD);
         looks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             looks.tick().await;
             self.replaced += find_recovered(&self.processes, &mut self.damage).await?;
-            let past = self.processes.clock().now().saturating_sub(self.faults.1);
+            let past = self.processes.clock().now().saturating_sub(since);
             if self.damage.is_whole() {
-                self.whole = Some(past);
+                return Ok(Some(past));
             }
-            if self.damage.is_whole() || past > WHOLE_LIMIT {
-                return Ok(());
+            if past > WHOLE_LIMIT {
+                return Ok(None);
             }
         }
     }
@@ -272,12 +323,31 @@ impl Round {
         {
             report.violations.push(format!("each post and each reminder is handled once: {broken}"));
         }
+        self.check_maps_and_flows(report).await?;
         Ok(all)
+    }
+
+    /// Each node checks its own replicas, and the calls that the flows have made in its process.
+    async fn check_maps_and_flows(&self, report: &mut RoundReport) -> Result<(), HarnessError> {
+        for node in self.processes.running() {
+            match self.processes.tell_within(node, Order::CheckMapsAndFlows, CHECK_LIMIT).await? {
+                Answer::Transfers(Ok(transfers)) => report.transfers = transfers,
+                broken => {
+                    report.violations.push(format!("maps and indexes are right, and each flow ends: {broken:?}"));
+                    break;
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn log(&mut self, event: impl fmt::Display) {
+        self.done.push(format!("{:7.3} s  {event}", self.processes.clock().now().as_secs_f64()));
     }
 
     async fn apply(&mut self, fault: &Fault) -> Result<(), HarnessError> {
         let now = self.processes.clock().now();
-        self.done.push(format!("{:7.3} s  {fault}", now.as_secs_f64()));
+        self.log(fault);
         if let Some((_, until)) = self.kills.last_mut() {
             *until = now.min(*until);
         }
@@ -292,6 +362,11 @@ impl Round {
                 processes.kill_all().await
             }
             Fault::Restart(node) => processes.begin(*node),
+            Fault::Deploy(node) => {
+                self.loaded.remove(node);
+                processes.stop(*node).await?;
+                processes.begin(*node)
+            }
             Fault::Leave(node) => {
                 self.loaded.remove(node);
                 self.leaves += 1;
@@ -338,6 +413,7 @@ impl Round {
         report.unproven = judgement.unproven;
         report.faults = std::mem::take(&mut self.done);
         (report.leaves, report.replaced) = (self.leaves, self.replaced);
+        report.rollouts = self.rollouts;
         report.whole_ms = self.whole.map(ms);
         if self.whole.is_none() {
             report

@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures_util::future::try_join_all;
 
 use super::folder::Folder;
-use super::node::{Answer, Order, Status};
+use super::node::{Answer, Order, Status, VIOLATIONS};
 use super::{Clock, Disk, HarnessError, Network, Process, sweep};
 use crate::processes::process::end_of;
 
@@ -39,6 +39,8 @@ pub struct Setup {
     pub durable: bool,
     /// Whether the nodes acknowledge writes before they are synced to disk.
     pub unsynced: bool,
+    /// The number of the program of maps, indexes and flows, if the nodes run these.
+    pub rollout: Option<usize>,
 }
 
 /// The nodes of a run, numbered from 0. Their processes, network and files are removed when this value is dropped. If a test
@@ -67,7 +69,17 @@ impl Setup {
     pub fn new(program: impl Into<PathBuf>, founders: usize) -> Self {
         let (ask_timeout, remove_after) = (Duration::from_secs(5), Duration::from_secs(20));
         let (program, arguments) = (program.into(), Vec::new());
-        Self { program, arguments, founders, replicas: 3, ask_timeout, remove_after, durable: false, unsynced: false }
+        Self {
+            program,
+            arguments,
+            founders,
+            replicas: 3,
+            ask_timeout,
+            remove_after,
+            durable: false,
+            unsynced: false,
+            rollout: None,
+        }
     }
 }
 
@@ -117,6 +129,9 @@ impl Processes {
         if self.setup.unsynced {
             command.arg("--unsynced");
         }
+        if let Some(program) = self.setup.rollout {
+            command.arg("--rollout").arg(program.to_string());
+        }
         command.arg("--history").arg(self.folder.path().join(format!("{}.{incarnation}.{HISTORY}", name(node))));
         let process = Process::start(name(node), command, self.log_path(node, incarnation))?;
         self.slots[node] = Slot { process: Some(process), incarnation };
@@ -126,6 +141,11 @@ impl Processes {
     /// Sets the program that nodes run from their next start on.
     pub fn use_program(&mut self, program: impl Into<PathBuf>) {
         self.setup.program = program.into();
+    }
+
+    /// Sets the number of the program of maps, indexes and flows that nodes run from their next start on.
+    pub fn roll_out(&mut self, program: usize) {
+        self.setup.rollout = Some(program);
     }
 
     /// Starts a stopped node, and waits until it is ready.
@@ -233,11 +253,26 @@ impl Processes {
 
     /// Returns the histories that clients have written so far. Each incarnation of each node has its own file.
     pub fn histories(&self) -> Result<Vec<PathBuf>, HarnessError> {
+        self.files(HISTORY)
+    }
+
+    /// Returns the violations that the clients and handlers of maps, indexes and flows have noticed, also in killed processes.
+    pub fn violations(&self) -> Result<Vec<String>, HarnessError> {
+        let mut violations = Vec::new();
+        for path in self.files(VIOLATIONS)? {
+            let lines =
+                fs::read_to_string(&path).map_err(|source| HarnessError::File { action: "read", path, source })?;
+            violations.extend(lines.lines().map(str::to_owned));
+        }
+        Ok(violations)
+    }
+
+    fn files(&self, extension: &str) -> Result<Vec<PathBuf>, HarnessError> {
         let failed = |source| HarnessError::File { action: "read", path: self.folder.path().to_owned(), source };
         let entries = fs::read_dir(self.folder.path()).map_err(failed)?;
         let paths = entries.map(|entry| entry.map(|entry| entry.path())).collect::<Result<Vec<_>, _>>();
-        let histories = paths.map_err(failed)?.into_iter();
-        Ok(histories.filter(|path| path.extension().is_some_and(|extension| extension == HISTORY)).collect())
+        let paths = paths.map_err(failed)?.into_iter();
+        Ok(paths.filter(|path| path.extension().is_some_and(|found| found == extension)).collect())
     }
 
     /// Kills all running nodes, and waits until their processes have ended.

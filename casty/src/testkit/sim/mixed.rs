@@ -5,6 +5,8 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::TryFutureExt;
+
 use super::scenario::Check;
 use super::{Client, FaultKind, Faults, Scenario, Sim};
 use crate::base::{BoxError, stable_hash};
@@ -96,7 +98,9 @@ impl Scenario {
         for _ in 0..2 {
             self.client(Tellers::run);
         }
-        self.finally("each flow ends, and stands whole or not at all", move |client| of_check.clone().check(client));
+        self.finally("each flow ends, and stands whole or not at all", move |client| {
+            of_check.clone().check(client).map_ok(drop)
+        });
     }
 
     fn idle_callers(&mut self) {

@@ -4,13 +4,15 @@
 //! clock, the random numbers and the signal to stop. The clients write to shared [`Books`], and the checks of
 //! [`invariants`](super::invariants) use [`Books::recording`].
 //!
-//! The clerks, the diaries, the idle callers, the rush, the shelves and the tellers only run in simulations, because their checks have to know whether anything has failed.
+//! [`MapsAndFlows`] adds maps, indexes, flows and rollouts to real processes. The clerks, the diaries, the idle callers and the rush only run in
+//! simulations, because their checks have to know whether anything has failed.
 
 mod asking;
 mod books;
 mod clerks;
 mod client;
 mod couriers;
+mod deployed;
 mod diaries;
 mod entries;
 mod idle_callers;
@@ -24,11 +26,13 @@ mod rush;
 mod shelves;
 mod surroundings;
 mod tellers;
+mod witness;
 
 pub use books::{Books, Notes, Recording};
 pub(super) use clerks::Clerks;
 pub use client::run;
 pub use couriers::check_couriers;
+pub use deployed::MapsAndFlows;
 pub(super) use diaries::Diaries;
 pub use entries::{Change, Entry};
 pub(super) use idle_callers::{check_first_sends, connect_idle_caller};
@@ -41,6 +45,7 @@ pub(super) use rush::Rush;
 pub(super) use shelves::Shelves;
 pub use surroundings::Surroundings;
 pub(super) use tellers::Tellers;
+use witness::Witness;
 
 /// The number of bits in a token for the client's own count. The upper bits hold the number of the client.
 const COUNT_BITS: u32 = 32;

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
+use super::Witness;
 use crate::actor::NOT_DUE;
 use crate::actor::Registered;
 use crate::base::BoxError;
@@ -18,7 +19,7 @@ const LOOK_PERIOD: Duration = Duration::from_millis(250);
 
 /// Repeats `look` while it fails because work of these entities is open. Returns its result, or its last error.
 pub(super) async fn finished<A: Registered, T, F>(
-    client: &Client,
+    client: &impl Witness,
     entities: &Entities<A>,
     look: impl Fn() -> F,
 ) -> Result<T, String>

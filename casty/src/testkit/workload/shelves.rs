@@ -10,13 +10,14 @@ use futures_util::future::join_all;
 use parking_lot::Mutex;
 use tokio::time::sleep;
 
+use super::Witness;
 use super::objects::shelf::{Audit, SHELVES, SetMark, Shuffle, Undone, tags, v1, v2, v3};
 use super::progress::finished;
 use crate::actor::AskError;
 use crate::base::BoxError;
 use crate::entity::{Entities, EntityTypeError, Entry};
+use crate::node::Node;
 use crate::testkit::Program;
-use crate::testkit::sim::Client;
 
 /// The number of shelves that change all the time.
 const BUSY: u64 = 8;
@@ -43,8 +44,8 @@ impl Shelves {
     }
 
     /// Changes shelves and looks them up through the node of the client, until the faults and the last rollout have ended.
-    pub(in crate::testkit) async fn run(self, mut client: Client) {
-        let Ok(shelves) = start(&client).await else { return };
+    pub(in crate::testkit) async fn run(self, mut client: impl Witness) {
+        let Ok(shelves) = start(client.node()).await else { return };
         let mut added = 0;
         while client.goes_on() {
             match client.random(0..6) {
@@ -59,7 +60,7 @@ impl Shelves {
         }
     }
 
-    async fn add(&self, shelves: &Type, id: String, client: &mut Client) {
+    async fn add(&self, shelves: &Type, id: String, client: &mut impl Witness) {
         // A shelf with the mark 0 would be unchanged, and so not be stored.
         let value = 2 * client.random(0..40) as i64 - 39;
         if shelves.entity(id.as_str()).ask(SetMark(value)).timeout(WRITE_TIMEOUT).await.is_ok() {
@@ -68,7 +69,7 @@ impl Shelves {
     }
 
     /// Checks that a look-up has each shelf that was added before it, once and in order, or fails.
-    async fn look_up(&self, shelves: &Type, client: &mut Client) {
+    async fn look_up(&self, shelves: &Type, client: &mut impl Witness) {
         let from = client.random(0..60) as i64 - 50;
         let mut expected = self.0.lock().clone();
         expected.retain(|entry| entry.value >= from);
@@ -90,27 +91,27 @@ impl Shelves {
             client.violates(promise, format!("{index:?} has {found:?}"));
         }
         let missing = expected.iter().find(|entry| found.binary_search(entry).is_err());
-        if let Some(missing) = missing.filter(|_| !client.may_miss_writes() && client.restore().is_none()) {
+        if let Some(missing) = missing.filter(|_| !client.may_miss_writes() && !client.is_restored()) {
             client.violates(promise, format!("{index:?} lacks {missing:?}"));
         }
     }
 
     /// Checks after the faults that all maps equal their copies, and that the indexes have what the shelves report.
-    pub(in crate::testkit) async fn check(client: Client) -> Result<(), String> {
-        let shelves = start(&client).await.map_err(|error| error.to_string())?;
+    pub(in crate::testkit) async fn check(client: impl Witness) -> Result<(), String> {
+        let shelves = start(client.node()).await.map_err(|error| error.to_string())?;
         // A late write may still arrive, and an index may still be built.
         finished(&client, &shelves, || compare_indexes(&shelves)).await
     }
 
     /// Checks that the replicas of the client's node lose the rows of all dropped maps.
-    pub(in crate::testkit) async fn check_swept(client: Client) -> Result<(), String> {
-        let shelves = start(&client).await.map_err(|error| error.to_string())?;
+    pub(in crate::testkit) async fn check_swept(client: impl Witness) -> Result<(), String> {
+        let shelves = start(client.node()).await.map_err(|error| error.to_string())?;
         let look = || async { Ok(client.node().entries_of_maps()?.map(drop).ok_or("a dropped map is not swept")?) };
         finished(&client, &shelves, look).await
     }
 }
 
-async fn shuffle(shelves: &Type, client: &mut Client) {
+async fn shuffle(shelves: &Type, client: &mut impl Witness) {
     let shelf = shelves.entity(format!("busy-{}", client.random(0..BUSY)));
     let asks =
         [(); BURST].map(|()| shelf.ask(Shuffle(client.random(0..u64::MAX))).timeout(WRITE_TIMEOUT).into_future());
@@ -138,6 +139,6 @@ async fn compare_indexes(shelves: &Type) -> Result<(), BoxError> {
     Ok(())
 }
 
-async fn start(client: &Client) -> Result<Type, EntityTypeError> {
-    client.node().entities(SHELVES).shards(8).start().await
+pub(super) async fn start(node: &Node) -> Result<Type, EntityTypeError> {
+    node.entities(SHELVES).shards(8).start().await
 }

@@ -11,12 +11,11 @@ use super::objects::teller::{
 };
 use super::progress::finished;
 use super::runs::report;
-use super::token;
+use super::{Witness, token};
 use crate::base::{BoxError, EntityId};
 use crate::entity::{Entities, EntityTypeError};
 use crate::node::{Node, NodeConfig};
 use crate::testkit::Program;
-use crate::testkit::sim::Client;
 
 /// The ids of the tellers. Only the last two are ever deleted.
 const IDS: [&str; 5] = ["ann", "bob", "cat", "passing-1", "passing-2"];
@@ -44,7 +43,7 @@ impl Tellers {
     }
 
     /// Calls tellers through the node of the client, until the faults and the last rollout have ended.
-    pub(in crate::testkit) async fn run(mut client: Client) {
+    pub(in crate::testkit) async fn run(mut client: impl Witness) {
         let Ok((tellers, _)) = start(client.node()).await else { return };
         let mut count = 0;
         while client.goes_on() {
@@ -63,17 +62,22 @@ impl Tellers {
         }
     }
 
-    /// Waits until no run and no undo is left, and checks all transfers.
-    pub(in crate::testkit) async fn check(self, client: Client) -> Result<(), String> {
+    /// Waits until no run and no undo is left, and checks all transfers. Returns their number.
+    pub(in crate::testkit) async fn check(self, client: impl Witness) -> Result<usize, String> {
         let types = start(client.node()).await.map_err(|error| error.to_string())?;
         if client.may_miss_writes() {
-            return Ok(());
+            return Ok(0);
         }
-        finished(&client, &types.0, || self.look(&client, &types)).await?;
-        report(self.0.0.lock().faults.clone())
+        let transfers = finished(&client, &types.0, || self.look(&client, &types)).await?;
+        report(self.take_faults()).map(|()| transfers)
     }
 
-    async fn look(&self, client: &Client, (tellers, purses): &Types) -> Result<(), BoxError> {
+    /// Takes the faults that handlers have noticed.
+    pub(super) fn take_faults(&self) -> Vec<String> {
+        std::mem::take(&mut self.0.0.lock().faults)
+    }
+
+    async fn look(&self, client: &impl Witness, (tellers, purses): &Types) -> Result<usize, BoxError> {
         // A failure may have delayed an answer by minutes.
         for answer in purses.stuck().await? {
             answer.retry().await?;
@@ -97,8 +101,9 @@ impl Tellers {
         }
         let mut wrong = wrong_transfers(&transfers, &desks);
         wrong.extend((sum != 0).then(|| format!("the purses have a sum of {sum}")));
-        wrong.extend(self.wrong_calls(&desks, client.restore().is_some()));
-        Ok(report(wrong)?)
+        wrong.extend(self.wrong_calls(&desks, client.is_restored()));
+        report(wrong)?;
+        Ok(transfers.len())
     }
 
     /// Describes the calls to the other system that have two keys, or that were not booked.
@@ -141,7 +146,7 @@ fn is_passing(id: &str) -> bool {
     id.starts_with("passing")
 }
 
-async fn start(node: &Node) -> Result<Types, EntityTypeError> {
+pub(super) async fn start(node: &Node) -> Result<Types, EntityTypeError> {
     let purses = node.entities(PURSES).shards(8).start().await?;
     Ok((node.entities(TELLERS).shards(8).start().await?, purses))
 }

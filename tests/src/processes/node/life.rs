@@ -9,6 +9,7 @@ use rustix::process::{Signal, set_parent_process_death_signal};
 use tokio::time::timeout;
 use tracing_subscriber::EnvFilter;
 
+use super::load::maps_and_flows;
 use super::orders::OrderHandler;
 use super::words::{orders, say};
 use super::{Answer, Declare, Numbered, Options, Order, Said};
@@ -26,8 +27,13 @@ pub async fn run(options: &Options, declare: Declare) -> Result<(), BoxError> {
     let filter = EnvFilter::try_from_default_env().unwrap_or_else(|_| EnvFilter::new(LOGGED));
     tracing_subscriber::fmt().with_env_filter(filter).with_writer(std::io::stderr).with_ansi(false).init();
     let mut orders = orders();
-    let node = Arc::new(Node::start(options.config()).await?);
-    let handler = OrderHandler::open(options, node.clone()).await?;
+    let maps_and_flows = maps_and_flows(options)?;
+    let config = match options.rollout {
+        Some(program) => maps_and_flows.configure(options.config(), program),
+        None => options.config(),
+    };
+    let node = Arc::new(Node::start(config).await?);
+    let handler = OrderHandler::open(options, node.clone(), maps_and_flows).await?;
     let ready = tokio::spawn(get_ready(node.clone(), handler.clone(), declare));
     while let Some(Numbered { number, what }) = orders.recv().await {
         if matches!(what, Order::Stop) {

@@ -1,7 +1,7 @@
 //! The clients that run in a node program, and the history file to which they append each operation before they continue.
 
 use std::fs::File;
-use std::io::Write;
+use std::io::{self, Write};
 use std::ops::Range;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
@@ -9,14 +9,17 @@ use std::time::Duration;
 
 use casty::base::BoxError;
 use casty::prelude::*;
-use casty::testkit::workload::{Books, Entry, Notes, Objects, Pace, Surroundings, check_couriers, read_all, run};
+use casty::testkit::workload::{
+    Books, MapsAndFlows, Notes, Objects, Pace, Surroundings, check_couriers, read_all, run,
+};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
+use serde::Serialize;
 use tokio::sync::Mutex as AsyncMutex;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::{MissedTickBehavior, interval};
 
-use super::Options;
+use super::{Options, VIOLATIONS};
 use crate::processes::Clock;
 
 /// The period with which the running time is counted.
@@ -25,12 +28,18 @@ const TICK: Duration = Duration::from_millis(5);
 /// The number of the client that reads every object at the end. It is the highest client number of an incarnation.
 const LAST_CLIENT: u64 = 0xff;
 
+/// The number of the client of maps, indexes and flows.
+const MAPS_AND_FLOWS_CLIENT: u64 = LAST_CLIENT - 1;
+
 /// The clients of one incarnation of a node.
 pub(super) struct Load {
     objects: Arc<Objects>,
     /// The same objects, called through a cluster client instead of the node.
     from_outside: Arc<Objects>,
     _outside: casty::cluster::Client,
+    node: Arc<Node>,
+    /// `None` unless the node has the option `--rollout`.
+    maps_and_flows: Option<MapsAndFlows>,
     books: Books,
     pace: Pace,
     shared: Shared,
@@ -56,8 +65,16 @@ struct Shared {
 
 impl Load {
     /// Starts the entity types, but no clients.
-    pub(super) async fn prepare(options: &Options, node: &Node) -> Result<Self, BoxError> {
+    pub(super) async fn prepare(
+        options: &Options,
+        node: &Arc<Node>,
+        maps_and_flows: &MapsAndFlows,
+    ) -> Result<Self, BoxError> {
         let objects = Objects::start(node).await?;
+        let maps_and_flows = options.rollout.map(|_| maps_and_flows.clone());
+        if let Some(maps_and_flows) = &maps_and_flows {
+            maps_and_flows.start(node).await?;
+        }
         let outside = casty::cluster::Client::connect(options.client()).await?;
         let from_outside = Objects::find(&outside).await?;
         let books = match &options.history {
@@ -79,6 +96,8 @@ impl Load {
             objects,
             from_outside,
             _outside: outside,
+            node: node.clone(),
+            maps_and_flows,
             books,
             pace: Pace::default(),
             shared,
@@ -90,11 +109,15 @@ impl Load {
     /// Starts clients. Clients with even numbers call through the node, and the others through a cluster client.
     pub(super) async fn begin(&self, clients: u64) {
         let mut running = self.running.lock().await;
-        for number in 0..clients.min(LAST_CLIENT) {
+        for number in 0..clients.min(MAPS_AND_FLOWS_CLIENT) {
             let objects = if number.is_multiple_of(2) { &self.objects } else { &self.from_outside };
             let (objects, books, pace) = (objects.clone(), self.books.clone(), self.pace.clone());
             let client = self.shared.client(number);
             running.spawn(async move { run(&objects, &books, &pace, client).await });
+        }
+        if let Some(maps_and_flows) = self.maps_and_flows.clone() {
+            let shared = self.shared.clone();
+            running.spawn(maps_and_flows.run(self.node.clone(), move || shared.client(MAPS_AND_FLOWS_CLIENT)));
         }
     }
 
@@ -108,6 +131,11 @@ impl Load {
 
     pub(super) async fn check_couriers(&self) -> Result<(), String> {
         check_couriers(&self.objects, &self.pace).await
+    }
+
+    pub(super) async fn check_maps_and_flows(&self) -> Result<usize, String> {
+        let maps_and_flows = self.maps_and_flows.clone().ok_or("the node has no option `--rollout`")?;
+        maps_and_flows.check(self.node.clone(), || self.shared.client(LAST_CLIENT)).await
     }
 
     /// Reads every object, and returns the ids of the objects that did not answer.
@@ -151,6 +179,18 @@ impl Surroundings for Client {
     }
 }
 
+/// Returns the workload of maps, indexes and flows. It writes its violations into a file beside the history.
+pub(super) fn maps_and_flows(options: &Options) -> io::Result<MapsAndFlows> {
+    let path = options.history.as_ref().map(|history| history.with_extension(VIOLATIONS));
+    let file = path.map(File::create).transpose()?.map(Mutex::new);
+    Ok(MapsAndFlows::new(move |violation| {
+        tracing::error!(violation, "a guarantee is broken");
+        if let Some(file) = &file {
+            write_down(file, &violation);
+        }
+    }))
+}
+
 /// Counts how long this process has run. A pause of the process counts as two ticks at most.
 async fn count(ran_us: Arc<AtomicU64>) {
     let mut ticks = interval(TICK);
@@ -166,7 +206,7 @@ async fn count(ran_us: Arc<AtomicU64>) {
 }
 
 /// Writes a line without buffering it, so that it survives when the process is killed.
-fn write_down(file: &Mutex<File>, entry: &Entry) {
+fn write_down(file: &Mutex<File>, entry: &impl Serialize) {
     let Ok(mut line) = serde_json::to_vec(entry) else { return };
     line.push(b'\n');
     if let Err(error) = file.lock().unwrap_or_else(PoisonError::into_inner).write_all(&line) {

@@ -25,6 +25,9 @@ use casty::cluster::Node;
 use clap::Parser;
 use futures_util::future::BoxFuture;
 
+/// The extension of the file beside a history, in which each line is a violation as a JSON string.
+pub(super) const VIOLATIONS: &str = "violations";
+
 /// Starts the entity types that a program has in addition to those of the harness.
 pub type Declare = fn(Arc<Node>) -> BoxFuture<'static, Result<(), BoxError>>;
 

@@ -43,6 +43,9 @@ pub struct Options {
     /// The file to which the clients write their history.
     #[arg(long)]
     pub history: Option<PathBuf>,
+    /// Also run maps, indexes and flows, with the program that has this number.
+    #[arg(long)]
+    pub rollout: Option<usize>,
 }
 
 /// The options that are the same for all nodes of a run.

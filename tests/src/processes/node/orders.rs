@@ -4,6 +4,7 @@ use std::sync::{Arc, OnceLock};
 
 use casty::base::{BoxError, GroupId};
 use casty::prelude::*;
+use casty::testkit::workload::MapsAndFlows;
 use tokio::task::AbortHandle;
 
 use super::broken::fail_syncs;
@@ -21,6 +22,7 @@ pub(super) struct OrderHandler {
     probe: Arc<Probe>,
     echoes: AbortHandle,
     options: Options,
+    maps_and_flows: MapsAndFlows,
     types: OnceLock<Types>,
 }
 
@@ -32,7 +34,11 @@ struct Types {
 }
 
 impl OrderHandler {
-    pub(super) async fn open(options: &Options, node: Arc<Node>) -> Result<Arc<Self>, BoxError> {
+    pub(super) async fn open(
+        options: &Options,
+        node: Arc<Node>,
+        maps_and_flows: MapsAndFlows,
+    ) -> Result<Arc<Self>, BoxError> {
         let probe = Probe::bind(&options.address).await?;
         let server = probe.clone();
         let echoes = tokio::spawn(async move {
@@ -45,6 +51,7 @@ impl OrderHandler {
             probe,
             echoes: echoes.abort_handle(),
             options: options.clone(),
+            maps_and_flows,
             types: OnceLock::new(),
         }))
     }
@@ -53,7 +60,11 @@ impl OrderHandler {
     pub(super) async fn declare(&self) -> Result<(), BoxError> {
         let accounts = self.node.entities::<Account>("account").start().await?;
         let has_workload = std::env::var_os(NO_WORKLOAD).is_none();
-        let load = if has_workload { Some(Load::prepare(&self.options, &self.node).await?) } else { None };
+        let load = if has_workload {
+            Some(Load::prepare(&self.options, &self.node, &self.maps_and_flows).await?)
+        } else {
+            None
+        };
         // This is called only once.
         let _ = self.types.set(Types { accounts, load });
         Ok(())
@@ -82,6 +93,7 @@ impl OrderHandler {
             Order::Finish => Answer::Finished(self.load()?.finish().await),
             Order::LastLook => Answer::Silent(self.load()?.last_look().await),
             Order::CheckCouriers => Answer::Checked(self.load()?.check_couriers().await),
+            Order::CheckMapsAndFlows => Answer::Transfers(self.load()?.check_maps_and_flows().await),
             Order::FailSyncs => {
                 fail_syncs()?;
                 Answer::Done

@@ -43,6 +43,8 @@ pub enum Order {
     LastLook,
     /// Waits for the last posts and reminders of the workload. The answer is [`Answer::Checked`].
     CheckCouriers,
+    /// Waits for the last flows, and checks them, the maps and the indexes. The answer is [`Answer::Transfers`].
+    CheckMapsAndFlows,
     /// Makes every sync of a file fail from now on, as with a broken disk.
     FailSyncs,
     /// Asks a group to split, without waiting for it.
@@ -78,6 +80,8 @@ pub enum Answer {
     Silent(Vec<String>),
     /// The guarantees that posts and reminders have broken.
     Checked(Result<(), String>),
+    /// The number of transfers that flows have made or undone, or the guarantee that maps, indexes or flows have broken.
+    Transfers(Result<usize, String>),
     /// The order could not be carried out.
     Failed {
         /// The reason.
