@@ -1,4 +1,4 @@
-//! An entity with state, reads, writes and a typed error, on one node: `cargo run --example 02_account`.
+//! An actor with reads, writes and a typed error: `cargo run --example 02_account`.
 #![expect(clippy::print_stdout, reason = "an example shows what it does")]
 
 use casty::prelude::*;
@@ -24,17 +24,12 @@ struct Overdrawn {
     amount: u64,
 }
 
-#[persistent]
 struct Account {
     balance: u64,
 }
 
 #[actor]
 impl Account {
-    fn new(_id: EntityId) -> Self {
-        Self { balance: 0 }
-    }
-
     /// A `&mut self` handler is a write. It returns the reply.
     #[handler]
     fn deposit(&mut self, deposit: Deposit) -> u64 {
@@ -63,7 +58,7 @@ impl Account {
 #[tokio::main]
 async fn main() -> Result<(), BoxError> {
     let system = ActorSystem::new("bank");
-    let alice = system.spawn(Account::new("alice".into())).named("alice").await?;
+    let alice = system.spawn(Account { balance: 0 }).named("alice").await?;
 
     alice.send(Deposit { amount: 70 }).await?;
     println!("after a deposit: {}", alice.deposit(Deposit { amount: 30 }).await?);
