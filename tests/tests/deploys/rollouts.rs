@@ -135,9 +135,17 @@ async fn ask_within_a_group(canary: fn() -> Program) -> Option<String> {
     bank.deploy(0, canary()).await;
     let is_of_older_node = |id: &String| {
         let placement = bank.cluster.node(1).placements().into_iter().find(|it| it.group == accounts.group_of(id));
-        placement.unwrap().replicas[0] != bank.cluster.node(0).id()
+        let leader = bank.cluster.leader_now(accounts.group_of(id), 1).filter(|leader| *leader != 0);
+        leader.is_some_and(|leader| placement.unwrap().replicas[0] == bank.cluster.node(leader).id())
     };
-    let asked = ids().find(is_of_older_node).unwrap();
+    // The canary can win an election after its restart, and then leads until it has handed the group over.
+    let mut asked = None;
+    eventually(DEADLINE, "an older node leads a group that is planned on it", || {
+        asked = ids().find(is_of_older_node);
+        asked.is_some()
+    })
+    .await;
+    let asked = asked.unwrap();
     let asker =
         (100..).map(|number| number.to_string()).find(|id| accounts.group_of(id) == accounts.group_of(&asked)).unwrap();
     let transfer = accounts.entity(asker).ask(Transfer(asked)).timeout(Duration::from_secs(8)).await;
