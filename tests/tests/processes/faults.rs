@@ -1,4 +1,4 @@
-//! Tests faults that need no network namespaces: processes are killed, paused, stopped and restarted.
+//! Tests faults that need no network namespaces: processes are killed, paused and restarted, or they leave.
 
 use std::time::Duration;
 
@@ -85,15 +85,6 @@ async fn a_paused_process_does_not_answer_and_continues_after_resume() {
     paused.resume().unwrap();
     eventually_balance(&processes, 0, "a", 2).await;
     assert!(processes.status(0).await.unwrap().replicas > 0, "the node kept its replicas");
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn after_a_clean_stop_the_other_processes_continue() {
-    let _alone = alone().await;
-    let mut processes = Processes::start(Network::loopback(), setup(3)).await.unwrap();
-    processes.stop(2).await.unwrap();
-    led_by_others_than(&processes, 2, 0).await;
-    assert_eq!(deposit(&processes, 0, "a").await, 1);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

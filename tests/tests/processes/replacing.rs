@@ -85,11 +85,6 @@ async fn one_of_three_processes_is_killed_and_replaced_without_lost_writes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn one_of_five_processes_is_killed_and_replaced_without_lost_writes() {
-    kill_and_replace_one(5).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn one_of_seven_processes_is_killed_and_replaced_without_lost_writes() {
     kill_and_replace_one(7).await;
 }

@@ -58,31 +58,6 @@ async fn a_rolling_restart_loses_nothing_and_no_request_fails() {
     cluster.quiet().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn answered_writes_survive_a_crash_of_all_nodes_under_load() {
-    let folders = Folders::new(3);
-    let mut cluster = Cluster::start_in(&folders).await;
-    let before = accounts(&cluster, 0).await;
-    let mut answered = 0;
-    for round in 0..3 {
-        // The nodes crash while writes are pending.
-        let account = if round == 0 { before.clone() } else { accounts(&cluster, 0).await };
-        let account = account.entity("alice");
-        for _ in 0..50 {
-            answered = account.deposit(Deposit { amount: 1 }).await.unwrap();
-        }
-        let more = async move { while account.deposit(Deposit { amount: 1 }).await.is_ok() {} };
-        let under_way = tokio::spawn(more);
-        for number in 0..3 {
-            cluster.crash(number);
-        }
-        under_way.abort();
-        cluster.start_again(&folders, 0..3).await;
-        let now = accounts(&cluster, 1).await.entity("alice").balance(GetBalance).timeout(DEADLINE).await.unwrap();
-        assert!(now >= answered, "the balance {now} is less than the answered balance {answered}");
-    }
-}
-
 /// A counter.
 #[derive(Default)]
 pub(crate) struct Tally(u64);

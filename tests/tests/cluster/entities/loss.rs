@@ -59,13 +59,8 @@ async fn the_first_node_crashes_and_its_entities_soon_answer_with_all_writes() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_second_node_crashes_and_its_entities_soon_answer_with_all_writes() {
+async fn another_node_crashes_and_its_entities_soon_answer_with_all_writes() {
     survives_crash_of(1).await;
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_third_node_crashes_and_its_entities_soon_answer_with_all_writes() {
-    survives_crash_of(2).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

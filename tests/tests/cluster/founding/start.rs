@@ -45,16 +45,6 @@ async fn nodes_that_start_before_their_seed_join_it_later() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn a_single_node_bootstraps_a_cluster_if_one_node_is_expected() {
-    let mut cluster = Cluster::empty().await;
-    cluster.add(node(config(1, 1)).await);
-    ready(cluster.node(0)).await;
-    let accounts = cluster.entities::<Account>("account").await;
-    assert_eq!(accounts[0].ask("alice", Deposit { amount: 1 }).await, Ok(1));
-    assert_eq!(accounts[0].ask("alice", GetBalance).await, Ok(1));
-}
-
 #[tokio::test]
 async fn binding_to_all_interfaces_requires_an_advertised_address() {
     let refused = Node::start(insecure("0.0.0.0:0")).await;

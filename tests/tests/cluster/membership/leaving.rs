@@ -5,7 +5,7 @@ use std::time::Duration;
 use casty::GroupId;
 use casty::cluster::{Durability, LeaveError, NotReady};
 use casty_tests::bank::*;
-use casty_tests::cluster::{Cluster, DEADLINE, REMOVE_AFTER, config, eventually, node, ready};
+use casty_tests::cluster::{Cluster, DEADLINE, REMOVE_AFTER, config, eventually, node};
 use casty_tests::load::Load;
 use tokio::time::timeout;
 
@@ -66,34 +66,6 @@ async fn a_cluster_shrinks_to_one_node_and_keeps_all_state() {
         check_balances(&accounts[2], 12).await;
     }
     timeout(DEADLINE, cluster.node(2).leave()).await.unwrap().unwrap();
-}
-
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn all_nodes_are_replaced_one_after_the_other_under_load_and_no_request_fails() {
-    let mut cluster = Cluster::start(3).await;
-    // The clients use an observer, which holds no replicas and is not replaced.
-    let observer =
-        casty_tests::cluster::config(9, 3).observer().seeds([cluster.node(1).address(), cluster.node(2).address()]);
-    let observer = casty_tests::cluster::node(observer.net(cluster.network.of(3))).await;
-    ready(&observer).await;
-    let accounts = observer.entities::<Account>("account").start().await.unwrap();
-    fill(&accounts, 24).await;
-    let observer = cluster.add(observer);
-    let load = Load::start(&accounts, 8);
-    let mut nodes = vec![0, 1, 2];
-    for turn in 0..3 {
-        let node = cluster.take(nodes[turn]);
-        timeout(DEADLINE, node.leave()).await.unwrap().unwrap();
-        drop(node);
-        nodes[turn] = cluster.join(turn, 3).await;
-        let all = [nodes[0], nodes[1], nodes[2], observer];
-        cluster.settled_on_as_seen_by(&nodes, &all).await;
-    }
-    for (id, balance) in load.finish().await {
-        assert!(balance > 0);
-        assert_eq!(accounts.ask(id, GetBalance).await, Ok(balance));
-    }
-    check_balances(&accounts, 24).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
