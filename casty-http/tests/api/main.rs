@@ -7,6 +7,7 @@ mod bank;
 mod calls;
 mod client;
 mod endpoints;
+mod flows;
 mod http2;
 mod keys;
 mod log;
