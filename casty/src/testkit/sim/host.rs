@@ -513,14 +513,17 @@ impl Host {
         }
     }
 
-    /// Runs the node for one step, unless it is paused.
-    pub(super) fn step(&mut self) {
+    /// Runs the node for one step, unless it is paused. Returns how long the handlers that have run in this step hold its thread.
+    pub(super) fn step(&mut self) -> Duration {
         if let Some(neighbour) = &mut self.neighbour {
             neighbour.step(self.pace);
         }
-        let Some(incarnation) = &mut self.incarnation else { return };
+        let Some(incarnation) = &mut self.incarnation else { return Duration::ZERO };
         match &mut incarnation.paused {
-            Some(pause) => pause.steps += 1,
+            Some(pause) => {
+                pause.steps += 1;
+                Duration::ZERO
+            }
             None => incarnation.step(self.pace),
         }
     }
@@ -543,7 +546,7 @@ impl Incarnation {
         self.paused.is_some()
     }
 
-    fn step(&mut self, pace: Duration) {
+    fn step(&mut self, pace: Duration) -> Duration {
         let (left, held) = &mut self.held;
         if !left.is_zero() {
             (*left, *held) = (left.saturating_sub(pace), *held + pace);
@@ -551,12 +554,13 @@ impl Incarnation {
                 let held = std::mem::take(held);
                 self.advance(held);
             }
-            return;
+            return Duration::ZERO;
         }
         self.process.ran.fetch_add(pace.as_nanos() as u64, Ordering::Relaxed);
         self.until += pace;
         let until = self.until;
         self.held.0 = in_step(|| self.runtime.block_on(async { tokio::time::sleep_until(until).await }));
+        self.held.0
     }
 
     /// Moves the clock of the process forward. All timers that are due by then fire at once.

@@ -120,6 +120,7 @@ mod scenario;
 mod sim;
 mod simulation;
 mod splits;
+mod stalls;
 #[cfg(test)]
 mod tests;
 mod trace;

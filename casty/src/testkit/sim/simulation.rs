@@ -24,6 +24,7 @@ use super::rollouts::Rollouts;
 use super::scenario::{Check, Scenario, Verdict};
 use super::sim::Sim;
 use super::splits::Splits;
+use super::stalls::Stalls;
 use super::trace::Trace;
 use crate::base::{CollectTree, NodeId};
 use crate::client::ClientConfig;
@@ -88,6 +89,7 @@ pub(super) struct Simulation {
     /// Whether nodes have disks, which outlive their processes.
     durable: bool,
     splits: Option<Splits>,
+    stalls: Stalls,
     long_fault: Option<LongFault>,
     backup: Option<Backup>,
     rollouts: Rollouts,
@@ -160,6 +162,7 @@ impl Simulation {
             scenario,
             durable,
             splits,
+            stalls: Stalls::new(sim.timeouts.map_or(sim.raft.election_max, |(election, _)| election)),
             long_fault,
             backup: None,
             rollouts,
@@ -510,13 +513,19 @@ impl Simulation {
         self.network.deliver();
         for host in 0..self.hosts.len() {
             self.trace.enter(Some(host));
-            self.hosts[host].step();
+            let held = self.hosts[host].step();
             self.start_setup(host);
             self.start_clients(host);
             self.trace.enter(None);
+            if self.stalls.begin(&Cluster::new(now, &self.hosts, &self.active_faults.losses), host, held) {
+                self.note(format!("handlers hold the thread of node-{host} for {held:?}"));
+            }
         }
         self.restart_stopped(now);
         let cluster = Cluster::new(now, &self.hosts, &self.active_faults.losses);
+        if self.stalls.causes_election(&cluster) {
+            self.shared.has_failures.store(true, Ordering::Relaxed);
+        }
         for invariant in &mut self.scenario.always {
             let result = invariant.check(&cluster);
             result.map_err(|explanation| Violation { invariant: invariant.name().to_owned(), explanation })?;

@@ -113,3 +113,21 @@ fn nodes_in_distant_places_need_longer_timeouts() {
     assert_eq!(run_distant_nodes(Some((Duration::from_secs(1), Duration::from_secs(4)))), Ok(()));
     run_distant_nodes(None).unwrap_err();
 }
+
+#[cfg(feature = "sim")]
+#[test]
+fn a_held_thread_is_a_failure_only_if_it_causes_an_election() {
+    for (held_ms, is_failure) in [(320, false), (1_000, true)] {
+        Sim::new(3).faults(Faults::none()).lasting(Duration::from_secs(2)).run(0..1, |run| {
+            run.client(move |client| async move {
+                if client.node().is_leader() {
+                    super::hold_thread(Duration::from_millis(held_ms));
+                }
+            });
+            run.finally("the run knows whether it had a failure", move |client| {
+                let seen = client.has_seen_failures();
+                async move { if seen == is_failure { Ok(()) } else { Err(format!("{seen} after {held_ms} ms")) } }
+            });
+        });
+    }
+}
