@@ -94,12 +94,9 @@ impl Node {
                 ..Settings::new(config.name.clone(), config.bind.clone())
             };
             let mut listening = Listening::begin(settings, config.net.clone()).await?;
-            // The clock of this machine may be behind the one that numbered the last incarnation. A process that ended before the
-            // cluster knew it may have followed the same incarnation, so the next number is random.
-            let next = listening.last_incarnation().await?;
-            let next = next.map_or(0, |last| last.saturating_add(1 + (seed >> NEXT_INCARNATION_SHIFT)));
-            let record =
-                NodeRecord::load(stores.clone(), config.incarnation.unwrap_or_else(incarnation).max(next)).await;
+            let last = listening.last_incarnation().await?;
+            let next = next_incarnation(config.incarnation.unwrap_or_else(incarnation), last, seed);
+            let record = NodeRecord::load(stores.clone(), next).await;
             let record = record.map_err(StartError::Record)?;
             log_stores(&config, &record);
             let first_number = record.first_number();
@@ -327,4 +324,14 @@ async fn open_stores(config: &NodeConfig) -> Result<Arc<dyn Stores>, StartError>
 /// the clock was set back.
 pub(crate) fn incarnation() -> u64 {
     SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_micros() as u64)
+}
+
+/// Returns the number for a new incarnation, whose machine has this clock. `last` is the latest one that the seeds know.
+fn next_incarnation(clock: u64, last: Option<u64>, random: u64) -> u64 {
+    match last {
+        // The clock is behind. A process that ended before the cluster knew it may have followed the same incarnation, so the number is random.
+        Some(last) if clock <= last => last.saturating_add(1 + (random >> NEXT_INCARNATION_SHIFT)),
+        // A number ahead of the clock would supersede the next start, if that one cannot reach its seeds.
+        _ => clock,
+    }
 }

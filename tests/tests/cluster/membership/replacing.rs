@@ -29,6 +29,23 @@ async fn a_restarted_node_without_disk_replaces_its_previous_incarnation() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_that_has_restarted_quickly_returns_although_it_could_not_ask_its_seeds() {
+    let mut cluster = Cluster::start(3).await;
+    cluster.crash(2);
+    let second = cluster.join(2, 3).await;
+    cluster.crash(second);
+    // The node is cut off while it starts.
+    let third = cluster.size();
+    let seeds = [cluster.node(0).address(), cluster.node(1).address()];
+    for seed in &seeds {
+        cluster.network.cut(third, seed);
+    }
+    cluster.add(node(config(3, 3).seeds(seeds).net(cluster.network.of(third))).await);
+    cluster.network.heal();
+    ready(cluster.node(third)).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_restarted_node_whose_clock_is_behind_returns_at_once() {
     let mut cluster = Cluster::start(3).await;
     let seeds = [cluster.node(0).address(), cluster.node(1).address()];
