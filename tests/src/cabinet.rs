@@ -49,8 +49,8 @@ pub enum Burn {
     },
 }
 
-/// The actor under test.
-#[persistent(maps(loans, weights))]
+/// The actor under test. A stored state may lack a map, so the last of its names must not be a map: a truncated state would be valid.
+#[persistent(maps(loans, grams))]
 #[derive(Default)]
 pub struct Cabinet {
     drawers: BTreeMap<String, Vec<Vec<u8>>>,
@@ -58,7 +58,7 @@ pub struct Cabinet {
     pages: u64,
     folder: Folder,
     loans: Map<(String, i64), Option<Option<char>>>,
-    weights: Map<u64, f64>,
+    grams: Map<u64, f64>,
     #[self_describing]
     notes: Value,
 }
@@ -131,7 +131,7 @@ fn full() -> Cabinet {
     };
     // JSON cannot hold `Some(None)` and NaN.
     full.loans.extend([(("ann".to_owned(), -1), Some(Some('é'))), (("bob".to_owned(), 300), Some(None))]);
-    full.weights.extend([(0, 0.1), (300, f64::NAN)]);
+    full.grams.extend([(0, 0.1), (300, f64::NAN)]);
     full
 }
 
@@ -142,6 +142,6 @@ fn states() -> Vec<Vec<u8>> {
 fn imports() -> Vec<Vec<u8>> {
     let set = r#"{"type":"sample","id":"ann","version":1,"set":{"pages":75}}"#;
     let hidden = r#"{"type":"sample","id":"ann","version":1,"fields":{"pages":1,"labels":[]},"maps":{"loans":{}},
-        "hidden":{"drawers":null,"folder":null,"weights":null,"notes":null}}"#;
+        "hidden":{"drawers":null,"folder":null,"grams":null,"notes":null}}"#;
     vec![decoders::import_sample("ann", &full()), set.into(), hidden.replace('\n', "").into()]
 }
