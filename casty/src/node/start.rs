@@ -329,7 +329,8 @@ pub(crate) fn incarnation() -> u64 {
 /// Returns the number for a new incarnation, whose machine has this clock. `last` is the latest one that the seeds know.
 fn next_incarnation(clock: u64, last: Option<u64>, random: u64) -> u64 {
     match last {
-        // The clock is behind. A process that ended before the cluster knew it may have followed the same incarnation, so the number is random.
+        // The clock is behind. A process that ended before the cluster knew it may have followed the same incarnation, so
+        // the number is random.
         Some(last) if clock <= last => last.saturating_add(1 + (random >> NEXT_INCARNATION_SHIFT)),
         // A number ahead of the clock would supersede the next start, if that one cannot reach its seeds.
         _ => clock,

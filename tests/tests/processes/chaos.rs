@@ -17,7 +17,7 @@ async fn every_promise_holds_while_processes_are_killed_paused_and_partitioned()
     let report = round(Wires::Bridge, setup, plan).await.unwrap();
     assert!(report.is_good(), "{report}");
     assert!(report.operations > repetitions(250, 500), "{report}");
-    assert!(report.rollouts > 0 && report.transfers > 0, "{report}");
+    assert!(report.rollouts >= 2 && report.transfers > 0, "{report}");
     println!("{report}");
 }
 
@@ -30,6 +30,6 @@ async fn every_promise_holds_while_any_number_of_durable_processes_is_killed() {
     let report = round(Wires::Bridge, setup, plan).await.unwrap();
     assert!(report.is_good(), "{report}");
     assert!(report.operations > repetitions(150, 300), "{report}");
-    assert!(report.rollouts > 0 && report.transfers > 0, "{report}");
+    assert!(report.rollouts >= 2 && report.transfers > 0, "{report}");
     println!("{report}");
 }
