@@ -90,8 +90,11 @@ impl Shelves {
         if !found.is_sorted_by(|one, next| one < next) {
             client.violates(promise, format!("{index:?} has {found:?}"));
         }
-        let missing = expected.iter().find(|entry| found.binary_search(entry).is_err());
-        if let Some(missing) = missing.filter(|_| !client.may_miss_writes() && !client.is_restored()) {
+        // A loss or a restore may have taken shelves whose marks were answered.
+        if client.may_miss_writes() || client.is_restored() {
+            return;
+        }
+        if let Some(missing) = expected.iter().find(|entry| found.binary_search(entry).is_err()) {
             client.violates(promise, format!("{index:?} lacks {missing:?}"));
         }
     }
