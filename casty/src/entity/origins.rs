@@ -1,7 +1,7 @@
 //! The origins of the live nodes.
 //!
 //! An origin identifies a node, or a client, in its sessions with the leaders. It begins as the key of the node. A node
-//! gets another origin when it restarts, or when the cluster has expired its sessions while it was unreachable.
+//! gets another origin when it restarts, when it is cut off for long, or when the cluster has expired its sessions.
 
 use std::collections::BTreeSet;
 

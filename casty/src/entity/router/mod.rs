@@ -42,6 +42,9 @@ const TICK: Duration = Duration::from_millis(10);
 /// How often the router ends the sessions that are not used.
 const UNUSED_PERIOD: Duration = Duration::from_secs(1);
 
+/// A router is cut off when it has known no leader of any group for this time. The groups expire its origin after twice as long.
+const CUT_OFF_AFTER: Duration = Duration::from_secs(30);
+
 /// The limits of a router.
 #[derive(Clone, Debug)]
 pub(crate) struct RouterSettings {
@@ -440,17 +443,32 @@ impl Router {
         Announcement { origin: Some(self.origin()), ..Announcement::default() }
     }
 
-    /// Checks deadlines and ends unused sessions until the node stops.
+    /// Checks deadlines and maintains the sessions until the node stops.
     pub(crate) async fn run(self: Arc<Self>) {
-        futures_util::future::join(self.check_deadlines(), self.end_unused_sessions()).await;
+        futures_util::future::join(self.check_deadlines(), self.maintain_sessions()).await;
     }
 
-    async fn end_unused_sessions(&self) {
+    /// Ends unused sessions, and takes a new origin each time the router is cut off.
+    async fn maintain_sessions(&self) {
+        let mut was_cut_off = false;
         loop {
             tokio::time::sleep(self.env.idle_period(UNUSED_PERIOD)).await;
             let now = Instant::now();
             self.each(&mut |queue| queue.end_unused(now, &self.sender));
+            let is_cut_off = self.is_cut_off(now);
+            // If the router waited for a group to refuse the origin, and the leader changed before it had answered, the next leader
+            // would have to fail the first requests with `Unknown`. Now, no request is in flight.
+            if is_cut_off && !was_cut_off {
+                self.renew_origin(self.origin());
+            }
+            was_cut_off = is_cut_off;
         }
+    }
+
+    fn is_cut_off(&self, now: Instant) -> bool {
+        let mut is_cut_off = self.families.get().is_some();
+        self.each(&mut |queue| is_cut_off &= queue.time_without_leader(now) >= CUT_OFF_AFTER);
+        is_cut_off
     }
 
     async fn check_deadlines(&self) {
@@ -482,7 +500,7 @@ impl Router {
         busy
     }
 
-    /// Switches to a new origin, because a group permanently refuses the origin `expired`. Does nothing if this
+    /// Switches to a new origin, because a group permanently refuses the origin `expired`, or soon will. Does nothing if this
     /// router already uses another origin.
     pub(crate) fn renew_origin(&self, expired: NodeKey) {
         let mut origin_number = self.origin_number.lock();

@@ -280,6 +280,24 @@ async fn a_request_under_a_new_origin_waits_for_those_of_the_one_before_also_thr
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_router_takes_one_new_origin_while_it_is_cut_off_from_all_leaders() {
+    let test = TestRouter::new();
+    let run_for = async |time| tokio::time::timeout(time, test.router.clone().run()).await.unwrap_err();
+    let first = test.router.origin();
+    // The meta group has no leader here.
+    test.leads(1, true);
+    run_for(4 * CUT_OFF_AFTER).await;
+    test.router.peer_unreachable(NodeKey(1));
+    run_for(CUT_OFF_AFTER / 2).await;
+    assert_eq!(test.router.origin(), first);
+
+    run_for(4 * CUT_OFF_AFTER).await;
+    test.leads(2, true);
+    test.ask();
+    assert_eq!(test.last_sent().0.session.origin, origin(ME, 1));
+}
+
+#[tokio::test(start_paused = true)]
 async fn the_next_gateway_of_a_client_may_announce_a_lower_term() {
     let test = TestRouter::new();
     test.leads(5, true);

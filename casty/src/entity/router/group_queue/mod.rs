@@ -153,6 +153,11 @@ impl GroupQueue {
         self.leader
     }
 
+    /// Returns how long this node has known no leader of the group, or zero if it knows one.
+    pub(super) fn time_without_leader(&self, now: Instant) -> Duration {
+        self.leaderless_since.map_or(Duration::ZERO, |since| now.duration_since(since))
+    }
+
     /// Returns whether requests are in flight or waiting.
     pub(super) fn is_busy(&self) -> bool {
         self.window.is_busy() || !self.arrivals.is_empty()
