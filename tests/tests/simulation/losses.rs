@@ -4,7 +4,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use casty::base::BoxError;
-use casty::machine::StateMachine;
+use casty::machine::{Replicated, StateMachine};
 use casty::testkit::sim::{Client, FaultKind, Faults, Scenario, Sim};
 use casty_tests::thorough::repetitions;
 use tokio::time::sleep;
@@ -31,9 +31,9 @@ impl StateMachine for Digest {
     }
 }
 
-/// Applies commands during the faults. Returns the state after the last command of all nodes, if this node has the machine.
+/// Applies commands during the faults. Returns the state after the last command of all nodes.
 async fn digest(mut client: Client) -> Option<u64> {
-    let machine = client.node().replicate("digest", Digest::default()).within(Duration::from_secs(2)).await.ok()?;
+    let machine = client.program::<Replicated<Digest>>();
     while client.goes_on() {
         drop(machine.apply(client.random(0..1_000)).await);
         sleep(Duration::from_millis(20)).await;
@@ -43,6 +43,8 @@ async fn digest(mut client: Client) -> Option<u64> {
 }
 
 fn all_agree(run: &mut Scenario) {
+    // A voter that returns after the last fault gets no client. The others need its replica.
+    run.setup(|client| async move { Ok(client.node().replicate("digest", Digest::default()).await?) });
     let first = Arc::new(Mutex::new(None));
     run.client(move |client| {
         let first = first.clone();
@@ -60,7 +62,6 @@ fn all_nodes_have_one_history_after_a_majority_has_lost_its_latest_writes() {
     // The search begins at a seed that is known to have such a node, to save time.
     for (voters, first) in [(1, 0), (3, 12)] {
         let sim = Sim::new(voters).observers(1).durable().faults(faults.clone()).lasting(Duration::from_secs(5));
-        // Voters that return after the last fault get no client, and do not start the machine.
         let sim = sim.ask_timeout(Duration::from_secs(2));
         let starts_over = |seed: &u64| {
             let run = sim.run_one(*seed, all_agree).unwrap_or_else(|failure| panic!("{failure}"));
