@@ -10,5 +10,5 @@ pub use crate::node::services::backup::BackupFolder;
 pub use crate::node::services::backup::{BackupCluster, BackupProgress, ClusterBackup, ClusterBackupError, recover_as};
 pub use crate::node::{
     CompactError, GroupRecovery, InspectedEntity, InspectedGroup, Inspection, Recover, RecoverError, RecoverGroupError,
-    RecoveredGroup, Recovery, inspect, recover,
+    RecoveredCluster, RecoveredGroup, Recovery, inspect, recover,
 };

@@ -80,7 +80,8 @@ async fn a_download_from_a_node_without_a_folder_is_restored_under_a_new_name() 
     desk.until("cluster", |report| report["last_backup"]["bytes"] == backup.bytes).await;
 
     let folder = desk.folder.path().join("restored");
-    assert_eq!(Recover::new([copy.clone()], &folder).node_id("node-7").await.unwrap().node.as_str(), "node-7");
+    let recovered = Recover::new([copy.clone()], &folder).node_id("node-7").await.unwrap();
+    assert_eq!(recovered.recovery.node.as_str(), "node-7");
     let (_restored, accounts, desk) = alone(config(7).data_dir(&folder)).await;
     assert_eq!(accounts.entity("ann").card_number().await.unwrap(), "4111-1111");
     let report = desk.until("cluster", |report| report["health"]["status"] == "ok").await;

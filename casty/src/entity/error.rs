@@ -24,14 +24,6 @@ pub enum EntityTypeError {
         /// The parameters in this program.
         ours: String,
     },
-    /// The type has maps or indexes, and cannot have them here.
-    #[error("cannot start the entity type `{name}` with its maps and indexes: {why}", name = label(.name))]
-    Data {
-        /// The name of the entity type.
-        name: String,
-        /// The cause, and what to do.
-        why: String,
-    },
     /// Other nodes cannot tell the actor from another one of this program.
     #[error("cannot start the entity type `{name}`: {why}", name = label(.name))]
     Ambiguous {
@@ -113,5 +105,13 @@ pub enum EntityTypeError {
         name: String,
         /// How long the node tried.
         after: Duration,
+    },
+    /// The type has maps or indexes, and cannot have them here.
+    #[error("cannot start the entity type `{name}` with its maps and indexes: {why}", name = label(.name))]
+    Data {
+        /// The name of the entity type.
+        name: String,
+        /// The cause, and what to do.
+        why: String,
     },
 }

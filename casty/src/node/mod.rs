@@ -56,7 +56,7 @@ pub(crate) use control::decode_control;
 pub use durability::Durability;
 pub use error::{LeaveError, NotReady, StartError};
 pub use offline::inspection::{InspectedEntity, InspectedGroup, Inspection, inspect};
-pub use offline::recovery::{Recover, RecoverError, RecoveredGroup, Recovery, recover};
+pub use offline::recovery::{Recover, RecoverError, RecoveredCluster, RecoveredGroup, Recovery, recover};
 pub use services::compaction::CompactError;
 pub use services::entity_types::StartEntities;
 pub use services::events::ClusterEvent;

@@ -121,6 +121,12 @@ pub enum StateMismatch {
         /// The version of this program.
         version: u32,
     },
+    /// State is stored, and this program has no state.
+    #[error("the cluster stores state of version {stored}, and this program has no persistent state for it")]
+    None {
+        /// The newest version that the cluster has.
+        stored: u32,
+    },
     /// `back_to` includes a version that could not run the state of this program, because a field is gone or has another type.
     #[error(
         "version {stored} cannot run the state of version {version}, which has removed, renamed or changed the field `{field}`: \
@@ -189,12 +195,6 @@ pub enum StateMismatch {
         "the cluster runs it without state, and this program has persistent state for it: start it under another name"
     )]
     Stateless,
-    /// State is stored, and this program has no state.
-    #[error("the cluster stores state of version {stored}, and this program has no persistent state for it")]
-    None {
-        /// The newest version that the cluster has.
-        stored: u32,
-    },
 }
 
 /// How the version of a program compares to the newest version that the cluster has.

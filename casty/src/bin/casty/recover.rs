@@ -91,11 +91,11 @@ fn create(options: &Options, into: &Path) -> Result<(), String> {
     if let Some(node) = &options.node {
         recover = recover.node_id(node.as_str());
     }
-    let recovery = runtime()?.block_on(recover.into_future()).map_err(|error| error.to_string())?;
-    print!("{recovery}");
+    let recovered = runtime()?.block_on(recover.into_future()).map_err(|error| error.to_string())?;
+    print!("{recovered}");
     println!(
         "start {} with the folder {}, and not as an observer; give all other nodes empty folders",
-        recovery.node,
+        recovered.recovery.node,
         into.display()
     );
     println!("set `join_only` on all nodes, so that the empty ones found no second cluster");

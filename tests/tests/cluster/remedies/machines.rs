@@ -1,7 +1,7 @@
 //! State machines that programs no longer start.
 
 use casty::GroupId;
-use casty::admin::{RecoverGroupError, inspect, recover};
+use casty::admin::{Recover, RecoverGroupError, inspect};
 use casty::monitor::{Finding, MonitorError, Status};
 use casty_tests::bank::*;
 use casty_tests::cluster::{Cluster, DEADLINE, Folders, config, eventually, node, ready};
@@ -79,7 +79,7 @@ async fn a_machine_that_no_program_starts_prevents_no_backup_and_keeps_its_state
     assert_eq!(put(&names(&cluster, &[0]).await[0], "bob").await, Ok(2));
     all_is_well(cluster.node(0)).await;
 
-    let recovery = recover([others.path(0).to_owned()], others.path(1)).await.unwrap().to_string();
+    let recovery = Recover::new([others.path(0).to_owned()], others.path(1)).await.unwrap().to_string();
     assert!(recovery.contains(r#"the state machine "names" is in no file"#), "{recovery}");
     let restored = node(config(1, 1).data_dir(others.path(1))).await;
     eventually(DEADLINE, "the restored node is ready", || restored.is_serving()).await;

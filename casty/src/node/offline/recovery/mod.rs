@@ -38,6 +38,14 @@ pub struct Recovery {
     pub cluster: String,
     /// The groups of the cluster.
     pub groups: Vec<RecoveredGroup>,
+}
+
+/// The result of [`Recover`]: a [`Recovery`], and the state machines of the cluster. Its `Display` is a report for people.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct RecoveredCluster {
+    /// The node, the name and the groups of the cluster.
+    pub recovery: Recovery,
     /// The state machines of the cluster. The program of the node must start each of them, because it has their only replicas.
     pub machines: Vec<String>,
     /// The state machines that are in no file, and start empty.
@@ -141,7 +149,7 @@ pub async fn recover(
     from: impl IntoIterator<Item = PathBuf>,
     into: impl AsRef<Path>,
 ) -> Result<Recovery, RecoverError> {
-    Recover::new(from, into).await
+    Ok(Recover::new(from, into).await?.recovery)
 }
 
 /// Builds a cluster like [`recover`], with another [name](crate::node::NodeConfig::cluster_name), for a copy that runs beside the original.
@@ -153,10 +161,10 @@ pub async fn recover_as(
     into: impl AsRef<Path>,
     cluster_name: impl Into<String>,
 ) -> Result<Recovery, RecoverError> {
-    Recover::new(from, into).cluster_name(cluster_name).await
+    Ok(Recover::new(from, into).cluster_name(cluster_name).await?.recovery)
 }
 
-/// Builds a cluster like [`recover`] when you await it, and can give it new names.
+/// Builds a cluster like [`recover`] when you await it. It can give the cluster new names, and also reports its state machines.
 #[derive(Clone, Debug)]
 #[must_use = "nothing is recovered until it is awaited"]
 pub struct Recover {
@@ -186,7 +194,7 @@ impl Recover {
 }
 
 impl IntoFuture for Recover {
-    type Output = Result<Recovery, RecoverError>;
+    type Output = Result<RecoveredCluster, RecoverError>;
     type IntoFuture = BoxFuture<'static, Self::Output>;
 
     fn into_future(self) -> Self::IntoFuture {
@@ -195,7 +203,7 @@ impl IntoFuture for Recover {
 }
 
 /// Does the work of [`recover`]. This is not generic, so that it is compiled with casty.
-fn recover_into(plan: Recover) -> BoxFuture<'static, Result<Recovery, RecoverError>> {
+fn recover_into(plan: Recover) -> BoxFuture<'static, Result<RecoveredCluster, RecoverError>> {
     async move {
         let is_wrong = |bytes: &usize| !(1..=NAME_BYTES_MAX).contains(bytes);
         if let Some(bytes) = plan.cluster_name.as_ref().map(String::len).filter(is_wrong) {
@@ -206,7 +214,8 @@ fn recover_into(plan: Recover) -> BoxFuture<'static, Result<Recovery, RecoverErr
         }
         let into = plan.into.clone();
         let gathered = spawn_blocking(move || gather(plan)).await.map_err(io::Error::other)??;
-        let Gathered { identity, last_incarnation, charter, level, placed, seen, mut recovery } = gathered;
+        let Gathered { identity, last_incarnation, charter, level, placed, seen, mut report } = gathered;
+        let recovery = &mut report.recovery;
         let opened = {
             let identity = identity.clone();
             spawn_blocking(move || DiskStores::open(into, &identity)).await
@@ -229,7 +238,7 @@ fn recover_into(plan: Recover) -> BoxFuture<'static, Result<Recovery, RecoverErr
             durably(|done| stores.rise(level, &release, done)).await?;
         }
         stores.close().await;
-        Ok(recovery)
+        Ok(report)
     }
     .boxed()
 }
@@ -258,7 +267,7 @@ struct Gathered {
     placed: Vec<GroupId>,
     /// The highest term in the numbers of the handled posts. A post with a number that was used before would count as a repetition.
     seen: u64,
-    recovery: Recovery,
+    report: RecoveredCluster,
 }
 
 /// The key of a node, and the incarnation number from which the key was made.
@@ -327,16 +336,11 @@ fn gather(Recover { from, into, cluster_name, node_id }: Recover) -> Result<Gath
     let identity = Identity { node: node_id.unwrap_or(node), cluster: cluster_name.unwrap_or(cluster) };
     OfflineFile::gather(&into, &identity, best)?;
     let machines = machines.into_iter().map(|(name, _)| name).collect();
-    let recovery = Recovery {
-        node: identity.node.clone(),
-        cluster: identity.cluster.clone(),
-        groups: recovered,
-        machines,
-        lost_machines,
-    };
+    let recovery = Recovery { node: identity.node.clone(), cluster: identity.cluster.clone(), groups: recovered };
+    let report = RecoveredCluster { recovery, machines, lost_machines };
     let (last_incarnation, charter) = (primary.node.incarnation, primary.charter.clone());
     let level = sources.iter().filter_map(|source| source.level.clone()).max();
-    Ok(Gathered { identity, last_incarnation, charter, level, placed, seen, recovery })
+    Ok(Gathered { identity, last_incarnation, charter, level, placed, seen, report })
 }
 
 /// Finds the file with the longest log of a group.
@@ -388,16 +392,6 @@ impl fmt::Display for Recovery {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         writeln!(f, "recovered the cluster {:?} with the node {}:", self.cluster, self.node)?;
         self.groups.iter().try_for_each(|group| writeln!(f, "  {group}"))?;
-        for name in &self.machines {
-            writeln!(
-                f,
-                "the program of {} must start the state machine {name:?}, also if it did not before",
-                self.node
-            )?;
-        }
-        for name in &self.lost_machines {
-            writeln!(f, "the state machine {name:?} is in no file, and starts empty")?;
-        }
         if self.groups.iter().any(RecoveredGroup::is_of_cluster_backup) {
             return writeln!(f, "all groups are of the same moment");
         }
@@ -405,6 +399,20 @@ impl fmt::Display for Recovery {
             f,
             "copies of different nodes are of different moments, so an effect may be restored without its cause"
         )
+    }
+}
+
+impl fmt::Display for RecoveredCluster {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.recovery)?;
+        let node = &self.recovery.node;
+        for name in &self.machines {
+            writeln!(f, "the program of {node} must start the state machine {name:?}, also if it did not before")?;
+        }
+        for name in &self.lost_machines {
+            writeln!(f, "the state machine {name:?} is in no file, and starts empty")?;
+        }
+        Ok(())
     }
 }
 
