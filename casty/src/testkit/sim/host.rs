@@ -51,6 +51,8 @@ pub(super) struct Host {
     incarnations: u64,
     /// The disk, as the next process finds it.
     disk: SimulatedDisk,
+    /// Whether the last process ended before it had got back the entries that an earlier one had lost.
+    ended_behind: bool,
     /// How often the node was renamed.
     renamed: u64,
     /// How far the clock of the machine is ahead of the simulated time.
@@ -238,6 +240,7 @@ impl Host {
             disk: new_disk(&setup, number),
             setup,
             incarnations: 0,
+            ended_behind: false,
             renamed: 0,
             clock_ahead: Duration::ZERO,
             pace: STEP,
@@ -355,7 +358,8 @@ impl Host {
             false => self.setup.network.end_process(self.number),
         }
         let Some(incarnation) = self.incarnation.take() else { return false };
-        if let Disk::Durable(_, disk) = &incarnation.disk {
+        if let Disk::Durable(stores, disk) = &incarnation.disk {
+            self.ended_behind = lacks_entries(stores).unwrap_or(self.ended_behind);
             let seed = stable_hash_parts(&[&self.setup.seed.to_le_bytes(), &self.incarnations.to_le_bytes()]);
             // The old process keeps the old disk. It cannot write to the new one while it stops.
             let cut = (power || disk.has_failed()) && (loses || !disk.is_lazy());
@@ -404,22 +408,17 @@ impl Host {
 
     /// Returns whether the machine has all writes that its nodes have acknowledged.
     pub(super) fn has_all_writes(&self) -> bool {
-        let has_all = |stores: &DiskStores, group| {
-            let log = stores.log(group)?;
-            Ok::<_, std::io::Error>(log.bounds()?.last >= log.forgotten()?)
-        };
         match self.incarnation.as_ref().map(|incarnation| &incarnation.disk) {
-            None => !self.disk.may_lack_writes(),
+            None => !self.disk.may_lack_writes() && !self.ended_behind,
             Some(Disk::Memory(_)) => true,
-            Some(Disk::Durable(stores, _)) => stores
-                .groups()
-                .is_ok_and(|groups| groups.into_iter().all(|group| has_all(stores, group).unwrap_or(false))),
+            Some(Disk::Durable(stores, _)) => lacks_entries(stores).is_ok_and(|lacks| !lacks),
         }
     }
 
     /// Kills the node. The next one gets another name and an empty disk.
     pub(super) fn rename(&mut self) {
         self.crash(false, false);
+        self.ended_behind = false;
         self.renamed += 1;
         self.disk = new_disk(&self.setup, self.number);
     }
@@ -432,6 +431,7 @@ impl Host {
     /// get empty disks, and have it as a seed.
     pub(super) fn restore(&mut self, first: Name, disk: &SimulatedDisk) {
         self.crash(false, false);
+        self.ended_behind = false;
         if first.host == self.number {
             self.renamed = first.renamed;
             self.disk = disk.clone();
@@ -568,6 +568,12 @@ impl Incarnation {
         self.until += by;
         self.runtime.block_on(async { tokio::time::advance(by).await });
     }
+}
+
+/// Returns whether a log is shorter than an earlier one of its node.
+fn lacks_entries(stores: &DiskStores) -> std::io::Result<bool> {
+    let mut logs = stores.groups()?.into_iter().map(|group| stores.log(group));
+    logs.try_fold(false, |lacks, log| log.and_then(|log| Ok(lacks || log.bounds()?.last < log.forgotten()?)))
 }
 
 /// Returns an empty disk. Half of the disks are not synced at every commit.
