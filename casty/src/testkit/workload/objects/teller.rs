@@ -217,10 +217,11 @@ macro_rules! teller {
                 #[handler]
                 fn forget(&mut self, Forget(dice): Forget, ctx: &mut Ctx<Self>) {
                     let Some(transfer) = self.choose(dice) else { return };
-                    self.desk.open.remove(&transfer);
-                    let was_set =
-                        ctx.forget(if is_shared(transfer) { SHARED.to_owned() } else { transfer.to_string() });
-                    outside(ctx.provided()).check(was_set, || format!("{transfer:#x} has ended without `then`"));
+                    // A transfer without a reminder has ended without `then`, so it stays open for the last check. Only the state may
+                    // note this: on a failed disk, `forget` finds nothing, and the handler is undone.
+                    if ctx.forget(if is_shared(transfer) { SHARED.to_owned() } else { transfer.to_string() }) {
+                        self.desk.open.remove(&transfer);
+                    }
                 }
 
                 #[handler]
