@@ -1,9 +1,9 @@
-//! The rows that an entity with maps reads and uses.
+//! The rows that an entity reads and uses.
 
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -24,11 +24,13 @@ const IDLE: Duration = Duration::from_secs(1);
 struct Watched {
     logs: Mutex<BTreeMap<GroupId, Arc<MemoryLog>>>,
     reads: Arc<AtomicUsize>,
+    fails_to_list: Arc<AtomicBool>,
 }
 
 struct Table {
     rows: MemoryState,
     reads: Arc<AtomicUsize>,
+    fails_to_list: Arc<AtomicBool>,
 }
 
 impl Stores for Watched {
@@ -37,7 +39,8 @@ impl Stores for Watched {
     }
 
     fn state(&self, _: GroupId) -> io::Result<Box<dyn StateStore>> {
-        Ok(Box::new(Table { rows: MemoryState::default(), reads: self.reads.clone() }))
+        let (reads, fails_to_list) = (self.reads.clone(), self.fails_to_list.clone());
+        Ok(Box::new(Table { rows: MemoryState::default(), reads, fails_to_list }))
     }
 }
 
@@ -53,7 +56,7 @@ impl StateStore for Table {
     }
 
     fn scan(&self, _: &mut KeyScan) -> io::Result<()> {
-        Ok(())
+        if self.fails_to_list.load(Ordering::Relaxed) { Err(io::Error::other("a bad sector")) } else { Ok(()) }
     }
 
     fn write(&self, batch: &[Change<'_>]) -> io::Result<()> {
@@ -103,4 +106,28 @@ async fn a_new_map_does_not_meet_the_rows_of_one_that_an_earlier_instance_has_dr
     unload(&cluster).await;
     ledger.book(5..7, End::Well).await.unwrap();
     assert_eq!(ledger.statement(u64::MAX, 9).await.unwrap(), [(1, 6), (0, 5)]);
+}
+
+#[persistent]
+struct Calendar {}
+
+#[actor]
+impl Calendar {
+    fn new(_: EntityId) -> Self {
+        Self {}
+    }
+
+    #[message]
+    fn count_reminders(&self, ctx: &Ctx<Self>) -> usize {
+        ctx.reminders().len()
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_handler_fails_if_it_cannot_read_its_reminders() {
+    let (cluster, _, stores) = start().await;
+    let calendar = cluster.node(0).entities::<Calendar>("calendar").start().await.unwrap().entity("ann");
+    assert_eq!(calendar.count_reminders().await, Ok(0));
+    stores.fails_to_list.store(true, Ordering::Relaxed);
+    assert_eq!(calendar.count_reminders().await, Err(AskError::Failed));
 }

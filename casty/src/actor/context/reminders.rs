@@ -121,6 +121,10 @@ impl<A: Actor> Ctx<A> {
     }
 
     /// Returns the reminders of the entity, in the order of their names. The handler of a reminder sees it with its next time, or not at all.
+    ///
+    /// # Panics
+    ///
+    /// Panics if the node cannot read them, for example because its disk has failed. The handler is then undone.
     pub fn reminders(&self) -> Vec<Reminder> {
         match &self.home {
             Home::Entity(entity) => list(&entity.ledger),
@@ -261,9 +265,9 @@ fn forget(ledger: &mut Ledger, name: &str, now: SystemTime) -> bool {
     ledger.attempt(|ledger| ledger.forget(name, now)).unwrap_or(false)
 }
 
-/// If the table cannot be read, its node stops, and nothing that the handler does is committed.
+#[expect(clippy::panic, reason = "a handler cannot go on without its reminders, and a panic undoes it")]
 fn list(ledger: &Ledger) -> Vec<Reminder> {
-    let reminders = ledger.reminders().unwrap_or_default();
+    let reminders = ledger.reminders().unwrap_or_else(|why| panic!("cannot list the reminders of an entity: {why}"));
     reminders.into_iter().map(|(name, due)| Reminder { name, next: time_of(due) }).collect()
 }
 
