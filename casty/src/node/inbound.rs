@@ -271,6 +271,7 @@ impl Inner {
             if self.core.readiness().is_leaving() {
                 // The node has asked to leave, and `leave` or `shutdown` stops it in order.
                 self.core.readiness().has_left.notify_one();
+                self.replicas.close_after_removal();
             } else {
                 self.end(NotReady::Removed);
             }

@@ -199,6 +199,21 @@ impl Replicas {
         self.core.host().close(group).await;
     }
 
+    /// Closes the data groups of a node that the cluster has removed.
+    ///
+    /// The other nodes drop its frames. So a former leader would never learn the result of its last proposal, and its shutdown would wait
+    /// for the sends in it.
+    pub(crate) fn close_after_removal(self: &Arc<Self>) {
+        let groups: Vec<_> = self.tables.lock().keys().copied().collect();
+        for group in groups {
+            let replicas = self.clone();
+            self.core.tasks().spawn(async move {
+                let _held = replicas.placing.lock().await;
+                replicas.close_data_group(group).await;
+            });
+        }
+    }
+
     fn remove_region(&self, group: GroupId) {
         self.regions.remove(group);
         self.tables.lock().remove(&group);

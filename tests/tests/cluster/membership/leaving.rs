@@ -4,10 +4,12 @@ use std::time::Duration;
 
 use casty::GroupId;
 use casty::cluster::{Durability, LeaveError, NotReady};
+use casty::prelude::*;
 use casty_tests::bank::*;
 use casty_tests::cluster::{Cluster, DEADLINE, REMOVE_AFTER, config, eventually, node};
+use casty_tests::gates::Gate;
 use casty_tests::load::Load;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use super::joining::{check_balances, fill};
 
@@ -107,4 +109,50 @@ async fn a_node_whose_caller_stopped_waiting_for_the_leave_is_removed_and_stops(
     }
     assert_eq!(timeout(DEADLINE, cluster.node(3).ended()).await, Ok(NotReady::Removed));
     timeout(DEADLINE, cluster.node(3).leave()).await.unwrap().unwrap();
+}
+
+#[persistent]
+struct Notifier {
+    sent: u64,
+}
+
+#[actor]
+impl Notifier {
+    fn new(_: EntityId) -> Self {
+        Self { sent: 0 }
+    }
+
+    /// Sends a message when the gate of this entity has opened.
+    #[message]
+    async fn notify(&mut self, to: EntityRef<Account>, ctx: &mut Ctx<Self>) {
+        let gate = Gate::of(ctx.id().as_str());
+        gate.enter();
+        gate.pass().await;
+        self.sent += 1;
+        to.send(GetBalance).await.unwrap();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_that_was_cut_off_and_removed_while_it_left_does_not_wait_for_its_last_write() {
+    let cluster = Cluster::start_paused(4, |config| config).await;
+    let account = cluster.entities::<Account>("account").await[0].entity("ann");
+    let notifiers = cluster.entities::<Notifier>("notifier").await.remove(0);
+    let id = cluster.ids_led_by(3, &notifiers, "leaving-notifier").next().unwrap();
+    let gate = Gate::of(&id);
+    notifiers.entity(id).send(Notify { to: account }).await.unwrap();
+    eventually(DEADLINE, "the handler runs", || gate.entered() > 0).await;
+
+    let leaver = cluster.node(3).id();
+    let is_planned = || cluster.node(0).placements().iter().any(|at| !at.settled && !at.replicas.contains(&leaver));
+    let (left, healed) = tokio::join!(cluster.node(3).leave(), async {
+        eventually(DEADLINE, "the other nodes begin to take over", is_planned).await;
+        cluster.isolate(3);
+        gate.open(100);
+        cluster.settled_on(&[0, 1, 2]).await;
+        cluster.network.heal();
+        Instant::now()
+    });
+    left.unwrap();
+    assert!(healed.elapsed() < Duration::from_secs(5), "{:?}", healed.elapsed());
 }
