@@ -216,7 +216,8 @@ async fn a_node_whose_handlers_hold_all_threads_gives_up_its_groups_and_the_requ
 
     let user = accounts.entity("user");
     assert_eq!(user.deposit(Deposit { amount: 5 }).timeout(HELD).await, Ok(5), "another node leads the group");
-    // The next leader has the same two requests, and also gives up.
+    // The next leader gets the same two requests, perhaps after the deposit. It gives up only if another handler has to wait for them.
+    eventually(DEADLINE, "both handlers run again", || HOLDING.load(Ordering::SeqCst) >= 4).await;
     assert_eq!(user.balance(GetBalance).timeout(HELD).await, Ok(5));
     for ended in holding {
         let error = ended.await.unwrap().unwrap_err();
