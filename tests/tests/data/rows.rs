@@ -19,7 +19,7 @@ use crate::library::*;
 
 const IDLE: Duration = Duration::from_secs(1);
 
-/// Stores that count the reads of rows. They list no keys, so the entries of a dropped map are never removed.
+/// Stores that count the reads of rows. They list no keys, so the entries of a dropped map are never removed. A test can make the listing fail.
 #[derive(Default)]
 struct Watched {
     logs: Mutex<BTreeMap<GroupId, Arc<MemoryLog>>>,
@@ -39,7 +39,8 @@ impl Stores for Watched {
     }
 
     fn state(&self, _: GroupId) -> io::Result<Box<dyn StateStore>> {
-        let (reads, fails_to_list) = (self.reads.clone(), self.fails_to_list.clone());
+        let reads = self.reads.clone();
+        let fails_to_list = self.fails_to_list.clone();
         Ok(Box::new(Table { rows: MemoryState::default(), reads, fails_to_list }))
     }
 }
