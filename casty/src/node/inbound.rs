@@ -211,7 +211,7 @@ impl Inner {
                 self.admission.has_returned(from, cluster_id, self.core.topology().as_deref())
             }
             ControlMessage::StateLost { cluster_id } => {
-                self.carry_out(self.admission.hear_of_loss(cluster_id, self.core.topology().as_deref()))
+                self.carry_out(self.admission.hear_of_loss(from, cluster_id, self.core.topology().as_deref()))
             }
             ControlMessage::DescribeReplica { id, group } => self.recoveries.describe_for(from, id, group),
             ControlMessage::TakeOver { id, group, epoch, gone } => {

@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use casty::admin::RecoverGroupError;
-use casty::cluster::{Node, NotReady};
+use casty::cluster::{Durability, Node, NotReady};
 use casty_tests::bank::*;
-use casty_tests::cluster::{Cluster, DEADLINE, config, eventually, node, ready};
+use casty_tests::cluster::{Cluster, DEADLINE, config, eventually, insecure, node, ready};
+use casty_tests::fault::PORT;
 use futures_util::future::join_all;
-use tokio::time::timeout;
+use tokio::time::{advance, timeout};
 
 /// How long a test checks that a node does not end. A cluster that has lost its state ends within five seconds.
 const WATCHED: Duration = Duration::from_secs(7);
@@ -21,6 +22,15 @@ async fn again(cluster: &Cluster, number: usize) -> Node {
     let seeds: Vec<_> = cluster.live().map(|(_, node)| node.address()).collect();
     let first = if seeds.is_empty() { vec!["127.0.0.1:1".to_owned()] } else { seeds };
     node(config(number + 1, 3).seeds(first)).await
+}
+
+/// Does the same in a paused cluster of `size` nodes, and returns the new number of the node.
+async fn again_paused(cluster: &mut Cluster, number: usize, size: usize) -> usize {
+    let next = cluster.size();
+    let config =
+        insecure(&format!("returned-{next}:{PORT}")).node_id(format!("node-{}", number + 1)).expected_size(size);
+    let config = config.seeds([cluster.node(0).address()]).net(cluster.network.of(next));
+    cluster.add(node(config).await)
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -101,6 +111,40 @@ async fn nodes_that_restart_too_quickly_one_after_the_other_serve_or_end() {
         cluster.entities::<Account>("account").await;
         assert_eq!(accounts.ask("alice", GetBalance).await, Ok(5));
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_returned_node_that_is_admitted_and_has_no_vote_yet_ends_with_the_others() {
+    let mut cluster = Cluster::start_paused(3, |config| config).await;
+    cluster.quiet().await;
+    cluster.crash(1);
+    let returned = again_paused(&mut cluster, 1, 3).await;
+    let is_admitted = || cluster.node(returned).placements().first().is_some_and(|meta| !meta.settled);
+    // The groups replace a voter without a timer, so `eventually` would miss this moment.
+    let admission = async {
+        while !is_admitted() {
+            advance(Duration::from_micros(10)).await;
+        }
+    };
+    timeout(DEADLINE, admission).await.expect("the node is admitted");
+    cluster.crash(2);
+    again_paused(&mut cluster, 2, 3).await;
+    assert_eq!(join_all(cluster.live().map(|(_, node)| ended(node))).await, [NotReady::StateLost; 3]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_that_cannot_hear_every_returned_one_ends_with_the_others() {
+    let mut cluster = Cluster::start_paused(5, |config| config.durability(Durability::balanced().replicas(5))).await;
+    for crashed in [2, 3, 4] {
+        cluster.crash(crashed);
+    }
+    for crashed in [2, 3, 4] {
+        again_paused(&mut cluster, crashed, 5).await;
+    }
+    let last = cluster.size() - 1;
+    cluster.network.cut(last, &cluster.node(1).address());
+    cluster.network.cut(1, &cluster.node(last).address());
+    assert_eq!(join_all(cluster.live().map(|(_, node)| ended(node))).await, [NotReady::StateLost; 5]);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -6,8 +6,10 @@
 //!
 //! If half of the voters of a group are lost, the others continue (see `raft/engine/stand_in.rs`). If more of them are lost, the
 //! meta group can never decide anything again, not even to admit the nodes that have returned. If no other group has a majority
-//! either, a node that remained tells the returned ones, and all of them end. Started again, they found
-//! a new cluster.
+//! either, a node that remained tells the others, and all of them end. Started again, they found a new cluster.
+//!
+//! The returned nodes end as soon as they are told, and then no longer say that they have returned. So an admitted node, which decides
+//! for itself, remembers the lost nodes until the meta group has a leader. It also counts a node as lost that has said that it ends.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -33,6 +35,8 @@ pub(super) struct Returned {
     nodes: Mutex<StableMap<NodeKey, Instant>>,
     /// Since when no group has had a majority.
     lost_since: Mutex<Option<Instant>>,
+    /// The nodes that have been lost at any time since the meta group last had a leader.
+    remembered: Mutex<BTreeSet<NodeKey>>,
 }
 
 impl Returned {
@@ -58,6 +62,19 @@ impl Returned {
         let before = topology.placements().values().flat_map(|placement| &placement.before);
         let replaced = before.filter(|node| !topology.nodes().contains_key(node));
         lost.map(|(node, _)| *node).chain(replaced.copied()).collect_tree()
+    }
+
+    /// Remembers that these nodes are lost, and returns all that are remembered.
+    pub(super) fn remember(&self, lost: impl IntoIterator<Item = NodeKey>) -> BTreeSet<NodeKey> {
+        let mut remembered = self.remembered.lock();
+        remembered.extend(lost);
+        remembered.clone()
+    }
+
+    /// Forgets every sign that the state is lost.
+    pub(super) fn forget(&self) {
+        self.remembered.lock().clear();
+        *self.lost_since.lock() = None;
     }
 
     /// Returns whether the state has looked lost for long enough. `is_lost` tells whether it does now.
@@ -96,7 +113,8 @@ fn may_live(group: GroupId, placement: &Placement, view: &View<'_>) -> bool {
     }
     // The group changes its voters. Another node may know that it has completed the change.
     let mut others = placement.replicas.iter().chain(&placement.before).filter(|node| !view.lost.contains(*node));
-    match (view.voters)(group) {
+    // A replica that has received no entry yet knows no voters.
+    match (view.voters)(group).filter(|sets| !sets.iter().all(BTreeSet::is_empty)) {
         Some(sets) if others.all(|node| (view.reaches)(*node)) => sets.iter().all(|voters| lives(&mut voters.iter())),
         _ => lives(&mut placement.replicas.iter()) || lives(&mut placement.before.iter()),
     }

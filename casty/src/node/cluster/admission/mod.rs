@@ -280,10 +280,15 @@ impl Admission {
         if !in_memory || self.is_state_lost.load(Ordering::Acquire) {
             return None;
         }
+        if has_meta_leader {
+            self.returned.forget();
+            return None;
+        }
+        let lost = self.returned.remember(lost);
         let voters = |group: GroupId| self.core.host().group(group).map(|group| group.voter_sets());
         let view =
             loss::View { lost: &lost, voters: &voters, reaches: &|node| node == me || self.core.links().reaches(node) };
-        self.returned.is_confirmed(!has_meta_leader && loss::is_lost(topology, &view)).then(|| {
+        self.returned.is_confirmed(loss::is_lost(topology, &view)).then(|| {
             tracing::error!(
                 returned = lost.len(),
                 "THE STATE OF THE CLUSTER IS LOST: a majority of its nodes kept it in memory only, and their processes have ended; the \
@@ -310,7 +315,7 @@ impl Admission {
         lost
     }
 
-    /// Tells the nodes that have returned without their state that the state of the cluster is lost.
+    /// Tells the other nodes that the state of the cluster is lost.
     pub(crate) async fn say_farewell(&self) {
         let Some(charter) = self.charter() else { return };
         let (lost, begun) = (ControlMessage::StateLost { cluster_id: charter.cluster_id() }, Instant::now());
@@ -320,11 +325,19 @@ impl Admission {
         }
     }
 
-    /// Handles the message of a node that has had the state of this cluster and knows that it is lost. A node that has state itself
-    /// finds out on its own.
-    pub(crate) fn hear_of_loss(&self, cluster_id: u64, topology: Option<&Topology>) -> Option<Outcome> {
-        let is_admitted = topology.is_some_and(|topology| topology.nodes().contains_key(&self.core.me()));
-        let is_lost = self.core.links().is_ours(cluster_id) && !is_admitted && !self.record.outlives_process();
-        is_lost.then_some(Outcome::End(NotReady::StateLost))
+    /// Handles the message of a node that has had the state of this cluster and knows that it is lost.
+    pub(crate) fn hear_of_loss(&self, from: NodeKey, cluster_id: u64, topology: Option<&Topology>) -> Option<Outcome> {
+        if !self.core.links().is_ours(cluster_id) || self.record.outlives_process() {
+            return None;
+        }
+        let is_admitted = |node| topology.is_some_and(|topology| topology.nodes().contains_key(&node));
+        if !is_admitted(self.core.me()) {
+            return Some(Outcome::End(NotReady::StateLost));
+        }
+        // This node may know of a group that lives, so it decides for itself. But the sender ends, and its replicas with it.
+        if is_admitted(from) {
+            self.returned.remember([from]);
+        }
+        None
     }
 }
