@@ -93,10 +93,11 @@ impl Scenario {
     /// Leave out [`FaultKind::ClockDifference`]: after the time has gone back by an hour, a run waits for that hour.
     pub fn flows(&mut self, deploys: bool) {
         self.deploys(Tellers::programs().into_iter().take(if deploys { 3 } else { 1 }));
-        let [of_nodes, of_check] = std::array::repeat(Tellers::default());
+        let [of_nodes, of_clients, of_check] = std::array::repeat(Tellers::default());
         self.configure(move |_, config| of_nodes.configure(config));
         for _ in 0..2 {
-            self.client(Tellers::run);
+            let tellers = of_clients.clone();
+            self.client(move |client| tellers.clone().run(client));
         }
         self.finally("each flow ends, and stands whole or not at all", move |client| {
             of_check.clone().check(client).map_ok(drop)

@@ -71,7 +71,7 @@ impl MapsAndFlows {
                 }
             }
         };
-        join3(self.shelves.clone().run(client()), Tellers::run(client()), reports).await;
+        join3(self.shelves.clone().run(client()), self.tellers.clone().run(client()), reports).await;
     }
 
     /// Waits until all flows have ended, and checks them, the maps and the indexes. Returns the number of transfers that flows have made

@@ -43,7 +43,7 @@ impl Tellers {
     }
 
     /// Calls tellers through the node of the client, until the faults and the last rollout have ended.
-    pub(in crate::testkit) async fn run(mut client: impl Witness) {
+    pub(in crate::testkit) async fn run(self, mut client: impl Witness) {
         let Ok((tellers, _)) = start(client.node()).await else { return };
         let mut count = 0;
         while client.goes_on() {
@@ -51,15 +51,21 @@ impl Tellers {
             let id = IDS[client.random(0..IDS.len() as u64) as usize];
             let teller = tellers.entity(id);
             let dice = client.random(0..u64::MAX);
-            // No outcome of these requests can break a guarantee.
+            // No failure of these requests can break a guarantee.
             let _ = match client.random(0..12) {
                 0..=3 => teller.ask(Begin(token(client.number(), count))).timeout(WRITE_TIMEOUT).await,
-                4 => teller.ask(Forget(dice)).timeout(WRITE_TIMEOUT).await,
+                4 => teller.ask(Forget(dice)).timeout(WRITE_TIMEOUT).await.map(|missing| self.note_missing(missing)),
                 5 | 6 if is_passing(id) => teller.ask(Retire).timeout(WRITE_TIMEOUT).await,
                 _ => teller.ask(Approve(dice)).timeout(WRITE_TIMEOUT).await,
             };
             sleep(Duration::from_millis(client.random(PAUSE_MS))).await;
         }
+    }
+
+    /// Notes a transfer that was open without a reminder. The last check would miss it if its teller is deleted.
+    fn note_missing(&self, missing: Option<u64>) {
+        let fault = missing.map(|transfer| format!("{transfer:#x} has ended without `then`"));
+        self.0.0.lock().faults.extend(fault);
     }
 
     /// Waits until no run and no undo is left, and checks all transfers. Returns their number.

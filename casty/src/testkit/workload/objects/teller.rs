@@ -110,7 +110,7 @@ pub(in crate::testkit::workload) struct Begin(pub(in crate::testkit::workload) u
 #[message(name = "casty.testkit.teller.Approve")]
 pub(in crate::testkit::workload) struct Approve(pub(in crate::testkit::workload) u64);
 
-/// Stops the open transfer that this number selects, or the one with the shared name.
+/// Stops the open transfer that this number selects, or the one with the shared name. Replies with the transfer if it had no reminder.
 #[message(name = "casty.testkit.teller.Forget")]
 pub(in crate::testkit::workload) struct Forget(pub(in crate::testkit::workload) u64);
 
@@ -215,13 +215,15 @@ macro_rules! teller {
                 }
 
                 #[handler]
-                fn forget(&mut self, Forget(dice): Forget, ctx: &mut Ctx<Self>) {
-                    let Some(transfer) = self.choose(dice) else { return };
-                    // A transfer without a reminder has ended without `then`, so it stays open for the last check. Only the state may
-                    // note this: on a failed disk, `forget` finds nothing, and the handler is undone.
-                    if ctx.forget(if is_shared(transfer) { SHARED.to_owned() } else { transfer.to_string() }) {
-                        self.desk.open.remove(&transfer);
+                fn forget(&mut self, Forget(dice): Forget, ctx: &mut Ctx<Self>) -> Option<u64> {
+                    let transfer = self.choose(dice)?;
+                    // Only the state and the reply may note a missing reminder: on a failed disk, `forget` finds nothing, and the
+                    // handler is undone.
+                    if !ctx.forget(if is_shared(transfer) { SHARED.to_owned() } else { transfer.to_string() }) {
+                        return Some(transfer);
                     }
+                    self.desk.open.remove(&transfer);
+                    None
                 }
 
                 #[handler]
