@@ -114,6 +114,7 @@ async fn ask(workers: &Entities<Worker>, now: &Mutex<Second>) {
     let took = begun.elapsed();
     let mut now = now.lock();
     now.late += u64::from(took > TIMEOUT + GRACE);
+    now.useful += answer.as_ref().copied().unwrap_or_default();
     match answer {
         Ok(_) if is_large => now.large += 1,
         Ok(_) => now.small += 1,

@@ -16,9 +16,11 @@ mod report;
 use std::io;
 use std::path::PathBuf;
 use std::process::ExitCode;
+use std::time::Duration;
 
 use casty::prelude::*;
 use clap::{Parser, Subcommand};
+use rustix::time::{ClockId, clock_gettime};
 
 use self::client::Load;
 use self::report::Run;
@@ -72,13 +74,20 @@ impl Worker {
         Self { requests: 0 }
     }
 
+    /// Replies with the processor time that it has taken.
     #[handler]
-    fn compute(&mut self, msg: Compute) -> u64 {
+    fn compute(&mut self, msg: Compute) -> Duration {
+        let begun = processor_time();
         let step = |hash: u64, _| std::hint::black_box(hash.wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(7));
         std::hint::black_box((0..node::STEPS).fold(msg.data.len() as u64, step));
         self.requests += 1;
-        self.requests
+        processor_time().saturating_sub(begun)
     }
+}
+
+/// Returns how long this thread has run. The nodes share their cores, so the clock on the wall would include the other nodes.
+fn processor_time() -> Duration {
+    clock_gettime(ClockId::ThreadCPUTime).try_into().unwrap_or_default()
 }
 
 /// Runs the program, or one of its processes.

@@ -2,6 +2,7 @@
 
 use std::fmt;
 use std::iter::Sum;
+use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
@@ -20,6 +21,8 @@ pub(super) struct Second {
     pub(super) small: u64,
     /// The large requests that were answered.
     pub(super) large: u64,
+    /// The processor time of the handlers whose requests were answered.
+    pub(super) useful: Duration,
     /// The requests that were refused, and certainly not handled.
     pub(super) refused: u64,
     /// The requests that were sent to a node, and not answered in time.
@@ -45,6 +48,7 @@ impl Sum for Second {
             asked: total.asked + second.asked,
             small: total.small + second.small,
             large: total.large + second.large,
+            useful: total.useful + second.useful,
             refused: total.refused + second.refused,
             unknown: total.unknown + second.unknown,
             other: total.other + second.other,
@@ -56,8 +60,8 @@ impl Sum for Second {
 
 impl fmt::Display for Second {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { asked, small, large, refused, unknown, other, late, node_bytes } = self;
-        write!(f, "{asked} asked, {small} small and {large} large answered, {refused} refused, ")?;
+        let Self { asked, small, large, useful, refused, unknown, other, late, node_bytes } = self;
+        write!(f, "{asked} asked, {small} small and {large} large answered in {useful:.2?}, {refused} refused, ")?;
         write!(f, "{unknown} not answered in time, {other} ended otherwise, {late} late, ")?;
         write!(f, "largest node {} MiB", node_bytes >> 20)
     }
@@ -73,15 +77,25 @@ pub(super) struct Run {
 
 /// Returns the median number of answers in a second.
 pub(super) fn answered(seconds: &[Second]) -> u64 {
-    let mut answered: Vec<_> = seconds.iter().map(Second::answered).collect();
-    answered.sort_unstable();
-    answered.get(answered.len() / 2).copied().unwrap_or_default()
+    median(seconds.iter().map(Second::answered))
+}
+
+/// Returns the median of the useful processor time in a second.
+fn useful(seconds: &[Second]) -> Duration {
+    median(seconds.iter().map(|second| second.useful))
+}
+
+fn median<T: Copy + Default + Ord>(values: impl Iterator<Item = T>) -> T {
+    let mut values: Vec<_> = values.collect();
+    values.sort_unstable();
+    values.get(values.len() / 2).copied().unwrap_or_default()
 }
 
 impl Run {
-    /// Returns whether the nodes answered as much as before, whatever was asked, and nothing else went wrong.
+    /// Returns whether the nodes did as much useful work as before, whatever was asked, and nothing else went wrong. The number of
+    /// answers cannot tell this, because the speed of a virtual machine changes within minutes.
     pub(super) fn is_steady(&self) -> bool {
-        let [before, during, after] = [&self.before, &self.during, &self.after].map(|phase| answered(phase));
+        let [before, during, after] = [&self.before, &self.during, &self.after].map(|phase| useful(phase));
         let total: Second = self.during.iter().copied().sum();
         during.min(after) * 10 >= before * 9
             && total.late + total.other == 0
@@ -95,7 +109,32 @@ impl fmt::Display for Run {
         let [before, during, after] = [&self.before, &self.during, &self.after].map(|phase| answered(phase));
         let total: Second = self.during.iter().copied().sum();
         writeln!(f, "answers in a second (median): {before} before, {during} with ten times the load, {after} after")?;
+        let [before, during, after] = [&self.before, &self.during, &self.after].map(|phase| useful(phase));
+        writeln!(
+            f,
+            "processor time of their handlers: {before:.1?} before, {during:.1?} with the load, {after:.1?} after"
+        )?;
         writeln!(f, "with ten times the load: {total}")?;
         write!(f, "{}", if self.is_steady() { "steady" } else { "NOT STEADY" })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns a phase with so many answers in a second, whose handlers take so many microseconds each.
+    fn phase(answers: u64, micros: u64) -> Vec<Second> {
+        let useful = Duration::from_micros(answers * micros);
+        vec![Second { small: answers - 6, large: 6, useful, ..Second::default() }]
+    }
+
+    #[test]
+    fn a_slower_machine_is_steady_and_wasted_time_is_not() {
+        let run = |during, after| Run { before: phase(300, 3_000), during, after };
+        assert!(run(phase(250, 3_600), phase(200, 4_500)).is_steady());
+        assert!(!run(phase(269, 3_000), phase(300, 3_000)).is_steady());
+        assert!(!run(phase(300, 3_000), phase(269, 3_000)).is_steady());
+        assert!(!run(phase(300, 2_000), phase(300, 2_000)).is_steady(), "a faster machine hides nothing");
     }
 }
