@@ -120,7 +120,7 @@ async fn a_returned_node_that_is_admitted_and_has_no_vote_yet_ends_with_the_othe
     cluster.crash(1);
     let returned = again_paused(&mut cluster, 1, 3).await;
     let is_admitted = || cluster.node(returned).placements().first().is_some_and(|meta| !meta.settled);
-    // The groups replace a voter without a timer, so `eventually` would miss this moment.
+    // Some milliseconds later, the node has its votes. `eventually` could miss this moment.
     let admission = async {
         while !is_admitted() {
             advance(Duration::from_micros(10)).await;
