@@ -42,6 +42,8 @@ pub(crate) struct Concerns {
     pub(crate) backup: Option<BackupReport>,
     pub(crate) wrong_secrets: WrongSecrets,
     pub(crate) accepts_second_secret: bool,
+    /// The last entry of the meta group that it has applied.
+    pub(crate) decided: Option<u64>,
 }
 
 /// The settings of this node that findings and remedies mention.
@@ -81,6 +83,11 @@ impl Setup {
 }
 
 impl Monitoring {
+    /// Returns the last entry of the meta group that this node has applied.
+    pub(super) fn decided(&self) -> Option<u64> {
+        self.core.host().group(GroupId::META)?.status().applied
+    }
+
     pub(crate) fn concerns(&self) -> Concerns {
         let topology = self.core.topology_if_admitted();
         let machines = topology.iter().flat_map(|topology| topology.begun_machines()).map(|(_, group)| group);
@@ -90,6 +97,7 @@ impl Monitoring {
         let types = if builds.is_empty() { Vec::new() } else { self.entity_types.all_shards() };
         let named_builds = types.into_iter().filter_map(|(tag, name, _)| Some((name, builds.remove(&tag)?)));
         Concerns {
+            decided: self.decided(),
             expected_size: self.setup.expected_size,
             holds_reminders: self.setup.holds_reminders,
             has_no_space: self.core.host().group(GroupId::META).is_some_and(|meta| meta.has_no_space()),

@@ -317,6 +317,7 @@ pub(crate) fn samples() -> Vec<Query> {
     let ranks = Ranks { delivered: vec![((7, "alice".into()), 300)], ..Ranks::default() };
     let count = crate::entity::CallCount { times: vec![0, 300], failures: [1, 0, 0, 0, 0, 2] };
     let concerns = Concerns {
+        decided: Some(300),
         expected_size: 3,
         holds_reminders: true,
         certificate: Some(crate::net::CertificateState { expires: 300, is_due: true, fault: Some("why".to_owned()) }),

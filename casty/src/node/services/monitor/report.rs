@@ -2,13 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::join_all;
+use tokio::time::{Instant, sleep};
 
 use super::Monitoring;
 use super::history::{EVENTS_MAX, History};
-use super::query::Vitals;
+use super::query::{VITALS_MAX, Vitals};
 use super::secrets::refused_by;
 use super::survey::Survey;
 use super::view::{ClusterReport, Finding, HandlerReport, Health, NodeReport, NodeState, Status, Stop, TypeReport};
@@ -17,6 +19,9 @@ use crate::base::{CollectTree, GroupId, NodeId, NodeKey, Tally, label, line};
 use crate::node::cluster::leave::lost_redundancy;
 use crate::node::cluster::meta::{Stay, Topology};
 use crate::node::peers::Capability;
+
+/// How often a report checks whether this node has applied the decisions of the meta group.
+const CATCH_UP_PERIOD: Duration = Duration::from_millis(2);
 
 impl ClusterReport {
     /// Returns a report without nodes.
@@ -124,6 +129,18 @@ impl Monitoring {
         })
     }
 
+    /// Waits until this node has applied this entry of the meta group. Returns `false` if that takes too long.
+    async fn catch_up(&self, decided: Option<u64>) -> bool {
+        let until = Instant::now() + VITALS_MAX;
+        while self.decided() < decided {
+            if Instant::now() >= until {
+                return false;
+            }
+            sleep(CATCH_UP_PERIOD).await;
+        }
+        true
+    }
+
     pub(super) async fn ask_all<'a>(&self, topology: &'a Topology) -> Survey<'a> {
         let reaches = |node: &NodeKey| self.core.reaches(*node);
         let ask = |&node| self.vitals_of(node).map(move |vitals| Some((node, vitals?))).boxed();
@@ -134,6 +151,10 @@ impl Monitoring {
         let older = reachable.iter().copied().filter(is_older).collect_tree();
         let vitals = vitals.into_iter().flatten().collect_tree();
         let mut survey = Survey::new(topology, reachable, older, vitals, &|group| self.known_leader(group));
+        // A node that has just restarted may not have applied the newer versions of entity types, and would miss their entities.
+        if !self.catch_up(survey.decided()).await {
+            survey.set_behind(GroupId::META, self.core.me());
+        }
         for member in self.core.links().members() {
             let mut nodes = topology.nodes().iter();
             let earlier = nodes.find(|(_, entry)| entry.id == member.id && entry.incarnation < member.incarnation);

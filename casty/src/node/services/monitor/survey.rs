@@ -187,6 +187,19 @@ impl<'a> Survey<'a> {
         self.vitals.get(&node)?.concerns.as_ref()
     }
 
+    /// Returns the last entry that the leader of the meta group has applied, if it has said so.
+    pub(super) fn decided(&self) -> Option<u64> {
+        let meta = self.groups.iter().find(|group| group.id == GroupId::META)?;
+        self.concerns(meta.leader?)?.decided
+    }
+
+    /// Counts a replica as behind, whatever its leader has said.
+    pub(super) fn set_behind(&mut self, group: GroupId, node: NodeKey) {
+        if let Some(standing) = self.groups.iter_mut().find(|standing| standing.id == group) {
+            standing.current.remove(&node);
+        }
+    }
+
     /// Returns the name of the state machine of a group.
     pub(super) fn machine(&self, group: GroupId) -> &str {
         self.topology.begun_machines().find(|(_, it)| *it == group).map_or("", |(name, _)| name)
