@@ -24,6 +24,9 @@ pub const DEADLINE: Duration = Duration::from_secs(20);
 /// How long a node may be unreachable before the cluster removes it, in tests of removal.
 pub const REMOVE_AFTER: Duration = Duration::from_secs(1);
 
+/// The newest level of this release.
+pub const NEWEST_LEVEL: u16 = 3;
+
 /// How often [`eventually`] checks its condition.
 const LOOK_PERIOD: Duration = Duration::from_millis(5);
 

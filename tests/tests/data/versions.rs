@@ -1,6 +1,6 @@
 //! Programs add, change and remove maps and indexes, and such a deploy is undone.
 
-#[path = "../../fixtures/level-2/data.rs"]
+#[path = "../../fixtures/3e5f8880/data.rs"]
 #[expect(dead_code, reason = "its `main` has written the fixture")]
 mod fixture;
 
@@ -281,7 +281,7 @@ async fn an_index_is_built_only_when_all_nodes_have_it() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn maps_and_indexes_are_read_from_the_log_and_the_snapshot_of_the_fixture() {
     let folders = Folders::new(1);
-    unpack("level-2/data.redb", &folders.path(0).join("casty.redb"));
+    unpack("3e5f8880/data.redb", &folders.path(0).join("casty.redb"));
     let cluster = Cluster::start_in(&folders).await;
     let cards = cluster.entities::<fixture::Card>("card").await.remove(0);
     let entries = cards.index(fixture::Card::BY_LAST).all().await.unwrap();

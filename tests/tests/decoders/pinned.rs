@@ -3,17 +3,14 @@
 
 use std::collections::BTreeSet;
 use std::fmt::Write;
-use std::fs;
-use std::path::Path;
 
 use casty::testkit::decoders::ALL;
+use casty_tests::fixtures::text;
 
 /// Returns one line for each frame and each stored value, with the name of its decoder and its bytes. Add the lines of new
 /// formats to the last file. Never remove a line.
 fn pinned() -> String {
-    ["fixtures/2d26a58/frames.txt", "fixtures/4af1526e/frames.txt", "fixtures/later-frames.txt"]
-        .map(|file| fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join(file)).unwrap())
-        .concat()
+    ["2d26a58/frames.txt", "4af1526e/frames.txt", "3e5f8880/frames.txt", "later-frames.txt"].map(text).concat()
 }
 
 fn hex(bytes: &[u8]) -> String {

@@ -1,6 +1,6 @@
 //! An older program runs entities of a newer version, and keeps what it does not know.
 
-#[path = "../../fixtures/level-2/back_to.rs"]
+#[path = "../../fixtures/3e5f8880/back_to.rs"]
 #[expect(dead_code, reason = "its `main` has written the fixture")]
 mod fixture;
 
@@ -149,7 +149,7 @@ async fn back_to_is_read_from_a_log_and_from_a_snapshot() {
     use fixture::{v1, v2};
 
     let folders = Folders::new(1);
-    unpack("level-2/back_to.redb", &folders.path(0).join("casty.redb"));
+    unpack("3e5f8880/back_to.redb", &folders.path(0).join("casty.redb"));
     let mut cluster = Cluster::start_in_with(&folders, |config| config.program(Program::of::<v1::Card>())).await;
     for name in fixture::TYPES {
         assert_eq!(cluster.entities::<v1::Card>(name).await[0].entity("ann").pay(1).await, Ok(6));

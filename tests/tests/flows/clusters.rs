@@ -1,7 +1,7 @@
 //! Flows through splits, failovers, a rush and a backup, from a client, and below their level.
 
 #[expect(dead_code, reason = "its `main` has written the fixture")]
-#[path = "../../fixtures/level-2/flows.rs"]
+#[path = "../../fixtures/3e5f8880/flows.rs"]
 mod fixture;
 
 use std::time::Duration;
@@ -130,7 +130,7 @@ async fn no_flow_begins_while_older_nodes_may_return() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn runs_go_on_from_the_log_and_the_snapshot_of_the_fixture() {
     let folders = Folders::new(1);
-    unpack("level-2/flows.redb", &folders.path(0).join("casty.redb"));
+    unpack("3e5f8880/flows.redb", &folders.path(0).join("casty.redb"));
     let cluster = Cluster::start_in(&folders).await;
     let trips = cluster.entities::<fixture::Trip>("trip").await.remove(0);
     for (id, end) in [("old", "Err((2000, 7))"), ("new", "Err((3, 7))")] {

@@ -13,7 +13,7 @@ use std::time::Duration;
 use casty::contract::Contract;
 use casty::prelude::*;
 use casty::storage::SqliteStore;
-use casty_tests::cluster::{Cluster, DEADLINE, Folders, eventually};
+use casty_tests::cluster::{Cluster, DEADLINE, Folders, NEWEST_LEVEL, eventually};
 use casty_tests::fixtures::{text, unpack};
 use program::Program;
 
@@ -48,7 +48,7 @@ async fn the_program_has_all_its_values_before_and_after_the_level_rises_and_gro
     drop((cluster, program));
     for family in 1..=2 {
         let (mut cluster, program) = start(&folders, |config| config.level_after(Duration::ZERO)).await;
-        eventually(DEADLINE, "the level rises", || cluster.live().all(|(_, node)| node.level() == 2)).await;
+        eventually(DEADLINE, "the level rises", || cluster.live().all(|(_, node)| node.level() == NEWEST_LEVEL)).await;
         cluster.split(family, 64).await;
         assert_eq!(program.read().await.unwrap(), changed);
         cluster.stop().await;

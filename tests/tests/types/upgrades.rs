@@ -134,7 +134,7 @@ async fn a_new_cluster_has_stored_the_schemas_when_start_returns() {
     let folder = TempDir::new().unwrap();
     let node = casty_tests::cluster::node(casty_tests::cluster::config(1, 1).data_dir(folder.path())).await;
     assert_eq!(refused(&node).await, [false; 3]);
-    assert_eq!(node.level(), 2);
+    assert_eq!(node.level(), casty_tests::cluster::NEWEST_LEVEL);
     node.shutdown().await;
     IS_EDITED.set(true);
     assert_eq!(refused(&alone(&folder).await).await, [true, false, true]);

@@ -121,7 +121,7 @@ async fn a_cluster_in_memory_is_backed_up_while_a_node_is_down() {
     for user in 0..30 {
         assert_eq!(copy.ask(format!("user-{user}"), Deposit { amount: 1 }).await, Ok(user + 1));
     }
-    assert_eq!(first.level(), 2);
+    assert_eq!(first.level(), casty_tests::cluster::NEWEST_LEVEL);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]

@@ -99,8 +99,8 @@ async fn a_follower_that_does_not_know_of_its_lost_entries_gets_them_again() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn the_synced_journal_of_the_fixture_is_read() {
     let folders = Folders::new(1);
-    unpack("level-2/synced.redb", &folders.path(0).join("casty.redb"));
-    unpack("level-2/synced.journal", &folders.path(0).join("casty.journal"));
+    unpack("3e5f8880/synced.redb", &folders.path(0).join("casty.redb"));
+    unpack("3e5f8880/synced.journal", &folders.path(0).join("casty.journal"));
     fs::write(folders.path(0).join("unsynced"), MARKER).unwrap();
     assert_serves_all_accounts(&Cluster::start_in(&folders).await).await;
 }

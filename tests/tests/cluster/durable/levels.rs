@@ -6,7 +6,7 @@ use casty::cluster::Node;
 use casty::cluster::{NodeConfig, StartError};
 use casty::storage::StoreError;
 use casty_tests::bank::*;
-use casty_tests::cluster::{Cluster, DEADLINE, Folders, config, eventually, node, ready};
+use casty_tests::cluster::{Cluster, DEADLINE, Folders, NEWEST_LEVEL, config, eventually, node, ready};
 use casty_tests::fixtures::unpack;
 use futures_util::FutureExt;
 
@@ -20,8 +20,8 @@ fn later(config: NodeConfig) -> NodeConfig {
 }
 
 async fn reached_newest_level(cluster: &Cluster) {
-    eventually(DEADLINE, "the cluster reaches the newest level", || cluster.live().all(|(_, node)| node.level() == 2))
-        .await;
+    let has_risen = || cluster.live().all(|(_, node)| node.level() == NEWEST_LEVEL);
+    eventually(DEADLINE, "the cluster reaches the newest level", has_risen).await;
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
@@ -42,7 +42,7 @@ async fn the_level_rises_when_all_nodes_run_the_later_release_and_is_kept() {
 
     let older = earlier(config(1, 3).data_dir(folders.path(0)));
     let refused = Node::start(older).await.expect_err("an earlier release must refuse data of a later one");
-    assert!(matches!(refused, StartError::Store(StoreError::Later { level: 2, .. })), "{refused}");
+    assert!(matches!(refused, StartError::Store(StoreError::Later { level: NEWEST_LEVEL, .. })), "{refused}");
 
     cluster.begin_restart_with(&folders, 0..3, later).await;
     reached_newest_level(&cluster).await;
@@ -72,7 +72,7 @@ async fn a_new_cluster_has_the_highest_level_at_once_and_admits_no_earlier_relea
         let seed = cluster.node(0).address();
         node(config(number, 3).seeds([seed]).net(cluster.network.of(number - 1)).level_newest(level))
     };
-    let (older, newer) = (joins(4, 1).await, joins(5, 2).await);
+    let (older, newer) = (joins(4, NEWEST_LEVEL - 1).await, joins(5, NEWEST_LEVEL).await);
     eventually(DEADLINE, "both nodes are visible", || cluster.node(0).members().len() == 5).await;
     ready(&newer).await;
     assert!(older.ready().now_or_never().is_none(), "the earlier release must not join");

@@ -1,6 +1,6 @@
 //! Reminders beside new settings, `on_start` and errors.
 
-#[path = "../../../fixtures/level-2/work.rs"]
+#[path = "../../../fixtures/3e5f8880/work.rs"]
 #[allow(dead_code, missing_docs, unreachable_pub, reason = "it is compiled as it was written")]
 mod work;
 
@@ -276,7 +276,7 @@ async fn an_err_without_a_caller_is_logged_at_a_bounded_rate_or_tried_again() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_folder_with_an_open_firing_and_a_chain_of_posts_is_read() {
     let folders = Folders::new(1);
-    unpack("level-2/work.redb", &folders.path(0).join("casty.redb"));
+    unpack("3e5f8880/work.redb", &folders.path(0).join("casty.redb"));
     let cluster = Cluster::start_in(&folders).await;
     let couriers = cluster.entities::<work::Courier>("courier").await.remove(0);
     reaches(&mut couriers.subscribe("first", work::Notes), texts(&["called", "set again"])).await;

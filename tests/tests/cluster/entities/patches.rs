@@ -236,6 +236,6 @@ async fn the_state_survives_a_rise_of_the_level_and_restarts_of_a_single_node() 
         ready(cluster.node(0)).await;
         edited.entity = cluster.entities("library").await[0].entity("one");
         edited.check().await;
-        reached(&cluster, 2).await;
+        reached(&cluster, casty_tests::cluster::NEWEST_LEVEL).await;
     }
 }

@@ -112,7 +112,7 @@ async fn a_later_leader_and_both_halves_of_a_split_forget_sessions_and_apply_eac
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_log_that_ends_sessions_is_read() {
     let folders = Folders::new(1);
-    unpack("level-2/sessions.redb", &folders.path(0).join("casty.redb"));
+    unpack("3e5f8880/sessions.redb", &folders.path(0).join("casty.redb"));
     let node = node(config(1, 1).data_dir(folders.path(0))).await;
     ready(&node).await;
     assert_eq!(node.level(), 2);

@@ -153,7 +153,7 @@ async fn a_machine_whose_replicas_have_ended_with_their_nodes_is_removed() {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_log_that_removes_a_machine_is_read() {
     let folders = Folders::new(1);
-    unpack("level-2/machines.redb", &folders.path(0).join("casty.redb"));
+    unpack("3e5f8880/machines.redb", &folders.path(0).join("casty.redb"));
     let cluster = Cluster::start_in(&folders).await;
     all_is_well(cluster.node(0)).await;
     assert_eq!(put(&names(&cluster, &[0]).await[0], "bob").await, Ok(1));
