@@ -298,6 +298,12 @@ impl Group {
         self.engine.last()
     }
 
+    /// Keeps the machine from applying entries until the result is dropped.
+    #[cfg(test)]
+    pub(super) async fn hold_machine(&self) -> impl Sized + use<> {
+        self.engine.hold_machine().await
+    }
+
     /// Compacts the log now.
     pub fn compact(&self) -> BoxFuture<'_, Result<(), RaftError>> {
         async move { self.engine.compact().await }.boxed()

@@ -37,7 +37,7 @@ pub(super) fn config(group: GroupId, settings: &RaftSettings, may_elect: bool) -
         enable_leader_restore: Some(false),
         // A follower whose disk has lost its last entries gets them again. It may not know of the loss.
         allow_log_reversion: Some(true),
-        backoff: "50ms, 100ms ..200ms".into(),
+        backoff: Some("50ms, 100ms ..200ms".to_owned()),
         ..Config::default()
     };
     let config = config.validate().map_err(|why| RaftError::Settings { group, why: why.to_string() })?;

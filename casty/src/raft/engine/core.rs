@@ -28,9 +28,7 @@ fn election_time(took: Duration) -> Duration {
 
 /// The handle to the core of a group.
 ///
-/// In the library, the first call that finds that the core has ended waits for the reason. Later calls wait for the first
-/// one, and panic if it is dropped before it has the reason. Therefore, no call to the core is polled after the group was
-/// closed.
+/// A core that waits for a full disk answers no call, and does not end. So every call ends when the group is closed.
 #[derive(Clone)]
 pub(super) struct Core {
     pub(super) raft: Raft,

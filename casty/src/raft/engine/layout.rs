@@ -6,14 +6,15 @@ use std::io;
 
 use bytes::Bytes;
 use openraft::entry::RaftEntry;
-use openraft::errors::MembershipError;
+use openraft::errors::NodeNotFound;
 use openraft::raft::{
-    SnapshotResponse, StreamAppendError, TransferLeaderError, TransferLeaderRequest, VoteRequest, VoteResponse,
+    AppendError, SnapshotResponse, TransferLeaderError, TransferLeaderRequest, VoteRequest, VoteResponse,
 };
 use openraft::{EntryPayload, Membership};
 use serde::de::{DeserializeOwned, Error};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use super::take_over::NOBODY;
 use super::types::{
     AppendRequest, Command, EngineVote, Entry, LogId, SnapshotMeta, StoredMembership, TypeConfig, log_id, position,
 };
@@ -36,7 +37,7 @@ pub(super) enum LayoutError {
     #[error("the vote names no node")]
     VoteWithoutNode,
     #[error(transparent)]
-    Membership(#[from] MembershipError<u64>),
+    Membership(#[from] NodeNotFound<u64>),
 }
 
 /// For `#[serde(with = "layout")]`.
@@ -178,26 +179,26 @@ impl HasLayout for AppendRequest {
     }
 }
 
-/// Why a follower refused an append.
+/// Why a follower refused an append. A conflict has no hint, so the leader searches for the last common entry.
 #[derive(Serialize, Deserialize)]
 pub(super) enum AppendErrorLayout {
     Conflict(LogIdLayout),
     HigherVote(VoteLayout),
 }
 
-impl HasLayout for StreamAppendError<TypeConfig> {
+impl HasLayout for AppendError<TypeConfig> {
     type Layout = AppendErrorLayout;
 
     fn to_layout(&self) -> Self::Layout {
         match self {
-            Self::Conflict(at) => AppendErrorLayout::Conflict(at.to_layout()),
+            Self::Conflict { log_id, hint: _ } => AppendErrorLayout::Conflict(log_id.to_layout()),
             Self::HigherVote(vote) => AppendErrorLayout::HigherVote(vote.to_layout()),
         }
     }
 
     fn from_layout(layout: Self::Layout) -> Result<Self, LayoutError> {
         Ok(match layout {
-            AppendErrorLayout::Conflict(at) => Self::Conflict(LogId::from_layout(at)?),
+            AppendErrorLayout::Conflict(at) => Self::Conflict { log_id: LogId::from_layout(at)?, hint: None },
             AppendErrorLayout::HigherVote(vote) => Self::HigherVote(EngineVote::from_layout(vote)?),
         })
     }
@@ -208,11 +209,17 @@ impl HasLayout for VoteRequest<TypeConfig> {
     type Layout = (VoteLayout, Option<LogIdLayout>, bool);
 
     fn to_layout(&self) -> Self::Layout {
-        (self.vote.to_layout(), self.last_log_id.to_layout(), self.leadership_transfer)
+        (self.vote.to_layout(), self.last_log_id.to_layout(), self.leadership_transfer_from.is_some())
     }
 
-    fn from_layout((vote, last, leadership_transfer): Self::Layout) -> Result<Self, LayoutError> {
-        Ok(Self { leadership_transfer, ..Self::new(EngineVote::from_layout(vote)?, Option::from_layout(last)?) })
+    fn from_layout((vote, last, is_transfer): Self::Layout) -> Result<Self, LayoutError> {
+        let mut request = Self::new(EngineVote::from_layout(vote)?, Option::from_layout(last)?);
+        if is_transfer {
+            // The candidate has followed the leader of the term before. The voter adds the node, see `name_former_leader`.
+            let term = request.vote.leader_id.term.saturating_sub(1);
+            request.leadership_transfer_from = Some(EngineVote::new_committed(term, NOBODY));
+        }
+        Ok(request)
     }
 }
 

@@ -30,8 +30,8 @@ const APPEND_BYTES_MAX: u64 = 1 << 20;
 /// The largest size of a group's entries that wait for a slow store, in bytes. At this size, the group's core waits.
 const UNFLUSHED_BYTES_MAX: u32 = 64 << 20;
 
-/// How long the core waits for the store before its timer is paused.
-const TIMER_PATIENCE: Duration = Duration::from_secs(1);
+/// How long the core waits for the store although its group is closed.
+const CLOSE_PATIENCE: Duration = Duration::from_secs(1);
 
 #[derive(Clone)]
 pub(super) struct LogAdapter {
@@ -54,19 +54,14 @@ impl LogAdapter {
         self.core.clone()
     }
 
-    /// Waits for the store, on behalf of the core.
-    ///
-    /// The core takes no messages meanwhile, and it sends messages to itself. If its timer went on, it would fill the queue, and
-    /// the core would wait for itself. If the group is closed, this ends with an error, because a full disk can take forever.
+    /// Waits for the store, on behalf of the core. If the group is closed, this ends with an error, because a full disk can take forever.
     async fn wait<T>(&self, work: impl Future<Output = io::Result<T>>) -> io::Result<T> {
         let mut work = pin!(work);
-        if let Ok(done) = timeout(TIMER_PATIENCE, &mut work).await {
+        if let Ok(done) = timeout(CLOSE_PATIENCE, &mut work).await {
             return done;
         }
         let Some(core) = self.core.get() else { return work.await };
-        core.raft.runtime_config().tick(false);
         let done = core.unless_closed(work).await;
-        core.raft.runtime_config().tick(true);
         done.unwrap_or_else(|| Err(io::Error::other("the group was closed before its log was written")))
     }
 }

@@ -5,14 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{FutureExt, Stream, TryStreamExt};
-use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine, Snapshot};
+use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend};
 use tokio::sync::{Notify, OwnedMutexGuard, watch};
 use tokio::time::Instant;
 
 use super::quiet::aloud;
 use super::replica::{Received, Replica, Saving, State};
-use super::types::{LogId, SnapshotMeta, StoredMembership, TypeConfig};
+use super::types::{LogId, Snapshot, SnapshotMeta, StoredMembership, TypeConfig};
 use super::{saved, split};
 use crate::base::{BoxError, ReusableTimeout};
 use crate::raft::RaftSettings;
@@ -169,7 +169,7 @@ impl RaftStateMachine<TypeConfig> for MachineAdapter {
         aloud(self.replica.install(meta, received)).await.map_err(failed)
     }
 
-    async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot<CommittedLeaderId, u64, (), SnapshotData>>> {
+    async fn get_current_snapshot(&mut self) -> io::Result<Option<Snapshot>> {
         // After the library has sent a snapshot, it assumes that the follower has everything in `meta`. An interrupted
         // transfer is resumed with its older snapshot, so return the metadata of the oldest one.
         let now = self.replica.lock().await.meta();
@@ -178,8 +178,6 @@ impl RaftStateMachine<TypeConfig> for MachineAdapter {
         Ok(meta.last_log_id.is_some().then(snapshot))
     }
 }
-
-type CommittedLeaderId = openraft::alias::CommittedLeaderIdOf<TypeConfig>;
 
 /// A compaction of the log up to the current state.
 pub(super) struct LogCompaction {
@@ -196,7 +194,7 @@ pub(super) struct LogCompaction {
 impl RaftSnapshotBuilder<TypeConfig> for LogCompaction {
     type SnapshotData = SnapshotData;
 
-    async fn build_snapshot(&mut self) -> io::Result<Snapshot<CommittedLeaderId, u64, (), SnapshotData>> {
+    async fn build_snapshot(&mut self) -> io::Result<Snapshot> {
         if let Some((store, state)) = self.save.take() {
             aloud(self.replica.save(state, store)).await.map_err(io::Error::other)?;
         }

@@ -1,6 +1,5 @@
 //! The consensus of one group, implemented with the library openraft. Only this folder names the library.
 
-mod acks;
 mod assemblies;
 mod config;
 mod core;
@@ -223,6 +222,13 @@ impl Engine {
         mesh.ask(node, self.group, wire::Request::Apply { index }, 2 * mesh.settings.election_max).await.is_ok()
     }
 
+    /// Keeps the machine from applying entries until the result is dropped.
+    #[cfg(test)]
+    pub(super) async fn hold_machine(&self) -> impl Sized + use<> {
+        let open_group = self.mesh.upgrade().and_then(|mesh| mesh.open_group(self.group));
+        open_group.expect("the group is open").replica.lock().await
+    }
+
     /// Begins to transfer the leadership.
     pub(super) async fn transfer(&self, to: NodeKey) -> Result<(), RaftError> {
         self.unless_stopped(self.core.raft.trigger().transfer_leader(to.0)).await
@@ -239,7 +245,7 @@ impl Engine {
         let last = self.core.raft.data_metrics().borrow_watched().last_log;
         let mut request = VoteRequest::new(EngineVote::new(leader.term + 1, take_over::NOBODY), last);
         // Followers may have answered lately, and the library refuses any other vote while that lease lasts.
-        request.leadership_transfer = true;
+        request.leadership_transfer_from = Some(EngineVote::new_committed(leader.term, self.me.0));
         // This fails only if the group has stopped.
         drop(self.core.unless_closed(self.core.raft.vote(request)).await);
     }

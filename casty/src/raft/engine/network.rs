@@ -4,24 +4,23 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{Stream, StreamExt, future};
+use openraft::OptionalSend;
 use openraft::base::{BoxFuture, BoxStream};
 use openraft::errors::{RPCError, ReplicationClosed, StreamingError, Unreachable};
 use openraft::network::{RPCOption, RaftNetworkFactory, RaftNetworkV2};
-use openraft::raft::{
-    AppendEntriesResponse, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
-};
-use openraft::storage::Snapshot;
-use openraft::{OptionalSend, alias};
+use openraft::raft::{SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse};
 
 use super::machine::SnapshotData;
 use super::mesh::Mesh;
 use super::quiet::aloud;
-use super::runtime::VOTE_WAIT;
-use super::session::{Route, Session};
+use super::session::{Route, STALL_MAX, Session};
 use super::stand_in;
-use super::types::{AppendRequest, AppendResult, EngineVote, TypeConfig};
+use super::types::{AppendRequest, AppendResult, EngineVote, Snapshot, TypeConfig};
 use super::wire::{Request, Response};
 use crate::base::{GroupId, NodeKey};
+
+/// How long a candidate waits for a vote. A voter with a slow disk needs longer than an election timeout to save it.
+const VOTE_WAIT: Duration = Duration::from_secs(5);
 
 /// Creates the library's clients for one group.
 pub(super) struct Network {
@@ -66,11 +65,7 @@ impl Client {
 impl RaftNetworkV2<TypeConfig> for Client {
     type SnapshotData = SnapshotData;
 
-    async fn append_entries(
-        &mut self,
-        _: AppendRequest,
-        _: RPCOption,
-    ) -> Result<AppendEntriesResponse<TypeConfig>, RPCError<TypeConfig>> {
+    async fn append_entries(&mut self, _: AppendRequest, _: RPCOption) -> Result<AppendResult, RPCError<TypeConfig>> {
         // All appends, including heartbeats, use `stream_append`.
         Err(unreachable(self.route.to, "appends are sent in sessions only"))
     }
@@ -78,7 +73,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
     fn stream_append<'s, S>(
         &'s mut self,
         mut input: S,
-        _: RPCOption,
+        option: RPCOption,
     ) -> BoxFuture<'s, Result<BoxStream<'s, Result<AppendResult, RPCError<TypeConfig>>>, RPCError<TypeConfig>>>
     where
         S: Stream<Item = AppendRequest> + OptionalSend + Unpin + 'static,
@@ -96,7 +91,9 @@ impl RaftNetworkV2<TypeConfig> for Client {
                 input.next().await;
                 return Err(unreachable(to, "the peer is not connected"));
             }
-            match Session::open(route, input) {
+            // The library sends no heartbeat while it waits for the reply to an earlier one.
+            let patience = if route.heartbeat { option.hard_ttl() } else { STALL_MAX };
+            match Session::open(route, input, patience) {
                 Some(session) => {
                     let replies: BoxStream<'s, _> = Box::pin(session);
                     Ok(replies)
@@ -152,7 +149,7 @@ impl RaftNetworkV2<TypeConfig> for Client {
     async fn full_snapshot(
         &mut self,
         vote: EngineVote,
-        snapshot: Snapshot<alias::CommittedLeaderIdOf<TypeConfig>, u64, (), SnapshotData>,
+        snapshot: Snapshot,
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
         _: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {

@@ -18,7 +18,7 @@ impl Engine {
         let metrics = self.core.raft.metrics();
         let metrics = metrics.borrow_watched();
         let stored = &metrics.membership_config;
-        let learners = stored.membership().learner_ids().map(NodeKey).collect();
+        let learners = stored.membership().non_write_voter_ids().map(NodeKey).collect();
         let enough = metrics.last_log_index.map_or(0, |last| last.saturating_sub(LAG_MAX));
         let matched = metrics.replication.iter().flatten();
         let close = matched.filter(|(_, matched)| matched.as_ref().is_some_and(|matched| matched.index >= enough));

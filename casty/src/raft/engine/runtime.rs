@@ -12,27 +12,14 @@ use openraft::{AsyncRuntime, Instant as _, OptionalSend};
 use super::quiet::quiet;
 use crate::base::{ThreadRng, runs_test_cluster};
 
-/// The interval of the common ticks, counted from the first tick of the process. The library checks elections and
-/// heartbeats at the same interval by default.
+/// The interval of the common ticks, counted from the first tick of the process.
 ///
-/// Each group has its own timer for these checks. If the timers fired at different times, a node with 13 groups would
-/// wake up 650 times a second, and this would be most of the work of an idle node.
+/// Each group has its own timers for heartbeats and elections. If they fire together, an idle node wakes up less often, and
+/// the heartbeats of several groups share a packet.
 const TICK: Duration = Duration::from_millis(20);
 
-/// Waits that are shorter than this do not end at a tick. The library uses them to let other tasks catch up.
+/// The library uses waits that are shorter than this to let other tasks catch up.
 const CATCH_UP: Duration = Duration::from_micros(100);
-
-/// A timer that is due less than this after a tick fires at that tick and not at the next one. At the next one, its task
-/// might be woken a little late. The following due time would then have passed, and the library would skip it, so the
-/// timer would miss every second tick.
-const TICK_TOLERANCE: Duration = Duration::from_millis(5);
-
-/// How long a candidate waits for a vote. The library waits only for the shortest election timeout, but a voter with a slow disk
-/// needs longer to save its vote.
-pub(super) const VOTE_WAIT: Duration = Duration::from_secs(5);
-
-/// A part of the name of the library's calls for votes.
-const VOTE_CALL: &str = "::vote::";
 
 type Instant = <TokioRuntime as AsyncRuntime>::Instant;
 
@@ -67,30 +54,19 @@ impl AsyncRuntime for Runtime {
     }
 
     fn sleep_until(deadline: Self::Instant) -> Self::Sleep {
-        static FIRST_TICK: OnceLock<Instant> = OnceLock::new();
-        // Simulations must be repeatable, and their runtimes do not start at a common time, so they get no common
-        // ticks.
-        if ThreadRng::is_seeded() {
-            return TokioRuntime::sleep_until(deadline);
+        // tokio would round a short wait up to a millisecond. In a test cluster, a commit takes no time.
+        if runs_test_cluster() && !ThreadRng::is_seeded() && deadline < Instant::now() + CATCH_UP {
+            return TokioRuntime::sleep_until(Instant::now());
         }
-        let now = Instant::now();
-        // A test cluster gets no common ticks either. They can fire early, and the library then waits again for the rest of the time.
-        // If that wait were skipped like the one below, the library would repeat it without end, and the paused clock would stand still.
-        if runs_test_cluster() {
-            // tokio would round a short wait up to a millisecond. In a test cluster, a commit takes no time.
-            let is_short = deadline < now + CATCH_UP;
-            return TokioRuntime::sleep_until(if is_short { now } else { deadline });
-        }
-        TokioRuntime::sleep_until(align_to_tick(deadline, now, *FIRST_TICK.get_or_init(|| now)))
+        TokioRuntime::sleep_until(deadline)
     }
 
     fn timeout<R, F: Future<Output = R> + OptionalSend>(duration: Duration, future: F) -> Self::Timeout<R, F> {
-        let asks_for_vote = std::any::type_name::<F>().contains(VOTE_CALL);
-        TokioRuntime::timeout(if asks_for_vote { duration.max(VOTE_WAIT) } else { duration }, future)
+        TokioRuntime::timeout(duration, future)
     }
 
     fn timeout_at<R, F: Future<Output = R> + OptionalSend>(deadline: Self::Instant, future: F) -> Self::Timeout<R, F> {
-        TokioRuntime::timeout_at(deadline, future)
+        TokioRuntime::timeout_at(at_common_tick(deadline), future)
     }
 
     fn is_panic(join_error: &Self::JoinError) -> bool {
@@ -113,16 +89,23 @@ impl AsyncRuntime for Runtime {
     }
 }
 
-/// Returns when a timer with this `deadline` fires: at a common tick, counted from `first`, but not before `now`.
-fn align_to_tick(deadline: Instant, now: Instant, first: Instant) -> Instant {
-    // Tests can pause tokio's clock. Its time may then be before the first tick, which was taken from a running clock.
-    if deadline < now + CATCH_UP || now < first {
+/// Returns when a timer of a group fires that is due at `deadline`.
+fn at_common_tick(deadline: Instant) -> Instant {
+    static FIRST_TICK: OnceLock<Instant> = OnceLock::new();
+    // Simulations and test clusters must be repeatable, and their runtimes do not start at a common time.
+    if ThreadRng::is_seeded() || runs_test_cluster() {
         return deadline;
     }
-    let nanos = |duration: Duration| duration.as_nanos() as u64;
-    let past_tick = nanos(deadline - first) % nanos(TICK);
-    let before = first + Duration::from_nanos(nanos(deadline - first) - past_tick);
-    if past_tick < nanos(TICK_TOLERANCE) && before > now { before } else { before + TICK }
+    next_tick(deadline, *FIRST_TICK.get_or_init(Instant::now))
+}
+
+/// Returns the first tick that is not before `deadline`.
+fn next_tick(deadline: Instant, first: Instant) -> Instant {
+    // Tests can pause tokio's clock. Its time may then be before the first tick, which was taken from a running clock.
+    if deadline < first {
+        return deadline;
+    }
+    first + Duration::from_nanos((deadline - first).as_nanos().next_multiple_of(TICK.as_nanos()) as u64)
 }
 
 #[cfg(test)]
@@ -130,39 +113,18 @@ mod tests {
     use super::*;
 
     #[test]
-    fn timers_fire_together() {
+    fn timers_fire_together_and_never_early() {
         let first = Instant::now();
         let after = |micros| first + Duration::from_micros(micros);
-        for (deadline, tick) in
-            [(20_000, 20_000), (24_999, 20_000), (25_000, 40_000), (39_999, 40_000), (44_000, 40_000)]
-        {
-            assert_eq!(align_to_tick(after(deadline), after(10_000), first), after(tick), "{deadline}");
+        for (deadline, tick) in [(1, 20_000), (20_000, 20_000), (20_001, 40_000), (39_999, 40_000), (44_000, 60_000)] {
+            assert_eq!(next_tick(after(deadline), first), after(tick), "{deadline}");
         }
-        assert_eq!(
-            align_to_tick(after(24_000), after(21_000), first),
-            after(40_000),
-            "the previous tick is in the past"
-        );
     }
 
     #[test]
-    fn a_timer_that_is_woken_late_misses_no_tick() {
-        let first = Instant::now();
-        for phase in (0..20_000).step_by(500) {
-            for woken_late in [50, 700, 1_500, 4_500] {
-                let (mut now, mut at) = (first, first + Duration::from_micros(phase) + TICK);
-                let own = at;
-                for beat in 0..100 {
-                    let tick = align_to_tick(at, now, first);
-                    let due = Duration::from_micros(20_000 * beat);
-                    assert!(tick - first <= due + 2 * TICK, "beat {beat} with phase {phase}, woken {woken_late} late");
-                    now = tick + Duration::from_micros(woken_late);
-                    // The library computes the next deadline like this.
-                    let periods = if now < own { 0 } else { (now - own).as_micros() / TICK.as_micros() + 1 };
-                    at = own + TICK * periods as u32;
-                }
-            }
-        }
+    fn a_timer_of_a_paused_clock_before_the_first_tick_is_not_delayed() {
+        let now = Instant::now();
+        assert_eq!(next_tick(now + TICK / 2, now + TICK), now + TICK / 2);
     }
 
     #[cfg(feature = "testkit")]
@@ -174,16 +136,5 @@ mod tests {
             Runtime::sleep_until(deadline).await;
             assert!(Instant::now() >= deadline, "phase {phase}");
         }
-    }
-
-    #[test]
-    fn short_and_expired_waits_are_not_delayed() {
-        let now = Instant::now();
-        for micros in [0, 1, 99] {
-            let deadline = now + Duration::from_micros(micros);
-            assert_eq!(align_to_tick(deadline, now, now), deadline);
-        }
-        assert_eq!(align_to_tick(now, now + TICK, now), now, "the deadline has passed");
-        assert_eq!(align_to_tick(now + TICK / 2, now, now + TICK), now + TICK / 2, "before the first tick");
     }
 }

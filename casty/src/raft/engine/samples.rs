@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use bytes::Bytes;
 use openraft::entry::RaftEntry;
 use openraft::raft::{
-    SnapshotResponse, StreamAppendError, TransferLeaderError, TransferLeaderRequest, VoteRequest, VoteResponse,
+    AppendError, SnapshotResponse, TransferLeaderError, TransferLeaderRequest, VoteRequest, VoteResponse,
 };
 use openraft::{EntryPayload, Membership};
 
@@ -60,8 +60,8 @@ fn frames() -> Vec<Frame> {
         Frame::Heartbeat { session: 5, request: AppendRequest { entries: Vec::new(), ..append(vote) } },
         Frame::End { session: 5 },
         Frame::Appended { session: 5, number: 2, result: Ok(last) },
-        Frame::Appended { session: 5, number: 3, result: Err(StreamAppendError::Conflict(at(9))) },
-        Frame::Appended { session: 5, number: 4, result: Err(StreamAppendError::HigherVote(vote)) },
+        Frame::Appended { session: 5, number: 3, result: Err(AppendError::Conflict { log_id: at(9), hint: None }) },
+        Frame::Appended { session: 5, number: 4, result: Err(AppendError::HigherVote(vote)) },
         Frame::Gone { session: 5 },
     ];
     frames.extend(requests.into_iter().map(|request| Frame::Ask { id: 6, request }));

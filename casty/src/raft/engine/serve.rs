@@ -4,6 +4,8 @@ use std::sync::Arc;
 
 use futures_util::StreamExt;
 use futures_util::stream::poll_fn;
+use openraft::async_runtime::WatchReceiver;
+use openraft::raft::VoteRequest;
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 
@@ -11,7 +13,7 @@ use super::mesh::{Mesh, OpenGroup};
 use super::peer::{IN_FLIGHT_MAX, SERVED_MAX, Served};
 use super::quiet::aloud;
 use super::transfers::INSTALL_WAIT;
-use super::types::AppendRequest;
+use super::types::{AppendRequest, EngineVote, TypeConfig};
 use super::wire::{Envelope, Frame, Request, Response};
 use crate::base::{GroupId, NodeKey, spawn_boxed_on};
 use crate::raft::LeaderId;
@@ -135,16 +137,9 @@ impl Mesh {
         };
         let mesh = self.clone();
         spawn_boxed_on(runtime, async move {
-            let previous = request.prev_log_id;
-            let last = request.entries.last().map(|entry| entry.log_id).or(previous);
             let core = &open_group.core;
             let frame = match core.unless_closed(core.raft.append_entries(request)).await {
-                // `into_stream_result` panics for a conflict without a previous entry.
-                Some(Ok(response)) if response.is_conflict() && previous.is_none() => Frame::Gone { session },
-                Some(Ok(response)) => {
-                    let result = response.into_stream_result(previous, last);
-                    Frame::Appended { session, number: 0, result }
-                }
+                Some(Ok(result)) => Frame::Appended { session, number: 0, result },
                 Some(Err(_)) | None => Frame::Gone { session },
             };
             mesh.send(from, group, frame);
@@ -182,7 +177,11 @@ impl Mesh {
                 None
             }
             Request::PreVote(_) if !open_group.may_elect() => None,
-            Request::Vote(request) => raft.vote(request).await.map(Response::Vote).ok(),
+            Request::Vote(mut request) => {
+                let own_vote = raft.server_metrics().borrow_watched().vote;
+                name_former_leader(&mut request, own_vote);
+                raft.vote(request).await.map(Response::Vote).ok()
+            }
             Request::PreVote(request) => raft.pre_vote(request).await.map(Response::Vote).ok(),
             Request::LogEnd => open_group.log_end(self.me()).map(Response::LogEnd),
             Request::Transfer(_) if open_group.log.has_no_space() => None,
@@ -199,5 +198,18 @@ impl Mesh {
                 timeout(self.settings.election_max, applies).await.ok()?.then_some(Response::Done)
             }
         }
+    }
+}
+
+/// Completes the request of a candidate to which a leader hands over, so that the voter's lease for this leader ends.
+///
+/// The frame tells only the term of that leader. A term has one leader at most, so a voter with a committed vote of this term
+/// knows the node. A voter that follows a leader of another term keeps its lease.
+fn name_former_leader(request: &mut VoteRequest<TypeConfig>, own_vote: EngineVote) {
+    if let Some(former) = &mut request.leadership_transfer_from
+        && own_vote.committed
+        && own_vote.leader_id.term == former.leader_id.term
+    {
+        *former = own_vote;
     }
 }

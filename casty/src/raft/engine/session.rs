@@ -10,7 +10,6 @@ use openraft::errors::RPCError;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, Sleep, sleep};
 
-use super::acks::Acks;
 use super::mesh::Mesh;
 use super::network::unreachable;
 use super::peer::{IN_FLIGHT_MAX, Peer, Reply};
@@ -18,8 +17,8 @@ use super::types::{AppendRequest, AppendResult, TypeConfig};
 use super::wire::Frame;
 use crate::base::{GroupId, NodeKey};
 
-/// A session has failed if an append has waited this long for a reply.
-const STALL_MAX: Duration = Duration::from_secs(5);
+/// A session with entries has failed if an append has waited this long for a reply.
+pub(super) const STALL_MAX: Duration = Duration::from_secs(5);
 
 /// The endpoints of a session.
 #[derive(Clone)]
@@ -44,13 +43,14 @@ pub(super) struct Session<S> {
     replies: mpsc::Receiver<Reply>,
     sent: u64,
     answered: u64,
-    acks: Acks,
-    /// An append that only announces a commit, with its serial number. It is held back until `release`.
-    held: Option<(u64, AppendRequest)>,
+    /// An append that only announces a commit. It is held back until `release`.
+    held: Option<AppendRequest>,
     release: Pin<Box<Sleep>>,
     /// The start of the current wait for a reply: when the last reply arrived, or when an append was sent while no other
     /// append was waiting.
     progress: Instant,
+    /// The session fails if an append has waited this long for a reply.
+    patience: Duration,
     /// Wakes the session to check whether the follower still replies.
     stall: Pin<Box<Sleep>>,
     ended: bool,
@@ -58,7 +58,7 @@ pub(super) struct Session<S> {
 
 impl<S> Session<S> {
     /// Opens a session to a peer. Returns `None` if the peer is not connected.
-    pub(super) fn open(route: Route, input: S) -> Option<Self> {
+    pub(super) fn open(route: Route, input: S, patience: Duration) -> Option<Self> {
         let (id, peer) = (route.mesh.next_id(), route.mesh.peer(route.to));
         let (sender, replies) = mpsc::channel(IN_FLIGHT_MAX);
         peer.lock().sessions.insert(id, sender);
@@ -70,11 +70,11 @@ impl<S> Session<S> {
             replies,
             sent: 0,
             answered: 0,
-            acks: Acks::default(),
             held: None,
             release: Box::pin(sleep(Duration::ZERO)),
             progress: Instant::now(),
-            stall: Box::pin(sleep(STALL_MAX)),
+            patience,
+            stall: Box::pin(sleep(patience)),
             ended: false,
             route,
         };
@@ -83,7 +83,7 @@ impl<S> Session<S> {
         session.route.mesh.is_up(session.route.to).then_some(session)
     }
 
-    fn send(&mut self, serial: u64, request: AppendRequest) -> Result<(), &'static str> {
+    fn send(&mut self, request: AppendRequest) -> Result<(), &'static str> {
         let (session, number) = (self.id, self.sent);
         let frame = match self.route.heartbeat {
             true => Frame::Heartbeat { session, request },
@@ -96,15 +96,7 @@ impl<S> Session<S> {
             self.progress = Instant::now();
         }
         self.sent += 1;
-        self.acks.sent(serial);
         Ok(())
-    }
-
-    fn send_held(&mut self) -> Result<(), &'static str> {
-        match self.held.take() {
-            Some((serial, request)) => self.send(serial, request),
-            None => Ok(()),
-        }
     }
 
     fn fail(&mut self, why: &'static str) -> Poll<Option<Result<AppendResult, RPCError<TypeConfig>>>> {
@@ -116,10 +108,10 @@ impl<S> Session<S> {
     fn stalled(&mut self, cx: &mut Context<'_>) -> bool {
         while self.stall.as_mut().poll(cx).is_ready() {
             let waited = self.progress.elapsed();
-            if self.sent > self.answered && waited >= STALL_MAX {
+            if self.sent > self.answered && waited >= self.patience {
                 return true;
             }
-            let rest = if self.sent > self.answered { STALL_MAX - waited } else { STALL_MAX };
+            let rest = if self.sent > self.answered { self.patience - waited } else { self.patience };
             self.stall.as_mut().reset(Instant::now() + rest);
         }
         false
@@ -132,25 +124,24 @@ impl<S: Stream<Item = AppendRequest> + Unpin> Session<S> {
         while !self.input_ended && self.sent - self.answered < IN_FLIGHT_MAX as u64 {
             match self.input.poll_next_unpin(cx) {
                 Poll::Ready(Some(request)) => {
-                    let serial = self.acks.created(request.entries.is_empty().then_some(request.prev_log_id));
                     // Do not hold back the first append, which opens the session and may be a probe, nor heartbeats,
                     // which are urgent.
                     if request.entries.is_empty() && self.sent > 0 && !self.route.heartbeat {
                         if self.held.is_none() {
                             self.release.as_mut().reset(Instant::now() + self.route.mesh.settings.hold);
                         }
-                        self.held = Some((serial, request));
+                        self.held = Some(request);
                     } else {
                         self.held = None;
-                        self.send(serial, request)?;
+                        self.send(request)?;
                     }
                 }
                 Poll::Ready(None) => self.input_ended = true,
                 Poll::Pending => break,
             }
         }
-        if self.held.is_some() && (self.input_ended || self.release.as_mut().poll(cx).is_ready()) {
-            self.send_held()?;
+        if let Some(request) = self.held.take_if(|_| self.input_ended || self.release.as_mut().poll(cx).is_ready()) {
+            self.send(request)?;
         }
         Ok(())
     }
@@ -164,31 +155,19 @@ impl<S: Stream<Item = AppendRequest> + Unpin> Stream for Session<S> {
         if session.ended {
             return Poll::Ready(None);
         }
-        loop {
-            if let Err(why) = session.take_input(cx) {
-                return session.fail(why);
+        if let Err(why) = session.take_input(cx) {
+            return session.fail(why);
+        }
+        match session.replies.poll_recv(cx) {
+            Poll::Ready(Some((number, result))) if number == session.answered => {
+                session.answered += 1;
+                session.progress = Instant::now();
+                session.ended = result.is_err();
+                return Poll::Ready(Some(Ok(result)));
             }
-            match session.replies.poll_recv(cx) {
-                Poll::Ready(Some((number, result))) if number == session.answered => {
-                    session.answered += 1;
-                    session.progress = Instant::now();
-                    let Ok(matching) = result else {
-                        session.ended = true;
-                        return Poll::Ready(Some(Ok(result)));
-                    };
-                    if session.acks.acknowledge(matching) {
-                        return Poll::Ready(Some(Ok(result)));
-                    }
-                    // This reply is withheld, because it could acknowledge a later append. The reply to that append
-                    // replaces it. If that append is held back, send it now.
-                    if let Err(why) = session.send_held() {
-                        return session.fail(why);
-                    }
-                }
-                Poll::Ready(Some(_)) => return session.fail("a reply from the peer was lost"),
-                Poll::Ready(None) => return session.fail("the connection broke, or the peer does not serve the group"),
-                Poll::Pending => break,
-            }
+            Poll::Ready(Some(_)) => return session.fail("a reply from the peer was lost"),
+            Poll::Ready(None) => return session.fail("the connection broke, or the peer does not serve the group"),
+            Poll::Pending => {}
         }
         if session.input_ended && session.answered == session.sent {
             session.ended = true;

@@ -51,8 +51,8 @@ impl Engine {
         let request = AppendRequest { vote, prev_log_id: last, entries, leader_commit: None };
         let appended = self.core.unless_closed(self.core.raft.append_entries(request)).await;
         match appended.ok_or_else(|| self.stopped())? {
-            Ok(response) if response.is_success() => Ok(()),
-            Ok(_) => Err(failed("its log has changed at the same time".to_owned())),
+            Ok(Ok(_)) => Ok(()),
+            Ok(Err(_)) => Err(failed("its log has changed at the same time".to_owned())),
             Err(why) => Err(failed(why.to_string())),
         }
     }

@@ -3,9 +3,9 @@
 use std::fmt;
 
 use bytes::Bytes;
-use openraft::impls::{EntryPayload, InlineBatch, Vote, leader_id_std};
+use openraft::impls::{ChangeMembers, EntryPayload, InlineBatch, Vote, leader_id_std};
 use openraft::raft::responder::Responder;
-use openraft::{RaftTypeConfig, alias};
+use openraft::{Membership, RaftTypeConfig, alias};
 
 use crate::base::NodeKey;
 use crate::raft::LeaderId;
@@ -25,7 +25,9 @@ impl RaftTypeConfig for TypeConfig {
     // term.
     type LeaderId = leader_id_std::LeaderId<u64, u64>;
     type Vote = Vote<Self::LeaderId>;
-    type Payload = EntryPayload<Command, u64, ()>;
+    type Membership = Membership<u64, ()>;
+    type MembershipEdit = ChangeMembers<u64, ()>;
+    type Payload = EntryPayload<Command, Self::Membership>;
     type Entry = alias::DefaultEntryOf<Self>;
     type AsyncRuntime = super::runtime::Runtime;
     type Responder<T>
@@ -45,8 +47,9 @@ pub(super) type Entry = alias::EntryOf<TypeConfig>;
 pub(super) type EngineVote = alias::VoteOf<TypeConfig>;
 pub(super) type StoredMembership = alias::StoredMembershipOf<TypeConfig>;
 pub(super) type SnapshotMeta = alias::SnapshotMetaOf<TypeConfig>;
+pub(super) type Snapshot = alias::SnapshotOf<TypeConfig, super::machine::SnapshotData>;
 pub(super) type AppendRequest = openraft::raft::AppendEntriesRequest<TypeConfig>;
-pub(super) type AppendResult = openraft::raft::StreamAppendResult<TypeConfig>;
+pub(super) type AppendResult = openraft::raft::AppendResult<TypeConfig>;
 pub(super) type WriteResult = openraft::raft::ClientWriteResult<TypeConfig>;
 
 /// A command of the group's machine.

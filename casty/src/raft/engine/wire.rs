@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use openraft::raft::{
-    SnapshotResponse, StreamAppendError, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
+    AppendError, SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
 };
 use serde::{Deserialize, Serialize};
 
@@ -187,7 +187,9 @@ impl Frame {
                 [index(&request.prev_log_id), last, index(&request.leader_commit)]
             }
             Self::Appended { result: Ok(matching), .. } => [index(matching), None, None],
-            Self::Appended { result: Err(StreamAppendError::Conflict(at)), .. } => [Some(at.index), None, None],
+            Self::Appended { result: Err(AppendError::Conflict { log_id: at, .. }), .. } => {
+                [Some(at.index), None, None]
+            }
             Self::Ask { request, .. } => request.indexes(),
             Self::Answer { response: Response::Vote(vote), .. } => [index(&vote.last_log_id), None, None],
             Self::Answer { response: Response::LogEnd(end), .. } => [end.last.map(|(_, index)| index), None, None],

@@ -90,11 +90,12 @@ async fn a_leader_is_not_replaced_because_one_follower_lost_its_connection() {
 async fn a_leadership_is_transferred_to_the_given_node() {
     let (cluster, mut leader, mut id) = Cluster::three(RaftSettings::default()).await;
     for _ in 0..6 {
-        let to = (leader + 1) % 3;
+        let (to, begun) = ((leader + 1) % 3, tokio::time::Instant::now());
         soon("a transfer", cluster.nodes[leader].group.transfer(key(to))).await.unwrap();
         let mut leadership = cluster.nodes[to].group.leadership();
         let now = *soon("the target leads", leadership.wait_for(|now| now.ours.is_some())).await.unwrap();
         assert!(now.ours > Some(id));
+        assert!(begun.elapsed() < RaftSettings::default().election_min, "no voter waits for the end of its lease");
         (leader, id) = (to, now.ours.unwrap());
         cluster.write(leader, 0..1).await;
     }

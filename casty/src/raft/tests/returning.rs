@@ -83,6 +83,8 @@ async fn a_node_without_its_old_log_does_not_stand_for_election_until_it_has_all
     for step in [RosterChange::Learn(key(0)), RosterChange::Vote(both), RosterChange::Vote(alone)] {
         change(1, step).await;
     }
+    // Even a sole voter waits for the end of its leader's lease.
+    cluster.nodes[1].host.close(GROUP).await;
     let leads = leadership.wait_for(|now| now.ours.is_some());
     soon("the node leads", leads).await.unwrap();
     cluster.shutdown().await;

@@ -39,6 +39,23 @@ async fn voters_with_different_election_times_elect_one_stable_leader() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_follower_whose_machine_was_held_for_minutes_catches_up() {
+    // More than may wait for a machine.
+    const COMMANDS: u64 = 2_500;
+    let (cluster, leader, _) = Cluster::three(RaftSettings::default()).await;
+    let slow = &cluster.nodes[cluster.others(leader)[0]];
+    let held = slow.group.hold_machine().await;
+    for number in 0..COMMANDS {
+        cluster.write(leader, number..number + 1).await;
+        sleep(Duration::from_millis(5)).await;
+    }
+    sleep(Duration::from_secs(300)).await;
+    drop(held);
+    slow.record.reached(COMMANDS as usize).await;
+    cluster.shutdown().await;
+}
+
 /// Checks that the leader stays for half a minute of writes.
 async fn stays(cluster: Cluster, (leader, id): (usize, LeaderId), case: [u64; 3]) {
     for _ in 0..30 {

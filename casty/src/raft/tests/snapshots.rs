@@ -164,12 +164,17 @@ async fn other_tasks_run_while_a_backlog_is_applied() {
     let log = cluster.nodes[0].log.clone();
     cluster.shutdown().await;
     let cluster = Cluster::on(vec![log], RaftSettings::default(), |_, _| {}).await;
-    let (record, mut seen, mut longest) = (&cluster.nodes[0].record, 0, 0);
-    while seen < ENTRIES {
-        record.reached(seen + 1).await;
-        let now = record.all().len();
-        (seen, longest) = (now, longest.max(now - seen));
-    }
-    assert_eq!(longest, 2);
+    let record = cluster.nodes[0].record.clone();
+    // The future of the test itself is no task, and tokio polls it less often.
+    let other_task = tokio::spawn(async move {
+        let (mut seen, mut longest) = (0, 0);
+        while seen < ENTRIES {
+            record.reached(seen + 1).await;
+            let now = record.all().len();
+            (seen, longest) = (now, longest.max(now - seen));
+        }
+        longest
+    });
+    assert_eq!(other_task.await.unwrap(), 2);
     cluster.shutdown().await;
 }
