@@ -176,6 +176,19 @@ impl RangeScan {
         }
     }
 
+    /// Ends the span behind the last row that the layers have offered so far, if there is one. The page then has a row, and the next
+    /// layer need not walk over removed rows behind it. No key may begin with the key of that row.
+    pub(crate) fn end_behind_offered(&mut self) {
+        let mut offered = self.rows.iter().filter(|(key, value)| value.is_some() && self.span.contains(key));
+        let last = if self.direction == Direction::Up { offered.next_back() } else { offered.next() };
+        let Some((last, _)) = last else { return };
+        let kept = match self.direction {
+            Direction::Up => Span { from: Vec::new(), until: after(last) },
+            Direction::Down => Span { from: last.clone(), until: None },
+        };
+        self.span = std::mem::take(&mut self.span).and(kept);
+    }
+
     /// Shrinks the span so that it lacks `key`. The boundary is always the key of a row, so that callers can translate it.
     fn end_before(&mut self, key: &[u8]) {
         let boundary = match self.direction {

@@ -39,6 +39,23 @@ impl Node {
         Ok(Some(entries))
     }
 
+    /// Returns whether a row in the tables of this node has these bytes in its key or its value, for tests.
+    ///
+    /// # Errors
+    ///
+    /// Says why a table cannot be read.
+    #[doc(hidden)]
+    pub fn has_stored(&self, bytes: &[u8]) -> Result<bool, String> {
+        let has = |all: &[u8]| all.windows(bytes.len().max(1)).any(|part| part == bytes);
+        for table in self.inner.core.host().groups().iter().filter_map(|group| self.table(group.id())) {
+            let (_, rows) = table.lock().whole().map_err(|error| error.to_string())?;
+            if rows.iter().any(|(key, value)| has(key) || has(value)) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     /// Has a group split if this node leads it. Unlike [`split_group`](Self::split_group), this needs no runtime of the node.
     pub(crate) fn want_split(&self, group: GroupId, first: u8) {
         self.inner.reconciler.want_split(group, first);

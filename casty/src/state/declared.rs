@@ -3,8 +3,8 @@
 //! A map is stored as the field `name[]`, which has its header. Its shape is that of the values, and `name[key]` describes the keys. An
 //! index is in the shape as `index(name)`. No Rust field has such a name.
 
-use super::{IndexOf, Layout};
-use crate::base::stable_hash_parts;
+use super::{IndexOf, Layout, SortKey};
+use crate::base::{Level, stable_hash_parts};
 
 /// Ends the name of the field that has the header of a map.
 pub(super) const VALUES: &str = "[]";
@@ -14,6 +14,11 @@ pub(super) const KEYS: &str = "[key]";
 
 /// Begins the name under which a shape has an index.
 pub(super) const INDEX: &str = "index(";
+
+/// The id of an index without entries, which an entity has if its indexed values are known to be right.
+///
+/// In release 0.1.2, a version without indexes could change an entity and leave its indexed values. Building this index renews them all.
+const CHECKED: u64 = 0;
 
 /// The maps and the indexes of a state. `#[persistent]` generates it.
 #[derive(Clone, Copy, Debug)]
@@ -35,6 +40,11 @@ pub struct MapOf {
     pub converted: &'static [u32],
 }
 
+/// Returns whether a map with these keys has `push`, which needs the highest key that the map has had.
+pub(crate) fn has_push(describe_key: fn() -> String) -> bool {
+    describe_key() == u64::__describe()
+}
+
 impl Declared {
     /// The declarations of a state without maps and indexes.
     pub const NONE: Self = Self { maps: &[], indexes: &[] };
@@ -50,6 +60,11 @@ impl Declared {
         let last = migrated.chain(upcast).chain(converted).max().filter(|_| !self.indexes.is_empty());
         let renewal = last.map(|from| stable_hash_parts(&[b"", &from.to_le_bytes()]));
         self.indexes.iter().map(IndexOf::id).chain(renewal).collect()
+    }
+
+    /// Returns the id that an entity with indexes has beside those of [`index_ids`](Self::index_ids) at this level.
+    pub(crate) fn index_id_of_level(level: u16) -> Option<u64> {
+        (level >= Level::CHECKED_INDEXES).then_some(CHECKED)
     }
 
     pub(crate) fn is_empty(&self) -> bool {

@@ -3,7 +3,9 @@
 #![cfg(test)]
 
 mod clusters;
+mod exactness;
 mod hooks;
+mod imports;
 mod indexes;
 mod library;
 mod maps;

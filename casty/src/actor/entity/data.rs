@@ -15,6 +15,7 @@ use crate::actor::stored::{Indexed, Operation, Space, entry_name, map_name, pack
 use crate::actor::{Failure, Payload, Refusal};
 use crate::base::{Direction, EntityId, Level, RangeScan, Span};
 use crate::codec::fields::is_whole;
+use crate::state::declared::has_push;
 use crate::state::{
     Changes, Declared, INDEX_ENTRIES_MAX, IndexValues, Layout, MapOf, RawMap, Restoring, StoredEntries, headers_in,
     key_of, value_bytes,
@@ -26,7 +27,7 @@ pub(crate) const SORT_KEY_BYTES_MAX: usize = 512;
 /// The largest value in a map, encoded.
 pub(crate) const MAP_VALUE_BYTES_MAX: usize = 1 << 20;
 
-/// The maps and the indexed values of an entity. A cell also has this without any, if another version has stored its state.
+/// The maps and the indexed values of an entity. A cell also has this without any, if another version has stored some for it.
 pub(super) struct Data {
     host: Arc<dyn Host>,
     id: EntityId,
@@ -40,6 +41,8 @@ pub(super) struct Data {
     /// The size of all maps after the last record.
     bytes: u64,
     maps: &'static [MapOf],
+    /// Whether each of them has `push`.
+    has_push: Vec<bool>,
     /// The stored map in each of these fields after the last record.
     places: Vec<Option<u64>>,
     indexes: Vec<u64>,
@@ -83,11 +86,17 @@ impl Data {
             held,
             bytes: 0,
             maps: declared.maps,
+            has_push: declared.maps.iter().map(|map| has_push(map.key)).collect(),
             places: Vec::new(),
             indexes: declared.index_ids(layout),
             indexed: None,
             next: None,
         }
+    }
+
+    /// Returns whether the table has indexed values of an entity.
+    pub(super) fn has_indexed_values(host: &dyn Host, id: &EntityId) -> Result<bool, String> {
+        Ok(stored_indexed_values(host, id)?.is_some())
     }
 
     /// Lets the maps that this thread restores read the entries of this entity.
@@ -125,7 +134,12 @@ impl Data {
         let mut prepared = Prepared { indexed, ..Prepared::default() };
         let mut sealed = Ok(());
         let entries: Arc<dyn StoredEntries> = self.entries.clone();
+        let may_forget_highest = self.host.level() >= Level::MAPS_WITHOUT_HIGHEST;
         instance.maps(&mut |map| {
+            // The highest key may be a removed one, such as an address that had to be erased.
+            if may_forget_highest && !self.has_push[prepared.places.len()] {
+                map.forget_highest();
+            }
             prepared.map_bytes += map.header.bytes;
             let is_used = |id| prepared.maps.iter().any(|(used, _)| *used == id);
             let id = match map.header.id {
@@ -171,6 +185,11 @@ impl Data {
         dropped.append(&mut self.held);
         self.next = Some(Prepared { dropped, writes_indexed, ..Prepared::default() });
         Ok(())
+    }
+
+    /// Notes that a record has removed the indexed values.
+    pub(super) fn removed_indexed_values(&mut self) {
+        self.indexed = Some(None);
     }
 
     /// Adds prepared effects to the next record, which has this change of the state. With `rewrites`, it has the indexed values in any case.
@@ -223,7 +242,10 @@ impl Data {
         let longest = values.0.iter().flatten().map(Vec::len).max().unwrap_or(0);
         Refusal::check_size(Payload::IndexedValue, longest, SORT_KEY_BYTES_MAX).map_err(HandlerError::Refused)?;
         values.0.resize(self.indexes.len(), Vec::new());
-        let indexed: Indexed = self.indexes.iter().copied().zip(values.0).collect();
+        let mut indexed: Indexed = self.indexes.iter().copied().zip(values.0).collect();
+        if let Some(id) = Declared::index_id_of_level(self.host.level()) {
+            indexed.push((id, Vec::new()));
+        }
         Ok(Some(pack(&indexed)))
     }
 
@@ -260,13 +282,9 @@ impl Data {
     }
 
     fn indexed(&mut self) -> Result<&Option<Bytes>, String> {
-        let known = match (self.indexed.take(), self.host.rows()) {
-            (Some(known), _) => known,
-            (None, Ok(table)) => {
-                table.row(self.host.entity_type(), &self.id, Space::Indexed, &[])?.map(|row| row.content)
-            }
-            // An entity without a table has no rows.
-            (None, Err(_)) => None,
+        let known = match self.indexed.take() {
+            Some(known) => known,
+            None => stored_indexed_values(&*self.host, &self.id)?,
         };
         Ok(self.indexed.insert(known))
     }
@@ -298,4 +316,11 @@ impl Data {
         }
         Ok(0)
     }
+}
+
+/// Returns the content of the committed row with the indexed values of an entity.
+fn stored_indexed_values(host: &dyn Host, id: &EntityId) -> Result<Option<Bytes>, String> {
+    // An entity without a table has no rows.
+    let Ok(table) = host.rows() else { return Ok(None) };
+    Ok(table.row(host.entity_type(), id, Space::Indexed, &[])?.map(|row| row.content))
 }

@@ -77,10 +77,10 @@ impl CellTask {
     /// Answers a request whose guard does not hold. Otherwise its message becomes the next one.
     pub(super) async fn check_guard(&mut self, Guarded { request, lineage, guard }: Guarded) -> Result<(), BoxError> {
         if !matches!(*guard, Guard::Put(_))
-            && let Some(why) = self.unreadable.take()
+            && let Some(unreadable) = self.unreadable.take()
         {
             self.current = Some(request);
-            return Err(*why);
+            return Err(unreadable.why);
         }
         let (cause, mut verdict) = (Cause::Request(request), self.judge(&guard));
         // `on_start` may store state. It has waited, so that a late duplicate does not bring a deleted entity back.
@@ -180,6 +180,16 @@ impl CellTask {
     /// Stores the state and the indexed values, without running a hook.
     fn rewrite(&mut self, cause: Cause) -> Result<(), BoxError> {
         self.guard = Some(Box::new(OpenGuard::OfRunner));
+        if !self.has_state {
+            // Release 0.1.2 could delete an entity and leave its indexed values.
+            let mut write = self.next_write(None);
+            write.operations.push(Operation::set(Space::Indexed, Vec::new(), None));
+            if let Some(data) = &mut self.data {
+                data.removed_indexed_values();
+            }
+            self.report(cause, Some(write), Reply::Value(Vec::new()), Vec::new());
+            return Ok(());
+        }
         match self.rewritten() {
             Ok(change) => {
                 let write = self.next_write(change);
@@ -202,8 +212,7 @@ impl CellTask {
             Guard::Key(guard) => self.judge_key(guard),
             Guard::Reminder(guard) => self.judge_reminder(guard),
             Guard::Post(guard, follow_up) => self.judge_post(guard, *follow_up),
-            Guard::Rewrite if self.has_state => Ok(Verdict::Rewrite),
-            Guard::Rewrite => Ok(Verdict::Closed(Reply::Value(Vec::new()))),
+            Guard::Rewrite => Ok(Verdict::Rewrite),
             Guard::Put(Put::Delete) => Ok(Verdict::Act { closing: None, act: Act::Delete }),
             Guard::Put(Put::Change(replacement)) => Ok(Verdict::Replace(replacement.clone())),
         }

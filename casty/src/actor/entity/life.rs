@@ -6,6 +6,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use tokio::time::{Instant, timeout};
@@ -46,6 +47,12 @@ enum End {
     Passivated,
 }
 
+/// A stored state that cannot be loaded.
+pub(super) struct Unreadable {
+    pub(super) why: BoxError,
+    pub(super) state: Bytes,
+}
+
 /// A running instance of an entity, and its last recorded state.
 pub(super) struct CellTask {
     pub(super) instance: Box<dyn AnyInstance>,
@@ -65,8 +72,8 @@ pub(super) struct CellTask {
     /// Whether the entity has state after the last record.
     pub(super) has_state: bool,
     pub(super) is_singleton: bool,
-    /// Why the stored state cannot be loaded. The actor then has the values of `new`, and the cell takes only an operator's repair.
-    pub(super) unreadable: Option<Box<BoxError>>,
+    /// Set if the stored state cannot be loaded. The actor then has the values of `new`, and the cell takes only an operator's repair.
+    pub(super) unreadable: Option<Box<Unreadable>>,
     /// The entities that wait for the next `on_start`.
     pub(super) callers: Callers,
     /// The request whose handler is running.
@@ -151,7 +158,12 @@ impl CellTask {
         // Another version may have stored maps or indexed values, although this one has none.
         let is_of_other_version =
             kept.is_some() || state.as_deref().is_some_and(|it| version_of(it) != Some(layout.version));
-        let mut data = (!declared.is_empty() || is_of_other_version).then(|| {
+        // After a rollback, an earlier version stores its indexed values beside a state of this version.
+        let may_be_indexed = has_state && layout.version > 1;
+        let needs_data = !declared.is_empty()
+            || is_of_other_version
+            || may_be_indexed && Data::has_indexed_values(&*host, &scope.id)?;
+        let mut data = needs_data.then(|| {
             let stored = state.as_deref().map(maps_in).unwrap_or_default();
             Box::new(Data::new(host.clone(), scope.id.clone(), declared, layout, stored, held_maps))
         });
@@ -163,7 +175,7 @@ impl CellTask {
         let mut is_current_version = match restored {
             Ok(is_current_version) => is_current_version,
             Err(error) if begins_with_repair && kept.is_none() => {
-                unreadable = Some(Box::new(error));
+                unreadable = Some(Box::new(Unreadable { why: error, state: state.clone().unwrap_or_default() }));
                 instance.restart(&scope.id, None, &[])?;
                 false
             }
@@ -244,8 +256,8 @@ impl CellTask {
 
     /// Begins to run the instance.
     pub(super) async fn begin(&mut self) -> Result<(), BoxError> {
-        if let Some(why) = self.unreadable.take() {
-            return Err(*why);
+        if let Some(unreadable) = self.unreadable.take() {
+            return Err(unreadable.why);
         }
         self.has_begun = true;
         self.run_on_start(self.is_singleton).await?;

@@ -155,6 +155,8 @@ impl Rows for Shared {
     ) -> Result<(), String> {
         let mut whole = rows_prefix(space, Some((entity_type, Some(id.as_str()))));
         whole.extend_from_slice(prefix);
+        // The table reads on until it has found a row.
+        scan.end_behind_offered();
         let page = self.table.contents(&whole, &scan.next_layer(), scan.direction(), scan.rows_max());
         scan.offer_page(page.map_err(unreadable)?);
         Ok(())

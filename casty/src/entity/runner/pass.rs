@@ -1,8 +1,10 @@
 //! Builds the indexes that a group lacks: stores each entity again whose indexed values miss one, and then marks them as complete.
+//! A pass also removes the indexed values of deleted entities, which release 0.1.2 could leave.
 //!
 //! A pass lives only while its region is open. The next one lists the entities again, and skips those that are done.
 
 use std::collections::BTreeSet;
+use std::io;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
@@ -21,6 +23,7 @@ use crate::entity::builds::Build;
 use crate::entity::handle::EntityPath;
 use crate::entity::table::{IdRange, Step};
 use crate::entity::types::TypeStatus;
+use crate::state::Declared;
 
 /// How many entities a pass stores again at a time.
 const REWRITES_MAX: usize = 32;
@@ -31,8 +34,8 @@ const WAIT_PERIOD: Duration = Duration::from_millis(250);
 /// The delay after a pass in which an entity has failed. It doubles with each further one.
 const PASS_DELAY_MIN: Duration = Duration::from_secs(1);
 
-/// An entity type whose indexes are not all complete.
-struct Incomplete {
+/// An entity type whose state is in the table.
+struct StoredType {
     tag: u32,
     name: String,
     shards: u32,
@@ -50,8 +53,12 @@ enum Obstacle {
 pub(super) struct Passes(pub(super) RunnerParts);
 
 impl Passes {
-    /// Completes the indexes of each type that this program runs, until the region closes.
+    /// Looks after the indexes of each type that this program runs, until the region closes.
     pub(super) async fn run(self) {
+        tokio::join!(self.complete_all(), self.clear_former_indexes());
+    }
+
+    async fn complete_all(&self) {
         let mut learned = self.0.types.learned();
         let mut building = BTreeSet::new();
         let mut builds = FuturesUnordered::new();
@@ -60,13 +67,32 @@ impl Passes {
             for wanted in self.incomplete().filter(|wanted| building.insert(wanted.tag)) {
                 builds.push(self.complete(wanted.tag));
             }
-            // The records of this leader name all its indexes, so only a new type can need another pass.
+            // The records of this leader name all its indexes, so only a new type or a new level can need another pass.
             tokio::select! {
                 biased;
                 Some(tag) = builds.next() => {
                     building.remove(&tag);
                 }
                 changed = learned.changed() => if changed.is_err() { return },
+            }
+        }
+    }
+
+    /// Removes the indexed values of deleted entities from the types that get no pass, because only an earlier version had indexes.
+    async fn clear_former_indexes(&self) {
+        let mut learned = self.0.types.learned();
+        let mut cleared = BTreeSet::new();
+        loop {
+            learned.mark_unchanged();
+            let unindexed = self.stored_types().filter(|stored| stored.indexes.is_empty() && stored.version > 1);
+            let unindexed: Vec<_> = unindexed.filter(|stored| cleared.insert(stored.tag)).collect();
+            for stored in unindexed {
+                if let Err(Obstacle::Failed(why)) = self.clear_deleted(&stored).await {
+                    tracing::warn!(group = %self.0.group.id(), entity_type = %label(&stored.name), why = %line(&why), "cannot remove the indexed values of deleted entities; the next leader tries again");
+                }
+            }
+            if learned.changed().await.is_err() {
+                return;
             }
         }
     }
@@ -86,18 +112,26 @@ impl Passes {
         tag
     }
 
-    fn incomplete(&self) -> impl Iterator<Item = Incomplete> {
+    fn stored_types(&self) -> impl Iterator<Item = StoredType> {
         let of = |(tag, name, shards)| {
             let TypeStatus::Known { run, store: None, .. } = self.0.types.get(tag) else { return None };
-            let indexes = run.declared().index_ids(run.layout()?);
-            let is_complete = indexes.iter().all(|index| self.0.table.is_complete(tag, *index));
-            (!is_complete).then_some(Incomplete { tag, name, shards, version: run.layout()?.version, indexes })
+            let mut indexes = run.declared().index_ids(run.layout()?);
+            if !indexes.is_empty() {
+                indexes.extend(Declared::index_id_of_level(self.0.types.level().load(Ordering::Relaxed)));
+            }
+            Some(StoredType { tag, name, shards, version: run.layout()?.version, indexes })
         };
         self.0.types.all_shards().into_iter().filter_map(of)
     }
 
+    fn incomplete(&self) -> impl Iterator<Item = StoredType> {
+        let is_complete =
+            |stored: &StoredType| stored.indexes.iter().all(|index| self.0.table.is_complete(stored.tag, *index));
+        self.stored_types().filter(move |stored| !is_complete(stored))
+    }
+
     /// Makes a pass if it can begin. Returns whether it has.
-    async fn attempt(&self, wanted: &Incomplete) -> bool {
+    async fn attempt(&self, wanted: &StoredType) -> bool {
         let group = self.0.group.id();
         let note = |done, obstacle: Option<String>, has_failed| {
             self.0.types.builds().set(group, wanted.tag, Build { done, obstacle, has_failed });
@@ -125,11 +159,11 @@ impl Passes {
     }
 
     /// Stores the entities again that lack an index. `done` counts those that have all indexes.
-    async fn pass(&self, wanted: &Incomplete, done: &mut u64) -> Result<(), Obstacle> {
+    async fn pass(&self, wanted: &StoredType, done: &mut u64) -> Result<(), Obstacle> {
         if self.0.types.level().load(Ordering::Relaxed) < Level::DATA {
             return Err(Obstacle::Waits("the leader does not know the level of its cluster yet"));
         }
-        let mut failure = None;
+        let mut failure = self.clear_deleted(wanted).await.err();
         let mut next = Some(Vec::new());
         while let Some(from) = next {
             let page = self.page(wanted, from).await.map_err(Obstacle::Failed)?;
@@ -151,8 +185,28 @@ impl Passes {
         failure.map_or(Ok(()), Err)
     }
 
+    /// Removes the indexed values of the deleted entities of a type.
+    async fn clear_deleted(&self, wanted: &StoredType) -> Result<(), Obstacle> {
+        let mut failure = None;
+        let mut next = Some(Vec::new());
+        while let Some(from) = next {
+            let table = self.0.table.clone();
+            let tag = wanted.tag;
+            let deleted;
+            (deleted, next) =
+                self.list(move || table.deleted_but_indexed(tag, &from)).await.map_err(Obstacle::Failed)?;
+            // The cell decides, because the entity may be created again meanwhile.
+            let rewrites = deleted.into_iter().map(|id| self.rewrite(wanted, id));
+            let mut rewrites = stream::iter(rewrites).buffer_unordered(REWRITES_MAX);
+            while let Some(rewritten) = rewrites.next().await {
+                failure = failure.or(rewritten.err());
+            }
+        }
+        failure.map_or(Ok(()), Err)
+    }
+
     /// Returns whether all nodes that this one reaches run the type in this version or a later one.
-    fn is_rolled_out(&self, wanted: &Incomplete) -> bool {
+    fn is_rolled_out(&self, wanted: &StoredType) -> bool {
         let programs = self.0.types.programs();
         // A node that has just started has not heard the programs of the others yet.
         let is_silent = |voter| self.0.post.is_linked(voter) && !programs.has_heard(voter);
@@ -162,7 +216,7 @@ impl Passes {
     }
 
     /// Lists the next entities of a type.
-    async fn page(&self, wanted: &Incomplete, from: Vec<u8>) -> Result<Listed, String> {
+    async fn page(&self, wanted: &StoredType, from: Vec<u8>) -> Result<Listed, String> {
         let table = self.0.table.clone();
         let tag = wanted.tag;
         let indexes = Arc::<[u64]>::from(&*wanted.indexes);
@@ -176,14 +230,22 @@ impl Passes {
                     listed.missing.push(id);
                 }
             }
-            Ok::<_, std::io::Error>(listed)
+            Ok(listed)
         };
+        self.list(list).await
+    }
+
+    /// Runs a listing of the table, on another thread if the node has any.
+    async fn list<T: Send + 'static>(
+        &self,
+        list: impl FnOnce() -> io::Result<T> + Send + 'static,
+    ) -> Result<T, String> {
         let has_threads = self.0.router.env().handler_threads().is_some();
         let listed = if has_threads { spawn_blocking(list).await.map_err(|error| error.to_string())? } else { list() };
         listed.map_err(|error| format!("cannot list the entities: {error}"))
     }
 
-    async fn rewrite(&self, wanted: &Incomplete, id: EntityId) -> Result<(), Obstacle> {
+    async fn rewrite(&self, wanted: &StoredType, id: EntityId) -> Result<(), Obstacle> {
         let path = EntityPath::new(self.0.router.clone(), &wanted.name, wanted.shards, id.clone());
         loop {
             match path.write(REWRITE, Vec::new()).await {

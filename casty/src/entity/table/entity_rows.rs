@@ -164,6 +164,12 @@ pub(crate) fn type_of(order_key: &[u8]) -> Option<u32> {
     Cursor(order_key.get(ORDERED.len() + 2 + 8 + 2 + 2..)?).array().map(u32::from_be_bytes)
 }
 
+/// Removes the prefix and the bucket from the key of a row.
+pub(super) fn shorten_to_name(key: &mut Vec<u8>, prefix: &[u8]) {
+    key.pop();
+    key.drain(..prefix.len().min(key.len()));
+}
+
 pub(super) fn malformed() -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, "a row beside the state of an entity is malformed")
 }
@@ -328,26 +334,46 @@ impl SharedState {
         EntityRow::read(&*rows, &name.key())
     }
 
-    /// Returns the first rows of a span of keys that follow `prefix`. The keys of the page lack the prefix and the bucket.
+    /// Returns the first rows of a span of names that follow `prefix`. The keys of the page lack the prefix and the bucket.
     ///
-    /// No key in the span may be the beginning of another one. This may read a disk, and does not hold the table meanwhile.
+    /// No name of a row may be the beginning of another one. A removed row can have any name, because a map can get the id of an earlier
+    /// one with another type of keys. The bucket behind such a name can change its place in the order, so a page never ends at one.
+    ///
+    /// This may read a disk, and does not hold the table meanwhile.
     pub(crate) fn page(&self, prefix: &[u8], span: &Span, direction: Direction, rows_max: usize) -> io::Result<Page> {
+        let mut keys_max = rows_max.max(1);
+        let mut page = self.named_rows(prefix, span.within(prefix), direction, keys_max)?;
+        while page.rows.is_empty()
+            && let Some(unread) = page.rest
+        {
+            keys_max = keys_max.saturating_mul(2);
+            page = self.named_rows(prefix, unread, direction, keys_max)?;
+        }
+        let has_more = page.rest.is_some() || page.rows.len() > rows_max.max(1);
+        page.rows.truncate(rows_max.max(1));
+        page.rest = match page.rows.last() {
+            Some((last, _)) if has_more => Some(span.clone().and(Span::beyond(last, direction))),
+            _ => None,
+        };
+        page.rest.take_if(|rest| rest.is_empty());
+        Ok(page)
+    }
+
+    /// Reads the first rows in a span of whole keys. The rows of the page have their names, and its rest has whole keys.
+    pub(super) fn named_rows(
+        &self,
+        prefix: &[u8],
+        keys: Span,
+        direction: Direction,
+        keys_max: usize,
+    ) -> io::Result<Page> {
         let rows = self.lock().rows.clone();
-        let mut scan = RangeScan::new(span.within(prefix), direction, rows_max, MAP_PAGE_BYTES_MAX);
+        let mut scan = RangeScan::new(keys, direction, keys_max, MAP_PAGE_BYTES_MAX);
         rows.range(&mut scan)?;
         let mut page = scan.finish();
-        let shorten = |key: &mut Vec<u8>| {
-            key.pop();
-            key.drain(..prefix.len().min(key.len()));
-        };
         for (key, _) in &mut page.rows {
-            shorten(key);
+            shorten_to_name(key, prefix);
         }
-        page.rest = page.rest.map(|rest| {
-            let mut boundary = rest.start(direction).to_vec();
-            shorten(&mut boundary);
-            span.rest_at(boundary, direction)
-        });
         Ok(page)
     }
 

@@ -13,8 +13,9 @@ use std::io;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::entity_rows::shorten_to_name;
 use super::record::{Record, Step};
-use super::{EntityRow, GroupState, RowName, SharedState};
+use super::{EntityRow, GroupState, RowName, SharedState, rows_prefix};
 use crate::actor::stored::{Indexed, Space, unpack};
 use crate::base::{Direction, EntityId, Span};
 use crate::codec::fields::{DELETE, is_whole};
@@ -132,7 +133,7 @@ impl GroupState {
     pub(crate) fn check_indexes(rows: &crate::storage::RowBatch) -> Result<(), String> {
         let with = |prefix: Vec<u8>| rows.iter().filter(move |(key, _)| key.starts_with(&prefix));
         let mut expected = BTreeSet::new();
-        for (key, value) in with(super::rows_prefix(Space::Indexed, None)) {
+        for (key, value) in with(rows_prefix(Space::Indexed, None)) {
             let row = RowName::of_key(Space::Indexed, key).ok_or("a key of indexed values is malformed")?;
             let values = values_in(EntityRow::decode(&Bytes::copy_from_slice(value)).map(|it| it.content).as_ref());
             let none = Indexed::new();
@@ -160,6 +161,23 @@ impl SharedState {
         Ok(indexes.iter().all(|index| named.iter().any(|(id, _)| id == index)))
     }
 
+    /// Returns the next entities of a type that have indexed values although they are deleted, and where the following page begins.
+    /// This may take milliseconds.
+    pub(crate) fn deleted_but_indexed(
+        &self,
+        entity_type: u32,
+        from: &[u8],
+    ) -> io::Result<(Vec<EntityId>, Option<Vec<u8>>)> {
+        let (keys, next) = self.keys(&rows_prefix(Space::Indexed, Some((entity_type, None))), from)?;
+        let mut deleted = Vec::new();
+        for row in keys.iter().filter_map(|key| RowName::of_key(Space::Indexed, key)) {
+            if !self.exists(entity_type, row.entity.as_str())? {
+                deleted.push(row.entity);
+            }
+        }
+        Ok((deleted, next))
+    }
+
     /// Returns the first entries of a range, or `None` if the index lacks entities. This may take milliseconds.
     pub(crate) fn look_up(&self, entity_type: u32, range: &IndexRange) -> io::Result<Option<IndexPage>> {
         // With only the later check, the index could be completed behind the rows that are read first.
@@ -175,10 +193,15 @@ impl SharedState {
         {
             // Each further page is larger, because the earlier ones had rows that do not count.
             let rows_max = (range.limit - found.count).max(read).min(INDEX_PAGE_ROWS_MAX - read);
-            let page = self.page(&prefix, span, range.direction, rows_max)?;
+            let page = self.named_rows(&prefix, span.within(&prefix), range.direction, rows_max)?;
             read += rows_max;
             found.count += page.rows.len();
-            found.rest = page.rest;
+            // The id of an index depends on its type. So the page may end at a removed entry, which has that type too.
+            found.rest = page.rest.map(|rest| {
+                let mut boundary = rest.start(range.direction).to_vec();
+                shorten_to_name(&mut boundary, &prefix);
+                span.rest_at(boundary, range.direction)
+            });
             if !range.counts {
                 found.keys.extend(page.rows.into_iter().map(|(key, _)| key));
             }

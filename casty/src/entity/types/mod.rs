@@ -181,6 +181,13 @@ impl EntityTypes {
         &self.level
     }
 
+    /// Notes the level of the cluster.
+    pub(crate) fn set_level(&self, level: u16) {
+        if self.level.swap(level, Ordering::Relaxed) != level {
+            self.learned.send_replace(());
+        }
+    }
+
     /// Adds the external stores of this node.
     pub(crate) fn with_stores(self, stores: impl IntoIterator<Item = ExternalStore>) -> Self {
         Self { stores: stores.into_iter().collect(), ..self }
@@ -307,7 +314,7 @@ impl EntityTypes {
         declared.values().filter(is_incomplete).map(|known| known.declaration.clone()).collect()
     }
 
-    /// Returns a receiver that changes with each new entity type and each new shape of a state.
+    /// Returns a receiver that changes with each new entity type, each new shape of a state, and each new level.
     pub(crate) fn learned(&self) -> watch::Receiver<()> {
         self.learned.subscribe()
     }

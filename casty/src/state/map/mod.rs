@@ -24,6 +24,7 @@ pub use self::raw::RawMap;
 pub(crate) use self::raw::empty_map;
 pub(crate) use self::raw::{
     Changes, MAP_PAGE_BYTES_MAX, Restoring, StoredEntries, headers_in, maps_in, value_bytes, with_entries,
+    with_highest_of,
 };
 use self::raw::{PRESENT, RawRange, split_entry};
 use super::sort_key::{bytes_of, key_of, span_of, span_of_prefix};
@@ -229,7 +230,9 @@ pub(crate) fn encode_entry<V: Serialize + DeserializeOwned>(value: &V) -> Result
 impl<K: SortKey, V: Serialize + DeserializeOwned> Map<K, V> {
     /// Iterates over all entries. Those that cannot be decoded are `None`.
     pub(crate) fn try_iter(&self) -> impl Iterator<Item = Option<(K, V)>> {
-        let mut entries = RawRange::new(&self.raw, Span::default());
+        // An export reads the rows later than the header. The entries that were pushed meanwhile do not fit its fields and its length.
+        let until = self.raw.header.highest.clone().and_then(|highest| Span::prefixed(highest).until);
+        let mut entries = RawRange::new(&self.raw, Span { from: Vec::new(), until });
         let raw = std::iter::from_fn(move || entries.next(Direction::Up));
         raw.map(|(key, entry)| Some((key_of(&key)?, self.decode(&entry).ok()?)))
     }

@@ -63,7 +63,7 @@ pub(crate) struct Header {
     pub(crate) len: u64,
     /// The size of the keys and values.
     pub(crate) bytes: u64,
-    /// The highest key that the map has ever had.
+    /// The highest key that the map has ever had. A map with entries lacks it after [`RawMap::forget_highest`].
     pub(super) highest: Option<Vec<u8>>,
     /// The version in which the map came into its field. Earlier entries have the type that the field had then.
     pub(crate) since: u32,
@@ -123,6 +123,13 @@ pub(crate) fn empty_map(highest: Option<Vec<u8>>) -> Result<Vec<u8>, crate::code
     encode::<Saved>(&(Header { highest, ..Header::default() }, Vec::new()))
 }
 
+/// Returns the encoded field of a map that replaces the map with the `earlier` header, and continues behind its keys.
+pub(crate) fn with_highest_of(field: &[u8], earlier: Header) -> Result<Vec<u8>, BoxError> {
+    let (mut header, entries): Saved = decode(field)?;
+    header.highest = header.highest.max(earlier.highest);
+    Ok(encode(&(header, entries))?)
+}
+
 /// Returns the encoded field of a map after these entries are set. This panics if the stored entries cannot be read.
 pub(crate) fn with_entries(field: &[u8], entries: impl Iterator<Item = (Vec<u8>, Bytes)>) -> Result<Vec<u8>, BoxError> {
     let mut map = RawMap::restored(decode(field)?, None);
@@ -157,6 +164,11 @@ impl RawMap {
         self.stored.as_ref().is_some_and(|stored| !Arc::ptr_eq(stored, entries))
     }
 
+    /// Removes the highest key from the header. Only `push` needs it, and it saves `get` a read of the table.
+    pub(crate) fn forget_highest(&mut self) {
+        self.header.highest = None;
+    }
+
     /// Takes the changes for a record of this `version`. From now on, the map reads them from `entries`, under `id`.
     pub(crate) fn seal(&mut self, id: u64, entries: &Arc<dyn StoredEntries>, version: u32) -> Changes {
         if self.header.id.replace(id).is_none() {
@@ -179,7 +191,7 @@ impl RawMap {
     }
 
     pub(super) fn get(&self, key: &[u8]) -> Option<Bytes> {
-        if self.header.len == 0 || self.header.highest.as_deref() < Some(key) {
+        if self.header.len == 0 || self.header.highest.as_deref().is_some_and(|highest| highest < key) {
             return None;
         }
         if let Some(own) = self.own.get(key) {
@@ -193,10 +205,11 @@ impl RawMap {
     pub(super) fn set(&mut self, key: Vec<u8>, old: Option<&Bytes>, new: Option<Bytes>) {
         let size = |entry: Option<&Bytes>| entry.map_or(0, |entry| (key.len() + value_bytes(entry)) as u64);
         let header = &mut self.header;
+        let knows_highest = header.highest.is_some() || header.len == 0;
         header.len = (header.len + u64::from(new.is_some())).saturating_sub(old.is_some().into());
         header.bytes = (header.bytes + size(new.as_ref())).saturating_sub(size(old));
         if new.is_some() {
-            if header.highest.as_ref() < Some(&key) {
+            if knows_highest && header.highest.as_ref() < Some(&key) {
                 header.highest = Some(key.clone());
             }
             let filled = self.filled.get_mut();

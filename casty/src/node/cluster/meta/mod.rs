@@ -8,7 +8,6 @@ mod topology;
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use tokio::sync::watch;
@@ -182,7 +181,7 @@ impl Meta {
     }
 
     fn publish(&self) {
-        self.entity_types.level().store(self.topology.level().number, Ordering::Relaxed);
+        self.entity_types.set_level(self.topology.level().number);
         self.agreed.send_replace(Some(Arc::new(self.topology.clone())));
     }
 }
