@@ -14,7 +14,7 @@ pub use crate::node::services::monitor::stuck::{StuckCause, StuckList, StuckMess
 pub use crate::node::services::monitor::top::{BusyEntity, LargeEntity, OverloadedEntity, TopReport, TypeSize};
 #[cfg(feature = "export")]
 pub use crate::node::services::monitor::transfer::{
-    Export, ExportSummary, ImportError, ImportReport, ImportedEntity, JsonLines, Overwritten,
+    Export, ExportSummary, ImportError, ImportReport, ImportTally, ImportedEntity, JsonLines, Overwritten,
 };
 pub use crate::node::services::monitor::view::{
     ClusterReport, Disk, Event, Finding, GroupKind, GroupReport, HandlerReport, Health, Histogram, NodeDetails,

@@ -8,7 +8,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use casty::durable::ScanError;
 use casty::monitor::{
-    ExportSummary, ImportError, ImportReport, ImportedEntity, JsonLines, Monitor, MonitorError, Overwritten,
+    ExportSummary, ImportError, ImportReport, ImportTally, ImportedEntity, JsonLines, Monitor, MonitorError,
+    Overwritten,
 };
 use casty::text::{label, line};
 use futures_util::TryStreamExt;
@@ -41,6 +42,9 @@ pub(super) struct OfImport {
     first_line: Option<u32>,
     #[serde(default)]
     dry_run: bool,
+    /// Whether the lines are a part of one large entity.
+    #[serde(default)]
+    partial: bool,
 }
 
 #[derive(Deserialize)]
@@ -72,6 +76,15 @@ pub(super) struct Imported {
     /// Only a dry run has this.
     #[serde(skip_serializing_if = "Option::is_none")]
     overwritten: Option<Overwritten>,
+    /// The number of maps whose missing entries would go unnoticed.
+    maps_without_len: u64,
+    maps_with_len: u64,
+    /// The first line with an entry whose entity has no line of its own.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    first_loose_entry: Option<u64>,
+    /// Only the dry run of a part of one entity has this.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    tally: Option<ImportTally>,
 }
 
 impl Export {
@@ -148,16 +161,24 @@ pub(super) struct Change {
 impl Change {
     pub(super) async fn import(
         self,
-        OfImport { first_line, dry_run }: OfImport,
+        OfImport { first_line, dry_run, partial }: OfImport,
         lines: Bytes,
     ) -> Result<Imported, Problem> {
-        let types: Vec<_> = self.config.repairable.values().cloned().collect();
+        let types = self.config.repairable.values().cloned();
+        let types: Vec<_> = types.map(|lines| if partial { lines.in_parts() } else { lines }).collect();
         let first_line = first_line.unwrap_or(1).into();
-        let report = match dry_run {
+        let mut report = match dry_run {
             true => self.monitor.check_import(&types, lines, first_line).await?,
             false => self.monitor.import(&types, lines, first_line).await?,
         };
-        let mut imported = Imported { overwritten: dry_run.then(|| report.overwritten.clone()), ..Imported::default() };
+        let mut imported = Imported {
+            overwritten: dry_run.then(|| report.overwritten.clone()),
+            maps_without_len: report.maps_without_len,
+            maps_with_len: report.maps_with_len,
+            first_loose_entry: report.first_loose_entry,
+            tally: report.tally.take(),
+            ..Imported::default()
+        };
         self.record(report, "", &mut imported).map_err(|(kind, error)| Problem::new(kind, error.to_string()))?;
         Ok(imported)
     }
@@ -180,7 +201,7 @@ impl Change {
 
     /// Gives an entity its value from a backup. Hidden values are included, because they do not leave the node. This blocks.
     pub(super) fn put_back(self, OfPutBack { r#type, id, backup }: OfPutBack) -> Result<Imported, Problem> {
-        let lines = self.lines_of(&r#type)?.clone().with_hidden();
+        let lines = self.lines_of(&r#type)?.clone().with_hidden().in_parts();
         let folder = Backups::find(self.config.backups.as_deref(), &backup)?;
         let export = || self.monitor.export(lines.clone()).id(id.as_str()).of_backup(&folder);
         let mut summary = ExportSummary::default();

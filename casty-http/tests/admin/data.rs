@@ -146,8 +146,9 @@ async fn an_export_gives_another_cluster_the_same_entities_with_their_maps_and_i
     assert_eq!(export(&other, "").await.0, "");
     // The first import is interrupted among the entries of one map.
     let part: String = lines.split_inclusive('\n').take(3_000).collect();
-    for lines in [part, lines.clone(), lines.clone()] {
-        let (status, answer) = import(&other, "", lines).await;
+    assert_eq!(import(&other, "", part.clone()).await.0, 409, "entries are missing");
+    for (query, lines) in [("partial=true", part), ("", lines.clone()), ("", lines.clone())] {
+        let (status, answer) = import(&other, query, lines).await;
         assert_eq!(status, 200, "{answer}");
     }
     assert!(export(&other, "").await.0 == lines, "the copy has other lines");
@@ -241,6 +242,7 @@ async fn one_entity_is_put_back_from_a_backup_and_deleted() {
     };
     assert_eq!(put_back("a", &backup).await.json()["fields"], json!(["notes", "readings", "town"]));
     assert_eq!(changes.try_next().await, Ok(Some(("Ulm".to_owned(), 3, 3, true))));
+    assert_eq!(meters.entity("a").read(0, 1).await, Ok(7), "no key is used again");
     assert_eq!(meters.entity("b").figures().await.unwrap().1, 5);
     assert_eq!([put_back("c", &backup).await.status, put_back("a", "../tokens").await.status], [404, 404]);
 

@@ -1,6 +1,7 @@
 //! The commands that move data: `export`, `import` and `backup --into`.
 
 use std::fs;
+use std::ops::Range;
 
 use casty::admin::ClusterBackup;
 use casty::cluster::{Node, NodeConfig, Tls};
@@ -8,7 +9,7 @@ use ring::digest::{SHA256, digest};
 use serde_json::json;
 
 use super::Folder;
-use super::mock::{Mock, ok, problem};
+use super::mock::{Mock, Ran, ok, problem};
 
 const LINES: &str = "{\"type\":\"a\",\"id\":\"1\",\"version\":1,\"fields\":{}}\n";
 
@@ -37,21 +38,91 @@ fn an_export_becomes_a_file_only_if_it_is_complete() {
     assert_eq!(mock.requests(), ["GET /api/v1/export?type=a&id=1&backup=x"]);
 }
 
+/// Returns the first lines of the entities with these numbers.
+fn entities(numbers: Range<u32>) -> String {
+    numbers.map(|number| LINES.replace("\"1\"", &format!("\"{number}\""))).collect()
+}
+
+fn entry(entity: u32, key: u32, bytes: usize) -> String {
+    format!(
+        "{}\n",
+        json!({ "type": "a", "id": entity.to_string(), "map": "m", "key": key, "value": "x".repeat(bytes) })
+    )
+}
+
+fn queries(mock: &Mock) -> Vec<String> {
+    mock.requests().iter().map(|request| request.split([' ', '?']).nth(2).unwrap().to_owned()).collect()
+}
+
+fn import_from_pipe(mock: &Mock, lines: &str) -> Ran {
+    let file = fs::File::open(mock.folder.write("in", lines)).unwrap();
+    mock.command(&["import", "-"]).stdin(file).output().unwrap().into()
+}
+
+#[test]
+fn a_file_whose_entity_returns_in_a_later_part_is_refused_and_a_pipe_says_what_it_has_written() {
+    let lines = [entities(0..2_000), entry(7, 0, 0)].concat();
+    let counts = || ok(json!({ "entities": 2_000, "entries": 0, "changed": 0, "maps_without_len": 2 }));
+    let refusal = "cannot import line 2001: line 8 has the same entity; keep the lines of an entity together, and remove repeated ones";
+    let mock = Mock::new([counts()]);
+    mock.folder.write("in", &lines);
+    let ran = mock.run(&["import", "in"]);
+    assert_eq!((ran.code, ran.err), (1, format!("{refusal} (nothing was changed)\n")));
+    assert_eq!(queries(&mock), ["first_line=1&dry_run=true"]);
+
+    let ran = import_from_pipe(&Mock::new([counts()]), &lines);
+    let written = "the lines before 2001 are imported, with 2,000 entities and 0 entries of maps, and no later one is";
+    assert_eq!((ran.code, ran.err), (1, format!("{refusal} ({written})\n")));
+    let ran = import_from_pipe(&Mock::new([counts()]), &entities(0..1));
+    assert!(ran.code == 0 && ran.err.starts_with("warning: the lines have 2 maps without `len`"), "{ran:?}");
+}
+
+#[test]
+fn entries_without_the_line_of_their_entity_get_a_warning_and_are_refused_behind_a_part_of_an_export() {
+    let loose = |line: u64| ok(json!({ "entities": 0, "entries": 1, "changed": 0, "first_loose_entry": line }));
+    let ran = import_from_pipe(&Mock::new([loose(1)]), &entry(7, 0, 0));
+    assert!(ran.code == 0 && ran.err.starts_with("warning: the entity of line 1 has no line with `fields`"), "{ran:?}");
+
+    let mock =
+        Mock::new([ok(json!({ "entities": 2_000, "entries": 0, "changed": 0, "maps_with_len": 2_000 })), loose(2_001)]);
+    mock.folder.write("in", [entities(0..2_000), entry(2_000, 0, 0)].concat());
+    let ran = mock.run(&["import", "in"]);
+    assert!(ran.code == 1 && ran.err.starts_with("cannot import line 2001: its entity has no line"), "{ran:?}");
+}
+
+#[test]
+fn a_pipe_writes_no_part_of_a_large_entity_before_all_its_lines_are_checked() {
+    let lines = [entities(0..1), (0..6).map(|key| entry(0, key, 1 << 20)).collect()].concat();
+    for (len, code, writes) in [(6, 0, 2), (7, 1, 0)] {
+        let part = |fields, entries| {
+            let tally = json!({ "fields": fields, "entries": { "m": entries }, "keys": {} });
+            ok(json!({ "entities": 1, "entries": entries, "changed": 0, "tally": tally }))
+        };
+        let mock = Mock::new([part(json!([{ "name": "m", "line": 1, "len": len }]), 4), part(json!([]), 2)]);
+        let ran = import_from_pipe(&mock, &lines);
+        assert_eq!(
+            (ran.code, ran.err.contains("has the `len` 7, but the number of its entries is 6")),
+            (code, code == 1),
+            "{ran:?}"
+        );
+        let sent = |is_dry| [1, 6].map(|line| format!("first_line={line}&dry_run={is_dry}&partial=true"));
+        assert_eq!(queries(&mock), [&sent(true)[..], &sent(false)[..writes]].concat());
+    }
+}
+
 #[test]
 fn an_import_checks_the_whole_file_first_and_keeps_an_entity_with_its_entries() {
-    let entry = "{\"type\":\"a\",\"id\":\"1\",\"map\":\"m\",\"key\":0,\"value\":0}\n";
-    let file = [LINES.repeat(1_999), entry.repeat(3), LINES.to_owned()].concat();
+    let file = [entities(0..1_999), entry(1_998, 0, 0), entry(1_998, 1, 0), entry(1_998, 2, 0), entities(1_999..2_000)]
+        .concat();
     let counts = || {
         let overwritten = json!({ "entities": 3, "fields": ["cents"], "entries": 5 });
         ok(json!({ "entities": 1_000, "entries": 2, "changed": 1, "fields": ["m"], "overwritten": overwritten }))
     };
-    let queries = |mock: &Mock| -> Vec<_> {
-        mock.requests().iter().map(|request| request.split([' ', '?']).nth(2).unwrap().to_owned()).collect()
-    };
     let mock = Mock::new([counts()]);
     mock.folder.write("in", &file);
     assert_eq!(mock.run(&["import", "in"]).out, "Imported 2,000 entities and 4 entries of maps. Changed fields: m.\n");
-    let parts = |is_dry| [1, 2_003].map(|line| format!("first_line={line}&dry_run={is_dry}"));
+    // The check of a later part begins with an empty line.
+    let parts = |is_dry| [1, 2_003 - u64::from(is_dry)].map(|line| format!("first_line={line}&dry_run={is_dry}"));
     assert_eq!(queries(&mock), [parts(true), parts(false)].concat());
     let losses =
         "The lines change 6 stored entities.\nFields with other values: cents.\nThe maps lose their 10 entries,";

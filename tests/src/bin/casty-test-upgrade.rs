@@ -159,7 +159,15 @@ async fn replace_after_kills(first: &PathBuf, next: &[&PathBuf]) -> Result<(), B
     let mut processes = Processes::start(Network::loopback(), Setup { durable: true, ..Setup::new(first, 3) }).await?;
     let (_observer, meters) = observer(&processes).await?;
     let advance_all = async |count: u64| {
+        let mut looks = interval(Duration::from_millis(50));
         for id in 0..WRITES {
+            // On a busy machine, the nodes may need longer to open their files than an ask waits for a leader.
+            let is_served = async {
+                while meters.entity(id.to_string()).describe(Describe).await.is_err() {
+                    looks.tick().await;
+                }
+            };
+            assert!(timeout(DEADLINE, is_served).await.is_ok(), "meter {id} is not served");
             let advanced = meters.entity(id.to_string()).advance(Advance { by: 1 }).timeout(DEADLINE).await;
             assert_eq!(advanced, Ok(count), "meter {id}");
         }

@@ -12,8 +12,9 @@ use crate::actor::stored::{Replaced, Replacement};
 use crate::base::BoxError;
 use crate::codec::encode;
 use crate::codec::fields::StateBytes;
-use crate::state::map::with_entries;
-use crate::state::{RecordedState, encode_fields, split_name};
+use crate::state::declared::has_push;
+use crate::state::map::{with_entries, with_highest_of};
+use crate::state::{RecordedState, encode_fields, headers_in, split_name};
 
 impl CellTask {
     /// Applies a replacement in one record, and continues with a new actor.
@@ -64,8 +65,10 @@ impl CellTask {
         }
         let present = self.core.deep.watch(|| encode_fields(layout, |saver| self.instance.save(saver)))?;
         let mut state = StateBytes::decode(&present)?;
+        let stored = self.unreadable.as_ref().map_or(&present[..], |unreadable| &unreadable.state);
+        let fields = self.with_used_keys(fields, stored)?;
         let mut changed = Vec::new();
-        for (name, value) in fields {
+        for (name, value) in &fields {
             if state.fields.insert(name, value) != Some(value) || !is_known {
                 changed.push(name.clone());
             }
@@ -86,6 +89,18 @@ impl CellTask {
             changed.push((*name).to_owned());
         }
         Ok((state.encode()?.into(), changed))
+    }
+
+    /// Returns the new fields, in which each map with `push` knows the keys that it has had in the `stored` state.
+    fn with_used_keys(&self, fields: &[(String, Bytes)], stored: &[u8]) -> Result<Vec<(String, Bytes)>, BoxError> {
+        let mut fields = fields.to_vec();
+        for (map, header) in headers_in(stored) {
+            let is_pushed = self.instance.declared().maps.iter().any(|own| own.name == map && has_push(own.key));
+            if is_pushed && let Some((_, field)) = fields.iter_mut().find(|(name, _)| split_name(name).0 == map) {
+                *field = with_highest_of(field, header)?.into();
+            }
+        }
+        Ok(fields)
     }
 
     /// Gives a new actor this state, and returns the change for its record. After an error, the actor has to restart.

@@ -12,7 +12,7 @@ use serde_json::value::RawValue;
 use tempfile::NamedTempFile;
 
 use super::admin::{Access, Admin, duration, exit_of};
-use super::import::TRANSFER_LINE_BYTES_MAX;
+use super::parts::TRANSFER_LINE_BYTES_MAX;
 use crate::output::{self, Exit, Failure, Text, count, count_of, note};
 
 #[derive(Args, Clone, Debug)]
@@ -168,7 +168,7 @@ fn warn(Summary { failed, errors, changed, changed_entities, left_out, .. }: &Su
     }
     if *changed > 0 {
         note(format_args!(
-            "warning: the maps of {} have changed while they were read, such as {}; use `--backup` for one moment",
+            "warning: the maps of {} have changed while they were read, such as {}, so an import may refuse them; use `--backup` for one moment",
             count_of(*changed, "entity", "entities"),
             joined(changed_entities)
         ));

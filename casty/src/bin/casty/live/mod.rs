@@ -7,6 +7,7 @@ mod export;
 mod flows;
 mod import;
 mod operations;
+mod parts;
 mod progress;
 mod repair;
 mod report;

@@ -22,7 +22,7 @@ impl Planned {
         is_dry: bool,
     ) -> Result<Overwritten, ImportError> {
         let Some((line, first)) = self.writes.first() else { return Ok(Overwritten::default()) };
-        let wrong = |cause: &str| Err(ImportError { line: *line, cause: cause.to_owned(), is_wrong: true });
+        let wrong = |cause: &str| Err(ImportError::wrong(*line, cause));
         if inspector.declaration.single && self.id.as_str() != lines.entity_type {
             return wrong(&format!("its type is a singleton, whose only id is `{}`", label(&lines.entity_type)));
         }

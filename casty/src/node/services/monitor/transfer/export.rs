@@ -12,7 +12,7 @@ use super::JsonLines;
 use super::sources::{Backup, Live, Source, Stored};
 use super::write::Unwritten;
 use crate::actor::Env;
-use crate::base::{EntityId, label, line};
+use crate::base::{EntityId, Level, label, line};
 use crate::codec::fields::version_of;
 use crate::codec::{stack, tag};
 use crate::entity::EntityTypes;
@@ -46,6 +46,7 @@ pub struct ExportSummary {
     /// The first ten of them, with the causes.
     pub errors: Vec<String>,
     /// The number of entities whose maps have kept changing while they were read. Their entries may be newer than their fields.
+    /// An import refuses such an entity if their number has changed too.
     pub changed: u64,
     /// The first ten of them, each as `type/id`.
     pub changed_entities: Vec<String>,
@@ -78,10 +79,11 @@ impl Export {
     /// # Errors
     ///
     /// Fails if a group does not answer, the backup cannot be read, `out` fails, or the single entity has no state.
-    pub fn write_to(self, out: &mut dyn Write, summary: &mut ExportSummary) -> Result<(), MonitorError> {
+    pub fn write_to(mut self, out: &mut dyn Write, summary: &mut ExportSummary) -> Result<(), MonitorError> {
+        let monitoring = self.monitor.admitted()?;
+        self.lines.has_lengths = monitoring.core.level() >= Level::EXPORTED_LENGTHS;
         let name = label(&self.lines.entity_type);
         let failed = |why: &dyn std::fmt::Display| format!("cannot export `{name}`: {}", line(&why));
-        let monitoring = self.monitor.admitted()?;
         let env = monitoring.core.env().clone();
         let types = monitoring.entity_types.clone();
         let mut source: Box<dyn Source> = if let Some(folder) = &self.backup {

@@ -40,7 +40,7 @@ impl Planned {
                     entity.changed.extend(changed.iter().map(|name| split_name(name).0.to_owned()));
                     continue;
                 }
-                Ok(Err(cause)) => ImportError { line: number, cause: line(&cause).to_string(), is_wrong: true },
+                Ok(Err(cause)) => ImportError::wrong(number, line(&cause).to_string()),
                 Err(failure) => {
                     entity.is_certain = !may_be_applied(&failure);
                     let is_wrong = matches!(failure, AskFailure::TooLarge { .. } | AskFailure::TooDeep { .. });
@@ -96,7 +96,13 @@ impl Monitoring {
             Ok(stack::on_large(|| Plan::of(&readers, &text, first_line)))
         };
         let plan = self.core.on_disk(read).await.map_err(|error| MonitorError::Unavailable(error.to_string()))?;
-        let Plan { entities, mut report, .. } = plan;
+        let Plan { mut entities, mut report, .. } = plan;
+        if let [planned] = &mut entities[..]
+            && is_dry
+            && types[planned.entity_type].is_in_parts
+        {
+            report.tally = Some(std::mem::take(&mut planned.tally));
+        }
         let mut inspectors = BTreeMap::new();
         for entity_type in entities.iter().map(|planned| planned.entity_type).collect::<BTreeSet<_>>() {
             inspectors.insert(entity_type, self.inspector_for(&types[entity_type])?);
@@ -133,6 +139,9 @@ impl Monitor {
     /// The line of an entity replaces its fields and empties its maps, and the line of an entry sets that entry. So an import can be repeated.
     /// Both are committed together for the first MiB of entries. No handler runs, and reminders, posts and flows stay as they are. An entity
     /// in memory restarts. A state that cannot be loaded any more can be replaced too.
+    ///
+    /// The order of the lines does not matter. They are refused if they have a field or a key of an entity twice, or if a map has another
+    /// number of entries than its `len`. So pass all lines of an entity in one call, or use [`JsonLines::in_parts`].
     ///
     /// # Errors
     ///

@@ -1,7 +1,7 @@
 //! Exports and imports entities as JSON lines.
 //!
-//! An entity has one line with its fields, and then one line for each entry of its maps. So no line grows with a map, and each can be
-//! applied by itself.
+//! An entity has one line with its fields, and then one line for each entry of its maps. So no line grows with a map. The first
+//! line has the length of each map, so that an import notices missing lines.
 
 #[cfg(feature = "sim")]
 mod alone;
@@ -12,6 +12,7 @@ mod plan;
 mod read;
 mod report;
 mod sources;
+mod tally;
 mod values;
 mod write;
 
@@ -20,6 +21,7 @@ use std::fmt;
 
 pub use self::export::{Export, ExportSummary};
 pub use self::report::{ImportError, ImportReport, ImportedEntity, Overwritten};
+pub use self::tally::ImportTally;
 use super::{MonitorError, Monitoring};
 use crate::actor::{FromId, Registered};
 use crate::base::{Level, label};
@@ -30,7 +32,7 @@ use crate::state::{Layout, Persistent, split_name};
 /// [`Monitor::import`](super::Monitor::import).
 ///
 /// ```text
-/// {"type":"account","id":"ann","version":1,"fields":{"cents":70},"maps":{"lines":{"highest":1}},"hidden":{"pin":null}}
+/// {"type":"account","id":"ann","version":1,"fields":{"cents":70},"maps":{"lines":{"len":2,"highest":1}},"hidden":{"pin":null}}
 /// {"type":"account","id":"ann","map":"lines","key":0,"value":100}
 /// {"type":"account","id":"ann","map":"lines","key":1,"value":-30}
 /// ```
@@ -48,6 +50,9 @@ pub struct JsonLines {
     /// The fields that an export has.
     shown: BTreeSet<&'static str>,
     has_hidden_parts: bool,
+    /// Whether an export has the length of each map.
+    has_lengths: bool,
+    is_in_parts: bool,
     write: write::WriteEntity,
     read: read::ReadLine,
 }
@@ -61,6 +66,8 @@ impl JsonLines {
             layout: A::LAYOUT,
             shown: names(A::LAYOUT).collect(),
             has_hidden_parts: false,
+            has_lengths: true,
+            is_in_parts: false,
             write: write::entity::<A>,
             read: read::line::<A>,
         }
@@ -76,6 +83,15 @@ impl JsonLines {
     pub fn with_hidden(mut self) -> Self {
         self.shown = names(self.layout).collect();
         self.has_hidden_parts = true;
+        self
+    }
+
+    /// Lets an import take only a part of an entity's lines, for an entity that is too large for one call. The first part must have the
+    /// line with its fields.
+    ///
+    /// The import then cannot notice missing entries, or a key that is in two parts. An [`ImportTally`] finds both.
+    pub fn in_parts(mut self) -> Self {
+        self.is_in_parts = true;
         self
     }
 

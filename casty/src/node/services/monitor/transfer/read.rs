@@ -11,17 +11,35 @@ use super::values::{self, without_place};
 use super::{JsonLines, names};
 use crate::actor::entity::{EFFECT_BYTES_MAX, MAP_VALUE_BYTES_MAX, SNAPSHOT_BYTES_MAX, SORT_KEY_BYTES_MAX};
 use crate::base::{label, list};
+use crate::state::declared::has_push;
 use crate::state::map::{Map, empty_map, encode_entry};
 use crate::state::visit::VisitFields;
-use crate::state::{Persistent, SortKey, bytes_of, value_bytes};
+use crate::state::{Persistent, SortKey, bytes_of, split_name, value_bytes};
 
 /// The meaning of a line.
 pub(super) enum Read {
-    /// The fields by their stored names. Those that the line keeps are missing.
-    Fields(Vec<(String, Bytes)>),
-    /// The position of a map, a key and its entry.
-    Entry((usize, Vec<u8>, Bytes)),
+    /// The fields and maps. Those that the line keeps are missing.
+    Fields(Vec<Field>),
+    /// An entry, with the name and the position of its map.
+    Entry { map: &'static str, position: usize, key: Vec<u8>, entry: Bytes },
 }
+
+/// The new value of a field, or a map without its entries.
+pub(super) struct Field {
+    pub(super) stored_name: String,
+    pub(super) value: Bytes,
+    /// The number of entries that the line announces for a map.
+    pub(super) len: Option<u64>,
+}
+
+impl Field {
+    pub(super) fn is_map(&self) -> bool {
+        !split_name(&self.stored_name).1.is_empty()
+    }
+}
+
+/// Returns the stored bytes for the JSON of a field or a map, and the length of a map.
+type Encode<'a, 'json> = &'a dyn Fn(&'json str) -> Result<(Vec<u8>, Option<u64>), String>;
 
 /// Reads the members of a line that follow its type and its id.
 pub(super) type ReadLine = fn(&JsonLines, Object<'_>) -> Result<Read, String>;
@@ -106,7 +124,7 @@ struct Fields<'a> {
     is_partial: bool,
     maps: Object<'a>,
     hidden: Object<'a>,
-    read: Vec<(String, Bytes)>,
+    read: Vec<Field>,
     visited: usize,
     /// The first field that the line does not name, and the member in which it belongs.
     missing: Option<(&'static str, &'static str)>,
@@ -133,7 +151,7 @@ impl<'a> Fields<'a> {
     }
 
     /// Adds a field that `encode` makes from its JSON, unless the line keeps the stored value.
-    fn add(&mut self, name: &'static str, is_map: bool, encode: &dyn Fn(&'a str) -> Result<Vec<u8>, String>) {
+    fn add(&mut self, name: &'static str, is_map: bool, encode: Encode<'_, 'a>) {
         self.visited += 1;
         let (object, member, suffix) =
             if is_map { (&mut self.maps, "maps", "[]") } else { (&mut self.fields, "fields", "") };
@@ -149,7 +167,9 @@ impl<'a> Fields<'a> {
             }
         };
         match encoded {
-            Ok(bytes) => self.read.push((format!("{name}{suffix}"), bytes.into())),
+            Ok((bytes, len)) => {
+                self.read.push(Field { stored_name: format!("{name}{suffix}"), value: bytes.into(), len })
+            }
             Err(why) => _ = self.error.get_or_insert(why),
         }
     }
@@ -171,7 +191,7 @@ impl<'a> Fields<'a> {
         if let Some((name, member)) = self.missing {
             return Err(format!("`{member}` lacks `{name}`; add it, or name it in `hidden` to keep its stored value"));
         }
-        let bytes = self.read.iter().map(|(name, value)| name.len() + value.len()).sum();
+        let bytes = self.read.iter().map(|field| field.stored_name.len() + field.value.len()).sum();
         let max = if lines.layout.events.is_some() { SNAPSHOT_BYTES_MAX } else { EFFECT_BYTES_MAX };
         check_size("its state", bytes, max)?;
         Ok(Read::Fields(self.read))
@@ -187,7 +207,7 @@ impl<A> VisitFields<A> for Fields<'_> {
     ) {
         self.add(name, false, &|json| {
             let value: T = values::read(json, is_self_describing)?;
-            values::stored(&value, is_self_describing).map_err(|error| error.to_string())
+            Ok((values::stored(&value, is_self_describing).map_err(|error| error.to_string())?, None))
         });
     }
 
@@ -199,8 +219,11 @@ impl<A> VisitFields<A> for Fields<'_> {
         self.add(name, true, &|json| {
             let mut map: Object<'_> = serde_json::from_str(json).map_err(|error| without_place(&error))?;
             let highest = map.take("highest")?.map(key::<K>).transpose()?;
-            map.end("it", "only `highest`, and a line for each entry")?;
-            empty_map(highest).map_err(|error| error.to_string())
+            let len = map.has("len").then(|| map.need("len")).transpose()?;
+            map.end("it", "only `len` and `highest`, and a line for each entry")?;
+            // An export of release 0.1.2 has the highest key of every map, and that may be one that had to be erased.
+            let highest = if has_push(K::__describe) { highest } else { None };
+            Ok((empty_map(highest).map_err(|error| error.to_string())?, len))
         });
     }
 }
@@ -255,7 +278,7 @@ impl<A> VisitFields<A> for Entry<'_> {
                 let value: V = values::read(self.value, false).map_err(|why| format!("`value` is wrong: {why}"))?;
                 let entry = encode_entry(&value).map_err(|error| error.to_string())?;
                 check_size("its value", value_bytes(&entry), MAP_VALUE_BYTES_MAX)?;
-                Ok(Read::Entry((self.position, key, entry)))
+                Ok(Read::Entry { map: name, position: self.position, key, entry })
             };
             self.read = Some(read());
         }

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use serde::Serialize;
 
+use super::ImportTally;
 use crate::base::EntityId;
 
 /// The result of [`Monitor::import`](crate::monitor::Monitor::import).
@@ -14,6 +15,14 @@ pub struct ImportReport {
     pub entities: u64,
     /// The number of lines with an entry.
     pub entries: u64,
+    /// The number of maps whose line has no `len`, as in an export of casty 0.1.2. Missing entries of these maps go unnoticed.
+    pub maps_without_len: u64,
+    /// The number of maps whose line has a `len`.
+    pub maps_with_len: u64,
+    /// The first line with an entry whose entity has no line of its own. Such an entry is added to the stored ones.
+    pub first_loose_entry: Option<u64>,
+    /// The tally of the lines, if they are [a part](super::JsonLines::in_parts) of one entity. Only a dry run has it.
+    pub tally: Option<ImportTally>,
     /// The entities that were written, or may have been. It is empty after a dry run.
     pub written: Vec<ImportedEntity>,
     /// The stored data that the lines would replace. Only a dry run finds that out.
@@ -59,4 +68,18 @@ pub struct ImportError {
     pub cause: String,
     /// Whether the line is wrong, or does not fit its entity. Otherwise the cluster has not taken it, and a repetition may succeed.
     pub is_wrong: bool,
+}
+
+impl ImportError {
+    /// Returns the error of an entry whose entity has no line of its own, in lines that are from an export.
+    pub fn loose_entry(line: u64) -> Self {
+        let cause = "its entity has no line with `fields`, so the file may be cut off; use the complete export, or import added entries \
+                     from a file of their own";
+        Self::wrong(line, cause)
+    }
+
+    /// Returns the error of a line that no repetition can import.
+    pub(super) fn wrong(line: u64, cause: impl Into<String>) -> Self {
+        Self { line, cause: cause.into(), is_wrong: true }
+    }
 }

@@ -10,6 +10,7 @@ use super::JsonLines;
 use super::values::{self, Json};
 use crate::actor::FromId;
 use crate::base::EntityId;
+use crate::state::declared::has_push;
 use crate::state::map::Map;
 use crate::state::visit::VisitFields;
 use crate::state::{self, Persistent, SortKey};
@@ -79,11 +80,15 @@ impl<'a> Members<'a> {
         }
     }
 
-    fn add_map(&mut self, name: &str, highest: Option<Json>) {
-        self.maps.push(match highest {
-            Some(Json::Exact(json)) => format!(r#"{}:{{"highest":{json}}}"#, quoted(name)),
-            Some(Json::Masked(_)) | None => format!("{}:{{}}", quoted(name)),
-        });
+    fn add_map(&mut self, name: &str, len: usize, highest: Option<Json>) {
+        let mut members = Vec::new();
+        if self.lines.has_lengths {
+            members.push(format!(r#""len":{len}"#));
+        }
+        if let Some(Json::Exact(json)) = highest {
+            members.push(format!(r#""highest":{json}"#));
+        }
+        self.maps.push(format!("{}:{{{}}}", quoted(name), members.join(",")));
     }
 
     fn line(&self, begin: &str) -> Result<String, Unwritten> {
@@ -128,9 +133,10 @@ impl<A> VisitFields<A> for Head<'_, A> {
         V: Serialize + DeserializeOwned,
     {
         if self.members.shows(name) {
-            let has_hidden_parts = self.members.lines.has_hidden_parts;
-            let highest = get(self.actor).highest().and_then(|key| values::write(&key, false, has_hidden_parts));
-            self.members.add_map(name, highest);
+            let map = get(self.actor);
+            // The state of an entity that was last written below level 3 has the highest key of every map, even a removed one.
+            let highest = if has_push(K::__describe) { map.highest() } else { None };
+            self.members.add_map(name, map.len(), highest.and_then(|key| values::write(&key, false, true)));
         }
     }
 }
