@@ -77,7 +77,7 @@ impl Endpoint {
     /// Creates `POST /{kind}/{id}/{name}`, which takes the input as JSON.
     ///
     /// The function is no transaction, and it is dropped if its caller disconnects. So a problem has `applied: unknown`. Make each of its
-    /// writes with [`Admitted::key`], so that the caller can repeat the request.
+    /// writes with [`Admitted::key`] or [`Admitted::key_for`], so that the caller can repeat the request.
     pub fn post<I, O, E, F>(kind: &str, name: &str, function: impl Fn(Admitted, I) -> F + Send + Sync + 'static) -> Self
     where
         I: DeserializeOwned + JsonSchema,
@@ -127,10 +127,19 @@ impl Admitted {
         &self.caller
     }
 
-    /// Returns the key of a POST with the header `Idempotency-Key`, for [`Entities::keyed`](casty::cluster::Entities::keyed). One entity takes
-    /// it for one write.
+    /// Returns the key of a POST with the header `Idempotency-Key`, for [`Entities::keyed`](casty::cluster::Entities::keyed). Each call returns
+    /// the same key.
+    ///
+    /// One entity takes it for one write. The same message to that entity again counts as a repetition, and gets the first reply. Another
+    /// message gets [`AskError::KeyReused`]. So use [`key_for`](Self::key_for) if several writes can go to one entity.
     pub fn key(&self) -> Option<Key> {
         self.key.clone()
+    }
+
+    /// Returns the key for one of several writes of the request. `part` tells them apart, and must be the same when the request is
+    /// repeated. Use the position of an item in the input, or the name of a step.
+    pub fn key_for(&self, part: impl fmt::Display) -> Option<Key> {
+        self.key.as_ref().map(|key| key.part(part))
     }
 
     /// Returns the request, with its headers.

@@ -1,6 +1,6 @@
 //! Turns the header `Idempotency-Key` into the key of a write.
 //!
-//! Entities keep keys and fingerprints across releases, so neither may change for the same request.
+//! Entities keep keys and fingerprints across releases, so neither may change for the same request. That holds for scopes too.
 
 use std::collections::BTreeMap;
 
@@ -57,6 +57,11 @@ pub(super) fn key(caller: &str, header: &[u8], json: &[u8]) -> Key {
     Key::new(digits.filter_map(|digit| char::from_digit(digit.into(), 16)).collect::<String>()).fingerprint(fingerprint)
 }
 
+/// Returns the scope of a key, from the decoded parts of its request's path. No UTF-8 has the byte between them.
+pub(super) fn scope(kind: &str, id: &str, name: &str) -> Vec<u8> {
+    [kind, id, name].map(str::as_bytes).join(&0xff)
+}
+
 /// Appends JSON with sorted members, without whitespace, and with one spelling of each string. Numbers keep their text.
 ///
 /// It avoids `serde_json::Value`, whose order and numbers depend on the features that the user's program enables.
@@ -100,6 +105,7 @@ mod tests {
         let hash = "7da6446680c0def645ac454d8a70817e6ddb77ddee1867fc0e3904d3232affaf";
         assert_eq!(key("ann", b"form-1", sent), Key::new(hash).fingerprint(stored));
         assert_ne!(key("an", b"nform-1", sent), key("ann", b"form-1", sent));
+        assert_eq!(scope("teller", "ann", "pay"), b"teller\xffann\xffpay");
     }
 
     #[test]

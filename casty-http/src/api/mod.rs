@@ -28,6 +28,7 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use casty::actor::Registered;
 use casty::cluster::{Propagator, TraceContext};
+use casty::durable::Key;
 use casty::text::{label, line};
 use casty::{AskError, BoxError};
 use futures_util::FutureExt;
@@ -315,7 +316,8 @@ impl Config {
             Some(body) => {
                 let header = key::header(route, &head.headers)?;
                 let json = route.form.json(body)?;
-                (header.map(|header| key::key(&caller, header, json)), Message::Json(json))
+                let scope = || key::scope(&route.entity_type, id, &route.name);
+                (header.map(|header| key::key(&caller, header, json).scope(scope())), Message::Json(json))
             }
             None => (None, route.form.query(head.uri.query())),
         };
@@ -329,6 +331,8 @@ impl Config {
                 ready(find::page(route, search, ask, id, query, message).await?).boxed()
             }
             Action::Run(run) => {
+                // The function chooses its messages, so the body does not tell two of them apart.
+                let key = key.map(Key::for_one_message);
                 let running = run(Admitted { call: call.clone(), caller: caller.to_string(), key }, message)?;
                 // The panic has been printed. Without this, the caller would only lose the connection.
                 let failed = |_| Answer::Failure(AskError::Failed);

@@ -1,11 +1,13 @@
 //! The header `Idempotency-Key`.
 
-use casty::cluster::{Client, ClientConfig, Tls};
+use casty::cluster::{Client, ClientConfig, Node, NodeConfig, Tls};
 use casty::storage::MemoryEntityStore;
-use casty_http::{Api, Auth, Call};
+use casty_http::{Admitted, Api, Auth, Call, Endpoint, EndpointError};
 use futures_util::future::join_all;
+use schemars::JsonSchema;
+use serde::Deserialize;
 
-use crate::bank::{self, Account, routes};
+use crate::bank::{self, Account, Deposit, Served, routes};
 use crate::client::in_time;
 
 const FIVE: &str = r#"{"cents":5,"note":"a"}"#;
@@ -64,5 +66,58 @@ async fn entities_in_a_database_refuse_a_key() {
         assert_eq!(bank.post("/stored/ann/deposit", &[KEY], FIVE).await.problem(), "400 bad-request no");
         assert_eq!(bank.post("/stored/ann/deposit", &[], FIVE).await.ok(), balance);
         assert!(!bank.get("/openapi.json").await.ok().contains("Idempotency-Key"));
+    }
+}
+
+#[derive(Deserialize, JsonSchema)]
+struct Payouts {
+    to: Vec<(String, u64)>,
+}
+
+/// Serves the routes of the accounts, and two endpoints that pay several of them. Only `pay-each` has a key for each write.
+async fn payroll(config: NodeConfig) -> (Node, Served) {
+    let (node, accounts) = bank::start(config).await;
+    let endpoint = |name: &'static str| {
+        let accounts = accounts.clone();
+        let pay = move |request: Admitted, payouts: Payouts| {
+            let accounts = accounts.clone();
+            async move {
+                for (position, (to, cents)) in payouts.to.into_iter().enumerate() {
+                    let key = if name == "pay-each" { request.key_for(position) } else { request.key() };
+                    accounts.keyed(to, key.unwrap()).ask(Deposit { cents }).await?;
+                }
+                Ok::<_, EndpointError>(())
+            }
+        };
+        Endpoint::post("payroll", name, pay).require_key()
+    };
+    let api = Api::new(Auth::none()).add(routes(&accounts)).endpoint(endpoint("pay")).endpoint(endpoint("pay-each"));
+    (node, bank::serve(api).await)
+}
+
+#[tokio::test]
+async fn one_key_for_two_messages_to_one_entity_is_refused_and_its_parts_serve_both() {
+    let (_node, bank) = payroll(bank::config()).await;
+    let payouts = r#"{"to":[["ann",100],["bob",50],["ann",7]]}"#;
+    for _ in 0..2 {
+        assert_eq!(bank.post("/payroll/march/pay", &[KEY], payouts).await.problem(), "422 key-reused unknown");
+        assert_eq!(bank.get("/account/ann/balance").await.ok(), "100");
+    }
+    for _ in 0..2 {
+        bank.post("/payroll/march/pay-each", &["idempotency-key: form-2"], payouts).await.ok();
+        assert_eq!(bank.get("/account/ann/balance").await.ok(), "207");
+    }
+}
+
+#[tokio::test]
+async fn the_same_key_and_body_on_another_path_are_refused_from_level_3_on() {
+    for (level, status) in [(2, 200), (3, 422)] {
+        let (_node, bank) = payroll(bank::config().level_max(level)).await;
+        let payout = r#"{"to":[["ann",5]]}"#;
+        bank.post("/payroll/march/pay", &[KEY], payout).await.ok();
+        assert_eq!(bank.post("/payroll/april/pay", &[KEY], payout).await.status, status);
+        bank.post("/account/bob/deposit", &[KEY], FIVE).await.ok();
+        assert_eq!(bank.post("/account/bob/pay-in", &[KEY], FIVE).await.status, status);
+        assert_eq!(bank.get("/account/ann/balance").await.ok(), "5");
     }
 }

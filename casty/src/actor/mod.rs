@@ -101,6 +101,8 @@ pub use weak::WeakActorRef;
 pub(crate) use env::IDLE_PERIOD;
 pub(crate) use message::{Decode, reply_decoder};
 pub(crate) use provided::Provided;
+#[cfg(feature = "cluster")]
+pub(crate) use refusal::KEY_REUSED;
 #[cfg(feature = "sim")]
 pub(crate) use refusal::NOT_DUE;
 pub(crate) use refusal::{Refusal, reason_of_cycle};

@@ -92,7 +92,7 @@ const CYCLE: &str = "it would deadlock: ";
 const UNSUPPORTED: &str = "the format does not support it: ";
 
 /// The reason for a request whose key belongs to another one.
-pub(super) const KEY_REUSED: &str = "the key belongs to another request";
+pub(crate) const KEY_REUSED: &str = "the key belongs to another request";
 
 /// The reason for the firing of a reminder that its entity finds too early.
 pub(crate) const NOT_DUE: &str = "it is not due, because the time of the cluster has gone back";

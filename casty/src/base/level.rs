@@ -71,6 +71,19 @@ impl Level {
     /// The level from which all nodes accept the direct connections of clients.
     pub(crate) const DIRECT_CONNECTIONS: u16 = 2;
 
+    /// The level from which every program keeps the indexed values of an entity right, so that the indexes can be checked once.
+    pub(crate) const CHECKED_INDEXES: u16 = 3;
+
+    /// The level from which only a map with `push` stores its highest key. Release 0.1.2 would find no entry in the others.
+    pub(crate) const MAPS_WITHOUT_HIGHEST: u16 = 3;
+
+    /// The level from which an export has the length of each map. The import of release 0.1.2 would refuse it.
+    #[cfg(feature = "export")]
+    pub(crate) const EXPORTED_LENGTHS: u16 = 3;
+
+    /// The level from which the guard and the row of a key may have a scope.
+    pub(crate) const KEY_SCOPES: u16 = 3;
+
     /// Returns the level with this number.
     pub(crate) fn of(number: u16) -> Self {
         let release = RELEASES.get(usize::from(number)).copied().unwrap_or(THIS);

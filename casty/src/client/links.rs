@@ -113,6 +113,10 @@ impl FrameTransport for ClientLinks {
         self.level.load(Ordering::Acquire) >= Level::SESSION_ENDS
     }
 
+    fn level(&self) -> u16 {
+        self.level.load(Ordering::Acquire)
+    }
+
     fn reconnect(&self) {
         if let Some(gateway) = self.detached() {
             gateway.redial().request();

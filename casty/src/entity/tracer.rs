@@ -19,7 +19,7 @@ use crate::actor::AskFailure;
 use crate::actor::registration::Registry;
 use crate::actor::stored::{KEYED, KeyGuard};
 use crate::base::{Callers, EntityId, Lineage, StableMap, TraceContext, label};
-use crate::codec::{decode, tag};
+use crate::codec::tag;
 
 /// Connects the spans of [`tracing`] with a distributed tracing system, such as OpenTelemetry.
 ///
@@ -124,7 +124,7 @@ impl Tracer {
                 .map(|message| (message.tag, message.name))
                 .collect()
         });
-        let tag = if subject.tag == KEYED { decode::<KeyGuard>(subject.body).ok()?.tag } else { subject.tag };
+        let tag = if subject.tag == KEYED { KeyGuard::tag_in(subject.body)? } else { subject.tag };
         let entity_type = self.0.types.read().get(&subject.entity_type).cloned();
         let id = self.0.propagator.records_ids().then_some(subject.entity);
         Some((entity_type.unwrap_or_else(|| "?".into()), MESSAGES.get(&tag)?, id))

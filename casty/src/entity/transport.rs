@@ -37,6 +37,11 @@ pub(crate) trait FrameTransport: Send + Sync + 'static {
         false
     }
 
+    /// Returns the level of the cluster, as far as this process knows.
+    fn level(&self) -> u16 {
+        0
+    }
+
     /// Returns whether the peer is connected, so that frames can leave if its queue has room.
     fn is_linked(&self, to: NodeKey) -> bool;
 

@@ -1,6 +1,7 @@
 //! The links of the node, for consensus groups and entities.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicU16, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
 use futures_util::future::BoxFuture;
@@ -22,6 +23,8 @@ use crate::raft::Links;
 pub(crate) struct NodeLinks {
     pub(crate) me: NodeKey,
     levels: Levels,
+    /// The level of the cluster, as far as this node has applied it.
+    level: Arc<AtomicU16>,
     cluster: Weak<Cluster>,
     cluster_id: OnceLock<u64>,
     /// The nodes of the cluster that have returned without their state, with the keys that they had before.
@@ -30,9 +33,9 @@ pub(crate) struct NodeLinks {
 
 impl NodeLinks {
     /// Creates the links of a node that belongs to no cluster yet.
-    pub(crate) fn new(cluster: &Arc<Cluster>, levels: Levels) -> Arc<Self> {
+    pub(crate) fn new(cluster: &Arc<Cluster>, levels: Levels, level: Arc<AtomicU16>) -> Arc<Self> {
         let (cluster_id, lost) = Default::default();
-        Arc::new(Self { me: cluster.me().key, levels, cluster: Arc::downgrade(cluster), cluster_id, lost })
+        Arc::new(Self { me: cluster.me().key, levels, level, cluster: Arc::downgrade(cluster), cluster_id, lost })
     }
 
     /// Sets the id of the cluster, which all consensus messages carry.
@@ -175,6 +178,10 @@ impl FrameTransport for NodeLinks {
 
     fn ends_sessions(&self, to: NodeKey) -> bool {
         self.supports(to, Capability::SessionEnds)
+    }
+
+    fn level(&self) -> u16 {
+        self.level.load(Ordering::Relaxed)
     }
 
     fn room(&self, to: NodeKey) -> BoxFuture<'static, ()> {

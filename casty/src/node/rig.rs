@@ -43,9 +43,10 @@ impl Rig {
         let a = nodes.remove(0);
         let incarnation = a.cluster.me().incarnation;
         let config = NodeConfig::new("127.0.0.1:0");
-        let system = ActorSystem::builder("bank").build();
+        let system = ActorSystem::builder("bank").first_number(first_number).build();
         let regions = Arc::<Regions>::default();
-        let core = assemble_core(&config, &a.cluster, system, 0, config.stores.clone(), first_number, regions.clone());
+        let entity_types = EntityTypes::new(config.effective_replication().acknowledge);
+        let core = assemble_core(&config, &a.cluster, &entity_types, system, 0, config.stores.clone(), regions.clone());
 
         let terms = Terms { size: founders.len() as _, groups: 1, replicas: 3 };
         let founders = founders.iter().map(|&id| Founder { id: id.into(), incarnation }).collect();
@@ -57,7 +58,6 @@ impl Rig {
 
         let admission = Arc::new(Admission::new(core.clone(), record, bootstrap, config.seed_wait()));
         let proposals = Arc::new(Proposals::new(core.clone()));
-        let entity_types = EntityTypes::new(config.effective_replication().acknowledge);
         let replicas = Arc::new(Replicas::new(core.clone(), proposals.clone(), entity_types.clone(), regions, &config));
         Self { core, admission, proposals, replicas, entity_types, _a: a, b }
     }

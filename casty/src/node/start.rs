@@ -171,7 +171,7 @@ fn assemble(
     entity_types.choose(config.choices.clone());
     let me = cluster.me().key;
     let regions = Arc::<Regions>::default();
-    let core = assemble_core(config, cluster, system, seed, stores, record.first_number(), regions.clone());
+    let core = assemble_core(config, cluster, &entity_types, system, seed, stores, regions.clone());
     let hub = Hub::new(me, core.links().clone(), core.system());
     hub.set_entity_routes(Arc::new(RouterRoutes::new(core.router().clone(), entity_types.clone())));
     let replication = config.effective_replication();
@@ -256,14 +256,15 @@ fn assemble(
 pub(super) fn assemble_core(
     config: &NodeConfig,
     cluster: &Arc<Cluster>,
+    entity_types: &EntityTypes,
     system: ActorSystem,
     seed: u64,
     stores: Arc<dyn Stores>,
-    first_number: u64,
     regions: Arc<Regions>,
 ) -> Arc<Core> {
     let me = cluster.me().key;
-    let links = NodeLinks::new(cluster, config.levels);
+    let first_number = system.first_number();
+    let links = NodeLinks::new(cluster, config.levels, entity_types.level().clone());
     let router_settings = RouterSettings {
         window: config.window,
         outbox_posts: config.outbox_posts,

@@ -13,7 +13,7 @@ use crate::actor::flow::FlowOf;
 use crate::actor::refusal::{KEY_REUSED, NOT_DUE};
 use crate::actor::stored::{
     Action, Caller, Chain, FollowUp, Guard, KeyGuard, Number, Operation, PostGuard, Put, ReminderGuard, Replacement,
-    RunRow, Space, StoredMessage, StoredPost, StoredReminder, StoredReply, millis, pack, unpack,
+    RunRow, Space, StoredMessage, StoredPost, StoredReminder, StoredReply, millis, pack_with, unpack_with,
 };
 use crate::actor::{Payload, Refusal};
 use crate::base::{BoxError, Lineage, RequestId, label};
@@ -218,7 +218,8 @@ impl CellTask {
         }
     }
 
-    fn judge_key(&mut self, KeyGuard { key, fingerprint, keep, tag, message }: &KeyGuard) -> Result<Verdict, String> {
+    fn judge_key(&mut self, guard: &KeyGuard) -> Result<Verdict, String> {
+        let KeyGuard { key, fingerprint, keep, tag, message, scope } = guard;
         Refusal::check_size(Payload::Key, key.len(), KEY_BYTES_MAX)?;
         if u128::from(*keep) > KEEP_MAX.as_millis() {
             return Err(format!(
@@ -236,18 +237,22 @@ impl CellTask {
                 caller: None,
             });
         };
-        let kept: StoredReply = unpack(&row.content).map_err(|error| error.to_string())?;
-        Ok(Verdict::Closed(if kept.fingerprint != *fingerprint || !self.is_same_message(kept.tag, *tag) {
-            Reply::Refused(KEY_REUSED.to_owned())
-        } else if self.reply_format(*tag).is_ok_and(|(_, format)| format.reads(&kept.schema)) {
-            Reply::Value(kept.reply.into())
-        } else {
-            Reply::Unknown(format!(
-                "the request with the key `{}` was applied, and this program cannot read its reply, which is a `{}`",
-                label(key),
-                kept.schema
-            ))
-        }))
+        let (kept, kept_scope) = unpack_with::<StoredReply, u64>(&row.content).map_err(|error| error.to_string())?;
+        // The first request or its repetition may be from before level 3, and then has no scope.
+        let has_other_scope = kept_scope.zip(*scope).is_some_and(|(first, present)| first != present);
+        Ok(Verdict::Closed(
+            if kept.fingerprint != *fingerprint || has_other_scope || !self.is_same_message(kept.tag, *tag) {
+                Reply::Refused(KEY_REUSED.to_owned())
+            } else if self.reply_format(*tag).is_ok_and(|(_, format)| format.reads(&kept.schema)) {
+                Reply::Value(kept.reply.into())
+            } else {
+                Reply::Unknown(format!(
+                    "the request with the key `{}` was applied, and this program cannot read its reply, which is a `{}`",
+                    label(key),
+                    kept.schema
+                ))
+            },
+        ))
     }
 
     /// Returns whether the tag of a key's first request is that of the present message, in any version. A caller may be upgraded or
@@ -379,7 +384,7 @@ impl CellTask {
         let kept = StoredReply { tag: guard.tag, fingerprint: guard.fingerprint, schema, reply };
         // The keys of one second expire together, in one log entry.
         let due = (millis(self.core.env.now()) + guard.keep + 1).next_multiple_of(1_000);
-        Ok(Operation::put(Space::Keys, &guard.key, due, pack(&kept)))
+        Ok(Operation::put(Space::Keys, &guard.key, due, pack_with(&kept, guard.scope.as_ref())))
     }
 
     /// Returns whether a runner has sent the request whose handler runs. It wants no reply, but the cause of a failure.

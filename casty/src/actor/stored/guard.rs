@@ -4,7 +4,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::{Chain, Number, PostRange, StoredMessage};
-use crate::codec::{DecodeError, decode, decode_prefix, tag};
+use crate::codec::{DecodeError, decode, decode_prefix, encode, tag};
 
 pub(crate) const KEYED: u32 = tag("casty.keyed");
 pub(crate) const REMINDER: u32 = tag("casty.reminder");
@@ -21,7 +21,7 @@ pub(crate) enum Guard {
     Key(KeyGuard),
     Reminder(ReminderGuard),
     Post(PostGuard, Option<FollowUp>),
-    /// Holds while the entity has state. It has no handler: the cell stores the state and its indexed values as its program has them.
+    /// Always holds, and has no handler. The cell stores the state and its indexed values as its program has them.
     Rewrite,
     /// An operator's change of the state. It has no handler, and needs no condition, because a repetition changes nothing more.
     Put(Put),
@@ -56,9 +56,30 @@ pub(crate) struct KeyGuard {
     pub(crate) keep: u64,
     pub(crate) tag: u32,
     pub(crate) message: Bytes,
+    /// A hash of the operation to which the key belongs. From level 3 on, it follows the other fields.
+    #[serde(skip)]
+    pub(crate) scope: Option<u64>,
 }
 
 impl KeyGuard {
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        let encoded = match self.scope {
+            Some(scope) => encode(&(self, scope)),
+            None => encode(self),
+        };
+        // This type has only numbers, texts and bytes.
+        encoded.unwrap_or_default()
+    }
+
+    pub(crate) fn decode(body: &[u8]) -> Result<Self, DecodeError> {
+        let (guard, length) = decode_prefix(body)?;
+        let scope = match &body[length..] {
+            [] => None,
+            rest => Some(decode(rest)?),
+        };
+        Ok(Self { scope, ..guard })
+    }
+
     /// Returns the tag of the message in an encoded guard.
     pub(crate) fn tag_in(guard: &[u8]) -> Option<u32> {
         decode_prefix::<(&str, u64, u64, u32)>(guard).ok().map(|((.., tag), _)| tag)
@@ -109,7 +130,7 @@ impl Guard {
     /// Decodes the body of a request that [has a guard](Self::has_tag).
     pub(crate) fn decode(tag: u32, body: &[u8]) -> Result<Self, DecodeError> {
         match tag {
-            KEYED => decode(body).map(Self::Key),
+            KEYED => KeyGuard::decode(body).map(Self::Key),
             REMINDER => decode(body).map(Self::Reminder),
             POST => decode(body).map(|guard| Self::Post(guard, None)),
             REWRITE => Ok(Self::Rewrite),

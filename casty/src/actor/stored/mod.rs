@@ -235,7 +235,7 @@ impl Claim {
     }
 }
 
-/// The content of a key's row.
+/// The content of a key's row. From level 3 on, the [scope](KeyGuard::scope) of the key follows it, if it has one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StoredReply {
     /// The tag of the message.

@@ -236,6 +236,11 @@ impl Router {
         &self.env
     }
 
+    /// Returns the level of the cluster, as far as this process knows.
+    pub(super) fn level(&self) -> u16 {
+        self.sender.post.level()
+    }
+
     /// Returns the origin under which requests leave.
     pub(crate) fn origin(&self) -> NodeKey {
         NodeKey(self.origin.load(Ordering::Acquire))

@@ -76,6 +76,10 @@ pub fn guard(bytes: &[u8]) -> bool {
     }
     match bytes.split_first() {
         Some((0, body)) => check::<KeyGuard>(body),
+        Some((15, body)) => {
+            check_body(body, |body| KeyGuard::decode(body).ok().filter(|it| it.scope.is_some()), KeyGuard::encode)
+        }
+        Some((16, body)) => check::<(StoredReply, u64)>(body),
         Some((1, body)) => check::<ReminderGuard>(body),
         Some((2, body)) => check::<PostGuard>(body),
         Some((3, body)) => check::<Watch>(body),
@@ -259,6 +263,8 @@ pub(super) fn guards() -> Vec<Vec<u8>> {
         fields: vec![(name.clone(), body.clone())],
         entries: vec![(1, vec![7], body.clone())],
     };
+    let key = KeyGuard { key: name.clone(), fingerprint: 9, keep: 1_000, tag: 6, message: body.clone(), scope: None };
+    let reply = StoredReply { tag: 6, fingerprint: 9, schema: "u8".to_owned(), reply: body.clone() };
     vec![
         encoded(&(14_u8, Put::Delete)),
         encoded(&(14_u8, Put::Change(replacement))),
@@ -273,7 +279,9 @@ pub(super) fn guards() -> Vec<Vec<u8>> {
         encoded(&(9_u8, deletion(1 << 40), OpenFiring { next: Some(deletion(1 << 41)) })),
         encoded(&(10_u8, &post, chain)),
         encoded(&(11_u8, Operation::amend(&name, body.clone()))),
-        encoded(&(0_u8, KeyGuard { key: name.clone(), fingerprint: 9, keep: 1_000, tag: 6, message: body.clone() })),
+        encoded(&(0_u8, &key)),
+        [vec![15], KeyGuard { scope: Some(300), ..key }.encode()].concat(),
+        encoded(&(16_u8, &reply, 300_u64)),
         encoded(&(1_u8, ReminderGuard { opening: (4, 2), name, number, result: Some(message.clone()) })),
         encoded(&(2_u8, PostGuard { range, behind: Some(number), message: message.clone() })),
         encoded(&(3_u8, Watch { feed: 300, last: 1, next: 2 })),
@@ -281,7 +289,7 @@ pub(super) fn guards() -> Vec<Vec<u8>> {
         reminder(When::at(UNIX_EPOCH), Action::Handle(message)),
         reminder(When::now(), Action::Delete),
         reminder(When::every(Duration::from_secs(1)), Action::Post(post)),
-        encoded(&(6_u8, StoredReply { tag: 6, fingerprint: 9, schema: "u8".to_owned(), reply: body })),
+        encoded(&(6_u8, reply)),
         encoded(&(7_u8, Some(Activity { running: Some((6, 300)), waiting: 2 }))),
     ]
 }
