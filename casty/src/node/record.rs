@@ -37,6 +37,12 @@ impl Record {
             Part::Ended => true,
         }
     }
+
+    /// Returns whether this incarnation is one of several founders of its cluster.
+    fn has_founded_with_peers(&self) -> bool {
+        let Part::Member(Membership { charter, .. }) = &self.part else { return false };
+        charter.founders.len() > 1 && charter.founders.iter().any(|founder| founder.incarnation == self.incarnation)
+    }
 }
 
 /// The node's part in a cluster.
@@ -61,18 +67,22 @@ pub(crate) struct Membership {
 pub(crate) struct NodeRecord {
     stores: Arc<dyn Stores>,
     record: Mutex<Record>,
+    /// Whether this process continues with the groups of an earlier one.
+    continues: bool,
 }
 
 impl NodeRecord {
     /// Continues the stored incarnation, or starts a new one with the number `incarnation` or a higher one.
     ///
-    /// An incarnation continues if it belongs to a cluster and any of its groups has voted or received entries. Otherwise it
-    /// cannot know whether the cluster still exists, so the node clears its store and starts a new incarnation.
+    /// An incarnation continues with its groups if it belongs to a cluster and any of them has voted or received entries. Otherwise
+    /// it cannot know whether the cluster exists, and looks for one. A founder keeps its incarnation for that, because another
+    /// founder may have voted and count on it. Any other node clears its store and starts a new incarnation.
     pub(crate) async fn load(stores: Arc<dyn Stores>, incarnation: u64) -> io::Result<Self> {
         let stored = stores.record()?.map(|bytes| decode::<Record>(&bytes)).transpose().map_err(io::Error::other)?;
+        let continues = matches!(stored, Some(Record { part: Part::Member(_), .. })) && is_touched(&*stores)?;
         let record = match stored {
-            Some(Record { incarnation, restarts, part: part @ Part::Member(_), .. }) if is_touched(&*stores)? => {
-                Record { incarnation, restarts: restarts + 1, part, lost_storage: false }
+            Some(stored) if continues || stored.has_founded_with_peers() => {
+                Record { restarts: stored.restarts + 1, lost_storage: false, ..stored }
             }
             stored => {
                 durably(|done| stores.clear(done)).await?;
@@ -86,7 +96,7 @@ impl NodeRecord {
                 Record { incarnation: incarnation.max(later), restarts: 0, part, lost_storage }
             }
         };
-        let node = Self { stores, record: Mutex::new(record.clone()) };
+        let node = Self { stores, record: Mutex::new(record.clone()), continues };
         node.save(record).await?;
         Ok(node)
     }
@@ -122,6 +132,11 @@ impl NodeRecord {
         self.record.lock().restarts
     }
 
+    /// Returns whether this process continues with the groups of an earlier one.
+    pub(crate) fn continues(&self) -> bool {
+        self.continues
+    }
+
     /// Returns whether the node has lost the state that it had of a cluster, and so may not found one.
     pub(crate) fn has_lost_storage(&self) -> bool {
         self.record.lock().lost_storage
@@ -137,7 +152,7 @@ impl NodeRecord {
         self.restarts().saturating_mul(NUMBERS)
     }
 
-    /// Returns the cluster to which the node belongs, if it knows one.
+    /// Returns the cluster in the record.
     pub(crate) fn membership(&self) -> Option<Membership> {
         match &self.record.lock().part {
             Part::Member(membership) => Some(membership.clone()),
@@ -147,6 +162,10 @@ impl NodeRecord {
 
     /// Records that the node belongs to this cluster.
     pub(crate) async fn join(&self, membership: &Membership) -> io::Result<()> {
+        // The logs of a founding that came to nothing begin with other voters.
+        if self.membership().is_some_and(|earlier| earlier.charter != membership.charter) {
+            durably(|done| self.stores.clear(done)).await?;
+        }
         self.set(Part::Member(membership.clone())).await
     }
 
@@ -241,6 +260,25 @@ mod tests {
                 append(&*node.stores, 1).await;
             }
         }
+    }
+
+    #[tokio::test]
+    async fn a_founder_without_a_vote_keeps_its_incarnation_and_drops_its_logs_for_another_cluster() {
+        let folder = tempfile::tempdir().unwrap();
+        let with = |incarnation| {
+            let founders = vec![Founder { id: "a".into(), incarnation: 5 }, Founder { id: "b".into(), incarnation }];
+            Membership { charter: Charter::new(founders, Terms { size: 2, groups: 1, replicas: 2 }), founding: true }
+        };
+        let node = NodeRecord::load(stores(&folder), 5).await.unwrap();
+        node.join(&with(6)).await.unwrap();
+        append(&*node.stores, 1).await;
+        drop(node);
+        let node = NodeRecord::load(stores(&folder), 9).await.unwrap();
+        assert_eq!((node.incarnation(), node.continues(), node.first_number()), (5, false, NUMBERS));
+        node.join(&with(6)).await.unwrap();
+        assert_eq!(node.stores.groups().unwrap(), [GroupId(1)]);
+        node.join(&with(7)).await.unwrap();
+        assert_eq!((node.stores.groups().unwrap(), node.outlives_process()), (vec![], true));
     }
 
     #[tokio::test]

@@ -137,7 +137,9 @@ fn start_tasks(inner: &Arc<Inner>, config: &NodeConfig) {
              cluster again from what is left"
         );
     }
-    if let Some(membership) = inner.admission.record.membership() {
+    if inner.admission.record.continues()
+        && let Some(membership) = inner.admission.record.membership()
+    {
         tracing::info!(node = %label(inner.core.id()), restarts = inner.admission.record.restarts(), "the node continues with its stored state");
         inner.follow(membership);
     }
@@ -194,7 +196,7 @@ fn assemble(
     let events = Events::new(core.clone());
     let polls = Polls::new(core.clone(), entity_types.clone(), replicas.clone());
     let compaction = Compaction::new(core.clone(), polls.clone());
-    let upgrades = Upgrades::new(core.clone(), admission.clone(), reconciler.clone());
+    let upgrades = Upgrades::new(core.clone(), admission.clone(), reconciler.clone(), entity_types.clone());
     let declarations = Declarations::new(
         core.clone(),
         proposals.clone(),

@@ -276,6 +276,11 @@ impl Group {
         self.engine.contradicted_in().is_some()
     }
 
+    /// Returns whether the machine has applied all that the group had decided before this replica opened.
+    pub(crate) fn has_caught_up(&self) -> bool {
+        self.leadership.borrow().ours.is_some() || self.engine.has_caught_up()
+    }
+
     /// Returns whether this replica has started over, and its machine still has the state of the other history.
     pub(crate) fn awaits_snapshot(&self) -> bool {
         self.engine.starts_over() && self.last().is_none()

@@ -140,6 +140,10 @@ impl ReadyCheck {
         if let Some(behind) = groups.iter().find(|group| behind(&group.status()) || group.has_diverged()) {
             return Some(format!("the replica of group {} to catch up", behind.id()));
         }
+        // A follower knows only of those commits that have reached it.
+        if !self.core.host().group(GroupId::META).is_some_and(|meta| meta.has_caught_up()) {
+            return Some("this node to apply the decisions of the cluster".to_owned());
+        }
         if self.admission.record.outlives_process() {
             return None;
         }

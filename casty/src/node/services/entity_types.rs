@@ -18,7 +18,7 @@ use crate::entity::{
     Acknowledge, Declaration, ENTITY_TYPES_MAX, Entities, EntityOptions, EntityTypeError, Router, SLOTS, TypeNeeds,
     warn_of_types,
 };
-use crate::node::cluster::meta::{Command, Verdict};
+use crate::node::cluster::meta::{Command, Topology, Verdict};
 use crate::node::cluster::proposals::Proposals;
 use crate::node::control::{ControlMessage, WORD_BYTES_MAX};
 use crate::node::core::Core;
@@ -318,12 +318,15 @@ impl Declarations {
             let most = DISK_MAP_BYTES_MAX >> 20;
             return Err(format!("`map_bytes_max` is above {mib} MiB; a node with a `data_dir` allows {most} MiB"));
         }
-        // A node that has just started learns the level from its replica of the meta group.
-        let mut agreed = self.core.watch_topology();
-        let has_level =
-            agreed.wait_for(|topology| topology.as_ref().is_some_and(|it| it.level().number >= Level::DATA));
+        let has_level = async {
+            self.upgrades.first_rise().await;
+            // A node that has just started learns the level from its replica of the meta group.
+            let is_enough =
+                |topology: &Option<Arc<Topology>>| topology.as_ref().is_some_and(|it| it.level().number >= Level::DATA);
+            self.core.watch_topology().wait_for(is_enough).await.is_ok()
+        };
         match timeout(LEVEL_WAIT_MAX, has_level).await {
-            Ok(Ok(_)) => Ok(()),
+            Ok(true) => Ok(()),
             _ => Err("the cluster has not risen to the level of casty 0.1.2, or cannot be reached; upgrade all nodes first, and see \
                       `NodeConfig::level_after` and `level_max`"
                 .to_owned()),

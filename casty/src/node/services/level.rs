@@ -6,6 +6,7 @@ use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
 use crate::base::{Level, NodeKey, label, line};
+use crate::entity::EntityTypes;
 use crate::node::cluster::admission::Admission;
 use crate::node::cluster::meta::Topology;
 use crate::node::cluster::placement::Reconciler;
@@ -21,13 +22,19 @@ pub(crate) struct Upgrades {
     core: Arc<Core>,
     admission: Arc<Admission>,
     reconciler: Arc<Reconciler>,
+    entity_types: EntityTypes,
     /// Until when this node expects a new cluster to rise above level 0.
     first_rise_by: OnceLock<Instant>,
 }
 
 impl Upgrades {
-    pub(crate) fn new(core: Arc<Core>, admission: Arc<Admission>, reconciler: Arc<Reconciler>) -> Arc<Self> {
-        Arc::new(Self { core, admission, reconciler, first_rise_by: OnceLock::new() })
+    pub(crate) fn new(
+        core: Arc<Core>,
+        admission: Arc<Admission>,
+        reconciler: Arc<Reconciler>,
+        entity_types: EntityTypes,
+    ) -> Arc<Self> {
+        Arc::new(Self { core, admission, reconciler, entity_types, first_rise_by: OnceLock::new() })
     }
 
     /// Returns the level, after the cluster has begun. If the cluster is about to rise for the first time, waits for that.
@@ -45,10 +52,29 @@ impl Upgrades {
         self.core.level()
     }
 
-    /// Returns how long all nodes must have been able to read a level before the cluster rises to it. If this process has
-    /// founded the cluster, there is no earlier program to return to, and the cluster rises at once.
+    /// Returns how long all nodes must have been able to read a level before the cluster rises to it. The time serves a return to
+    /// the earlier release, so the cluster rises at once if there is none.
     pub(crate) fn rise_after(&self) -> Duration {
-        if self.admission.has_founded() { Duration::ZERO } else { self.core.links().levels().after }
+        if self.has_no_way_back() { Duration::ZERO } else { self.core.links().levels().after }
+    }
+
+    /// Returns whether the cluster is new, or a rise has begun. The process that saw this happen may have ended.
+    fn has_no_way_back(&self) -> bool {
+        if self.admission.has_founded() {
+            return true;
+        }
+        let Some(topology) = self.core.topology() else { return false };
+        let level = topology.level().number;
+        if self.core.stores().level().is_some_and(|(prepared, _)| prepared > level) {
+            return true;
+        }
+        // A program starts an entity type, and no earlier one has stored anything.
+        let is_first_use = || {
+            self.first_rise_by.get().is_some()
+                && self.entity_types.declared().is_empty()
+                && topology.machines().next().is_none()
+        };
+        level == 0 && (self.admission.was_founded_to_rise() || is_first_use())
     }
 
     /// Asks a node to [prepare](Self::prepare) for a level.

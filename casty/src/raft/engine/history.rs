@@ -28,12 +28,14 @@ struct Announced {
     earlier: Option<LogPosition>,
     /// The term of a leader that has another history.
     contradicted_in: Option<u64>,
+    /// The first commit that a leader has announced in its own term. It includes all that was decided before this replica opened.
+    first_full: Option<LogPosition>,
 }
 
 impl History {
     /// Begins with the saved state, and the term of the saved vote.
     pub(super) fn new(term: u64, saved: Option<LogPosition>) -> Self {
-        Self(Mutex::new(Announced { term, committed: saved, earlier: saved, contradicted_in: None }))
+        Self(Mutex::new(Announced { term, committed: saved, earlier: saved, contradicted_in: None, first_full: None }))
     }
 
     /// Returns the term of a leader that has another history.
@@ -47,7 +49,14 @@ impl OpenGroup {
     pub(super) fn admits(&self, request: &AppendRequest) -> bool {
         let entries = request.prev_log_id.iter().chain(request.entries.iter().map(|entry| &entry.log_id));
         let committed = entries.clone().next_back().min(request.leader_commit.as_ref());
-        self.admits_entries(request.vote.leader_id.term, entries.chain(&request.leader_commit), committed)
+        let term = request.vote.leader_id.term;
+        let is_admitted = self.admits_entries(term, entries.chain(&request.leader_commit), committed);
+        let mut announced = self.history.0.lock();
+        // A new leader knows what is committed only when it has committed an entry itself.
+        if is_admitted && announced.first_full.is_none() && term == announced.term {
+            announced.first_full = request.leader_commit.as_ref().map(position).filter(|commit| commit.term == term);
+        }
+        is_admitted
     }
 
     /// Returns whether the library may see the snapshot of this chunk.
@@ -99,6 +108,12 @@ impl Engine {
     /// Returns the term of a leader that lacks entries that this node has committed.
     pub(in crate::raft) fn contradicted_in(&self) -> Option<u64> {
         self.history.contradicted_in()
+    }
+
+    /// Returns whether the machine has applied all that the group had decided when a leader first reached this replica.
+    pub(in crate::raft) fn has_caught_up(&self) -> bool {
+        let applied = self.core.raft.data_metrics().borrow_watched().last_applied.as_ref().map(position);
+        self.history.0.lock().first_full.is_some_and(|first| applied >= Some(first))
     }
 
     /// Returns whether the machine was not in its initial state when the group was opened with an empty log.

@@ -27,6 +27,9 @@ use crate::storage::private::{self, sync_folder};
 
 pub(super) const FILE: &str = "casty.redb";
 
+/// The name of the file while it is created.
+pub(super) const UNFINISHED: &str = "casty.redb.new";
+
 /// The first bytes of every redb file.
 const SIGNATURE: &[u8] = b"redb";
 
@@ -65,10 +68,8 @@ impl StoreFile {
             let file = set_aside.display();
             tracing::warn!(file = %line(&file), "the file was set aside: the machine stopped before it was synced");
         }
-        let new = !path.exists();
-        private::open_file(&path).map_err(io)?;
-        if new {
-            sync_folder(folder).map_err(io)?;
+        if !path.exists() {
+            create(folder)?;
         } else if private::is_open_to_others(&path).map_err(io)? {
             let (file, command) = (path.display(), format!("chmod -R go-rwx {folder:?}"));
             tracing::warn!(file = %line(&file), command = %line(&command), "other users of this machine can read the data of this node");
@@ -139,7 +140,12 @@ impl StoreFile {
         let moments = Moments::default();
         let store = Self { path, database, full_disk, free_space, moments, journal: Journal::None, lock };
         match owner {
-            Owner::None => store.guarded(|database| {
+            Owner::OtherFormat(stored) => {
+                return Err(StoreError::Format { file: store.path, stored, known: FORMAT_WITH_LEVEL });
+            }
+            Owner::Node(owner) if owner == *identity || !store.is_unused()? => identity.check(&owner, &store.path)?,
+            // A node with a mistake in its name finds no cluster, and must be able to start once the name is right.
+            Owner::Node(_) | Owner::None => store.guarded(|database| {
                 let write = database.begin_write()?;
                 tables::create(&write, identity)?;
                 Ok(write.commit()?)
@@ -150,6 +156,18 @@ impl StoreFile {
             Owner::Node(owner) => identity.check(&owner, &store.path)?,
         }
         Ok(store)
+    }
+
+    /// Returns whether a node has run on this file, and has no data of a cluster in it or in a journal.
+    fn is_unused(&self) -> Result<bool, StoreError> {
+        let last_run = self.path.parent().and_then(|folder| LastRun::of(folder).ok());
+        if last_run != Some(LastRun::Closed) {
+            return Ok(false);
+        }
+        self.read(|read| {
+            let is_empty = tables::read_groups(read)?.is_empty() && tables::read_level(read)?.is_none();
+            Ok(is_empty && tables::read_record(read)?.is_some())
+        })
     }
 
     /// Opens the file of any node without changing it. This checks the whole file, because it may be damaged anywhere.
@@ -299,4 +317,14 @@ fn explain(file: PathBuf, why: redb::Error) -> StoreError {
         }
         why => StoreError::Io { file, why: io::Error::other(why).into() },
     }
+}
+
+/// Creates an empty file in a folder. It gets its name when it is complete, because each start would take a part of one for damage.
+fn create(folder: &Path) -> Result<(), StoreError> {
+    let io = |why: io::Error| StoreError::Io { file: folder.to_owned(), why: why.into() };
+    let unfinished = folder.join(UNFINISHED);
+    let file = private::open_file(&unfinished).map_err(io)?;
+    file.set_len(0).map_err(io)?;
+    guarded(&unfinished, || Ok(builder().create_with_backend(FileBackend::new(file)?)?))?;
+    std::fs::rename(&unfinished, folder.join(FILE)).and_then(|()| sync_folder(folder)).map_err(io)
 }

@@ -98,3 +98,18 @@ async fn a_state_machine_keeps_its_state_when_all_nodes_restart() {
         cluster.start_again(&folders, 0..3).await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_that_has_missed_many_decisions_is_ready_only_when_it_has_applied_them() {
+    let folders = Folders::new(3);
+    let mut cluster = Cluster::start_in(&folders).await;
+    cluster.entities::<Account>("account").await;
+    cluster.take(2).shutdown().await;
+    let start = |number| cluster.node(0).entities::<Account>(format!("type-{number}")).start();
+    try_join_all((0..60).map(start)).await.unwrap();
+    let decided = cluster.status(0, casty::base::GroupId::META).applied;
+    // The node hears of a leader long before it has its entries.
+    cluster.network.slow_down(50_000);
+    cluster.start_again(&folders, [2]).await;
+    assert!(cluster.status(2, casty::base::GroupId::META).applied >= decided);
+}

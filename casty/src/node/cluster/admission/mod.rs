@@ -59,8 +59,10 @@ pub(crate) enum Outcome {
 impl Admission {
     /// Creates the part of a node. It continues with the cluster in the record, if there is one.
     pub(crate) fn new(core: Arc<Core>, record: NodeRecord, mut bootstrap: Bootstrap, seed_wait: Duration) -> Self {
-        if let Some(membership) = record.membership() {
-            bootstrap.restore(membership.charter);
+        match record.membership() {
+            Some(membership) if record.continues() => bootstrap.restore(membership.charter),
+            Some(_) => bootstrap.resume(),
+            None => {}
         }
         Self {
             core,
@@ -86,7 +88,14 @@ impl Admission {
 
     /// Returns whether this process has founded the cluster.
     pub(crate) fn has_founded(&self) -> bool {
-        self.charter().is_some_and(|charter| charter.has(self.core.me())) && self.record.first_number() == 0
+        self.charter().is_some_and(|charter| charter.has(self.core.me())) && !self.record.continues()
+    }
+
+    /// Returns whether the charter shows that all founders knew levels, and allowed a rise. Other founders know only one number of groups.
+    pub(crate) fn was_founded_to_rise(&self) -> bool {
+        let bootstrap = self.bootstrap.lock();
+        let of_terms = |charter: &Charter| charter.founders.len() * bootstrap.terms().groups;
+        bootstrap.charter().is_some_and(|charter| usize::from(charter.groups) != of_terms(charter))
     }
 
     /// Looks for the other founders.
@@ -112,7 +121,7 @@ impl Admission {
     /// Checks whether the cluster that this node has founded can still commit anything.
     pub(crate) fn check_viability(&self) -> Option<Outcome> {
         // A node that continues with stored state has taken part before. Index 0 is the entry that every founder writes itself.
-        let is_untouched = self.record.first_number() == 0
+        let is_untouched = !self.record.continues()
             && self.core.host().groups().iter().all(|group| group.status().last_index.unwrap_or(0) == 0);
         let candidates = self.candidates();
         self.advance(|bootstrap| bootstrap.check_viability(&candidates, is_untouched))

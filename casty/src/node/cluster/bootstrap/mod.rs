@@ -136,6 +136,8 @@ pub(crate) struct Bootstrap {
     /// The attempt number of this node's next charter. It rises when the node has refused a charter with the same founders.
     attempt: u32,
     may_found: bool,
+    /// Whether an earlier process of this incarnation has made promises.
+    is_resumed: bool,
     state: State,
     refused: Latest<u64>,
     /// The cluster to which each incarnation of a node has last promised itself.
@@ -161,6 +163,7 @@ impl Bootstrap {
             groups: None,
             attempt: 0,
             may_found,
+            is_resumed: false,
             state: State::Searching,
             refused: Latest::default(),
             promises: StableMap::default(),
@@ -187,6 +190,12 @@ impl Bootstrap {
     pub(crate) fn restore(&mut self, charter: Charter) {
         let founder = charter.has(self.me);
         self.state = if founder { State::Founded(charter) } else { State::Joined(charter) };
+    }
+
+    /// Notes that an earlier process has founded a cluster, but ended before its first vote. This process founds that cluster again
+    /// if another node has it, and otherwise a new one.
+    pub(crate) fn resume(&mut self) {
+        self.is_resumed = true;
     }
 
     /// Returns the charter of the existing cluster, if this node knows one.
@@ -330,11 +339,13 @@ impl Bootstrap {
     pub(crate) fn learn_charter(&mut self, from: NodeKey, charter: Charter) -> Option<Step> {
         let acceptable = !self.refuses(&charter) || self.is_founded_by_most(from, &charter);
         let acceptable = acceptable && !self.is_abandoned(&charter);
+        let is_promised = matches!(&self.state, State::Promised(mine) if *mine == charter);
+        let was_promised = self.is_resumed && charter.has(self.me) && !self.refuses(&charter);
         match &self.state {
             State::Founded(_) | State::Joined(_) => None,
             // The node joins a refused cluster only if a majority of the founders has founded it.
             _ if !acceptable => None,
-            State::Promised(mine) if *mine == charter => {
+            _ if is_promised || was_promised => {
                 self.state = State::Founded(charter.clone());
                 Some(Step::Found(charter))
             }

@@ -255,3 +255,13 @@ fn founders_that_withdrew_found_a_cluster_when_they_meet_again() {
     assert_eq!(a.promised(founder("b", 1).key(), &second), None);
     assert_eq!(a.promised(founder("c", 1).key(), &second), Some(Step::Found(second)));
 }
+
+#[test]
+fn a_founder_that_has_restarted_before_its_first_vote_founds_the_cluster_of_one_that_has_voted() {
+    let (_, charter) = alone();
+    let mut b = bootstrap("b");
+    b.resume();
+    // It looks for a new cluster with another founder that has restarted, until it hears of the old one.
+    assert_ne!(promise_of(&mut b, &three(2)), charter);
+    assert_eq!(b.learn_charter(founder("a", 1).key(), charter.clone()), Some(Step::Found(charter)));
+}

@@ -4,7 +4,7 @@ use std::fs::{self, OpenOptions};
 
 use futures_util::FutureExt;
 
-use super::super::file::FILE;
+use super::super::file::{FILE, UNFINISHED};
 use super::{GROUP, identity, open};
 use crate::storage::suite::{durable, entries};
 use crate::storage::{DiskStores, Identity, StoreError, Stores};
@@ -78,4 +78,22 @@ fn opening_a_truncated_file_fails() {
     OpenOptions::new().write(true).open(&file).unwrap().set_len(whole / 3).unwrap();
     let opened = DiskStores::open(folder.path(), &identity()).map(|stores| stores.log(GROUP).map(drop));
     assert!(matches!(opened, Err(StoreError::Corrupted { .. })), "{opened:?}");
+}
+
+#[test]
+fn a_file_whose_creation_was_interrupted_does_not_hold_up_the_next_start() {
+    let folder = tempfile::tempdir().unwrap();
+    // redb writes the first bytes of its file last.
+    std::fs::write(folder.path().join(UNFINISHED), [0; 73_728]).unwrap();
+    assert_eq!(open(folder.path()).groups().unwrap(), []);
+    assert!(!folder.path().join(UNFINISHED).exists());
+}
+
+#[test]
+fn a_node_that_has_never_had_a_cluster_may_correct_its_names() {
+    let folder = tempfile::tempdir().unwrap();
+    let mistyped = Identity { node: "nod-1".into(), cluster: "shpo".to_owned() };
+    durable(|done| DiskStores::open(folder.path(), &mistyped).unwrap().save_record("searching".into(), done)).unwrap();
+    durable(|done| open(folder.path()).log(GROUP)?.append(entries(1, 0..1), done)).unwrap();
+    assert!(matches!(DiskStores::open(folder.path(), &mistyped), Err(StoreError::OtherCluster { .. })));
 }
