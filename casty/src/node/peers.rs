@@ -42,6 +42,8 @@ pub(crate) enum Capability {
     Programs,
     /// The sessions that a router uses.
     SessionEnds,
+    /// The question of a monitor about the disk and the links of a node.
+    Troubles,
 }
 
 impl Capability {
@@ -52,6 +54,7 @@ impl Capability {
             Admission | Copies | GroupRecovery | LogEnds | Needs | NestedCalls | Pings => 0,
             Backup | CatchingUp | Clock | Compaction | Queries | Splits | Traces => 1,
             Concerns | Crowding | Following | Patience | Polls | Programs | SessionEnds => 2,
+            Troubles => 3,
         }
     }
 }

@@ -44,5 +44,5 @@ pub use self::{
     scan::KeyScan,
     snapshot::{ChildGroup, SnapshotStore, StoredSnapshot},
     state::{Change, FrozenRows, RowReader, StagedRows, StateStore},
-    stores::{DiskVitals, MemoryStores, Stores},
+    stores::{DiskTrouble, DiskVitals, MemoryStores, Stores},
 };

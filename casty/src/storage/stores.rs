@@ -60,6 +60,11 @@ pub trait Stores: Send + Sync + 'static {
     /// Updates the metrics of the store that change by themselves.
     fn measure(&self) {}
 
+    /// Returns why the disk makes no progress, or too little. [`is_full`](Self::is_full) reports a full disk.
+    fn trouble(&self) -> Option<DiskTrouble> {
+        None
+    }
+
     /// Returns the figures of the store's disk, if it has one.
     fn vitals(&self) -> Option<DiskVitals> {
         None
@@ -116,6 +121,16 @@ pub trait Stores: Send + Sync + 'static {
     fn close(&self) -> BoxFuture<'static, ()> {
         ready(()).boxed()
     }
+}
+
+/// Why a disk holds up the groups of its node.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+#[non_exhaustive]
+pub enum DiskTrouble {
+    /// A write has not ended for seconds.
+    Hangs,
+    /// The latest writes have each taken more than half a second.
+    IsVerySlow,
 }
 
 /// The figures of a disk, for the report of its node.

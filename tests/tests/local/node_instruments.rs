@@ -4,10 +4,11 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use casty::base::GroupId;
 use casty::prelude::*;
 use casty::storage::{DiskStores, Identity};
 use casty_tests::bank::{Account, Deposit};
-use casty_tests::cluster::{DEADLINE, config, eventually, node, ready};
+use casty_tests::cluster::{Cluster, DEADLINE, config, eventually, node, ready};
 use metrics_util::debugging::{DebugValue, DebuggingRecorder, Snapshotter};
 use tempfile::TempDir;
 use tokio::runtime::Builder;
@@ -130,6 +131,24 @@ fn runs_of_flows_are_counted() {
             values.add(&snapshotter);
             let count = |event| values.get(&format!("casty_flow_runs_total silent {}::Walk {event}", module_path!()));
             ["begun", "ended", "undone", "stuck"].map(count) == [4.0, 2.0, 1.0, 1.0].map(Some)
+        })
+        .await;
+    });
+}
+
+#[test]
+fn the_last_node_of_three_counts_all_groups_as_without_a_leader_whether_it_has_led_them_or_not() {
+    recorded(|snapshotter| async move {
+        let mut cluster = Cluster::start(3).await;
+        let groups = cluster.node(0).placements().len() as f64;
+        let last = cluster.leader_of(GroupId::META, 0).await;
+        for number in (0..3).filter(|number| *number != last) {
+            cluster.crash(number);
+        }
+        let mut values = Values::default();
+        eventually(DEADLINE, "the groups are counted", || {
+            values.add(&snapshotter);
+            values.get("casty_groups_without_leader") == Some(groups)
         })
         .await;
     });

@@ -96,14 +96,19 @@ impl Replicas {
         self.placing.lock().await
     }
 
-    /// Returns whether other nodes should lead, because the disk is full or handlers hold all threads.
+    /// Returns whether other nodes should lead, because the disk is full or has trouble, or because handlers hold all threads.
     pub(crate) fn cannot_serve(&self) -> bool {
-        self.core.stores().is_full() || self.core.env().entities_are_blocked()
+        self.cannot_drain() || self.core.stores().trouble().is_some()
     }
 
-    /// Returns how long a region may wait for its calls and handlers. On a node that cannot serve, they would not end.
+    /// Returns how long a region may wait for its calls and handlers.
     pub(crate) fn time_to_drain(&self) -> Duration {
-        if self.cannot_serve() { Duration::ZERO } else { self.drain_timeout }
+        if self.cannot_drain() { Duration::ZERO } else { self.drain_timeout }
+    }
+
+    /// Returns whether calls and handlers would not end. With a disk that hangs they do, because the other replicas store their writes.
+    fn cannot_drain(&self) -> bool {
+        self.core.stores().is_full() || self.core.env().entities_are_blocked()
     }
 
     /// Writes the first entry of a group at the founding.

@@ -119,7 +119,8 @@ impl Meters {
         for (gauge, nodes) in gauges.nodes.iter().zip(states) {
             gauge.set(nodes as f64);
         }
-        let reaches = |node| self.core.reaches(node);
+        let has_disk_trouble = self.core.stores().trouble().is_some();
+        let reaches = |node| self.core.reaches(node) && !(node == self.core.me() && has_disk_trouble);
         let roster = |group| {
             self.core
                 .host()
@@ -135,11 +136,7 @@ impl Meters {
         leading.set(led as f64);
         following.set((groups.len() - led) as f64);
         let placements = || topology.iter().flat_map(|topology| topology.placements());
-        let has_no_leader = |group: GroupId| {
-            self.core.router().leader(group).is_none()
-                && self.core.host().group(group).is_none_or(|group| group.leadership().borrow().leader.is_none())
-        };
-        gauges.leaderless.set(placements().filter(|(group, _)| has_no_leader(**group)).count() as f64);
+        gauges.leaderless.set(placements().filter(|(group, _)| !self.has_leader(**group)).count() as f64);
         gauges.unsettled.set(placements().filter(|(_, placement)| !placement.is_settled()).count() as f64);
         for group in groups {
             let labels =
@@ -162,6 +159,21 @@ impl Meters {
             Capability::Pings,
             &ControlMessage::Ping { sent: self.core.started().elapsed().as_micros() as u64 },
         );
+    }
+
+    /// Returns whether this node can reach a leader of a group that a majority follows.
+    fn has_leader(&self, group: GroupId) -> bool {
+        if self.core.router().leader(group).is_some_and(|leading| self.core.reaches(leading.leader.node)) {
+            return true;
+        }
+        let Some(leadership) = self.core.host().group(group).map(|open| *open.leadership().borrow()) else {
+            return false;
+        };
+        // A replica names its last leader until there is another one. That is all there is for a group that nobody announces.
+        let is_announced =
+            group == GroupId::META || self.core.topology().is_some_and(|it| group.is_data(it.families()));
+        let is_reached = |node: NodeKey| node != self.core.me() && self.core.reaches(node);
+        leadership.ours.is_some() || !is_announced && leadership.leader.is_some_and(|leader| is_reached(leader.node))
     }
 
     fn measure_concerns(&self, gauges: &Gauges) {

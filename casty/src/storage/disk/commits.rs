@@ -2,6 +2,7 @@
 
 use std::io;
 use std::path::PathBuf;
+use std::sync::atomic::Ordering;
 
 use redb::backends::FileBackend;
 use redb::{Durability, ReadTransaction, StorageBackend, WriteTransaction};
@@ -119,6 +120,7 @@ impl StoreFile {
         // The last space is for entries and votes.
         if self.space() == Space::Enough {
             journal.begin(self.read(tables::read_epoch)?.number);
+            self.journal_errors.fetch_add(u64::from(!journal.has_begun()), Ordering::Relaxed);
         }
         // The marker is there before the file expects synced frames. Each release that finds it begins a new epoch, so lazy frames are
         // never taken for synced ones.
@@ -132,7 +134,7 @@ impl StoreFile {
     pub(super) fn write<'a>(&self, work: impl Iterator<Item = &'a Work> + Clone) -> Result<Vec<Work>, StoreError> {
         match &self.journal {
             Journal::None => self.transact(|tables| apply(tables, work), |write, _| self.commit(write)),
-            Journal::Synced(journal) if journal.add(work.clone()) => Ok(Vec::new()),
+            Journal::Synced(journal) if self.is_added(journal.add(work.clone())) => Ok(Vec::new()),
             Journal::Synced(journal) => {
                 // A file that is cleared has no level, and any release may open it.
                 let goes_on = journal.has_begun() && !work.clone().any(|work| matches!(work, Work::Clear));
@@ -144,7 +146,7 @@ impl StoreFile {
                 |tables| apply(tables, work.clone()),
                 |mut write, must_sync| {
                     // Work that needs a sync stays out of the journal. After a kill, the journal would add a part of it to the file.
-                    if !must_sync && journal.add(work.clone()) {
+                    if !must_sync && self.is_added(journal.add(work.clone())) {
                         write.set_durability(Durability::None)?;
                         return Ok(write.commit()?);
                     }
@@ -153,6 +155,18 @@ impl StoreFile {
                 },
             ),
         }
+    }
+
+    /// Returns whether the journal has taken some work. An error is counted, and logged ever more rarely.
+    fn is_added(&self, added: io::Result<bool>) -> bool {
+        added.unwrap_or_else(|error| {
+            let errors = self.journal_errors.fetch_add(1, Ordering::Relaxed) + 1;
+            if errors.is_power_of_two() {
+                let file = self.path().with_file_name(JOURNAL);
+                tracing::warn!(file = %line(&file.display()), error = %line(&error), times = errors, "cannot write the journal, so the data file is synced instead, which is slower; check the disk");
+            }
+            false
+        })
     }
 
     /// Syncs the file, so that it needs no journal.

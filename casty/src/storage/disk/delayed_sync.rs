@@ -21,7 +21,7 @@ struct Due {
     written: bool,
     ended: bool,
     /// The error of a failed sync. The operating system may have dropped the unwritten data, and a later sync would not report it.
-    failed: Option<io::ErrorKind>,
+    failed: Option<io::Error>,
 }
 
 impl DelayedSync {
@@ -45,7 +45,7 @@ impl DelayedSync {
             due.written = false;
             drop(due);
             if let Err(error) = self.file.sync_data() {
-                self.due.lock().failed = Some(error.kind());
+                self.due.lock().failed = Some(error);
                 return;
             }
         }
@@ -53,13 +53,18 @@ impl DelayedSync {
 
     /// Requests a sync of the latest writes. Returns an error if an earlier sync has failed.
     pub(super) fn request(&self) -> io::Result<()> {
-        let mut due = self.due.lock();
-        if let Some(kind) = due.failed {
-            return Err(io::Error::new(kind, "an earlier sync has failed"));
-        }
-        due.written = true;
+        self.check()?;
+        self.due.lock().written = true;
         self.changed.notify_one();
         Ok(())
+    }
+
+    /// Returns an error if a sync has failed.
+    pub(super) fn check(&self) -> io::Result<()> {
+        match &self.due.lock().failed {
+            Some(error) => Err(io::Error::new(error.kind(), format!("an earlier sync has failed: {error}"))),
+            None => Ok(()),
+        }
     }
 
     /// Ends the thread.

@@ -5,6 +5,7 @@ use std::io::{self, Read};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::AtomicU64;
 use std::time::Duration;
 
 use redb::backends::FileBackend;
@@ -43,6 +44,7 @@ pub(super) struct StoreFile {
     free_space: Option<FreeSpace>,
     moments: Moments,
     pub(super) journal: Journal,
+    pub(super) journal_errors: AtomicU64,
     pub(super) lock: Option<FolderLock>,
 }
 
@@ -138,7 +140,16 @@ impl StoreFile {
         })?;
         let free_space = lock.as_ref().and(path.parent()).map(|folder| FreeSpace::in_folder(folder.to_owned()));
         let moments = Moments::default();
-        let store = Self { path, database, full_disk, free_space, moments, journal: Journal::None, lock };
+        let store = Self {
+            path,
+            database,
+            full_disk,
+            free_space,
+            moments,
+            journal: Journal::None,
+            journal_errors: AtomicU64::new(0),
+            lock,
+        };
         match owner {
             Owner::OtherFormat(stored) => {
                 return Err(StoreError::Format { file: store.path, stored, known: FORMAT_WITH_LEVEL });
@@ -150,10 +161,6 @@ impl StoreFile {
                 tables::create(&write, identity)?;
                 Ok(write.commit()?)
             })?,
-            Owner::OtherFormat(stored) => {
-                return Err(StoreError::Format { file: store.path, stored, known: FORMAT_WITH_LEVEL });
-            }
-            Owner::Node(owner) => identity.check(&owner, &store.path)?,
         }
         Ok(store)
     }
@@ -189,6 +196,7 @@ impl StoreFile {
             free_space: None,
             moments: Moments::default(),
             journal: Journal::None,
+            journal_errors: AtomicU64::new(0),
             lock,
         };
         match owner {

@@ -4,6 +4,7 @@
 //! nothing, because the operating system has the journal. After a power failure, the file has all that was synced last, and the
 //! journal adds what has reached the disk.
 
+use std::io;
 use std::sync::Arc;
 
 use parking_lot::Mutex;
@@ -46,27 +47,29 @@ impl LazyJournal {
     }
 
     /// Adds work to the journal. Returns `false` if the file has to be synced instead, because the work does not belong into the
-    /// journal, or because the journal is full or cannot be written.
-    pub(super) fn add<'a>(&self, mut work: impl Iterator<Item = &'a Work> + Clone) -> bool {
+    /// journal, or because the journal is full. It has to be synced after an error too.
+    pub(super) fn add<'a>(&self, mut work: impl Iterator<Item = &'a Work> + Clone) -> io::Result<bool> {
         let mut written = self.written.lock();
         let bytes: u64 = work.clone().map(Work::bytes).sum();
         if written.next.offset.max(written.bytes) + bytes > JOURNAL_BYTES || work.clone().any(Work::needs_sync) {
-            return false;
+            return Ok(false);
         }
         written.bytes += bytes;
-        let Ok(frame) = written.next.frame(work.clone()) else { return false };
+        let Ok(frame) = written.next.frame(work.clone()) else { return Ok(false) };
         if frame.is_empty() {
-            return true;
+            return Ok(true);
         }
         let is_promise = work.any(Work::is_promise);
         let synced = || match &self.delayed {
-            _ if is_promise => self.file.sync_data(),
+            // A sync that has failed may have dropped earlier frames, and a start reads none behind a gap.
+            Some(delayed) if is_promise => self.file.sync_data().and_then(|()| delayed.check()),
+            None if is_promise => self.file.sync_data(),
             Some(delayed) => delayed.request(),
             None => Ok(()),
         };
         let result = self.file.write(written.next.offset, &frame).and_then(|()| synced());
         written.next.offset += frame.len() as u64;
-        result.is_ok()
+        result.map(|()| true)
     }
 
     /// Begins again from the start, because the file is synced.

@@ -1,12 +1,14 @@
 //! The metrics of a node's disk.
 
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use crate::base::Tally;
-use crate::base::meters::{Gauge, Histogram, describe_gauge, describe_seconds};
+use crate::base::meters::{Counter, Gauge, Histogram, describe_counter, describe_gauge, describe_seconds};
 
 const SYNC: &str = "casty_log_sync_seconds";
 const STORED: &str = "casty_store_bytes";
+const JOURNAL_ERRORS: &str = "casty_journal_errors_total";
 const FREE: &str = "casty_disk_free_bytes";
 
 /// The metrics of one store. They have the label `system`.
@@ -15,6 +17,9 @@ pub(super) struct Meters {
     pub(super) sync_times: Tally,
     stored: Gauge,
     free: Gauge,
+    journal_errors: Counter,
+    /// The value of that counter.
+    counted_errors: AtomicU64,
 }
 
 impl Meters {
@@ -22,12 +27,15 @@ impl Meters {
         describe_seconds(SYNC, "How long it takes to write a transaction to the disk and to sync it.");
         describe_gauge(STORED, "The size of the node's file.");
         describe_gauge(FREE, "The free space on the disk of the node's file.");
+        describe_counter(JOURNAL_ERRORS, "Writes and syncs of the journal that have failed.");
         let labels = [("system", system.to_owned().into())];
         Self {
             sync: Histogram::new(SYNC, &labels),
             sync_times: Tally::default(),
             stored: Gauge::new(STORED, &labels),
             free: Gauge::new(FREE, &labels),
+            journal_errors: Counter::new(JOURNAL_ERRORS, &labels),
+            counted_errors: AtomicU64::new(0),
         }
     }
 
@@ -35,6 +43,11 @@ impl Meters {
     pub(super) fn synced(&self, took: Duration) {
         self.sync.record(took.as_secs_f64());
         self.sync_times.record(took);
+    }
+
+    /// Sets how many errors the journal has had.
+    pub(super) fn set_journal_errors(&self, errors: u64) {
+        self.journal_errors.increment(errors.saturating_sub(self.counted_errors.swap(errors, Ordering::Relaxed)));
     }
 
     /// Sets the size of the file and the free space, as far as the operating system reports them.

@@ -21,6 +21,7 @@ mod offline;
 #[cfg(feature = "export")]
 mod offline_table;
 mod overlay;
+mod pace;
 mod point_in_time;
 mod read_only;
 mod rows;
@@ -50,7 +51,7 @@ use parking_lot::Mutex;
 use redb::ReadTransaction;
 use tokio::task::spawn_blocking;
 
-use super::{BackupError, ChildGroup, Flushed, FrozenRows, LogStore, StateStore, StoredSnapshot, Stores};
+use super::{BackupError, ChildGroup, DiskTrouble, Flushed, FrozenRows, LogStore, StateStore, StoredSnapshot, Stores};
 use crate::base::{GroupId, Level, StableMap};
 use file::StoreFile;
 use free_space::Space;
@@ -240,6 +241,17 @@ impl Stores for DiskStores {
 
     fn measure(&self) {
         self.writer.measure();
+        let record = self.record.lock();
+        if let Some(record) = &*record
+            && self.writer.needs_probe()
+        {
+            // The record is synced with every kind of journal. A store that has failed reports that by itself.
+            let _ = self.writer.queue(Work::Record(record.clone()), None);
+        }
+    }
+
+    fn trouble(&self) -> Option<DiskTrouble> {
+        self.writer.trouble()
     }
 
     fn vitals(&self) -> Option<super::DiskVitals> {

@@ -51,6 +51,8 @@ struct State {
     process_ended: bool,
     /// Whether writes and syncs fail.
     failed: bool,
+    /// Whether syncs do not end.
+    hangs: bool,
     /// Whether syncs wait for space.
     is_full: bool,
     /// Whether syncs fail for lack of space. As on Linux, no later sync writes their data.
@@ -67,6 +69,9 @@ enum Write {
 
 /// How long the operating system takes to write a journal to the disk.
 const JOURNAL_DELAY: Duration = Duration::from_secs(1);
+
+/// How often a sync checks whether the disk still hangs.
+const HANG_PERIOD: Duration = Duration::from_millis(50);
 
 impl SimulatedDisk {
     /// Returns an empty disk on which not every write is synced.
@@ -112,6 +117,11 @@ impl SimulatedDisk {
     /// Sets the duration of all further syncs.
     pub(crate) fn set_delay(&self, delay: Duration) {
         self.files().for_each(|file| file.0.lock().delay = delay);
+    }
+
+    /// Sets whether syncs end.
+    pub(crate) fn set_hung(&self, hangs: bool) {
+        self.files().for_each(|file| file.0.lock().hangs = hangs);
     }
 
     /// Makes all further writes and syncs fail. Unsynced writes may or may not be on the disk.
@@ -218,6 +228,11 @@ impl SimulatedFile {
         }
     }
 
+    fn hangs(&self) -> bool {
+        let state = self.0.lock();
+        state.hangs && !state.process_ended
+    }
+
     /// Returns whether a sync waits for space.
     fn lacks_space(&self) -> bool {
         let state = self.0.lock();
@@ -231,6 +246,9 @@ impl SimulatedFile {
         };
         if parts > 0 && !delay.is_zero() {
             sleep(delay).await;
+        }
+        while parts > 0 && self.hangs() {
+            sleep(HANG_PERIOD).await;
         }
         self.0.lock().complete(parts);
     }

@@ -115,21 +115,22 @@ impl SyncedJournal {
     }
 
     /// Makes work durable. Returns `false` if it needs a transaction instead, because it does not belong into the journal, or because the
-    /// journal is full or cannot be written.
-    pub(super) fn add<'a>(&self, work: impl Iterator<Item = &'a Work> + Clone) -> bool {
+    /// journal is full. It needs one after an error too.
+    pub(super) fn add<'a>(&self, work: impl Iterator<Item = &'a Work> + Clone) -> io::Result<bool> {
         let mut open = self.open.lock();
-        let Some(Open { file, next, .. }) = &mut *open else { return false };
+        let Some(Open { file, next, .. }) = &mut *open else { return Ok(false) };
         // After any refusal, no frame follows in this epoch. A sync that has failed may have dropped data that a later one would not write.
-        let Some(place) = next.take() else { return false };
+        let Some(place) = next.take() else { return Ok(false) };
         let fits = |bytes: u64| place.offset + bytes <= FRAMES_END;
         let belongs = |work: &Work| matches!(work, Work::Append(..)) && !work.is_promise();
         if !work.clone().all(belongs) || !fits(work.clone().map(Work::bytes).sum()) {
-            return false;
+            return Ok(false);
         }
-        let Some(frame) = place.frame(work.clone()).ok().filter(|frame| fits(frame.len() as u64)) else { return false };
-        if file.write(place.offset, &frame).and_then(|()| file.sync_data()).is_err() {
-            return false;
-        }
+        let Some(frame) = place.frame(work.clone()).ok().filter(|frame| fits(frame.len() as u64)) else {
+            return Ok(false);
+        };
+        file.write(place.offset, &frame)?;
+        file.sync_data()?;
         *next = Some(FramePlace { offset: place.offset + frame.len() as u64, ..place });
         let mut backlog = self.backlog.lock();
         for work in work {
@@ -137,7 +138,7 @@ impl SyncedJournal {
                 backlog.appends.push((*group, entries.clone()));
             }
         }
-        true
+        Ok(true)
     }
 
     /// Returns the entries that the file lacks.

@@ -2,7 +2,7 @@
 
 use std::io;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
 use std::thread::{self, JoinHandle, Thread};
 use std::time::{Duration, Instant};
 
@@ -17,14 +17,14 @@ use super::free_space::Space;
 use super::lanes::{Batch, Lanes};
 use super::lock::FolderLock;
 use super::meters::Meters;
+use super::pace::Pace;
 use super::rows::Generation;
 #[cfg(feature = "testkit")]
 use super::simulated::SimulatedDisk;
 use super::slow_disk::SlowDisk;
 use super::work::{Queued, Work};
 use crate::base::{GroupId, line};
-use crate::storage::DiskVitals;
-use crate::storage::Flushed;
+use crate::storage::{DiskTrouble, DiskVitals, Flushed};
 
 /// Collects the work of all groups and writes it in shared transactions, each with one fsync. A transaction takes only some of
 /// the rows that wait, because there can be many.
@@ -41,6 +41,9 @@ pub(super) struct Writer {
     /// The highest generation number so far.
     newest: AtomicU32,
     meters: Arc<Meters>,
+    pace: Arc<Pace>,
+    /// Whether the log has said that the disk has trouble.
+    has_warned: AtomicBool,
     /// Set when the folder is free. `None` for a file without a folder.
     released: Option<Arc<SetOnce<()>>>,
 }
@@ -65,7 +68,7 @@ struct Open {
 impl Writer {
     /// Starts the thread. `newest` is the highest generation number in the file.
     pub(super) fn start(file: StoreFile, newest: u32, meters: Meters) -> Result<Self, io::Error> {
-        let (writer, mut work) = Self::new(file, newest, meters);
+        let (writer, mut work) = Self::new(file, newest, meters, Instant::now);
         let (meters, mut disk) = (writer.meters.clone(), SlowDisk::default());
         let run = move || {
             while let Some(batch) = work.wait() {
@@ -89,7 +92,7 @@ impl Writer {
     #[cfg(feature = "testkit")]
     pub(super) fn simulate(file: StoreFile, newest: u32, disk: SimulatedDisk) -> Self {
         let full_disk = file.full_disk.clone();
-        let (writer, mut work) = Self::new(file, newest, Meters::new(""));
+        let (writer, mut work) = Self::new(file, newest, Meters::new(""), || tokio::time::Instant::now().into_std());
         tokio::spawn(async move {
             loop {
                 work.drain();
@@ -107,16 +110,29 @@ impl Writer {
         writer
     }
 
-    fn new(file: StoreFile, newest: u32, meters: Meters) -> (Self, WriterLoop) {
+    fn new(file: StoreFile, newest: u32, meters: Meters, now: fn() -> Instant) -> (Self, WriterLoop) {
         file.begin_waiting();
         let released = file.lock.as_ref().map(FolderLock::released);
         let (file, health, (sender, queue)) = (Arc::new(file), Arc::<Health>::default(), unbounded_channel());
-        let work = WriterLoop { file: file.clone(), health: health.clone(), queue, lanes: Lanes::default() };
-        let open = RwLock::new(Some(Open { file, queue: sender, thread: None }));
-        (
-            Self { health, open, thread: Mutex::default(), newest: newest.into(), meters: Arc::new(meters), released },
-            work,
-        )
+        let pace = Arc::new(Pace::new(now));
+        let work = WriterLoop {
+            file: file.clone(),
+            health: health.clone(),
+            pace: pace.clone(),
+            queue,
+            lanes: Lanes::default(),
+        };
+        let writer = Self {
+            health,
+            open: RwLock::new(Some(Open { file, queue: sender, thread: None })),
+            thread: Mutex::default(),
+            newest: newest.into(),
+            meters: Arc::new(meters),
+            pace,
+            has_warned: AtomicBool::new(false),
+            released,
+        };
+        (writer, work)
     }
 
     /// Returns the file, to read durable data.
@@ -172,11 +188,30 @@ impl Writer {
         self.open.read().as_ref().map_or(Space::Enough, |open| open.file.space())
     }
 
-    /// Updates the metrics of the space on the disk.
+    /// Updates the metrics of the disk, and logs when trouble begins or ends.
     pub(super) fn measure(&self) {
-        if let Some(open) = &*self.open.read() {
-            self.meters.set_space(open.file.bytes(), open.file.disk_bytes().map(|(_, free)| free));
+        let trouble = self.trouble();
+        let Some(open) = &*self.open.read() else { return };
+        self.meters.set_space(open.file.bytes(), open.file.disk_bytes().map(|(_, free)| free));
+        self.meters.set_journal_errors(open.file.journal_errors.load(Ordering::Relaxed));
+        let file = open.file.path().display();
+        match (self.has_warned.swap(trouble.is_some(), Ordering::Relaxed), trouble) {
+            (false, Some(_)) => {
+                tracing::warn!(file = %line(&file), "the disk hangs or is very slow; other nodes take over the groups of this one");
+            }
+            (true, None) => tracing::info!(file = %line(&file), "the disk works again"),
+            _ => {}
         }
+    }
+
+    /// Returns why the disk makes no progress, unless it waits for space.
+    pub(super) fn trouble(&self) -> Option<DiskTrouble> {
+        self.pace.trouble().filter(|_| self.space() == Space::Enough)
+    }
+
+    /// Returns whether a write should test the disk. The last space is for entries and votes.
+    pub(super) fn needs_probe(&self) -> bool {
+        self.pace.needs_probe() && self.space() == Space::Enough
     }
 
     pub(super) fn vitals(&self) -> DiskVitals {
@@ -253,6 +288,7 @@ impl Drop for Writer {
 struct WriterLoop {
     file: Arc<StoreFile>,
     health: Arc<Health>,
+    pace: Arc<Pace>,
     queue: UnboundedReceiver<Queued>,
     lanes: Lanes,
 }
@@ -288,6 +324,7 @@ impl WriterLoop {
         if self.health.failed.get().is_some() {
             return Vec::new();
         }
+        self.pace.begin(batch.bytes());
         let written = self.file.write(batch.queued.iter().map(|queued| &queued.work));
         written.unwrap_or_else(|why| {
             self.health.fail(why);
@@ -306,6 +343,7 @@ impl WriterLoop {
 
     /// Completes a batch: adds its follow-up work and calls the callbacks.
     fn end(&mut self, batch: Batch, took: Duration, follow_up: Vec<Work>) {
+        self.pace.end();
         self.drain();
         self.lanes.written(&batch, took, follow_up);
         for queued in batch.queued {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use casty::cluster::GroupPlacement;
-use casty::monitor::{MonitorError, ReplicaState, Status};
+use casty::monitor::{Health, MonitorError, ReplicaState, Status};
 use casty_tests::bank::*;
 use casty_tests::cluster::{Cluster, DEADLINE, Folders, eventually, ready};
 use casty_tests::health::{all_is_well, finding, health_with};
@@ -145,4 +145,28 @@ async fn no_report_from_before_the_end_of_a_node_is_shared() {
     // The report would be shared for half a second.
     let half = Duration::from_millis(250);
     timeout(half, health_with(cluster.node(0), |health| *health != shared.health)).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_cut_between_two_nodes_is_a_finding_on_all_nodes_and_no_third_node_may_stop() {
+    let cluster = Cluster::start_paused_with_defaults(3, patient).await;
+    all_is_well(cluster.node(0)).await;
+    assert!(cluster.node(0).is_leader(), "both ends of the cut follow it");
+    cluster.network.cut(1, &cluster.node(2).address());
+    for number in 0..3 {
+        let names_both =
+            |text: &str| text.contains("cannot reach") && text.contains("node-2") && text.contains("node-3");
+        let is_found = |health: &Health| {
+            health.findings.iter().any(|it| names_both(&it.text) || it.text.contains("is unreachable"))
+        };
+        assert_eq!(health_with(cluster.node(number), is_found).await.status, Status::Degraded);
+    }
+    for number in 0..3 {
+        health_with(cluster.node(number), |health| health.may_fail.unwrap_or(0) == 0).await;
+        assert!(!cluster.node(number).monitor().can_stop("node-1").await.unwrap().allowed, "asked on {number}");
+    }
+    cluster.network.heal();
+    for number in 0..3 {
+        all_is_well(cluster.node(number)).await;
+    }
 }

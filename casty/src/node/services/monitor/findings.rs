@@ -28,10 +28,12 @@ impl Survey<'_> {
     /// Returns all findings, the worst first.
     pub(super) fn findings(&self, stuck: StuckCount) -> Vec<Finding> {
         let mut findings = Vec::new();
+        findings.extend(self.disk_findings());
         findings.extend(self.lost_groups());
         findings.extend(self.unwritable_groups());
         findings.extend(self.secrets());
         findings.extend(self.unreachable_nodes());
+        findings.extend(self.cut_findings());
         findings.extend(self.unfit_nodes());
         findings.extend(self.incomplete_groups());
         findings.extend(self.machines());
@@ -149,7 +151,8 @@ impl Survey<'_> {
         for group in &self.groups {
             lacking.extend(group.lacking().filter(|node| !group.without_machine.contains(node)));
         }
-        let is_explained = |it: &Vitals| it.is_stopping || it.is_full || it.details.waits_for.is_some();
+        let is_explained =
+            |it: &Vitals| it.is_stopping || it.is_full || it.troubles.disk.is_some() || it.details.waits_for.is_some();
         let behind = self.nodes(|node| {
             lacking.contains(&node)
                 && self.reachable.contains(&node)

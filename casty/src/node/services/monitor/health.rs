@@ -38,6 +38,8 @@ impl Survey<'_> {
         let may_fail =
             self.groups.iter().map(|group| group.leader.map_or(0, |_| group.spare())).min().unwrap_or(0).unsigned_abs();
         let may_fail = self.spare_programs().map_or(may_fail, |spare| spare.min(may_fail));
+        // The nodes that remain may need each other for a majority.
+        let may_fail = if self.cuts().is_empty() { may_fail } else { 0 };
         let other = if self.topology.nodes().keys().any(|node| self.is_down(*node)) { "other " } else { "" };
         let advice = match may_fail {
             0 => format!("No {other}node may fail."),
@@ -48,7 +50,8 @@ impl Survey<'_> {
 
     fn advice_for_lost_groups(&self) -> Option<String> {
         let lost: Vec<&Standing> = self.groups.iter().filter(|group| group.is_lost()).collect();
-        if lost.is_empty() {
+        // A replica that waits for its disk does not answer, but it is not gone.
+        if lost.is_empty() || self.disk_findings().iter().any(|finding| finding.status == Status::Unavailable) {
             return None;
         }
         let stopped = lost.iter().flat_map(|group| group.lacking()).filter(|node| self.is_down(*node));
@@ -71,6 +74,7 @@ mod tests {
     use crate::node::services::monitor::concerns::Concerns;
     use crate::node::services::monitor::query::{Led, Vitals};
     use crate::node::services::monitor::view::Disk;
+    use crate::storage::DiskTrouble;
 
     fn key(id: char) -> NodeKey {
         NodeKey::new(&id.to_string().into(), 1)
@@ -130,6 +134,33 @@ mod tests {
         assert_eq!(said(&without(&down)), (Status::Unavailable, None, unavailable));
         let unknown = "This node reaches 2 of 5 nodes and cannot judge the cluster. Ask another node.";
         assert_eq!(said("ab"), (Status::Unknown, None, unknown.into()));
+    }
+
+    #[test]
+    fn a_disk_with_trouble_is_a_finding_and_counts_as_lost_also_on_a_leader() {
+        let topology = topology();
+        let [first, second, third] = replicas(&topology);
+        let with = |troubled: &[char], trouble| {
+            let Survey { reachable, older, mut vitals, .. } = survey(&topology, "abcde", "", |_| {});
+            for node in troubled {
+                vitals.get_mut(&key(*node)).unwrap().troubles.disk = Some(trouble);
+            }
+            Survey::new(&topology, reachable, older, vitals, &|_| None)
+        };
+        for (trouble, text) in
+            [(DiskTrouble::Hangs, "has a disk that hangs"), (DiskTrouble::IsVerySlow, "has a very slow disk")]
+        {
+            let survey = with(&[first], trouble);
+            let health = survey.health(StuckCount::default());
+            assert_eq!(health.to_string(), format!("{first} {text}. All groups answer. No node may fail."));
+            let stop = survey.stop(key(second));
+            assert!(!stop.allowed && stop.reason.ends_with(&format!("Mend the disk of {first} first.")), "{stop:?}");
+            assert!(survey.stop(key(first)).allowed);
+        }
+        assert_eq!(
+            with(&[second, third], DiskTrouble::Hangs).health(StuckCount::default()).status,
+            Status::Unavailable
+        );
     }
 
     #[test]

@@ -26,6 +26,7 @@ pub(crate) mod top;
 mod traffic;
 #[cfg(feature = "export")]
 pub(crate) mod transfer;
+mod troubles;
 pub(crate) mod view;
 mod words;
 

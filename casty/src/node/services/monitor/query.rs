@@ -12,6 +12,7 @@ use super::Monitoring;
 use super::charts::Sample;
 use super::concerns::Concerns;
 use super::traffic::Ranks;
+use super::troubles::Troubles;
 use super::view::{Disk, Event, HandlerReport, Histogram, NodeDetails, TypeReport};
 use crate::actor::stored::millis;
 use crate::base::{GroupId, NodeId, NodeKey, Tally, label};
@@ -59,6 +60,8 @@ pub(crate) enum Question {
         node: Option<NodeId>,
         after_ms: u64,
     },
+    /// Asks for the vitals, the concerns and the troubles. Level 3.
+    Troubles,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -72,6 +75,7 @@ pub(crate) enum Answer {
         span_ms: u64,
     },
     Chart(Vec<Sample>),
+    Troubles(Box<Vitals>, Box<Concerns>, Troubles),
 }
 
 /// All that a node says about itself.
@@ -89,6 +93,8 @@ pub(crate) struct Vitals {
     /// They travel beside the other fields, whose format is that of an earlier release.
     #[serde(skip)]
     pub(super) concerns: Option<Concerns>,
+    #[serde(skip)]
+    pub(super) troubles: Troubles,
 }
 
 impl Vitals {
@@ -132,18 +138,21 @@ impl Monitoring {
         self.core.calls().ask(node, Instant::now() + patience, send).await.ok()
     }
 
-    /// Returns the vitals of a node, with its concerns if its release has them.
+    /// Returns the vitals of a node, with its concerns and troubles if its release has them.
     pub(super) async fn vitals_of(&self, node: NodeKey) -> Option<Vitals> {
-        let has_concerns = self.core.links().supports(node, Capability::Concerns);
-        let question = if has_concerns { Question::Concerns } else { Question::Vitals };
-        match self.query(node, question, VITALS_MAX).await? {
-            Answer::Vitals(vitals) => Some(*vitals),
-            Answer::Concerns(vitals, concerns) => {
-                self.backups.note(concerns.backup.clone());
-                Some(Vitals { concerns: Some(*concerns), ..*vitals })
-            }
-            Answer::Leaves(_) | Answer::Ranks { .. } | Answer::Chart(_) => None,
-        }
+        let question = match () {
+            () if self.core.links().supports(node, Capability::Troubles) => Question::Troubles,
+            () if self.core.links().supports(node, Capability::Concerns) => Question::Concerns,
+            () => Question::Vitals,
+        };
+        let (vitals, concerns, troubles) = match self.query(node, question, VITALS_MAX).await? {
+            Answer::Vitals(vitals) => return Some(*vitals),
+            Answer::Concerns(vitals, concerns) => (vitals, concerns, Troubles::default()),
+            Answer::Troubles(vitals, concerns, troubles) => (vitals, concerns, troubles),
+            Answer::Leaves(_) | Answer::Ranks { .. } | Answer::Chart(_) => return None,
+        };
+        self.backups.note(concerns.backup.clone());
+        Some(Vitals { concerns: Some(*concerns), troubles, ..*vitals })
     }
 
     pub(crate) fn receive(&self, from: NodeKey, query: Query) {
@@ -169,14 +178,9 @@ impl Monitoring {
     fn answer(&self, question: Question) -> Answer {
         match question {
             Question::Vitals => Answer::Vitals(Box::new(self.vitals())),
-            Question::Concerns => {
-                let mut concerns = Concerns { program: self.program(), ..self.concerns() };
-                concerns.process = self.charts.lock().process.clone();
-                let traffic = self.traffic.lock();
-                concerns.calls = traffic.calls();
-                concerns.calls_span_ms = traffic.span_ms();
-                drop(traffic);
-                Answer::Concerns(Box::new(self.vitals()), Box::new(concerns))
+            Question::Concerns => Answer::Concerns(Box::new(self.vitals()), self.concerns_with_figures()),
+            Question::Troubles => {
+                Answer::Troubles(Box::new(self.vitals()), self.concerns_with_figures(), self.troubles())
             }
             Question::Ranks => {
                 let traffic = self.traffic.lock();
@@ -191,6 +195,15 @@ impl Monitoring {
                 Answer::Leaves(obeys)
             }
         }
+    }
+
+    fn concerns_with_figures(&self) -> Box<Concerns> {
+        let mut concerns = Box::new(Concerns { program: self.program(), ..self.concerns() });
+        concerns.process = self.charts.lock().process.clone();
+        let traffic = self.traffic.lock();
+        concerns.calls = traffic.calls();
+        concerns.calls_span_ms = traffic.span_ms();
+        concerns
     }
 
     fn is_stopping(&self) -> bool {
@@ -259,6 +272,7 @@ impl Monitoring {
             handlers: busiest(handlers, calls),
             dead_letters: self.history.lock().dead_letters(),
             concerns: None,
+            troubles: Troubles::default(),
         }
     }
 
@@ -269,7 +283,12 @@ impl Monitoring {
         let mut caught_up = group.roster().caught_up;
         let votes = |node: &NodeKey| voters.iter().any(|set| set.contains(node));
         answering.retain(|node| votes(node) && self.core.reaches(*node));
-        caught_up.insert(self.core.me());
+        // A leader goes on with the disks of its followers alone. Earlier releases learn of that only here.
+        if self.core.stores().trouble().is_some() {
+            caught_up.remove(&self.core.me());
+        } else {
+            caught_up.insert(self.core.me());
+        }
         caught_up.retain(votes);
         Some(Led { group: group.id(), term, voters, answering, caught_up })
     }
@@ -310,7 +329,7 @@ pub(crate) fn samples() -> Vec<Query> {
         ..Vitals::default()
     };
     let chart = Question::Chart { node: Some("a".into()), after_ms: 300 };
-    let questions = [Question::Vitals, Question::Leave, Question::Concerns, Question::Ranks, chart];
+    let questions = [Question::Vitals, Question::Leave, Question::Concerns, Question::Ranks, chart, Question::Troubles];
     let asks = questions.map(|question| Query::Ask { id: 1, question });
     let sample = Sample { time_ms: 300, nodes: 1, calls: 2, call_p99_us: Some(300), ..Sample::default() };
     let backup = Some(BackupReport { node: "a".into(), name: "monday".to_owned(), time_ms: 300, bytes: 1 });
@@ -335,12 +354,15 @@ pub(crate) fn samples() -> Vec<Query> {
         wrong_secrets: crate::net::WrongSecrets { dialled: vec!["a:1".to_owned()], accepted: vec!["b".to_owned()] },
         ..Concerns::default()
     };
+    let disk = Some(crate::storage::DiskTrouble::IsVerySlow);
+    let troubles = Troubles { disk, unreached: [NodeKey(300)].into(), is_linking: true };
     let answers = [
         Answer::Vitals(Box::new(vitals)),
         Answer::Leaves(true),
         Answer::Concerns(Box::default(), Box::new(concerns)),
         Answer::Ranks { ranks, span_ms: 300 },
         Answer::Chart(vec![sample.clone()]),
+        Answer::Troubles(Box::default(), Box::default(), troubles),
     ];
     let answers = answers.map(|answer| Query::Answer { id: 1, answer });
     asks.into_iter().chain(answers).chain([Query::News { sample, backup }]).collect()

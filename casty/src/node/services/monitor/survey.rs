@@ -51,7 +51,7 @@ pub(super) struct Standing {
     /// One set, or two while the voters change.
     voters: Vec<BTreeSet<NodeKey>>,
     answering: BTreeSet<NodeKey>,
-    /// The voters that answer, have caught up, and do not shut down.
+    /// The voters that answer, have caught up, have a disk that works, and do not shut down.
     current: BTreeSet<NodeKey>,
     /// The voters that run, but whose programs have not started the state machine of the group.
     pub(super) without_machine: BTreeSet<NodeKey>,
@@ -148,9 +148,8 @@ impl<'a> Survey<'a> {
                     }
                 }
             };
-            standing
-                .current
-                .retain(|node| vitals.get(node).is_none_or(|vitals| !vitals.is_stopping && !vitals.is_full));
+            let is_fit = |it: &Vitals| !it.is_stopping && !it.is_full && it.troubles.disk.is_none();
+            standing.current.retain(|node| vitals.get(node).is_none_or(is_fit));
             for node in standing.voters().into_iter().filter(|node| lacks_machine(*node, id)) {
                 standing.answering.remove(&node);
                 standing.current.remove(&node);
@@ -301,8 +300,10 @@ impl<'a> Survey<'a> {
             let groups: Vec<_> = stopped.iter().map(|group| group.id).collect();
             let lacking = stopped.iter().flat_map(|group| group.lacking()).filter(|other| *other != node);
             let (down, behind): (Vec<_>, Vec<_>) = lacking.partition(|other| self.is_down(*other));
+            let disks = self.names(behind.iter().copied().filter(|other| self.disk_trouble(*other).is_some()), "and");
             let remedy = match (self.names(down, "and"), self.names(behind.iter().copied(), "and")) {
                 (down, _) if !down.is_empty() => format!("Start {down} first."),
+                _ if !disks.is_empty() => format!("Mend the disk of {disks} first."),
                 _ if stopped.iter().all(|group| !self.missed_by_machine(group).is_empty()) => format!(
                     "Other nodes do not start the state machine `{}`. If the new program no longer has it, stop the node anyway.",
                     label(&self.machine(stopped[0].id))
@@ -313,6 +314,11 @@ impl<'a> Survey<'a> {
             };
             let (count, noun, ids) = (groups.len(), form(groups.len(), "group", "groups"), list(&groups, "and"));
             return refused(groups, format!("Stopping {name} would stop {count} {noun}: {ids}. {remedy}"));
+        }
+        // The nodes that remain may need each other for a majority.
+        if let Some((from, to)) = self.cuts().into_iter().find(|(from, to)| *from != node && *to != node) {
+            let (from, to) = (self.names([from], "and"), self.names([to], "and"));
+            return refused(Vec::new(), format!("{from} cannot reach {to}. Mend the network first."));
         }
         let doubt = affected.iter().find_map(|group| match group.leader {
             None => Some(format!("Group {} has no leader. Try again in a moment.", group.id)),

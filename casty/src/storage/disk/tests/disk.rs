@@ -59,6 +59,8 @@ struct State {
     waiting: bool,
     /// Whether writes and syncs fail.
     fails: bool,
+    /// Whether the syncs of the journal fail.
+    journal_fails: bool,
     /// Whether the disk is full.
     full: bool,
     /// Whether only syncs notice that the disk is full.
@@ -133,6 +135,10 @@ impl FaultyDisk {
 
     pub(super) fn fail(&self) {
         self.0.state.lock().fails = true;
+    }
+
+    pub(super) fn fail_journal(&self) {
+        self.0.state.lock().journal_fails = true;
     }
 
     pub(super) fn fail_reads(&self) {
@@ -249,6 +255,9 @@ impl StorageBackend for FaultyFile {
         state.waiting = false;
         state.allowed = state.allowed.saturating_sub(1);
         state.check()?;
+        if state.journal_fails && self.1 == JOURNAL {
+            return Err(io::Error::other("the journal is on a bad block"));
+        }
         let file = &mut state.files[self.1];
         if state.full_at_sync {
             file.unsynced.clear();

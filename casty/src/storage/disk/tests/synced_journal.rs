@@ -2,6 +2,7 @@
 
 use std::fs;
 use std::path::Path;
+use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
 use tempfile::TempDir;
@@ -237,4 +238,17 @@ fn if_the_journal_cannot_be_created_each_write_is_a_transaction() {
     let copy = tempfile::tempdir().unwrap();
     fs::copy(folder.path().join(FILE), copy.path().join(FILE)).unwrap();
     assert_eq!(found_in(copy.path()), (entries(4, 0..3), None));
+}
+
+#[test]
+fn a_failed_sync_of_the_journal_is_counted_and_the_write_goes_to_the_file() {
+    let (folder, disk) = (tempfile::tempdir().unwrap(), FaultyDisk::default());
+    let stores = disk.open_at(folder.path(), 1);
+    disk.fail_journal();
+    for index in 0..3 {
+        durable(|done| stores.log(GROUP)?.append(entries(1, index..index + 1), done)).unwrap();
+    }
+    assert_eq!(stores.writer.file().unwrap().journal_errors.load(Ordering::Relaxed), 3);
+    let log = disk.without_power(0).open(folder.path()).log(GROUP).unwrap();
+    assert_eq!(log.read(0..9, u64::MAX).unwrap(), entries(1, 0..3));
 }
