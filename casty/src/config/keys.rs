@@ -13,6 +13,13 @@ use crate::storage::Fsync;
 /// The sections that nodes and clients read.
 pub(super) const SECTIONS: [&str; 3] = ["discovery", "metadata", "tls"];
 
+/// The keys of the sections that have fixed keys.
+pub(super) const OF_SECTIONS: [(&str, &[&str]); 3] = [
+    ("tls", &["ca_file", "cert_file", "key_file", "server_name", "insecure"]),
+    ("discovery", &["dns", "srv", "name_servers"]),
+    ("http", &["admin", "api", "tokens_file", "metrics_need_token", "shutdown_delay", "backup_dir", "backup_keep"]),
+];
+
 /// The keys whose values are never shown.
 pub(super) const SECRETS: [&str; 4] = ["secret", "client_secret", "second_secret", "second_client_secret"];
 

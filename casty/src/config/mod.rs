@@ -37,6 +37,7 @@ mod fault;
 mod file;
 mod http;
 mod keys;
+mod misplaced;
 pub mod parse;
 mod paths;
 mod reader;
@@ -218,23 +219,10 @@ impl Settings {
     ///
     /// # Errors
     ///
-    /// Lists each such key, unless it is also set for the node.
+    /// Lists each such key, unless it is also set for the node. A key in another spelling, or in a list of tables, only gets a
+    /// [warning](Self::warnings).
     pub fn check_unread(&self) -> Result<(), SettingsError> {
-        let mut all = BTreeMap::new();
-        list_keys("", &self.0.file, &mut all);
-        let found = self.0.found.lock();
-        let mut problems = Vec::new();
-        for (key, (_, source)) in all {
-            let Some((section, name)) = key.rsplit_once('.') else { continue };
-            let contains = |read: &String| key.strip_prefix(read).is_some_and(|rest| rest.starts_with('.'));
-            if keys::TOP.contains(&name) && !found.values.contains_key(name) && !found.sections.iter().any(contains) {
-                let text = format!(
-                    "nothing reads the section `{}`, so its `{name}` has no effect; move the key above the first section",
-                    label(&section)
-                );
-                problems.push(Problem { source, text });
-            }
-        }
+        let problems = self.0.check_unread(&mut self.0.found.lock());
         if problems.is_empty() { Ok(()) } else { Err(SettingsError::new(problems)) }
     }
 

@@ -40,6 +40,8 @@ pub(super) struct Seen {
     pub(super) variables: BTreeSet<String>,
     /// The keys that no type has.
     pub(super) unknown: BTreeMap<String, Unknown>,
+    /// The keys of the file that a type has taken without naming them, as a map does.
+    pub(super) free: BTreeMap<String, Source>,
 }
 
 pub(super) struct Unknown {
@@ -113,6 +115,8 @@ impl Reader<'_> {
                 seen.unknown.insert(spelling::key(&self.key, name), unknown);
             }
         } else {
+            let values = table.iter().filter(|(_, item)| !matches!(item.value, Value::Table(_)));
+            seen.free.extend(values.map(|(name, item)| (spelling::key(&self.key, name), item.source.clone())));
             let sets_entry = |variable: &str, (name, item): (&String, &Item)| {
                 let own = variable_of(name);
                 variable == own || matches!(item.value, Value::Table(_)) && is_below(variable, &own)

@@ -113,6 +113,7 @@ impl<'a> Reading<'a> {
                 self.warnings.push(Problem { source, text });
             }
         }
+        self.warnings.extend(seen.free.iter().filter_map(|(key, source)| self.loaded.check_free_key(key, source)));
         let known = || seen.variables.iter().map(String::as_str).chain([FILE_VARIABLE]);
         for (name, item) in self.loaded.variables.iter().filter(|(name, _)| !seen.variables.contains(*name)) {
             let typed = name.get(PREFIX.len()..).unwrap_or_default();

@@ -186,3 +186,33 @@ fn the_section_http_is_checked_with_its_files() {
     }
     Settings::load_from(None, [("CASTY_HTTP_API", ":::8080")]).unwrap().http().unwrap();
 }
+
+#[test]
+fn a_key_that_is_named_like_a_setting_gets_a_warning_in_a_section_that_takes_any_key() {
+    let file = "zone = 'a'\n[metadata]\nrole = 'web'\ndata_dir = 'data'\nexpectedSize = '3'\nca_file = 'ca.pem'\n\
+                [labels]\nzone = 'b'\nnode_id = 'n'\nca_file = 'own.pem'";
+    let settings = load(file, &[("CASTY_SECRET", "0123456789abcdef0123456789abcdef")]);
+    settings.node(casty::cluster::NodeConfig::new("127.0.0.1:0")).unwrap();
+    settings.section::<BTreeMap<String, String>>("labels").unwrap();
+    let warnings = settings.warnings();
+    let expected = [
+        ":4: `data_dir` is a key of `metadata` here, and does not set `data_dir`; if it is meant for the node, move it above the first section",
+        ":5: `expectedSize` is a key of `metadata` here, and does not set `expected_size`; if it is meant for the node, move it above the first section",
+        ":6: `ca_file` is a key of `metadata` here, and does not set `tls.ca_file`; if it is meant for the node, move it into the section `tls`",
+        ":9: `node_id` is a key of `labels` here, and does not set `node_id`; if it is meant for the node, move it above the first section",
+    ];
+    assert_eq!(warnings.len(), expected.len(), "{warnings:#?}");
+    assert!(warnings.iter().zip(expected).all(|(warning, end)| warning.ends_with(end)), "{warnings:#?}");
+}
+
+#[test]
+fn a_setting_in_a_list_of_tables_or_in_another_spelling_is_noticed_if_nothing_reads_it() {
+    let settings =
+        load("[[workers]]\ndata_dir = 'data'\n[storage]\ndata-dir = 'data'\ntls.insecure = true\nsize = 1", &[]);
+    settings.check_unread().unwrap();
+    let warnings = settings.warnings();
+    let expected =
+        ["`workers[0]`, so its `data_dir`", "`storage`, so its `data-dir`", "`storage.tls`, so its `insecure`"];
+    assert_eq!(warnings.len(), expected.len(), "{warnings:#?}");
+    assert!(warnings.iter().zip(expected).all(|(warning, part)| warning.contains(part)), "{warnings:#?}");
+}
