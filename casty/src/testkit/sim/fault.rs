@@ -80,6 +80,11 @@ pub enum FaultKind {
     /// A machine loses power, and a bit flips in an acknowledged frame of its journal. Only occurs in a cluster with disks, and only while
     /// other replicas have all that the node has acknowledged.
     DamagedJournal,
+    /// The syncs of a node's disk do not end, for up to three times as long as other faults last. Only occurs in a cluster with disks.
+    HungDisk,
+    /// In a quarter of the runs, all nodes are killed or shut down between the founding of the cluster and its first rise. Only occurs in a
+    /// cluster with disks.
+    EarlyStop,
 }
 
 impl FaultKind {
@@ -119,6 +124,8 @@ impl FaultKind {
             Self::Move,
             Self::FullDisk,
             Self::DamagedJournal,
+            Self::HungDisk,
+            Self::EarlyStop,
         ])
     }
 
@@ -132,6 +139,8 @@ impl FaultKind {
                 | Self::LostWrites
                 | Self::FullDisk
                 | Self::DamagedJournal
+                | Self::HungDisk
+                | Self::EarlyStop
         )
     }
 }
@@ -248,6 +257,9 @@ pub(super) enum Fault {
     FullDisk {
         node: usize,
     },
+    HungDisk {
+        node: usize,
+    },
     DamagedJournal {
         node: usize,
     },
@@ -317,6 +329,7 @@ impl fmt::Display for Fault {
             Self::LostWrites { .. } => write!(f, "all nodes with replicas lose power and their latest writes"),
             Self::FailedDisk { node } => write!(f, "the disk of node-{node} fails"),
             Self::FullDisk { node } => write!(f, "the disk of node-{node} is full"),
+            Self::HungDisk { node } => write!(f, "the disk of node-{node} hangs"),
             Self::DamagedJournal { node } => write!(f, "node-{node} loses power, and its journal may be damaged"),
             Self::NewName { node } => write!(f, "node-{node} is killed, and comes back with a new name"),
             Self::ReusedAddress { node } => {

@@ -52,6 +52,7 @@ impl ActiveFaults {
             }
             Fault::KillDuringWrite { node } => hosts[*node].kill_at_sync(true),
             Fault::FullDisk { node } => hosts[*node].set_disk_full(true),
+            Fault::HungDisk { node } => hosts[*node].set_disk_hung(true),
             Fault::DamagedJournal { node } => {
                 let is_spare = is_spare(hosts, *node) && hosts[*node].incarnation().is_some();
                 let is_sole_voter = !Losses::if_lost(hosts, &[*node]).is_empty();
@@ -99,6 +100,7 @@ impl ActiveFaults {
                     to_boot.extend(nodes.into_iter().filter(|host| !self.is_down(*host)))
                 }
                 Fault::FullDisk { node } => hosts[node].set_disk_full(false),
+                Fault::HungDisk { node } => hosts[node].set_disk_hung(false),
                 Fault::KillDuringWrite { node } => hosts[node].kill_at_sync(false),
                 Fault::Blackout => to_boot.extend((0..hosts.len()).filter(|host| !self.is_down(*host))),
                 Fault::Pause { node, .. } | Fault::LeaveDuringPause { paused: node, .. } if !self.is_paused(node) => {

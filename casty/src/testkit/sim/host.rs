@@ -23,9 +23,6 @@ use crate::testkit::Program;
 /// The cluster name in the stores.
 pub(super) const CLUSTER: &str = "simulated";
 
-/// The cluster switches to a new level after all nodes have supported it for this time.
-const UPGRADE: Duration = Duration::from_secs(2);
-
 /// The configuration that all nodes of a run share.
 #[derive(Clone)]
 pub(super) struct Setup {
@@ -281,7 +278,7 @@ impl Host {
         let earlier = self.setup.upgrades && self.incarnations == 1 && self.number == 0;
         // Odd seeds upgrade, from each earlier level in turn.
         let level = if earlier { (self.setup.seed / 2 % u64::from(Level::NEWEST)) as u16 } else { Level::NEWEST };
-        let config = self.setup.config.clone().level_newest(level).level_after(UPGRADE);
+        let config = self.setup.config.clone().level_newest(level);
         let config = {
             let _inside = runtime.enter();
             let config = self.setup.configure.iter().fold(config, |config, change| change(self.number, config));
@@ -386,6 +383,13 @@ impl Host {
     pub(super) fn set_disk_full(&self, is_full: bool) {
         if self.incarnation.is_some() {
             self.disk.set_full(is_full);
+        }
+    }
+
+    /// Sets whether the disk of the running process hangs.
+    pub(super) fn set_disk_hung(&self, hangs: bool) {
+        if self.incarnation.is_some() {
+            self.disk.set_hung(hangs);
         }
     }
 

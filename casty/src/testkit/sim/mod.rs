@@ -100,6 +100,7 @@ mod client;
 mod clock;
 mod cluster;
 mod disk;
+mod early_stop;
 mod failure;
 mod fault;
 mod faults_on;

@@ -69,13 +69,13 @@ impl Plan {
             return None;
         }
         self.schedule(now);
-        // The clocks differ from the start.
+        // These kinds have their own times.
         let kinds: Vec<_> = self
             .faults
             .kinds
             .iter()
             .copied()
-            .filter(|kind| !matches!(kind, FaultKind::ClockDifference | FaultKind::Split))
+            .filter(|kind| !matches!(kind, FaultKind::ClockDifference | FaultKind::Split | FaultKind::EarlyStop))
             .collect();
         let kind = *kinds.choose(&mut self.rng)?;
         let after_bootstrap = matches!(
@@ -91,6 +91,7 @@ impl Plan {
                 | FaultKind::LostWrites
                 | FaultKind::Move
                 | FaultKind::FullDisk
+                | FaultKind::HungDisk
                 | FaultKind::DamagedJournal
         );
         let crashes = matches!(kind, FaultKind::Crash | FaultKind::PowerLoss | FaultKind::FailedDisk);
@@ -101,6 +102,8 @@ impl Plan {
         let fault = self.fault(kind)?;
         match fault {
             Fault::Crash { node, .. } | Fault::FailedDisk { node } if bootstrapping && !self.may_crash(node) => None,
+            // A node needs seconds to notice it.
+            Fault::HungDisk { .. } => Some((fault, 3 * lasts)),
             fault => Some((fault, lasts)),
         }
     }
@@ -121,6 +124,7 @@ impl Plan {
             FaultKind::Move => Fault::Move { node, choice: self.rng.random() },
             FaultKind::FailedDisk => Fault::FailedDisk { node },
             FaultKind::FullDisk => Fault::FullDisk { node },
+            FaultKind::HungDisk => Fault::HungDisk { node },
             FaultKind::DamagedJournal => Fault::DamagedJournal { node },
             FaultKind::KillDuringWrite => Fault::KillDuringWrite { node },
             FaultKind::LostWrites => Fault::LostWrites { nodes: (0..self.founders).collect() },
@@ -134,7 +138,7 @@ impl Plan {
             FaultKind::ReusedAddress => {
                 Fault::ReusedAddress { node: Some(node).filter(|node| (SEEDS..self.founders).contains(node))? }
             }
-            FaultKind::ClockDifference | FaultKind::Split => return None,
+            FaultKind::ClockDifference | FaultKind::Split | FaultKind::EarlyStop => return None,
             FaultKind::ZoneLoss if self.zones < 2 => return None,
             FaultKind::ZoneLoss => Fault::ZoneLoss {
                 nodes: (0..self.nodes).filter(|other| other % self.zones == node % self.zones).collect(),
@@ -269,6 +273,7 @@ mod tests {
         assert!(all.iter().any(|(fault, _)| *fault == Fault::Blackout));
         assert!(all.iter().any(|(fault, _)| matches!(fault, Fault::FailedDisk { .. })));
         assert!(all.iter().any(|(fault, _)| matches!(fault, Fault::FullDisk { .. })));
+        assert!(all.iter().any(|(fault, _)| matches!(fault, Fault::HungDisk { .. })));
         assert!(all.iter().any(|(fault, _)| matches!(fault, Fault::DamagedJournal { .. })));
         assert!(all.iter().any(|(fault, _)| matches!(fault, Fault::NewName { .. })));
         assert!(all.iter().any(|(fault, _)| matches!(fault, Fault::LeaveDuringPause { .. })));

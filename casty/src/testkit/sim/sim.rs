@@ -27,7 +27,8 @@ const SEED_VARIABLE: &str = "CASTY_SIM_SEED";
 /// The configuration of a simulated cluster and of its faults. See the [module](super).
 ///
 /// In a simulation with faults, one third of the seeds let each node keep at most two entities in memory, and another third
-/// let it keep none. Entities are then unloaded and loaded again all the time.
+/// let it keep none. Entities are then unloaded and loaded again all the time. Two of seven seeds have the limits of production for checkpoints
+/// and logs, and the others have very small ones.
 #[derive(Clone, Debug)]
 pub struct Sim {
     pub(super) nodes: usize,
@@ -51,7 +52,26 @@ pub struct Sim {
     log_also: Vec<String>,
 }
 
+/// Returns limits that are so small that a run of a few seconds compacts its logs, saves checkpoints of changed rows, and sends
+/// snapshots in many chunks.
+fn small_limits() -> RaftSettings {
+    RaftSettings {
+        snapshot_entries: 200,
+        log_entries_kept: 50,
+        checkpoint_bytes: 4 << 10,
+        snapshot_chunk_bytes: 512,
+        ..RaftSettings::default()
+    }
+}
+
 impl Sim {
+    /// Returns the settings of the groups in a run. Small limits hide what happens only between two checkpoints, so some seeds have none.
+    pub(super) fn raft_of(&self, seed: u64) -> RaftSettings {
+        let has_defaults = seed % 7 >= 5 && self.raft == small_limits();
+        let raft = if has_defaults { RaftSettings::default() } else { self.raft.clone() };
+        RaftSettings { snapshot_threads: false, seed, ..raft }
+    }
+
     /// Creates the configuration of a cluster without faults. Each of its `nodes` nodes holds replicas.
     pub fn new(nodes: usize) -> Self {
         Self {
@@ -63,15 +83,7 @@ impl Sim {
             faults: Faults::none(),
             lasting: Duration::from_secs(10),
             ask_timeout: Duration::from_secs(5),
-            // These limits are so small that a run of a few seconds compacts its logs, saves checkpoints of changed rows, and
-            // sends snapshots in many chunks.
-            raft: RaftSettings {
-                snapshot_entries: 200,
-                log_entries_kept: 50,
-                checkpoint_bytes: 4 << 10,
-                snapshot_chunk_bytes: 512,
-                ..RaftSettings::default()
-            },
+            raft: small_limits(),
             durable: false,
             has_long_fault: false,
             restores: false,

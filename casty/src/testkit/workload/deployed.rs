@@ -8,12 +8,10 @@ use std::time::Duration;
 use futures_util::future::join3;
 use tokio::time::sleep;
 
-use super::objects::shelf::{v1, v2, v3};
 use super::objects::teller::{edited, first};
 use super::{Shelves, Surroundings, Tellers, Witness};
 use crate::entity::EntityTypeError;
 use crate::node::{Node, NodeConfig};
-use crate::testkit::Program;
 
 /// How often the faults that handlers have noticed are reported. A killed process takes the latest ones with it.
 const REPORT_PERIOD: Duration = Duration::from_millis(50);
@@ -40,11 +38,7 @@ impl MapsAndFlows {
 
     /// Lets a node run the program with this number.
     pub fn configure(&self, config: NodeConfig, program: usize) -> NodeConfig {
-        let shelves = match program {
-            0 | 2 => Program::of::<v1::Shelf>(),
-            1 | 3 => Program::of::<v2::Shelf>(),
-            _ => Program::of::<v3::Shelf>(),
-        };
+        let shelves = Shelves::programs()[program.min(Self::LAST_PROGRAM)].clone();
         let program = if program == 1 { shelves.and::<edited::Teller>() } else { shelves.and::<first::Teller>() };
         self.tellers.configure(config).program(program)
     }
@@ -56,6 +50,7 @@ impl MapsAndFlows {
     /// Fails if the cluster refuses the node's program.
     pub async fn start(&self, node: &Node) -> Result<(), EntityTypeError> {
         super::shelves::start(node).await?;
+        super::baskets::Baskets::start(node).await?;
         super::tellers::start(node).await.map(drop)
     }
 

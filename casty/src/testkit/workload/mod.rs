@@ -8,6 +8,7 @@
 //! simulations, because their checks have to know whether anything has failed.
 
 mod asking;
+mod baskets;
 mod books;
 mod clerks;
 mod client;

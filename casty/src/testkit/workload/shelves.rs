@@ -11,6 +11,8 @@ use parking_lot::Mutex;
 use tokio::time::sleep;
 
 use super::Witness;
+use super::baskets::Baskets;
+use super::objects::basket::{indexed, plain};
 use super::objects::shelf::{Audit, SHELVES, SetMark, Shuffle, Undone, tags, v1, v2, v3};
 use super::progress::finished;
 use crate::actor::AskError;
@@ -39,21 +41,24 @@ type Type = Entities<v3::Shelf>;
 impl Shelves {
     /// Returns the programs in the order in which they run. The last one also runs alone.
     pub(in crate::testkit) fn programs() -> [Program; 5] {
-        let [first, second] = [Program::of::<v1::Shelf>(), Program::of::<v2::Shelf>()];
-        [first.clone(), second.clone(), first, second, Program::of::<v3::Shelf>()]
+        let first = Program::of::<v1::Shelf>().and::<indexed::Badge>();
+        let second = Program::of::<v2::Shelf>().and::<plain::Badge>();
+        [first.clone(), second.clone(), first, second, Program::of::<v3::Shelf>().and::<indexed::Badge>()]
     }
 
     /// Changes shelves and looks them up through the node of the client, until the faults and the last rollout have ended.
     pub(in crate::testkit) async fn run(self, mut client: impl Witness) {
         let Ok(shelves) = start(client.node()).await else { return };
+        let Ok(baskets) = Baskets::start(client.node()).await else { return };
         let mut added = 0;
         while client.goes_on() {
-            match client.random(0..6) {
+            match client.random(0..8) {
                 0 => {
                     added += 1;
                     self.add(&shelves, format!("still-{}-{added}", client.number()), &mut client).await;
                 }
                 1 => self.look_up(&shelves, &mut client).await,
+                2 | 3 => baskets.change(&mut client).await,
                 _ => shuffle(&shelves, &mut client).await,
             }
             sleep(Duration::from_millis(client.random(PAUSE_MS))).await;
@@ -103,7 +108,9 @@ impl Shelves {
     pub(in crate::testkit) async fn check(client: impl Witness) -> Result<(), String> {
         let shelves = start(client.node()).await.map_err(|error| error.to_string())?;
         // A late write may still arrive, and an index may still be built.
-        finished(&client, &shelves, || compare_indexes(&shelves)).await
+        finished(&client, &shelves, || compare_indexes(&shelves)).await?;
+        let baskets = Baskets::start(client.node()).await.map_err(|error| error.to_string())?;
+        finished(&client, &shelves, || baskets.compare_index()).await
     }
 
     /// Checks that the replicas of the client's node lose the rows of all dropped maps.

@@ -1,7 +1,8 @@
 //! One run of a simulation. Each step advances the time, ends faults, delivers data, runs the nodes, and checks the invariants.
 //! Faults begin between two steps.
 
-use std::collections::BTreeSet;
+mod conditions;
+
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -14,6 +15,7 @@ use super::backup::{Backup, Recovered};
 use super::client::{Restore, Shared, Violation};
 use super::clock::{CLOCK_AHEAD_MAX, STEP, SimClock};
 use super::cluster::Cluster;
+use super::early_stop::EarlyStop;
 use super::fault::{Fault, FaultKind};
 use super::faults_on::ActiveFaults;
 use super::host::{Host, Setup};
@@ -26,11 +28,9 @@ use super::sim::Sim;
 use super::splits::Splits;
 use super::stalls::Stalls;
 use super::trace::Trace;
-use crate::base::{CollectTree, NodeId};
 use crate::client::ClientConfig;
 use crate::net::Tls;
 use crate::node::{Durability, NodeConfig};
-use crate::raft::RaftSettings;
 
 /// A cluster without faults must be ready within this time.
 const START_MAX: Duration = Duration::from_secs(20);
@@ -52,6 +52,10 @@ const REMOVE_LATE_AFTER: Duration = Duration::from_secs(600);
 const LOAD_TIME: Duration = Duration::from_secs(1);
 /// How long a cluster is left alone after a long fault, before the final checks. Its callers reconnect meanwhile.
 const CALM_TIME: Duration = Duration::from_secs(5);
+/// The cluster switches to a new level after all nodes have supported it for this time.
+const UPGRADE: Duration = Duration::from_secs(2);
+/// A long fault is checked when it has lasted for this time.
+const NOTICE_TIME: Duration = Duration::from_secs(30);
 /// After this time the simulated operator restarts a node that has stopped by itself.
 const OPERATOR_DELAY: Duration = Duration::from_millis(500);
 
@@ -90,6 +94,7 @@ pub(super) struct Simulation {
     durable: bool,
     splits: Option<Splits>,
     stalls: Stalls,
+    early_stop: Option<EarlyStop>,
     long_fault: Option<LongFault>,
     backup: Option<Backup>,
     rollouts: Rollouts,
@@ -104,18 +109,27 @@ impl Simulation {
         let network = Network::new(clock.clone(), trace.clone(), rng.random());
         let shared = Shared::new(clock.clone(), trace.clone(), rng.random());
         let (nodes, all) = (sim.nodes, sim.nodes + sim.observers);
-        let raft = RaftSettings { snapshot_threads: false, seed, ..sim.raft.clone() };
+        let raft = sim.raft_of(seed);
         let seeds: Vec<_> = (0..nodes.min(SEEDS)).map(HostNet::address).collect();
         let config = NodeConfig::new(String::new()).tls(Tls::insecure()).expected_size(nodes);
-        let long_fault = sim.has_long_fault.then(|| LongFault::draw(sim, rng.random()));
+        let long_fault = sim.has_long_fault.then(|| LongFault::draw(sim, seed));
         let is_awaited = long_fault.as_ref().is_some_and(|long| long.is_awaited);
         let config = config.remove_after(if is_awaited { REMOVE_LATE_AFTER } else { REMOVE_AFTER });
         let config = config.durability(Durability::balanced().replicas(sim.replicas));
         let config =
             config.consensus(raft, sim.groups_per_node).ask_timeout(sim.ask_timeout).leave_patience(sim.leave_patience);
         let config = config.live_entities_max(live_entities_max(sim, seed));
-        // Most runs have several leaders from the start. The others have the default, which is one group for a small cluster.
-        let config = if seed % 5 == 4 { config } else { config.groups((nodes * sim.groups_per_node).max(1)) };
+        // The first release takes no part in backups.
+        let upgrades = scenario.upgrades && !sim.restores;
+        let early_stop = EarlyStop::draw(sim, seed).filter(|_stop| !upgrades);
+        let groups = (nodes * sim.groups_per_node).max(1);
+        let config = match seed % 5 {
+            // As in production, the cluster waits an hour for an upgrade, and its groups show that it was not founded by the first release.
+            _ if early_stop.is_some() => config.groups(groups + 1),
+            // The default is one group for a small cluster. Most runs have several leaders from the start.
+            4 => config.level_after(UPGRADE),
+            _ => config.level_after(UPGRADE).groups(groups),
+        };
         let config = match sim.timeouts {
             Some((election, link)) => config.election_timeout(election).link_timeout(link),
             None => config,
@@ -136,8 +150,6 @@ impl Simulation {
             }
             let (client, network, durable) = (client.clone(), network.clone(), sim.durable);
             let (configure, setups) = (scenario.configure.clone(), scenario.setups.len());
-            // The first release takes no part in backups.
-            let upgrades = scenario.upgrades && !sim.restores;
             Host::new(number, Setup { config, configure, setups, client, network, seed, durable, upgrades })
         };
         let mut hosts: Vec<_> = (0..all).map(host).collect();
@@ -163,6 +175,7 @@ impl Simulation {
             durable,
             splits,
             stalls: Stalls::new(sim.timeouts.map_or(sim.raft.election_max, |(election, _)| election)),
+            early_stop,
             long_fault,
             backup: None,
             rollouts,
@@ -175,6 +188,9 @@ impl Simulation {
     pub(super) fn run(&mut self, sim: &Sim) -> Result<(), Violation> {
         self.shared.clocks_differ.store(sim.faults.kinds.contains(&FaultKind::ClockDifference), Ordering::Relaxed);
         let has_failures = !sim.faults.kinds.is_empty() && !sim.faults.is_orderly;
+        if let Some(stop) = self.early_stop.take() {
+            self.stop_early(stop)?;
+        }
         if sim.nodes == 1 || !self.rng.random_ratio(1, EARLY_FAULTS) || !has_failures {
             self.run_until(START_MAX, "the cluster starts", Self::all_ready)?;
         }
@@ -194,6 +210,20 @@ impl Simulation {
         self.end_faults();
         self.run_until(HEALING_MAX, "the cluster heals", |me| me.is_whole(sim) && me.is_idle())?;
         self.check()
+    }
+
+    /// Stops all nodes shortly after the founding, and waits until they have started again.
+    fn stop_early(&mut self, stop: EarlyStop) -> Result<(), Violation> {
+        self.run_until(START_MAX, "the cluster starts", |me| {
+            me.cluster().nodes().any(|(_, node)| node.cluster_id().is_some())
+        })?;
+        self.run_for(stop.after)?;
+        self.shared.has_failures.store(true, Ordering::Relaxed);
+        for (fault, lasts) in stop.faults {
+            self.begin_fault(fault, self.clock.now() + lasts);
+        }
+        let is_back = |me: &Self| me.all_ready() && !me.hosts.iter().any(Host::is_shutting_down);
+        self.run_until(START_MAX, "the second start of a cluster works", is_back)
     }
 
     /// Runs the time in which short faults begin at random.
@@ -297,10 +327,18 @@ impl Simulation {
             return Ok(());
         }
         self.shared.has_failures.store(true, Ordering::Relaxed);
-        self.begin_fault(long.fault, self.clock.now() + long.lasts);
+        let (check, until) = (long.check(sim), self.clock.now() + long.lasts);
+        self.begin_fault(long.fault, until);
         self.run_for(LOAD_TIME)?;
         self.shared.end();
-        self.run_for(long.lasts - 2 * LOAD_TIME)?;
+        self.run_for(NOTICE_TIME)?;
+        // A client on a node whose only disk hangs may wait until the fault ends, and a check begins after the clients.
+        if let Some((host, check)) = check
+            && self.shared.running() == 0
+        {
+            self.check_on(host..host + 1, &check)?;
+        }
+        self.run_for((until - LOAD_TIME).saturating_sub(self.clock.now()))?;
         if !long.ends_under_load {
             return self.run_for(LOAD_TIME + CALM_TIME);
         }
@@ -312,60 +350,8 @@ impl Simulation {
         self.run_for(LOAD_TIME)
     }
 
-    /// Whether the cluster consists of exactly the nodes of all machines, and has its groups in place.
-    fn is_whole(&self, sim: &Sim) -> bool {
-        // A busy node is still ready for a moment after it was told to leave or to stop.
-        self.all_ready()
-            && !self.cluster().is_any_leaving()
-            && !self.hosts.iter().any(Host::is_shutting_down)
-            && self.strangers().is_empty()
-            && self.survives_zones(sim)
-            && self.cluster().covers_each_bucket_once()
-    }
-
-    fn is_idle(&self) -> bool {
-        self.shared.running() == 0 && self.cluster().nodes().all(|(_, node)| node.notes() == 0)
-    }
-
-    /// Whether all groups go on during an orderly event. With disks, they would also survive the restart of a majority.
-    fn keeps_majorities(&self, event: &Fault) -> bool {
-        match event {
-            Fault::Restart { node } => self.cluster().can_lose(&[*node]),
-            _ => true,
-        }
-    }
-
     fn cluster(&self) -> Cluster<'_> {
         Cluster::new(self.clock.now(), &self.hosts, &self.active_faults.losses)
-    }
-
-    /// Whether the cluster has to survive this fault. It survives the loss of a minority of each group's replicas. With disks, a
-    /// node that crashes is not lost.
-    fn has_to_survive(&self, fault: &Fault) -> bool {
-        let cluster = self.cluster();
-        let is_between_runs = |host: &Host| host.is_starting() || host.is_shutting_down();
-        match fault {
-            Fault::Crash { .. } | Fault::Restart { .. } if self.durable => true,
-            Fault::Blackout | Fault::FailedDisk { .. } | Fault::KillDuringWrite { .. } => self.durable,
-            Fault::FullDisk { .. } | Fault::DamagedJournal { .. } => self.durable,
-            // Afterwards, each group waits for all its voters.
-            Fault::LostWrites { nodes } => {
-                let is_whole =
-                    |host: &Host| host.incarnation().is_some() && !host.is_starting() && host.has_all_writes();
-                self.durable && self.strangers().is_empty() && nodes.iter().all(|node| is_whole(&self.hosts[*node]))
-            }
-            // The cluster may need what is on the disk of a node that is about to start, or that shuts down to start again.
-            Fault::NewName { node } if self.durable && is_between_runs(&self.hosts[*node]) => false,
-            Fault::Crash { node, .. }
-            | Fault::NewName { node }
-            | Fault::ReusedAddress { node }
-            | Fault::Leave { node }
-            | Fault::LeaveDuringPause { node, .. } => cluster.can_lose(&[*node]),
-            Fault::ZoneLoss { nodes } => self.durable || cluster.can_lose(nodes),
-            // Until the node ends, the cluster may decide to need it, because another one leaves.
-            Fault::Restart { node } => cluster.can_lose(&[*node]) && !cluster.is_any_leaving(),
-            _ => true,
-        }
     }
 
     fn begin_fault(&mut self, fault: Fault, until: Duration) {
@@ -440,62 +426,6 @@ impl Simulation {
             self.step()?;
         }
         Ok(())
-    }
-
-    /// Describes the state of the cluster when a condition is not met in time.
-    fn describe_timeout(&self, max: Duration) -> String {
-        let mut text = format!("not within {max:?}; {} clients are still running", self.shared.running());
-        for host in &self.hosts {
-            let state = match host.incarnation() {
-                None => "is not running".to_owned(),
-                Some(incarnation) => match incarnation.process.node() {
-                    None => "has not started".to_owned(),
-                    Some(node) => {
-                        let state =
-                            node.missing().map_or("is ready".to_owned(), |missing| format!("waits for {missing}"));
-                        format!("{state}, and keeps notes about {} requests", node.notes())
-                    }
-                },
-            };
-            text.push_str(&format!("\n  node-{} {state}", host.number));
-        }
-        for stranger in self.strangers() {
-            text.push_str(&format!("\n  {stranger} still belongs to the cluster"));
-        }
-        for replica in self.cluster().replicas() {
-            let (node, group, status) = (replica.node, replica.group.id, replica.status);
-            let (leader, last, committed) = (status.leader, status.last_index, status.committed);
-            text.push_str(&format!(
-                "\n  node-{node}, group {group}: term {}, leader {leader:?}, last entry {last:?}, committed {committed:?}, end {:?}",
-                status.term,
-                replica.table.as_ref().map(|table| table.end())
-            ));
-        }
-        text
-    }
-
-    /// Whether every group keeps a majority if any zone is lost. This is impossible with fewer than three zones.
-    fn survives_zones(&self, sim: &Sim) -> bool {
-        let cluster = self.cluster();
-        let of_zone = |zone: usize| (zone..self.hosts.len()).step_by(sim.zones).collect::<Vec<_>>();
-        let is_possible = sim.zones >= 3 && (3..=sim.nodes).contains(&sim.replicas);
-        !is_possible || (0..sim.zones).all(|zone| cluster.can_lose(&of_zone(zone)))
-    }
-
-    /// Returns the nodes that belong to the cluster in the view of some running node, but do not run. They never return.
-    fn strangers(&self) -> BTreeSet<NodeId> {
-        let running = || self.hosts.iter().filter_map(|host| host.incarnation()?.process.node());
-        let keys: BTreeSet<_> = running().map(|node| node.me().key).collect_tree();
-        let known = running().flat_map(|node| node.cluster_nodes());
-        known.filter(|(key, _)| !keys.contains(key)).map(|(_, id)| id).collect_tree()
-    }
-
-    fn all_ready(&self) -> bool {
-        let ready = |host: &Host| {
-            let incarnation = host.incarnation().filter(|incarnation| incarnation.process.is_ready());
-            incarnation.and_then(|incarnation| incarnation.process.node()).is_some_and(|node| node.missing().is_none())
-        };
-        self.hosts.iter().all(ready)
     }
 
     /// Runs one step of the simulated time.
