@@ -131,14 +131,14 @@ async fn ask_within_a_group(canary: fn() -> Program) -> Option<String> {
     for id in ids() {
         accounts.ask(id, SetNote("new".to_owned())).await.unwrap();
     }
-    // The older nodes take the groups over, and keep those that are planned on them.
-    bank.deploy(0, canary()).await;
+    // No group moves to an older node while the canary runs. So it stays away until an older node has a group that it keeps, which is
+    // one that is planned on it.
+    bank.cluster.take(0).shutdown().await;
     let is_of_older_node = |id: &String| {
         let placement = bank.cluster.node(1).placements().into_iter().find(|it| it.group == accounts.group_of(id));
         let leader = bank.cluster.leader_now(accounts.group_of(id), 1).filter(|leader| *leader != 0);
         leader.is_some_and(|leader| placement.unwrap().replicas[0] == bank.cluster.node(leader).id())
     };
-    // The canary can win an election after its restart, and then leads until it has handed the group over.
     let mut asked = None;
     eventually(DEADLINE, "an older node leads a group that is planned on it", || {
         asked = ids().find(is_of_older_node);
@@ -146,6 +146,7 @@ async fn ask_within_a_group(canary: fn() -> Program) -> Option<String> {
     })
     .await;
     let asked = asked.unwrap();
+    bank.deploy(0, canary()).await;
     let asker =
         (100..).map(|number| number.to_string()).find(|id| accounts.group_of(id) == accounts.group_of(&asked)).unwrap();
     let transfer = accounts.entity(asker).ask(Transfer(asked)).timeout(Duration::from_secs(8)).await;

@@ -113,6 +113,8 @@ fn an_actor_that_blocks_the_only_thread_of_its_node_delays_no_entity_and_is_name
         assert_eq!(cluster.node(0).leaders(), leaders);
         end.send(()).unwrap();
         assert_eq!(waiting.await.unwrap(), Ok(()));
+        // The handler is measured when it has returned, which is after its reply.
+        eventually(DEADLINE, "the log has a warning", || !log.lines_with("has blocked its thread").is_empty()).await;
     });
     let warnings = log.lines_with("has blocked its thread");
     assert!(matches!(&*warnings, [one] if one.contains("Waiter") && one.contains("Wait")), "{warnings:?}");
