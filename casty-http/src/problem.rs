@@ -28,6 +28,7 @@ pub(crate) enum Kind {
     UnsupportedMediaType,
     HandlerError,
     KeyReused,
+    InvalidCall,
     HeadersTooLarge,
     Failed,
     Unavailable,
@@ -50,6 +51,7 @@ impl Kind {
             Self::UnsupportedMediaType => (S::UNSUPPORTED_MEDIA_TYPE, "unsupported-media-type", "The body is not JSON"),
             Self::HandlerError => (S::UNPROCESSABLE_ENTITY, "handler-error", "The handler returned an error"),
             Self::KeyReused => (S::UNPROCESSABLE_ENTITY, "key-reused", "The key belongs to another request"),
+            Self::InvalidCall => (S::UNPROCESSABLE_ENTITY, "invalid-call", "The call can never succeed"),
             Self::HeadersTooLarge => {
                 (S::REQUEST_HEADER_FIELDS_TOO_LARGE, "headers-too-large", "The headers are too large")
             }

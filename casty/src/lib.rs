@@ -32,6 +32,7 @@ pub mod durable;
 #[cfg(feature = "cluster")]
 mod entity;
 pub mod guide;
+mod ledger;
 #[cfg(feature = "cluster")]
 pub mod machine;
 #[cfg(feature = "cluster")]

@@ -221,7 +221,8 @@ impl Route {
             }
             Answer::Failure(failure) => {
                 let problem = problem_of(&failure);
-                if problem.status.is_server_error() {
+                // These problems leave out their causes, so only the log has them.
+                if problem.status.is_server_error() || problem.kind == Kind::InvalidCall {
                     self.log(&failure);
                 }
                 Err(problem)
@@ -286,6 +287,9 @@ fn problem_of(failure: &AskError) -> Problem {
         AskError::KeyReused => {
             problem(Kind::KeyReused, "its key belongs to another request; use a new key for each request")
         }
+        AskError::Invalid { .. } => {
+            problem(Kind::InvalidCall, "it breaks a limit or a rule, so do not repeat it; see the log of the server")
+        }
         AskError::TooLarge { .. } | AskError::TooDeep { .. } => problem(Kind::TooLarge, &failure.to_string()),
         AskError::Failed | AskError::Cycle { .. } | AskError::UnsupportedFormat { .. } => {
             problem(Kind::Failed, "the handler failed; see the log of the server")
@@ -313,6 +317,7 @@ mod tests {
         let reason = || "node-7".to_owned();
         for (failure, without_key, with_key) in [
             (AskError::KeyReused, No, No),
+            (AskError::Invalid { reason: reason() }, No, No),
             (AskError::TooLarge { what: Payload::Message, bytes: 2, max: 1 }, No, No),
             (AskError::TooDeep { what: Payload::Message }, No, No),
             (AskError::Failed, No, No),

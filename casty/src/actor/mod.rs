@@ -36,7 +36,6 @@ mod provided;
 mod recipient;
 mod recycle;
 mod reference;
-mod refusal;
 #[doc(hidden)]
 pub mod registration;
 #[doc(hidden)]
@@ -80,7 +79,6 @@ pub use message::{Message, WireMessage, WireReply};
 pub use pool::{Pool, Routing, SpawnPool, SpawningPool};
 pub use recipient::Recipient;
 pub use reference::ActorRef;
-pub use refusal::Payload;
 pub use registration::{Registered, RegistryError};
 pub use reply::{Deferred, Replier, ReplyStream, StreamError, StreamSendError, StreamSender};
 pub use reply_recipient::ReplyRecipient;
@@ -97,15 +95,13 @@ pub use topic_stream::TopicStream;
 pub use watch::{ActorId, StopReason, Terminated};
 pub use weak::WeakActorRef;
 
+pub use crate::ledger::Payload;
+
+pub(crate) use crate::ledger::Refusal;
 #[cfg(all(feature = "cluster", feature = "testkit"))]
 pub(crate) use env::IDLE_PERIOD;
 pub(crate) use message::{Decode, reply_decoder};
 pub(crate) use provided::Provided;
-#[cfg(feature = "cluster")]
-pub(crate) use refusal::KEY_REUSED;
-#[cfg(feature = "sim")]
-pub(crate) use refusal::NOT_DUE;
-pub(crate) use refusal::{Refusal, reason_of_cycle};
 pub(crate) use shutdown::on_shutdown_signal;
 
 // Generated code and the modules above use these. They are public for tests and benches.

@@ -13,7 +13,7 @@ use super::postponed::Postponed;
 use super::remote::Sender;
 use super::reply::{Answer, Due, Port, Wait, pair};
 use super::scope::{self, Scope};
-use super::{Actor, ActorRef, Handles, Message, Rejected, SendRequest, Target, meters};
+use super::{Actor, ActorRef, Handles, Message, SendRequest, Target, meters};
 
 /// A request to an actor. Await it to get the reply, or turn it into a [`send`](Self::send).
 ///
@@ -215,7 +215,7 @@ fn poll_ask<A: Actor, T: Target<A>, R: Send + 'static>(
         let _outside = cycles::Entered::new(cycles::NO_ACTOR);
         if let Poll::Ready(Err(rejected)) = to.poll_send(cx, first, ticket) {
             *wait = None;
-            return Poll::Ready(Err(explain::<A, T>(to, failure(rejected))));
+            return Poll::Ready(Err(explain::<A, T>(to, rejected.into_failure())));
         }
     }
     // The reply slot is polled even while the message waits for room, because the timeout starts with the first poll.
@@ -254,13 +254,4 @@ fn declare<A: Actor, T: Target<A>, R: Send + 'static>(to: &T, wait: &Wait<R>, ca
     let Some(callee) = to.local() else { return Ok(()) };
     let callee = callee.cell();
     wait.declare(caller, callee.waiting_key()).map_err(|path| AskFailure::Cycle { path: callee.describe(&path) })
-}
-
-#[cold]
-fn failure<M>(rejected: Rejected<M>) -> AskFailure {
-    match rejected {
-        Rejected::Full(_) => AskFailure::MailboxFull,
-        Rejected::Closed(_) => AskFailure::Stopped,
-        Rejected::Unavailable { reason, .. } => AskFailure::unavailable(reason),
-    }
 }

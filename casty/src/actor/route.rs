@@ -8,7 +8,8 @@ use std::time::Duration;
 use super::registration::{Origin, Outbound};
 use super::remote::{Address, ExportError};
 use super::target::Ended;
-use super::{ActorId, Env, Payload, Refusal, Registered, Rejected, RemoteTarget, Target};
+use super::{ActorId, AskFailure, Env, Registered, Rejected, RemoteTarget, Target};
+use crate::codec::EncodeError;
 
 /// Delivers encoded messages to one actor.
 pub trait ByteTarget: Send + Sync + 'static {
@@ -103,20 +104,14 @@ impl<A: Registered> Target<A> for Routed<A> {
         let _decoding = msg.is_some().then(|| self.route.env().enter());
         let mut message = match msg.take().map(A::encode).transpose() {
             Ok(message) => message,
-            Err(error) => {
-                let reason = Refusal::reason_to_encode(Payload::Message, &error);
-                return Poll::Ready(Err(Rejected::Unavailable { message: None, reason }));
-            }
+            Err(error) => return Poll::Ready(Err(unencodable(&error))),
         };
         self.route.poll_submit(cx, &mut message, ticket).map_err(decoded::<A>)
     }
 
     fn try_send(&self, msg: A::Msg) -> Result<(), Rejected<A::Msg>> {
         let _decoding = self.route.env().enter();
-        let message = A::encode(msg).map_err(|error| {
-            let reason = Refusal::reason_to_encode(Payload::Message, &error);
-            Rejected::Unavailable { message: None, reason }
-        })?;
+        let message = A::encode(msg).map_err(|error| unencodable(&error))?;
         self.route.try_submit(message).map_err(decoded::<A>)
     }
 
@@ -208,18 +203,30 @@ fn id_of(actor: &'static str, route: &dyn ByteTarget) -> ActorId {
     }
 }
 
+#[cold]
+fn unencodable<M>(error: &EncodeError) -> Rejected<M> {
+    Rejected::Refused { message: None, failure: AskFailure::to_encode(error) }
+}
+
 /// Decodes a message that was encoded but not accepted, to return it to its sender.
 fn decoded<A: Registered>(rejected: Rejected<Outbound>) -> Rejected<A::Msg> {
-    let (message, is_full, reason) = match rejected {
-        Rejected::Full(message) => (Some(message), true, None),
-        Rejected::Closed(message) => (message, false, None),
-        Rejected::Unavailable { message, reason } => (message, false, Some(reason)),
-    };
+    let (message, cause) = split(rejected);
     // `decode` is called only once here, because each call is compiled for each actor type.
     let message = message.and_then(|message| A::decode(message.tag, &message.body, Origin::default()).ok());
-    match (message, reason) {
-        (message, Some(reason)) => Rejected::Unavailable { message, reason },
-        (Some(message), None) if is_full => Rejected::Full(message),
-        (message, None) => Rejected::Closed(message),
+    match (message, cause) {
+        (message, Rejected::Unavailable { reason, .. }) => Rejected::Unavailable { message, reason },
+        (message, Rejected::Refused { failure, .. }) => Rejected::Refused { message, failure },
+        (Some(message), Rejected::Full(())) => Rejected::Full(message),
+        (message, _) => Rejected::Closed(message),
+    }
+}
+
+/// Returns the message of a rejection, and its cause.
+fn split(rejected: Rejected<Outbound>) -> (Option<Outbound>, Rejected<()>) {
+    match rejected {
+        Rejected::Full(message) => (Some(message), Rejected::Full(())),
+        Rejected::Closed(message) => (message, Rejected::Closed(None)),
+        Rejected::Unavailable { message, reason } => (message, Rejected::Unavailable { message: None, reason }),
+        Rejected::Refused { message, failure } => (message, Rejected::Refused { message: None, failure }),
     }
 }

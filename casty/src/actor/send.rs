@@ -9,6 +9,7 @@ use std::task::{Context, Poll, ready};
 use futures_util::future::BoxFuture;
 
 use super::dead_letters::DeadReason;
+use super::error::AskFailure;
 use super::error::SendError;
 use super::postponed::{Postponed, has_sent_for_long};
 use super::scope::{self, Held};
@@ -109,7 +110,7 @@ pub(super) fn deliver<A: Actor, T: Target<A>>(to: T, msg: A::Msg) -> BoxFuture<'
         let reason = match rejected {
             Rejected::Full(_) => DeadReason::NoRoom,
             Rejected::Closed(_) => DeadReason::Stopped,
-            Rejected::Unavailable { .. } => DeadReason::Unavailable,
+            Rejected::Unavailable { .. } | Rejected::Refused { .. } => DeadReason::Unavailable,
         };
         to.env().dead_letters().record(reason, name, || address::<A, T>(to));
     })
@@ -133,23 +134,25 @@ impl<A: Actor, T: Target<A>> Drop for PendingSend<A, T> {
 #[cold]
 fn send_error<A: Handles<M>, T: Target<A>, M: Message>(to: &T, rejected: Rejected<A::Msg>) -> SendError<M> {
     let lost = |reason: &str| SendError::Lost { reason: reason.to_owned() };
-    match rejected {
-        Rejected::Full(msg) => match A::unwrap(msg) {
-            Ok((msg, _)) => SendError::Full(msg),
-            Err(_) => lost("there was no room for it"),
-        },
+    let (message, failure) = match rejected {
+        Rejected::Full(msg) => {
+            return match A::unwrap(msg) {
+                Ok((msg, _)) => SendError::Full(msg),
+                Err(_) => lost("there was no room for it"),
+            };
+        }
         Rejected::Closed(msg) => {
             to.env().dead_letters().record(DeadReason::Stopped, A::message_type(), || address::<A, T>(to));
-            match msg.map(A::unwrap) {
+            return match msg.map(A::unwrap) {
                 Some(Ok((msg, _))) => SendError::Stopped(msg),
                 Some(Err(_)) | None => lost("the actor has stopped"),
-            }
+            };
         }
-        Rejected::Unavailable { message, reason } => {
-            let message = message.and_then(|message| A::unwrap(message).ok());
-            SendError::unavailable(message.map(|(message, _)| message), reason)
-        }
-    }
+        Rejected::Unavailable { message, reason } => (message, AskFailure::Unavailable { reason }),
+        Rejected::Refused { message, failure } => (message, failure),
+    };
+    let message = message.and_then(|message| A::unwrap(message).ok());
+    SendError::refused(message.map(|(message, _)| message), failure)
 }
 
 /// Returns the text that identifies the actor in dead letters.

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use super::cell::Local;
 use super::end::end_elsewhere;
+use super::error::AskFailure;
 use super::remote::{Address, ExportError};
 use super::{Actor, ActorId, Env, StopReason};
 
@@ -82,6 +83,26 @@ pub enum Rejected<M> {
         /// The cause.
         reason: String,
     },
+    /// The message is refused for what it is. Nothing was applied.
+    Refused {
+        /// The message.
+        message: Option<M>,
+        /// The cause.
+        failure: AskFailure,
+    },
+}
+
+impl<M> Rejected<M> {
+    /// Returns the failure of an ask that was rejected.
+    #[cold]
+    pub(crate) fn into_failure(self) -> AskFailure {
+        match self {
+            Self::Full(_) => AskFailure::MailboxFull,
+            Self::Closed(_) => AskFailure::Stopped,
+            Self::Unavailable { reason, .. } => AskFailure::Unavailable { reason },
+            Self::Refused { failure, .. } => failure,
+        }
+    }
 }
 
 /// The target of an [`ActorRef`](super::ActorRef) to an actor that has no mailbox on this node.

@@ -231,7 +231,7 @@ impl<M: Message, A: Handles<M>> Subscriber<M> for Weak<Cell<A>> {
         match Target::try_send(&actor, A::wrap(msg, Port::none())) {
             Ok(()) => Delivered::Taken,
             Err(Rejected::Closed(_)) => Delivered::Stopped,
-            Err(Rejected::Full(_) | Rejected::Unavailable { .. }) => {
+            Err(Rejected::Full(_) | Rejected::Unavailable { .. } | Rejected::Refused { .. }) => {
                 let address = || actor.cell().address();
                 actor.env().dead_letters().record(DeadReason::NoRoom, type_name::<M>(), address);
                 Delivered::Missed
@@ -256,7 +256,9 @@ impl<M: Message, A: Handles<M>> Subscriber<M> for Arc<dyn RemoteTarget<A>> {
             Err(rejected) => {
                 let reason = match rejected {
                     Rejected::Full(_) => DeadReason::NoRoom,
-                    Rejected::Closed(_) | Rejected::Unavailable { .. } => DeadReason::Unavailable,
+                    Rejected::Closed(_) | Rejected::Unavailable { .. } | Rejected::Refused { .. } => {
+                        DeadReason::Unavailable
+                    }
                 };
                 let address = || self.id().to_string();
                 self.env().dead_letters().record(reason, type_name::<M>(), address);

@@ -5,7 +5,7 @@ use std::task::{Poll, Waker};
 
 use super::cell::{AnyCell, CellCore, Local};
 use super::cycles::{self, Awaited, NO_ACTOR, Waits};
-use super::refusal::reason_of_cycle;
+use super::error::AskFailure;
 use super::reply::Sweeper;
 use super::{Actor, Rejected};
 
@@ -103,6 +103,6 @@ impl<A: Actor> Local<A> {
         // If there is nothing to cancel, the message was admitted in the meantime, and the sender is already woken.
         let Some(message) = cell.mailbox.cancel(number) else { return Poll::Pending };
         *ticket = None;
-        Poll::Ready(Err(Rejected::Unavailable { message: Some(message), reason: reason_of_cycle(&path) }))
+        Poll::Ready(Err(Rejected::Refused { message: Some(message), failure: AskFailure::Cycle { path } }))
     }
 }

@@ -311,7 +311,7 @@ impl EntityPath {
             true => Refusal::too_large(Payload::EntityId, id, ID_BYTES_MAX),
             false => Refusal::too_large(Payload::Message, bytes, MESSAGE_BYTES_MAX),
         };
-        Err(Rejected::Unavailable { message: Some(message), reason: refusal.to_string() })
+        Err(Rejected::Refused { message: Some(message), failure: refusal.into() })
     }
 
     fn request(&self, outbound: Outbound) -> NewRequest {

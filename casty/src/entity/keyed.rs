@@ -13,7 +13,7 @@ use xxhash_rust::xxh3::xxh3_128;
 use super::handle::EntityPath;
 use crate::actor::registration::Outbound;
 use crate::actor::stored::{InvocationId, KEYED, KeyGuard};
-use crate::actor::{Access, ByteTarget, Env, KEY_REUSED, Rejected};
+use crate::actor::{Access, AskFailure, ByteTarget, Env, Rejected};
 use crate::base::{EntityId, Level, stable_hash, stable_hash_parts};
 
 /// How long a key is kept by default.
@@ -138,7 +138,7 @@ impl Keyed {
                 "refused a write, because its key has sent the entity another message; give each write its own key with `Key::part` or \
                  `Admitted::key_for`"
             );
-            return Err(Rejected::Unavailable { message: Some(message), reason: KEY_REUSED.to_owned() });
+            return Err(Rejected::Refused { message: Some(message), failure: AskFailure::KeyReused });
         }
         let guard = KeyGuard {
             key: self.key.key.clone(),
@@ -171,6 +171,7 @@ fn unwrap(rejected: Rejected<Outbound>) -> Rejected<Outbound> {
         Rejected::Full(message) => Rejected::Full(unwrap(message)),
         Rejected::Closed(message) => Rejected::Closed(message.map(unwrap)),
         Rejected::Unavailable { message, reason } => Rejected::Unavailable { message: message.map(unwrap), reason },
+        Rejected::Refused { message, failure } => Rejected::Refused { message: message.map(unwrap), failure },
     }
 }
 

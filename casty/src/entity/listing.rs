@@ -22,6 +22,7 @@ use super::table::{IdPage, IdRange, IndexPage, IndexRange};
 use crate::actor::{AskError, AskFailure};
 use crate::base::{BUCKETS, Direction, EntityId, GroupId, label};
 use crate::codec::tag;
+use crate::ledger::Refusal;
 
 /// The number of ids or entries that each group is asked for first. Many callers want only a few.
 pub(super) const FIRST_PAGE: usize = 256;
@@ -317,7 +318,9 @@ impl Scanner {
         let why = match path.order(tag("casty.scan"), &Query { shards: self.shards, wanted }).await {
             Ok(answer) => return answer,
             // A node of 0.1.0 takes the shard of a scan for a sign that the type has changed.
-            Err(AskFailure::Unavailable { reason }) if reason.ends_with("look it up again") => {
+            Err(AskFailure::Unavailable { reason })
+                if matches!(Refusal::from_sentence(&reason), Refusal::Resharded { .. }) =>
+            {
                 "its leader runs casty 0.1.0; upgrade all nodes".to_owned()
             }
             Err(failure) => AskError::<String>::from(failure).to_string(),

@@ -7,6 +7,7 @@ use super::table::Recorded;
 use crate::actor::Access;
 use crate::base::{Caller, EntityId, GroupId, Lineage, NodeKey, SessionId, SmallBytes, TraceContext};
 use crate::codec::{DecodeError, at_once, decode_prefix, encode_into};
+use crate::ledger::Refusal;
 use crate::raft::LeaderId;
 
 /// Replies of at least this many bytes are large: the router confirms when they have arrived. Smaller replies are
@@ -223,16 +224,12 @@ impl RouterMessage {
     pub(crate) fn bytes(&self) -> usize {
         match self {
             Self::Answer { outcome: Outcome::Value(value), .. } => MESSAGE_OVERHEAD_BYTES + value.len(),
-            Self::Answer { outcome: Outcome::Unavailable(reason) | Outcome::Unknown(reason), .. } => {
-                MESSAGE_OVERHEAD_BYTES + reason.len()
-            }
+            Self::Answer { outcome: Outcome::Refused(why), .. } => MESSAGE_OVERHEAD_BYTES + why.to_string().len(),
+            Self::Answer { outcome: Outcome::Unknown(reason), .. } => MESSAGE_OVERHEAD_BYTES + reason.len(),
             _ => MESSAGE_OVERHEAD_BYTES,
         }
     }
 }
-
-/// The reason in the answer to a request that has waited for a thread until its caller gave it up. Release 0.1.0 ignores this answer.
-pub(crate) use crate::actor::entity::TOO_MUCH_WORK;
 
 /// How a request ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -243,8 +240,8 @@ pub(crate) enum Outcome {
     Failed,
     /// The entity's mailbox is full. Nothing was applied.
     Full,
-    /// This node cannot handle the request, for this reason. Nothing was applied.
-    Unavailable(String),
+    /// Nothing was applied, for this reason. It travels as its sentence.
+    Refused(Refusal),
     /// The change may or may not be committed, for this reason.
     Unknown(String),
 }
@@ -264,7 +261,7 @@ impl Outcome {
     pub(crate) fn in_doubt(self) -> Self {
         let why = match self {
             Self::Full => "the mailbox of the entity is full".to_owned(),
-            Self::Unavailable(reason) => reason,
+            Self::Refused(why) => why.to_string(),
             Self::Value(_) | Self::Failed | Self::Unknown(_) => return self,
         };
         Self::Unknown(format!("the request may have been applied earlier, and is refused now: {why}"))
@@ -313,6 +310,7 @@ enum OutcomeItem<'a> {
 pub(crate) fn encode_to_router(group: GroupId, messages: &[RouterMessage], out: &mut Vec<u8>) {
     append(&group, out);
     for message in messages {
+        let sentence;
         let item = match message {
             &RouterMessage::Reopen { session, counter } => RouterItem::Reopen { session, counter },
             &RouterMessage::Closed { epoch } => RouterItem::Closed { epoch },
@@ -326,7 +324,10 @@ pub(crate) fn encode_to_router(group: GroupId, messages: &[RouterMessage], out: 
                     Outcome::Value(bytes) => OutcomeItem::Value(bytes),
                     Outcome::Failed => OutcomeItem::Failed,
                     Outcome::Full => OutcomeItem::Full,
-                    Outcome::Unavailable(reason) => OutcomeItem::Unavailable(reason),
+                    Outcome::Refused(why) => {
+                        sentence = why.to_string();
+                        OutcomeItem::Unavailable(&sentence)
+                    }
                     Outcome::Unknown(reason) => OutcomeItem::Unknown(reason),
                 };
                 RouterItem::Answer { session: *session, counter: *counter, sequence: *sequence, outcome }
@@ -359,7 +360,7 @@ pub(crate) fn decode_to_router(bytes: &Bytes) -> Result<(GroupId, Vec<RouterMess
                     OutcomeItem::Value(value) => Outcome::Value(SmallBytes::part_of(bytes, value)),
                     OutcomeItem::Failed => Outcome::Failed,
                     OutcomeItem::Full => Outcome::Full,
-                    OutcomeItem::Unavailable(reason) => Outcome::Unavailable(reason.to_owned()),
+                    OutcomeItem::Unavailable(reason) => Outcome::Refused(Refusal::from_sentence(reason)),
                     OutcomeItem::Unknown(reason) => Outcome::Unknown(reason.to_owned()),
                 };
                 RouterMessage::Answer { session, counter, sequence, outcome }
@@ -453,7 +454,7 @@ mod tests {
                 session: session(),
                 counter: 3,
                 sequence: 2,
-                outcome: Outcome::Unavailable("why".into()),
+                outcome: Outcome::Refused(Refusal::TooMuchWork),
             },
             RouterMessage::Answer {
                 session: session(),

@@ -11,7 +11,7 @@ use tokio::time::{Instant, timeout_at};
 use super::handle::EntityPath;
 use crate::actor::registration::Outbound;
 use crate::actor::reply::ReplySlot;
-use crate::actor::{Access, AskFailure, ByteTarget, Rejected};
+use crate::actor::{Access, AskFailure, ByteTarget};
 use crate::base::deadline;
 use crate::codec::{decode, encode};
 
@@ -46,9 +46,7 @@ impl EntityPath {
                 biased;
                 submitted = poll_fn(|cx| self.poll_submit(cx, &mut read, &mut waiting.ticket)) => match submitted {
                     Ok(()) => answer.await,
-                    Err(Rejected::Full(_)) => Err(AskFailure::MailboxFull),
-                    Err(Rejected::Closed(_)) => Err(AskFailure::Stopped),
-                    Err(Rejected::Unavailable { reason, .. }) => Err(AskFailure::unavailable(reason)),
+                    Err(rejected) => Err(rejected.into_failure()),
                 },
                 // The window has refused it.
                 answer = &mut answer => answer,

@@ -23,9 +23,7 @@ use super::Router;
 use super::handle::EntityPath;
 use super::meters::feeds_gauge;
 use super::orders::{WATCH, Watch};
-use crate::actor::{
-    Access, AskError, AskFailure, Decode, Handles, Payload, Refusal, WireMessage, WireReply, reply_decoder,
-};
+use crate::actor::{Access, AskError, AskFailure, Decode, Handles, WireMessage, WireReply, reply_decoder};
 use crate::base::{EntityId, StableMap, spawn_boxed};
 use crate::codec::{buffer, stack};
 
@@ -88,7 +86,7 @@ pub(super) fn encode_read<M: WireMessage>(msg: M) -> Result<Vec<u8>, AskFailure>
     let mut body = buffer();
     let encoded = msg.encode(&mut body);
     stack::discard(msg);
-    encoded.map(|()| body).map_err(|error| AskFailure::unavailable(Refusal::reason_to_encode(Payload::Message, &error)))
+    encoded.map(|()| body).map_err(|error| AskFailure::to_encode(&error))
 }
 
 /// Returns the result that an ask with this answer has.

@@ -166,8 +166,8 @@ impl Channel {
                 NotSent::NoRoom(message)
             }
             SendFailure::TooLarge { bytes, max } => {
-                let reason = Refusal::too_large(Payload::Message, bytes, max).to_string();
-                NotSent::Refused(Rejected::Unavailable { message: Some(message), reason })
+                let failure = Refusal::too_large(Payload::Message, bytes, max).into();
+                NotSent::Refused(Rejected::Refused { message: Some(message), failure })
             }
             failure => NotSent::Refused(self.unavailable(message, &failure.to_string())),
         })

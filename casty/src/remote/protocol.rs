@@ -90,7 +90,7 @@ pub(crate) fn encode_answer(ask: u64, end: &End, out: &mut Vec<u8>) {
             AskFailure::Failed => EndHead::Failed,
             AskFailure::MailboxFull => EndHead::MailboxFull,
             AskFailure::Stopped | AskFailure::StartFailed { .. } => EndHead::Stopped,
-            AskFailure::Unavailable { reason } => EndHead::Unavailable(reason),
+            AskFailure::Unavailable { reason } | AskFailure::Invalid { reason } => EndHead::Unavailable(reason),
             AskFailure::Unknown { reason } => EndHead::Unknown(reason),
             AskFailure::TooLarge { what, bytes, max } => {
                 refusal = Refusal::TooLarge { what: *what, bytes: *bytes, max: *max }.to_string();
@@ -130,7 +130,7 @@ pub(crate) fn decode_answer(bytes: &[u8]) -> Result<(u64, AskResult<'_>), Decode
         EndHead::Failed => AskFailure::Failed,
         EndHead::MailboxFull => AskFailure::MailboxFull,
         EndHead::Stopped => AskFailure::Stopped,
-        EndHead::Unavailable(reason) => AskFailure::unavailable(reason),
+        EndHead::Unavailable(reason) => Refusal::from_sentence(reason).into(),
         EndHead::Unknown(reason) => AskFailure::Unknown { reason: reason.to_owned() },
     };
     match used == bytes.len() {

@@ -17,6 +17,7 @@ const RANKS: &[&[&str]] = &[
     &["base"],
     &["codec"],
     &["state", "storage"],
+    &["ledger"],
     &["actor"],
     &["net", "contract"],
     &["raft", "remote"],

@@ -240,7 +240,8 @@ impl Data {
             )));
         }
         let longest = values.0.iter().flatten().map(Vec::len).max().unwrap_or(0);
-        Refusal::check_size(Payload::IndexedValue, longest, SORT_KEY_BYTES_MAX).map_err(HandlerError::Refused)?;
+        Refusal::check_size(Payload::IndexedValue, longest, SORT_KEY_BYTES_MAX)
+            .map_err(|why| HandlerError::Refused(why.into()))?;
         values.0.resize(self.indexes.len(), Vec::new());
         let mut indexed: Indexed = self.indexes.iter().copied().zip(values.0).collect();
         if let Some(id) = Declared::index_id_of_level(self.host.level()) {

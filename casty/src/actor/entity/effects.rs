@@ -59,7 +59,7 @@ impl CellTask {
                 return Err(HandlerError::Refused(Refusal::TooDeep { what: Payload::Reply }.to_string()));
             }
             (Ok(()), Some(SinkReply::Unsupported(error))) => {
-                return Err(HandlerError::Refused(Refusal::reason_to_encode(Payload::Reply, &error)));
+                return Err(HandlerError::Refused(Refusal::to_encode(Payload::Reply, &error).to_string()));
             }
             (Ok(()), _) if cause == Cause::Timer && is_undone => return self.undo(cause, access, Reply::None),
             (Ok(()), _) if cause == Cause::Timer => {
@@ -323,7 +323,7 @@ impl From<RecordError> for HandlerError {
                 Self::Refused(Refusal::too_large(Payload::State, bytes, max).to_string())
             }
             RecordError::Encode(error) if error.is_too_deep() || error.is_unsupported => {
-                Self::Refused(Refusal::reason_to_encode(Payload::State, &error))
+                Self::Refused(Refusal::to_encode(Payload::State, &error).to_string())
             }
             RecordError::BelowLevel => Self::Refused(why.to_string()),
             RecordError::RuleBroken(why) => Self::Failed(Failure::from_text(why)),

@@ -10,7 +10,6 @@ use super::life::CellTask;
 use super::{Cause, Reply, Undelivered};
 use crate::actor::env::CLOCK_TOLERANCE;
 use crate::actor::flow::FlowOf;
-use crate::actor::refusal::{KEY_REUSED, NOT_DUE};
 use crate::actor::stored::{
     Action, Caller, Chain, FollowUp, Guard, KeyGuard, Number, Operation, PostGuard, Put, ReminderGuard, Replacement,
     RunRow, Space, StoredMessage, StoredPost, StoredReminder, StoredReply, millis, pack_with, unpack_with,
@@ -117,7 +116,7 @@ impl CellTask {
                         return Ok(());
                     }
                     Err(Undelivered::Malformed(error)) => {
-                        Reply::Refused(Refusal::reason_to_decode(Payload::Message, &error))
+                        Reply::Refused(Refusal::to_decode(Payload::Message, &error).to_string())
                     }
                     Err(Undelivered::Panicked(panic)) => {
                         Reply::Refused(format!("cannot decode the message: its `Deserialize` panicked: {panic}"))
@@ -242,7 +241,7 @@ impl CellTask {
         let has_other_scope = kept_scope.zip(*scope).is_some_and(|(first, present)| first != present);
         Ok(Verdict::Closed(
             if kept.fingerprint != *fingerprint || has_other_scope || !self.is_same_message(kept.tag, *tag) {
-                Reply::Refused(KEY_REUSED.to_owned())
+                Reply::Refused(Refusal::KeyReused.into())
             } else if self.reply_format(*tag).is_ok_and(|(_, format)| format.reads(&kept.schema)) {
                 Reply::Value(kept.reply.into())
             } else {
@@ -283,7 +282,7 @@ impl CellTask {
         let (reminder, open) = row.reminder()?;
         let now = self.core.env.now();
         if result.is_none() && millis(now + 2 * CLOCK_TOLERANCE) < reminder.planned {
-            return Err(NOT_DUE.to_owned());
+            return Err(Refusal::NotDue.into());
         }
         let is_open = open.is_some();
         let setting = open.and_then(|open| open.next);
@@ -363,7 +362,7 @@ impl CellTask {
     /// Returns the schema of the reply to a message, unless these bytes would not read back.
     pub(super) fn schema_of_stored_reply(&self, tag: u32, reply: &[u8]) -> Result<&'static str, String> {
         let (name, format) = self.reply_format(tag)?;
-        format.verify_stored(name, reply).map_err(|error| Refusal::reason_to_encode(Payload::Reply, &error))?;
+        format.verify_stored(name, reply).map_err(|error| Refusal::to_encode(Payload::Reply, &error).to_string())?;
         Ok(format.schema())
     }
 

@@ -20,11 +20,12 @@ use super::guards::OpenGuard;
 use super::instance::{AnyInstance, Next};
 use super::measured::Measured;
 use super::progress::CellScope;
-use super::{Cause, CellCore, CellParts, GIVEN_UP, HandlerOutcome, Host, Ledger, Reply, Report, TOO_MUCH_WORK};
+use super::{Cause, CellCore, CellParts, HandlerOutcome, Host, Ledger, Reply, Report};
 use crate::actor::mailbox::Received;
 use crate::actor::{Access, ActorSystem, ByteTarget, DeadReason, Failure, scope};
 use crate::base::{BoxError, Callers, RequestId, ReusableTimeout, deadline, label, line};
 use crate::codec::fields::version_of;
+use crate::ledger::Refusal;
 use crate::state::{Layout, RecordedState, maps_in};
 
 /// How long a cell that has to finish continues with its mailbox. The next instance gets the rest, so that `on_stop` has time.
@@ -410,8 +411,8 @@ impl CellTask {
             } else if is_wanted {
                 self.host.report(Report::Postponed(id));
             } else {
-                let reason = if self.was_idle { TOO_MUCH_WORK } else { GIVEN_UP };
-                self.refuse(cause, reason.to_owned());
+                let reason = if self.was_idle { Refusal::TooMuchWork } else { Refusal::GivenUp };
+                self.refuse(cause, reason.into());
             }
             return Ok(true);
         }

@@ -148,11 +148,6 @@ impl dyn EntityType {
     }
 }
 
-/// Why a handler did not run whose caller has given up. If the entity was idle before, the node has too much work, and the senders should
-/// send less. Otherwise, only this entity has.
-pub(crate) const TOO_MUCH_WORK: &str = "the node has too much work";
-pub(crate) const GIVEN_UP: &str = "the caller no longer waits";
-
 /// Why a message was not put into an entity's mailbox.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Undelivered {

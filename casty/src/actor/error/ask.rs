@@ -4,15 +4,16 @@ use std::convert::Infallible;
 use std::fmt;
 use std::time::Duration;
 
-use crate::actor::refusal::{KEY_REUSED, cause_of_unsupported, path_of_cycle};
-use crate::actor::{Payload, Refusal};
 use crate::base::{BoxError, line};
+use crate::codec::EncodeError;
+use crate::ledger::{Payload, Refusal};
 
 /// Why an ask returned no reply. `E` is the error type of the handler.
 ///
 /// [`Unavailable`](Self::Unavailable), [`Cycle`](Self::Cycle), [`MailboxFull`](Self::MailboxFull),
 /// [`StartFailed`](Self::StartFailed), [`TooLarge`](Self::TooLarge), [`TooDeep`](Self::TooDeep),
-/// [`UnsupportedFormat`](Self::UnsupportedFormat) and [`KeyReused`](Self::KeyReused) mean that the request was certainly not applied.
+/// [`UnsupportedFormat`](Self::UnsupportedFormat), [`KeyReused`](Self::KeyReused) and [`Invalid`](Self::Invalid) mean that the
+/// request was certainly not applied.
 /// [`Timeout`](Self::Timeout), [`Unknown`](Self::Unknown) and [`Stopped`](Self::Stopped) mean that it may have been applied.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
@@ -52,7 +53,7 @@ pub enum AskError<E = Infallible> {
         /// Which actor waits for which.
         path: String,
     },
-    /// The request was not applied.
+    /// The request was not applied. The cause is in the state of the cluster or of the entity, so a later attempt may succeed.
     #[error("unavailable, and nothing was applied: {reason}; it is safe to ask again", reason = line(.reason))]
     Unavailable {
         /// The cause.
@@ -91,6 +92,13 @@ pub enum AskError<E = Infallible> {
     /// The entity keeps the [key](crate::durable::Key) of this request for one with another message type or fingerprint. Nothing was applied.
     #[error("the key belongs to another request, and nothing was applied; use a new key for each request")]
     KeyReused,
+    /// The request can never succeed, because it or its handler breaks a rule, in any state of the entity. For example, the handler makes
+    /// too many posts, or sets a reminder whose period is too short. Nothing was applied.
+    #[error("nothing was applied, and no repetition can succeed: {reason}", reason = line(.reason))]
+    Invalid {
+        /// The rule, and what to change.
+        reason: String,
+    },
 }
 
 impl<E> AskError<E> {
@@ -110,6 +118,7 @@ impl<E> AskError<E> {
             Self::TooDeep { what } => AskError::TooDeep { what },
             Self::UnsupportedFormat { reason } => AskError::UnsupportedFormat { reason },
             Self::KeyReused => AskError::KeyReused,
+            Self::Invalid { reason } => AskError::Invalid { reason },
         })
     }
 
@@ -119,7 +128,7 @@ impl<E> AskError<E> {
     /// With axum, this is one line: `StatusCode::from_u16(error.http_status()).unwrap_or(StatusCode::INTERNAL_SERVER_ERROR)`.
     pub const fn http_status(&self) -> u16 {
         match self {
-            Self::Handler(_) | Self::KeyReused => 422,
+            Self::Handler(_) | Self::KeyReused | Self::Invalid { .. } => 422,
             Self::Failed | Self::Cycle { .. } | Self::UnsupportedFormat { .. } => 500,
             Self::MailboxFull | Self::Stopped | Self::StartFailed { .. } | Self::Unavailable { .. } => 503,
             Self::Timeout { .. } | Self::Unknown { .. } => 504,
@@ -216,6 +225,11 @@ pub enum AskFailure {
     },
     /// [`AskError::KeyReused`].
     KeyReused,
+    /// [`AskError::Invalid`].
+    Invalid {
+        /// The rule, and what to change.
+        reason: String,
+    },
 }
 
 impl AskFailure {
@@ -234,23 +248,29 @@ impl AskFailure {
             Self::UnsupportedFormat { .. } => "unsupported_format",
             Self::Unknown { .. } => "unknown",
             Self::KeyReused => "key_reused",
+            Self::Invalid { .. } => "invalid",
         }
     }
 
-    /// Creates the failure for a request that was not applied. `reason` may be the text of a [`Refusal`].
-    pub(crate) fn unavailable(reason: impl Into<String>) -> Self {
-        let reason = reason.into();
-        if let Some(path) = path_of_cycle(&reason) {
-            return Self::Cycle { path: path.to_owned() };
-        }
-        if let Some(cause) = cause_of_unsupported(&reason) {
-            return Self::UnsupportedFormat { reason: cause.to_owned() };
-        }
-        match reason.parse() {
-            Ok(Refusal::TooLarge { what, bytes, max }) => Self::TooLarge { what, bytes, max },
-            Ok(Refusal::TooDeep { what }) => Self::TooDeep { what },
-            Err(_) if reason == KEY_REUSED => Self::KeyReused,
-            Err(_) => Self::Unavailable { reason },
+    /// Returns the failure of a request whose message cannot be encoded.
+    #[cold]
+    pub(crate) fn to_encode(error: &EncodeError) -> Self {
+        Refusal::to_encode(Payload::Message, error).into()
+    }
+}
+
+impl From<Refusal> for AskFailure {
+    fn from(refusal: Refusal) -> Self {
+        match refusal {
+            Refusal::TooLarge { what, bytes, max } => Self::TooLarge { what, bytes, max },
+            Refusal::TooDeep { what } => Self::TooDeep { what },
+            Refusal::Unsupported(reason) => Self::UnsupportedFormat { reason },
+            Refusal::KeyReused => Self::KeyReused,
+            Refusal::Cycle(path) => Self::Cycle { path },
+            Refusal::Invalid(rule) => Self::Invalid { reason: rule.to_string() },
+            // Only the caller of a withdrawn ask still waits for such an answer.
+            Refusal::TooMuchWork | Refusal::GivenUp => Self::MailboxFull,
+            passing => Self::Unavailable { reason: passing.to_string() },
         }
     }
 }
@@ -270,6 +290,7 @@ impl<E> From<AskFailure> for AskError<E> {
             AskFailure::UnsupportedFormat { reason } => Self::UnsupportedFormat { reason },
             AskFailure::Unknown { reason } => Self::Unknown { reason },
             AskFailure::KeyReused => Self::KeyReused,
+            AskFailure::Invalid { reason } => Self::Invalid { reason },
         }
     }
 }

@@ -2,9 +2,9 @@
 
 use std::fmt;
 
-use crate::actor::refusal::{cause_of_unsupported, path_of_cycle};
-use crate::actor::{Payload, Refusal};
+use super::AskFailure;
 use crate::base::line;
+use crate::ledger::Payload;
 
 /// Why a message was not sent. The error contains the message, and implements `Error` whether or not `M` is `Debug`.
 #[derive(Clone, PartialEq, Eq, thiserror::Error)]
@@ -67,19 +67,15 @@ pub enum SendError<M> {
 }
 
 impl<M> SendError<M> {
-    /// Creates the error for a message that was not sent. `reason` may be the text of a [`Refusal`].
-    pub(in crate::actor) fn unavailable(message: Option<M>, reason: String) -> Self {
-        if let Some(cause) = cause_of_unsupported(&reason) {
-            return Self::UnsupportedFormat { reason: cause.to_owned() };
-        }
-        match (reason.parse(), message) {
-            (Ok(Refusal::TooDeep { .. }), _) => Self::TooDeep,
-            (Ok(Refusal::TooLarge { what, bytes, max }), Some(message)) => Self::TooLarge { message, what, bytes, max },
-            (_, Some(message)) => match path_of_cycle(&reason) {
-                Some(path) => Self::Cycle { message, path: path.to_owned() },
-                None => Self::Unavailable { message, reason },
-            },
-            (_, None) => Self::Lost { reason },
+    /// Creates the error for a message that was not sent.
+    pub(in crate::actor) fn refused(message: Option<M>, failure: AskFailure) -> Self {
+        match (failure, message) {
+            (AskFailure::UnsupportedFormat { reason }, _) => Self::UnsupportedFormat { reason },
+            (AskFailure::TooDeep { .. }, _) => Self::TooDeep,
+            (AskFailure::TooLarge { what, bytes, max }, Some(message)) => Self::TooLarge { message, what, bytes, max },
+            (AskFailure::Cycle { path }, Some(message)) => Self::Cycle { message, path },
+            (failure, Some(message)) => Self::Unavailable { message, reason: reason_of(failure) },
+            (failure, None) => Self::Lost { reason: reason_of(failure) },
         }
     }
 
@@ -110,6 +106,14 @@ impl<M> fmt::Debug for SendError<M> {
             Self::UnsupportedFormat { reason } => f.debug_struct("UnsupportedFormat").field("reason", reason).finish(),
             Self::Lost { reason } => f.debug_struct("Lost").field("reason", reason).finish(),
         }
+    }
+}
+
+/// Returns the cause of a failure, without the advice for an ask.
+fn reason_of(failure: AskFailure) -> String {
+    match failure {
+        AskFailure::Unavailable { reason } => reason,
+        failure => failure.to_string(),
     }
 }
 

@@ -104,7 +104,12 @@ pub struct MessageError {
 // These functions take their arguments by value, so that they are also dropped here and not in the code of each actor.
 impl MessageError {
     fn malformed(error: DecodeError) -> Self {
-        Self { why: Refusal::reason_to_decode(Payload::Message, &error) }
+        Self { why: Refusal::to_decode(Payload::Message, &error).to_string() }
+    }
+
+    /// Returns the refusal. This released type has only its sentence.
+    pub(crate) fn into_refusal(self) -> Refusal {
+        Refusal::from_sentence(&self.why)
     }
 
     fn panicked(panic: Box<dyn Any + Send>) -> Self {
@@ -253,14 +258,15 @@ impl<A: Registered> Exported for Export<A> {
         let read = outbound.as_ref().map(|outbound| self.read(outbound.tag, &outbound.body, Origin::default()));
         let mut msg = match read.transpose() {
             Ok(msg) => msg,
-            Err(MessageError { why }) => {
-                return Poll::Ready(Err(Rejected::Unavailable { message: outbound, reason: why }));
+            Err(error) => {
+                return Poll::Ready(Err(Rejected::Refused { message: outbound, failure: error.into_refusal().into() }));
             }
         };
         let sent = self.poll_deliver(cx, &mut msg, ticket);
         sent.map_err(|rejected| match (rejected, outbound) {
             (Rejected::Full(_), Some(outbound)) => Rejected::Full(outbound),
             (Rejected::Unavailable { reason, .. }, message) => Rejected::Unavailable { message, reason },
+            (Rejected::Refused { failure, .. }, message) => Rejected::Refused { message, failure },
             (_, outbound) => Rejected::Closed(outbound),
         })
     }

@@ -12,7 +12,7 @@ use crate::actor::recipient::{Deliver, Delivery};
 use crate::actor::registration::{Outbound, Registry};
 use crate::actor::scope::{self, Held};
 use crate::actor::target::Ended;
-use crate::actor::{Access, ActorId, ByteTarget, Payload, Refusal, Rejected, WireMessage};
+use crate::actor::{Access, ActorId, AskFailure, ByteTarget, Rejected, WireMessage};
 use crate::codec::{buffer, stack};
 
 /// The target of a [`Recipient`](crate::actor::Recipient) that came in a message.
@@ -31,8 +31,8 @@ impl Far {
         let encoded = msg.encode(&mut body);
         drop(inside);
         if let Err(error) = encoded {
-            let reason = Refusal::reason_to_encode(Payload::Message, &error);
-            return Err(stack::handle(|| SendError::unavailable(Some(msg), reason)));
+            let failure = AskFailure::to_encode(&error);
+            return Err(stack::handle(|| SendError::refused(Some(msg), failure)));
         }
         let message = Outbound { tag: M::TAG, access: Access::Write, body, reply: None, sender: None };
         if !scope::is_nested() {
@@ -96,7 +96,7 @@ fn send_later<M: WireMessage>((route, message): (Arc<dyn ByteTarget>, Outbound))
             let reason = match rejected {
                 Rejected::Full(_) => DeadReason::NoRoom,
                 Rejected::Closed(_) => DeadReason::Stopped,
-                Rejected::Unavailable { .. } => DeadReason::Unavailable,
+                Rejected::Unavailable { .. } | Rejected::Refused { .. } => DeadReason::Unavailable,
             };
             route.env().dead_letters().record(reason, type_name::<M>(), || name(&*route));
         })
@@ -110,7 +110,7 @@ fn error<M>(route: &dyn ByteTarget, rejected: Rejected<Outbound>, msg: M) -> Sen
             route.env().dead_letters().record(DeadReason::Stopped, type_name::<M>(), || name(route));
             SendError::Stopped(msg)
         }
-        Rejected::Unavailable { reason, .. } => SendError::unavailable(Some(msg), reason),
+        refused => SendError::refused(Some(msg), refused.into_failure()),
     }
 }
 

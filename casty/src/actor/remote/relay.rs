@@ -149,7 +149,7 @@ impl<A: Registered> Export<A> {
                 drop_displaced(msg);
             }
             Rejected::Closed(Some(msg)) => cell.dead_letter(DeadReason::Stopped, A::message_name(&msg)),
-            Rejected::Closed(None) | Rejected::Unavailable { .. } => {}
+            Rejected::Closed(None) | Rejected::Unavailable { .. } | Rejected::Refused { .. } => {}
         }
     }
 }

@@ -8,9 +8,6 @@ use crate::actor::{Payload, Refusal, WireMessage};
 use crate::base::{label, line, stable_hash_parts};
 use crate::codec::{EncodeError, Format, Shape, buffer, stack, tag_of_version};
 
-/// The cause of a missing handler ends with these words, also in the rows of earlier releases.
-const KEEP_THE_HANDLER: &str = " until no stored message needs it";
-
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StoredMessage {
     /// The wire name.
@@ -37,7 +34,7 @@ impl StoredMessage {
     ) -> Result<Self, String> {
         let format = Format::of(shape);
         let body = body.and_then(|body| format.verify_stored(name, &body).map(|()| body.into()));
-        let body = body.map_err(|error| Refusal::reason_to_encode(Payload::StoredMessage, &error))?;
+        let body = body.map_err(|error| Refusal::to_encode(Payload::StoredMessage, &error).to_string())?;
         Ok(Self { name: name.to_owned(), version, schema: format.schema().to_owned(), body })
     }
 
@@ -51,11 +48,6 @@ impl StoredMessage {
         stable_hash_parts(&[self.name.as_bytes(), &self.version.to_le_bytes(), self.schema.as_bytes(), &self.body])
     }
 
-    /// Returns the part of a failure's cause that names a missing handler, if that is the cause.
-    pub(crate) fn missing_handler(cause: &str) -> Option<&str> {
-        Some(cause.strip_suffix(KEEP_THE_HANDLER)?.rsplit_once("; ")?.0)
-    }
-
     /// Returns the tag of the message, if an actor with these messages can read it. The error says what its program lacks.
     pub(crate) fn tag_in(&self, actor: &str, messages: &[MessageOf]) -> Result<u32, String> {
         let name = self.wire_name();
@@ -63,9 +55,7 @@ impl StoredMessage {
         let version = self.version;
         let tag = self.tag();
         let Some(message) = messages.iter().find(|message| message.tag == tag) else {
-            return Err(format!(
-                "`{actor}` has no handler for `{name}` of version {version}; deploy a program with it, and keep it{KEEP_THE_HANDLER}"
-            ));
+            return Err(Refusal::no_handler(actor, self.wire_name(), version).into());
         };
         let format = Format::of(message.shape);
         if format.reads_message(&self.schema) {

@@ -8,6 +8,7 @@ use crate::actor::reply::ReplySlot;
 use crate::actor::{Access, ActorSystem};
 use crate::base::RequestId;
 use crate::entity::protocol::{Call, NO_REQUEST, Outcome, Request, decode_to_region};
+use crate::ledger::Refusal;
 use crate::net::wire::Kind;
 use crate::raft::LeaderId;
 
@@ -243,7 +244,7 @@ async fn only_requests_that_no_leader_has_taken_move_to_a_new_origin() {
         let (RequestId { session, .. }, counter) = test.last_sent();
         let mut messages = vec![RouterMessage::Expired { origin: session.origin }];
         if names_the_opening {
-            let outcome = Outcome::Unavailable(String::new());
+            let outcome = Outcome::Refused(Refusal::other(""));
             messages.push(RouterMessage::Answer { session, counter, sequence: NO_REQUEST, outcome });
         }
         messages.push(RouterMessage::Reopen { session, counter });

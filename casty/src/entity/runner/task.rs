@@ -270,7 +270,7 @@ impl Task {
         let to = to.or_else(owner);
         let slot = Arc::new(Slot { events: self.shared.events.clone(), row, number });
         let Some(Target { home, entity_type, shard, entity }) = to else {
-            return slot.fail(AskFailure::unavailable("this node does not know the entity type"));
+            return slot.fail(AskFailure::Unavailable { reason: "this node does not know the entity type".to_owned() });
         };
         let timeout = router.settings.ask_timeout;
         let request = NewRequest {

@@ -118,7 +118,7 @@ impl From<AskFailure> for Setback {
             AskFailure::Timeout { .. } | AskFailure::Stopped => {
                 Failed { why: "no answer has arrived".to_owned(), is_lost: true }
             }
-            AskFailure::Unavailable { reason } => Failed::answered(reason),
+            AskFailure::Unavailable { reason } | AskFailure::Invalid { reason } => Failed::answered(reason),
             other => Failed::answered(other.to_string()),
         })
     }

@@ -255,7 +255,7 @@ impl Hub {
         if let Err(unread) = exported.deliver(message) {
             tracing::warn!(from = %label(&from), number, unread = %line(&unread), "dropped a message for an actor: cannot decode it");
             if let Some(ask) = ask {
-                let failure = match AskFailure::unavailable(unread.to_string()) {
+                let failure = match AskFailure::from(unread.into_refusal()) {
                     AskFailure::Unavailable { reason } => AskFailure::Unavailable {
                         reason: format!("the actor's node cannot decode the message: {reason}"),
                     },

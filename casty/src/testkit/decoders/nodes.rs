@@ -30,6 +30,7 @@ use crate::entity::{
     Announcement, Call, Declaration, Leading, Outcome, RegionMessage, Request, RouterMessage, TypeNeeds,
     decode_to_region, decode_to_router, encode_to_router,
 };
+use crate::ledger::Refusal;
 use crate::net::{Member, Role};
 use crate::node::{
     Applied, Charter, Command, ControlMessage, Expected, Founder, MachineMessage, Poll, RecoveryAnswer, ReplicaReport,
@@ -192,7 +193,7 @@ pub(super) fn messages() -> Vec<Vec<u8>> {
         Outcome::Value(b"reply".to_vec().into()),
         Outcome::Failed,
         Outcome::Full,
-        Outcome::Unavailable("no leader".to_owned()),
+        Outcome::Refused(Refusal::other("no leader")),
         Outcome::Unknown("no answer".to_owned()),
     ];
     let answer = |(sequence, outcome)| RouterMessage::Answer { session: session(), counter: 3, sequence, outcome };

@@ -5,10 +5,10 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep};
 
 use super::Witness;
-use crate::actor::NOT_DUE;
 use crate::actor::Registered;
 use crate::base::BoxError;
 use crate::entity::Entities;
+use crate::ledger::Refusal;
 use crate::testkit::sim::Client;
 
 /// How long the last work may take after the faults.
@@ -53,7 +53,7 @@ pub(super) async fn watch_stuck<A: Registered>(client: &Client, entities: &Entit
         let mut stuck = entities.stuck().await.unwrap_or_default();
         if client.clocks_differ() {
             // After a jump forwards, work seems late that has just been stored. After a jump back, a firing is refused as too early.
-            stuck.retain(|work| work.failures() > 0 && work.reason() != NOT_DUE);
+            stuck.retain(|work| work.failures() > 0 && Refusal::from_sentence(work.reason()) != Refusal::NotDue);
         }
         // A failure may have begun during the listing.
         if let Some(first) = stuck.first().filter(|_| !client.has_seen_failures()) {

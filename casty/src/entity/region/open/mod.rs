@@ -47,7 +47,7 @@ pub(super) use self::types::{
 };
 use super::replies::Charge;
 use super::search::LeaderSearch;
-use crate::actor::entity::{GIVEN_UP, HOOK_SHARD, Handled, Report};
+use crate::actor::entity::{HOOK_SHARD, Handled, Report};
 use crate::actor::stored::Number;
 use crate::base::{Caller, EntityId, NodeKey, RequestId, label, line};
 use crate::codec::tag;
@@ -57,6 +57,7 @@ use crate::entity::protocol::Outcome;
 use crate::entity::scan::is_scan;
 use crate::entity::table::{Move, RowName, Timing};
 use crate::entity::types::TypeStatus;
+use crate::ledger::Refusal;
 use crate::raft::LeaderId;
 
 /// A region in one epoch. All of its state ends with it.
@@ -285,7 +286,7 @@ impl OpenRegion {
         }
         let guard = match accepted.guard(&self.starts.opening) {
             Ok(guard) => guard,
-            Err(why) => return self.sessions.finish(id, Outcome::Unavailable(why), &mut ready.answers),
+            Err(why) => return self.sessions.finish(id, Outcome::Refused(why), &mut ready.answers),
         };
         match cell.deliver(&mut accepted, guard, stored.is_some() || !self.starts.node.is_full(), now) {
             Ok(delivery) => {
@@ -316,7 +317,7 @@ impl OpenRegion {
                 }
                 Outcome::Full
             }
-            Some(Err(error)) => Outcome::Unavailable(error.to_string()),
+            Some(Err(error)) => Outcome::Refused(Refusal::other(error)),
             Some(Ok(Order::Activity)) => {
                 activity::of(now, session.entity_type, &request.entity, &mut self.cells, &self.sessions)
             }
@@ -338,7 +339,7 @@ impl OpenRegion {
                     let batch = self.log.push_move(Move { row, number: repair.number, to });
                     return self.confirm(id, reasons::flag(true), batch);
                 }
-                Outcome::Unavailable("this node does not know yet that the cluster has reminders and posts".to_owned())
+                Outcome::Refused(Refusal::other("this node does not know yet that the cluster has reminders and posts"))
             }
         };
         self.sessions.finish(id, outcome, &mut ready.answers);
@@ -355,7 +356,7 @@ impl OpenRegion {
     fn begin_scan(&mut self, accepted: &Accepted, ready: &mut Ready) {
         let id = accepted.id();
         if self.sessions.place(id, Place::Scans) {
-            self.sessions.finish(id, Outcome::Unavailable(GIVEN_UP.to_owned()), &mut ready.answers);
+            self.sessions.finish(id, Outcome::Refused(Refusal::GivenUp), &mut ready.answers);
         } else if matches!(self.starts.node.status(id.session.entity_type), TypeStatus::Undeclared) {
             self.sessions.resend(id, &mut ready.answers);
         } else {
@@ -399,7 +400,7 @@ impl OpenRegion {
             Loaded::External(loaded) => {
                 self.starts.start(now, starting, stored.insert(*loaded).1.row().clone(), requests, ready)
             }
-            Loaded::Failed(reason) => Err(NoCell::Refused(reason)),
+            Loaded::Failed(reason) => Err(NoCell::Refused(Refusal::Other(reason))),
             Loaded::Unreadable => Err(NoCell::Later),
         };
         match started {
@@ -511,7 +512,7 @@ impl OpenRegion {
                 tracing::error!(entity = %label(&entity.as_str()), error = %line(&error), "cannot commit a change; the region reopens");
                 ready.must_close = true;
                 if let Some(id) = request {
-                    let outcome = Outcome::Unavailable(format!("cannot commit the change: {error}"));
+                    let outcome = Outcome::Refused(Refusal::Other(format!("cannot commit the change: {error}")));
                     self.sessions.finish(id, outcome, &mut ready.answers);
                 }
             }
@@ -561,7 +562,7 @@ impl OpenRegion {
                     self.sessions.finish(id, Outcome::Unknown(reason.clone()), &mut ready.answers)
                 }
                 SaveError::Unknown(reason) | SaveError::Unavailable(reason) => {
-                    self.sessions.finish(id, Outcome::Unavailable(reason.clone()), &mut ready.answers);
+                    self.sessions.finish(id, Outcome::Refused(Refusal::other(reason)), &mut ready.answers);
                 }
             }
         }

@@ -2,10 +2,10 @@
 
 use super::Accepted;
 use crate::actor::entity::{Reply, Undelivered};
-use crate::actor::{Payload, Refusal, reason_of_cycle};
 use crate::base::{Caller, EntityId, GroupId, NodeId, label, line};
 use crate::entity::EntityTypes;
 use crate::entity::protocol::Outcome;
+use crate::ledger::{Payload, Refusal, Rule};
 
 /// The largest reply, in bytes. Replies of writes are limited to far less, because they are part of the log.
 const REPLY_BYTES_MAX: usize = 16 << 20;
@@ -14,11 +14,11 @@ const REPLY_BYTES_MAX: usize = 16 << 20;
 pub(super) fn outcome_of(reply: Reply) -> Outcome {
     match reply {
         Reply::Value(bytes) if bytes.len() > REPLY_BYTES_MAX => {
-            Outcome::Unavailable(Refusal::too_large(Payload::Reply, bytes.len(), REPLY_BYTES_MAX).to_string())
+            Outcome::Refused(Refusal::too_large(Payload::Reply, bytes.len(), REPLY_BYTES_MAX))
         }
         Reply::Value(bytes) => Outcome::Value(bytes.into()),
         Reply::Failed | Reply::None => Outcome::Failed,
-        Reply::Refused(reason) => Outcome::Unavailable(reason),
+        Reply::Refused(reason) => Outcome::Refused(Refusal::from_sentence(&reason)),
         Reply::Full => Outcome::Full,
         Reply::Unknown(reason) => Outcome::Unknown(reason),
     }
@@ -30,14 +30,14 @@ pub(super) fn flag(flag: bool) -> Outcome {
 }
 
 pub(super) fn forbidden() -> Outcome {
-    Outcome::Unavailable("a client may not make this request; make it on a node".to_owned())
+    Outcome::Refused(Rule::OnlyForNodes.into())
 }
 
 /// Returns the answer to a request that its cell on this node has not taken.
 pub(super) fn undelivered(why: Undelivered, accepted: &Accepted, node: &NodeId) -> Outcome {
     let entity = label(&accepted.request.entity);
-    Outcome::Unavailable(match why {
-        Undelivered::Malformed(error) => Refusal::reason_to_decode(Payload::Message, &error),
+    let cause = match why {
+        Undelivered::Malformed(error) => return Outcome::Refused(Refusal::to_decode(Payload::Message, &error)),
         Undelivered::Panicked(panic) => {
             format!("cannot decode a message to `{entity}`: its `Deserialize` panicked: {}", line(&panic))
         }
@@ -47,7 +47,8 @@ pub(super) fn undelivered(why: Undelivered, accepted: &Accepted, node: &NodeId) 
         }
         Undelivered::Full => return Outcome::Full,
         Undelivered::Stopped => format!("`{entity}` is stopping"),
-    })
+    };
+    Outcome::Refused(Refusal::Other(cause))
 }
 
 /// Returns the answer to a request that would close this ring of waiting entities.
@@ -56,10 +57,10 @@ pub(super) fn cycle(ring: &[Caller], types: &EntityTypes) -> Outcome {
         let entity_type = request.session.entity_type;
         format!("{}/{}", types.name(entity_type).unwrap_or_else(|| entity_type.to_string()), label(entity))
     });
-    Outcome::Unavailable(reason_of_cycle(&names.collect::<Vec<_>>().join(" -> ")))
+    Outcome::Refused(Refusal::Cycle(names.collect::<Vec<_>>().join(" -> ")))
 }
 
-pub(super) fn warn_of_singleton(name: &str, reason: &str) {
+pub(super) fn warn_of_singleton(name: &str, reason: &Refusal) {
     tracing::warn!(singleton = %label(&name), error = %line(&reason), "cannot start a singleton");
 }
 

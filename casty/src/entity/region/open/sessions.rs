@@ -18,6 +18,7 @@ use crate::entity::EntityTypes;
 use crate::entity::protocol::{ARRIVED, Call, LARGE_REPLY_BYTES, NO_REQUEST, Outcome, RegionMessage, RouterMessage};
 use crate::entity::region::replies::{Charge, Replies};
 use crate::entity::table::{SessionTable, SharedState};
+use crate::ledger::Refusal;
 use crate::raft::LeaderId;
 
 /// The most sessions that a group keeps. A session holds the requests of one node to one shard.
@@ -149,7 +150,7 @@ impl Sessions {
         if let Some(intake) = self.intakes.get_mut(&session) {
             intake.reopen(from, counter, first, fresh);
         } else if self.is_expired(session.origin) {
-            let outcome = Outcome::Unavailable(String::new());
+            let outcome = Outcome::Refused(Refusal::other(""));
             let refusal = RouterMessage::Answer { session, counter, sequence: NO_REQUEST, outcome };
             out.entry(from).or_default().extend([RouterMessage::Expired { origin: session.origin }, refusal]);
         } else if self.in_use.is_late(session.origin, counter) {
@@ -223,7 +224,7 @@ impl Sessions {
                 let reason = format!(
                     "group {group} keeps the replies of too many sessions; upgrade all nodes and clients, or call it from fewer"
                 );
-                let outcome = Outcome::Unavailable(reason);
+                let outcome = Outcome::Refused(Refusal::Other(reason));
                 let outcome = if types.is_external(session.entity_type) { outcome.in_doubt() } else { outcome };
                 RouterMessage::Answer { session, counter, sequence: request.sequence, outcome }
             }

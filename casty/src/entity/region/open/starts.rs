@@ -14,12 +14,13 @@ use crate::entity::region::search::LeaderSearch;
 use crate::entity::shard::{home_of, shard_of};
 use crate::entity::table::{Row, RowName};
 use crate::entity::types::TypeStatus;
+use crate::ledger::Refusal;
 use crate::storage::EntityKey;
 
 /// Why an entity gets no cell.
 pub(super) enum NoCell {
     /// Its requests are refused for this reason.
-    Refused(String),
+    Refused(Refusal),
     /// The declaration of its type reaches this node soon, or another node will lead. Routers send the requests again.
     Later,
     /// The group moves to a node with another program. Routers send the requests again. Runners get an answer, because the hand-over waits
@@ -31,7 +32,7 @@ impl NoCell {
     /// Returns the answer to a request, or `None` if its router has to send it again.
     pub(super) fn outcome(&self, accepted: &Accepted) -> Option<Outcome> {
         match self {
-            Self::Refused(reason) => Some(Outcome::Unavailable(reason.clone())),
+            Self::Refused(reason) => Some(Outcome::Refused(reason.clone())),
             // A runner tries again soon, and counts no failure.
             Self::Moves if accepted.is_of_runner() => Some(Outcome::Full),
             Self::Later | Self::Moves => None,
@@ -75,15 +76,12 @@ impl Starts {
             TypeStatus::Missing { name, why } => {
                 let why = format!("node {} cannot run the entity type `{name}`: {why}", self.opening.node);
                 let moves = self.look_for_leader(now, entity_type, Lack::Type, is_of_runner, ready);
-                return if moves { Ok(None) } else { Err(NoCell::Refused(why)) };
+                return if moves { Ok(None) } else { Err(NoCell::Refused(Refusal::Other(why))) };
             }
         };
         // A client may have found the type in an earlier cluster of the same nodes.
         if shard_of(id.as_str(), shards) != shard || !self.owns(&name, shard, id) {
-            return Err(NoCell::Refused(format!(
-                "the entity type `{}` now has {shards} shards; look it up again",
-                label(&name)
-            )));
+            return Err(NoCell::Refused(Refusal::resharded(&name, shards)));
         }
         if self.leaving == Some(Leaving::HandOver) && run.has_on_stop() {
             return Ok(None);
@@ -120,17 +118,18 @@ impl Starts {
             } else if self.look_for_leader(now, entity_type, Lack::Version(stored), requests.are_of_runner, ready) {
                 return Ok(None);
             } else {
-                return Err(NoCell::Refused(format!(
+                return Err(NoCell::Refused(Refusal::Other(format!(
                     "node {} cannot run `{name}/{}`: its program is older than the one that last changed the entity; update the node",
                     self.opening.node,
                     label(id)
-                )));
+                ))));
             }
         }
         if self.leaving == Some(Leaving::HandOver) && run.has_on_stop() {
             return Ok(None);
         }
-        let failed = |error| NoCell::Refused(format!("cannot start `{name}/{}`: {}", label(&id), line(&error)));
+        let failed =
+            |error| NoCell::Refused(Refusal::Other(format!("cannot start `{name}/{}`: {}", label(&id), line(&error))));
         self.node.start(starting, row, requests).map(|started| Some(Cell::new(starting, started, now))).map_err(failed)
     }
 
@@ -163,7 +162,7 @@ impl Starts {
             return None;
         }
         let why = "the entity needs a newer program, and its group moves there when the asking handler has ended";
-        NoCell::Moves.outcome(accepted).or_else(|| is_urgent.then(|| Outcome::Unavailable(why.to_owned())))
+        NoCell::Moves.outcome(accepted).or_else(|| is_urgent.then(|| Outcome::Refused(Refusal::other(why))))
     }
 
     /// Returns whether the group moves, because another program has the handler for a request, and this one does not.

@@ -81,7 +81,7 @@ impl Test {
         self.core.check(self.proposed.as_ref());
         let short = |message| match message {
             RouterMessage::Answer { sequence, outcome: Outcome::Value(_), .. } => format!("{sequence}"),
-            RouterMessage::Answer { sequence, outcome: Outcome::Unavailable(_), .. } => format!("{sequence} refused"),
+            RouterMessage::Answer { sequence, outcome: Outcome::Refused(_), .. } => format!("{sequence} refused"),
             RouterMessage::Answer { sequence, outcome: Outcome::Unknown(_), .. } => format!("{sequence} unknown"),
             RouterMessage::Reopen { .. } => "reopen".to_owned(),
             other => format!("{other:?}"),

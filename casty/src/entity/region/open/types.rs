@@ -21,6 +21,7 @@ use crate::entity::settings::EntityTypeSettings;
 use crate::entity::table::{Record, Reply, Row, RowName, SharedState};
 use crate::entity::types::TypeStatus;
 use crate::entity::{EntityTypes, ExternalStore};
+use crate::ledger::Refusal;
 use crate::raft::LeaderId;
 use crate::storage::EntityKey;
 
@@ -226,13 +227,13 @@ impl Accepted {
 
     /// Returns the guard of the request, or why it is refused.
     #[inline]
-    pub(super) fn guard(&self, opening: &Opening) -> Result<Option<Box<Guard>>, String> {
+    pub(super) fn guard(&self, opening: &Opening) -> Result<Option<Box<Guard>>, Refusal> {
         if !Guard::has_tag(self.request.tag) {
             return Ok(None);
         }
-        match Guard::decode(self.request.tag, &self.request.body).map_err(|error| error.to_string())? {
+        match Guard::decode(self.request.tag, &self.request.body).map_err(Refusal::other)? {
             Guard::Reminder(guard) if guard.opening != (opening.leader.term, opening.epoch) => {
-                Err("an earlier leader has fired it".to_owned())
+                Err(Refusal::FiredByEarlierLeader)
             }
             guard => Ok(Some(Box::new(guard))),
         }

@@ -6,7 +6,6 @@ use tokio::time::Instant;
 
 use super::GroupQueue;
 use crate::actor::AskFailure;
-use crate::actor::stored::KEYED;
 use crate::base::{SessionId, SmallBytes};
 use crate::entity::router::calls::FailureKind;
 use crate::entity::router::request::{Finished, NewRequest};
@@ -25,7 +24,6 @@ impl GroupQueue {
     ) {
         let Some(pending) = self.sessions.get_mut(&id).and_then(|session| session.take(sequence)) else { return };
         self.window.leave(id.entity_type, &pending.entity);
-        let end = end.map_err(|failure| explain_refusal(pending.tag, failure));
         self.window.ended(now.duration_since(pending.admitted_at), end.is_ok());
         let failure = end.as_ref().err().map(FailureKind::of);
         self.calls.record(pending.call, &pending.entity, now, failure);
@@ -131,15 +129,5 @@ impl GroupQueue {
             lineage: request.lineage,
             end: Err(AskFailure::MailboxFull),
         }
-    }
-}
-
-/// Says why a leader does not know the tag of a request with a key.
-fn explain_refusal(tag: u32, failure: AskFailure) -> AskFailure {
-    match failure {
-        AskFailure::Unavailable { reason } if tag == KEYED && reason.contains(&format!("{KEYED:#010x}")) => {
-            AskFailure::unavailable("cannot use a key: the leader runs casty 0.1.0; upgrade all nodes")
-        }
-        other => other,
     }
 }

@@ -21,9 +21,9 @@ use super::sender::{FrameSender, Way};
 use super::session::{Pending, Session};
 use super::window::Window;
 use crate::actor::AskFailure;
-use crate::actor::entity::GIVEN_UP;
 use crate::base::{Buckets, EntityId, GroupId, NodeKey, SessionId, StableMap, label};
-use crate::entity::protocol::{Leading, NO_REQUEST, Outcome, TOO_MUCH_WORK};
+use crate::entity::protocol::{Leading, NO_REQUEST, Outcome};
+use crate::ledger::Refusal;
 use crate::raft::{LOST_TWICE, LeaderId, LostLeaders};
 
 /// The requests of this node to one group.
@@ -218,7 +218,7 @@ impl GroupQueue {
             return self.session_closed(id, counter, now, finished);
         }
         session.answer_received(now);
-        if matches!(&outcome, Outcome::Unavailable(reason) if reason == TOO_MUCH_WORK) {
+        if matches!(outcome, Outcome::Refused(Refusal::TooMuchWork)) {
             self.window.too_much_work(now);
         }
         let applied = matches!(outcome, Outcome::Value(_) | Outcome::Failed);
@@ -230,11 +230,7 @@ impl GroupQueue {
             Outcome::Value(bytes) => Ok(bytes),
             Outcome::Failed => Err(AskFailure::Failed),
             Outcome::Full => Err(AskFailure::MailboxFull),
-            // Only the caller of a withdrawn ask still waits for this answer.
-            Outcome::Unavailable(reason) if reason == GIVEN_UP || reason == TOO_MUCH_WORK => {
-                Err(AskFailure::MailboxFull)
-            }
-            Outcome::Unavailable(reason) => Err(AskFailure::unavailable(reason)),
+            Outcome::Refused(why) => Err(why.into()),
             Outcome::Unknown(reason) => Err(AskFailure::Unknown { reason }),
         };
         self.end(id, sequence, end, now, finished);

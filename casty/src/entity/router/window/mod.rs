@@ -42,7 +42,7 @@ const WITHDRAWN_WITHIN: Duration = Duration::from_millis(10);
 
 /// The window of one group.
 ///
-/// It is halved while the leader reports [too much work](crate::entity::protocol::TOO_MUCH_WORK): with fewer requests in flight, it
+/// It is halved while the leader reports [too much work](crate::ledger::Refusal::TooMuchWork): with fewer requests in flight, it
 /// finishes them in time. The window then grows again with the answers, and with time.
 ///
 /// Requests wait in one queue for the window, or in a queue per entity when that entity has used up its share. So the

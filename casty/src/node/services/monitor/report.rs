@@ -14,8 +14,9 @@ use super::query::{VITALS_MAX, Vitals};
 use super::secrets::refused_by;
 use super::survey::Survey;
 use super::view::{ClusterReport, Finding, HandlerReport, Health, NodeReport, NodeState, Status, Stop, TypeReport};
-use crate::actor::stored::{StoredMessage, millis};
+use crate::actor::stored::millis;
 use crate::base::{CollectTree, GroupId, NodeId, NodeKey, Tally, label, line};
+use crate::ledger::Refusal;
 use crate::node::cluster::leave::lost_redundancy;
 use crate::node::cluster::meta::{Stay, Topology};
 use crate::node::peers::Capability;
@@ -169,8 +170,10 @@ impl Monitoring {
         drop(history);
         survey.set_versions(self.entity_types.with_versions(), self.reconciler.unfit());
         let stuck = self.last_stuck();
-        survey.missing_handler =
-            stuck.iter().find_map(|it| StoredMessage::missing_handler(it.reason())).map(str::to_owned);
+        survey.missing_handler = stuck.iter().find_map(|it| match Refusal::from_sentence(it.reason()) {
+            Refusal::NoHandler(missing) => Some(missing.to_string()),
+            _ => None,
+        });
         survey.now = millis(self.core.env().now()) / 1_000;
         survey
     }
