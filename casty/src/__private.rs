@@ -5,7 +5,6 @@ pub use std::convert::Infallible;
 pub use inventory;
 pub use serde;
 
-pub use crate::actor::flow::{Flow, FlowOf, FlowOutput, IntoStep, Then, await_step, handle_flow, in_order, poll_flow};
 pub use crate::actor::format_check::FormatCheck;
 pub use crate::actor::generated::{
     Checked, FieldType, NotSerde, ReadFuture, WireField, WireFieldWithMap, read_handler, write_handler,
@@ -23,8 +22,10 @@ pub use crate::actor::{
     WireMessage, WireReply,
 };
 pub use crate::base::{BoxError, EntityId};
+pub use crate::cell::{Flow, FlowOutput, IntoStep, Then, await_step, handle_flow, in_order, poll_flow};
 pub use crate::codec::described::SelfDescribing;
 pub use crate::codec::{DecodeError, EncodeError, Shape, decode, encode_into, tag_of_version};
+pub use crate::ledger::FlowOf;
 pub use crate::self_describing;
 pub use crate::state::declared::{Declared, MapOf};
 pub use crate::state::index::{Index, IndexOf, IndexValues};

@@ -15,6 +15,7 @@ pub mod actor;
 pub mod admin;
 #[doc(hidden)]
 pub mod base;
+mod cell;
 #[cfg(feature = "cluster")]
 mod client;
 #[cfg(feature = "cluster")]

@@ -2,8 +2,8 @@
 
 use std::future::Future;
 
-use super::flow::FlowOf;
 use super::{Ctx, Directive, Failure, Port, Target, Terminated};
+use crate::ledger::FlowOf;
 
 use crate::base::{BoxError, EntityId};
 

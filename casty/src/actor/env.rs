@@ -11,16 +11,13 @@ use tokio::time::Instant;
 
 use super::cycles::Waits;
 use super::dead_letters::DeadLetters;
-use super::entity::HandlerThreads;
 use super::provided::Provided;
 use super::remote::{Entered, Exchange, Naming};
 use super::reply::Sweeper;
+use crate::ledger::CLOCK_TOLERANCE;
 
 /// The default timeout of asks.
 pub const ASK_TIMEOUT: Duration = Duration::from_secs(5);
-
-/// A node uses its own clock while it is this close to the time of the cluster.
-pub(super) const CLOCK_TOLERANCE: Duration = Duration::from_millis(50);
 
 /// The period of background work in a test cluster. A paused clock stops at each timer, so shorter periods would make a month slow.
 pub(crate) const IDLE_PERIOD: Duration = Duration::from_secs(10 * 86_400);
@@ -37,8 +34,8 @@ pub struct Env {
     exchange: OnceLock<Weak<dyn Exchange>>,
     /// Assigns names that are unique in the cluster of the node.
     naming: OnceLock<Box<dyn Naming>>,
-    /// The threads on which the entities of the node run. Not set in simulations.
-    handler_threads: OnceLock<Arc<HandlerThreads>>,
+    /// The threads on which the entities of the node run. Not set in simulations. Only higher modules know their type.
+    handler_threads: OnceLock<Arc<dyn Any + Send + Sync>>,
     /// The node that the system belongs to. Only higher modules know its type.
     node: OnceLock<Weak<dyn Any + Send + Sync>>,
     /// In tests: the time of day at an instant of tokio's clock.
@@ -167,23 +164,13 @@ impl Env {
     }
 
     /// Sets the threads on which the entities of the node run.
-    pub(crate) fn set_handler_threads(&self, threads: Arc<HandlerThreads>) {
+    pub(crate) fn set_handler_threads(&self, threads: Arc<dyn Any + Send + Sync>) {
         let _ = self.handler_threads.set(threads);
     }
 
-    /// Returns the threads on which the entities of the node run.
-    pub(crate) fn handler_threads(&self) -> Option<Arc<HandlerThreads>> {
+    /// Returns the value of [`set_handler_threads`](Self::set_handler_threads).
+    pub(crate) fn threads(&self) -> Option<Arc<dyn Any + Send + Sync>> {
         self.handler_threads.get().cloned()
-    }
-
-    /// Returns whether handlers of entities have held all their threads for so long that the node can no longer serve entities.
-    pub(crate) fn entities_are_blocked(&self) -> bool {
-        self.handler_threads.get().is_some_and(|threads| threads.are_blocked())
-    }
-
-    /// Reports the handlers of entities that hold a thread now, so that the log also names those that never return.
-    pub(crate) fn report_held_threads(&self) {
-        self.handler_threads.get().into_iter().for_each(|threads| threads.report_holders());
     }
 
     /// Makes names unique in the cluster from now on.

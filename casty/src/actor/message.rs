@@ -2,6 +2,8 @@
 
 use crate::codec::described::SelfDescribing;
 use crate::codec::{DecodeError, EncodeError, Format, Shape, Use, decode, encode_checked};
+use crate::codec::{buffer, stack};
+use crate::ledger::{Refusal, StoredMessage};
 use crate::state::ShowFields;
 
 /// A type that can be sent to an actor on the same node.
@@ -74,9 +76,9 @@ pub trait WireReply: Send + Sized + 'static {
 
 /// One of the encodings of a reply.
 pub struct ReplyCodec<R> {
-    pub(super) shape: fn() -> Shape,
+    pub(crate) shape: fn() -> Shape,
     pub(super) encode: Encode<R>,
-    pub(super) decode: Decode<R>,
+    pub(crate) decode: Decode<R>,
 }
 
 pub(super) type Encode<R> = fn(&R, &mut Vec<u8>) -> Result<(), EncodeError>;
@@ -86,7 +88,7 @@ impl<R: WireReply> ReplyCodec<R> {
     pub(super) const PLAIN: Self = Self { shape: R::shape, encode: R::encode, decode: R::decode };
 
     /// Returns the encoding of the reply to an `M`. Call it in a constant, so that the other one is not compiled.
-    pub(super) const fn to<M: WireMessage>() -> Self {
+    pub(crate) const fn to<M: WireMessage>() -> Self {
         if M::HAS_SELF_DESCRIBING_REPLY { R::SELF_DESCRIBING } else { Self::PLAIN }
     }
 }
@@ -122,5 +124,15 @@ impl<T: serde::Serialize + serde::de::DeserializeOwned + Send + 'static> WireRep
 
     fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         decode(bytes)
+    }
+}
+
+impl StoredMessage {
+    /// Encodes a message for a reminder, a post or a flow.
+    pub(crate) fn of<M: WireMessage>(message: M) -> Result<Self, Refusal> {
+        let mut body = buffer();
+        let encoded = message.encode(&mut body);
+        stack::discard(message);
+        Self::checked(M::NAME, M::VERSION, M::shape, encoded.map(|()| body))
     }
 }

@@ -20,7 +20,6 @@ pub mod entity;
 mod env;
 pub(crate) mod error;
 mod firings;
-pub(crate) mod flow;
 pub(crate) mod format_check;
 // Not hidden, because the compiler shows hidden items with their whole path, and errors name these traits.
 pub mod generated;
@@ -28,6 +27,7 @@ pub mod generated;
 pub(crate) mod inspect;
 mod life;
 pub(crate) mod mailbox;
+mod measured;
 mod message;
 mod meters;
 mod pool;
@@ -51,7 +51,6 @@ mod send;
 mod shutdown;
 mod spawn;
 mod stash;
-pub(crate) mod stored;
 mod supervision;
 mod system;
 mod target;
@@ -97,10 +96,12 @@ pub use weak::WeakActorRef;
 
 pub use crate::ledger::Payload;
 
-pub(crate) use crate::ledger::Refusal;
+pub(crate) use context::Existence;
 #[cfg(all(feature = "cluster", feature = "testkit"))]
 pub(crate) use env::IDLE_PERIOD;
-pub(crate) use message::{Decode, reply_decoder};
+pub(crate) use life::handle;
+pub(crate) use measured::{HandlerTime, Measured};
+pub(crate) use message::{Decode, ReplyCodec, reply_decoder};
 pub(crate) use provided::Provided;
 pub(crate) use shutdown::on_shutdown_signal;
 

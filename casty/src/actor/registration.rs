@@ -5,12 +5,13 @@ use std::collections::BTreeMap;
 use std::marker::PhantomData;
 use std::sync::{Arc, LazyLock};
 
-use super::entity::{self, EntityType};
 use super::message::ReplyCodec;
 use super::remote::{self, Address, RemoteType, Sender, SpawnType};
 use super::reply::{Port, ReplyForm, ReplySink, ReplySlot};
 use super::{Access, Actor, FromId, Handles, WireMessage, WireReply};
-use crate::codec::{DecodeError, EncodeError, Shape, buffer, stack};
+use crate::cell::{self, EntityType};
+use crate::codec::{DecodeError, EncodeError, buffer, stack};
+pub use crate::ledger::MessageOf;
 use crate::state::{Persistent, ShowFields};
 
 /// An actor that can be reached from other nodes. `#[actor]` implements it.
@@ -107,21 +108,6 @@ where
     Ok(A::wrap(msg, port.with_sender(origin.sender)))
 }
 
-/// A message that an actor handles.
-#[derive(Clone, Copy, Debug)]
-pub struct MessageOf {
-    /// The wire tag.
-    pub tag: u32,
-    /// The wire name.
-    pub name: &'static str,
-    /// The version.
-    pub version: u32,
-    /// Returns the shape of the encoded message.
-    pub shape: fn() -> Shape,
-    /// Returns the shape of the encoded reply.
-    pub reply: fn() -> Shape,
-}
-
 /// Describes the message `M` of the actor `A`. Generated code calls it.
 pub const fn message_of<A, M>() -> MessageOf
 where
@@ -177,12 +163,12 @@ impl<A: Registered> Probe<A> {
 
 impl<A: Registered + Persistent + FromId> Probe<A> {
     /// Runs `A` as an entity.
-    pub const ENTITY: Option<&'static dyn EntityType> = Some(&entity::Of::<A, entity::Fields>::NEW);
+    pub const ENTITY: Option<&'static dyn EntityType> = Some(&cell::Of::<A, cell::Fields>::NEW);
 }
 
 impl<A: Registered + FromId> Probe<A> {
     /// Runs `A` as a singleton without state.
-    pub const STATELESS: Option<&'static dyn EntityType> = Some(&entity::Of::<A, entity::Nothing>::NEW);
+    pub const STATELESS: Option<&'static dyn EntityType> = Some(&cell::Of::<A, cell::Nothing>::NEW);
 }
 
 /// The fallback values for [`Probe`].

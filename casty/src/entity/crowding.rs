@@ -6,8 +6,8 @@ use parking_lot::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use crate::actor::stored::Claim;
 use crate::base::{GroupId, NodeKey, StableMap};
+use crate::ledger::Claim;
 
 /// The most crowded chains of which a node tells the others.
 const CROWDED_MAX: usize = 1_024;
@@ -15,7 +15,7 @@ const CROWDED_MAX: usize = 1_024;
 /// How long the news of another node counts. That node repeats it while it is true.
 const CROWDED_FOR: Duration = Duration::from_secs(3);
 
-/// The crowded chains by their [origins](crate::actor::stored::Chain::origin), as far as this node knows.
+/// The crowded chains by their [origins](crate::ledger::Chain::origin), as far as this node knows.
 #[derive(Default)]
 pub(crate) struct Crowding {
     state: Mutex<State>,
@@ -78,7 +78,7 @@ impl Crowding {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::actor::stored::Chain;
+    use crate::ledger::Chain;
 
     #[tokio::test(start_paused = true)]
     async fn a_chain_is_stopped_until_its_runner_frees_it_or_its_node_falls_silent() {

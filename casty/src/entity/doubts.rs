@@ -1,8 +1,8 @@
 //! Warns of the types of an actor that casty cannot fully check, or whose values it may have to refuse.
 
-use crate::actor::entity::EntityType;
 use crate::actor::registration::Registration;
 use crate::base::{label, line};
+use crate::cell::EntityType;
 use crate::codec::{Format, Use};
 
 /// Logs the warnings for an entity type. They do not prevent its start, because a program may never store or send such a value.

@@ -19,14 +19,15 @@ use super::shard::{home_of, shard_of};
 use super::stuck::{Stuck, stuck};
 use super::subscribe::Subscription;
 use super::tracer::Subject;
-use crate::actor::entity::EFFECT_BYTES_MAX;
 use crate::actor::registration::Outbound;
 use crate::actor::{
-    Actor, ByteTarget, Env, Handles, Message, Payload, Recipient, Refusal, Registered, Rejected, Request, Routed,
-    SendRequest, SentTo, WireMessage, WireReply, scope,
+    Actor, ByteTarget, Env, Handles, Message, Recipient, Registered, Rejected, Request, Routed, SendRequest, SentTo,
+    WireMessage, WireReply, scope,
 };
 use crate::base::{self, EntityId, GroupId, Home, bucket_of};
 use crate::codec::tag;
+use crate::ledger::EFFECT_BYTES_MAX;
+use crate::ledger::{Payload, Refusal};
 use crate::state::SortKey;
 use crate::state::index::Index;
 

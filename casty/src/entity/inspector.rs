@@ -124,10 +124,10 @@ impl Inspector {
 mod transfer {
     use super::{Found, Inspector, ScanError, Wanted};
     use crate::actor::AskFailure;
-    use crate::actor::stored::{PUT, Put, Replaced};
     use crate::base::{Direction, EntityId, Span};
     use crate::codec::{decode, encode};
     use crate::entity::table::EntryPage;
+    use crate::ledger::{PUT, Put, Replaced};
 
     impl Inspector {
         /// Returns the first entries in a span of an entity's map.

@@ -12,9 +12,9 @@ use xxhash_rust::xxh3::xxh3_128;
 
 use super::handle::EntityPath;
 use crate::actor::registration::Outbound;
-use crate::actor::stored::{InvocationId, KEYED, KeyGuard};
 use crate::actor::{Access, AskFailure, ByteTarget, Env, Rejected};
 use crate::base::{EntityId, Level, stable_hash, stable_hash_parts};
+use crate::ledger::{InvocationId, KEYED, KeyGuard};
 
 /// How long a key is kept by default.
 const KEEP: Duration = Duration::from_secs(24 * 3_600);

@@ -9,11 +9,13 @@ use parking_lot::{Mutex, RwLock};
 use tokio::time::Instant;
 
 use super::ranking::Ranking;
+use crate::actor::HandlerTime;
 use crate::actor::blocking::{LONG_BLOCK, QUICK, QUICK_RUNS};
-use crate::actor::entity::{HandlerOutcome, HandlerTime, RunEvent};
 use crate::base::meters::{Counter, Gauge, Histogram, describe_counter, describe_gauge, describe_seconds};
 use crate::base::{EntityId, StableMap, Tally, label, line};
+use crate::cell::HandlerOutcome;
 use crate::codec::tag;
+use crate::ledger::RunEvent;
 
 const LIVE: &str = "casty_entities_live";
 const STARTS: &str = "casty_entity_starts_total";

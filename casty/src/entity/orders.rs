@@ -5,8 +5,8 @@ use serde::{Deserialize, Serialize};
 
 use super::protocol::{Call, RegionMessage};
 use super::scan::{is_scan, reveals_state};
-use crate::actor::stored::{Guard, Number, Space};
 use crate::codec::{DecodeError, decode, tag};
+use crate::ledger::{Guard, Number, Space};
 
 pub(super) const WATCH: u32 = tag("casty.watch");
 pub(super) const ACTIVITY: u32 = tag("casty.activity");
@@ -85,9 +85,9 @@ impl RegionMessage {
 mod tests {
     use super::*;
     use crate::actor::Access;
-    use crate::actor::stored::{FOLLOW_UP, KEYED, POST, REMINDER};
     use crate::base::{GroupId, NodeKey, SessionId};
     use crate::entity::protocol::Request;
+    use crate::ledger::{FOLLOW_UP, KEYED, POST, REMINDER};
 
     #[test]
     fn a_client_may_use_a_key_but_no_request_of_a_runner() {

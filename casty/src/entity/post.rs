@@ -1,10 +1,10 @@
 //! Posts, as a handler makes them, and the calls of flows.
 
 use super::EntityRef;
-use crate::actor::flow::{Call, Flow};
 use crate::actor::reminders::Addressee;
-use crate::actor::stored::{StoredMessage, When};
 use crate::actor::{Actor, Ctx, Handles, Registered, SentTo, WireMessage, WireReply};
+use crate::cell::{Call, Flow};
+use crate::ledger::{StoredMessage, When};
 
 impl<A: Actor> Ctx<A> {
     /// Posts a message to an entity. The post is stored with the changes of the current handler, and changes its target once, however long

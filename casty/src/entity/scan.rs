@@ -14,9 +14,9 @@ use super::table::{
 };
 use super::types::TypeStatus;
 use super::{EntityTypes, SLOTS};
-use crate::actor::stored::{Number, StoredMessage, millis};
 use crate::base::{BoxError, Direction, GroupId, SessionId, Span, label, line};
 use crate::codec::{decode, encode};
+use crate::ledger::{Number, StoredMessage, millis};
 
 /// The body of a scan.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

@@ -11,8 +11,8 @@ use super::orders::{REPAIR, Repair};
 use super::scan::{Found, Wanted};
 use super::table::{OF_RUN, StuckCount, StuckRow};
 use crate::actor::AskError;
-use crate::actor::stored::{StoredMessage, time_of};
 use crate::base::{EntityId, label, line, stable_hash_parts};
+use crate::ledger::{StoredMessage, time_of};
 
 /// A reminder, a post or a flow that has failed or is late, as [`Entities::stuck`](super::Entities::stuck) lists it. `Display` gives one line.
 ///

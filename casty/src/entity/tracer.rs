@@ -17,9 +17,9 @@ use tracing::{Span, info_span};
 use super::protocol::Request;
 use crate::actor::AskFailure;
 use crate::actor::registration::Registry;
-use crate::actor::stored::{KEYED, KeyGuard};
 use crate::base::{Callers, EntityId, Lineage, StableMap, TraceContext, label};
 use crate::codec::tag;
+use crate::ledger::{KEYED, KeyGuard};
 
 /// Connects the spans of [`tracing`] with a distributed tracing system, such as OpenTelemetry.
 ///

@@ -10,11 +10,11 @@ use tokio::time::timeout;
 
 use super::ClusterTopic;
 use super::inner::Inner;
-use crate::actor::flow::Flow;
 use crate::actor::registration::Outbound;
 use crate::actor::remote::{ClusterTopicError, NoEntity};
 use crate::actor::{Actor, ActorSystem, ByteTarget, Ctx, Env, FromId, Registered, Rejected, WireMessage};
 use crate::base::EntityId;
+use crate::cell::Flow;
 use crate::entity::{Entities, EntityRef, Router};
 use crate::state::Persistent;
 

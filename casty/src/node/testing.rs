@@ -6,9 +6,9 @@ use std::time::Duration;
 use futures_util::future::join_all;
 
 use super::Node;
-use crate::actor::stored::{Space, millis};
 use crate::entity::table::{RowName, SharedState, order_prefix, rows_prefix};
 use crate::entity::{Choices, EntityTypeError, Stuck};
+use crate::ledger::{Space, millis};
 use crate::raft::RaftError;
 
 /// No failure delays a reminder for longer.

@@ -12,8 +12,9 @@ use super::protocol::{Asked, Head, RemoteMessage};
 use super::watches;
 use crate::actor::registration::Outbound;
 use crate::actor::remote::{Address, WINDOW};
-use crate::actor::{AskFailure, ByteTarget, Ended, Env, Payload, Refusal, Rejected};
+use crate::actor::{AskFailure, ByteTarget, Ended, Env, Rejected};
 use crate::base::StableMap;
+use crate::ledger::{Payload, Refusal};
 use crate::net::SendFailure;
 use crate::net::wire::Kind;
 

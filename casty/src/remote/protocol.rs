@@ -6,8 +6,9 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::actor::remote::Address;
-use crate::actor::{ActorId, AskFailure, Failure, Refusal, StopReason, StreamError};
+use crate::actor::{ActorId, AskFailure, Failure, StopReason, StreamError};
 use crate::codec::{DecodeError, decode, decode_prefix, encode_into};
+use crate::ledger::Refusal;
 
 /// A message for an actor. Its encoded body is the rest of the frame.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -19,6 +19,7 @@ const RANKS: &[&[&str]] = &[
     &["state", "storage"],
     &["ledger"],
     &["actor"],
+    &["cell"],
     &["net", "contract"],
     &["raft", "remote"],
     &["entity"],
@@ -47,6 +48,9 @@ const FRONT: &[&str] = &[
 /// The test kit's actors are written as users write theirs.
 const AS_USERS_DO: &[(&str, &str)] = &[("testkit", "prelude")];
 
+/// The only files of `actor` that import upward: the registration of an actor as an entity, and a released path.
+const NAME_THE_CELL: &[&str] = &["actor/registration.rs", "actor/entity.rs"];
+
 #[test]
 fn modules_import_downward_only() {
     let ranks = ranks();
@@ -56,7 +60,9 @@ fn modules_import_downward_only() {
         let Some(&rank) = ranks.get(module.as_str()).filter(|_| module != "bin") else { continue };
         for (line, import) in imports(&fs::read_to_string(&file).unwrap()) {
             let lower = ranks.get(import.as_str()).is_some_and(|other| *other < rank);
-            let allowed = import == module || lower || AS_USERS_DO.contains(&(module.as_str(), import.as_str()));
+            let names_cell = import == "cell" && NAME_THE_CELL.iter().any(|allowed| file.ends_with(allowed));
+            let allowed =
+                import == module || lower || names_cell || AS_USERS_DO.contains(&(module.as_str(), import.as_str()));
             if !allowed {
                 wrong.push(format!("{}:{line}: `{module}` imports `{import}`", file.display()));
             }

@@ -3,14 +3,22 @@
 use super::{Ctx, Home};
 use crate::actor::{Actor, Env};
 use crate::base::label;
+use crate::ledger::Fate;
 
 /// The flags that an entity's context shares with its cell.
 #[derive(Clone, Copy, Default)]
-pub(in crate::actor) struct Existence {
+pub(crate) struct Existence {
     /// Whether the entity has state after its last record.
-    pub(in crate::actor) has_state: bool,
+    pub(crate) has_state: bool,
     /// Whether the current handler has called [`Ctx::delete`].
-    pub(in crate::actor) is_deleted: bool,
+    pub(crate) is_deleted: bool,
+}
+
+impl Existence {
+    /// Returns what the current handler has decided for the entity.
+    pub(crate) fn fate(self) -> Fate {
+        if self.is_deleted { Fate::Deleted } else { Fate::Stays }
+    }
 }
 
 impl<A: Actor> Ctx<A> {
@@ -41,7 +49,11 @@ impl<A: Actor> Ctx<A> {
         true
     }
 
-    pub(in crate::actor) fn existence(&mut self) -> Option<&mut Existence> {
+    pub(crate) fn fate(&mut self) -> Fate {
+        self.existence().map_or(Fate::Stays, |existence| existence.fate())
+    }
+
+    pub(crate) fn existence(&mut self) -> Option<&mut Existence> {
         if let Home::Entity(entity) = &mut self.home { Some(&mut entity.existence) } else { None }
     }
 }

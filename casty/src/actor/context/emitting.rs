@@ -25,7 +25,7 @@ impl<A: Actor> Ctx<A> {
     }
 
     /// Returns the events that the current handler has emitted, or `None` if the actor is not an entity.
-    pub(in crate::actor) fn emitted(&mut self) -> Option<&mut Emitted> {
+    pub(crate) fn emitted(&mut self) -> Option<&mut Emitted> {
         match &mut self.home {
             Home::Local(_) => None,
             Home::Entity(entity) => Some(&mut entity.emitted),

@@ -8,8 +8,8 @@ use rand::RngExt;
 
 use super::{Ctx, Home};
 use crate::actor::Actor;
-use crate::actor::stored::{InvocationId, time_of};
 use crate::base::ThreadRng;
+use crate::ledger::{InvocationId, time_of};
 
 impl<A: Actor> Ctx<A> {
     /// Returns the id of the call, the post or the firing that the current handler handles.

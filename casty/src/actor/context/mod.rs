@@ -1,6 +1,8 @@
 //! The context that a handler gets.
 
 mod children;
+#[cfg(feature = "cron")]
+mod cron;
 mod deleting;
 mod emitting;
 mod extras;
@@ -15,17 +17,17 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::SystemTime;
 
-pub(super) use self::deleting::Existence;
+pub(crate) use self::deleting::Existence;
 use self::extras::Extras;
 pub use self::undo::Undo;
 pub use self::watching::WatchError;
 use super::cell::Cell;
-use super::entity::Ledger;
 use super::remote::Sender;
 use super::reply::Port;
 use super::supervision::Family;
 use super::{Actor, ActorRef, ActorSystem, Env};
 use crate::base::{EntityId, label};
+use crate::ledger::Ledger;
 use crate::state::Emitted;
 
 /// The context of an actor. Handlers that declare a `ctx` parameter receive it.
@@ -62,7 +64,7 @@ impl<A: Actor> Ctx<A> {
     }
 
     /// Creates the context of an entity. `myself` is a reference that reaches the entity from any node.
-    pub(super) fn for_entity(ledger: Ledger, myself: ActorRef<A>, system: ActorSystem) -> Self {
+    pub(crate) fn for_entity(ledger: Ledger, myself: ActorRef<A>, system: ActorSystem) -> Self {
         let (stop, undo, existence, emitted) = Default::default();
         let entity = Entity { ledger, myself, system, stop, undo, existence, emitted };
         let home = Home::Entity(Box::new(entity));
@@ -177,7 +179,7 @@ impl<A: Actor> Ctx<A> {
     }
 
     /// Prepares the context for the next instance. Drops everything that belonged to the old instance besides its state.
-    pub(super) fn renew(&mut self) {
+    pub(crate) fn renew(&mut self) {
         self.sender = None;
         let old = self.extras.take();
         // Tests that wait until the actor is idle now wait for the next instance.
@@ -198,14 +200,14 @@ impl<A: Actor> Ctx<A> {
 
     /// Returns the next message: the message of a timer that is due, or else the last message in the batch.
     #[inline]
-    pub(super) fn next(&mut self, batch: &mut Vec<A::Msg>) -> Option<A::Msg> {
+    pub(crate) fn next(&mut self, batch: &mut Vec<A::Msg>) -> Option<A::Msg> {
         match &mut self.extras {
             None => batch.pop(),
             Some(_) => self.next_with_timers(batch),
         }
     }
 
-    pub(super) fn may_have_timers(&self) -> bool {
+    pub(crate) fn may_have_timers(&self) -> bool {
         self.extras.is_some()
     }
 
@@ -226,7 +228,7 @@ impl<A: Actor> Ctx<A> {
 
     /// Called when the actor has nothing to do. Ready when a timer is due.
     #[inline]
-    pub(super) fn poll_timers(&mut self, cx: &mut Context<'_>) -> Poll<()> {
+    pub(crate) fn poll_timers(&mut self, cx: &mut Context<'_>) -> Poll<()> {
         let Some(extras) = &mut self.extras else { return Poll::Pending };
         let due = extras.deferred_if_any().map_or(Poll::Pending, |deferred| deferred.poll_wait(cx));
         #[cfg(feature = "testkit")]
@@ -244,7 +246,7 @@ impl<A: Actor> Ctx<A> {
     }
 
     /// Returns whether the entity has a running timer or future.
-    pub(super) fn is_busy(&mut self) -> bool {
+    pub(crate) fn is_busy(&mut self) -> bool {
         self.extras.as_mut().is_some_and(|extras| {
             extras.is_busy() || extras.deferred_if_any().is_some_and(|deferred| deferred.concrete().timers.is_running())
         })
@@ -260,12 +262,12 @@ impl<A: Actor> Ctx<A> {
         self.extras.as_ref().is_some_and(|extras| extras.instance == instance)
     }
 
-    pub(in crate::actor) fn ledger(&mut self) -> Option<&mut Ledger> {
+    pub(crate) fn ledger(&mut self) -> Option<&mut Ledger> {
         if let Home::Entity(entity) = &mut self.home { Some(&mut entity.ledger) } else { None }
     }
 
     /// Returns the ledger of an actor that runs a flow.
-    pub(in crate::actor) fn flow_ledger(&mut self) -> &mut Ledger {
+    pub(crate) fn flow_ledger(&mut self) -> &mut Ledger {
         self.ledger().unwrap_or_else(|| unreachable!("only an entity runs a flow"))
     }
 

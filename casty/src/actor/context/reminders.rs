@@ -12,15 +12,13 @@ use tokio::time::Instant;
 
 use super::{Ctx, Home};
 use crate::actor::cell::AnyCell;
-use crate::actor::entity::Ledger;
 use crate::actor::firings::{AnyMessage, Current, Firings};
-use crate::actor::flow::FlowOf;
 use crate::actor::registration::Outbound;
-use crate::actor::stored::{Action, StoredMessage, StoredPost, When, millis, time_of};
 use crate::actor::watch::Signal;
 use crate::actor::{Access, Actor, ByteTarget, DeadReason, Env, Failure, Handles, Port, SentTo, WireMessage};
 use crate::base::{EntityId, label, line, saturating_add};
 use crate::codec::tag_of_version;
+use crate::ledger::{Action, Address, FlowOf, Ledger, Refusal, StoredMessage, When, millis, time_of};
 
 /// A reminder of an entity, as [`Ctx::reminders`] lists it.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,15 +38,12 @@ pub(crate) struct Addressee {
 }
 
 impl Addressee {
-    pub(in crate::actor) fn post(&self, message: StoredMessage) -> Result<StoredPost, String> {
-        self.route.refusal().map_or(Ok(()), Err)?;
-        Ok(StoredPost {
-            entity_type: self.entity_type.to_string(),
-            shard: 0,
-            entity: self.id.clone(),
-            since: 0,
-            message,
-        })
+    /// Returns the parts of a post to this entity, unless the node has no route to it.
+    pub(crate) fn with(&self, message: StoredMessage) -> Result<(Address, StoredMessage), Refusal> {
+        if let Some(why) = self.route.refusal() {
+            return Err(Refusal::Other(why));
+        }
+        Ok((Address { entity_type: self.entity_type.to_string(), entity: self.id.clone() }, message))
     }
 
     /// Sends the message of an actor that is no entity.
@@ -90,7 +85,7 @@ impl<A: Actor> Ctx<A> {
         if FlowOf::has(A::__FLOWS, M::TAG)
             && let Some(ledger) = self.ledger()
         {
-            ledger.attempt(|ledger| ledger.check_flows());
+            ledger.attempt(|ledger| ledger.allow_flows());
         }
         let body = message.as_ref().map(|message| message.body.clone()).unwrap_or_default();
         let fire = move || M::decode(&body).ok().map(|msg| A::wrap(msg, Port::none()));
@@ -182,18 +177,19 @@ impl<A: Actor> Ctx<A> {
         &mut self,
         later: Option<(&str, When)>,
         to: Addressee,
-        message: Result<StoredMessage, String>,
+        message: Result<StoredMessage, Refusal>,
     ) {
-        let (now, post) = (self.now(), message.clone().and_then(|message| to.post(message)));
+        let now = self.now();
+        let post = message.clone().and_then(|message| to.with(message));
         match (later, self.ledger()) {
-            (Some((name, when)), _) => {
+            (later, Some(ledger)) => add_post(ledger, later, post, now),
+            (Some((name, when)), None) => {
                 let fire = move || {
                     to.send(message.as_ref().ok()?);
                     None
                 };
-                self.set_reminder(name, when, post.map(Action::Post), Box::new(fire));
+                self.set_timer(name, post.and_then(|_| Plan::new(when, now)), Box::new(fire));
             }
-            (None, Some(ledger)) => _ = ledger.attempt(|ledger| ledger.post(post?, now)),
             (None, None) => {
                 if let Err(why) = &post {
                     warn_of_refusal(A::NAME, why);
@@ -211,7 +207,7 @@ impl<A: Actor> Ctx<A> {
         &mut self,
         name: &str,
         when: When,
-        action: Result<Action, String>,
+        action: Result<Action, Refusal>,
         fire: Box<dyn FnMut() -> Option<A::Msg> + Send>,
     ) {
         let now = self.now();
@@ -219,7 +215,12 @@ impl<A: Actor> Ctx<A> {
             ledger.attempt(|ledger| ledger.remind(name, when, action?, now));
             return;
         }
-        match action.and_then(|_| Plan::new(when, now)) {
+        self.set_timer(name, action.and_then(|_| Plan::new(when, now)), fire);
+    }
+
+    /// Sets the timer that stands for a reminder in an actor that is no entity.
+    fn set_timer(&mut self, name: &str, plan: Result<Plan, Refusal>, fire: Box<dyn FnMut() -> Option<A::Msg> + Send>) {
+        match plan {
             Ok(plan) => self.extras().deferred().timers.remind(name, plan, fire),
             Err(why) => warn_of_refusal(A::NAME, &why),
         }
@@ -261,6 +262,22 @@ fn complete(
     .boxed()
 }
 
+/// Posts now, or else sets a reminder with this name and time that posts.
+fn add_post(
+    ledger: &mut Ledger,
+    later: Option<(&str, When)>,
+    post: Result<(Address, StoredMessage), Refusal>,
+    now: SystemTime,
+) {
+    ledger.attempt(|ledger| {
+        let (to, message) = post?;
+        match later {
+            Some((name, when)) => ledger.post_later(name, when, to, message, now),
+            None => ledger.post(to, message, now),
+        }
+    });
+}
+
 fn forget(ledger: &mut Ledger, name: &str, now: SystemTime) -> bool {
     ledger.attempt(|ledger| ledger.forget(name, now)).unwrap_or(false)
 }
@@ -272,7 +289,7 @@ fn list(ledger: &Ledger) -> Vec<Reminder> {
 }
 
 #[cold]
-fn warn_of_refusal(actor: &'static str, why: &str) {
+fn warn_of_refusal(actor: &'static str, why: &Refusal) {
     tracing::error!(actor = %label(&actor), why = %line(&why), "dropped a reminder or a post; an entity would undo its handler");
 }
 
@@ -285,7 +302,7 @@ pub(in crate::actor) struct Plan {
 }
 
 impl Plan {
-    fn new(when: When, now: SystemTime) -> Result<Self, String> {
+    fn new(when: When, now: SystemTime) -> Result<Self, Refusal> {
         Ok(Self { planned: when.first(now)?, when, clock: (now, Instant::now()) })
     }
 

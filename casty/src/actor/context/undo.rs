@@ -49,7 +49,7 @@ impl<A> std::fmt::Debug for Undo<A> {
 
 impl<A: Actor> Ctx<A> {
     /// Returns whether the entity's last handler has to be undone.
-    pub(in crate::actor) fn take_undo(&mut self) -> bool {
+    pub(crate) fn take_undo(&mut self) -> bool {
         if let Home::Entity(entity) = &mut self.home { std::mem::take(&mut entity.undo) } else { false }
     }
 }

@@ -24,11 +24,11 @@ use futures_util::future::BoxFuture;
 use pin_project_lite::pin_project;
 use tracing::Instrument;
 
+use super::Measured;
 use super::actor_type::ActorType;
 use super::blocking::Blocking;
 use super::cell::Cell;
 use super::cycles::Entered;
-use super::entity::Measured;
 use super::mailbox::Received;
 use super::supervision::{Factory, Halt};
 use super::watch::StopReason;
@@ -163,7 +163,7 @@ fn handle_messages<A: Actor>(runner: &mut Runner<A>) -> impl Future<Output = Int
 }
 
 /// Runs a handler. Nothing happens before the first poll.
-pub(super) async fn handle<A: Actor>(actor: &mut A, msg: A::Msg, ctx: &mut Ctx<A>) {
+pub(crate) async fn handle<A: Actor>(actor: &mut A, msg: A::Msg, ctx: &mut Ctx<A>) {
     if let Some(msg) = actor.dispatch(msg, ctx) {
         actor.dispatch_async(msg, ctx).await;
     }

@@ -17,11 +17,11 @@ use crate::actor::registration::{Origin, Outbound};
 use crate::actor::reply::ReplySink;
 use crate::actor::watch::Signal;
 use crate::actor::{
-    ActorId, ActorRef, ByteTarget, Env, Failure, Payload, Refusal, Registered, Rejected, Routed, StopReason, Target,
-    Terminated,
+    ActorId, ActorRef, ByteTarget, Env, Failure, Registered, Rejected, Routed, StopReason, Target, Terminated,
 };
 use crate::base::{NodeKey, line};
 use crate::codec::DecodeError;
+use crate::ledger::{Payload, Refusal};
 
 /// An actor of this node that other nodes can call. It does not stop when its last reference is dropped, because the
 /// references on other nodes are not counted.

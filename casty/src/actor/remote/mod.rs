@@ -7,13 +7,13 @@ mod exchange;
 mod export;
 mod exported;
 mod far;
-mod flow;
 mod home;
 mod naming;
 mod relay;
 mod sender;
 mod spawned;
 mod stand_in;
+mod streaming;
 mod topic_error;
 mod wire;
 
@@ -27,11 +27,11 @@ pub use self::export::ExportError;
 pub(super) use self::export::export_cell;
 pub use self::exported::{Destination, Exported, InboundMessage, MessageError, Of, RemoteType};
 pub(super) use self::far::Far;
-pub(super) use self::flow::Inflow;
-pub use self::flow::{Flowing, Outflow, STREAM_WINDOW, TooManyStreams};
 pub use self::naming::Naming;
 pub(crate) use self::sender::Sender;
 pub use self::spawned::{MadeOf, NotSpawned, NotSpawnedHere, SpawnArgs, SpawnOf, SpawnProbe, SpawnType};
+pub(super) use self::streaming::Inflow;
+pub use self::streaming::{Flowing, Outflow, STREAM_WINDOW, TooManyStreams};
 pub use self::topic_error::ClusterTopicError;
 pub use self::wire::Addressed;
 

@@ -53,7 +53,7 @@ impl ActorId {
     }
 
     /// Creates the id of a pool or an entity. Others with the same type and name have another `scope`.
-    pub(in crate::actor) fn scoped(actor: &'static str, name: Option<&str>, scope: u64) -> Self {
+    pub(crate) fn scoped(actor: &'static str, name: Option<&str>, scope: u64) -> Self {
         Self { identity: Identity::Named { scope }, ..Self::named(actor, name) }
     }
 

@@ -6,11 +6,9 @@ use std::time::Duration;
 
 use super::open::{CellKey, Input, Requests, Started, Starting, Surroundings};
 use super::{Region, RegionParts};
-use crate::actor::entity::{
-    CellParts, HOOK_SHARD, HandlerGate, HandlerOutcome, HandlerTime, Host, Report, Rows, RunEvent,
-};
-use crate::actor::stored::{Action, Space, StoredReminder, millis, unpack};
+use crate::actor::HandlerTime;
 use crate::base::{BoxError, EntityId, Level, NodeKey, RequestId, SessionId, stable_hash_parts};
+use crate::cell::{CellParts, HOOK_SHARD, HandlerGate, HandlerOutcome, Host, Report};
 use crate::entity::handle::EntityPath;
 use crate::entity::meters::EntityMeters;
 use crate::entity::programs::Lack;
@@ -18,6 +16,9 @@ use crate::entity::runner;
 use crate::entity::table::{Row, RowName};
 use crate::entity::types::TypeStatus;
 use crate::entity::{EntityTypes, Router};
+use crate::ledger::{Action, Space, StoredReminder, millis, unpack};
+use crate::ledger::{GroupView, NoTable};
+use crate::ledger::{Rows, RunEvent};
 use crate::raft::Group;
 use crate::state::{maps_in, narrow};
 
@@ -167,6 +168,32 @@ struct CellHost {
     has_news: AtomicBool,
 }
 
+impl GroupView for CellHost {
+    fn level(&self) -> u16 {
+        self.region.level.load(Ordering::Relaxed)
+    }
+
+    fn count_run(&self, flow: &'static str, event: RunEvent) {
+        self.meters.count_run(flow, event);
+    }
+
+    fn entity_type(&self) -> u32 {
+        self.entity_type
+    }
+
+    fn rows(&self) -> Result<Arc<dyn Rows>, NoTable> {
+        let table = self.table.as_ref().ok_or(NoTable::InDatabase)?;
+        let table = table.upgrade().ok_or(NoTable::NotLeading)?;
+        Ok(table.rows.clone().ok_or(NoTable::Unlisted)?)
+    }
+
+    fn map_bytes_max(&self) -> u64 {
+        let rows = self.table.as_ref().and_then(Weak::upgrade).and_then(|table| table.rows.clone());
+        // Without a table, the handler is refused for that reason.
+        rows.map_or(u64::MAX, |rows| rows.map_bytes_max(self.entity_type))
+    }
+}
+
 impl Host for CellHost {
     fn report(&self, report: Report) {
         let (report, charge) = self.region.replies.record(report);
@@ -197,10 +224,6 @@ impl Host for CellHost {
         self.region.level.load(Ordering::Relaxed) >= Level::DELETES
     }
 
-    fn level(&self) -> u16 {
-        self.region.level.load(Ordering::Relaxed)
-    }
-
     fn gate(&self) -> Option<&HandlerGate> {
         Some(&self.region.gate)
     }
@@ -211,29 +234,6 @@ impl Host for CellHost {
 
     fn deleted(&self) {
         self.meters.deleted();
-    }
-
-    fn count_run(&self, flow: &'static str, event: RunEvent) {
-        self.meters.count_run(flow, event);
-    }
-
-    fn entity_type(&self) -> u32 {
-        self.entity_type
-    }
-
-    fn rows(&self) -> Result<Arc<dyn Rows>, &'static str> {
-        let table = self
-            .table
-            .as_ref()
-            .ok_or("a database keeps the entity, and only its group can store them with its state")?;
-        let table = table.upgrade().ok_or("this node no longer leads the entity's group")?;
-        Ok(table.rows.clone().ok_or("the store of this node cannot list its rows")?)
-    }
-
-    fn map_bytes_max(&self) -> u64 {
-        let rows = self.table.as_ref().and_then(Weak::upgrade).and_then(|table| table.rows.clone());
-        // Without a table, the handler is refused for that reason.
-        rows.map_or(u64::MAX, |rows| rows.map_bytes_max(self.entity_type))
     }
 
     fn measure(&self, message: &'static str, outcome: HandlerOutcome, took: HandlerTime) {

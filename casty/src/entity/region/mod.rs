@@ -45,8 +45,8 @@ use super::protocol::{Leading, RegionMessage};
 use super::runner::Course;
 use super::{Crowding, EntityTypes, FrameTransport, Origins, Router};
 use crate::actor::ActorSystem;
-use crate::actor::entity::HandlerGate;
 use crate::base::{GroupId, NodeId, NodeKey, spawn_boxed};
+use crate::cell::HandlerGate;
 use crate::entity::table::SharedState;
 use crate::raft::{Group, LeaderId, ProposeError, RaftError};
 

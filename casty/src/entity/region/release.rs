@@ -11,9 +11,9 @@ use futures_util::{FutureExt, StreamExt};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
 
 use super::open::HeldSends;
-use crate::actor::entity::CellHandle;
 use crate::actor::{ActorSystem, DeadReason, Env};
 use crate::base::{StableMap, spawn_boxed};
+use crate::cell::CellHandle;
 use crate::entity::open_sends::RELEASED;
 
 /// The most handlers of one region whose sends may wait for room at their targets. Further sends go to dead letters.

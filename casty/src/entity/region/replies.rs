@@ -6,8 +6,8 @@ use std::sync::{Arc, Weak};
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use crate::actor::entity::{Cause, Handled, Reply, Report};
 use crate::base::{NodeKey, StableMap};
+use crate::cell::{Cause, Handled, Reply, Report};
 use crate::entity::protocol::LARGE_REPLY_BYTES;
 
 /// When this many bytes of large replies wait for one receiver, its further requests for large replies wait before

@@ -5,10 +5,10 @@ use tokio::time::Instant;
 
 use super::request::NewRequest;
 use crate::actor::AskFailure;
-use crate::actor::stored::{Guard, KEYED, KeyGuard};
 use crate::base::{EntityId, StableMap, Tally};
 use crate::entity::SLOTS;
 use crate::entity::ranking::Ranking;
+use crate::ledger::{Guard, KEYED, KeyGuard};
 
 /// Why a call has failed. The `Err` of a handler is an answer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

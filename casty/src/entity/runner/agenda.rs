@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 use std::io;
 
-use crate::actor::stored::Space;
 use crate::entity::table::{EntityRow, RowName, SharedState, Timing, due_of, order_prefix, type_of};
+use crate::ledger::Space;
 
 /// The most rows that an agenda holds.
 const AGENDA_ROWS_MAX: usize = 4_096;

@@ -11,10 +11,10 @@ use super::outbox::Outbox;
 use super::posts::Posts;
 use super::reminders::Reminders;
 use super::turn::{Setback, Turn};
-use crate::actor::entity::Completing;
-use crate::actor::stored::{Number, Space, StoredMessage};
 use crate::base::{GroupId, line};
 use crate::entity::table::{EntityRow, Move, RowName, rows_prefix};
+use crate::ledger::Completing;
+use crate::ledger::{Number, Space, StoredMessage};
 
 /// Reminders may take `1 / REMINDER_SHARE` of the window of their group.
 const REMINDER_SHARE: usize = 4;

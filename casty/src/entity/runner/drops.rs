@@ -7,9 +7,9 @@ use std::collections::VecDeque;
 use std::io;
 
 use super::turn::Turn;
-use crate::actor::stored::{Number, Space};
 use crate::base::{Direction, Span};
 use crate::entity::table::{EntityRow, Move, RowName, SharedState, rows_prefix};
+use crate::ledger::{Number, Space};
 use crate::state::MAP_PAGE_BYTES_MAX;
 
 /// The most removals that are not committed yet, and the most pages that a turn reads.

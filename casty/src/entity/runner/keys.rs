@@ -4,8 +4,8 @@ use std::io;
 
 use super::agenda::Agenda;
 use super::turn::Turn;
-use crate::actor::stored::Space;
 use crate::entity::table::Move;
+use crate::ledger::Space;
 
 /// The most removals that are not committed yet, and the most rows that a turn reads.
 const REMOVALS_MAX: usize = 1_024;

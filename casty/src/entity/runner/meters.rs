@@ -6,11 +6,11 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 use super::turn::Turn;
-use crate::actor::entity::RunEvent;
-use crate::actor::stored::Space;
 use crate::base::meters::{Counter, Gauge, Histogram, describe_counter, describe_gauge, describe_seconds};
 use crate::base::{GroupId, label, line};
 use crate::entity::EntityTypes;
+use crate::ledger::RunEvent;
+use crate::ledger::Space;
 
 const ATTEMPTS: &str = "casty_runner_attempts_total";
 const FAILURES: &str = "casty_runner_failures_total";

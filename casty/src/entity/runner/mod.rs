@@ -1,7 +1,7 @@
 //! Fires the reminders of a group, delivers its posts, removes its expired keys and dropped maps, and builds its indexes.
 //!
 //! A runner lives while its region is open. It reads only committed rows, and sends ordinary requests, each with a
-//! [guard](crate::actor::stored::Guard). So it may repeat whatever it is in doubt about, and needs no state that outlives it.
+//! [guard](crate::ledger::Guard). So it may repeat whatever it is in doubt about, and needs no state that outlives it.
 //!
 //! Its [task](task) passes inputs to the [core](core), whose parts are [`reminders`], [`posts`] and [`keys`]. These have no clock and no I/O
 //! besides reading the table, and list their requests and moves in a [`Turn`](turn::Turn).
@@ -41,11 +41,12 @@ use super::shard::shard_of;
 use super::table::Step;
 use super::table::{RowName, SharedState, rows_prefix};
 use super::{Crowding, EntityTypes, Router};
-use crate::actor::entity::{Completing, Maker, Rows, Seen};
-use crate::actor::stored::{Claim, Number, Source, Space};
 use crate::base::RangeScan;
 use crate::base::{EntityId, label, spawn_boxed};
 use crate::codec::tag;
+use crate::ledger::{Claim, Number, Source, Space};
+use crate::ledger::{Completing, Maker, Rows, Seen};
+use crate::ledger::{Refusal, Rule};
 use crate::raft::Group;
 
 /// The parts of its region that a runner uses.
@@ -134,7 +135,7 @@ impl Shared {
 }
 
 impl Rows for Shared {
-    fn row(&self, entity_type: u32, id: &EntityId, space: Space, name: &[u8]) -> Result<Option<Seen>, String> {
+    fn row(&self, entity_type: u32, id: &EntityId, space: Space, name: &[u8]) -> Result<Option<Seen>, Refusal> {
         let row =
             self.table.entity_row(&RowName { space, entity_type, entity: id.clone(), name: name.to_vec().into() });
         Ok(row.map_err(unreadable)?.map(|row| Seen {
@@ -152,7 +153,7 @@ impl Rows for Shared {
         space: Space,
         prefix: &[u8],
         scan: &mut RangeScan,
-    ) -> Result<(), String> {
+    ) -> Result<(), Refusal> {
         let mut whole = rows_prefix(space, Some((entity_type, Some(id.as_str()))));
         whole.extend_from_slice(prefix);
         // The table reads on until it has found a row.
@@ -162,7 +163,7 @@ impl Rows for Shared {
         Ok(())
     }
 
-    fn reminders(&self, entity_type: u32, id: &EntityId) -> Result<BTreeSet<String>, String> {
+    fn reminders(&self, entity_type: u32, id: &EntityId) -> Result<BTreeSet<String>, Refusal> {
         let prefix = rows_prefix(Space::Reminders, Some((entity_type, Some(id.as_str()))));
         let mut names = BTreeSet::new();
         let mut add = |key: &[u8]| {
@@ -187,13 +188,10 @@ impl Rows for Shared {
         self.table.lock().has_handled(source, number)
     }
 
-    fn shard_of(&self, entity_type: &str, id: &EntityId) -> Result<u32, String> {
-        let name = label(&entity_type);
+    fn shard_of(&self, entity_type: &str, id: &EntityId) -> Result<u32, Refusal> {
         match self.types.shards(tag(entity_type)) {
-            None => Err(format!("cannot post to `{name}`: this node does not know the entity type")),
-            Some(_) if self.types.is_external(tag(entity_type)) => Err(format!(
-                "cannot post to `{name}`: a database keeps its entities; use `send`, or ask from a reminder"
-            )),
+            None => Err(Refusal::UnknownTarget(label(&entity_type).to_string())),
+            Some(_) if self.types.is_external(tag(entity_type)) => Err(Rule::target_in_database(entity_type).into()),
             Some(shards) => Ok(shard_of(id.as_str(), shards)),
         }
     }
@@ -219,6 +217,6 @@ impl Rows for Shared {
     }
 }
 
-fn unreadable(error: io::Error) -> String {
-    format!("cannot read the table: {error}")
+fn unreadable(error: io::Error) -> Refusal {
+    Refusal::Other(format!("cannot read the table: {error}"))
 }

@@ -5,9 +5,9 @@
 
 use std::collections::hash_map::Entry;
 
-use crate::actor::entity::Maker;
-use crate::actor::stored::Claim;
 use crate::base::StableMap;
+use crate::ledger::Claim;
+use crate::ledger::Maker;
 
 /// The most posts of one kind with which new work waits in a group. All kinds together have twice as many.
 const OUTBOX_POSTS_MAX: usize = 65_536;
@@ -189,7 +189,7 @@ fn remove_from(sizes: &mut StableMap<u64, Size>, key: u64, post: &Claim) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::actor::stored::Chain;
+    use crate::ledger::Chain;
 
     const LARGE: usize = 1 << 20;
 

@@ -16,13 +16,13 @@ use tokio::time::sleep;
 
 use super::RunnerParts;
 use super::turn::FAILURE_DELAY_MAX;
-use crate::actor::stored::REWRITE;
 use crate::actor::{AskError, AskFailure};
 use crate::base::{EntityId, Level, label, line};
 use crate::entity::builds::Build;
 use crate::entity::handle::EntityPath;
 use crate::entity::table::{IdRange, Step};
 use crate::entity::types::TypeStatus;
+use crate::ledger::REWRITE;
 use crate::state::Declared;
 
 /// How many entities a pass stores again at a time.

@@ -9,13 +9,13 @@ use std::io;
 
 use super::places::Places;
 use super::turn::{Failed, POST_WAITS, Request, Setback, Target, Turn, answered_failure};
-use crate::actor::stored::{
-    Claim, FOLLOW_UP, FollowUp, Number, POST, PostGuard, PostRange, Source, StoredPost, unpack, unpack_with,
-};
 use crate::base::{EntityId, GroupId, Home, Level, StableMap};
 use crate::codec::{encode, tag};
 use crate::entity::shard::home_of;
 use crate::entity::table::{EntityRow, Move, RowName, Timing};
+use crate::ledger::{
+    Claim, FOLLOW_UP, FollowUp, Number, POST, PostGuard, PostRange, Source, StoredPost, unpack, unpack_with,
+};
 
 /// The most posts of a group that are under way to one entity.
 const FLIGHT_POSTS_MAX: usize = 32;
@@ -504,8 +504,8 @@ mod tests {
     use bytes::Bytes;
 
     use super::*;
-    use crate::actor::stored::{Space, StoredMessage, pack};
     use crate::entity::table::{GroupState, SharedState, post_name};
+    use crate::ledger::{Space, StoredMessage, pack};
     use crate::storage::MemoryState;
 
     #[test]

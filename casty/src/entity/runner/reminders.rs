@@ -9,11 +9,11 @@ use super::agenda::{Agenda, Due};
 use super::places::Places;
 use super::sweep::Sweep;
 use super::turn::{Call, Failed, REMINDER_WAITS, Request, Setback, Turn};
-use crate::actor::entity::Completing;
-use crate::actor::stored::{Number, REMINDER, ReminderGuard, RunRow, Space, StoredMessage, StoredReminder};
 use crate::base::{EntityId, StableMap};
 use crate::codec::encode;
 use crate::entity::table::{EntityRow, Move, RowName, SharedState, Timing, rows_prefix};
+use crate::ledger::Completing;
+use crate::ledger::{Number, REMINDER, ReminderGuard, RunRow, Space, StoredMessage, StoredReminder};
 
 /// The most firings of a group that have begun and not ended, such as those with a future of `complete_later`.
 const FIRINGS_MAX: usize = 8_192;

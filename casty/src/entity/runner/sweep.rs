@@ -8,8 +8,8 @@ use std::io;
 use std::time::Duration;
 
 use super::turn::{FAILURE_DELAY_MAX, Turn, answered_failure, longest_delay};
-use crate::actor::stored::Space;
 use crate::entity::table::{RowName, Timing, due_of, order_prefix};
+use crate::ledger::Space;
 
 /// The pause between two pages.
 const PAGE_PERIOD: Duration = Duration::from_millis(20);

@@ -18,7 +18,6 @@ use super::meters::RunnerMeters;
 use super::turn::{Call, Request, Setback, Target, Turn};
 use super::{RunnerParts, Shared};
 use crate::actor::reply::ReplySlot;
-use crate::actor::stored::{Number, Operation, Space, millis};
 use crate::actor::{Access, AskFailure, Failure};
 use crate::base::{GroupId, Home, Level, StableMap, deadline, line, spawn_boxed};
 use crate::entity::open_sends::OpenSends;
@@ -26,6 +25,7 @@ use crate::entity::protocol::Leading;
 use crate::entity::router::{NewRequest, Router, Submit};
 use crate::entity::shard::shard_of;
 use crate::entity::table::{Command, EntityRow, RowName, Step, Timing, decode_command};
+use crate::ledger::{Number, Operation, Space, millis};
 use crate::raft::LeaderId;
 
 /// The most events in one turn.
@@ -248,10 +248,13 @@ impl Task {
         let events = self.shared.events.clone();
         let future = Abortable::new(AssertUnwindSafe(future).catch_unwind(), cancel);
         spawn_boxed(future.map(move |ended| {
-            let panicked = |panic| Err(format!("its future has panicked: {}", Failure::from_panic(panic).reason));
-            if let Ok(result) = ended {
-                let _ = events.send(Event::Input(Input::Completed(row, number, result.unwrap_or_else(panicked))));
-            }
+            let result = match ended {
+                Ok(Ok(result)) => result.map_err(|why| why.to_string()),
+                Ok(Err(panic)) => Err(format!("its future has panicked: {}", Failure::from_panic(panic).reason)),
+                // The core has cancelled the call.
+                Err(_) => return,
+            };
+            let _ = events.send(Event::Input(Input::Completed(row, number, result)));
         }));
     }
 

@@ -8,13 +8,13 @@ use futures_util::future::Abortable;
 
 use super::core::{Allowed, Core, Course, Input, Setting};
 use super::turn::{Call, Failed, POST_WAITS, REMINDER_WAITS, Request, Setback, Turn};
-use crate::actor::stored::{
-    Action, Guard, Number, OpenFiring, Operation, PostRange, Space, StoredMessage, StoredPost, StoredReminder, When,
-    pack, pack_with,
-};
 use crate::base::{GroupId, bucket_of};
 use crate::codec::tag;
 use crate::entity::table::{EntityRow, GroupState, Move, RowName, SharedState, Timing, post_name};
+use crate::ledger::{
+    Action, Guard, Number, OpenFiring, Operation, PostRange, Space, StoredMessage, StoredPost, StoredReminder, When,
+    pack, pack_with,
+};
 use crate::storage::MemoryState;
 
 const GROUP: GroupId = GroupId(1);

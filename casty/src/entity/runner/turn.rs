@@ -5,10 +5,10 @@ use std::time::Duration;
 use futures_util::future::AbortRegistration;
 
 use crate::actor::AskFailure;
-use crate::actor::entity::Completing;
-use crate::actor::stored::Number;
 use crate::base::{EntityId, Home, Level, stable_hash_parts};
 use crate::entity::table::{Move, RowName, SharedState, Timing};
+use crate::ledger::Completing;
+use crate::ledger::Number;
 
 /// The delay after a failed attempt. It doubles with each further one.
 const FAILURE_DELAY_MIN: Duration = Duration::from_secs(1);

@@ -14,11 +14,9 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::{GroupState, SharedState};
-use crate::actor::stored::{
-    Number, OpenFiring, Operation, RunRow, Space, StoredReminder, pack, page_name, unpack_with,
-};
 use crate::base::{Direction, EntityId, Page, RangeScan, Span, bucket_of};
 use crate::codec::plain::{Cursor, put_bytes, put_number};
+use crate::ledger::{Number, OpenFiring, Operation, RunRow, Space, StoredReminder, pack, page_name, unpack_with};
 use crate::state::MAP_PAGE_BYTES_MAX;
 use crate::storage::{Change, KeyScan, ORDERED, StateStore};
 
@@ -43,7 +41,7 @@ pub(crate) struct RowName {
 /// When a runner tries a row, and how earlier attempts have ended.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Timing {
-    /// In [milliseconds](crate::actor::stored::millis).
+    /// In [milliseconds](crate::ledger::millis).
     pub(crate) due: u64,
     pub(crate) failed: u16,
     /// The last attempts that have not been answered, and so may have crashed a node.

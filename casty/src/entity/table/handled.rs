@@ -5,7 +5,7 @@ use std::ops::Bound;
 
 use serde::{Deserialize, Serialize};
 
-use crate::actor::stored::{Number, PostRange, Source};
+use crate::ledger::{Number, PostRange, Source};
 
 /// Ranges that touch are merged. A gap remains only at a post that waits, and the next post after it closes the gap.
 #[derive(Debug, Default, Serialize, Deserialize)]

@@ -16,9 +16,9 @@ use serde::{Deserialize, Serialize};
 use super::entity_rows::shorten_to_name;
 use super::record::{Record, Step};
 use super::{EntityRow, GroupState, RowName, SharedState, rows_prefix};
-use crate::actor::stored::{Indexed, Space, unpack};
 use crate::base::{Direction, EntityId, Span};
 use crate::codec::fields::{DELETE, is_whole};
+use crate::ledger::{Indexed, Space, unpack};
 use crate::state::SortKey;
 use crate::storage::{Change, ORDERED};
 

@@ -7,8 +7,9 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::{Row, RowName, SharedState, rows_prefix};
-use crate::actor::stored::{Space, StoredReminder, map_name, unpack};
+use crate::base::BoxError;
 use crate::base::{Direction, RangeScan, Span};
+use crate::ledger::{Space, StoredReminder, map_name, unpack};
 use crate::state::{Changes, SHOWN_ENTRIES, StoredEntries, maps_in};
 
 /// The most bytes of state and events that are read for an operator.
@@ -47,11 +48,11 @@ impl Committed {
 pub(crate) struct MapEnds(BTreeMap<u64, Changes>);
 
 impl StoredEntries for MapEnds {
-    fn get(&self, map: u64, key: &[u8]) -> Result<Option<Bytes>, String> {
+    fn get(&self, map: u64, key: &[u8]) -> Result<Option<Bytes>, BoxError> {
         Ok(self.0.get(&map).and_then(|entries| entries.get(key)).cloned().flatten())
     }
 
-    fn scan(&self, map: u64, scan: &mut RangeScan) -> Result<(), String> {
+    fn scan(&self, map: u64, scan: &mut RangeScan) -> Result<(), BoxError> {
         let span = scan.next_layer();
         let entries = self.0.get(&map).into_iter().flat_map(|entries| entries.range::<[u8], _>(span.bounds()));
         scan.offer_all(entries.map(|(key, entry)| (&**key, entry.as_deref())));

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::{GroupState, RowName, rows_prefix};
-use crate::actor::stored::Space;
+use crate::ledger::Space;
 use crate::state::{SortKey, headers_in};
 use crate::storage::RowBatch;
 

@@ -16,11 +16,11 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::Move;
-use crate::actor::stored::Operation;
 use crate::base::{BUCKETS, NodeKey, RequestId, SessionId};
 use crate::codec::fields::needs_level;
 use crate::codec::plain::{Cursor, put_bytes, put_number};
 use crate::codec::{DecodeError, EncodeError, at_once, decode, decode_prefix, encode_into};
+use crate::ledger::Operation;
 
 /// The result of one handler: the change of its entity, and the answer to the request that caused it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -6,8 +6,8 @@ use bytes::Bytes;
 
 use super::record::{Command, Step, decode_command, is_split};
 use super::{GroupState, RowInfo, SharedState, describe_row};
-use crate::actor::stored::Operation;
 use crate::base::BoxError;
+use crate::ledger::Operation;
 use crate::raft::Machine;
 use crate::storage::{Change, FrozenRows, MemoryState};
 

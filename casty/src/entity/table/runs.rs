@@ -7,9 +7,9 @@ use serde::{Deserialize, Serialize};
 
 use super::entity_rows::malformed;
 use super::{EntityRow, RowName, SharedState, rows_prefix};
-use crate::actor::flow::FlowOf;
-use crate::actor::stored::{Action, Entry, Kind, OpenStep, RunRow, Space, StoredReminder, unpack};
 use crate::base::{Direction, EntityId, RangeScan, Span};
+use crate::ledger::FlowOf;
+use crate::ledger::{Action, Entry, Kind, OpenStep, RunRow, Space, StoredReminder, unpack};
 use crate::state::MAP_PAGE_BYTES_MAX;
 
 /// How many rows a page of counts covers, at least and unless it is the last one.
@@ -124,10 +124,10 @@ impl SharedState {
             let mut ended = Vec::new();
             if listed <= LISTED_STEPS_MAX {
                 let read = |page| self.entity_row(&name.page(page)).map(|page| page.map(|page| page.content));
-                // Without its journal, the run has just ended.
-                let Some(journal) = run.journal(&name.name, read)? else { return Ok(true) };
+                // Without its transcript, the run has just ended.
+                let Some(transcript) = run.transcript(&name.name, read)? else { return Ok(true) };
                 ended.extend(
-                    Entry::all(&journal)
+                    Entry::all(&transcript)
                         .filter(|entry| entry.step.kind.is_step())
                         .map(|entry| (entry.step.opened(0, 0), entry.is_err)),
                 );
@@ -169,7 +169,7 @@ fn place_of(content: &[u8], flows: &[FlowOf]) -> io::Result<Option<Placed>> {
 
 #[cfg(feature = "sim-core")]
 impl super::GroupState {
-    /// Fails unless each page of a journal belongs to a run.
+    /// Fails unless each page of a transcript belongs to a run.
     pub(crate) fn check_pages(&self, rows: &crate::storage::RowBatch) -> Result<(), String> {
         let prefix = rows_prefix(Space::Steps, None);
         let keys = rows.iter().filter(|(key, _)| key.starts_with(&prefix));
@@ -178,7 +178,7 @@ impl super::GroupState {
             let owner = RowName { space: Space::Reminders, name: name.clone(), ..page.clone() };
             let row = EntityRow::read(&*self.rows, &owner.key()).map_err(|error| error.to_string())?;
             let pages = row.and_then(|row| RunRow::of(&row.content).ok()?).map_or(0, |run| run.pages);
-            if !(0..pages).any(|number| crate::actor::stored::page_name(&name, number) == page.name) {
+            if !(0..pages).any(|number| crate::ledger::page_name(&name, number) == page.name) {
                 return Err(format!("a page of a flow of `{}` belongs to no run", page.entity));
             }
         }

@@ -13,9 +13,9 @@ use super::record::{Command, Record, Step, decode_command, is_known};
 use super::row::{MergeError, Row, row_key};
 use super::writer::RowWriter;
 use super::{Child, Recorded, SessionTable, snapshot};
-use crate::actor::stored::{Number, Source};
 use crate::base::{BUCKETS, BoxError, LaterEntry, bucket_of, label, line};
 use crate::codec::fields::DELETE;
+use crate::ledger::{Number, Source};
 use crate::raft::{Machine, MachineSnapshot};
 #[cfg(any(test, feature = "sim-core"))]
 use crate::storage::RowBatch;
@@ -237,11 +237,11 @@ const UNREADABLE: &[u8] = b"unreadable";
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::actor::stored::{Operation, PostRange, Space};
     use crate::base::{NodeKey, RequestId, SessionId};
     use crate::codec::edits::whole_values;
     use crate::codec::fields::{ChangeBytes, Fields, StateBytes};
     use crate::entity::table::{Reply, encode_batch_header};
+    use crate::ledger::{Operation, PostRange, Space};
     use crate::storage::{Change, MemoryState};
 
     fn state() -> GroupState {

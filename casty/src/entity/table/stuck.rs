@@ -6,8 +6,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::{EntityRow, RowName, SharedState, Timing, due_of, order_prefix, rows_prefix};
-use crate::actor::stored::{Action, Kind, Number, RunRow, Space, StoredMessage, StoredPost, StoredReminder, unpack};
 use crate::base::{EntityId, StableMap};
+use crate::ledger::{Action, Kind, Number, RunRow, Space, StoredMessage, StoredPost, StoredReminder, unpack};
 
 /// The most reminders, and the most posts, that a group lists.
 const STUCK_ROWS_MAX: usize = 256;
@@ -94,7 +94,8 @@ impl SharedState {
             unpack::<StoredPost>(&row.content).map_err(io::Error::other)?.message
         } else if let Some(run) = RunRow::of(&row.content).map_err(io::Error::other)? {
             let page = |page| self.entity_row(&name.page(page)).map(|row| row.map(|row| row.content));
-            let Some(message) = run.journal(&name.name, page)?.and_then(|journal| run.message(&journal)) else {
+            let Some(message) = run.transcript(&name.name, page)?.and_then(|transcript| run.message(&transcript))
+            else {
                 return Ok(None);
             };
             message

@@ -19,10 +19,10 @@ use super::needs::Needs;
 use super::newer_rows::NewerRows;
 use super::programs::Programs;
 use super::settings::EntityTypeSettings;
-use crate::actor::entity::EntityType;
 use crate::actor::registration::{Registration, Registry, RegistryError};
 use crate::actor::remote::NoEntity;
 use crate::base::{Level, StableMap, label, line};
+use crate::cell::EntityType;
 use crate::codec::tag;
 use crate::state::{Reader, Schemas, Standing, StateMismatch, StateShape};
 

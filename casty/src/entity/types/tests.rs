@@ -1,8 +1,8 @@
 //! Tests of declarations, and of what a program can run.
 
 use super::*;
-use crate::actor::entity::{CellSpec, EntityCell};
 use crate::base::BoxError;
+use crate::cell::{CellSpec, EntityCell};
 use crate::codec::Shape;
 use crate::entity::EntityOptions;
 use crate::state::{FieldOf, Layout};

@@ -2,9 +2,11 @@
 //!
 //! Texts in the fields are [escaped](crate::base::label) when the refusal is made, so a sentence reads back as the same value.
 
+mod flows;
 mod payload;
 mod wire;
 
+pub(super) use self::flows::{FlowFault, StepFault};
 pub use self::payload::Payload;
 use crate::base::{label, line};
 use crate::codec::{DecodeError, EncodeError};
@@ -46,6 +48,47 @@ pub(crate) enum Refusal {
     LeaderWithoutKeys,
     #[error("{0}; deploy a program with it, and keep it until no stored message needs it")]
     NoHandler(Box<MissingHandler>),
+    #[error(transparent)]
+    MessageChanged(Box<ChangedMessage>),
+    #[error("cannot decode the message: its `Deserialize` panicked: {0}")]
+    DecoderPanicked(String),
+    /// The handler of a reminder or a post has panicked.
+    #[error("the handler has failed: {0}")]
+    HandlerFailed(String),
+    /// The cell has ended with an error. The text has the id of the entity, and that error.
+    #[error("cannot run the entity {0}")]
+    EntityFailed(String),
+    /// The handler of a reminder or a post has `retry_on_err`.
+    #[error("the handler has returned an error: {0}")]
+    HandlerErred(String),
+    #[error("cannot set a reminder: the entity has {max}; spread them over more entities")]
+    TooManyReminders { max: usize },
+    #[cfg(not(feature = "cron"))]
+    #[error("the program lacks the feature `cron` of casty")]
+    NoCron,
+    #[error("cannot post to `{0}`: this node does not know the entity type")]
+    UnknownTarget(String),
+    #[error("cannot store reminders, keys or posts: {0}")]
+    NoRows(NoTable),
+    #[error(
+        "cannot store reminders, keys or posts: the cluster has not risen to the level of casty 0.1.1; upgrade all nodes, and see \
+         `NodeConfig::level_after` and `level_max`"
+    )]
+    RowsBelowLevel,
+    #[error("cannot store maps or indexes: {0}")]
+    NoData(NoTable),
+    #[error("cannot store maps or indexes: this node does not know yet that its cluster has the level for them")]
+    DataBelowLevel,
+    #[error("cannot store more than {max} indexed values of one entity; let the functions of its indexes return fewer")]
+    TooManyIndexedValues { max: usize },
+    #[error(
+        "cannot move the map `{0}` to another field: it may have values that only its own field converts; move its entries"
+    )]
+    MapMoved(&'static str),
+    #[error("its state is too large for this version, or would not read back")]
+    NotRewritten,
+    #[error(transparent)]
+    Flow(Box<FlowFault>),
     /// A cause on which no code acts, such as a failure of a store, or any other sentence of a peer.
     #[error("{0}")]
     Other(String),
@@ -70,9 +113,7 @@ pub(crate) enum Rule {
     CompleteLaterTwice,
     #[error("cannot change a reminder that `complete_later` leaves open; change it in the handler of the result")]
     OpenFiringChanged,
-    #[error(
-        "cannot store reminders, keys or posts: a database keeps the entity, and only its group can store them with its state"
-    )]
+    #[error("{}", Refusal::NoRows(NoTable::InDatabase))]
     OwnerInDatabase,
     #[error("cannot post to `{entity_type}`: a database keeps its entities; use `send`, or ask from a reminder")]
     TargetInDatabase { entity_type: Box<str> },
@@ -89,7 +130,41 @@ pub(crate) struct MissingHandler {
     version: u32,
 }
 
+/// A stored message whose type the program has changed without a new version.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error(
+    "`{message}` of version {version} has changed; restore it, and give the new type another version; it was stored as `{stored}`, and is \
+     `{present}`"
+)]
+pub(crate) struct ChangedMessage {
+    pub(super) message: String,
+    pub(super) version: u32,
+    pub(super) stored: String,
+    pub(super) present: &'static str,
+}
+
+/// Why an entity cannot have rows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum NoTable {
+    #[error("the entity does not run on a node")]
+    NoNode,
+    #[error("a database keeps the entity, and only its group can store them with its state")]
+    InDatabase,
+    #[error("this node no longer leads the entity's group")]
+    NotLeading,
+    #[error("the store of this node cannot list its rows")]
+    Unlisted,
+}
+
 impl Refusal {
+    /// Returns the refusal of a reminder, a key or a post in an entity without a table.
+    pub(super) fn of_rows(why: NoTable) -> Self {
+        match why {
+            NoTable::InDatabase => Rule::OwnerInDatabase.into(),
+            NoTable::NoNode | NoTable::NotLeading | NoTable::Unlisted => Self::NoRows(why),
+        }
+    }
+
     pub(crate) fn too_large(what: Payload, bytes: usize, max: usize) -> Self {
         Self::TooLarge { what, bytes: bytes as u64, max: max as u64 }
     }
@@ -138,11 +213,5 @@ impl Refusal {
 impl Rule {
     pub(crate) fn target_in_database(entity_type: &str) -> Self {
         Self::TargetInDatabase { entity_type: label(&entity_type).to_string().into() }
-    }
-}
-
-impl From<Refusal> for String {
-    fn from(refusal: Refusal) -> Self {
-        refusal.to_string()
     }
 }

@@ -27,10 +27,10 @@ pub(super) const PRESENT: u32 = 0;
 
 /// The entries that the maps of one entity have in earlier records. Errors say why they cannot be read.
 pub(crate) trait StoredEntries: Send + Sync {
-    fn get(&self, map: u64, key: &[u8]) -> Result<Option<Bytes>, String>;
+    fn get(&self, map: u64, key: &[u8]) -> Result<Option<Bytes>, BoxError>;
 
     /// Offers `scan` the entries of a map as its next layers.
-    fn scan(&self, map: u64, scan: &mut RangeScan) -> Result<(), String>;
+    fn scan(&self, map: u64, scan: &mut RangeScan) -> Result<(), BoxError>;
 }
 
 thread_local! {

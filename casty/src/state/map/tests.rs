@@ -9,6 +9,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
 use super::*;
+use crate::base::BoxError;
 use crate::base::RangeScan;
 
 /// The rows of one map. Like a table on a disk, it keeps removed rows.
@@ -19,12 +20,12 @@ struct Table {
 }
 
 impl StoredEntries for Table {
-    fn get(&self, _: u64, key: &[u8]) -> Result<Option<Bytes>, String> {
+    fn get(&self, _: u64, key: &[u8]) -> Result<Option<Bytes>, BoxError> {
         self.visited.fetch_add(1, Ordering::Relaxed);
         Ok(self.rows.lock().get(key).cloned().flatten())
     }
 
-    fn scan(&self, _: u64, scan: &mut RangeScan) -> Result<(), String> {
+    fn scan(&self, _: u64, scan: &mut RangeScan) -> Result<(), BoxError> {
         let rows = self.rows.lock();
         let span = scan.next_layer();
         let rows = rows.range::<[u8], _>(span.bounds()).inspect(|_| _ = self.visited.fetch_add(1, Ordering::Relaxed));

@@ -3,9 +3,6 @@
 use bytes::Bytes;
 
 use super::whole::check_body;
-use crate::actor::stored::{
-    Indexed, Number, Operation, PostRange, Source, Space, entry_name, map_name, pack, page_name,
-};
 use crate::base::{BUCKETS, NodeKey, RequestId, SessionId, stable_hash};
 use crate::codec::edits::{Edit, encode_edits, whole_values};
 use crate::codec::fields::{ChangeBytes, Fields, StateBytes};
@@ -13,6 +10,7 @@ use crate::entity::table::{
     Command, GroupState, Move, Record, Reply, RowName, SharedState, Step, Timing, add_steps, decode_command, due_of,
     encode_batch_header, encode_end_sessions, encode_expire, encode_split, is_known,
 };
+use crate::ledger::{Indexed, Number, Operation, PostRange, Source, Space, entry_name, map_name, pack, page_name};
 use crate::raft::{Envelope, Machine};
 use crate::storage::{MemoryState, RowBatch};
 

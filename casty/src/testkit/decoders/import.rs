@@ -3,11 +3,11 @@
 use bytes::Bytes;
 
 use super::whole::check_round_trip;
-use crate::actor::stored::Replacement;
 use crate::actor::{FromId, Registered};
 use crate::base::{BoxError, EntityId};
 use crate::codec::fields::StateBytes;
 use crate::codec::stack;
+use crate::ledger::Replacement;
 use crate::node::services::monitor::transfer::JsonLines;
 use crate::state::map::with_entries;
 use crate::state::{Persistent, save, split_name};

@@ -9,12 +9,6 @@ use serde::de::DeserializeOwned;
 use super::whole::{check_body, check_round_trip, encoded};
 use crate::actor::Access;
 use crate::actor::remote::Address;
-use crate::actor::stored::{
-    self, Action, Answer, Chain, Entry, FollowUp, InvocationId, KeyGuard, Kind, Number, OpenFiring, OpenStep,
-    Operation, PostGuard, PostRange, ReminderGuard, RunRow, Source, Space, StepAddress, StepName, Stop, StoredMessage,
-    StoredPost, StoredReminder, StoredReply, When,
-};
-use crate::actor::stored::{Put, Replacement};
 use crate::base::{Caller, GroupId, Level, Lineage, NodeKey, RequestId, SessionId, SmallBytes, TraceContext};
 use crate::base::{Direction, Span};
 use crate::codec::decode;
@@ -31,6 +25,12 @@ use crate::entity::{
     decode_to_region, decode_to_router, encode_to_router,
 };
 use crate::ledger::Refusal;
+use crate::ledger::{
+    self, Action, Answer, Chain, Entry, FollowUp, InvocationId, KeyGuard, Kind, Number, OpenFiring, OpenStep,
+    Operation, PostGuard, PostRange, ReminderGuard, RunRow, Source, Space, StepAddress, StepName, Stop, StoredMessage,
+    StoredPost, StoredReminder, StoredReply, When,
+};
+use crate::ledger::{Put, Replacement};
 use crate::net::{Member, Role};
 use crate::node::{
     Applied, Charter, Command, ControlMessage, Expected, Founder, MachineMessage, Poll, RecoveryAnswer, ReplicaReport,
@@ -258,7 +258,7 @@ pub(super) fn guards() -> Vec<Vec<u8>> {
     let reminder = |when, action| encoded(&(5_u8, StoredReminder { when, planned: 1 << 40, action }));
     let chain = Chain { origin: 1 << 60, fan_outs: 2 };
     let step = StepAddress { name: name.clone(), run: InvocationId::of(&[]), place: 300 };
-    let caller = stored::Caller { entity_type: "order".to_owned(), entity: "ann".into(), step: step.clone() };
+    let caller = ledger::Caller { entity_type: "order".to_owned(), entity: "ann".into(), step: step.clone() };
     let replacement = Replacement {
         version: 2,
         fields: vec![(name.clone(), body.clone())],

@@ -6,13 +6,13 @@ use tokio::time::Instant;
 
 use super::sends::{HeldSends, Sends};
 use super::{Accepted, Started, Starting};
-use crate::actor::entity::{CellHandle, Delivery, Undelivered, Write};
 use crate::actor::scope::Held;
-use crate::actor::stored::Guard;
+use crate::cell::{CellHandle, Delivery, Undelivered, Write};
 use crate::codec::fields::DELETE;
 use crate::entity::meters::EntityMeters;
 use crate::entity::open_sends::OpenSends;
 use crate::entity::settings::EntityTypeSettings;
+use crate::ledger::Guard;
 
 /// A cell, and the work that it has not completed. It stops when this is dropped.
 pub(super) struct Cell {

@@ -11,9 +11,9 @@ use tokio::time::Instant;
 
 use super::cell::Cell;
 use super::{Accepted, CellKey, Requests};
-use crate::actor::stored::{Guard, PUT};
 use crate::base::{EntityId, StableMap};
 use crate::entity::region::LiveEntities;
+use crate::ledger::{Guard, PUT};
 
 /// The most requests that wait for one entity while it is loaded, leaves memory, or starts on the next leader.
 const WAITING_MAX: usize = 65_536;

@@ -6,10 +6,11 @@ use bytes::Bytes;
 
 use super::sends::HeldSends;
 use super::{Change, Completion};
-use crate::actor::entity::{EFFECT_BYTES_MAX, SNAPSHOT_BYTES_MAX};
-use crate::actor::stored::{Number, Operation, Space};
+use crate::cell::SNAPSHOT_BYTES_MAX;
 use crate::codec::EncodeError;
 use crate::entity::table::{BatchOutcome, Move, Step, add_steps, encode_batch_header, post_name};
+use crate::ledger::EFFECT_BYTES_MAX;
+use crate::ledger::{Number, Operation, Space};
 use crate::raft::COMMAND_BYTES_MAX;
 
 /// A batch of at least this many bytes takes no more records.

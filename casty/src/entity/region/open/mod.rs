@@ -47,9 +47,8 @@ pub(super) use self::types::{
 };
 use super::replies::Charge;
 use super::search::LeaderSearch;
-use crate::actor::entity::{HOOK_SHARD, Handled, Report};
-use crate::actor::stored::Number;
 use crate::base::{Caller, EntityId, NodeKey, RequestId, label, line};
+use crate::cell::{HOOK_SHARD, Handled, Report};
 use crate::codec::tag;
 use crate::entity::external::SaveError;
 use crate::entity::orders::{FORBIDDEN, Order};
@@ -57,6 +56,7 @@ use crate::entity::protocol::Outcome;
 use crate::entity::scan::is_scan;
 use crate::entity::table::{Move, RowName, Timing};
 use crate::entity::types::TypeStatus;
+use crate::ledger::Number;
 use crate::ledger::Refusal;
 use crate::raft::LeaderId;
 

@@ -1,8 +1,8 @@
 //! The texts with which the core refuses requests.
 
 use super::Accepted;
-use crate::actor::entity::{Reply, Undelivered};
 use crate::base::{Caller, EntityId, GroupId, NodeId, label, line};
+use crate::cell::{Reply, Undelivered};
 use crate::entity::EntityTypes;
 use crate::entity::protocol::Outcome;
 use crate::ledger::{Payload, Refusal, Rule};
@@ -18,7 +18,7 @@ pub(super) fn outcome_of(reply: Reply) -> Outcome {
         }
         Reply::Value(bytes) => Outcome::Value(bytes.into()),
         Reply::Failed | Reply::None => Outcome::Failed,
-        Reply::Refused(reason) => Outcome::Refused(Refusal::from_sentence(&reason)),
+        Reply::Refused(why) => Outcome::Refused(why),
         Reply::Full => Outcome::Full,
         Reply::Unknown(reason) => Outcome::Unknown(reason),
     }

@@ -5,7 +5,6 @@ use tokio::time::Instant;
 use super::cell::Cell;
 use super::types::{Accepted, Location, Requests};
 use super::{CellKey, Leaving, Opening, Ready, Starting, Surroundings};
-use crate::actor::stored::{Guard, Space};
 use crate::base::{EntityId, NodeKey, label, line};
 use crate::codec::fields::version_of;
 use crate::entity::programs::Lack;
@@ -15,6 +14,7 @@ use crate::entity::shard::{home_of, shard_of};
 use crate::entity::table::{Row, RowName};
 use crate::entity::types::TypeStatus;
 use crate::ledger::Refusal;
+use crate::ledger::{Guard, Space};
 use crate::storage::EntityKey;
 
 /// Why an entity gets no cell.

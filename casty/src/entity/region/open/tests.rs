@@ -8,12 +8,12 @@ use std::time::Duration;
 use self::played::{Kind, Node, PlayedCells};
 use super::*;
 use crate::actor::Access;
-use crate::actor::entity::{Cause, CellHandle, Reply, Write};
-use crate::actor::stored::{Operation, Space};
 use crate::base::{Buckets, GroupId, RequestId, SessionId, bucket_of};
+use crate::cell::{Cause, CellHandle, Reply, Write};
 use crate::entity::protocol::{ARRIVED, Call, RegionMessage, Request, RouterMessage};
 use crate::entity::table::{GroupState, Row, SharedState};
 use crate::entity::{Acknowledge, EntityTypes, LiveEntities};
+use crate::ledger::{Operation, Space};
 use crate::storage::MemoryState;
 
 const LEADER: LeaderId = LeaderId { term: 1, node: NodeKey(1) };

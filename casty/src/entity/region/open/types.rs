@@ -7,9 +7,8 @@ use tokio::sync::Notify;
 
 use super::log::Batch;
 use super::sends::HeldSends;
-use crate::actor::entity::{CellHandle, EntityType, Report};
-use crate::actor::stored::Guard;
 use crate::base::{BoxError, Buckets, Callers, EntityId, GroupId, NodeId, NodeKey, RequestId, SessionId, StableMap};
+use crate::cell::{CellHandle, EntityType, Report};
 use crate::entity::external::{self, SaveError};
 use crate::entity::meters::EntityMeters;
 use crate::entity::open_sends::OpenSends;
@@ -21,6 +20,7 @@ use crate::entity::settings::EntityTypeSettings;
 use crate::entity::table::{Record, Reply, Row, RowName, SharedState};
 use crate::entity::types::TypeStatus;
 use crate::entity::{EntityTypes, ExternalStore};
+use crate::ledger::Guard;
 use crate::ledger::Refusal;
 use crate::raft::LeaderId;
 use crate::storage::EntityKey;

@@ -15,8 +15,8 @@ use super::query::{Answer, Query, Question};
 use super::traffic::PERIOD;
 use super::view::NodeDetails;
 use super::{Monitor, MonitorError, Monitoring};
-use crate::actor::stored::millis;
 use crate::base::{NodeId, Tally};
+use crate::ledger::millis;
 use crate::node::peers::Capability;
 
 const PERIOD_MS: u64 = PERIOD.as_millis() as u64;

@@ -3,10 +3,10 @@
 use serde::Serialize;
 
 use super::Monitoring;
-use crate::actor::stored::{Kind, OpenStep};
 use crate::base::{EntityId, Level, line};
 use crate::entity::Inspector;
 use crate::entity::table::{Place, RunCount, SeenRun};
+use crate::ledger::{Kind, OpenStep};
 
 /// The runs of all entity types.
 #[derive(Clone, Debug, Serialize)]

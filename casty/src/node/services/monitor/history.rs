@@ -8,9 +8,9 @@ use tokio::sync::broadcast::error::TryRecvError;
 use super::Monitoring;
 use super::view::{Event, Status};
 use super::words::{form, list};
-use crate::actor::stored::millis;
 use crate::actor::{DeadLetter, DeadReason};
 use crate::base::{GroupId, NodeId, NodeKey, StableMap, label};
+use crate::ledger::millis;
 use crate::net::Member;
 
 /// The most events in a report.

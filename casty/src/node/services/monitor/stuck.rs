@@ -12,12 +12,12 @@ use serde::Serialize;
 use super::entities::unread;
 use super::recount::Recount;
 use super::{Monitor, MonitorError, Monitoring};
-use crate::actor::stored::{StoredMessage, millis};
 use crate::actor::{Env, Registered};
 use crate::base::{EntityId, Level, StableMap, label, line, stable_hash_parts};
 use crate::codec::stack;
 use crate::entity::table::{StuckCount, StuckRow};
 use crate::entity::{Inspector, Stuck, StuckKind};
+use crate::ledger::{StoredMessage, millis};
 use crate::state::{ShowFields, masked};
 
 /// The stuck work of all entity types.

@@ -14,11 +14,11 @@ use super::query::{Answer, Question, VITALS_MAX};
 use super::recount::Recount;
 use super::traffic::Ranks;
 use super::{Monitor, MonitorError, Monitoring};
-use crate::actor::stored::millis;
 use crate::base::{EntityId, Level, label, line};
 use crate::entity::Inspector;
 use crate::entity::ranking::{Ranked, TOP_ENTITIES_MAX};
 use crate::entity::table::Sizes;
+use crate::ledger::millis;
 use crate::node::peers::Capability;
 
 /// How long a report waits for a count that is under way.

@@ -10,8 +10,8 @@ use super::query::Vitals;
 use super::survey::{Standing, Survey};
 use super::view::Finding;
 use super::view::Status::{Degraded, Unavailable};
-use crate::actor::stored::millis;
 use crate::base::{CollectTree, NodeKey};
+use crate::ledger::millis;
 use crate::storage::DiskTrouble;
 
 /// A node reports another one as cut off when it has had no link to it for this time.

@@ -5,8 +5,8 @@ use std::time::{Duration, SystemTime};
 
 use tokio::time::sleep;
 
-use crate::actor::stored::When;
 use crate::base::stable_hash;
+use crate::ledger::When;
 use crate::prelude::*;
 use crate::testkit::workload::Runs;
 

@@ -3,8 +3,8 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
-use crate::actor::stored::When;
 use crate::base::Level;
+use crate::ledger::When;
 use crate::prelude::*;
 
 /// The name of the entity type.

@@ -8,9 +8,10 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 
-use crate::actor::flow::{Attempt, Flow};
-use crate::actor::stored::{InvocationId, When};
 use crate::base::stable_hash_parts;
+use crate::cell::Flow;
+use crate::ledger::Attempt;
+use crate::ledger::{InvocationId, When};
 use crate::prelude::*;
 
 /// The names of the entity types.

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use parking_lot::Mutex;
 
 use super::ROUTER;
-use crate::actor::entity::{CellHandle, CellSpec, Delivery, EntityCell, EntityType, Progress, Undelivered};
 use crate::base::{BoxError, NodeKey, RequestId};
+use crate::cell::{CellHandle, CellSpec, Delivery, EntityCell, EntityType, Progress, Undelivered};
 use crate::entity::meters::EntityMeters;
 use crate::entity::programs::Lack;
 use crate::entity::region::open::{CellKey, Requests, Started, Starting, Surroundings};

@@ -4,8 +4,8 @@ use bytes::Bytes;
 
 use super::JsonLines;
 use super::plan::{PANICKED, Plan};
-use crate::actor::stored::Replacement;
 use crate::base::EntityId;
+use crate::ledger::Replacement;
 
 impl JsonLines {
     /// Returns the writes that the lines of an import ask for, or `None` if a line is wrong.

@@ -2,11 +2,11 @@
 
 use super::plan::Planned;
 use super::{ImportError, JsonLines, Overwritten};
-use crate::actor::stored::Replacement;
 use crate::base::label;
 use crate::codec::fields::StateBytes;
 use crate::entity::Inspector;
 use crate::entity::table::Committed;
+use crate::ledger::Replacement;
 use crate::node::services::monitor::entities::unread;
 use crate::state::{headers_in, split_name};
 

@@ -11,11 +11,11 @@ use tokio::time::{Instant, sleep};
 
 use super::plan::{Plan, Planned};
 use super::{ImportError, ImportReport, ImportedEntity, JsonLines};
-use crate::actor::stored::{Put, Replaced};
 use crate::actor::{AskError, AskFailure};
 use crate::base::{EntityId, label, line};
 use crate::codec::stack;
 use crate::entity::Inspector;
+use crate::ledger::{Put, Replaced};
 use crate::node::services::monitor::entities::unread;
 use crate::node::services::monitor::{Monitor, MonitorError, Monitoring};
 use crate::state::split_name;

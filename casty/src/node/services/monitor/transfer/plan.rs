@@ -5,8 +5,8 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use super::read::{Field, Object, Read};
 use super::values::without_place;
 use super::{ImportError, ImportReport, ImportTally, JsonLines};
-use crate::actor::stored::{Operation, Replacement};
 use crate::base::{EntityId, StableMap, label, line};
+use crate::ledger::{Operation, Replacement};
 use crate::state::split_name;
 
 /// A record gets no further entry after this many bytes of entries.

@@ -9,8 +9,9 @@ use serde_json::value::RawValue;
 
 use super::values::{self, without_place};
 use super::{JsonLines, names};
-use crate::actor::entity::{EFFECT_BYTES_MAX, MAP_VALUE_BYTES_MAX, SNAPSHOT_BYTES_MAX, SORT_KEY_BYTES_MAX};
 use crate::base::{label, list};
+use crate::cell::SNAPSHOT_BYTES_MAX;
+use crate::ledger::{EFFECT_BYTES_MAX, MAP_VALUE_BYTES_MAX, SORT_KEY_BYTES_MAX};
 use crate::state::declared::has_push;
 use crate::state::map::{Map, empty_map, encode_entry};
 use crate::state::visit::VisitFields;

@@ -9,6 +9,7 @@ use futures_util::{StreamExt, TryStreamExt};
 use tokio::runtime::Handle;
 
 use super::write::Encoded;
+use crate::base::BoxError;
 use crate::base::{Direction, EntityId, Page, RangeScan, Span};
 use crate::codec::fields::StateBytes;
 use crate::entity::table::{Committed, EntryPage, IdRange, SharedState};
@@ -41,7 +42,7 @@ pub(super) struct Entries {
 }
 
 impl StoredEntries for Entries {
-    fn get(&self, map: u64, key: &[u8]) -> Result<Option<Bytes>, String> {
+    fn get(&self, map: u64, key: &[u8]) -> Result<Option<Bytes>, BoxError> {
         if let Some(whole) = self.whole.get(&map) {
             return Ok(whole.get(key).cloned());
         }
@@ -49,7 +50,7 @@ impl StoredEntries for Entries {
         Ok(page.entries.into_iter().find(|(found, _)| found == key).map(|(_, entry)| entry))
     }
 
-    fn scan(&self, map: u64, scan: &mut RangeScan) -> Result<(), String> {
+    fn scan(&self, map: u64, scan: &mut RangeScan) -> Result<(), BoxError> {
         let span = scan.next_layer();
         if let Some(whole) = self.whole.get(&map) {
             scan.offer_all(whole.range::<[u8], _>(span.bounds()).map(|(key, entry)| (&**key, Some(&**entry))));

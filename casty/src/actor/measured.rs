@@ -1,0 +1,46 @@
+//! Measures handlers.
+
+use std::future::Future;
+use std::pin::Pin;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use tokio::time::Instant;
+
+/// A handler that is measured while it runs.
+pub(crate) struct Measured<F> {
+    handler: F,
+    begun: Option<Instant>,
+    blocked: Duration,
+}
+
+/// How long a handler took.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct HandlerTime {
+    /// From its begin to its end.
+    pub total: Duration,
+    /// The longest time for which it blocked its thread, without an `await` that lets other tasks run.
+    pub blocked: Duration,
+}
+
+impl<F> Measured<F> {
+    pub(crate) fn new(handler: F) -> Self {
+        Self { handler, begun: None, blocked: Duration::ZERO }
+    }
+}
+
+impl<F: Future + Unpin> Future for Measured<F> {
+    type Output = (F::Output, HandlerTime);
+
+    fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
+        let polled = Instant::now();
+        let begun = *self.begun.get_or_insert(polled);
+        let ended = self.handler.poll_unpin(cx);
+        let blocked = polled.elapsed();
+        self.blocked = self.blocked.max(blocked);
+        // Most handlers end in their first poll.
+        let total = || if begun == polled { blocked } else { polled - begun + blocked };
+        ended.map(|ended| (ended, HandlerTime { total: total(), blocked: self.blocked }))
+    }
+}

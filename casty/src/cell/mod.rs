@@ -1,0 +1,40 @@
+//! The cell of an entity: the task that runs its handlers, and holds back their effects until they are committed.
+//!
+//! The cell passes the effects of each handler (changed state, reply, sent messages) to its region, which decides when to release them.
+//! The state in memory may be ahead of the committed state, but nothing that depends on uncommitted state leaves the cell.
+//!
+//! The region puts a request into the [`inbox`]. The [`task`] takes it, lets the [ledger](crate::ledger) judge its guard, and runs the
+//! handler of the [`instance`]. The [`recorder`] turns the changes into a record, which the task [reports](interface) to the region.
+
+mod compat;
+mod deep;
+mod entity_type;
+mod flow;
+mod gate;
+mod inbox;
+mod instance;
+mod interface;
+mod keep;
+mod last_sends;
+mod may_block;
+mod progress;
+mod recorder;
+mod replacement;
+mod scope;
+mod task;
+mod threads;
+
+#[cfg(all(test, feature = "cluster"))]
+mod tests;
+
+pub use self::compat::{CellSpec, Effect, EntityCell, Journal, What};
+pub use self::entity_type::{EntityType, Of};
+pub use self::flow::{Call, Flow, FlowOutput, IntoStep, Step, Then, await_step, handle_flow, in_order, poll_flow};
+pub(crate) use self::gate::HandlerGate;
+pub(crate) use self::interface::{Cause, CellHandle, CellParts, Delivery, HOOK_SHARD, Handled, Host};
+pub use self::interface::{HandlerOutcome, Undelivered};
+pub(crate) use self::interface::{Reply, Report, Write};
+pub use self::keep::{Fields, Keep, Nothing};
+pub(crate) use self::progress::Progress;
+pub(crate) use self::recorder::SNAPSHOT_BYTES_MAX;
+pub(crate) use self::threads::HandlerThreads;

@@ -1,0 +1,901 @@
+//! The task of a cell. It takes one request or timer at a time, runs its handler, and reports the effects to the region.
+//!
+//! Only this file touches the fields of [`CellTask`]. It lends some of them to the [`Recorder`] for one step.
+
+use std::future::poll_fn;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use tokio::time::{Instant, timeout};
+use tracing::{Instrument, Span};
+
+use super::deep::WithStack;
+use super::inbox::Shared;
+use super::instance::{AnyInstance, Guarded, Next};
+use super::may_block::CellFuture;
+use super::recorder::{Committed, Recorder, Records, Stores, Unrecorded, caught, panicked};
+use super::scope::CellScope;
+use super::{Cause, CellParts, Handled, HandlerOutcome, Host, Reply, Report, Undelivered, Write, last_sends};
+use crate::actor::mailbox::Received;
+use crate::actor::reply::SinkReply;
+use crate::actor::scope::{self, Held};
+use crate::actor::{Access, ActorSystem, ByteTarget, DeadReason, Failure, Measured};
+use crate::base::{BoxError, Callers, EntityId, Lineage, RequestId, ReusableTimeout, deadline, label, line};
+use crate::codec::encode;
+use crate::ledger::{Act, Asker, Closed, Fate, Guard, Handlers, Ledger, Opening, Owner, Payload, Refusal};
+use crate::ledger::{Replaced, Replacement, Unreplaced, Verdict};
+use crate::state::Layout;
+
+/// How long a cell that has to finish continues with its mailbox. The next instance gets the rest, so that `on_stop` has time.
+const BACKLOG_MAX: Duration = Duration::from_secs(2);
+
+/// After this many messages of timers, the next one waits until their effects are released. No window limits them.
+const TICKS_AHEAD_MAX: u32 = 256;
+
+/// A shorter handler is not the reason why callers give up.
+const LONG_HANDLER: Duration = Duration::from_millis(1);
+
+/// The region delivers a waiting repair at once, unless it has no room for it. A singleton then begins without it.
+const REPAIR_ARRIVES_WITHIN: Duration = Duration::from_millis(100);
+
+/// How long `on_stop` may run when an entity is passivated. New requests for the entity wait meanwhile.
+const STOP_MAX: Duration = Duration::from_secs(5);
+
+const DELETE_IN_READ: &str = "a handler that takes `&self` has called `ctx.delete()`; let it take `&mut self`";
+
+const OPERATION_IN_READ: &str =
+    "a handler that takes `&self` has changed reminders or has posted; let it take `&mut self`";
+
+/// A running instance of an entity, and its last recorded state.
+pub(super) struct CellTask {
+    instance: Box<dyn AnyInstance>,
+    shared: Arc<Shared>,
+    scope: Arc<CellScope>,
+    host: Arc<dyn Host>,
+    records: Records,
+    kind: Kind,
+    phase: Phase,
+    pace: Pace,
+    /// The number of handlers that have sent messages.
+    sends: u64,
+    /// The number of deliveries that were taken out of the mailbox.
+    taken: u64,
+    /// The entities that wait for the next `on_start`.
+    callers: Callers,
+    /// The request that has to be refused if the cell ends with an error now.
+    current: Option<RequestId>,
+    /// Who waits for the running or the next handler. It is `Plain` again after the report.
+    asker: Asker,
+    /// The message whose handler has passed the gate.
+    passed: Option<&'static str>,
+    /// The messages of timers since their effects were last known to be released.
+    ticks: u32,
+    /// The version and the sends after the last of them.
+    last_tick: (u64, u64),
+    /// Counts the messages. The cell yields to other tasks whenever this wraps around.
+    handled: u8,
+    /// When a cell that has to finish leaves the rest of its mailbox.
+    finish_at: Option<Instant>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    Entity,
+    /// It runs without a request, and its state is stored at the start even if nothing changes it.
+    Singleton,
+}
+
+/// How far the actor has come.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Phase {
+    /// `on_start` has not run, so there is nothing to stop. It runs before the next handler.
+    New,
+    Running,
+}
+
+/// When the first `on_start` of a cell runs.
+#[derive(Clone, Copy)]
+enum Begin {
+    AtOnce,
+    /// The guard of the first request may not hold, or that request is a repair.
+    WithFirstHandler,
+    /// A singleton first takes the repair that waits for it, because its `on_start` may fail until then.
+    AfterRepair,
+}
+
+/// Why the next message has waited. It decides what a caller is told who has given up.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Pace {
+    /// No handler has run since the entity was woken. So the message has waited for a thread.
+    Idle,
+    Busy,
+    /// The last handler has taken long. The messages that have arrived meanwhile wait because of this entity.
+    Behind,
+}
+
+/// What the actor needs after a handler whose effects are reported.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Then {
+    Continue,
+    /// Only a new actor has the values from before the handler.
+    Restart,
+}
+
+/// Why a cell ends without an error.
+enum End {
+    /// The region stopped the cell.
+    Stopped,
+    /// The region asked the cell to end, and the cell has handled its messages.
+    Passivated,
+}
+
+/// Creates an instance from the entity's ledger, the route to the entity and the actor system of the node.
+pub(super) type CreateInstance<'a> =
+    &'a mut dyn FnMut(Ledger, Arc<dyn ByteTarget>, ActorSystem) -> Result<Box<dyn AnyInstance>, BoxError>;
+
+impl CellTask {
+    /// Creates an instance with its stored state, and spawns the task that runs it.
+    pub(super) fn start(
+        parts: CellParts,
+        shared: Arc<Shared>,
+        layout: Option<&'static Layout>,
+        handlers: &'static Handlers,
+        create: CreateInstance<'_>,
+    ) -> Result<(), BoxError> {
+        let _inside = shared.env.clone().enter();
+        let begin = match (parts.is_singleton, parts.begins_with_repair) {
+            (true, true) => Begin::AfterRepair,
+            (false, is_repair) if is_repair || parts.begins_later => Begin::WithFirstHandler,
+            _ => Begin::AtOnce,
+        };
+        let task = caught(|| Self::new(parts, shared.clone(), layout.unwrap_or(&Layout::NONE), handlers, create))?;
+        let host = task.host.clone();
+        let may_block = shared.may_block.clone();
+        let threads = shared.env.handler_threads();
+        let run = WithStack::new(task.run(begin), shared).boxed();
+        // This future fits into the padding of tokio's task, so a box would only take memory.
+        tokio::spawn(CellFuture::new(run, may_block, host, threads));
+        Ok(())
+    }
+
+    fn new(
+        parts: CellParts,
+        shared: Arc<Shared>,
+        layout: &'static Layout,
+        handlers: &'static Handlers,
+        create: CreateInstance<'_>,
+    ) -> Result<Self, BoxError> {
+        let scope = Arc::new(CellScope::new(parts.id, parts.first_hook, shared.progress.clone()));
+        let ledger = Ledger::new(scope.clone(), parts.host.clone(), handlers);
+        let mut instance = create(ledger, parts.route, parts.system)?;
+        let committed = Committed {
+            version: parts.version,
+            state: parts.state,
+            events: parts.events,
+            kept: parts.kept,
+            held_maps: parts.held_maps,
+            may_be_unreadable: parts.begins_with_repair,
+        };
+        let records = Records::load(committed, layout, &mut *instance, &shared)?;
+        Ok(Self {
+            instance,
+            shared,
+            scope,
+            host: parts.host,
+            records,
+            kind: if parts.is_singleton { Kind::Singleton } else { Kind::Entity },
+            phase: Phase::New,
+            pace: Pace::Idle,
+            sends: 0,
+            taken: 0,
+            callers: parts.callers,
+            current: None,
+            asker: Asker::Plain,
+            passed: None,
+            ticks: 0,
+            last_tick: (0, 0),
+            handled: 0,
+            finish_at: None,
+        })
+    }
+
+    fn id(&self) -> &EntityId {
+        self.scope.id()
+    }
+
+    fn ledger(&mut self) -> &mut Ledger {
+        self.instance.ledger()
+    }
+
+    #[inline]
+    fn recorder(&mut self) -> Recorder<'_> {
+        Recorder {
+            records: &mut self.records,
+            instance: &mut *self.instance,
+            shared: &self.shared,
+            host: &*self.host,
+            id: self.scope.id(),
+        }
+    }
+
+    /// Lets the ledger forget the records that are committed by now.
+    #[inline]
+    fn note_commits(&mut self) {
+        let committed = self.shared.progress.committed();
+        self.ledger().committed(committed);
+    }
+
+    // The loop.
+
+    /// Handles messages until the region stops or passivates the cell, or until the actor fails for good.
+    ///
+    /// Every idle entity has this future, so all work is in boxes that exist only while it is done.
+    #[expect(clippy::manual_async_fn, reason = "an `async fn` keeps its arguments twice")]
+    fn run(mut self, begin: Begin) -> impl Future<Output = ()> {
+        async move {
+            let progress = self.shared.progress.clone();
+            let ended = tokio::select! {
+                biased;
+                () = progress.stopped() => Ok(Ok(End::Stopped)),
+                ended = AssertUnwindSafe(self.handle_messages(begin)).catch_unwind() => ended,
+            };
+            Box::pin(self.end(ended)).await;
+        }
+    }
+
+    async fn handle_messages(&mut self, begin: Begin) -> Result<End, BoxError> {
+        match begin {
+            Begin::AtOnce => Box::pin(self.begin()).await?,
+            Begin::WithFirstHandler => {}
+            Begin::AfterRepair => {
+                if let Some(end) = Box::pin(self.begin_after_repair()).await? {
+                    return Ok(end);
+                }
+            }
+        }
+        loop {
+            match poll_fn(|cx| self.poll_next(cx)).await {
+                Received::Batch => {
+                    if self.pace == Pace::Busy {
+                        self.pace = Pace::Idle;
+                    }
+                    if let Some(end) = Box::pin(self.handle_fetched()).await? {
+                        return Ok(end);
+                    }
+                }
+                Received::Signal => {
+                    self.instance.take_signal();
+                    // An `on_start` may have changed state or sent messages after the region asked.
+                    if self.shared.progress.has_come_to(self.records.version(), self.sends) && !self.instance.is_busy()
+                    {
+                        return Ok(End::Passivated);
+                    }
+                    self.host.report(Report::Stays);
+                }
+                Received::Closed if self.shared.progress.is_finishing() => return Ok(End::Passivated),
+                Received::Closed | Received::Stop => return Ok(End::Stopped),
+            }
+        }
+    }
+
+    /// Waits for messages, a signal, or a timer.
+    fn poll_next(&mut self, cx: &mut Context<'_>) -> Poll<Received> {
+        if let Poll::Ready(received) = self.instance.poll_recv(cx) {
+            return Poll::Ready(received);
+        }
+        self.pace = Pace::Idle;
+        // The entries of a record can take megabytes, and no message may come for minutes.
+        if self.records.has_data()
+            && let Some(version) = self.ledger().large_record()
+            && self.shared.progress.poll(cx, version, 0).is_ready()
+        {
+            self.note_commits();
+        }
+        if self.ticks >= TICKS_AHEAD_MAX
+            && ready!(self.shared.progress.poll(cx, self.last_tick.0, self.last_tick.1)).is_err()
+        {
+            return Poll::Ready(Received::Stop);
+        }
+        self.instance.poll_timers(cx).map(|()| Received::Batch)
+    }
+
+    /// Handles the fetched messages and the timers that are due, unless the cell has to end before.
+    async fn handle_fetched(&mut self) -> Result<Option<End>, BoxError> {
+        while self.handle_next().await? {
+            self.leave_gate();
+            self.shared.may_block.end();
+            if self.shared.progress.is_finishing()
+                && *self.finish_at.get_or_insert_with(|| deadline(BACKLOG_MAX)) <= Instant::now()
+            {
+                return Ok(Some(End::Passivated));
+            }
+            self.handled = self.handled.wrapping_add(1);
+            if self.handled == 0 {
+                ReusableTimeout::default().yield_now().boxed().await;
+            }
+            if !self.instance.may_have_next() {
+                break;
+            }
+        }
+        Ok(None)
+    }
+
+    fn leave_gate(&mut self) {
+        if let Some(message) = self.passed.take()
+            && let Some(gate) = self.host.gate()
+        {
+            gate.leave(message);
+        }
+    }
+
+    // Handlers.
+
+    /// Runs the next handler and passes its effects to the region. Returns false if no message is left.
+    async fn handle_next(&mut self) -> Result<bool, BoxError> {
+        // The run of a deleted entity needs no `on_start`, which might store state.
+        if self.phase == Phase::New
+            && !self.ledger().fires_deleted_run()
+            && let Some(callers) = self.instance.peek()
+        {
+            self.callers = callers;
+            Box::pin(self.begin()).await?;
+        }
+        if self.ticks > 0 && self.shared.progress.has_come_to(self.last_tick.0, self.last_tick.1) {
+            self.ticks = 0;
+        }
+        self.note_commits();
+        // No timer may come between the verdict on a guard and its handler.
+        let with_timers = self.ticks < TICKS_AHEAD_MAX && self.asker == Asker::Plain;
+        let Some(Next { cause, lineage, access, message, handler }) = self.instance.next(with_timers) else {
+            let Some(guarded) = self.instance.next_guarded() else { return Ok(false) };
+            Box::pin(self.handle_guard(guarded)).await?;
+            return Ok(true);
+        };
+        if let Some(gate) = self.host.gate()
+            && !gate.try_enter(message)
+        {
+            // The group drains. If it moves, the cell is stopped here, and the next leader gets the request.
+            Box::pin(gate.enter(message, &self.shared.progress, self.taken + 1)).await;
+        }
+        self.passed = Some(message);
+        let id = cause.request().unwrap_or_else(|| self.scope.next_hook());
+        let mut waited = LONG_HANDLER;
+        if !self.host.is_quick(message) {
+            let began = Instant::now();
+            self.shared.may_block.begin(Some((id, message))).await;
+            waited = began.elapsed().max(waited);
+        }
+        let is_tick = cause == Cause::Timer;
+        if !is_tick {
+            self.taken += 1;
+        }
+        let is_wanted = is_tick || !self.shared.progress.take_cancelled(self.taken) && self.host.is_wanted(id);
+        let has_room = || match access {
+            // The reply to a request with a guard is small, and its verdict would not hold after a delay.
+            Access::Read => is_tick || self.asker != Asker::Plain || self.host.has_room(id),
+            // The region has checked the disk for a request.
+            Access::Write => !is_tick || self.host.is_writable(),
+        };
+        if !is_wanted || !has_room() {
+            // Dropping the handler drops its message. That is the user's code and may panic. It also puts the reply
+            // `Stopped` into the sink, which must not be sent.
+            let _ = catch_unwind(AssertUnwindSafe(|| drop(handler)));
+            drop(self.shared.take_reply());
+            if is_tick {
+                self.shared.env.dead_letters().record(DeadReason::NoRoom, message, || self.id().to_string());
+            } else if is_wanted {
+                self.host.report(Report::Postponed(id));
+            } else {
+                let why = if self.pace == Pace::Idle { Refusal::TooMuchWork } else { Refusal::GivenUp };
+                self.refuse(cause, Reply::Refused(why));
+            }
+            return Ok(true);
+        }
+        self.current = cause.request();
+        self.scope.begin(self.records.version(), self.sends, id, lineage.to_callers());
+        let handler = if let Some(request) = lineage.span() { traced(handler, request) } else { handler };
+        let handler = AssertUnwindSafe(scope::enter(self.scope.clone(), handler)).catch_unwind();
+        let (ended, took) = Measured::new(handler).await;
+        self.pace = if took.total > waited { Pace::Behind } else { Pace::Busy };
+        let recorded = self.record_handler(cause, access, message, ended);
+        if is_tick {
+            self.ticks += 1;
+            self.last_tick = (self.records.version(), self.sends);
+        }
+        let outcome = match &recorded {
+            Ok(_) => HandlerOutcome::Answered,
+            Err(Unrecorded::Refused(_) | Unrecorded::OutboxFull) => HandlerOutcome::Refused,
+            Err(Unrecorded::Failed(_) | Unrecorded::Retried(_) | Unrecorded::Broken(_)) => HandlerOutcome::Failed,
+        };
+        self.host.measure(message, outcome, took);
+        if let Err(Unrecorded::Broken(error)) = recorded {
+            // The end of the cell refuses the current request.
+            return Err(error);
+        }
+        self.current = None;
+        match recorded {
+            Ok(_) if self.instance.existence().is_deleted => Box::pin(self.forget()).await?,
+            // `Ctx::stop` does not end an entity. A new instance continues with the last record and the next message.
+            Ok(then) if then == Then::Restart || self.instance.stop_requested() => Box::pin(self.restart()).await?,
+            Ok(_) => {}
+            Err(Unrecorded::Failed(failure)) => Box::pin(self.handle_failure(cause, access, &failure)).await?,
+            Err(refusal) => Box::pin(self.handle_refusal(cause, refusal)).await?,
+        }
+        Ok(true)
+    }
+
+    /// Passes the effects of a handler that has ended to the region.
+    fn record_handler(
+        &mut self,
+        cause: Cause,
+        access: Access,
+        message: &'static str,
+        ended: std::thread::Result<()>,
+    ) -> Result<Then, Unrecorded> {
+        let (reply, has_value) = self.shared.take_reply();
+        let is_undone = self.instance.take_undo();
+        let error = self.ledger().take_err();
+        let is_err = error.is_some();
+        // A flow gets the error of its call, like a caller who asks.
+        if let Some(error) = error
+            && self.asker != Asker::Flow
+        {
+            if error.retries {
+                return Err(Unrecorded::Retried(error.text));
+            }
+            self.host.dropped_error(message, self.id(), &error.text);
+        }
+        if let Err(panic) = ended {
+            return Err(Unrecorded::Failed(Failure::from_panic(panic)));
+        }
+        if access == Access::Read && self.instance.existence().is_deleted {
+            return Err(Unrecorded::failed(DELETE_IN_READ));
+        }
+        if access == Access::Read && self.ledger().has_own() {
+            return Err(Unrecorded::failed(OPERATION_IN_READ));
+        }
+        let reply = match reply {
+            Some(SinkReply::Value(reply)) if self.asker == Asker::Flow => {
+                let now = self.shared.env.now();
+                self.ledger().answer_call(&reply, is_err, now)?;
+                Vec::new()
+            }
+            // A runner drops the reply, so it need not be one that can be sent.
+            Some(_) if self.asker == Asker::Runner => Vec::new(),
+            Some(SinkReply::Value(reply)) => reply,
+            Some(SinkReply::TooDeep) => return Err(Refusal::TooDeep { what: Payload::Reply }.into()),
+            Some(SinkReply::Unsupported(error)) => return Err(Refusal::to_encode(Payload::Reply, &error).into()),
+            _ if cause == Cause::Timer && is_undone => return self.undo(cause, access, Reply::None),
+            _ if cause == Cause::Timer => return self.record_timer(access).map(|()| Then::Continue),
+            _ => return Err(Unrecorded::failed("cannot encode the reply")),
+        };
+        if is_undone {
+            return self.undo(cause, access, Reply::Value(reply));
+        }
+        let sends = self.scope.take();
+        let write = match access {
+            Access::Read if self.asker == Asker::Plain => None,
+            // The run of a deleted entity must not bring it back.
+            Access::Write if !self.ledger().fires_deleted_run() => {
+                let reply_is_read = self.asker != Asker::Runner;
+                let reveals_state = (has_value && reply_is_read) || !sends.is_empty();
+                let stores = if reveals_state { Stores::Revealed } else { Stores::Changed };
+                Some(self.recorder().write(&reply, stores)?)
+            }
+            // The record only closes the guard.
+            Access::Read | Access::Write => Some(self.recorder().write_without_change(&reply)?),
+        };
+        self.report(cause, write, Reply::Value(reply), sends);
+        Ok(Then::Continue)
+    }
+
+    fn record_timer(&mut self, access: Access) -> Result<(), Unrecorded> {
+        let sends = self.scope.take();
+        match access {
+            Access::Read => self.report(Cause::Timer, None, Reply::None, sends),
+            Access::Write => self.record_hook(Cause::Timer, sends, Stores::Changed)?,
+        }
+        Ok(())
+    }
+
+    /// Passes the effects of a hook or a timer to the region. Without any, it gets no record, unless the state has to be stored.
+    fn record_hook(&mut self, cause: Cause, sends: Vec<Held>, stores: Stores) -> Result<(), Unrecorded> {
+        let stores = if sends.is_empty() { stores } else { Stores::Revealed };
+        let change = self.recorder().next_change(&[], stores)?;
+        let has_effects = change.is_some() || !sends.is_empty() || self.ledger().has_own();
+        let write = has_effects.then(|| self.recorder().next_write(change));
+        // The region learns of each timer, because its handler may have changed a field that subscribers read.
+        if has_effects || cause == Cause::Timer {
+            self.report(cause, write, Reply::None, sends);
+        }
+        Ok(())
+    }
+
+    /// Discards the changes and the sends of a handler that has returned `Err`.
+    fn undo(&mut self, cause: Cause, access: Access, reply: Reply) -> Result<Then, Unrecorded> {
+        // The reply to a write gets a record, so that the request does not run again.
+        let has_record = (access == Access::Write && cause != Cause::Timer) || self.asker != Asker::Plain;
+        self.ledger().undo();
+        if has_record && let Reply::Value(reply) = &reply {
+            self.recorder().seal_reply(reply)?;
+        }
+        drop(self.scope.take());
+        let is_restored = access == Access::Read || self.recorder().restore_fields().map_err(Unrecorded::Broken)?;
+        let write = has_record.then(|| self.recorder().next_write(None));
+        self.report(cause, write, reply, Vec::new());
+        Ok(if is_restored { Then::Continue } else { Then::Restart })
+    }
+
+    /// Handles a failed handler: discards its changes and its messages, and restarts the actor from its last record.
+    async fn handle_failure(&mut self, cause: Cause, access: Access, failure: &Failure) -> Result<(), BoxError> {
+        tracing::error!(actor = %label(&self.instance.name()), entity = %label(self.id()), panic = %line(&failure.reason), "a handler failed");
+        drop(self.scope.take());
+        self.ledger().discard();
+        match self.asker {
+            // The guard stays open, and the runner tries again.
+            Asker::Runner | Asker::Flow => {
+                self.refuse(cause, Reply::Refused(Refusal::HandlerFailed(line(&failure.reason).to_string())));
+            }
+            Asker::Plain | Asker::Keyed => {
+                // With a record, a router that repeats the request gets the same answer.
+                let has_record = access == Access::Write && cause != Cause::Timer;
+                let write = has_record.then(|| self.recorder().next_write(None));
+                self.report(cause, write, Reply::Failed, Vec::new());
+            }
+        }
+        let _ = catch_unwind(AssertUnwindSafe(|| self.instance.on_error(failure)));
+        self.restart().await
+    }
+
+    /// Handles changes that cannot be stored: discards them, and restarts the actor from its last record.
+    async fn handle_refusal(&mut self, cause: Cause, refusal: Unrecorded) -> Result<(), BoxError> {
+        // The runner logs its own failures. A rush would log each of its calls, whose callers get the error.
+        if !matches!(refusal, Unrecorded::Retried(_) | Unrecorded::OutboxFull) || cause == Cause::Timer {
+            tracing::warn!(actor = %label(&self.instance.name()), entity = %label(self.id()), refusal = %line(&refusal), "discarded the changes of a handler");
+        }
+        drop(self.scope.take());
+        self.refuse(cause, refusal.to_reply());
+        self.restart().await
+    }
+
+    /// Passes the effects of a handler or a hook to the region.
+    fn report(&mut self, cause: Cause, write: Option<Write>, reply: Reply, sends: Vec<Held>) {
+        if !sends.is_empty() {
+            self.sends += 1;
+        }
+        let is_guarded = std::mem::replace(&mut self.asker, Asker::Plain) != Asker::Plain;
+        self.host.report(Report::Handled(Handled { cause, write, reply, sends, is_guarded }));
+    }
+
+    /// Answers a request without a record.
+    fn refuse(&mut self, cause: Cause, reply: Reply) {
+        self.ledger().discard();
+        self.report(cause, None, reply, Vec::new());
+    }
+
+    // Requests with a guard.
+
+    /// Carries out the verdict on a guard. If its request has a handler, that becomes the next one.
+    async fn handle_guard(&mut self, Guarded { request, lineage, guard }: Guarded) -> Result<(), BoxError> {
+        let cause = Cause::Request(request);
+        self.current = Some(request);
+        if !matches!(*guard, Guard::Put(_)) {
+            self.records.check_readable()?;
+        }
+        let mut verdict = self.judge(&guard);
+        // `on_start` may store state. It has waited, so that a late duplicate does not bring a deleted entity back.
+        if self.phase == Phase::New
+            && let Ok(Verdict::Run(opening)) = &verdict
+            && (self.records.has_state() || !opening.continues_deleted_run())
+        {
+            self.ledger().start_before(opening);
+            self.callers = lineage.to_callers();
+            self.begin().await?;
+            self.ledger().discard();
+            // The hook may have changed the row of the guard.
+            verdict = self.judge(&guard);
+        }
+        self.current = None;
+        let reply = match verdict {
+            Ok(Verdict::Run(opening)) => match self.open(request, lineage, opening) {
+                Ok(()) => {
+                    // The next poll has a large stack, if the message needs one.
+                    if self.shared.deep.get() {
+                        tokio::task::yield_now().await;
+                    }
+                    return Ok(());
+                }
+                Err(why) => Reply::Refused(why),
+            },
+            Ok(Verdict::Act(act)) => return self.act(cause, act).await,
+            Ok(Verdict::Rewrite) => return self.rewrite(cause),
+            Ok(Verdict::Replace(replacement)) => return self.replace(cause, replacement).await,
+            Ok(Verdict::Closed(closed)) => reply_to_repetition(closed),
+            Err(why) => Reply::Refused(why),
+        };
+        self.answer_guard(cause, None, reply);
+        Ok(())
+    }
+
+    fn judge(&mut self, guard: &Guard) -> Result<Verdict, Refusal> {
+        self.note_commits();
+        self.instance.ledger().judge(guard, &|| self.shared.env.now())
+    }
+
+    /// Makes the message of a guard that holds the next one.
+    fn open(&mut self, request: RequestId, lineage: Lineage, opening: Opening) -> Result<(), Refusal> {
+        match self.instance.push(request, lineage, opening.tag, &opening.body) {
+            Ok(()) => {
+                self.asker = self.ledger().open(opening);
+                Ok(())
+            }
+            Err(Undelivered::Malformed(error)) => Err(Refusal::to_decode(Payload::Message, &error)),
+            Err(Undelivered::Panicked(panic)) => Err(Refusal::DecoderPanicked(panic)),
+            Err(other) => unreachable!("only a mailbox refuses a message as {other:?}"),
+        }
+    }
+
+    /// Answers a request with a guard for which no handler has run.
+    fn answer_guard(&mut self, cause: Cause, write: Option<Write>, reply: Reply) {
+        self.taken += 1;
+        self.asker = Asker::Runner;
+        match write {
+            Some(write) => self.report(cause, Some(write), reply, Vec::new()),
+            None => self.refuse(cause, reply),
+        }
+    }
+
+    async fn act(&mut self, cause: Cause, act: Act) -> Result<(), BoxError> {
+        let now = self.shared.env.now();
+        let fate = self.ledger().act(act, now);
+        match self.recorder().write_act(fate) {
+            Ok(write) => {
+                self.answer_guard(cause, Some(write), Reply::Value(Vec::new()));
+                if fate == Fate::Deleted {
+                    self.forget().await?;
+                }
+            }
+            Err(why) => self.answer_guard(cause, None, why.to_reply()),
+        }
+        Ok(())
+    }
+
+    /// Stores the state and the indexed values, without running a hook.
+    fn rewrite(&mut self, cause: Cause) -> Result<(), BoxError> {
+        match self.recorder().rewrite() {
+            Ok(write) => self.answer_guard(cause, Some(write), Reply::Value(Vec::new())),
+            Err(why) => {
+                self.answer_guard(cause, None, why.to_reply());
+                // The attempt has taken the changes out of the maps.
+                if !self.recorder().restore_fields()? {
+                    return Err(why.into());
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Applies an operator's replacement in one record, and continues with a new actor.
+    async fn replace(&mut self, cause: Cause, replacement: Replacement) -> Result<(), BoxError> {
+        let reply = |replaced: Replaced| Reply::Value(encode(&replaced).unwrap_or_default());
+        let (state, changed) = match caught(|| self.recorder().replaced_state(&replacement)) {
+            Ok(replaced) => replaced,
+            Err(why) => {
+                self.answer_guard(cause, None, reply(Err(Unreplaced(why.to_string()))));
+                return Ok(());
+            }
+        };
+        match caught(|| self.recorder().replace(&state)) {
+            Ok(write) => {
+                self.answer_guard(cause, Some(write), reply(Ok(changed)));
+                self.host.report(Report::Restarted);
+                if self.phase == Phase::Running { self.begin().await } else { Ok(()) }
+            }
+            Err(why) => {
+                self.answer_guard(cause, None, reply(Err(Unreplaced(why.to_string()))));
+                self.restart().await
+            }
+        }
+    }
+
+    // The begin of an actor.
+
+    /// Begins to run the actor.
+    async fn begin(&mut self) -> Result<(), BoxError> {
+        self.records.check_readable()?;
+        self.phase = Phase::Running;
+        self.run_on_start(if self.kind == Kind::Singleton { Stores::Revealed } else { Stores::Changed }).await?;
+        self.shared.may_block.end();
+        Ok(())
+    }
+
+    async fn begin_after_repair(&mut self) -> Result<Option<End>, BoxError> {
+        if let Ok(Received::Batch) = timeout(REPAIR_ARRIVES_WITHIN, poll_fn(|cx| self.poll_next(cx))).await
+            && let Some(end) = self.handle_fetched().await?
+        {
+            return Ok(Some(end));
+        }
+        if self.phase == Phase::New {
+            self.begin().await?;
+        }
+        Ok(None)
+    }
+
+    /// Restarts the actor from its last record.
+    async fn restart(&mut self) -> Result<(), BoxError> {
+        self.recorder().restart()?;
+        self.host.report(Report::Restarted);
+        match self.phase {
+            Phase::Running => self.run_on_start(Stores::Changed).await,
+            // The run of a deleted entity needs no `on_start`, which might store state.
+            Phase::New => Ok(()),
+        }
+    }
+
+    /// Replaces a deleted actor by a new one.
+    async fn forget(&mut self) -> Result<(), BoxError> {
+        self.phase = Phase::New;
+        self.recorder().forget()?;
+        match self.kind {
+            Kind::Singleton => self.begin().await,
+            // Its `on_start` may store state, so it waits for the next message.
+            Kind::Entity => Ok(()),
+        }
+    }
+
+    /// Runs `on_start`, whose record precedes every reply.
+    async fn run_on_start(&mut self, stores: Stores) -> Result<(), BoxError> {
+        let callers = self.callers.take();
+        self.note_commits();
+        self.ledger().begin_start();
+        let has_hook = if let Some(started) = self.instance.on_start() {
+            // If the cell stops while it waits for a thread, `on_stop` must not run.
+            self.phase = Phase::New;
+            self.shared.may_block.begin(None).await;
+            self.phase = Phase::Running;
+            self.scope.begin(self.records.version(), self.sends, self.scope.next_hook(), callers);
+            match AssertUnwindSafe(scope::enter(self.scope.clone(), started)).catch_unwind().await {
+                Ok(started) => started.map_err(start_failed)?,
+                Err(panic) => return Err(format!("on_start panicked: {}", Failure::from_panic(panic).reason).into()),
+            }
+            true
+        } else {
+            false
+        };
+        if self.instance.existence().is_deleted {
+            return Err("on_start has called `ctx.delete()`; delete the entity in a handler".into());
+        }
+        if has_hook && stores == Stores::Changed && !self.records.has_state() {
+            self.ledger().defer_reminders().map_err(start_failed)?;
+        }
+        if has_hook || stores != Stores::Changed {
+            self.record_hook(Cause::Start, self.scope.take(), stores).map_err(start_failed)?;
+        }
+        self.ledger().end_start();
+        Ok(())
+    }
+
+    // The end of the cell.
+
+    async fn end(mut self, ended: std::thread::Result<Result<End, BoxError>>) {
+        self.leave_gate();
+        match ended.unwrap_or_else(|panic| Err(panicked(panic))) {
+            Ok(End::Passivated) => return self.passivate().await,
+            Ok(End::Stopped) => {}
+            Err(error) => self.end_after(&error),
+        }
+        if self.phase == Phase::Running {
+            self.run_on_stop_in_vain().await;
+        }
+    }
+
+    /// Ends the cell after an error. Refuses all requests that still wait.
+    fn end_after(&mut self, error: &BoxError) {
+        tracing::error!(actor = %label(&self.instance.name()), entity = %label(self.id()), error = %line(&error), "stopped an entity, because it failed");
+        let why = Refusal::EntityFailed(format!("`{}`: {}", label(self.id()), line(error)));
+        let queued = self.instance.take_remaining();
+        for request in self.current.take().into_iter().chain(queued) {
+            self.refuse(Cause::Request(request), Reply::Refused(why.clone()));
+        }
+        self.host.report(Report::Gone);
+    }
+
+    /// Stops the instance and then reports [`Report::Gone`]. Until then, new requests wait, and the entity is not loaded again.
+    async fn passivate(mut self) {
+        // The next leader gets a request whose guard was checked, and whose handler has not run.
+        self.asker = Asker::Plain;
+        self.ledger().discard();
+        let before = self.records.version();
+        let ran = timeout(STOP_MAX, self.run_on_stop()).await;
+        let sends = self.last_sends();
+        // A run that `on_stop` woke would load the entity again, which would stop again, without end.
+        self.ledger().wake_none();
+        let recorded = match ran {
+            Ok(Ok(false)) => Ok(()),
+            Ok(Ok(true)) => caught(|| Ok(self.record_hook(Cause::Stop, sends, Stores::Changed)?)),
+            Ok(Err(panic)) => Err(panic),
+            Err(_) => {
+                tracing::warn!(actor = %label(&self.instance.name()), entity = %label(self.id()), after = ?STOP_MAX, "cancelled the on_stop of an entity, because it took too long");
+                Ok(())
+            }
+        };
+        let Self { scope, instance, shared, host, records, .. } = self;
+        let actor = instance.name();
+        let version = records.version();
+        // A `Drop` is the user's code, and may panic.
+        let _ = catch_unwind(AssertUnwindSafe(|| drop(instance)));
+        host.report(Report::Gone);
+        if let Err(why) = recorded {
+            warn_of_loss(actor, scope.id(), &why);
+        } else if version > before && poll_fn(|cx| shared.progress.poll(cx, version, 0)).await.is_err() {
+            warn_of_loss(actor, scope.id(), &"this node no longer leads the entity's group");
+        }
+    }
+
+    /// Runs `on_stop` when nothing can be committed any more. Its sends go to dead letters.
+    async fn run_on_stop_in_vain(&mut self) {
+        // These belong to a handler that was cancelled. It runs again on the next leader.
+        drop(self.scope.take());
+        self.ledger().discard();
+        let ran = self.run_on_stop().await;
+        let has_sent = !self.last_sends().is_empty() || self.ledger().has_own();
+        let mut is_unchanged =
+            || caught(|| Ok(self.recorder().next_change(&[], Stores::Changed)?)).is_ok_and(|change| change.is_none());
+        let why = match ran {
+            Ok(true) if has_sent || !is_unchanged() => {
+                "the entity has failed, or this node no longer leads its group".into()
+            }
+            Ok(_) => return,
+            Err(panic) => panic,
+        };
+        warn_of_loss(self.instance.name(), self.id(), &why);
+    }
+
+    /// Runs `on_stop`. Returns whether the actor has one, or its panic.
+    async fn run_on_stop(&mut self) -> Result<bool, BoxError> {
+        if self.phase == Phase::New {
+            return Ok(false);
+        }
+        let Some(stopped) = self.instance.on_stop() else { return Ok(false) };
+        self.shared.may_block.begin(None).await;
+        self.scope.begin(self.records.version(), self.sends, self.scope.next_hook(), None);
+        match AssertUnwindSafe(scope::enter(self.scope.clone(), stopped)).catch_unwind().await {
+            Ok(()) => Ok(true),
+            Err(panic) => Err(format!("on_stop panicked: {}", Failure::from_panic(panic).reason).into()),
+        }
+    }
+
+    fn last_sends(&self) -> Vec<Held> {
+        last_sends::watched(self.scope.take(), &self.shared.env, self.id())
+    }
+}
+
+/// Returns the reply to a request whose guard is closed.
+fn reply_to_repetition(closed: Closed) -> Reply {
+    match closed {
+        Closed::Done => Reply::Value(Vec::new()),
+        Closed::Reply(reply) => Reply::Value(reply.into()),
+        Closed::UnreadableReply { key, schema } => Reply::Unknown(format!(
+            "the request with the key `{}` was applied, and this program cannot read its reply, which is a `{schema}`",
+            label(&key)
+        )),
+    }
+}
+
+fn start_failed(why: impl std::fmt::Display) -> BoxError {
+    format!("on_start failed: {why}").into()
+}
+
+fn warn_of_loss(actor: &str, id: &EntityId, why: &impl std::fmt::Display) {
+    tracing::warn!(actor = %label(&actor), entity = %label(&id), why = %line(why), "the changes and sends of on_stop may be lost");
+}
+
+/// Runs a handler in a span below that of its request.
+#[cold]
+fn traced<'a>(handler: BoxFuture<'a, ()>, request: &Span) -> BoxFuture<'a, ()> {
+    handler.instrument(tracing::info_span!(target: "casty::request", parent: request, "handler")).boxed()
+}

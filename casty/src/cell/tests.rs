@@ -1,0 +1,155 @@
+//! Tests a cell with a journal of the test.
+
+use std::sync::Arc;
+use std::sync::mpsc as blocking;
+use std::task::{Context, Poll};
+use std::time::Duration;
+
+use parking_lot::Mutex;
+use tokio::runtime::Handle;
+use tokio::sync::mpsc;
+use tokio::time::{Instant, timeout};
+
+use super::threads::BLOCKING_PER_WORKER_MAX;
+use super::*;
+use crate::actor::registration::Outbound;
+use crate::actor::{ActorSystem, ByteTarget};
+use crate::actor::{Env, Rejected, WireMessage};
+use crate::base::{BoxError, EntityId, NodeKey, RequestId, SessionId};
+
+const LIMIT: Duration = Duration::from_secs(20);
+
+/// `Doze` blocks until the sender of this channel is dropped.
+static ALARM: Mutex<Option<blocking::Receiver<()>>> = Mutex::new(None);
+
+struct Sleeper;
+
+#[crate::actor(name = "cell_tests.Sleeper")]
+impl Sleeper {
+    fn new(_: EntityId) -> Self {
+        Self
+    }
+
+    #[message]
+    fn doze(&self) {
+        let _ = ALARM.lock().as_ref().map(blocking::Receiver::recv);
+    }
+
+    #[message]
+    fn blink(&self) {}
+
+    #[message]
+    fn yawn(&self) {}
+}
+
+static HOOKS: Mutex<Vec<&str>> = Mutex::new(Vec::new());
+
+/// Notes its hooks and its end.
+struct Hooked;
+
+#[crate::actor(name = "cell_tests.Hooked")]
+impl Hooked {
+    fn new(_: EntityId) -> Self {
+        Self
+    }
+
+    fn on_start(&mut self) -> Result<(), BoxError> {
+        HOOKS.lock().push("on_start");
+        Ok(())
+    }
+
+    fn on_stop(&mut self) {
+        HOOKS.lock().push("on_stop");
+    }
+}
+
+impl Drop for Hooked {
+    fn drop(&mut self) {
+        HOOKS.lock().push("drop");
+    }
+}
+
+/// Passes on the requests that were answered. Only `Blink` is quick.
+struct Answers(mpsc::UnboundedSender<Option<RequestId>>);
+
+impl Journal for Answers {
+    fn record(&self, effect: Effect) {
+        let _ = self.0.send(effect.request);
+    }
+
+    fn is_quick(&self, message: &'static str) -> bool {
+        message.ends_with("Blink")
+    }
+}
+
+/// A route that the entity does not use.
+struct Nowhere(Arc<Env>);
+
+impl ByteTarget for Nowhere {
+    fn poll_submit(
+        &self,
+        _: &mut Context<'_>,
+        _: &mut Option<Outbound>,
+        _: &mut Option<u64>,
+    ) -> Poll<Result<(), Rejected<Outbound>>> {
+        Poll::Ready(Err(Rejected::Closed(None)))
+    }
+
+    fn try_submit(&self, _: Outbound) -> Result<(), Rejected<Outbound>> {
+        Err(Rejected::Closed(None))
+    }
+
+    fn cancel(&self, _: u64) -> bool {
+        false
+    }
+
+    fn env(&self) -> &Env {
+        &self.0
+    }
+
+    fn name(&self) -> Option<&str> {
+        None
+    }
+}
+
+async fn eventually(what: &str, holds: impl Fn() -> bool) {
+    let deadline = Instant::now() + LIMIT;
+    while !holds() {
+        assert!(Instant::now() < deadline, "not within {LIMIT:?}: {what}");
+        tokio::task::yield_now().await;
+    }
+}
+
+#[tokio::test]
+async fn while_other_handlers_hold_all_threads_quick_messages_are_handled_and_hooks_wait() {
+    let (system, (answers, mut answered)) = (ActorSystem::new("test"), mpsc::unbounded_channel());
+    system.env().set_handler_threads(HandlerThreads::of(&Handle::current()));
+    let (alarm, rings) = blocking::channel();
+    *ALARM.lock() = Some(rings);
+    let start_as = |actor: &dyn EntityType| {
+        let (journal, route) = (Arc::new(Answers(answers.clone())), Arc::new(Nowhere(system.env().clone())));
+        let (id, system) = ("sleeper".into(), system.clone());
+        let spec = CellSpec { id, version: 0, state: None, events: Vec::new(), journal, route, system };
+        actor.activate(spec).unwrap()
+    };
+    let start = || start_as(&Of::<Sleeper, Nothing>::NEW);
+    let request = RequestId { session: SessionId { origin: NodeKey(1), entity_type: 1, shard: 0 }, sequence: 1 };
+    let mut ask = async |cell: &dyn EntityCell, tag| {
+        cell.deliver(request, tag, &[], true).unwrap();
+        assert_eq!(timeout(LIMIT, answered.recv()).await, Ok(Some(Some(request))));
+    };
+
+    let used = start();
+    ask(&*used, Yawn::TAG).await;
+    let dozing: Vec<_> = (0..BLOCKING_PER_WORKER_MAX).map(|_| start()).collect();
+    dozing.iter().for_each(|cell| cell.deliver(request, Doze::TAG, &[], true).unwrap());
+    eventually("all threads are held", || dozing.iter().all(|cell| cell.holds_thread().is_some())).await;
+    let hooked = start_as(&Of::<Hooked, Nothing>::NEW);
+    for cell in [used, start()] {
+        ask(&*cell, Blink::TAG).await;
+    }
+    hooked.stop();
+    drop(alarm);
+    eventually("the entity is dropped", || HOOKS.lock().contains(&"drop")).await;
+    assert_eq!(*HOOKS.lock(), ["drop"], "an entity that has not started has nothing to stop");
+}

@@ -1,0 +1,390 @@
+//! The rows of a flow that has begun. All of them belong to level 2.
+//!
+//! A run takes the row of its reminder. Its *transcript* is a sequence of [entries](Entry): the message, and then each step that has ended.
+//! The undo of a call precedes that call. The row has the end of the transcript. Earlier parts are *pages* in [`Space::Steps`], so no step logs
+//! the whole transcript again.
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use crate::base::{EntityId, label};
+use crate::codec::plain::{Cursor, put_bytes};
+use crate::codec::{DecodeError, decode, encode_into};
+use crate::ledger::rows::RUNNING;
+use crate::ledger::{Action, Address, InvocationId, Operation, Space, StoredMessage, StoredReminder};
+
+/// The end of a transcript becomes a page when it has more bytes than this.
+const TAIL_BYTES: usize = 1 << 10;
+
+/// Ends the name of the reminder in the name of a page. No UTF-8 has it.
+const END_OF_NAME: u8 = 0xff;
+
+/// The content of a run's row. It begins like that of an open firing, so it can also be read as one.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct RunRow {
+    /// Its time is that of the run's next firing. Its message has only a name and a version, because the transcript has the rest.
+    pub(crate) reminder: StoredReminder,
+    /// The setting that replaces the reminder when the run ends.
+    pub(crate) next: Option<StoredReminder>,
+    pub(crate) id: InvocationId,
+    /// The time for which the reminder was planned.
+    pub(crate) began: u64,
+    /// The [fingerprint](StoredMessage::fingerprint) of the message.
+    pub(crate) fingerprint: u64,
+    /// The number of steps that have ended.
+    pub(crate) steps: u16,
+    /// The size of the transcript.
+    pub(crate) bytes: u64,
+    pub(crate) pages: u16,
+    pub(crate) tail: Bytes,
+    pub(crate) open: Option<OpenStep>,
+    pub(crate) stop: Option<Stop>,
+}
+
+/// Why a run has to end early. The later cause stops it at more steps.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) enum Stop {
+    /// Its reminder was removed or replaced.
+    Forgotten,
+    Deleted,
+}
+
+/// The kind of an entry.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) enum Kind {
+    Message,
+    Call,
+    Run,
+    With,
+    Until,
+    Sleep,
+    /// Its value is the [`StoredMessage`] that takes the next call back.
+    Undo,
+}
+
+/// Tells a step from others.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct StepName<'a> {
+    pub(crate) kind: Kind,
+    /// For a call, this is the wire name of its message.
+    pub(crate) name: &'a [u8],
+    /// The entity type and the id of a call's target. Both are empty in other steps.
+    pub(crate) target: (&'a [u8], &'a [u8]),
+}
+
+/// The step for which a run waits.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct OpenStep {
+    pub(crate) kind: Kind,
+    pub(crate) name: String,
+    pub(crate) target: (String, EntityId),
+    /// When it was opened, in [milliseconds](crate::ledger::millis).
+    pub(crate) since: u64,
+    /// When a wait ends, or a call counts as stuck.
+    pub(crate) deadline: u64,
+}
+
+/// A part of a transcript. Texts are bytes, because a replay only compares them.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) struct Entry<'a> {
+    pub(crate) step: StepName<'a>,
+    /// Whether the handler of a call has returned `Err`.
+    pub(crate) is_err: bool,
+    pub(crate) schema: &'a [u8],
+    pub(crate) value: &'a [u8],
+}
+
+impl Kind {
+    const ALL: [Self; 7] = [Self::Message, Self::Call, Self::Run, Self::With, Self::Until, Self::Sleep, Self::Undo];
+
+    pub(crate) fn is_step(self) -> bool {
+        !matches!(self, Self::Message | Self::Undo)
+    }
+
+    /// Returns the name of the method that makes such a step.
+    pub(crate) fn name(self) -> &'static str {
+        match self {
+            Self::Message => "message",
+            Self::Call => "call",
+            Self::Run => "run",
+            Self::With => "with",
+            Self::Until => "until",
+            Self::Sleep => "sleep",
+            Self::Undo => "undo",
+        }
+    }
+}
+
+impl<'a> StepName<'a> {
+    /// Returns the name of a step that is no call.
+    pub(crate) fn new(kind: Kind, name: &'a str) -> Self {
+        Self { kind, name: name.as_bytes(), target: (&[], &[]) }
+    }
+
+    pub(crate) fn of_call(message: &'a str, entity_type: &'a str, id: &'a EntityId) -> Self {
+        Self { kind: Kind::Call, name: message.as_bytes(), target: (entity_type.as_bytes(), id.as_str().as_bytes()) }
+    }
+
+    /// Returns the step as it is stored while the run waits for it.
+    pub(crate) fn opened(self, since: u64, deadline: u64) -> OpenStep {
+        let Address { entity_type, entity } = self.address();
+        let name = String::from_utf8_lossy(self.name).into_owned();
+        OpenStep { kind: self.kind, name, target: (entity_type, entity), since, deadline }
+    }
+
+    /// Returns the target of a call.
+    pub(super) fn address(self) -> Address {
+        let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
+        Address { entity_type: text(self.target.0), entity: text(self.target.1).into() }
+    }
+}
+
+impl std::fmt::Display for StepName<'_> {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let text = String::from_utf8_lossy;
+        write!(f, "`{} {}`", self.kind.name(), label(&text(self.name)))?;
+        if self.kind == Kind::Call {
+            write!(f, " to {}/{}", label(&text(self.target.0)), label(&text(self.target.1)))?;
+        }
+        Ok(())
+    }
+}
+
+impl OpenStep {
+    pub(crate) fn name(&self) -> StepName<'_> {
+        StepName { kind: self.kind, ..StepName::of_call(&self.name, &self.target.0, &self.target.1) }
+    }
+}
+
+impl<'a> Entry<'a> {
+    /// Appends the entry to a transcript.
+    pub(crate) fn add_to(&self, transcript: &mut Vec<u8>) {
+        let StepName { kind, name, target } = self.step;
+        transcript.extend([kind as u8, self.is_err.into()]);
+        for part in [name, target.0, target.1, self.schema, self.value] {
+            put_bytes(part, transcript);
+        }
+    }
+
+    /// Reads the next entry of a transcript.
+    pub(crate) fn read(transcript: &mut Cursor<'a>) -> Option<Self> {
+        let kind = *Kind::ALL.get(transcript.number::<usize>()?)?;
+        let is_err = transcript.flag()?;
+        let step = StepName { kind, name: transcript.bytes()?, target: (transcript.bytes()?, transcript.bytes()?) };
+        Some(Self { step, is_err, schema: transcript.bytes()?, value: transcript.bytes()? })
+    }
+
+    /// Iterates over the entries of a transcript, up to the first malformed one.
+    pub(crate) fn all(transcript: &'a [u8]) -> impl Iterator<Item = Self> {
+        let mut rest = Cursor(transcript);
+        std::iter::from_fn(move || Self::read(&mut rest))
+    }
+
+    /// Reads the next step of a transcript.
+    pub(crate) fn read_step(transcript: &mut Cursor<'a>) -> Option<Self> {
+        std::iter::from_fn(|| Self::read(transcript)).find(|entry| entry.step.kind.is_step())
+    }
+
+    /// Returns each call of a transcript that has succeeded and has an undo, with that undo.
+    pub(crate) fn undos(transcript: &'a [u8]) -> Result<Vec<(StepName<'a>, StoredMessage)>, DecodeError> {
+        let pairs = Self::all(transcript).zip(Self::all(transcript).skip(1));
+        pairs
+            .filter(|(undo, call)| undo.step.kind == Kind::Undo && !call.is_err)
+            .map(|(undo, call)| Ok((call.step, decode(undo.value)?)))
+            .collect()
+    }
+}
+
+impl RunRow {
+    /// Begins a run with the message of a reminder.
+    pub(crate) fn begin(
+        id: InvocationId,
+        reminder: &StoredReminder,
+        message: &StoredMessage,
+        next: Option<StoredReminder>,
+    ) -> Self {
+        let header = StoredMessage { schema: String::new(), body: Bytes::new(), ..message.clone() };
+        let mut row = Self {
+            reminder: StoredReminder {
+                planned: reminder.planned,
+                when: reminder.when.clone(),
+                action: Action::Handle(header),
+            },
+            next,
+            id,
+            began: reminder.planned,
+            fingerprint: message.fingerprint(),
+            steps: 0,
+            bytes: 0,
+            pages: 0,
+            tail: Bytes::new(),
+            open: None,
+            stop: None,
+        };
+        let step = StepName::new(Kind::Message, "");
+        row.add(&Entry { step, is_err: false, schema: message.schema.as_bytes(), value: &message.body });
+        row
+    }
+
+    /// Returns whether the content of a reminder's row is a run.
+    pub(crate) fn is_in(content: &[u8]) -> bool {
+        content.first() == Some(&RUNNING)
+    }
+
+    /// Decodes the content of a reminder's row, if it is a run.
+    pub(crate) fn of(content: &[u8]) -> Result<Option<Self>, DecodeError> {
+        content.strip_prefix(&[RUNNING]).map(decode).transpose()
+    }
+
+    pub(crate) fn pack(&self) -> Bytes {
+        let mut out = Vec::with_capacity(256 + self.tail.len());
+        out.push(RUNNING);
+        // A run has only numbers, texts and bytes.
+        let _ = encode_into(self, &mut out);
+        out.into()
+    }
+
+    /// Returns the wire name and the version of the flow.
+    pub(crate) fn flow(&self) -> (&str, u32) {
+        match &self.reminder.action {
+            Action::Handle(message) => (&message.name, message.version),
+            Action::Delete | Action::Post(_) => ("", 0),
+        }
+    }
+
+    /// Returns the message that has begun the run, which is the first entry of its transcript.
+    pub(crate) fn message(&self, transcript: &Bytes) -> Option<StoredMessage> {
+        let Entry { schema, value, .. } = Entry::all(transcript).next()?;
+        let (name, version) = self.flow();
+        let schema = str::from_utf8(schema).ok()?.to_owned();
+        Some(StoredMessage { name: name.to_owned(), version, schema, body: transcript.slice_ref(value) })
+    }
+
+    /// Adds the undo of the call that is open.
+    pub(crate) fn add_undo(&mut self, undo: &StoredMessage) {
+        let mut value = Vec::new();
+        // A stored message has only numbers, texts and bytes.
+        let _ = encode_into(undo, &mut value);
+        self.add(&Entry { step: StepName::new(Kind::Undo, ""), is_err: false, schema: &[], value: &value });
+    }
+
+    /// Adds an entry to the transcript. That of a step ends the open step.
+    pub(crate) fn add(&mut self, entry: &Entry<'_>) {
+        let mut tail = Vec::from(std::mem::take(&mut self.tail));
+        let before = tail.len();
+        entry.add_to(&mut tail);
+        self.bytes += (tail.len() - before) as u64;
+        self.tail = tail.into();
+        if entry.step.kind.is_step() {
+            self.steps += 1;
+            self.open = None;
+        }
+    }
+
+    /// Returns the operations that store the run under this name, and make it due at a time.
+    pub(crate) fn store(mut self, name: &str, due: u64) -> impl Iterator<Item = Operation> + use<> {
+        let mut page = None;
+        if self.tail.len() > TAIL_BYTES {
+            let content = std::mem::take(&mut self.tail);
+            page = Some(Operation::set(Space::Steps, page_name(name.as_bytes(), self.pages), Some(content)));
+            self.pages += 1;
+        }
+        self.reminder.planned = due;
+        page.into_iter().chain([Operation::put(Space::Reminders, name, due, self.pack())])
+    }
+
+    /// Returns the whole transcript. `read` returns the page with a name. If it is missing, an operator has discarded the run.
+    pub(crate) fn transcript<E>(
+        &self,
+        name: &[u8],
+        mut read: impl FnMut(Vec<u8>) -> Result<Option<Bytes>, E>,
+    ) -> Result<Option<Bytes>, E> {
+        if self.pages == 0 {
+            return Ok(Some(self.tail.clone()));
+        }
+        let mut transcript = Vec::with_capacity(usize::from(self.pages) * 2 * TAIL_BYTES);
+        for page in 0..self.pages {
+            let Some(page) = read(page_name(name, page))? else { return Ok(None) };
+            transcript.extend_from_slice(&page);
+        }
+        transcript.extend_from_slice(&self.tail);
+        Ok(Some(transcript.into()))
+    }
+
+    /// Returns whether only the run is left of its reminder.
+    pub(crate) fn is_forgotten(&self) -> bool {
+        self.stop.is_some() && self.next.is_none()
+    }
+
+    /// Returns the kind of the step for which the run waits.
+    pub(super) fn waits_for(&self) -> Option<Kind> {
+        self.open.as_ref().map(|open| open.kind)
+    }
+
+    /// Returns whether the run ends in the step for which it waits.
+    pub(super) fn stops_in_open_step(&self) -> bool {
+        self.waits_for().is_some_and(|kind| self.stops_at(kind))
+    }
+
+    /// Returns whether the run ends at a step of this kind, instead of making it.
+    pub(crate) fn stops_at(&self, kind: Kind) -> bool {
+        match kind {
+            // The reply decides whether a call has to be undone, and the calls after it complete the change.
+            Kind::Message | Kind::Undo | Kind::Call => false,
+            // Another system may have acted, and only `with` can book that.
+            Kind::Run | Kind::With => self.stop == Some(Stop::Deleted),
+            Kind::Until | Kind::Sleep => self.stop.is_some(),
+        }
+    }
+}
+
+/// Returns the name of a page of the run that has the reminder `name`.
+pub(crate) fn page_name(name: &[u8], page: u16) -> Vec<u8> {
+    [name, &[END_OF_NAME], &page.to_be_bytes()].concat()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use super::*;
+    use crate::ledger::{OpenFiring, When, unpack_with};
+
+    fn begin() -> (RunRow, StoredMessage) {
+        let message = StoredMessage { name: "m".to_owned(), version: 2, schema: "u8".to_owned(), body: vec![7].into() };
+        let reminder = StoredReminder { planned: 5, when: When::now(), action: Action::Handle(message.clone()) };
+        let next = StoredReminder { planned: 9, when: When::now(), action: Action::Delete };
+        (RunRow::begin(InvocationId::of(&[]), &reminder, &message, Some(next)), message)
+    }
+
+    #[test]
+    fn a_run_can_be_read_as_an_open_firing() {
+        let (row, _) = begin();
+        let (reminder, open) = unpack_with::<StoredReminder, OpenFiring>(&row.pack()).unwrap();
+        assert_eq!((reminder, open), (row.reminder.clone(), Some(OpenFiring { next: row.next.clone() })));
+        assert_eq!(StoredReminder::planned_in(&row.pack()), Some(5));
+    }
+
+    #[test]
+    fn a_long_transcript_moves_into_pages_and_reads_back() {
+        let (mut row, message) = begin();
+        let mut pages = BTreeMap::new();
+        let entry = Entry { step: StepName::new(Kind::With, "w"), is_err: false, schema: b"bytes", value: &[1; 100] };
+        for _ in 0..100 {
+            row.add(&entry);
+            let operations: Vec<_> = row.clone().store("name", 6).collect();
+            assert!(operations.iter().map(Operation::bytes).sum::<usize>() < 2 * TAIL_BYTES);
+            for (space, name, content) in operations.iter().filter_map(Operation::row) {
+                match space {
+                    Space::Steps => assert!(pages.insert(name.to_vec(), content.unwrap().clone()).is_none()),
+                    _ => row = RunRow::of(content.unwrap()).unwrap().unwrap(),
+                }
+            }
+        }
+        let transcript = row.transcript(b"name", |name| Ok::<_, ()>(pages.get(&name).cloned())).unwrap().unwrap();
+        assert_eq!(row.message(&transcript), Some(message));
+        assert!(Entry::all(&transcript).skip(1).eq([entry; 100]));
+        assert_eq!((row.steps, row.bytes), (100, transcript.len() as u64));
+        assert_eq!(row.transcript(b"name", |_| Ok::<_, ()>(None)), Ok(None));
+    }
+}

@@ -1,0 +1,61 @@
+//! Messages in tables. They outlive the program that has written them, so each has the schema that it was written with.
+
+use bytes::Bytes;
+use serde::{Deserialize, Serialize};
+
+use super::refusal::ChangedMessage;
+use super::{MessageOf, Payload, Refusal};
+use crate::base::{label, line, stable_hash_parts};
+use crate::codec::{EncodeError, Format, Shape, tag_of_version};
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct StoredMessage {
+    /// The wire name.
+    pub(crate) name: String,
+    pub(crate) version: u32,
+    pub(crate) schema: String,
+    pub(crate) body: Bytes,
+}
+
+impl StoredMessage {
+    /// Returns a message with this encoded body, unless the body would not read back.
+    pub(crate) fn checked(
+        name: &'static str,
+        version: u32,
+        shape: fn() -> Shape,
+        body: Result<Vec<u8>, EncodeError>,
+    ) -> Result<Self, Refusal> {
+        let format = Format::of(shape);
+        let body = body.and_then(|body| format.verify_stored(name, &body).map(|()| body.into()));
+        let body = body.map_err(|error| Refusal::to_encode(Payload::StoredMessage, &error))?;
+        Ok(Self { name: name.to_owned(), version, schema: format.schema().to_owned(), body })
+    }
+
+    /// Returns the wire tag of the message in its version.
+    pub(crate) fn tag(&self) -> u32 {
+        tag_of_version(self.wire_name(), self.version)
+    }
+
+    /// Returns a hash of all its parts.
+    pub(crate) fn fingerprint(&self) -> u64 {
+        stable_hash_parts(&[self.name.as_bytes(), &self.version.to_le_bytes(), self.schema.as_bytes(), &self.body])
+    }
+
+    /// Returns the tag of the message, if an actor with these messages can read it. The error says what its program lacks.
+    pub(crate) fn tag_in(&self, actor: &str, messages: &[MessageOf]) -> Result<u32, Refusal> {
+        let tag = self.tag();
+        let Some(message) = messages.iter().find(|message| message.tag == tag) else {
+            return Err(Refusal::no_handler(actor, self.wire_name(), self.version));
+        };
+        let format = Format::of(message.shape);
+        if format.reads_message(&self.schema) {
+            return Ok(tag);
+        }
+        Err(Refusal::MessageChanged(Box::new(ChangedMessage {
+            message: label(&self.wire_name()).to_string(),
+            version: self.version,
+            stored: line(&self.schema).to_string(),
+            present: format.schema(),
+        })))
+    }
+}

@@ -1,0 +1,182 @@
+//! Posts: those that a handler makes, the room that they may take in the outbox, and the verdict on one that arrives.
+
+mod row;
+#[cfg(test)]
+mod tests;
+
+use std::time::SystemTime;
+
+pub(crate) use self::row::{Address, Chain, Claim, FollowUp, PostGuard, PostRange, Source, StoredPost};
+use super::guard::Effect;
+use super::{Caller, Closed, InvocationId, Ledger, Number, OWNER_ID_BYTES_MAX, Opening, Operation, Own, Payload};
+use super::{Refusal, Rule, Space, StoredMessage, Trigger, Unsealed, Verdict, millis, pack_with, unpack};
+use crate::base::Level;
+
+/// The most posts of one handler.
+const POSTS_MAX: usize = 1_024;
+
+/// The largest message of a post, in bytes.
+const POST_BYTES_MAX: usize = 1 << 20;
+
+/// A handler only passes its post on if it makes one post whose message has at most this many more bytes.
+const RELAY_GROWTH_BYTES_MAX: usize = 1 << 10;
+
+/// The kind of handler that has made posts. It decides how much room they get.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Maker {
+    /// New work enters: the handler is that of a call, a reminder or a timer.
+    Entry,
+    /// The handler of an ask that another handler has made.
+    Asked,
+    /// `on_start`, or the handler of a post in a cluster without chains.
+    Reserved,
+    /// The handler of a post that posts no more than it consumes.
+    Relay,
+    /// The handler of a post that posts more.
+    FanOut,
+}
+
+/// The post whose handler runs.
+#[derive(Clone, Copy)]
+pub(super) struct Consumed {
+    pub(super) id: InvocationId,
+    chain: Chain,
+    /// Whether an operator lets the handler exceed the limit on fan-outs.
+    is_forced: bool,
+    /// The size of its message.
+    bytes: usize,
+}
+
+/// The flow that has made the post whose handler runs.
+pub(super) struct Called {
+    pub(super) caller: Caller,
+    /// The tag of the message.
+    pub(super) tag: u32,
+}
+
+impl Ledger {
+    /// Adds a post to the next record.
+    pub(crate) fn post(&mut self, to: Address, message: StoredMessage, now: SystemTime) -> Result<(), Refusal> {
+        Refusal::check_size(Payload::StoredMessage, message.body.len(), POST_BYTES_MAX)?;
+        if self.draft().own.posts.len() == POSTS_MAX {
+            return Err(Rule::Posts { max: POSTS_MAX as u64 }.into());
+        }
+        let post = self.addressed(to, message, millis(now))?;
+        self.draft().own.posts.push(post);
+        Ok(())
+    }
+
+    /// Returns the row of a post, if its target can get posts.
+    pub(super) fn addressed(&self, to: Address, message: StoredMessage, since: u64) -> Result<StoredPost, Refusal> {
+        let Address { entity_type, entity } = to;
+        Refusal::check_size(Payload::EntityId, entity.as_str().len(), OWNER_ID_BYTES_MAX)?;
+        let shard = self.rows()?.shard_of(&entity_type, &entity)?;
+        Ok(StoredPost { entity_type, shard, entity, since, message })
+    }
+
+    pub(super) fn judge_post(&self, guard: &PostGuard, follow_up: Option<FollowUp>) -> Result<Verdict, Refusal> {
+        let PostGuard { range, behind, message } = guard;
+        let source = range.source;
+        if self.has_handled(source, range.number)? {
+            return Ok(Verdict::Closed(Closed::Done));
+        }
+        if let Some(behind) = behind
+            && !self.has_handled(source, *behind)?
+        {
+            return Err(Refusal::PostOutOfOrder);
+        }
+        let closing = Some(Operation::Handled(*range));
+        if message.is_answer() {
+            return Ok(Verdict::act(closing, Effect::TakeAnswer(message.clone())));
+        }
+        // Another cluster can give a post the same number, and hardly the same message too.
+        let parts: [&[u8]; 5] =
+            [b"post", &source.family.to_le_bytes(), &[source.bucket], &range.number.to_bytes(), &message.body];
+        let first = || FollowUp { chain: Chain::begun_by(self.group.entity_type(), message), is_forced: false };
+        let FollowUp { chain, is_forced } = follow_up.unwrap_or_else(first);
+        let consumed = Consumed { id: self.id_of(&parts), chain, is_forced, bytes: message.body.len() };
+        let tag = self.handlers.tag_of(message)?;
+        let (caller, body) = message.caller().map_err(Refusal::other)?;
+        let called = caller.map(|caller| Box::new(Called { caller, tag }));
+        Ok(Verdict::Run(Opening { tag, body, closing, trigger: Trigger::Post(consumed, called) }))
+    }
+
+    fn has_handled(&self, source: Source, number: Number) -> Result<bool, Refusal> {
+        let is_uncommitted = self.overlay.as_ref().is_some_and(|overlay| overlay.lock().has_handled(source, number));
+        Ok(is_uncommitted || self.rows()?.has_handled(source, number))
+    }
+
+    /// Turns the posts of the handler into operations, if the outbox has room for them.
+    pub(super) fn seal_posts(&mut self) -> Result<(), Unsealed> {
+        let posts = std::mem::take(&mut self.draft().own.posts);
+        if posts.is_empty() {
+            return Ok(());
+        }
+        let (maker, chain) = self.maker_of(&posts);
+        let mut claims = Vec::with_capacity(posts.len());
+        for post in &posts {
+            let content = pack_with(post, chain.as_ref());
+            claims.push(Claim::of(post, chain, content.len()));
+            self.push(Operation::put(Space::Posts, "", post.since, content));
+        }
+        if !self.rows()?.has_room(&claims, maker) {
+            return Err(Unsealed::OutboxFull);
+        }
+        self.draft().own.claims = claims;
+        Ok(())
+    }
+
+    /// Turns the answer to a flow into an operation, after the posts of its handler. It always finds room, because it replaces its call,
+    /// and its own handling posts nothing.
+    pub(super) fn seal_answer(&mut self) {
+        let Some(answer) = self.draft().answer.take() else { return };
+        let Some(&Trigger::Post(Consumed { chain, .. }, _)) = self.trigger() else {
+            return debug_assert!(false, "only the handler of a post answers a flow");
+        };
+        let content = pack_with(&answer, Some(&chain));
+        let claim = Claim::of(&answer, Some(chain), content.len());
+        self.draft().own.claims.push(claim);
+        self.push(Operation::put(Space::Posts, "", answer.since, content));
+    }
+
+    /// Returns the kind of handler that has made these posts, and their chain if they follow up on a post.
+    fn maker_of(&self, posts: &[StoredPost]) -> (Maker, Option<Chain>) {
+        let consumed = match self.trigger() {
+            // An earlier release cannot read a chain, and would not stop new work for it.
+            Some(Trigger::Post(..)) if self.group.level() < Level::CHAINS => return (Maker::Reserved, None),
+            Some(Trigger::Post(consumed, _)) => consumed,
+            _ if self.is_starting => return (Maker::Reserved, None),
+            // The caller may handle a post, whose room is freed only after this answer.
+            _ if self.owner.is_asked() => return (Maker::Asked, None),
+            _ => return (Maker::Entry, None),
+        };
+        match posts {
+            // `on_start` consumes no post.
+            [post] if !self.is_starting && post.message.body.len() <= consumed.bytes + RELAY_GROWTH_BYTES_MAX => {
+                (Maker::Relay, Some(consumed.chain))
+            }
+            _ if consumed.is_forced => (Maker::Relay, Some(consumed.chain.grown())),
+            _ => (Maker::FanOut, Some(consumed.chain.grown())),
+        }
+    }
+}
+
+/// Iterates over the posts that these operations make.
+pub(super) fn made_by(operations: &[Operation]) -> impl Iterator<Item = StoredPost> {
+    let rows = operations.iter().filter_map(Operation::row).filter(|(space, ..)| *space == Space::Posts);
+    rows.filter_map(|(_, _, content)| unpack(content?).ok())
+}
+
+/// Panics unless a record marks its post as handled, claims room for each post that it makes, and answers exactly the flow that has called.
+pub(super) fn check(trigger: Option<&Trigger>, own: &Own, operations: &[Operation]) {
+    let handled = operations.iter().filter(|operation| matches!(operation, Operation::Handled(_))).count();
+    match trigger {
+        Some(Trigger::Post(..)) => assert_eq!(handled, 1, "a post would be handled again"),
+        Some(Trigger::Answer(_)) | None => assert!(handled <= 1, "a record handles several posts"),
+        Some(Trigger::Key(..) | Trigger::Firing(_) | Trigger::Flow(_)) => assert_eq!(handled, 0, "a post is dropped"),
+    }
+    assert_eq!(made_by(operations).count(), own.claims.len(), "the outbox would count other posts than it has");
+    let answers = made_by(operations).filter(|post| post.message.is_answer()).count();
+    let is_called = matches!(trigger, Some(Trigger::Post(_, Some(_))));
+    assert_eq!(answers, usize::from(is_called), "each call of a flow gets one answer");
+}

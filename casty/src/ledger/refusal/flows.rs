@@ -1,0 +1,69 @@
+//! Why a flow does not continue. Its run is then stuck with this cause, and is tried again.
+
+use super::Refusal;
+use crate::codec::DecodeError;
+
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum FlowFault {
+    #[error(
+        "cannot begin a flow: the cluster has not risen to the level of casty 0.1.2; upgrade all nodes, and see \
+         `NodeConfig::level_after` and `level_max`"
+    )]
+    BelowLevel,
+    #[error(
+        "it waits for the answer to its step {step}; look for a stuck post between the two entities; if that was discarded, discard this \
+         run too"
+    )]
+    AwaitsAnswer { step: String },
+    #[error("the stored steps of the flow are malformed")]
+    MalformedTranscript,
+    #[error("`{flow}` of version {version} is no flow in this program; deploy one that has the flow")]
+    NoFlow { flow: String, version: u32 },
+    #[error(
+        "the flow `{flow}` of version {version} has changed: step {number} was {stored}, and is now {present}; deploy the earlier \
+         function again, and give the changed one a new version; if the function is unchanged, its code between the steps depends on the \
+         clock, on chance or on the order of a `HashMap`"
+    )]
+    StepDiffers { flow: String, version: u32, number: u16, stored: String, present: String },
+    #[error(
+        "the flow `{flow}` of version {version} has changed: step {number}, {step}, returns another type; restore that type, and give \
+         the changed function a new version; the value was a `{stored}`, and is now a `{present}`"
+    )]
+    TypeDiffers { flow: String, version: u32, number: u16, step: String, stored: String, present: String },
+    #[error("cannot make the step {step} of the flow `{flow}`: {cause}")]
+    NoStep { step: String, flow: String, cause: StepFault },
+    /// The future of a `run` has not returned a value that can be stored.
+    #[error("the step {step} has failed: {cause}")]
+    StepFailed { step: String, cause: StepFault },
+    #[error("the flow `{flow}` awaits a future that is no step; put it into `flow.run`")]
+    AwaitsNoStep { flow: String },
+    #[error("the flow `{flow}` has not awaited one of its steps; add `.await`")]
+    StepNotAwaited { flow: String },
+    #[error("cannot read an undo: {0}")]
+    UnreadableUndo(DecodeError),
+}
+
+/// Why one step cannot be made.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum StepFault {
+    #[error("the run has made {max} steps; {END_IT}")]
+    TooManySteps { max: u16 },
+    #[error("the values of the run have more than {max} bytes; {END_IT}")]
+    RunTooLarge { max: u64 },
+    #[error("its name has more than {max} bytes")]
+    NameTooLong { max: usize },
+    #[error("the value takes {bytes} bytes, and {max} are allowed")]
+    ValueTooLarge { bytes: usize, max: usize },
+    #[error("its undo is refused: {0}")]
+    Undo(Box<Self>),
+    #[error(transparent)]
+    Refused(#[from] Refusal),
+}
+
+const END_IT: &str = "`forget` ends it with its undos; let `then` continue such work in a new run";
+
+impl From<FlowFault> for Refusal {
+    fn from(fault: FlowFault) -> Self {
+        Self::Flow(Box::new(fault))
+    }
+}

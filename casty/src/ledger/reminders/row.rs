@@ -1,0 +1,49 @@
+//! The bytes of a reminder's row, and of the request that fires it.
+
+use serde::{Deserialize, Serialize};
+
+use super::When;
+use crate::codec::plain::Cursor;
+use crate::ledger::{Number, StoredMessage, StoredPost};
+
+/// The content of a reminder's row.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct StoredReminder {
+    /// The time of the next firing, in [`millis`](crate::ledger::millis). The row is due later if attempts have failed.
+    pub(crate) planned: u64,
+    pub(crate) when: When,
+    pub(crate) action: Action,
+}
+
+impl StoredReminder {
+    /// Reads only the planned time of a content.
+    pub(crate) fn planned_in(content: &[u8]) -> Option<u64> {
+        Cursor(content.get(1..)?).number()
+    }
+}
+
+/// Follows a reminder whose firing has begun, and must end before a new setting applies.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct OpenFiring {
+    /// The setting that replaces the reminder when the firing ends.
+    pub(crate) next: Option<StoredReminder>,
+}
+
+/// The effect of a reminder when it fires.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Action {
+    Handle(StoredMessage),
+    Delete,
+    Post(StoredPost),
+}
+
+/// Holds while the row of the reminder has this number.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct ReminderGuard {
+    /// The term and the epoch of the region that fires. Routers repeat requests, and no other region may take this one.
+    pub(crate) opening: (u64, u64),
+    pub(crate) name: String,
+    pub(crate) number: Number,
+    /// The message that completes a firing which its handler has left open.
+    pub(crate) result: Option<StoredMessage>,
+}

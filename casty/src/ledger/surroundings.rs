@@ -1,0 +1,98 @@
+//! What a ledger needs to know of its entity and its group. The cell and the region implement these traits.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use futures_util::future::BoxFuture;
+
+use super::{Claim, Maker, NoTable, Number, Refusal, RunEvent, Source, Space, StoredMessage};
+use crate::base::{EntityId, RangeScan, RequestId};
+
+/// The entity that a ledger belongs to.
+pub(crate) trait Owner: Send + Sync {
+    fn id(&self) -> &EntityId;
+
+    /// Returns the request whose handler runs, or the id of the hook or timer.
+    fn request(&self) -> RequestId;
+
+    /// Returns whether the handler of another entity waits for the running one.
+    fn is_asked(&self) -> bool;
+}
+
+/// A group, as one of its entities sees it. The defaults are those of an entity outside of a cluster.
+pub(crate) trait GroupView: Send + Sync {
+    /// Returns the tag of the entity type.
+    fn entity_type(&self) -> u32 {
+        0
+    }
+
+    /// Returns the level of the cluster.
+    fn level(&self) -> u16 {
+        0
+    }
+
+    /// Returns the committed rows, or why the entity cannot have any.
+    fn rows(&self) -> Result<Arc<dyn Rows>, NoTable> {
+        Err(NoTable::NoNode)
+    }
+
+    /// Returns how large all maps of the entity may be together, in bytes.
+    fn map_bytes_max(&self) -> u64 {
+        0
+    }
+
+    /// Counts a run of the flow with this wire name.
+    fn count_run(&self, _flow: &'static str, _event: RunEvent) {}
+}
+
+/// The committed rows that the entities of a group have beside their states.
+pub(crate) trait Rows: Send + Sync {
+    fn row(&self, entity_type: u32, id: &EntityId, space: Space, name: &[u8]) -> Result<Option<Seen>, Refusal>;
+
+    /// Offers `scan` the contents of an entity's rows whose names begin with `prefix`, each under the rest of its name.
+    fn scan(
+        &self,
+        entity_type: u32,
+        id: &EntityId,
+        space: Space,
+        prefix: &[u8],
+        scan: &mut RangeScan,
+    ) -> Result<(), Refusal>;
+
+    /// Returns the names of an entity's reminders.
+    fn reminders(&self, entity_type: u32, id: &EntityId) -> Result<BTreeSet<String>, Refusal>;
+
+    /// Returns whether an entity of this type had a reminder when the region opened.
+    fn has_inherited_reminders(&self, entity_type: u32) -> bool;
+
+    fn has_handled(&self, source: Source, number: Number) -> bool;
+
+    /// Returns the name of the entity type with this tag.
+    fn name_of(&self, entity_type: u32) -> Option<String>;
+
+    /// Returns the shard of an entity, if it can get posts.
+    fn shard_of(&self, entity_type: &str, id: &EntityId) -> Result<u32, Refusal>;
+
+    /// Returns whether the outbox has room for the posts of one handler.
+    fn has_room(&self, posts: &[Claim], maker: Maker) -> bool;
+
+    /// Counts posts that are in a record.
+    fn add_posts(&self, posts: &[Claim]);
+
+    /// Takes the future that completes the firing of a reminder. It starts when the current handler is committed.
+    fn complete_later(&self, entity_type: u32, id: &EntityId, name: &str, number: Number, future: Completing);
+}
+
+/// A row, as its cell sees it.
+pub(crate) struct Seen {
+    /// `None` until it is committed.
+    pub(crate) number: Option<Number>,
+    pub(crate) due: u64,
+    /// How many attempts have failed.
+    pub(crate) failures: u16,
+    pub(crate) content: Bytes,
+}
+
+/// Returns the message that completes a firing.
+pub(crate) type Completing = BoxFuture<'static, Result<StoredMessage, Refusal>>;
