@@ -574,6 +574,15 @@ impl CellTask {
     /// Answers a request without a record.
     fn refuse(&mut self, cause: Cause, reply: Reply) {
         self.ledger().discard();
+        let reply = match reply {
+            // Stored work shows that the cluster has the level, so this node learns it soon. A runner then counts no failure.
+            Reply::Refused(Refusal::RowsBelowLevel | Refusal::DataBelowLevel)
+                if matches!(self.asker, Asker::Runner | Asker::Flow) =>
+            {
+                Reply::Full
+            }
+            reply => reply,
+        };
         self.report(cause, None, reply, Vec::new());
     }
 
@@ -600,6 +609,7 @@ impl CellTask {
             verdict = self.judge(&guard);
         }
         self.current = None;
+        self.asker = if matches!(*guard, Guard::Key(_)) { Asker::Keyed } else { Asker::Runner };
         let reply = match verdict {
             Ok(Verdict::Run(opening)) => match self.open(request, lineage, opening) {
                 Ok(()) => {
@@ -642,7 +652,6 @@ impl CellTask {
     /// Answers a request with a guard for which no handler has run.
     fn answer_guard(&mut self, cause: Cause, write: Option<Write>, reply: Reply) {
         self.taken += 1;
-        self.asker = Asker::Runner;
         match write {
             Some(write) => self.report(cause, Some(write), reply, Vec::new()),
             None => self.refuse(cause, reply),
