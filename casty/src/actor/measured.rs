@@ -8,6 +8,8 @@ use std::time::Duration;
 use futures_util::FutureExt;
 use tokio::time::Instant;
 
+use crate::base::disk_wait;
+
 /// A handler that is measured while it runs.
 pub(crate) struct Measured<F> {
     handler: F,
@@ -36,11 +38,16 @@ impl<F: Future + Unpin> Future for Measured<F> {
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<Self::Output> {
         let polled = Instant::now();
         let begun = *self.begun.get_or_insert(polled);
+        let waited = disk_wait::waited();
         let ended = self.handler.poll_unpin(cx);
-        let blocked = polled.elapsed();
+        let took = polled.elapsed();
+        let waited_now = disk_wait::waited();
+        // A wait for the disk holds up no other task. If it counted, the handlers of this message would queue for the few threads that
+        // they may block, also those of entities that read nothing.
+        let blocked = if waited_now == waited { took } else { took.saturating_sub(waited_now - waited) };
         self.blocked = self.blocked.max(blocked);
         // Most handlers end in their first poll.
-        let total = || if begun == polled { blocked } else { polled - begun + blocked };
+        let total = || if begun == polled { took } else { polled - begun + took };
         ended.map(|ended| (ended, HandlerTime { total: total(), blocked: self.blocked }))
     }
 }

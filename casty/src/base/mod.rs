@@ -8,6 +8,7 @@ mod backoff;
 #[cfg(feature = "cluster")]
 mod buckets;
 mod collect;
+pub(crate) mod disk_wait;
 mod hash;
 mod ids;
 mod level;

@@ -19,6 +19,16 @@ pub trait Machine: Send + Sync + 'static {
     /// replica.
     fn apply(&mut self, index: u64, command: &Bytes) -> Result<Bytes, BoxError>;
 
+    /// Returns whether [`apply`](Self::apply) would wait for a disk, unless its rows are read ahead.
+    fn wants_read_ahead(&self) -> bool {
+        false
+    }
+
+    /// Returns the reads that prepare for the next commands. They run at the same time, and end before the first command is applied.
+    fn read_ahead(&self, _commands: &[Bytes]) -> Vec<Read> {
+        Vec::new()
+    }
+
     /// Returns the whole current state. Called when a follower needs entries that are no longer in the log, before a
     /// log on disk is compacted, and after many changes.
     fn snapshot(&self) -> Result<MachineSnapshot, BoxError>;
@@ -39,6 +49,9 @@ pub trait Machine: Send + Sync + 'static {
         0
     }
 }
+
+/// A read that brings rows into a cache. It may block.
+pub type Read = Box<dyn FnOnce() + Send>;
 
 /// The state of a machine at one moment.
 pub struct MachineSnapshot {

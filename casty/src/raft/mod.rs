@@ -32,7 +32,7 @@ pub(crate) use host::Start;
 pub use leader::{LeaderId, Leadership};
 pub use links::Links;
 pub(crate) use lost::{LOST_TWICE, LostLeaders};
-pub use machine::{Machine, MachineSnapshot};
+pub use machine::{Machine, MachineSnapshot, Read};
 pub use roster::{Roster, RosterChange};
 pub use settings::RaftSettings;
 

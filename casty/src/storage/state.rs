@@ -28,6 +28,18 @@ pub trait StateStore: Send + Sync + 'static {
     /// [`InvalidData`](io::ErrorKind::InvalidData) for that row. [`DiskStores`](super::DiskStores) cannot: damage fails it.
     fn get(&self, key: &[u8]) -> io::Result<Option<Bytes>>;
 
+    /// Returns whether reads have had to wait for a disk lately. Rows are then read ahead, several at a time and on other threads.
+    #[doc(hidden)]
+    fn reads_slowly(&self) -> bool {
+        false
+    }
+
+    /// Returns whether [`get`](Self::get) needs no disk for this key.
+    #[doc(hidden)]
+    fn is_in_memory(&self, _key: &[u8]) -> bool {
+        true
+    }
+
     /// Applies all changes of a batch, in order. A reader sees either none or all of them.
     fn write(&self, batch: &[Change<'_>]) -> io::Result<()>;
 

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::FutureExt;
-use tokio::sync::oneshot;
+use tokio::sync::{Semaphore, oneshot};
 use tokio::task::{JoinSet, spawn_blocking};
 use tokio::time::{Instant, sleep};
 
@@ -21,12 +21,13 @@ use super::search::LeaderSearch;
 use super::unsent::Unsent;
 use super::watching::{wait_in_test, watch};
 use super::{Condition, Events, Region, RegionParts, Signal};
-use crate::base::{NodeKey, ReusableTimeout, label, line, spawn_boxed};
+use crate::base::{EntityId, NodeKey, ReusableTimeout, label, line, spawn_boxed};
 use crate::entity::external::SaveError;
 use crate::entity::protocol::{Announcement, Leading, Outcome, RouterMessage, append};
 use crate::entity::runner::{Course, Runner, RunnerParts};
-use crate::entity::table::{BatchOutcome, encode_end_sessions, encode_expire, encode_split};
+use crate::entity::table::{BatchOutcome, RowName, SharedState, encode_end_sessions, encode_expire, encode_split};
 use crate::entity::{Router, scan};
+use crate::ledger::Space;
 use crate::net::wire::Kind;
 use crate::raft::{LeaderId, Leadership, ProposeError, Proposed, Refusal};
 
@@ -39,6 +40,9 @@ const LINGER_TIME: Duration = Duration::from_millis(5);
 
 /// The delay before the region retries a request that the group refused temporarily.
 const RETRY_AFTER: Duration = Duration::from_millis(5);
+
+/// How many entities of a group are read from a slow disk at the same time.
+const LOADS_MAX: usize = 16;
 
 /// The task of a region.
 pub(super) struct Task {
@@ -79,6 +83,8 @@ pub(super) struct Task {
     /// Each sender is dropped when its condition is met.
     watchers: Vec<(Condition, oneshot::Sender<()>)>,
     expiry: Expiry,
+    /// Permits for the reads of a slow disk.
+    loads: Arc<Semaphore>,
     has_stopped: bool,
 }
 
@@ -110,6 +116,7 @@ impl Task {
             holds,
             watchers,
             expiry: Expiry::default(),
+            loads: Arc::new(Semaphore::new(LOADS_MAX)),
             has_stopped: false,
         }
     }
@@ -412,7 +419,7 @@ impl Task {
         }
     }
 
-    /// Reads the row of an entity: from the table at once, and from a database in another task.
+    /// Reads the row of an entity. If that has to wait for a database or a disk, another task does it.
     fn load(&mut self, now: Instant, starting: Box<Starting>) {
         if let Some(location) = starting.location.clone() {
             return self.region.input_after(self.epoch, async move {
@@ -421,18 +428,28 @@ impl Task {
                 Input::Loaded(starting, loaded.map_or_else(Loaded::Failed, |row| Loaded::External(Box::new(row))))
             });
         }
-        let (row, entity) = (self.parts.state.lock().row(starting.entity_type, starting.id.as_str()), &starting.id);
-        let loaded = match row {
-            Ok(row) => Loaded::Row(row.unwrap_or_default()),
-            Err(error) if error.kind() == ErrorKind::InvalidData => {
-                Loaded::Failed(format!("cannot read the state of `{}`: {error}", label(entity)))
-            }
-            Err(error) => {
-                tracing::debug!(entity = %label(&entity), error = %line(&error), "cannot read the state of an entity");
-                Loaded::Unreadable
-            }
-        };
-        self.input(now, Input::Loaded(starting, loaded));
+        if !self.parts.state.reads_slowly() {
+            let loaded = read_row(&self.parts.state, starting.entity_type, &starting.id);
+            return self.input(now, Input::Loaded(starting, loaded));
+        }
+        let table = self.parts.state.clone();
+        let loads = self.loads.clone();
+        let has_threads = self.parts.system.env().handler_threads().is_some();
+        self.region.input_after(self.epoch, async move {
+            let _permit = loads.acquire().await;
+            let (entity_type, id) = (starting.entity_type, starting.id.clone());
+            let has_earlier_versions = starting.run.layout().is_some_and(|layout| layout.version > 1);
+            let read = move || {
+                if has_earlier_versions {
+                    // The start of the cell looks for indexed values of these versions, on the task of the region.
+                    let row = RowName { space: Space::Indexed, entity_type, entity: id.clone(), name: Bytes::new() };
+                    let _ = table.entity_row(&row);
+                }
+                read_row(&table, entity_type, &id)
+            };
+            let loaded = if has_threads { spawn_blocking(read).await } else { Ok(read()) };
+            Input::Loaded(starting, loaded.unwrap_or(Loaded::Unreadable))
+        });
     }
 
     /// Hands the leadership to another node, because its program may be able to do what this one cannot.
@@ -529,6 +546,19 @@ impl Drop for Task {
     fn drop(&mut self) {
         let waiting = std::mem::replace(&mut *self.region.events.lock(), Events { closed: true, ..Events::default() });
         drop(waiting);
+    }
+}
+
+fn read_row(table: &SharedState, entity_type: u32, entity: &EntityId) -> Loaded {
+    match table.row(entity_type, entity.as_str()) {
+        Ok(row) => Loaded::Row(row.unwrap_or_default()),
+        Err(error) if error.kind() == ErrorKind::InvalidData => {
+            Loaded::Failed(format!("cannot read the state of `{}`: {error}", label(entity)))
+        }
+        Err(error) => {
+            tracing::debug!(entity = %label(&entity), error = %line(&error), "cannot read the state of an entity");
+            Loaded::Unreadable
+        }
     }
 }
 

@@ -260,8 +260,7 @@ impl Passes {
         }
         // A test cluster replaces its program while entities of the earlier one are in memory.
         let table = &self.0.table;
-        let has_state =
-            || table.lock().row(wanted.tag, id.as_str()).map(|row| row.is_some_and(|row| row.state.is_some()));
+        let has_state = || table.row(wanted.tag, id.as_str()).map(|row| row.is_some_and(|row| row.state.is_some()));
         match table.is_indexed(wanted.tag, id.clone(), &wanted.indexes).and_then(|is_done| Ok(is_done || !has_state()?))
         {
             Ok(true) => Ok(()),

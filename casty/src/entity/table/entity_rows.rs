@@ -67,6 +67,13 @@ pub(crate) struct Move {
     pub(crate) to: Option<(Timing, String)>,
 }
 
+/// What a step of the log does to a row.
+enum Edit {
+    Keep,
+    Remove,
+    Put(EntityRow),
+}
+
 /// Keys in their order, and the start of the next page if more may follow.
 pub(crate) type KeyPage = (Vec<Vec<u8>>, Option<Vec<u8>>);
 
@@ -244,12 +251,12 @@ impl GroupState {
             Operation::Put { space, name, number, due, content } => {
                 let (timing, why) = (Timing { due: *due, ..Timing::default() }, String::new());
                 self.replace(&name_of(space, name), |_| {
-                    Some(Some(EntityRow { number: *number, timing, why, content: content.clone() }))
+                    Edit::Put(EntityRow { number: *number, timing, why, content: content.clone() })
                 })
             }
-            Operation::Remove { space, name } => self.replace(&name_of(space, name), |_| Some(None)),
+            Operation::Remove { space, name } => self.replace(&name_of(space, name), |_| Edit::Remove),
             Operation::Amend { name, content } => self.replace(&name_of(&Space::Reminders, name), |old| {
-                Some(Some(EntityRow { content: content.clone(), ..old? }))
+                old.map_or(Edit::Keep, |old| Edit::Put(EntityRow { content: content.clone(), ..old }))
             }),
             Operation::Handled(range) => {
                 self.handled.add(*range);
@@ -260,27 +267,29 @@ impl GroupState {
 
     pub(in crate::entity) fn shift(&mut self, Move { row, number, to }: &Move) -> io::Result<()> {
         self.replace(row, |old| {
-            let content = old.filter(|old| old.number == *number)?.content;
-            Some(match to.clone() {
-                Some((timing, why)) => Some(EntityRow { number: *number, timing, why, content }),
-                None if row.space == Space::Reminders => EntityRow::after_discard(*number, &content),
-                None => None,
-            })
+            let Some(EntityRow { content, .. }) = old.filter(|old| old.number == *number) else { return Edit::Keep };
+            match to.clone() {
+                Some((timing, why)) => Edit::Put(EntityRow { number: *number, timing, why, content }),
+                None if row.space == Space::Reminders => {
+                    EntityRow::after_discard(*number, &content).map_or(Edit::Remove, Edit::Put)
+                }
+                None => Edit::Remove,
+            }
         })
     }
 
-    /// Replaces or removes a row and its order row, unless `change` returns `None`.
-    fn replace(
-        &self,
-        name: &RowName,
-        change: impl FnOnce(Option<EntityRow>) -> Option<Option<EntityRow>>,
-    ) -> io::Result<()> {
+    /// Changes a row and its order row.
+    fn replace(&self, name: &RowName, change: impl FnOnce(Option<EntityRow>) -> Edit) -> io::Result<()> {
         let key = name.key();
         let old = EntityRow::read(&*self.rows, &key)?;
         let old_order = old.as_ref().and_then(|old| name.order_key(old.timing));
         let is_run = |row: &EntityRow| name.space == Space::Reminders && RunRow::is_in(&row.content);
         let old_run = old.as_ref().filter(|old| is_run(old)).map(|old| old.content.clone());
-        let Some(new) = change(old) else { return Ok(()) };
+        let new = match change(old) {
+            Edit::Keep => return Ok(()),
+            Edit::Remove => None,
+            Edit::Put(row) => Some(row),
+        };
         // A run follows another one only after a plain reminder.
         if let Some(ended) = old_run
             && !new.as_ref().is_some_and(is_run)
@@ -328,8 +337,7 @@ impl GroupState {
 impl SharedState {
     /// Returns a committed row. This may read a disk, and does not hold the table meanwhile.
     pub(crate) fn entity_row(&self, name: &RowName) -> io::Result<Option<EntityRow>> {
-        let rows = self.lock().rows.clone();
-        EntityRow::read(&*rows, &name.key())
+        self.read(|rows| EntityRow::read(rows, &name.key()))
     }
 
     /// Returns the first rows of a span of names that follow `prefix`. The keys of the page lack the prefix and the bucket.
@@ -365,9 +373,8 @@ impl SharedState {
         direction: Direction,
         keys_max: usize,
     ) -> io::Result<Page> {
-        let rows = self.lock().rows.clone();
         let mut scan = RangeScan::new(keys, direction, keys_max, MAP_PAGE_BYTES_MAX);
-        rows.range(&mut scan)?;
+        self.read(|rows| rows.range(&mut scan))?;
         let mut page = scan.finish();
         for (key, _) in &mut page.rows {
             shorten_to_name(key, prefix);
@@ -392,9 +399,8 @@ impl SharedState {
 
     /// Returns the first keys with this prefix, from `from` on. Even an empty page may have a next one.
     pub(crate) fn keys(&self, prefix: &[u8], from: &[u8]) -> io::Result<KeyPage> {
-        let rows = self.lock().rows.clone();
         let mut scan = KeyScan::new(prefix.to_vec(), from.to_vec(), |_, _| true, PAGE_KEYS, usize::MAX);
-        rows.scan(&mut scan)?;
+        self.read(|rows| rows.scan(&mut scan))?;
         let (keys, next) = scan.finish();
         Ok((keys.into_iter().collect(), next))
     }

@@ -85,7 +85,7 @@ impl SharedState {
 
     /// Returns the entries that an operator sees of an entity's maps. A map has none if the earlier ones have used up the room.
     pub(crate) fn map_ends(&self, entity_type: u32, id: &str) -> io::Result<MapEnds> {
-        let state = self.lock().row(entity_type, id)?.and_then(|row| row.state).unwrap_or_default();
+        let state = self.row(entity_type, id)?.and_then(|row| row.state).unwrap_or_default();
         let mut ends = MapEnds::default();
         let mut bytes = 0;
         for map in maps_in(&state) {
@@ -122,7 +122,7 @@ impl SharedState {
             Ok(true)
         })?;
         // The state is read last, so that it has the changes of each firing whose reminder is gone.
-        let row = self.lock().row(entity_type, id)?;
+        let row = self.row(entity_type, id)?;
         Ok(row.and_then(Committed::of).map(|committed| Committed { reminders, ..committed }))
     }
 }

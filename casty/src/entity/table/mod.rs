@@ -3,6 +3,7 @@
 //! A log entry is a batch of [records](Record). The result of applying it depends only on the [table](GroupState) and
 //! the entry, so every replica has the same rows and the same replies.
 
+mod cold;
 mod dedup;
 mod entity_rows;
 mod external;

@@ -49,7 +49,7 @@ impl SharedState {
                 break;
             }
             // Without the lock, a new snapshot may remove the events of a row between two reads.
-            let row = Row::read(&*rows, &row_key(entity_type, &id)).or_else(|_| self.lock().row(entity_type, &id))?;
+            let row = Row::read(&*rows, &row_key(entity_type, &id)).or_else(|_| self.row(entity_type, &id))?;
             // The entity may have been deleted since it was listed.
             let Some(Row { state: Some(state), events, .. }) = row else { continue };
             let own = state.len() + events.iter().map(|events| events.len()).sum::<usize>();

@@ -16,7 +16,7 @@ use super::{Child, Recorded, SessionTable, snapshot};
 use crate::base::{BUCKETS, BoxError, LaterEntry, bucket_of, label, line};
 use crate::codec::fields::DELETE;
 use crate::ledger::{Number, Source};
-use crate::raft::{Machine, MachineSnapshot};
+use crate::raft::{Machine, MachineSnapshot, Read};
 #[cfg(any(test, feature = "sim-core"))]
 use crate::storage::RowBatch;
 use crate::storage::{StagedRows, StateStore};
@@ -183,6 +183,14 @@ impl Machine for SharedState {
             }
         };
         Ok(applied.rejected.iter().flat_map(|position| position.to_le_bytes()).collect())
+    }
+
+    fn wants_read_ahead(&self) -> bool {
+        self.reads_slowly()
+    }
+
+    fn read_ahead(&self, commands: &[Bytes]) -> Vec<Read> {
+        self.reads_for(commands)
     }
 
     fn snapshot(&self) -> Result<MachineSnapshot, BoxError> {

@@ -1,12 +1,15 @@
 //! A [`Machine`](crate::raft::Machine) as the consensus library's state machine.
 
+use std::collections::VecDeque;
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::{FutureExt, Stream, TryStreamExt};
+use futures_util::future::try_join_all;
+use futures_util::{FutureExt, Stream, StreamExt, TryStreamExt};
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine};
 use openraft::{EntryPayload, OptionalSend};
+use parking_lot::Mutex;
 use tokio::sync::{Notify, OwnedMutexGuard, watch};
 use tokio::time::Instant;
 
@@ -15,7 +18,7 @@ use super::replica::{Received, Replica, Saving, State};
 use super::types::{LogId, Snapshot, SnapshotMeta, StoredMembership, TypeConfig};
 use super::{saved, split};
 use crate::base::{BoxError, ReusableTimeout};
-use crate::raft::RaftSettings;
+use crate::raft::{RaftSettings, Read};
 use crate::storage::SnapshotStore;
 
 /// When the size of the changed rows reaches this many times `checkpoint_bytes`, the group applies no more entries
@@ -30,6 +33,11 @@ const OVERDUE_LOG_FACTOR: u64 = 4;
 const TURN_BYTES: u64 = 128 << 10;
 /// They also run after this time, because a small command may change a large row.
 const TURN_TIME: Duration = Duration::from_millis(5);
+/// The most entries whose rows are read ahead together. Fewer are if they have this many bytes, so that the cache keeps their rows.
+const AHEAD_ENTRIES: usize = 64;
+const AHEAD_BYTES: usize = 256 << 10;
+/// How many of these rows a replica reads at the same time.
+const READS_AHEAD_MAX: usize = 16;
 
 /// The machine of a group, as the library drives it.
 pub(super) struct MachineAdapter {
@@ -72,12 +80,20 @@ impl MachineAdapter {
         }
     }
 
-    async fn apply_all<S>(&mut self, mut entries: S) -> io::Result<()>
+    async fn apply_all<S>(&mut self, entries: S) -> io::Result<()>
     where
-        S: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin,
+        S: Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin + Send,
     {
         let (mut state, mut log_bytes) = (self.replica.lock().await, 0);
-        while let Some((entry, responder)) = entries.try_next().await? {
+        let mut entries = entries.fuse();
+        // The entries whose rows have been read ahead.
+        let mut prepared = VecDeque::new();
+        if state.machine.wants_read_ahead() {
+            self.read_ahead(&state, &mut entries, &mut prepared).boxed().await?;
+        }
+        loop {
+            let next = if prepared.is_empty() { entries.try_next().await? } else { prepared.pop_front() };
+            let Some((entry, responder)) = next else { break };
             if let EntryPayload::Normal(command) = &entry.payload {
                 let bytes = command.0.len() as u64 + ENTRY_BYTES;
                 log_bytes += bytes;
@@ -101,11 +117,48 @@ impl MachineAdapter {
                 self.turn = Default::default();
                 ReusableTimeout::default().yield_now().boxed().await;
             }
+            // The reads of this entry may have shown that the disk is slow.
+            if prepared.is_empty() && !entries.is_done() && state.machine.wants_read_ahead() {
+                self.read_ahead(&state, &mut entries, &mut prepared).boxed().await?;
+            }
         }
         self.replica.log_bytes.send_modify(|bytes| *bytes += log_bytes);
         if *self.replica.log_bytes.borrow() >= self.log_bytes_max {
             self.snapshot_due.notify_one();
         }
+        Ok(())
+    }
+
+    /// Takes the next entries, and reads their rows on other threads. So applying them holds neither a worker nor the table for long.
+    async fn read_ahead(
+        &self,
+        state: &State,
+        entries: &mut (dyn Stream<Item = io::Result<EntryResponder<TypeConfig>>> + Unpin + Send),
+        prepared: &mut VecDeque<EntryResponder<TypeConfig>>,
+    ) -> io::Result<()> {
+        let mut commands = Vec::new();
+        let mut bytes = 0;
+        while prepared.len() < AHEAD_ENTRIES && bytes < AHEAD_BYTES {
+            let Some(next) = entries.try_next().await? else { break };
+            if let EntryPayload::Normal(command) = &next.0.payload {
+                bytes += command.0.len();
+                commands.push(command.0.clone());
+            }
+            prepared.push_back(next);
+        }
+        let reads = state.machine.read_ahead(&commands);
+        let readers = reads.len().min(READS_AHEAD_MAX);
+        let reads = Arc::new(Mutex::new(reads));
+        let readers = (0..readers).map(|_| {
+            let reads = reads.clone();
+            self.replica.run(move || {
+                while let Some(read) = next_read(&reads) {
+                    read();
+                }
+                Ok(())
+            })
+        });
+        try_join_all(readers).await.map_err(io::Error::other)?;
         Ok(())
     }
 
@@ -122,6 +175,11 @@ impl MachineAdapter {
         self.saving = state.begin_save(store).map_err(io::Error::other)?;
         Ok(())
     }
+}
+
+/// Takes a read. The lock is free again while that read runs.
+fn next_read(reads: &Mutex<Vec<Read>>) -> Option<Read> {
+    reads.lock().pop()
 }
 
 impl Drop for MachineAdapter {

@@ -20,6 +20,7 @@ use super::lazy_journal::LazyJournal;
 use super::lock::FolderLock;
 use super::point_in_time::Moments;
 use super::read_only::ReadOnlyFile;
+use super::read_pace::ReadPace;
 use super::tables::{self, FORMAT_WITH_LEVEL, Owner};
 use super::unsynced::{self, LastRun, Marker};
 use super::{DiskSettings, Fsync, Identity, StoreError};
@@ -40,6 +41,7 @@ pub(super) struct StoreFile {
     // Dropped before the lock, so that the folder is released after the file is closed.
     database: Database,
     pub(super) full_disk: Arc<FullDisk>,
+    pub(super) read_pace: Arc<ReadPace>,
     /// `None` for a simulated disk.
     free_space: Option<FreeSpace>,
     moments: Moments,
@@ -132,8 +134,9 @@ impl StoreFile {
         backend: impl FnOnce() -> Result<B, redb::DatabaseError>,
     ) -> Result<Self, StoreError> {
         let full_disk = Arc::<FullDisk>::default();
+        let read_pace = Arc::new(ReadPace::of(identity.node.as_str()));
         let (database, owner) = guarded(&path, || {
-            let file = PatientFile::new(backend()?, full_disk.clone());
+            let file = PatientFile::new(backend()?, full_disk.clone(), read_pace.clone());
             let database = Database::builder().set_cache_size(settings.cache_bytes).create_with_backend(file)?;
             let owner = tables::read_owner(&database.begin_read()?)?;
             Ok((database, owner))
@@ -144,6 +147,7 @@ impl StoreFile {
             path,
             database,
             full_disk,
+            read_pace,
             free_space,
             moments,
             journal: Journal::None,
@@ -193,6 +197,7 @@ impl StoreFile {
             path,
             database,
             full_disk: Arc::default(),
+            read_pace: Arc::default(),
             free_space: None,
             moments: Moments::default(),
             journal: Journal::None,

@@ -13,6 +13,7 @@ use std::time::Duration;
 use parking_lot::{Condvar, Mutex};
 use redb::{BackendError, StorageBackend};
 
+use super::read_pace::ReadPace;
 use crate::base::line;
 
 /// The interval between two attempts to write to a full disk.
@@ -86,6 +87,7 @@ impl FullDisk {
 /// A file whose commits wait while the disk is full.
 #[derive(Debug)]
 pub(super) struct PatientFile<B> {
+    pace: Arc<ReadPace>,
     file: B,
     disk: Arc<FullDisk>,
     unsynced: Mutex<Unsynced>,
@@ -103,8 +105,8 @@ struct Unsynced {
 }
 
 impl<B: StorageBackend> PatientFile<B> {
-    pub(super) fn new(file: B, disk: Arc<FullDisk>) -> Self {
-        Self { file, disk, unsynced: Mutex::default(), is_incomplete: AtomicBool::new(false) }
+    pub(super) fn new(file: B, disk: Arc<FullDisk>, pace: Arc<ReadPace>) -> Self {
+        Self { pace, file, disk, unsynced: Mutex::default(), is_incomplete: AtomicBool::new(false) }
     }
 
     /// Syncs the file. If the disk was full and this is a `commit`, all writes since the last sync are repeated first.
@@ -129,7 +131,7 @@ impl<B: StorageBackend> StorageBackend for PatientFile<B> {
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        self.file.read(offset, out)?;
+        self.pace.read(out.len(), &mut || self.file.read(offset, out))?;
         if self.is_incomplete.load(Ordering::Acquire) {
             self.unsynced.lock().writes().for_each(|(at, data)| overlay(offset, out, at, data));
         }

@@ -24,6 +24,7 @@ mod overlay;
 mod pace;
 mod point_in_time;
 mod read_only;
+mod read_pace;
 mod rows;
 mod settings;
 #[cfg(feature = "testkit")]

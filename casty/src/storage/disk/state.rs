@@ -189,13 +189,29 @@ impl DiskTable {
 
 impl StateStore for DiskState {
     fn get(&self, key: &[u8]) -> io::Result<Option<Bytes>> {
-        // The lock is held while the file is read, so that changes stay in memory until this reader can see them in the file.
-        let table = self.table.read();
-        self.writer.check()?;
-        if let Some(changed) = table.changed(key) {
-            return Ok(changed.as_deref().map(Bytes::copy_from_slice));
+        loop {
+            self.writer.check()?;
+            let table = self.table.read();
+            if let Some(changed) = table.changed(key) {
+                return Ok(changed.as_deref().map(Bytes::copy_from_slice));
+            }
+            // Changes leave the memory only after the file has them, so the file is read last. Writers need not wait for that.
+            let generation = table.generation;
+            drop(table);
+            let value = self.writer.read(|read| rows::get(read, generation, key))?;
+            // If a snapshot has replaced the rows meanwhile, a sweep may have removed this one.
+            if self.table.read().generation == generation {
+                return Ok(value);
+            }
         }
-        self.writer.read(|read| rows::get(read, table.generation, key))
+    }
+
+    fn reads_slowly(&self) -> bool {
+        self.writer.file().is_ok_and(|file| file.read_pace.is_slow())
+    }
+
+    fn is_in_memory(&self, key: &[u8]) -> bool {
+        self.table.read().changed(key).is_some()
     }
 
     fn write(&self, batch: &[Change<'_>]) -> io::Result<()> {
