@@ -12,12 +12,12 @@ pub use crate::node::services::monitor::entities::{
 pub use crate::node::services::monitor::flows::{FlowCount, FlowList, RunReport, StepReport};
 pub use crate::node::services::monitor::stuck::{StuckCause, StuckList, StuckMessage, StuckReport};
 pub use crate::node::services::monitor::top::{BusyEntity, LargeEntity, OverloadedEntity, TopReport, TypeSize};
-#[cfg(feature = "export")]
-pub use crate::node::services::monitor::transfer::{
-    Export, ExportSummary, ImportError, ImportReport, ImportTally, ImportedEntity, JsonLines, Overwritten,
-};
 pub use crate::node::services::monitor::view::{
     ClusterReport, Disk, Event, Finding, GroupKind, GroupReport, HandlerReport, Health, Histogram, NodeDetails,
     NodeReport, NodeState, ProgramReport, ReplicaReport, ReplicaState, Status, Stop, TypeReport,
 };
 pub use crate::node::services::monitor::{Monitor, MonitorError};
+#[cfg(feature = "export")]
+pub use crate::node::services::repairs::transfer::{
+    Export, ExportSummary, ImportError, ImportReport, ImportTally, ImportedEntity, JsonLines, Overwritten,
+};

@@ -30,6 +30,7 @@ use super::services::monitor::Monitoring;
 use super::services::names::NameService;
 use super::services::polls::Polls;
 use super::services::programs::ProgramExchange;
+use super::services::repairs::Repairs;
 use crate::base::{GroupId, NodeKey, line};
 use crate::entity::{Announcement, EntityTypes, Leading};
 use crate::net::Lane;
@@ -74,6 +75,7 @@ pub(crate) struct Inner {
     pub(super) backups: Arc<Backups>,
     pub(super) gateway: Arc<Gateway>,
     pub(super) monitoring: Arc<Monitoring>,
+    pub(super) repairs: Arc<Repairs>,
     pub(super) meters: Arc<Meters>,
 }
 

@@ -108,6 +108,6 @@ impl Node {
 
     /// Returns a handle that reports the health of the cluster, and reads its entities without calling them.
     pub fn monitor(&self) -> Monitor {
-        self.inner.monitoring.monitor()
+        self.inner.monitoring.monitor(std::sync::Arc::downgrade(&self.inner.repairs))
     }
 }

@@ -41,6 +41,7 @@ use super::services::names::NameService;
 use super::services::names::NodeNaming;
 use super::services::polls::Polls;
 use super::services::programs::ProgramExchange;
+use super::services::repairs::Repairs;
 use super::{Node, NodeConfig, StartError};
 use crate::actor::ActorSystem;
 use crate::actor::registration::Registry;
@@ -212,15 +213,9 @@ fn assemble(
     let backups = Backups::new(core.clone(), replicas.clone(), admission.clone(), polls.clone());
     let gateway = Gateway::new(core.clone(), entity_types.clone(), names.clone(), polls.clone(), recoveries.clone());
     let ready = ReadyCheck::new(core.clone(), admission.clone());
-    let monitoring = Monitoring::new(
-        core.clone(),
-        proposals.clone(),
-        replicas.clone(),
-        reconciler.clone(),
-        ready.clone(),
-        backups.clone(),
-        config,
-    );
+    let monitoring =
+        Monitoring::new(core.clone(), replicas.clone(), reconciler.clone(), ready.clone(), backups.clone(), config);
+    let repairs = Repairs::new(core.clone(), proposals.clone(), monitoring.clone());
     let meters = Meters::new(core.clone(), ready.clone(), monitoring.clone());
     let departure =
         Departure::new(core.clone(), admission.clone(), proposals.clone(), reconciler.clone(), config.leave_patience);
@@ -248,6 +243,7 @@ fn assemble(
         gateway,
         ready,
         monitoring,
+        repairs,
         meters,
         departure,
         hand_over,

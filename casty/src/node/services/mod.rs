@@ -15,3 +15,4 @@ pub(crate) mod monitor;
 pub(super) mod names;
 pub(super) mod polls;
 pub(crate) mod programs;
+pub(crate) mod repairs;

@@ -100,7 +100,7 @@ impl Survey<'_> {
     }
 
     /// Returns the groups with entities that only this node can run, and a sentence about them.
-    pub(super) fn depends_on_program(&self, node: NodeKey) -> Option<(Vec<GroupId>, String)> {
+    pub(in crate::node::services) fn depends_on_program(&self, node: NodeKey) -> Option<(Vec<GroupId>, String)> {
         let depends = |it: &&Newer| it.able.contains(&node) && it.serving.iter().all(|other| *other == node);
         let newer: Vec<_> = self.newer.iter().filter(depends).collect();
         let first = newer.first()?;

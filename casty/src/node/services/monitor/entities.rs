@@ -178,7 +178,7 @@ fn live(actor: Option<&Registration>, Activity { running, waiting }: Activity) -
     LiveEntity { handler, waiting }
 }
 
-pub(super) fn unread(error: ScanError) -> MonitorError {
+pub(in crate::node::services) fn unread(error: ScanError) -> MonitorError {
     match error {
         ScanError::Unavailable { group, reason, .. } => {
             MonitorError::Unavailable(format!("cannot read an entity of group {group}: {reason}"))
@@ -188,7 +188,7 @@ pub(super) fn unread(error: ScanError) -> MonitorError {
 }
 
 impl Monitoring {
-    pub(super) fn inspector(&self, entity_type: &str) -> Result<Inspector, MonitorError> {
+    pub(in crate::node::services) fn inspector(&self, entity_type: &str) -> Result<Inspector, MonitorError> {
         let unknown = || MonitorError::NotFound(format!("the entity type `{}`", label(&entity_type)));
         let declaration = self.entity_types.named(entity_type).ok_or_else(unknown)?;
         Ok(Inspector::new(self.core.router().clone(), &self.entity_types, declaration))

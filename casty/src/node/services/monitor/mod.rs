@@ -1,4 +1,4 @@
-//! Shows a cluster to its operators.
+//! Shows a cluster to its operators. It only reads, and leaves each change to the [repairs](super::repairs).
 //!
 //! [`report`] asks the nodes with a [`query`], [`survey`] derives the state of each group, and [`health`] judges by the [`findings`]. While nobody
 //! asks, the nodes send only the samples of the [`charts`].
@@ -17,15 +17,12 @@ mod process;
 mod program;
 pub(crate) mod query;
 mod recount;
-mod removal;
 mod report;
 mod secrets;
 pub(crate) mod stuck;
 mod survey;
 pub(crate) mod top;
 mod traffic;
-#[cfg(feature = "export")]
-pub(crate) mod transfer;
 mod troubles;
 pub(crate) mod view;
 mod words;
@@ -48,35 +45,28 @@ use self::entities::EntityReport;
 use self::flows::FlowList;
 use self::history::History;
 use self::program::Counts;
-use self::query::{Answer, Question};
 use self::stuck::LastListing;
 use self::top::Census;
 use self::traffic::Traffic;
 use self::view::{ClusterReport, Health, Status, Stop};
 use super::backup::{BackupCluster, Backups, ClusterBackup};
+use super::repairs::Repairs;
 use crate::base::{EntityId, NodeId, label, line};
 use crate::entity::{EntityTypes, Ids, ScanError};
 use crate::ledger::millis;
 use crate::node::NodeConfig;
-use crate::node::cluster::leave::has_replacement;
 use crate::node::cluster::placement::Reconciler;
-use crate::node::cluster::proposals::Proposals;
 use crate::node::cluster::ready::ReadyCheck;
 use crate::node::cluster::replicas::Replicas;
 use crate::node::core::Core;
-use crate::node::peers::Capability;
 
 /// How long callers share one report.
 const REPORT_LIFETIME: Duration = Duration::from_millis(500);
-
-/// How long a node may take to say whether it leaves.
-const LEAVE_ANSWER_MAX: Duration = Duration::from_secs(5);
 
 /// The part of a node that its monitors share.
 pub(crate) struct Monitoring {
     core: Arc<Core>,
     entity_types: EntityTypes,
-    proposals: Arc<Proposals>,
     replicas: Arc<Replicas>,
     reconciler: Arc<Reconciler>,
     ready: Arc<ReadyCheck>,
@@ -112,6 +102,7 @@ pub(crate) struct Monitoring {
 #[derive(Clone)]
 pub struct Monitor {
     monitoring: Weak<Monitoring>,
+    repairs: Weak<Repairs>,
     cluster: Arc<str>,
     id: NodeId,
 }
@@ -146,7 +137,6 @@ impl From<ScanError> for MonitorError {
 impl Monitoring {
     pub(crate) fn new(
         core: Arc<Core>,
-        proposals: Arc<Proposals>,
         replicas: Arc<Replicas>,
         reconciler: Arc<Reconciler>,
         ready: Arc<ReadyCheck>,
@@ -156,7 +146,6 @@ impl Monitoring {
         Arc::new(Self {
             core,
             entity_types: replicas.entity_types().clone(),
-            proposals,
             replicas,
             reconciler,
             ready,
@@ -179,13 +168,19 @@ impl Monitoring {
     }
 
     /// Returns a handle for the program. From now on, the history has the dead letters.
-    pub(crate) fn monitor(self: &Arc<Self>) -> Monitor {
+    pub(crate) fn monitor(self: &Arc<Self>, repairs: Weak<Repairs>) -> Monitor {
         self.history.lock().subscription.get_or_insert_with(|| self.core.env().dead_letters().subscribe());
         Monitor {
             monitoring: Arc::downgrade(self),
+            repairs,
             cluster: self.core.system().name().into(),
             id: self.core.id().clone(),
         }
+    }
+
+    #[cfg(feature = "export")]
+    pub(super) fn entity_types(&self) -> &EntityTypes {
+        &self.entity_types
     }
 
     /// Ends the sharing of the last report. It may show a node as ready that has restarted since, or something that was removed.
@@ -300,38 +295,6 @@ impl Monitor {
         async move { Ok(self.admitted()?.list_flows().await) }.boxed()
     }
 
-    /// Asks the program of a node to [leave](crate::cluster::Node::leave) the cluster, and returns when it has agreed. Only a program that waits in
-    /// [`asked_to_leave`](Self::asked_to_leave) agrees. The last node that can hold replicas is not asked, and neither is the only one
-    /// whose program can run some entities.
-    pub fn ask_to_leave<'a>(&'a self, node: &'a str) -> BoxFuture<'a, Result<(), MonitorError>> {
-        async move {
-            let monitoring = self.admitted()?;
-            let cannot = |why| format!("cannot make {} leave: {why}", label(&node));
-            let topology = monitoring.core.topology().ok_or_else(|| unknown_node(node))?;
-            let (&key, _) =
-                topology.nodes().iter().find(|(_, it)| it.id.as_str() == node).ok_or_else(|| unknown_node(node))?;
-            let reaches = |other| monitoring.core.reaches(other);
-            if let Some((_, reason)) = monitoring.ask_all(&topology).await.depends_on_program(key) {
-                return Err(MonitorError::Refused(format!("cannot make {} leave. {reason}", label(&node))));
-            }
-            let refusal = if !reaches(key) {
-                "it is unreachable; start it, or use `casty remove`"
-            } else if !has_replacement(&topology, key, reaches) {
-                "no other node could take over its replicas; start one first"
-            } else {
-                match monitoring.query(key, Question::Leave, LEAVE_ANSWER_MAX).await {
-                    Some(Answer::Leaves(true)) => return Ok(()),
-                    None if monitoring.core.links().supports(key, Capability::Queries) => {
-                        return Err(MonitorError::Unavailable(cannot("it has not answered; look whether it leaves")));
-                    }
-                    _ => "its program does not take this request; use `casty_http::run`, or call `Node::leave` there",
-                }
-            };
-            Err(MonitorError::Refused(cannot(refusal)))
-        }
-        .boxed()
-    }
-
     /// Waits until an operator [asks](Self::ask_to_leave) this node to leave. Then call [`Node::leave`](crate::cluster::Node::leave). The node agrees to such requests
     /// from this call until the future is dropped.
     pub fn asked_to_leave(&self) -> BoxFuture<'static, ()> {
@@ -367,14 +330,23 @@ impl Monitor {
         Ok(monitoring)
     }
 
+    /// Returns the repairs of the node, if it belongs to a cluster.
+    pub(super) fn repairs(&self) -> Result<Arc<Repairs>, MonitorError> {
+        self.admitted()?;
+        self.repairs.upgrade().ok_or_else(|| self.stopped())
+    }
+
     fn running(&self) -> Result<Arc<Monitoring>, MonitorError> {
-        let stopped =
-            || MonitorError::Unavailable(format!("cannot answer: {} has stopped; ask another node", label(&self.id)));
-        self.monitoring.upgrade().filter(|monitoring| !monitoring.core.readiness().stops()).ok_or_else(stopped)
+        let running = self.monitoring.upgrade().filter(|monitoring| !monitoring.core.readiness().stops());
+        running.ok_or_else(|| self.stopped())
+    }
+
+    fn stopped(&self) -> MonitorError {
+        MonitorError::Unavailable(format!("cannot answer: {} has stopped; ask another node", label(&self.id)))
     }
 }
 
-fn unknown_node(node: &str) -> MonitorError {
+pub(super) fn unknown_node(node: &str) -> MonitorError {
     MonitorError::NotFound(format!("the node `{}`", label(&node)))
 }
 

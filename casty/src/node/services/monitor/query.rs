@@ -99,7 +99,7 @@ pub(crate) struct Vitals {
 
 impl Vitals {
     /// Returns whether the program runs without the state machine of a group. That is unknown while it starts or stops.
-    pub(super) fn lacks_machine(&self, group: GroupId) -> bool {
+    pub(in crate::node::services) fn lacks_machine(&self, group: GroupId) -> bool {
         let runs = !self.is_stopping && self.details.waits_for.is_none();
         runs && self.concerns.as_ref().is_some_and(|concerns| !concerns.machines.contains(&group))
     }
@@ -127,7 +127,12 @@ impl Led {
 
 impl Monitoring {
     /// Returns the answer of a node. `None` if it is unreachable, runs casty 0.1.0, or does not answer in time.
-    pub(super) async fn query(&self, node: NodeKey, question: Question, patience: Duration) -> Option<Answer> {
+    pub(in crate::node::services) async fn query(
+        &self,
+        node: NodeKey,
+        question: Question,
+        patience: Duration,
+    ) -> Option<Answer> {
         if node == self.core.me() {
             return Some(self.answer(question));
         }

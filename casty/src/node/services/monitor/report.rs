@@ -142,7 +142,7 @@ impl Monitoring {
         true
     }
 
-    pub(super) async fn ask_all<'a>(&self, topology: &'a Topology) -> Survey<'a> {
+    pub(in crate::node::services) async fn ask_all<'a>(&self, topology: &'a Topology) -> Survey<'a> {
         let reaches = |node: &NodeKey| self.core.reaches(*node);
         let ask = |&node| self.vitals_of(node).map(move |vitals| Some((node, vitals?))).boxed();
         let vitals = join_all(topology.nodes().keys().filter(|node| reaches(node)).map(ask).collect::<Vec<_>>()).await;

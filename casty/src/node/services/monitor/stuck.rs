@@ -1,4 +1,4 @@
-//! The reports of stuck work, and its repair.
+//! The reports of stuck work.
 
 use std::cmp::Reverse;
 use std::fmt;
@@ -210,6 +210,11 @@ impl Monitoring {
         (stuck, count, errors)
     }
 
+    /// Has the stuck work listed again soon, because an operator has changed it.
+    pub(in crate::node::services) fn outdate_stuck(&self) {
+        self.listing.lock().recount.outdate();
+    }
+
     pub(super) fn last_stuck(&self) -> Arc<[Stuck]> {
         self.listing.lock().stuck.clone().unwrap_or_default().0
     }
@@ -227,7 +232,7 @@ impl Monitoring {
         listing.stuck.as_ref().map(|(_, count)| *count)
     }
 
-    fn handle_of(&self, stuck: &StuckReport) -> Result<Stuck, MonitorError> {
+    pub(in crate::node::services) fn handle_of(&self, stuck: &StuckReport) -> Result<Stuck, MonitorError> {
         Ok(self.inspector(&stuck.entity_type)?.urgent().stuck_row(stuck.row.clone()))
     }
 }
@@ -258,34 +263,6 @@ impl Monitor {
             Ok(message.map(|message| StuckMessage { message, env: monitoring.core.env().clone() }))
         }
         .boxed()
-    }
-
-    /// Has the stuck work with this [key](StuckReport::key) tried again now, like [`Stuck::retry`].
-    pub fn retry<'a>(&'a self, key: &'a str) -> BoxFuture<'a, Result<(), MonitorError>> {
-        async move { self.retry_listed(self.stuck().await?.get(key)?).await }.boxed()
-    }
-
-    /// Removes the stuck work with this [key](StuckReport::key) for good, like [`Stuck::discard`].
-    pub fn discard<'a>(&'a self, key: &'a str) -> BoxFuture<'a, Result<(), MonitorError>> {
-        async move { self.discard_listed(self.stuck().await?.get(key)?).await }.boxed()
-    }
-
-    /// Works like [`retry`](Self::retry), without listing all stuck work again.
-    pub fn retry_listed<'a>(&'a self, stuck: &'a StuckReport) -> BoxFuture<'a, Result<(), MonitorError>> {
-        self.repair(stuck, false).boxed()
-    }
-
-    /// Works like [`discard`](Self::discard), without listing all stuck work again.
-    pub fn discard_listed<'a>(&'a self, stuck: &'a StuckReport) -> BoxFuture<'a, Result<(), MonitorError>> {
-        self.repair(stuck, true).boxed()
-    }
-
-    async fn repair(&self, stuck: &StuckReport, discards: bool) -> Result<(), MonitorError> {
-        let monitoring = self.admitted()?;
-        let stuck = monitoring.handle_of(stuck)?;
-        let repaired = if discards { stuck.discard().await } else { stuck.retry().await };
-        monitoring.listing.lock().recount.outdate();
-        repaired.map_err(|error| MonitorError::Unavailable(format!("cannot change the stuck work: {}", line(&error))))
     }
 }
 

@@ -14,17 +14,17 @@ use crate::net::Role;
 use crate::node::cluster::meta::{Stay, Topology};
 
 /// All that one node has learned about its cluster.
-pub(super) struct Survey<'a> {
+pub(in crate::node::services) struct Survey<'a> {
     pub(super) topology: &'a Topology,
     /// The nodes of the cluster to which it has a link, and the node itself.
-    pub(super) reachable: BTreeSet<NodeKey>,
+    pub(in crate::node::services) reachable: BTreeSet<NodeKey>,
     /// The reachable nodes that cannot answer, because they run casty 0.1.0.
     pub(super) older: BTreeSet<NodeKey>,
-    pub(super) vitals: BTreeMap<NodeKey, Vitals>,
+    pub(in crate::node::services) vitals: BTreeMap<NodeKey, Vitals>,
     /// The groups that should work.
     pub(super) groups: Vec<Standing>,
     /// The groups of the state machines that no program starts.
-    pub(super) unused: Vec<Standing>,
+    pub(in crate::node::services) unused: Vec<Standing>,
     /// The nodes of the cluster that run again without their data, and wait to be admitted.
     pub(super) returned: BTreeSet<NodeKey>,
     /// The last known address of each node.
@@ -43,8 +43,8 @@ pub(super) struct Survey<'a> {
 }
 
 /// The state of a group. Without an answer of its leader, all reachable replicas count as current.
-pub(super) struct Standing {
-    pub(super) id: GroupId,
+pub(in crate::node::services) struct Standing {
+    pub(in crate::node::services) id: GroupId,
     pub(super) leader: Option<NodeKey>,
     /// Whether the leader has answered.
     is_confirmed: bool,
@@ -258,7 +258,7 @@ impl<'a> Survey<'a> {
     }
 
     /// Returns the names of nodes for a sentence, in their order.
-    pub(super) fn names(&self, nodes: impl IntoIterator<Item = NodeKey>, last: &str) -> String {
+    pub(in crate::node::services) fn names(&self, nodes: impl IntoIterator<Item = NodeKey>, last: &str) -> String {
         let ids: BTreeSet<_> =
             nodes.into_iter().filter_map(|node| self.topology.nodes().get(&node)).map(|entry| &entry.id).collect_tree();
         list(ids.into_iter().map(label), last)
@@ -342,7 +342,7 @@ impl<'a> Survey<'a> {
     }
 
     /// Returns why the cluster cannot remove a node that does not take part in that.
-    pub(super) fn obstacle_to_removal(&self, node: NodeKey) -> Option<String> {
+    pub(in crate::node::services) fn obstacle_to_removal(&self, node: NodeKey) -> Option<String> {
         let is_heard = |led: &Led| led.answering.contains(&node);
         if self.reachable.contains(&node) || self.vitals.values().any(|vitals| vitals.led.iter().any(is_heard)) {
             return Some("it answers; use `casty leave`, or stop it first".to_owned());

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::future::BoxFuture;
 use futures_util::{FutureExt, StreamExt, stream};
 use tokio::time::{Instant, sleep};
 
@@ -16,8 +15,9 @@ use crate::base::{EntityId, label, line};
 use crate::codec::stack;
 use crate::entity::Inspector;
 use crate::ledger::{Put, Replaced};
+use crate::node::services::monitor::MonitorError;
 use crate::node::services::monitor::entities::unread;
-use crate::node::services::monitor::{Monitor, MonitorError, Monitoring};
+use crate::node::services::repairs::Repairs;
 use crate::state::split_name;
 
 /// The most entities that an import writes at a time.
@@ -80,14 +80,22 @@ fn describe(failure: AskFailure) -> String {
     }
 }
 
-impl Monitoring {
-    async fn import(
+/// Whether an import changes entities.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::node::services::repairs) enum Mode {
+    Write,
+    DryRun,
+}
+
+impl Repairs {
+    pub(in crate::node::services::repairs) async fn import(
         &self,
         types: &[JsonLines],
         text: Bytes,
         first_line: u64,
-        is_dry: bool,
+        mode: Mode,
     ) -> Result<ImportReport, MonitorError> {
+        let is_dry = mode == Mode::DryRun;
         self.check_level()?;
         let env = self.core.env().clone();
         let readers = Arc::<[JsonLines]>::from(types);
@@ -131,60 +139,22 @@ impl Monitoring {
         }
         Ok(report)
     }
-}
 
-impl Monitor {
-    /// Imports some [lines](JsonLines) of these types. `first_line` is the number of the first one, for errors. If a line is wrong, none is applied.
-    ///
-    /// The line of an entity replaces its fields and empties its maps, and the line of an entry sets that entry. So an import can be repeated.
-    /// Both are committed together for the first MiB of entries. No handler runs, and reminders, posts and flows stay as they are. An entity
-    /// in memory restarts. A state that cannot be loaded any more can be replaced too.
-    ///
-    /// The order of the lines does not matter. They are refused if they have a field or a key of an entity twice, or if a map has another
-    /// number of entries than its `len`. So pass all lines of an entity in one call, or use [`JsonLines::in_parts`].
-    ///
-    /// # Errors
-    ///
-    /// Fails if the cluster does not have a type, or the level of casty 0.1.2. The errors of lines are in the report.
-    pub fn import<'a>(
-        &'a self,
-        types: &'a [JsonLines],
-        lines: Bytes,
-        first_line: u64,
-    ) -> BoxFuture<'a, Result<ImportReport, MonitorError>> {
-        async move { self.admitted()?.import(types, lines, first_line, false).await }.boxed()
-    }
-
-    /// Checks lines like [`import`](Self::import), and changes nothing. It computes neither indexed values nor the size of maps.
-    pub fn check_import<'a>(
-        &'a self,
-        types: &'a [JsonLines],
-        lines: Bytes,
-        first_line: u64,
-    ) -> BoxFuture<'a, Result<ImportReport, MonitorError>> {
-        async move { self.admitted()?.import(types, lines, first_line, true).await }.boxed()
-    }
-
-    /// Deletes an entity like [`Ctx::delete`](crate::Ctx::delete), without a handler. Its state need not be readable.
-    ///
-    /// # Errors
-    ///
-    /// Fails with [`MonitorError::NotFound`] if it has no stored state. After [`MonitorError::Unknown`], it may be deleted or not.
-    pub fn delete<'a>(&'a self, entity_type: &'a str, id: &'a str) -> BoxFuture<'a, Result<(), MonitorError>> {
-        async move {
-            let monitoring = self.admitted()?;
-            monitoring.check_level()?;
-            let inspector = monitoring.inspector(entity_type)?.urgent();
-            let entity = format!("`{}/{}`", label(&entity_type), label(&id));
-            let id = EntityId::from(id);
-            if inspector.committed(&id).await.map_err(unread)?.is_none() {
-                return Err(MonitorError::NotFound(format!("stored state of {entity}")));
-            }
-            put(&inspector, &id, &Put::Delete).await.map(drop).map_err(|failure| {
-                let error = if may_be_applied(&failure) { MonitorError::Unknown } else { MonitorError::Unavailable };
-                error(format!("cannot delete {entity}: {}", describe(failure)))
-            })
+    pub(in crate::node::services::repairs) async fn delete(
+        &self,
+        entity_type: &str,
+        id: &str,
+    ) -> Result<(), MonitorError> {
+        self.check_level()?;
+        let inspector = self.monitoring.inspector(entity_type)?.urgent();
+        let entity = format!("`{}/{}`", label(&entity_type), label(&id));
+        let id = EntityId::from(id);
+        if inspector.committed(&id).await.map_err(unread)?.is_none() {
+            return Err(MonitorError::NotFound(format!("stored state of {entity}")));
         }
-        .boxed()
+        put(&inspector, &id, &Put::Delete).await.map(drop).map_err(|failure| {
+            let error = if may_be_applied(&failure) { MonitorError::Unknown } else { MonitorError::Unavailable };
+            error(format!("cannot delete {entity}: {}", describe(failure)))
+        })
     }
 }

@@ -20,16 +20,18 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 pub use self::export::{Export, ExportSummary};
+pub(super) use self::import::Mode;
 pub use self::report::{ImportError, ImportReport, ImportedEntity, Overwritten};
 pub use self::tally::ImportTally;
-use super::{MonitorError, Monitoring};
+use super::Repairs;
 use crate::actor::{FromId, Registered};
 use crate::base::{Level, label};
 use crate::entity::Inspector;
+use crate::node::services::monitor::MonitorError;
 use crate::state::{Layout, Persistent, split_name};
 
-/// Writes and reads the entities of one type as JSON lines, for [`Monitor::export`](super::Monitor::export) and
-/// [`Monitor::import`](super::Monitor::import).
+/// Writes and reads the entities of one type as JSON lines, for [`Monitor::export`](crate::monitor::Monitor::export) and
+/// [`Monitor::import`](crate::monitor::Monitor::import).
 ///
 /// ```text
 /// {"type":"account","id":"ann","version":1,"fields":{"cents":70},"maps":{"lines":{"len":2,"highest":1}},"hidden":{"pin":null}}
@@ -112,10 +114,10 @@ fn names(layout: &'static Layout) -> impl Iterator<Item = &'static str> {
     layout.fields.iter().map(|field| split_name(field.name).0)
 }
 
-impl Monitoring {
+impl Repairs {
     /// Returns the inspector of a type, if the cluster runs it with the actor of `lines`.
     fn inspector_for(&self, lines: &JsonLines) -> Result<Inspector, MonitorError> {
-        let inspector = self.inspector(&lines.entity_type)?;
+        let inspector = self.monitoring.inspector(&lines.entity_type)?;
         if inspector.declaration.actor != lines.actor {
             let name = label(&lines.entity_type);
             return Err(MonitorError::Refused(format!("cannot use `{name}`: its entities have another actor")));

@@ -52,16 +52,11 @@ pub struct ExportSummary {
     pub changed_entities: Vec<String>,
 }
 
-impl Monitor {
-    /// Prepares an export of the entities of a type, in the order of their ids. It starts no entity. Migrations, defaults and events apply.
-    ///
-    /// Each entity is read at another moment, unless the export is that [of a backup](Export::of_backup).
-    pub fn export(&self, lines: JsonLines) -> Export {
-        Export { monitor: self.clone(), lines, only: None, backup: None }
-    }
-}
-
 impl Export {
+    pub(in crate::node::services::repairs) fn new(monitor: Monitor, lines: JsonLines) -> Self {
+        Self { monitor, lines, only: None, backup: None }
+    }
+
     /// Exports only the entity with this id.
     pub fn id(mut self, id: impl Into<EntityId>) -> Self {
         self.only = Some(id.into());
@@ -80,22 +75,22 @@ impl Export {
     ///
     /// Fails if a group does not answer, the backup cannot be read, `out` fails, or the single entity has no state.
     pub fn write_to(mut self, out: &mut dyn Write, summary: &mut ExportSummary) -> Result<(), MonitorError> {
-        let monitoring = self.monitor.admitted()?;
-        self.lines.has_lengths = monitoring.core.level() >= Level::EXPORTED_LENGTHS;
+        let repairs = self.monitor.repairs()?;
+        self.lines.has_lengths = repairs.core.level() >= Level::EXPORTED_LENGTHS;
         let name = label(&self.lines.entity_type);
         let failed = |why: &dyn std::fmt::Display| format!("cannot export `{name}`: {}", line(&why));
-        let env = monitoring.core.env().clone();
-        let types = monitoring.entity_types.clone();
+        let env = repairs.core.env().clone();
+        let types = repairs.monitoring.entity_types().clone();
         let mut source: Box<dyn Source> = if let Some(folder) = &self.backup {
             let tables = tables_of_backup(folder, &self.lines.entity_type, self.lines.actor);
             let tables = tables.map_err(|error| MonitorError::Refused(failed(&error)))?;
             Box::new(Backup::new(tag(&self.lines.entity_type), tables, self.only.clone()))
         } else {
             let runtime = Handle::try_current().map_err(|error| MonitorError::Refused(failed(&error)))?;
-            Box::new(Live::new(runtime, monitoring.inspector_for(&self.lines)?, self.only.clone()))
+            Box::new(Live::new(runtime, repairs.inspector_for(&self.lines)?, self.only.clone()))
         };
         // A long export must not keep its node alive.
-        drop(monitoring);
+        drop(repairs);
         stack::on_large(|| self.write_all(&mut *source, &env, &types, out, summary))
     }
 

@@ -1,0 +1,48 @@
+//! Carries out what an operator orders: exports and imports, repairs of stuck work, and removals of nodes and state machines.
+//!
+//! The [monitor](super::monitor) only reads. This service asks it whether an order fits the state of the cluster, and then changes the
+//! cluster. Programs reach both through a [`Monitor`](super::monitor::Monitor), whose methods in [`orders`] delegate to this service.
+
+mod orders;
+mod removal;
+#[cfg(feature = "export")]
+pub(crate) mod transfer;
+
+use std::sync::Arc;
+
+use super::monitor::stuck::StuckReport;
+use super::monitor::{MonitorError, Monitoring};
+use crate::base::line;
+use crate::node::cluster::proposals::Proposals;
+use crate::node::core::Core;
+
+/// The part of a node that changes the cluster for operators.
+pub(crate) struct Repairs {
+    core: Arc<Core>,
+    proposals: Arc<Proposals>,
+    monitoring: Arc<Monitoring>,
+}
+
+/// What an operator does with stuck work.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Remedy {
+    Retry,
+    Discard,
+}
+
+impl Repairs {
+    pub(crate) fn new(core: Arc<Core>, proposals: Arc<Proposals>, monitoring: Arc<Monitoring>) -> Arc<Self> {
+        Arc::new(Self { core, proposals, monitoring })
+    }
+
+    async fn repair_stuck(&self, stuck: &StuckReport, remedy: Remedy) -> Result<(), MonitorError> {
+        let stuck = self.monitoring.handle_of(stuck)?;
+        let repaired = match remedy {
+            Remedy::Retry => stuck.retry().await,
+            Remedy::Discard => stuck.discard().await,
+        };
+        // Even a repair that has failed may be applied.
+        self.monitoring.outdate_stuck();
+        repaired.map_err(|error| MonitorError::Unavailable(format!("cannot change the stuck work: {}", line(&error))))
+    }
+}
