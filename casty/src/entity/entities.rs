@@ -5,7 +5,7 @@ use std::sync::Arc;
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use super::handle::{EntityPath, EntityRef};
+use super::api::handle::{EntityPath, EntityRef};
 use super::{EntityTypes, Router};
 use crate::actor::remote::{EntityRoutes, NoEntity, entity};
 use crate::actor::{ByteTarget, Registered};

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 
-use super::listing::{Ids, ScanError, Scanner};
+use super::api::listing::{Ids, ScanError, Scanner};
+use super::api::stuck::{Stuck, stuck_with_count};
 use super::orders::{ACTIVITY, Activity};
 use super::scan::{Found, Wanted};
-use super::stuck::{Stuck, stuck_with_count};
 use super::table::{Committed, MapEnds, RunCounts, SeenRun, Sizes, StuckCount, StuckRow};
 use super::{Declaration, EntityTypes, ExternalStore, Router};
 use crate::base::{EntityId, GroupId, Level, Span, label};

@@ -1,6 +1,6 @@
 //! Entities: actors with replicated state, of which the cluster runs one instance each.
 //!
-//! [`Entities`] and [`EntityRef`] are the handles that a program holds. [`shard_of`] and [`slot_of`] tell where the
+//! [`Entities`] and [`EntityRef`] are the handles that a program holds. They are in `api`. [`shard_of`] and [`slot_of`] tell where the
 //! cluster keeps an entity.
 //!
 //! An [`EntityRef`] hands a request to the router of its node. The router sends it to the region on the leader of the
@@ -9,18 +9,14 @@
 
 mod acknowledge;
 pub(crate) mod allocation;
+mod api;
 mod builds;
-mod call;
 mod crowding;
 mod doubts;
 mod entities;
 mod error;
 mod external;
-mod handle;
 mod inspector;
-mod keyed;
-mod listing;
-mod look_up;
 mod meters;
 mod needs;
 mod newer_rows;
@@ -28,7 +24,6 @@ pub(crate) mod older_clients;
 mod open_sends;
 pub(crate) mod orders;
 mod origins;
-mod post;
 mod programs;
 mod protocol;
 pub(crate) mod ranking;
@@ -39,26 +34,26 @@ mod runner;
 pub(crate) mod scan;
 mod settings;
 mod shard;
-mod stuck;
-mod subscribe;
 pub(crate) mod table;
 mod tracer;
 mod transport;
 mod types;
 
 pub use acknowledge::Acknowledge;
+pub use api::call::{AskEntity, SendEntity};
+pub use api::handle::{Entities, EntityRef};
+pub use api::keyed::Key;
+pub use api::listing::{Ids, ScanError};
+pub use api::look_up::{Entry, LookUp, ReplyLookUp};
+pub use api::stuck::{Stuck, StuckKind};
+pub use api::subscribe::Subscription;
 pub(crate) use builds::Build;
-pub use call::{AskEntity, SendEntity};
 pub(crate) use crowding::Crowding;
 pub(crate) use doubts::warn_of_types;
 pub(crate) use entities::RouterRoutes;
 pub use error::EntityTypeError;
 pub(crate) use external::ExternalStore;
-pub use handle::{Entities, EntityRef};
 pub(crate) use inspector::Inspector;
-pub use keyed::Key;
-pub use listing::{Ids, ScanError};
-pub use look_up::{Entry, LookUp, ReplyLookUp};
 pub(crate) use needs::TypeNeeds;
 pub(crate) use open_sends::LAST_SENDS_MAX;
 pub(crate) use origins::Origins;
@@ -75,8 +70,6 @@ pub(crate) use settings::EntityOptions;
 pub(crate) use settings::MAP_BYTES_MAX;
 pub use shard::{GROUPS_PER_NODE, SLOTS, shard_of, slot_of};
 pub(crate) use shard::{group_of, home_of};
-pub use stuck::{Stuck, StuckKind};
-pub use subscribe::Subscription;
 pub use tracer::Propagator;
 pub(crate) use tracer::Tracer;
 pub(crate) use transport::FrameTransport;

@@ -8,7 +8,7 @@ use serde::de::DeserializeOwned;
 use tokio::sync::oneshot;
 use tokio::time::{Instant, timeout_at};
 
-use super::handle::EntityPath;
+use super::api::handle::EntityPath;
 use crate::actor::registration::Outbound;
 use crate::actor::reply::ReplySlot;
 use crate::actor::{Access, AskFailure, ByteTarget};

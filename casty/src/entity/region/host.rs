@@ -9,7 +9,7 @@ use super::{Region, RegionParts};
 use crate::actor::HandlerTime;
 use crate::base::{BoxError, EntityId, Level, NodeKey, RequestId, SessionId, stable_hash_parts};
 use crate::cell::{CellParts, HOOK_SHARD, HandlerGate, HandlerOutcome, Host, Report};
-use crate::entity::handle::EntityPath;
+use crate::entity::api::handle::EntityPath;
 use crate::entity::meters::EntityMeters;
 use crate::entity::programs::Lack;
 use crate::entity::runner;

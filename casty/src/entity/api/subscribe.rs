@@ -19,13 +19,13 @@ use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::Router;
 use super::handle::EntityPath;
-use super::meters::feeds_gauge;
-use super::orders::{WATCH, Watch};
 use crate::actor::{Access, AskError, AskFailure, Decode, Handles, WireMessage, WireReply, reply_decoder};
 use crate::base::{EntityId, StableMap, spawn_boxed};
 use crate::codec::{buffer, stack};
+use crate::entity::Router;
+use crate::entity::meters::feeds_gauge;
+use crate::entity::orders::{WATCH, Watch};
 
 /// The shortest time from one round of a feed to the next.
 const ROUND_PERIOD_MIN: Duration = Duration::from_millis(10);
@@ -38,7 +38,7 @@ const POLL_PERIOD: Duration = Duration::from_secs(1);
 
 type Answer = Result<Bytes, AskFailure>;
 
-/// The stream of [`Entities::subscribe`](super::Entities::subscribe). Its items are those of an ask.
+/// The stream of [`Entities::subscribe`](crate::entity::Entities::subscribe). Its items are those of an ask.
 #[must_use = "nothing is read until it is polled"]
 pub struct Subscription<A: Handles<M>, M> {
     answers: BoxStream<'static, Answer>,
@@ -48,7 +48,7 @@ pub struct Subscription<A: Handles<M>, M> {
 }
 
 impl<A: Handles<M, Reply: WireReply>, M: WireMessage> Subscription<A, M> {
-    pub(super) fn new(path: EntityPath, msg: M) -> Self {
+    pub(in crate::entity) fn new(path: EntityPath, msg: M) -> Self {
         const {
             assert!(
                 matches!(A::ACCESS, Access::Read),
@@ -82,7 +82,7 @@ impl<A: Handles<M>, M> Stream for Subscription<A, M> {
 }
 
 /// Encodes the message of a read that is sent several times.
-pub(super) fn encode_read<M: WireMessage>(msg: M) -> Result<Vec<u8>, AskFailure> {
+pub(in crate::entity) fn encode_read<M: WireMessage>(msg: M) -> Result<Vec<u8>, AskFailure> {
     let mut body = buffer();
     let encoded = msg.encode(&mut body);
     stack::discard(msg);
@@ -90,7 +90,7 @@ pub(super) fn encode_read<M: WireMessage>(msg: M) -> Result<Vec<u8>, AskFailure>
 }
 
 /// Returns the result that an ask with this answer has.
-pub(super) fn decode_answer<A: Handles<M>, M>(
+pub(in crate::entity) fn decode_answer<A: Handles<M>, M>(
     router: &Router,
     answer: Answer,
     decode: Decode<A::Reply>,
@@ -114,7 +114,7 @@ impl<A: Handles<M>, M> fmt::Debug for Subscription<A, M> {
 
 /// The feeds of a node or a client.
 #[derive(Default)]
-pub(super) struct Feeds(Mutex<Registry>);
+pub(in crate::entity) struct Feeds(Mutex<Registry>);
 
 /// The entity type, the id, the tag and the message of a feed.
 type Read = (u32, EntityId, u32, Bytes);
@@ -145,7 +145,7 @@ struct Demand {
 }
 
 impl Feeds {
-    pub(super) fn wake(&self, feed: u64) {
+    pub(in crate::entity) fn wake(&self, feed: u64) {
         self.0.lock().by_number.get(&feed).into_iter().for_each(|feed| feed.changed.notify_one());
     }
 }

@@ -1,9 +1,9 @@
 //! Posts, as a handler makes them, and the calls of flows.
 
-use super::EntityRef;
 use crate::actor::reminders::Addressee;
 use crate::actor::{Actor, Ctx, Handles, Registered, SentTo, WireMessage, WireReply};
 use crate::cell::{Call, Flow};
+use crate::entity::EntityRef;
 use crate::ledger::{StoredMessage, When};
 
 impl<A: Actor> Ctx<A> {
@@ -12,7 +12,7 @@ impl<A: Actor> Ctx<A> {
     ///
     /// The posts of one entity to another are handled in their order. Asks and sends may overtake them. The reply is dropped, and an `Err`
     /// is logged, so post a message back if the sender has to know. If the handler of a post panics, or has `retry_on_err` and returns an
-    /// `Err`, the post is tried again, later ones to the same target wait, and [`stuck`](super::Entities::stuck) lists it.
+    /// `Err`, the post is tried again, later ones to the same target wait, and [`stuck`](crate::entity::Entities::stuck) lists it.
     ///
     /// If the post cannot be stored, the current handler is undone, and its caller gets an error. A `&self` handler that calls this fails as
     /// if it had panicked. An actor that is no entity sends the message. [The guide](crate::guide::durable#posts) has examples and limits.
@@ -43,7 +43,7 @@ impl<A: Actor> Flow<'_, A> {
     /// Calls an entity. Its handler runs once, however long that takes, and the step returns what the handler returns.
     ///
     /// The call is a [post](Ctx::post), and so is its answer. Both entities handle other messages meanwhile, so an entity can also call
-    /// itself. If the handler panics, it is tried again, and the flow is [stuck](super::Entities::stuck) after a minute. The flow gets an
+    /// itself. If the handler panics, it is tried again, and the flow is [stuck](crate::entity::Entities::stuck) after a minute. The flow gets an
     /// `Err` also from a handler with `retry_on_err`. Stopping a flow never interrupts a call.
     pub fn call<B, M>(&mut self, to: &EntityRef<B>, msg: impl SentTo<B, Message = M>) -> Call<'_, B, B::Reply>
     where

@@ -1,4 +1,4 @@
-//! The caller's side of [scans](super::scan): asks the groups of a type, and merges their pages.
+//! The caller's side of [scans](crate::entity::scan): asks the groups of a type, and merges their pages.
 
 use std::collections::BTreeSet;
 use std::fmt;
@@ -13,19 +13,19 @@ use futures_util::{FutureExt, Stream, StreamExt, TryFutureExt, TryStreamExt};
 
 use tokio::time::{Instant, sleep};
 
-use super::Router;
-use super::builds::Build;
 use super::handle::EntityPath;
-use super::scan::{Found, Query, Wanted, shard_for};
-use super::shard::{group_of, id_in, slot_of};
-use super::table::{IdPage, IdRange, IndexPage, IndexRange};
 use crate::actor::{AskError, AskFailure};
 use crate::base::{BUCKETS, Direction, EntityId, GroupId, label};
 use crate::codec::tag;
+use crate::entity::Router;
+use crate::entity::builds::Build;
+use crate::entity::scan::{Found, Query, Wanted, shard_for};
+use crate::entity::shard::{group_of, id_in, slot_of};
+use crate::entity::table::{IdPage, IdRange, IndexPage, IndexRange};
 use crate::ledger::Refusal;
 
 /// The number of ids or entries that each group is asked for first. Many callers want only a few.
-pub(super) const FIRST_PAGE: usize = 256;
+pub(in crate::entity) const FIRST_PAGE: usize = 256;
 
 /// How long a look-up waits for an index that is being built. That is enough for a new type.
 const BUILDING_WAIT_MAX: Duration = Duration::from_secs(2);
@@ -34,9 +34,9 @@ const BUILDING_WAIT_MAX: Duration = Duration::from_secs(2);
 const BUILDING_PERIOD: Duration = Duration::from_millis(50);
 
 /// The number of groups that are asked for their first page at a time.
-pub(super) const GROUPS_AT_ONCE: usize = 16;
+pub(in crate::entity) const GROUPS_AT_ONCE: usize = 16;
 
-/// Why [`ids`](super::Entities::ids), [`exists`](super::Entities::exists), [`stuck`](super::Entities::stuck) or a [look-up](super::LookUp) has failed.
+/// Why [`ids`](crate::entity::Entities::ids), [`exists`](crate::entity::Entities::exists), [`stuck`](crate::entity::Entities::stuck) or a [look-up](crate::entity::LookUp) has failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ScanError {
@@ -84,7 +84,7 @@ pub enum ScanError {
     },
 }
 
-/// The stream of [`Entities::ids`](super::Entities::ids). It ends after an error.
+/// The stream of [`Entities::ids`](crate::entity::Entities::ids). It ends after an error.
 #[must_use = "nothing is read until it is polled"]
 pub struct Ids {
     of: Scanner,
@@ -93,7 +93,7 @@ pub struct Ids {
 }
 
 impl Ids {
-    pub(super) fn new(of: Scanner, prefix: String) -> Self {
+    pub(in crate::entity) fn new(of: Scanner, prefix: String) -> Self {
         Self { ids: of.clone().list(prefix.clone(), Vec::new()), of, prefix }
     }
 
@@ -126,18 +126,18 @@ impl fmt::Debug for Ids {
 
 /// Sends the scans of one entity type.
 #[derive(Clone)]
-pub(super) struct Scanner {
-    pub(super) router: Arc<Router>,
-    pub(super) name: Arc<str>,
-    pub(super) shards: u32,
+pub(in crate::entity) struct Scanner {
+    pub(in crate::entity) router: Arc<Router>,
+    pub(in crate::entity) name: Arc<str>,
+    pub(in crate::entity) shards: u32,
     /// Whether its questions about one entity pass the calls that wait for this entity.
-    pub(super) is_urgent: bool,
+    pub(in crate::entity) is_urgent: bool,
 }
 
 /// The buckets from the first one of a group up to `end`. The group may have given some of them to children.
 #[derive(Clone, Copy)]
-pub(super) struct Part {
-    pub(super) group: GroupId,
+pub(in crate::entity) struct Part {
+    pub(in crate::entity) group: GroupId,
     end: u8,
 }
 
@@ -190,11 +190,11 @@ impl Merge {
 }
 
 impl Scanner {
-    pub(super) fn new(router: Arc<Router>, name: Arc<str>, shards: u32) -> Self {
+    pub(in crate::entity) fn new(router: Arc<Router>, name: Arc<str>, shards: u32) -> Self {
         Self { router, name, shards, is_urgent: false }
     }
 
-    pub(super) fn exists(self, id: EntityId) -> BoxFuture<'static, Result<bool, ScanError>> {
+    pub(in crate::entity) fn exists(self, id: EntityId) -> BoxFuture<'static, Result<bool, ScanError>> {
         async move {
             match self.ask_about(&id, Wanted::Exists(id.as_str().to_owned())).await {
                 Found::Exists(exists) => Ok(exists),
@@ -210,7 +210,11 @@ impl Scanner {
     }
 
     /// Returns the keys of all groups in one order. The stream ends after an error.
-    pub(super) fn merged(self, first: Wanted, direction: Direction) -> BoxStream<'static, Result<Vec<u8>, ScanError>> {
+    pub(in crate::entity) fn merged(
+        self,
+        first: Wanted,
+        direction: Direction,
+    ) -> BoxStream<'static, Result<Vec<u8>, ScanError>> {
         Merge::begin(self, first, direction)
             .map_ok(|merge| stream::try_unfold(merge, Merge::next))
             .try_flatten_stream()
@@ -219,7 +223,7 @@ impl Scanner {
     }
 
     /// Counts the entries in a range of an index, until there are `enough`.
-    pub(super) async fn count(self, range: IndexRange, enough: usize) -> Result<usize, ScanError> {
+    pub(in crate::entity) async fn count(self, range: IndexRange, enough: usize) -> Result<usize, ScanError> {
         let mut open: Vec<_> = self.parts().into_iter().map(|part| (part, Wanted::Index(range.clone()))).collect();
         let mut count = 0;
         while !open.is_empty() && count < enough {
@@ -263,7 +267,7 @@ impl Scanner {
         answers.into_iter().map(source).collect()
     }
 
-    pub(super) fn error(&self, group: GroupId, found: Found) -> ScanError {
+    pub(in crate::entity) fn error(&self, group: GroupId, found: Found) -> ScanError {
         let entity_type = self.name.to_string();
         let reason = match found {
             Found::InDatabase(store) => return ScanError::InDatabase { entity_type, store },
@@ -277,7 +281,7 @@ impl Scanner {
     }
 
     /// Returns the groups that may have entities of the type, as far as this node knows them.
-    pub(super) fn parts(&self) -> Vec<Part> {
+    pub(in crate::entity) fn parts(&self) -> Vec<Part> {
         let family = |shard| group_of(slot_of(&self.name, shard), self.router.families().unwrap_or(1));
         let families: BTreeSet<_> = (0..self.shards).map(family).collect();
         let parts = |family| {
@@ -290,7 +294,7 @@ impl Scanner {
     }
 
     /// Asks the group of a part, and the groups that have been split off it.
-    pub(super) async fn ask_all(&self, Part { group, end }: Part, wanted: Wanted) -> Vec<(Part, Found)> {
+    pub(in crate::entity) async fn ask_all(&self, Part { group, end }: Part, wanted: Wanted) -> Vec<(Part, Found)> {
         let (entity_type, mut answers, mut next) = (tag(&self.name), Vec::new(), Some(group));
         while let Some(group) = next {
             let (family, id) = (group.family(), id_in(entity_type, group.first()));
@@ -303,11 +307,11 @@ impl Scanner {
     }
 
     /// Asks the group of an entity.
-    pub(super) async fn ask_about(&self, id: &EntityId, wanted: Wanted) -> Found {
+    pub(in crate::entity) async fn ask_about(&self, id: &EntityId, wanted: Wanted) -> Found {
         self.ask(&self.path(id).of_region(), wanted).await.0
     }
 
-    pub(super) fn path(&self, id: &EntityId) -> EntityPath {
+    pub(in crate::entity) fn path(&self, id: &EntityId) -> EntityPath {
         let mut path = EntityPath::new(self.router.clone(), &self.name, self.shards, id.clone());
         path.is_urgent = self.is_urgent;
         path

@@ -9,16 +9,11 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::LookUp;
 use super::call::{AskEntity, SendEntity};
 use super::keyed::{Key, Keyed};
 use super::listing::{Ids, ScanError, Scanner};
-use super::router::{NewRequest, Router, Submit};
-use super::scan::shard_for;
-use super::shard::{home_of, shard_of};
 use super::stuck::{Stuck, stuck};
 use super::subscribe::Subscription;
-use super::tracer::Subject;
 use crate::actor::registration::Outbound;
 use crate::actor::{
     Actor, ByteTarget, Env, Handles, Message, Recipient, Registered, Rejected, Request, Routed, SendRequest, SentTo,
@@ -26,6 +21,11 @@ use crate::actor::{
 };
 use crate::base::{self, EntityId, GroupId, Home, bucket_of};
 use crate::codec::tag;
+use crate::entity::LookUp;
+use crate::entity::router::{NewRequest, Router, Submit};
+use crate::entity::scan::shard_for;
+use crate::entity::shard::{home_of, shard_of};
+use crate::entity::tracer::Subject;
 use crate::ledger::EFFECT_BYTES_MAX;
 use crate::ledger::{Payload, Refusal};
 use crate::state::SortKey;
@@ -46,16 +46,16 @@ pub struct Entities<A: Actor> {
 ///
 /// It has the typed methods of the actor's handlers. The first message to an entity creates it. Calls are
 /// linearizable: when a write is answered, a quorum has committed it, and a read sees every write that was answered
-/// before the read began. This does not hold for types with [`Acknowledge::Leader`](super::Acknowledge::Leader).
+/// before the read began. This does not hold for types with [`Acknowledge::Leader`](crate::entity::Acknowledge::Leader).
 ///
 /// A reference can be a field of a message or of an actor's persistent state. It is encoded as the name of its entity
 /// type and the id of the entity, and leads to the same entity from every node, for as long as the cluster exists.
 /// Only a node that knows the entity type can decode a reference. Elsewhere decoding fails with the reason
 /// ([`NoEntity`](crate::actor::remote::NoEntity)).
 pub struct EntityRef<A: Registered> {
-    pub(super) handle: A::Handle<Routed<A>>,
+    pub(in crate::entity) handle: A::Handle<Routed<A>>,
     /// There is no getter for this field, because a handler may have the same name.
-    pub(super) entity_type: Arc<str>,
+    pub(in crate::entity) entity_type: Arc<str>,
     id: EntityId,
 }
 
@@ -149,7 +149,7 @@ impl<A: Registered> Entities<A> {
     }
 
     /// Returns whether the entity with this id has stored state. It starts no entity, and sees every write that was answered before. With
-    /// [`Acknowledge::Leader`](super::Acknowledge::Leader), it sees a write only after its commit.
+    /// [`Acknowledge::Leader`](crate::entity::Acknowledge::Leader), it sees a write only after its commit.
     ///
     /// # Errors
     ///
@@ -268,37 +268,43 @@ const MESSAGE_BYTES_MAX: usize = 16 << 20;
 const ID_BYTES_MAX: usize = EFFECT_BYTES_MAX;
 
 /// The untyped address of an entity.
-pub(super) struct EntityPath {
-    pub(super) router: Arc<Router>,
-    pub(super) home: Home,
-    pub(super) entity_type: u32,
+pub(in crate::entity) struct EntityPath {
+    pub(in crate::entity) router: Arc<Router>,
+    pub(in crate::entity) home: Home,
+    pub(in crate::entity) entity_type: u32,
     shard: u32,
-    pub(super) id: EntityId,
+    pub(in crate::entity) id: EntityId,
     /// Whether its requests pass those that wait for the window, as the requests of handlers do.
-    pub(super) is_urgent: bool,
+    pub(in crate::entity) is_urgent: bool,
 }
 
 impl EntityPath {
     /// Creates the address of an entity whose type has `shards` shards.
-    pub(super) fn new(router: Arc<Router>, entity_type: &str, shards: u32, id: EntityId) -> Self {
+    pub(in crate::entity) fn new(router: Arc<Router>, entity_type: &str, shards: u32, id: EntityId) -> Self {
         let shard = shard_of(id.as_str(), shards);
         let home = home_of(entity_type, shard, id.as_str(), router.families().unwrap_or(1));
         Self { router, home, entity_type: tag(entity_type), shard, id, is_urgent: false }
     }
 
     /// Creates the address of an entity whose family and shard are already known.
-    pub(super) fn of(router: Arc<Router>, family: GroupId, entity_type: u32, shard: u32, id: EntityId) -> Self {
+    pub(in crate::entity) fn of(
+        router: Arc<Router>,
+        family: GroupId,
+        entity_type: u32,
+        shard: u32,
+        id: EntityId,
+    ) -> Self {
         let home = Home { family, bucket: bucket_of(entity_type, id.as_str()) };
         Self { router, home, entity_type, shard, id, is_urgent: false }
     }
 
     /// Returns the group of the entity, as far as this node knows.
-    pub(super) fn group(&self) -> GroupId {
+    pub(in crate::entity) fn group(&self) -> GroupId {
         self.router.group_of(self.home)
     }
 
-    /// Returns the address for [orders](super::orders) about the entity.
-    pub(super) fn of_region(&self) -> Self {
+    /// Returns the address for [orders](crate::entity::orders) about the entity.
+    pub(in crate::entity) fn of_region(&self) -> Self {
         Self { router: self.router.clone(), shard: shard_for(self.home.family), id: self.id.clone(), ..*self }
     }
 

@@ -19,7 +19,7 @@ use crate::ledger::{InvocationId, KEYED, KeyGuard};
 /// How long a key is kept by default.
 const KEEP: Duration = Duration::from_secs(24 * 3_600);
 
-/// The key of a write, for [`Entities::keyed`](super::Entities::keyed). A text or an [`InvocationId`] converts into one.
+/// The key of a write, for [`Entities::keyed`](crate::entity::Entities::keyed). A text or an [`InvocationId`] converts into one.
 ///
 /// Each entity has its own keys. A key has at most 256 bytes.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -119,13 +119,13 @@ impl From<InvocationId> for Key {
 }
 
 /// The route to an entity that adds a key to each write.
-pub(super) struct Keyed {
+pub(in crate::entity) struct Keyed {
     path: EntityPath,
     key: Key,
 }
 
 impl Keyed {
-    pub(super) fn route(path: EntityPath, key: Key) -> Arc<dyn ByteTarget> {
+    pub(in crate::entity) fn route(path: EntityPath, key: Key) -> Arc<dyn ByteTarget> {
         Arc::new(Self { path, key })
     }
 

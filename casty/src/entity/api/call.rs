@@ -10,25 +10,27 @@ use crate::actor::{AskError, Handles, SendError};
 /// The boxed future of a call. It owns the reference that the request borrows.
 type Boxed<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
-/// The future of [`Entities::ask`](super::Entities::ask).
+/// The future of [`Entities::ask`](crate::entity::Entities::ask).
 ///
 /// It is a named type instead of an `async fn`, so that the compiler reports a message without a handler as one error
 /// instead of three.
 #[must_use = "nothing is sent until it is awaited"]
 pub struct AskEntity<A: Handles<M>, M>(Boxed<Result<A::Ok, AskError<A::Error>>>);
 
-/// The future of [`Entities::send`](super::Entities::send).
+/// The future of [`Entities::send`](crate::entity::Entities::send).
 #[must_use = "nothing is sent until it is awaited"]
 pub struct SendEntity<M>(Boxed<Result<(), SendError<M>>>);
 
 impl<A: Handles<M>, M> AskEntity<A, M> {
-    pub(super) fn new(call: impl Future<Output = Result<A::Ok, AskError<A::Error>>> + Send + 'static) -> Self {
+    pub(in crate::entity) fn new(
+        call: impl Future<Output = Result<A::Ok, AskError<A::Error>>> + Send + 'static,
+    ) -> Self {
         Self(Box::pin(call))
     }
 }
 
 impl<M> SendEntity<M> {
-    pub(super) fn new(call: impl Future<Output = Result<(), SendError<M>>> + Send + 'static) -> Self {
+    pub(in crate::entity) fn new(call: impl Future<Output = Result<(), SendError<M>>> + Send + 'static) -> Self {
         Self(Box::pin(call))
     }
 }

@@ -13,11 +13,11 @@ use futures_util::{FutureExt, Stream, StreamExt};
 use serde::{Deserialize, Serialize};
 
 use super::listing::{FIRST_PAGE, ScanError, Scanner};
-use super::scan::Wanted;
 use super::subscribe::{decode_answer, encode_read};
-use super::table::IndexRange;
 use crate::actor::{Access, AskError, AskFailure, Handles, SentTo, WireMessage, WireReply, reply_decoder};
 use crate::base::{Direction, EntityId, Span};
+use crate::entity::scan::Wanted;
+use crate::entity::table::IndexRange;
 use crate::state::{AsKey, IndexOf, Prefixed, SortKey, bytes_of, key_of, span_of, span_of_prefix};
 
 /// How many entities [`LookUp::ask`] asks at a time.
@@ -42,12 +42,12 @@ impl<T: SortKey> Entry<T> {
     }
 }
 
-/// A look-up in an index of the entities of `A`, and the stream of its entries. [`Entities::index`](super::Entities::index) returns it.
+/// A look-up in an index of the entities of `A`, and the stream of its entries. [`Entities::index`](crate::entity::Entities::index) returns it.
 ///
 /// The entries come in the order of their values, and equal values in the order of their ids. A look-up loads no entity. It sees every
 /// write that was answered before it began, and has each entry that exists during the whole look-up once. Otherwise it ends with an error.
 ///
-/// With [`Acknowledge::Leader`](super::Acknowledge::Leader), it sees a write only after its commit.
+/// With [`Acknowledge::Leader`](crate::entity::Acknowledge::Leader), it sees a write only after its commit.
 ///
 /// It is no snapshot: an entity whose value changes meanwhile can be missing, or appear twice.
 #[must_use = "nothing is read until it is polled"]
@@ -121,7 +121,7 @@ impl Query {
 }
 
 impl<A, T: SortKey> LookUp<A, T> {
-    pub(super) fn new(of: Scanner, index: IndexOf) -> Self {
+    pub(in crate::entity) fn new(of: Scanner, index: IndexOf) -> Self {
         let query =
             Query { of, index, span: Span::default(), direction: Direction::Up, limit: usize::MAX, after: None };
         Self { query, keys: None, types: PhantomData }

@@ -7,14 +7,14 @@ use futures_util::future::BoxFuture;
 use futures_util::{FutureExt, StreamExt, TryStreamExt, stream};
 
 use super::listing::{GROUPS_AT_ONCE, Part, ScanError, Scanner};
-use super::orders::{REPAIR, Repair};
-use super::scan::{Found, Wanted};
-use super::table::{OF_RUN, StuckCount, StuckRow};
 use crate::actor::AskError;
 use crate::base::{EntityId, label, line, stable_hash_parts};
+use crate::entity::orders::{REPAIR, Repair};
+use crate::entity::scan::{Found, Wanted};
+use crate::entity::table::{OF_RUN, StuckCount, StuckRow};
 use crate::ledger::{StoredMessage, time_of};
 
-/// A reminder, a post or a flow that has failed or is late, as [`Entities::stuck`](super::Entities::stuck) lists it. `Display` gives one line.
+/// A reminder, a post or a flow that has failed or is late, as [`Entities::stuck`](crate::entity::Entities::stuck) lists it. `Display` gives one line.
 ///
 /// casty keeps trying it: after a second at first, and at last every ten minutes. So it needs no repair once its cause is gone.
 #[derive(Clone)]
@@ -52,12 +52,12 @@ pub enum StuckKind {
     },
 }
 
-pub(super) fn stuck(of: Scanner) -> BoxFuture<'static, Result<Vec<Stuck>, ScanError>> {
+pub(in crate::entity) fn stuck(of: Scanner) -> BoxFuture<'static, Result<Vec<Stuck>, ScanError>> {
     stuck_with_count(of, false).map(|listed| Ok(listed?.0)).boxed()
 }
 
 /// Also returns the number of all stuck work. If the groups `can_count`, it includes the work that they do not list.
-pub(super) fn stuck_with_count(
+pub(in crate::entity) fn stuck_with_count(
     of: Scanner,
     can_count: bool,
 ) -> BoxFuture<'static, Result<(Vec<Stuck>, StuckCount), ScanError>> {
@@ -94,7 +94,7 @@ async fn stuck_in(of: Scanner, part: Part, can_count: bool) -> Result<(Vec<Stuck
 }
 
 impl Stuck {
-    pub(super) fn new(of: Scanner, row: StuckRow) -> Self {
+    pub(in crate::entity) fn new(of: Scanner, row: StuckRow) -> Self {
         let name = || String::from_utf8_lossy(&row.row.name).into_owned();
         let is_flow = row.message.as_deref().is_some_and(|message| message.starts_with(OF_RUN));
         let kind = match row.target.clone() {
@@ -107,7 +107,12 @@ impl Stuck {
 
     /// Describes a row of the entity type with this name and number of shards.
     #[cfg(feature = "testkit")]
-    pub(crate) fn of_row(router: std::sync::Arc<super::Router>, name: &str, shards: u32, row: StuckRow) -> Self {
+    pub(crate) fn of_row(
+        router: std::sync::Arc<crate::entity::Router>,
+        name: &str,
+        shards: u32,
+        row: StuckRow,
+    ) -> Self {
         Self::new(Scanner::new(router, name.into(), shards), row)
     }
 

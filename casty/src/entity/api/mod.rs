@@ -1,0 +1,12 @@
+//! The handles that a program calls: references to entities, their keys and posts, look-ups, listings, subscriptions and stuck work.
+//!
+//! They turn each call into a request for the [router](super::router), or for the ledger of the calling entity.
+
+pub(super) mod call;
+pub(super) mod handle;
+pub(super) mod keyed;
+pub(super) mod listing;
+pub(super) mod look_up;
+mod post;
+pub(super) mod stuck;
+pub(super) mod subscribe;
