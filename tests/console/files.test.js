@@ -3,15 +3,18 @@
 import assert from 'node:assert/strict';
 import { readFileSync, readdirSync } from 'node:fs';
 import { test } from 'node:test';
+import { gzipSync } from 'node:zlib';
 
 import { FOLDER } from './mock.js';
 
 const read = (/** @type {string} */ path, base = FOLDER) => readFileSync(new URL(path, base), 'utf8');
 const assets = readdirSync(new URL('assets', FOLDER)).filter((name) => !name.endsWith('.d.ts')).sort();
 
-test('the page has at most 127 KB', () => {
-  const bytes = Buffer.byteLength(read('index.html') + assets.map((name) => read(`assets/${name}`)).join(''));
-  assert(bytes <= 127_000, `it has ${bytes} bytes`);
+// White space and long names compress well, so this limit does not make the source dense.
+test('the page has at most 56 KB when its files are compressed', () => {
+  const files = ['index.html', ...assets.map((name) => `assets/${name}`)];
+  const bytes = files.reduce((sum, file) => sum + gzipSync(read(file)).length, 0);
+  assert(bytes <= 56_000, `it has ${bytes} bytes`);
 });
 
 test('console.rs lists each asset with its content type', () => {

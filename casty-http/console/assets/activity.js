@@ -16,10 +16,17 @@ const share = ({ failed, calls }) => (failed < calls / 1000 ? '<0.1%' : percent(
 
 /** Compares rows, the failing ones first, and then the slow ones. @param {Row} a @param {Row} b */
 function worstFirst(a, b) {
-  const ranks = (/** @type {Row} */ { calls, slow }) =>
-    [Number(calls?.is_failing ?? 0), calls?.failed ?? 0, Math.max(calls?.p99_us ?? 0, slow ?? 0)];
+  const ranks = (/** @type {Row} */ { calls, slow }) => [
+    Number(calls?.is_failing ?? 0),
+    calls?.failed ?? 0,
+    Math.max(calls?.p99_us ?? 0, slow ?? 0),
+  ];
   const ofA = ranks(a);
-  return ranks(b).map((rank, i) => rank - ofA[i]).find(Boolean) ?? 0;
+  return (
+    ranks(b)
+      .map((rank, i) => rank - ofA[i])
+      .find(Boolean) ?? 0
+  );
 }
 
 /** One row has both times of a message, so that a slow handler and a long wait can be told apart. @param {Cluster} report */
@@ -47,21 +54,29 @@ export function messages(report) {
   const cell = (unit, text, style = '') => html`<td class="n ${text ? style : 'dim blank'}" data-unit=${unit}>${text || '–'}</td>`;
   return html`
     <section class="card messages">
-      ${head('Messages', `Calls of the last minute${period}`,
-        allPanics && more !== nothing ? html`<span class="end">${plural(allPanics, 'panic')} in all</span>` : nothing)}
-      ${rows.length ? html`
+      ${head(
+        'Messages',
+        `Calls of the last minute${period}`,
+        allPanics && more !== nothing ? html`<span class="end">${plural(allPanics, 'panic')} in all</span>` : nothing,
+      )}
+      ${
+        rows.length
+          ? html`
         <table>
           <thead><tr>
             <th>Message</th>
             ${['Failed', 'Calls/s', 'Caller p50', 'Caller p99', 'Handled/s', 'Handler p99'].map((name) => html`<th class="n">${name}</th>`)}
             <th class="n" title="Since the nodes started">Panics</th>
           </tr></thead>
-          <tbody>${shown.map(({ type, message, calls, runs, slow, panics }) => html`
+          <tbody>${shown.map(
+            ({ type, message, calls, runs, slow, panics }) => html`
             <tr class=${calls?.is_failing ? 'down' : ''}>
               <th scope="row">
                 <p class="cut" title="${type} / ${message}"><span class="dim">${type} /</span> ${unqualified(message)}</p>
-                <small>${Object.entries(calls?.causes ?? {}).sort((a, b) => b[1] - a[1])
-                  .map(([cause, count]) => `${number(count)} ${CAUSES[cause] ?? cause}`).join(', ')}</small>
+                <small>${Object.entries(calls?.causes ?? {})
+                  .sort((a, b) => b[1] - a[1])
+                  .map(([cause, count]) => `${number(count)} ${CAUSES[cause] ?? cause}`)
+                  .join(', ')}</small>
               </th>
               ${cell('failed', calls?.failed && share(calls), 'error')}
               ${cell('calls/s', calls && number(calls.per_second))}
@@ -70,11 +85,13 @@ export function messages(report) {
               ${cell('handled/s', seconds && runs && number(runs / seconds))}
               ${cell('handler p99', time(slow))}
               ${cell('panics', panics && number(panics), 'error')}
-            </tr>`)}
+            </tr>`,
+          )}
           </tbody>
         </table>${more}
         <p class="none">The time of a caller includes the mailbox and the commit. Clients, reminders and posts count only as handled.</p>`
-        : html`<p class="none">No handler has run yet.</p>`}
+          : html`<p class="none">No handler has run yet.</p>`
+      }
     </section>`;
 }
 
@@ -85,8 +102,10 @@ export function events(report) {
   return html`
     <section class="card events">
       ${head('Events', dead ? plural(dead, 'dead letter') : 'No dead letters')}
-      <ol>${shown.map(({ time_ms: time, status, text }) => html`
-        <li class=${status}><time title=${new Date(time)}>${clock(time, report.time_ms)}</time>${mark(status)}<p>${text}</p></li>`)}
+      <ol>${shown.map(
+        ({ time_ms: time, status, text }) => html`
+        <li class=${status}><time title=${new Date(time)}>${clock(time, report.time_ms)}</time>${mark(status)}<p>${text}</p></li>`,
+      )}
       </ol>
       ${shown.length ? nothing : html`<p class="none">Nothing has happened yet.</p>`}${more}
     </section>`;

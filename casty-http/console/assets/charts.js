@@ -15,7 +15,11 @@ import { changed, chart, state } from './store.js';
  */
 
 /** The minutes that a chart can cover, and those between two labels of its time axis. */
-const RANGES = new Map([[5, 2], [15, 5], [60, 20]]);
+const RANGES = new Map([
+  [5, 2],
+  [15, 5],
+  [60, 20],
+]);
 const MINUTE_MS = 60_000;
 
 /** @param {Sample[]} samples @param {'calls' | 'failed' | 'unknown_outcomes' | 'repeated'} counter */
@@ -25,14 +29,20 @@ const total = (samples, counter) => sum(samples.map((sample) => sample[counter])
 export const SERIES = {
   calls: { title: 'Calls', of: (it, seconds) => it.calls / seconds, unit: '/s' },
   failed: {
-    title: 'Failed calls', of: (it, seconds) => it.failed / seconds, unit: '/s', isFault: true,
+    title: 'Failed calls',
+    of: (it, seconds) => it.failed / seconds,
+    unit: '/s',
+    isFault: true,
     note: (all) => `${number(total(all, 'failed'))} of ${plural(total(all, 'calls'), 'call')}`,
   },
   callTime: { title: 'Call time, p99', of: (it) => it.call_p99_us, format: latency },
   nodes: { title: 'Nodes that report', of: (it) => it.nodes, note: (all) => `Lowest: ${Math.min(...all.map((it) => it.nodes))}` },
   handled: { title: 'Handled messages', of: (it, seconds) => it.handled / seconds, unit: '/s' },
   unknown: {
-    title: 'Unknown outcomes', of: (it, seconds) => it.unknown_outcomes / seconds, unit: '/s', isFault: true,
+    title: 'Unknown outcomes',
+    of: (it, seconds) => it.unknown_outcomes / seconds,
+    unit: '/s',
+    isFault: true,
     note: (all) => `${number(total(all, 'unknown_outcomes'))} in all, ${plural(total(all, 'repeated'), 'call')} repeated`,
   },
   commitTime: { title: 'Commit time, p99', of: (it) => it.commit_p99_us, format: latency },
@@ -66,14 +76,25 @@ export function charts(end, series) {
   const none = value ? 'There are no samples of this time.' : 'Loading…';
   return html`
     <section class="card history">
-      ${head('History', note, html`
+      ${head(
+        'History',
+        note,
+        html`
         <p class="legend">${loss && html`<span><i class="loss"></i>A node stopped reporting at ${clock(loss.time_ms)}</span>`}</p>
-        <div class="ranges" role="group" aria-label="Time range">${[...RANGES.keys()].map((range) => html`
-          <button aria-pressed=${range === minutes} @click=${() => changed({ minutes: range })}>${range < 60 ? `${range} min` : '1 h'}</button>`)}
-        </div>`)}
+        <div class="ranges" role="group" aria-label="Time range">${[...RANGES.keys()].map(
+          (range) => html`
+          <button aria-pressed=${range === minutes} @click=${() => changed({ minutes: range })}>${range < 60 ? `${range} min` : '1 h'}</button>`,
+        )}
+        </div>`,
+      )}
       ${error && !state.isOld ? html`<p class="none error" role="alert">The charts get no new samples: ${error.message}.</p>` : nothing}
-      ${samples.length ? html`<div class="charts">${series.map((one) => plot(one, frame))}</div>`
-        : error ? nothing : html`<p class="none">${none}</p>`}
+      ${
+        samples.length
+          ? html`<div class="charts">${series.map((one) => plot(one, frame))}</div>`
+          : error
+            ? nothing
+            : html`<p class="none">${none}</p>`
+      }
     </section>`;
 }
 

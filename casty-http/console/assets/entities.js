@@ -15,8 +15,9 @@ let typing = 0;
 export function entities(report) {
   const { type, id, prefix } = route();
   if (!hasRole('inspect') || (type === null && !report.types.length)) {
-    return html`<div class="title"><h1>Entities</h1></div>${hasRole('inspect')
-      ? empty('search', 'No entity types', 'A type appears here when a node has started it.') : roleTooLow('entities')}`;
+    return html`<div class="title"><h1>Entities</h1></div>${
+      hasRole('inspect') ? empty('search', 'No entity types', 'A type appears here when a node has started it.') : roleTooLow('entities')
+    }`;
   }
   if (type === null) return topEntities(report);
   const [types, more] = firstOf(report.types, 12, 'types');
@@ -25,10 +26,12 @@ export function entities(report) {
       <nav class="side" aria-label="Entities">
         <a class="back" href="#/entities">${icon('back')}Top entities</a>
         <p class="caption"><span>Types</span> <span>In memory</span></p>
-        ${types.map(({ name, in_memory: count }) => html`
+        ${types.map(
+          ({ name, in_memory: count }) => html`
           <a href=${entitiesLink({ type: name })} data-key="type ${name}" title=${name} aria-current=${name === type}>
             <span class="cut">${name}</span> <small>${number(count)}</small>
-          </a>`)}
+          </a>`,
+        )}
         ${more}
         <form class="find" @submit=${onSubmit((text) => submit(type, text))}>
           ${icon('search')}
@@ -37,10 +40,13 @@ export function entities(report) {
         </form>
         ${list(type)}
       </nav>
-      <div class="entity">${id === null ? html`
+      <div class="entity">${
+        id === null
+          ? html`
         <div class="title"><h1>${type}</h1></div>
         ${empty('search', 'Select an entity', 'The console reads its committed state without calling or starting it.')}`
-        : entityView(report, type, id)}
+          : entityView(report, type, id)
+      }
       </div>
     </div>`;
 }
@@ -70,10 +76,12 @@ function list(type) {
   const link = (/** @type {string | null} */ from) => entitiesLink({ type, id: current, prefix, after: from });
   const none = after !== null ? 'No more ids.' : prefix ? 'No id starts with this text.' : 'No entity of this type has state.';
   return html`
-    ${page.map((id) => html`
+    ${page.map(
+      (id) => html`
       <a class="id" href=${entitiesLink({ type, id, prefix, after })} data-key="id ${id}" title=${id} aria-current=${id === current}>
         <span class="clamp">${id.trim() ? id : JSON.stringify(id)}</span>
-      </a>`)}
+      </a>`,
+    )}
     ${page.length || next !== null ? nothing : html`<p class="hint">${none}</p>`}
     <p class="pages">
       ${after === null ? nothing : html`<a href=${link(null)} data-key="first">${icon('back')}First page</a>`}

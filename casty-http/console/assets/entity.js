@@ -26,13 +26,19 @@ export function entityView(report, type, id) {
     <a class="back" href=${entitiesLink({ type, prefix, after })}>${icon('back')}All entities</a>
     <div class="title">
       <h1 class=${type.length + id.length > 60 ? 'long' : ''}><span class="dim">${type} /</span> <bdi>${id}</bdi></h1>
-      ${value && html`
+      ${
+        value &&
+        html`
         <button class="button" @click=${pause}>${isPaused ? 'Resume' : 'Pause'} updates</button>
-        <button class="button" @click=${() => copyValues(value)}>Copy JSON</button>`}
+        <button class="button" @click=${() => copyValues(value)}>Copy JSON</button>`
+      }
     </div>
     ${stuckNotices(incoming, true, report.time_ms)}
-    ${error?.status === 404 ? empty('search', 'Not found', prose(sentence(error.message)))
-      : failure(value ? `This state is old. It was read at ${clock(value.read_ms)}.` : 'The read has failed.', error)}
+    ${
+      error?.status === 404
+        ? empty('search', 'Not found', prose(sentence(error.message)))
+        : failure(value ? `This state is old. It was read at ${clock(value.read_ms)}.` : 'The read has failed.', error)
+    }
     ${value ? details(report, value) : error ? nothing : html`<p class="hint">Loading…</p>`}`;
 }
 
@@ -61,8 +67,11 @@ function details(report, read) {
     ${read.error && notice('degraded', 'The values are missing.', prose(sentence(read.error)))}
     <div class="columns">
       <section class="card state">
-        ${head('Committed state', `${entity.isPaused ? 'Paused. ' : ''}Read at ${clock(read.read_ms)} without calling the entity`,
-          html`<p class="legend"><span><i class="cell changed"></i>Just changed</span></p>`)}
+        ${head(
+          'Committed state',
+          `${entity.isPaused ? 'Paused. ' : ''}Read at ${clock(read.read_ms)} without calling the entity`,
+          html`<p class="legend"><span><i class="cell changed"></i>Just changed</span></p>`,
+        )}
         <div class="json">${fields(read)}</div>
         ${isAllHidden ? html`<p class="none">Values are hidden until the program calls <code>show_state</code>.</p>` : nothing}
         ${command(isLikeOption ? `casty entity --json -- ${words}` : `casty entity ${words} --json`, 'the command')}
@@ -86,37 +95,54 @@ function now({ live }) {
   return html`
     <section class="card">
       ${head('Now', live ? 'In memory' : 'Not in memory')}
-      <ul class="list">${live ? html`
-        <li>${live.handler ? html`<code class="cut" title=${live.handler.message}>${unqualified(live.handler.message)}</code>
-          <span class="end">running${time}</span>` : 'No handler runs'}</li>
+      <ul class="list">${
+        live
+          ? html`
+        <li>${
+          live.handler
+            ? html`<code class="cut" title=${live.handler.message}>${unqualified(live.handler.message)}</code>
+          <span class="end">running${time}</span>`
+            : 'No handler runs'
+        }</li>
         <li>${live.waiting ? plural(live.waiting, 'request') : 'No request'} ${live.waiting > 1 ? 'wait' : 'waits'}</li>`
-        : html`<li class="dim">The next message starts it.</li>`}
+          : html`<li class="dim">The next message starts it.</li>`
+      }
       </ul>
     </section>`;
 }
 
 /** @param {Group} [group] */
-const replicas = (group) => group && html`
+const replicas = (group) =>
+  group &&
+  html`
   <section class="card">
     ${head('Replicas', `Group ${group.id}`)}
-    <ul class="list">${group.replicas.map(({ node, state }) => html`
+    <ul class="list">${group.replicas.map(
+      ({ node, state }) => html`
       <li class=${state === 'unreachable' ? 'down' : ''}>
         ${swatch(state)}<a class="cut" href=${nodeLink(node)} title=${node}>${node}</a>
         <span class="end">${REPLICAS[state].toLowerCase()}</span>
-      </li>`)}
+      </li>`,
+    )}
     </ul>
   </section>`;
 
 /** @param {Entity} read */
 function reminders({ reminders: all, read_ms: time }) {
-  const [shown, more] = firstOf([...all].sort((a, b) => a.due_ms - b.due_ms), 5, 'reminders');
+  const [shown, more] = firstOf(
+    [...all].sort((a, b) => a.due_ms - b.due_ms),
+    5,
+    'reminders',
+  );
   return html`
     <section class="card">
       ${head('Reminders', all.length ? '' : 'None')}
-      <ul class="list">${shown.map(({ name, due_ms: due, repeats }) => html`
+      <ul class="list">${shown.map(
+        ({ name, due_ms: due, repeats }) => html`
         <li><code class="cut" title=${name}>${name}</code> <span class="end" title=${new Date(due)}>
           ${due > time ? `in ${duration(due - time)}` : `${duration(time - due)} late`}${repeats ? ', repeats' : ''}
-        </span></li>`)}
+        </span></li>`,
+      )}
       </ul>${more}
     </section>`;
 }

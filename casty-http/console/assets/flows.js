@@ -26,9 +26,12 @@ function list(now) {
   return html`
     ${failure('This count is old.', error)}
     ${value.errors.length ? notice('degraded', 'This count is incomplete.', value.errors.map(sentence).join(' ')) : nothing}
-    ${shown.length ? html`
+    ${
+      shown.length
+        ? html`
       <section class="card stuck">
-        <ul class="list">${shown.map(({ type, flow, version, kind, step: name, runs, stuck, earliest_id: id, earliest_ms: time }) => html`
+        <ul class="list">${shown.map(
+          ({ type, flow, version, kind, step: name, runs, stuck, earliest_id: id, earliest_ms: time }) => html`
           <li>
             <div>
               <h2><span title=${flow}>${unqualified(flow)}</span> <span class="dim">version ${version}</span></h2>
@@ -38,25 +41,34 @@ function list(now) {
             </div>
             <p class="age"><b>${number(runs)} ${runs === 1 ? 'run' : 'runs'}</b>
               ${stuck ? html`<small><a href="#/stuck">${number(stuck)} stuck</a></small>` : nothing}</p>
-          </li>`)}
+          </li>`,
+        )}
         </ul>${more}
-      </section>` : error || value.errors.length ? nothing : empty('ok', 'No flow runs', 'No flow has begun or is planned.')}`;
+      </section>`
+        : error || value.errors.length
+          ? nothing
+          : empty('ok', 'No flow runs', 'No flow has begun or is planned.')
+    }`;
 }
 
 /** @param {Entity} read */
 export function runs({ flows: all, read_ms: now }) {
   const [shown, more] = firstOf(all, 3, 'flows');
   /** @param {Step} of */
-  const state = ({ state: word, since_ms: since, deadline_ms: deadline }) => since === null ? word
-    : deadline !== null && deadline > now ? `${duration(deadline - now)} left` : `open for ${duration(now - since)}`;
-  return html`${shown.map((run) => html`
+  const state = ({ state: word, since_ms: since, deadline_ms: deadline }) =>
+    since === null ? word : deadline !== null && deadline > now ? `${duration(deadline - now)} left` : `open for ${duration(now - since)}`;
+  return html`${shown.map(
+    (run) => html`
     <section class="card">
       ${head(run.name, `${run.is_stopped ? 'Stopped flow' : 'Flow'}, version ${run.version}, since ${clock(run.began_ms, now)}`)}
       <ul class="list">
         ${run.steps.length > 8 ? html`<li class="dim">${run.steps.length - 8} earlier steps</li>` : nothing}
-        ${run.steps.slice(-8).map((it) => html`
+        ${run.steps.slice(-8).map(
+          (it) => html`
           <li><span class="cut">${step(it.kind, it.name)} ${it.target_type && entityLink(it.target_type, it.target_id ?? '')}</span>
-            <span class="end">${state(it)}</span></li>`)}
+            <span class="end">${state(it)}</span></li>`,
+        )}
       </ul>
-    </section>`)}${more}`;
+    </section>`,
+  )}${more}`;
 }

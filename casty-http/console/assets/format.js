@@ -32,15 +32,20 @@ export function duration(ms) {
   const counts = [s / 86_400, (s / 3600) % 24, (s / 60) % 60, s % 60].map(Math.floor);
   const parts = counts.map((count, i) => count && `${count} ${['d', 'h', 'min', 's'][i]}`);
   const first = parts.findIndex(Boolean);
-  return first < 0 ? '0 s' : parts.slice(first, first + 2).filter(Boolean).join(' ');
+  return first < 0
+    ? '0 s'
+    : parts
+        .slice(first, first + 2)
+        .filter(Boolean)
+        .join(' ');
 }
 
 /** Returns the time of day, or the date if that was long ago. @param {number} ms */
 export const clock = (ms, now = ms) => (now - ms > 20 * 3_600_000 ? day : time).format(ms);
 
 /** Makes a sentence of an error's text. @param {string} text */
-export const sentence = (text) => text.replace(/^(cannot|the|a) /, (word) => word[0].toUpperCase() + word.slice(1))
-  .replace(/[^.?!]$/, '$&.');
+export const sentence = (text) =>
+  text.replace(/^(cannot|the|a) /, (word) => word[0].toUpperCase() + word.slice(1)).replace(/[^.?!]$/, '$&.');
 
 /** Returns `bank.Account` as `Account`. @param {string} name */
 export const unqualified = (name) => name.replace(/^(\w+(\.|::))+(?=\w)/, '');

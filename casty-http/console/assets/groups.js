@@ -8,8 +8,7 @@ import { state } from './store.js';
 export const groupLabel = ({ kind, id }) => (kind === 'meta' ? 'M' : `${id}`);
 
 /** @param {Group} group */
-export const groupTitle = ({ kind, id }) =>
-  kind === 'meta' ? 'Meta group' : `Group ${id}${kind === 'machine' ? ' (state machine)' : ''}`;
+export const groupTitle = ({ kind, id }) => (kind === 'meta' ? 'Meta group' : `Group ${id}${kind === 'machine' ? ' (state machine)' : ''}`);
 
 /** The problems that a group can have, the worst first. @type {[string, Status, (group: Group) => boolean][]} */
 const PROBLEMS = [
@@ -31,9 +30,8 @@ function tile(group, stopped, text, status) {
 }
 
 /** Shows how many replicas of a group may fail. @param {Group} group @param {number[]} stopped */
-export const spare = (group, stopped) => group.spare < 0
-  ? tile(group, stopped, '×', 'unavailable')
-  : tile(group, stopped, `${group.spare}`, group.spare ? '' : 'degraded');
+export const spare = (group, stopped) =>
+  group.spare < 0 ? tile(group, stopped, '×', 'unavailable') : tile(group, stopped, `${group.spare}`, group.spare ? '' : 'degraded');
 
 /** @param {Cluster} report */
 export function groups(report) {
@@ -45,17 +43,23 @@ export function groups(report) {
   return html`
     <section class="card groups">
       ${head('Groups', note)}
-      ${wrong.length ? html`
+      ${
+        wrong.length
+          ? html`
         <ul class="list">${shown.map((group) => {
           const [problem, status] = PROBLEMS[rank(group)];
           return html`<li>
             <b>${groupTitle(group)}</b>
             <span class="problem ${status}">${problem}</span>
-            <p>${group.replicas.map(({ node, state }) => html`
-              <span title="${node}: ${REPLICAS[state]}">${swatch(state)}<span class="cut">${node}</span>${spoken(REPLICAS[state])}</span>`)}</p>
+            <p>${group.replicas.map(
+              ({ node, state }) => html`
+              <span title="${node}: ${REPLICAS[state]}">${swatch(state)}<span class="cut">${node}</span>${spoken(REPLICAS[state])}</span>`,
+            )}</p>
             <span class="end">${group.spare < 0 ? nothing : `${group.spare} to spare`}</span>
           </li>`;
-        })}</ul>${more}` : nothing}
+        })}</ul>${more}`
+          : nothing
+      }
       <div class="tiles" role="img" aria-label="Map of the groups. ${note}.">
         ${report.groups.map((group) => tile(group, stopped, groupLabel(group), PROBLEMS[rank(group)]?.[1] ?? ''))}
       </div>

@@ -26,8 +26,10 @@ export function p99(counts, bounds) {
 }
 
 /** Returns the reports of the last minute, the oldest first. @param {Cluster[]} reports @param {Cluster} next */
-export const withReport = (reports, next) =>
-  [...reports.filter(({ time_ms: time }) => time < next.time_ms && next.time_ms - time <= RECENT_MS), next];
+export const withReport = (reports, next) => [
+  ...reports.filter(({ time_ms: time }) => time < next.time_ms && next.time_ms - time <= RECENT_MS),
+  next,
+];
 
 /**
  * Returns the oldest report whose sums can be subtracted from those of the newest one. Both must have the figures of the same
@@ -36,7 +38,11 @@ export const withReport = (reports, next) =>
  */
 export function baseline(reports, node) {
   const starts = reports.map(({ nodes }) =>
-    nodes.filter(({ id }) => id === (node ?? id)).map(({ details }) => details?.started_ms).join());
+    nodes
+      .filter(({ id }) => id === (node ?? id))
+      .map(({ details }) => details?.started_ms)
+      .join(),
+  );
   return reports.slice(0, -1).find((_, i) => starts[i] === starts.at(-1));
 }
 

@@ -17,13 +17,20 @@ export function nodeView(report) {
   return html`
     <a class="back" href="#/">${icon('back')}Overview</a>
     <div class="title"><h1 class=${id.length > 60 ? 'long' : ''}><span class="dim">Node</span> <bdi>${id}</bdi></h1></div>
-    ${node ? summary(node, report.time_ms)
-      : notice('unknown', 'The cluster has no node of this name.', 'The charts of a node that has left stay for an hour.')}
+    ${
+      node
+        ? summary(node, report.time_ms)
+        : notice('unknown', 'The cluster has no node of this name.', 'The charts of a node that has left stay for an hour.')
+    }
     ${charts(report.time_ms, [
       { ...processor, unit: cores ? ` of ${number(cores * 100)}% (${plural(cores, 'core')})` : ' of one core' },
       { ...memory, unit: limit(node?.process?.memory_max_bytes) },
       { ...disk, unit: limit(node?.details?.disk?.total_bytes) },
-      syncTime, handled, failed, callTime, commitTime,
+      syncTime,
+      handled,
+      failed,
+      callTime,
+      commitTime,
     ])}
     ${node && html`<div class="halves">${program(report, node)}${replicas(report, id)}</div>`}`;
 }
@@ -32,18 +39,27 @@ export function nodeView(report) {
 function summary({ state, address, zone, details, stop, unreachable_since_ms: since, removal_ms: removal }, now) {
   const isDown = state === 'unreachable';
   return html`
-    ${isDown ? notice('unavailable', since ? `Unreachable since ${clock(since, now)}.` : 'Unreachable.',
-      removal && (removal > now ? `The cluster removes it in ${duration(removal - now)}.` : 'Its removal is due.')) : nothing}
+    ${
+      isDown
+        ? notice(
+            'unavailable',
+            since ? `Unreachable since ${clock(since, now)}.` : 'Unreachable.',
+            removal && (removal > now ? `The cluster removes it in ${duration(removal - now)}.` : 'Its removal is due.'),
+          )
+        : nothing
+    }
     ${state === 'leaving' ? notice('degraded', 'Leaving.', 'Other nodes take over its replicas.') : nothing}
     ${details?.waits_for && notice('degraded', 'Starting.', prose(`It waits for ${details.waits_for}.`))}
     <dl class="facts">
       ${fact('Address', address ?? '–')}
       ${zone && fact('Zone', zone)}
-      ${details && [
-        fact('Up for', duration(now - details.started_ms)),
-        fact('Entities in memory', number(details.entities)),
-        fact('Dead letters', number(details.dead_letters)),
-      ]}
+      ${
+        details && [
+          fact('Up for', duration(now - details.started_ms)),
+          fact('Entities in memory', number(details.entities)),
+          fact('Dead letters', number(details.dead_letters)),
+        ]
+      }
       ${isDown ? nothing : fact('Safe to stop?', stop.allowed ? 'Yes' : 'No.', stop.allowed ? '' : prose(stop.reason))}
     </dl>`;
 }
@@ -60,10 +76,15 @@ function program(report, { program: own, details }) {
   }
   return html`
     <section class="card program">
-      ${head('Program', [own?.id, details && `casty ${details.release}`].filter(Boolean).join(', '),
-        own && differing ? html`<span class="end">${plural(differing, 'node')} with another program</span>` : nothing)}
-      <ul class="list">${shown.map(([type, version]) => html`
-        <li><span class="cut" title=${type}>${type}</span> <span class="end">version ${version}${elsewhere(type, version)}</span></li>`)}
+      ${head(
+        'Program',
+        [own?.id, details && `casty ${details.release}`].filter(Boolean).join(', '),
+        own && differing ? html`<span class="end">${plural(differing, 'node')} with another program</span>` : nothing,
+      )}
+      <ul class="list">${shown.map(
+        ([type, version]) => html`
+        <li><span class="cut" title=${type}>${type}</span> <span class="end">version ${version}${elsewhere(type, version)}</span></li>`,
+      )}
       </ul>${own ? more : html`<p class="none">The node does not report its program.</p>`}
     </section>`;
 }
@@ -71,13 +92,19 @@ function program(report, { program: own, details }) {
 /** @param {Cluster} report @param {string} id */
 function replicas(report, id) {
   const all = report.groups.flatMap((group) => group.replicas.filter(({ node }) => node === id).map(({ state }) => ({ group, state })));
-  const [shown, more] = firstOf(all.sort((a, b) => a.group.spare - b.group.spare), 8, 'replicas');
+  const [shown, more] = firstOf(
+    all.sort((a, b) => a.group.spare - b.group.spare),
+    8,
+    'replicas',
+  );
   return html`
     <section class="card">
       ${head('Replicas', all.length ? 'The weakest groups first' : 'None')}
-      <ul class="list">${shown.map(({ group, state }) => html`
+      <ul class="list">${shown.map(
+        ({ group, state }) => html`
         <li>${swatch(state)}${groupTitle(group)}
-          <span class="end">${REPLICAS[state].toLowerCase()}, ${group.spare < 0 ? 'no majority' : `${group.spare} to spare`}</span></li>`)}
+          <span class="end">${REPLICAS[state].toLowerCase()}, ${group.spare < 0 ? 'no majority' : `${group.spare} to spare`}</span></li>`,
+      )}
       </ul>${more}
     </section>`;
 }

@@ -25,14 +25,15 @@ const byName = new Intl.Collator('en', { numeric: true }).compare;
 const diskShare = ({ details }) => (details?.disk ? details.disk.used_bytes / details.disk.total_bytes : 0);
 
 /** Returns a rank that is lower for a worse node. @param {Member} node @param {Replicas} replicas */
-const rank = (node, replicas) => [
-  node.state === 'unreachable',
-  diskShare(node) >= FULL_DISK,
-  !!node.details?.waits_for || [...replicas.values()].includes('behind'),
-  !node.details || node.state === 'leaving',
-  !node.stop.allowed,
-  true,
-].indexOf(true);
+const rank = (node, replicas) =>
+  [
+    node.state === 'unreachable',
+    diskShare(node) >= FULL_DISK,
+    !!node.details?.waits_for || [...replicas.values()].includes('behind'),
+    !node.details || node.state === 'leaving',
+    !node.stop.allowed,
+    true,
+  ].indexOf(true);
 
 /** @param {Cluster} report */
 export function nodes(report) {
@@ -49,29 +50,42 @@ export function nodes(report) {
   const [shown, more] = firstOf(rows, isLong ? 8 : Infinity, 'nodes');
   const stopped = byId.get(state.selectedNode ?? '')?.node.stop.groups ?? [];
   const used = new Set(report.groups.flatMap((group) => group.replicas.map((replica) => replica.state)));
-  const legend = html`<p class="legend">${/** @type {ReplicaState[]} */ (Object.keys(REPLICAS))
-    .filter((replica) => used.has(replica)).map((replica) => html`<span>${swatch(replica)}${REPLICAS[replica]}</span>`)}</p>`;
+  const legend = html`<p class="legend">${
+    /** @type {ReplicaState[]} */ (Object.keys(REPLICAS))
+      .filter((replica) => used.has(replica))
+      .map((replica) => html`<span>${swatch(replica)}${REPLICAS[replica]}</span>`)
+  }</p>`;
   const search = html`<label class="find">${icon('search')}<input aria-label="Filter nodes" placeholder="Name, address or zone"
     .value=${state.nodeFilter} @input=${(/** @type {Event} */ event) => changed({ nodeFilter: typed(event) })}></label>`;
   return html`
     <section class="card nodes ${isMatrix ? 'matrix' : ''} ${report.groups.length > 22 ? 'dense' : ''}">
-      ${isMatrix ? head('Nodes and groups', 'M is the meta group', legend)
-        : head('Nodes', isLong ? `${report.nodes.length} in all, problems first` : '', [legend, isLong ? search : nothing])}
+      ${
+        isMatrix
+          ? head('Nodes and groups', 'M is the meta group', legend)
+          : head('Nodes', isLong ? `${report.nodes.length} in all, problems first` : '', [legend, isLong ? search : nothing])
+      }
       <div role="table" aria-label="Nodes">
         <div class="row titles" role="row">
           <div role="columnheader">Node</div>
-          <div role="columnheader" class="replicas">${isMatrix ? html`${spoken('Groups')}
+          <div role="columnheader" class="replicas">${
+            isMatrix
+              ? html`${spoken('Groups')}
             <div class="cells" aria-hidden="true">${report.groups.map((group) => html`<span>${groupLabel(group)}</span>`)}</div>`
-            : 'Replicas'}</div>
+              : 'Replicas'
+          }</div>
           ${['Entities', 'Sync p99', 'Disk used', 'Safe to stop?'].map((name) => html`<div role="columnheader" class="n">${name}</div>`)}
         </div>
         ${shown.map(({ node, replicas }) => row(report, node, replicas, stopped))}
-        ${isMatrix ? html`
+        ${
+          isMatrix
+            ? html`
           <div class="row foot" role="row">
             <div role="rowheader">Replicas to spare</div>
             <div role="cell" class="replicas"><div class="cells">${report.groups.map((group) => spare(group, stopped))}</div></div>
             <div role="cell" class="rest">${stopped.length ? 'The marked groups would stop.' : 'Select an answer to see its reason.'}</div>
-          </div>` : nothing}
+          </div>`
+            : nothing
+        }
       </div>
       ${rows.length ? more : html`<p class="none">No node matches the filter.</p>`}
     </section>`;
@@ -93,20 +107,28 @@ function row(report, node, replicas, stopped) {
           <small class="cut" title=${place}>${place}</small></p>
       </div>
       <div role="cell" class="replicas">${cells(report, replicas, isSelected ? stopped : [])}</div>
-      ${isDown ? html`
+      ${
+        isDown
+          ? html`
         <div role="cell" class="rest" aria-colspan="4"><b>Unreachable</b> ${lost && `since ${clock(lost, report.time_ms)}`}</div>`
-      : html`${figures(report, node)}
+          : html`${figures(report, node)}
         <div role="cell" class="stop">
           <button class="button ${stop.allowed ? 'ok' : 'degraded'}" data-key="stop ${id}" aria-expanded=${isSelected}
             @click=${() => changed({ selectedNode: isSelected ? null : id })}>
             <span class="question">Safe to stop${spoken(` ${id}`)}?</span>
-            <b>${stop.allowed ? 'Yes' : 'No'}</b>${stop.groups.length && !stop.allowed
-              ? html`<span class="why">, stops ${plural(stop.groups.length, 'group')}</span>` : nothing}
+            <b>${stop.allowed ? 'Yes' : 'No'}</b>${
+              stop.groups.length && !stop.allowed ? html`<span class="why">, stops ${plural(stop.groups.length, 'group')}</span>` : nothing
+            }
           </button>
-        </div>`}
+        </div>`
+      }
     </div>
-    ${isSelected && !isDown ? html`
-      <div class="reason" role="row"><p role="cell" aria-colspan="6"><b>${prose(stop.reason)}</b></p></div>` : nothing}`;
+    ${
+      isSelected && !isDown
+        ? html`
+      <div class="reason" role="row"><p role="cell" aria-colspan="6"><b>${prose(stop.reason)}</b></p></div>`
+        : nothing
+    }`;
 }
 
 /** Names the program of a node while the programs differ. @param {Cluster} report @param {Member} node */
@@ -118,10 +140,13 @@ function program(report, node) {
 /** @param {Cluster} report @param {Replicas} replicas @param {number[]} stopped */
 function cells(report, replicas, stopped) {
   const count = (/** @type {ReplicaState} */ wanted) => [...replicas.values()].filter((is) => is === wanted).length;
-  const faults = /** @type {const} */ (['behind', 'learner']).filter(count)
+  const faults = /** @type {const} */ (['behind', 'learner'])
+    .filter(count)
     .map((replica) => `, ${count(replica)} ${REPLICAS[replica].toLowerCase()}`);
-  const summary = replicas.size === count('unreachable') ? plural(replicas.size, 'replica')
-    : `Leads ${count('leader')} of ${replicas.size}${faults.join('')}`;
+  const summary =
+    replicas.size === count('unreachable')
+      ? plural(replicas.size, 'replica')
+      : `Leads ${count('leader')} of ${replicas.size}${faults.join('')}`;
   const cell = (/** @type {Group} */ group) => {
     const replica = replicas.get(group);
     return html`<i class="cell is-${replica ?? 'absent'} ${stopped.includes(group.id) ? 'hit' : ''}"

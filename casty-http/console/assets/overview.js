@@ -23,15 +23,21 @@ export function overview(report) {
             ${headline.split(/(?<=\.) /).map((part) => html`<b>${prose(part)}</b> `)}<span>${prose(advice)}</span>
           </h1>
         </div>
-        <ul class="findings">${findings.map((finding) => html`
-          <li>${mark(finding.status)}<p>${prose(finding.text)} <b>${prose(finding.remedy)}</b></p></li>`)}
+        <ul class="findings">${findings.map(
+          (finding) => html`
+          <li>${mark(finding.status)}<p>${prose(finding.text)} <b>${prose(finding.remedy)}</b></p></li>`,
+        )}
         </ul>
         ${more}
       </div>
-      ${hasGroups ? html`
+      ${
+        hasGroups
+          ? html`
         <section class="card outlook ${status}" aria-label="Removal and backup">
           ${removal(report)}${attempt(report)}${lastBackup(report)}
-        </section>` : nothing}
+        </section>`
+          : nothing
+      }
     </div>
     ${hasGroups ? charts(report.time_ms, [calls, failed, callTime, reporting, handled, unknown, commitTime, entities]) : nothing}
     ${report.nodes.length ? nodes(report) : nothing}
@@ -52,7 +58,9 @@ const line = (text, value, below) => html`<div class="line"><p><span>${text}</sp
 
 /** Shows the next removal of a node. @param {Cluster} report */
 function removal({ nodes: all, time_ms: now }) {
-  const [node] = all.filter((it) => it.state === 'unreachable' && it.removal_ms).sort((a, b) => Number(a.removal_ms) - Number(b.removal_ms));
+  const [node] = all
+    .filter((it) => it.state === 'unreachable' && it.removal_ms)
+    .sort((a, b) => Number(a.removal_ms) - Number(b.removal_ms));
   if (!node) return nothing;
   const start = node.unreachable_since_ms ?? now;
   const end = Number(node.removal_ms);
@@ -66,10 +74,19 @@ function attempt({ backup, last_backup: last, served_by: node, time_ms: now }) {
     return line('A backup is running', `${backup.groups_done} of ${backup.groups} groups`, meter(backup.groups_done / backup.groups));
   }
   if (backup?.state !== 'failed' || (last && last.time_ms > backup.started_ms)) return nothing;
-  return line(`A backup on ${node} failed`, clock(backup.ended_ms ?? now, now), html`<p class="error">${prose(sentence(backup.error ?? ''))}</p>`);
+  return line(
+    `A backup on ${node} failed`,
+    clock(backup.ended_ms ?? now, now),
+    html`<p class="error">${prose(sentence(backup.error ?? ''))}</p>`,
+  );
 }
 
 /** @param {Cluster} report */
-const lastBackup = ({ last_backup: last, time_ms: now }) => last
-  ? line('Last backup', `${duration(now - last.time_ms)} ago`, html`<small><code>${last.name}</code> on ${last.node}, ${bytes(last.bytes)}</small>`)
-  : line('Last backup', 'None is known');
+const lastBackup = ({ last_backup: last, time_ms: now }) =>
+  last
+    ? line(
+        'Last backup',
+        `${duration(now - last.time_ms)} ago`,
+        html`<small><code>${last.name}</code> on ${last.node}, ${bytes(last.bytes)}</small>`,
+      )
+    : line('Last backup', 'None is known');

@@ -24,7 +24,11 @@ export const STATUSES = { ok: 'Healthy', degraded: 'Degraded', unavailable: 'Una
 
 /** @type {Record<ReplicaState, string>} */
 export const REPLICAS = {
-  leader: 'Leader', current: 'Follower', behind: 'Behind', learner: 'Joining', unreachable: 'Unreachable',
+  leader: 'Leader',
+  current: 'Follower',
+  behind: 'Behind',
+  learner: 'Joining',
+  unreachable: 'Unreachable',
 };
 
 /** @param {Icon} name */
@@ -37,18 +41,19 @@ export const spoken = (text) => html`<span class="spoken">${text}</span>`;
 export const prose = (text) => text.split(/`([^`]+)`/).map((part, i) => (i % 2 ? html`<code>${part}</code>` : part));
 
 /** The sign of a finding or an event. With the status `ok`, it is only a note. @param {Status} status */
-export const mark = (status) => status === 'ok'
-  ? html`<span class="mark unknown">${icon('note')}</span>`
-  : html`<span class="mark ${status}">${icon(status)}${spoken(STATUSES[status])}</span>`;
+export const mark = (status) =>
+  status === 'ok'
+    ? html`<span class="mark unknown">${icon('note')}</span>`
+    : html`<span class="mark ${status}">${icon(status)}${spoken(STATUSES[status])}</span>`;
 
 /** @param {Status} status */
-export const pill = (status) => state.isOld
-  ? html`<span class="pill unknown">${icon('clock')}Was ${STATUSES[status].toLowerCase()}</span>`
-  : html`<span class="pill ${status}">${icon(status)}${STATUSES[status]}</span>`;
+export const pill = (status) =>
+  state.isOld
+    ? html`<span class="pill unknown">${icon('clock')}Was ${STATUSES[status].toLowerCase()}</span>`
+    : html`<span class="pill ${status}">${icon(status)}${STATUSES[status]}</span>`;
 
 /** The CSP allows the property `style`, but not the attribute. @param {number} share */
-export const meter = (share) =>
-  html`<span class="meter"><i .style=${`width:${Math.min(100, Math.max(0, share * 100 || 0))}%`}></i></span>`;
+export const meter = (share) => html`<span class="meter"><i .style=${`width:${Math.min(100, Math.max(0, share * 100 || 0))}%`}></i></span>`;
 
 /** @param {ReplicaState} replica */
 export const swatch = (replica) => html`<i class="cell is-${replica}"></i>`;
@@ -72,12 +77,15 @@ export const failure = (title, error) =>
   error && html`<div role="alert">${notice('unavailable', title, prose(sentence(error.message)))}</div>`;
 
 /** Stands in for content that is missing. @param {Icon} name @param {string} title @param {unknown} [text] */
-export const empty = (name, title, text) =>
-  html`<div class="card empty ${name}">${icon(name)}<h2>${title}</h2><p>${text}</p></div>`;
+export const empty = (name, title, text) => html`<div class="card empty ${name}">${icon(name)}<h2>${title}</h2><p>${text}</p></div>`;
 
 /** @param {string} what */
-export const roleTooLow = (what) => empty('lock', `Your role cannot read ${what}`,
-  html`You have the role <code>${cluster.value?.role}</code>. Sign in with a token that has <code>inspect</code> or a higher role.`);
+export const roleTooLow = (what) =>
+  empty(
+    'lock',
+    `Your role cannot read ${what}`,
+    html`You have the role <code>${cluster.value?.role}</code>. Sign in with a token that has <code>inspect</code> or a higher role.`,
+  );
 
 /**
  * Returns the first items of a list, and a button for the others.
@@ -87,10 +95,13 @@ export function firstOf(items, count, noun) {
   if (items.length <= count) return [items, nothing];
   const isOpen = !!state.opened.get(noun);
   const toggle = () => changed({ opened: state.opened.set(noun, isOpen ? 0 : Infinity) });
-  return [isOpen ? items : items.slice(0, count), html`
+  return [
+    isOpen ? items : items.slice(0, count),
+    html`
     <button class="more" data-key="more ${noun}" aria-expanded=${isOpen} @click=${toggle}>
       ${isOpen ? 'Show fewer' : `Show all ${number(items.length)}`} ${noun}
-    </button>`];
+    </button>`,
+  ];
 }
 
 /** Returns a handler that passes the text of a form's field on. @param {(text: string, form: HTMLFormElement) => void} use */

@@ -91,9 +91,11 @@ export function discardDialog() {
   return html`
     <dialog class="card" aria-labelledby="question" @close=${closed}>
       <h2 id="question">Discard ${items.length > 1 ? `these ${plural(items.length, kind)}` : `this ${kind}`}${message && html` <code>${message}</code>`}?</h2>
-      <ul class="dropped" tabindex="0" aria-label="The work to discard">${items.map((item) => html`
+      <ul class="dropped" tabindex="0" aria-label="The work to discard">${items.map(
+        (item) => html`
         <li>${item.type}/<bdi>${item.id}</bdi> ${item.target_type ? html`to ${item.target_type}/<bdi>${item.target_id}</bdi>` : html`<code>${item.name}</code>`}
-          ${content(item)}</li>`)}
+          ${content(item)}</li>`,
+      )}
       </ul>
       ${rest ? html`<p>These are the oldest ones. Repeat the discard for the other ${number(rest)}.</p>` : nothing}
       <p>${DISCARDS[kind]} An attempt that is under way may still succeed. <b>You cannot undo this.</b></p>

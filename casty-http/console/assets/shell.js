@@ -48,9 +48,12 @@ export function page() {
 }
 
 /** @param {Cluster} report */
-const outage = (report) => notice('unavailable',
-  `These figures are old. The last report of ${report.served_by} is from ${clock(report.time_ms)}.`,
-  `${cluster.error ? sentence(cluster.error.message) : 'The node is slow to answer.'} The page keeps trying.`);
+const outage = (report) =>
+  notice(
+    'unavailable',
+    `These figures are old. The last report of ${report.served_by} is from ${clock(report.time_ms)}.`,
+    `${cluster.error ? sentence(cluster.error.message) : 'The node is slow to answer.'} The page keeps trying.`,
+  );
 
 /** @param {Cluster} report */
 function header(report) {
@@ -61,17 +64,25 @@ function header(report) {
   return html`
     <header><div class="wrap">
       <p class="logo">${logo}<b>casty</b><span class="dim">/</span><span class="cut">${report.name}</span></p>
-      <nav aria-label="Screens">${Object.entries(SCREENS).map(([screen, { name, link }]) => link && html`
+      <nav aria-label="Screens">${Object.entries(SCREENS).map(
+        ([screen, { name, link }]) =>
+          link &&
+          html`
         <a href=${link} aria-current=${screen === current ? 'page' : nothing}>
           ${name} ${screen === 'stuck' && count ? html`<span class="count">${isCut ? 'at least ' : nothing}${number(count)}</span>` : nothing}
-        </a>`)}
+        </a>`,
+      )}
       </nav>
-      ${hasRole('inspect') ? html`
+      ${
+        hasRole('inspect')
+          ? html`
         <form class="find" @submit=${onSubmit((text, form) => open(report, text, form))}>
           ${icon('search')}
           <input id="open" aria-label="Open an entity" placeholder="Open an entity: type/id" autocomplete="off"
             spellcheck="false" aria-keyshortcuts="/" required><kbd aria-hidden="true">/</kbd>
-        </form>` : nothing}
+        </form>`
+          : nothing
+      }
       ${current === 'overview' ? nothing : pill(report.health.status)}
       <p class="live ${state.isOld ? 'unavailable' : 'ok'}">
         <i></i><span class="cut">${state.isOld ? 'No answer' : 'Live'} from ${report.served_by}</span>
@@ -91,7 +102,9 @@ function open(report, text, form) {
 const entrance = () => html`
   <main class="entrance" tabindex="-1">
     <p class="logo">${logo}<b>casty</b></p>
-    ${state.asksForToken ? html`
+    ${
+      state.asksForToken
+        ? html`
       <form class="card" @submit=${onSubmit((text) => signIn(text.trim()))}>
         <h1>Sign in to the console</h1>
         <p class="dim">Enter a token from the file that the setting <code>http.tokens_file</code> names. This tab keeps
@@ -100,6 +113,8 @@ const entrance = () => html`
         <input id="token" type="password" autocomplete="current-password" required autofocus>
         ${failure('The token was refused.', state.refusal ? new Error(state.refusal) : null)}
         <button class="button primary">Sign in</button>
-      </form>` : html`<h1 class="dim">Connecting…</h1>`}
+      </form>`
+        : html`<h1 class="dim">Connecting…</h1>`
+    }
     ${failure('The node gives no report.', cluster.error)}
   </main>`;

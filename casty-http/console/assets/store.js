@@ -86,7 +86,7 @@ export function changed(change) {
   cluster.watch(state.asksForToken && !token.get() ? null : 'cluster');
   const { screen, id, prefix, after, cause, key } = route();
   const hasCharts = cluster.value && (screen === 'overview' || screen === 'node');
-  chart.watch(hasCharts ? `chart${query({ node: screen === 'node' ? id ?? '' : null })}` : null);
+  chart.watch(hasCharts ? `chart${query({ node: screen === 'node' ? (id ?? '') : null })}` : null);
   const showsEntities = screen === 'entities' && hasRole('inspect');
   const type = showsEntities ? route().type : null;
   top.watch(showsEntities && type === null ? 'top' : null);

@@ -34,10 +34,19 @@ function list(now, isFiltered) {
   return html`
     ${failure('This list is old.', error)}
     ${value.errors.length ? notice('degraded', 'This list is incomplete.', value.errors.map(sentence).join(' ')) : nothing}
-    ${value.is_cut || (!isFiltered && value.count > value.stuck.length)
-      ? html`<p class="lede">${value.is_cut ? 'At least ' : nothing}${plural(value.count, 'item')} are stuck. The groups list only their first ones.</p>`
-      : nothing}
-    ${shown.map(({ key, count }) => causeCard(value.stuck.filter((item) => item.cause === key), count, now, isFiltered))}${more}
+    ${
+      value.is_cut || (!isFiltered && value.count > value.stuck.length)
+        ? html`<p class="lede">${value.is_cut ? 'At least ' : nothing}${plural(value.count, 'item')} are stuck. The groups list only their first ones.</p>`
+        : nothing
+    }
+    ${shown.map(({ key, count }) =>
+      causeCard(
+        value.stuck.filter((item) => item.cause === key),
+        count,
+        now,
+        isFiltered,
+      ),
+    )}${more}
     ${isClear ? (isFiltered ? gone : empty('ok', 'Nothing is stuck', 'No post or reminder keeps failing.')) : nothing}`;
 }
 
@@ -57,7 +66,8 @@ function causeCard(items, count, now, isFiltered) {
         </div>
         ${items.length > 1 ? actions(items, `cause ${cause}`) : nothing}
       </div>
-      <ul class="list">${shown.map((item) => html`
+      <ul class="list">${shown.map(
+        (item) => html`
         <li>
           <div>
             <p>${entityLink(item.type, item.id, `owner ${item.key}`)} ${item.target_type ? html`to ${targetLink(item)}` : html`<code>${item.name}</code>`}</p>
@@ -68,10 +78,14 @@ function causeCard(items, count, now, isFiltered) {
           <p class="age"><b>${duration(now - item.since_ms)}</b>
             <small>${plural(item.failures, 'failure')} since ${clock(item.since_ms, now)}</small></p>
           ${actions([item], item.key)}
-        </li>`)}
+        </li>`,
+      )}
       </ul>${more}
-      ${more === nothing && count > shown.length
-        ? html`<a class="more" href=${stuckLink({ cause })} data-key="cause ${cause}">Show all ${number(count)} with this cause</a>` : nothing}
+      ${
+        more === nothing && count > shown.length
+          ? html`<a class="more" href=${stuckLink({ cause })} data-key="cause ${cause}">Show all ${number(count)} with this cause</a>`
+          : nothing
+      }
     </section>`;
 }
 
@@ -90,9 +104,21 @@ export function stuckNotices(items, isIncoming, now) {
   /** @param {Stuck} item */
   function subject(item) {
     if (item.kind !== 'post') return html`The ${item.kind} <code>${item.name}</code> is stuck.`;
-    const end = isIncoming ? html`from ${entityLink(item.type, item.id, `owner ${item.key}`)} fails here` : html`to ${targetLink(item)} is stuck`;
+    const end = isIncoming
+      ? html`from ${entityLink(item.type, item.id, `owner ${item.key}`)} fails here`
+      : html`to ${targetLink(item)} is stuck`;
     return html`The post ${item.message && html`<code>${item.message}</code>`} ${end}.`;
   }
-  return [shown.map((item) => notice('degraded', subject(item), html`${plural(item.failures, 'failure')} in ${duration(now - item.since_ms)}:
-    ${item.reason.replace(/\.$/, '')}. ${behind(item)} ${item.message && detailsLink(item)}`, actions([item], item.key))), more];
+  return [
+    shown.map((item) =>
+      notice(
+        'degraded',
+        subject(item),
+        html`${plural(item.failures, 'failure')} in ${duration(now - item.since_ms)}:
+    ${item.reason.replace(/\.$/, '')}. ${behind(item)} ${item.message && detailsLink(item)}`,
+        actions([item], item.key),
+      ),
+    ),
+    more,
+  ];
 }

@@ -16,16 +16,32 @@ export function topEntities(report) {
     ${value?.errors.length ? notice('degraded', 'These figures are incomplete.', value.errors.map(sentence).join(' ')) : nothing}
     <div class="halves top">
       ${types(report, counted)}
-      ${value ? [
-        ranking('Most overloaded', 'Last minute', 'No entity is overloaded.', value.overloaded, ({ failed, waiting }) => [
-          failed ? html`<span class="error">${number(failed)} failed</span>` : nothing,
-          waiting ? `${failed ? ', ' : ''}up to ${number(waiting)} waited` : nothing,
-        ]),
-        ranking('Busiest', 'Requests in the last minute, estimated', 'No entity has had a request.', value.busiest,
-          (it) => `${number(it.per_second)}/s`),
-        ranking('Largest', 'State, events and maps', value.counted_ms ? 'No entity has state.' : 'The count is under way.', value.largest,
-          (it) => bytes(it.bytes)),
-      ] : error ? nothing : html`<p class="hint">Loading…</p>`}
+      ${
+        value
+          ? [
+              ranking('Most overloaded', 'Last minute', 'No entity is overloaded.', value.overloaded, ({ failed, waiting }) => [
+                failed ? html`<span class="error">${number(failed)} failed</span>` : nothing,
+                waiting ? `${failed ? ', ' : ''}up to ${number(waiting)} waited` : nothing,
+              ]),
+              ranking(
+                'Busiest',
+                'Requests in the last minute, estimated',
+                'No entity has had a request.',
+                value.busiest,
+                (it) => `${number(it.per_second)}/s`,
+              ),
+              ranking(
+                'Largest',
+                'State, events and maps',
+                value.counted_ms ? 'No entity has state.' : 'The count is under way.',
+                value.largest,
+                (it) => bytes(it.bytes),
+              ),
+            ]
+          : error
+            ? nothing
+            : html`<p class="hint">Loading…</p>`
+      }
     </div>`;
 }
 
@@ -59,8 +75,10 @@ function ranking(title, note, none, all, figure) {
   return html`
     <section class="card">
       ${head(title, note)}
-      <ol class="list">${shown.map((it) => html`
-        <li><span class="clamp">${entityLink(it.type, it.id, `${title} ${it.type}/${it.id}`)}</span> <span class="end n">${figure(it)}</span></li>`)}
+      <ol class="list">${shown.map(
+        (it) => html`
+        <li><span class="clamp">${entityLink(it.type, it.id, `${title} ${it.type}/${it.id}`)}</span> <span class="end n">${figure(it)}</span></li>`,
+      )}
       </ol>${all.length ? more : html`<p class="none">${none}</p>`}
     </section>`;
 }

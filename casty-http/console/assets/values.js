@@ -68,10 +68,19 @@ function value(json, before, place) {
   const rest = entries.size - count;
   return [
     line(place, entries.size !== before?.entries?.size, [text[0], fold]),
-    [...entries].slice(0, count).map(([key, inner], i) =>
-      value(inner, before?.entries?.get(key), { key, path: `${path}/${key}`, depth: depth + 1, end: i + 1 < entries.size ? ',' : '' })),
-    rest > 0 ? line({ depth: depth + 1 }, false, html`<button class="chip" data-key="rest ${path}"
-      @click=${show(count + STEP)}>Show ${Math.min(rest, STEP)} more of ${rest}</button>`) : nothing,
+    [...entries]
+      .slice(0, count)
+      .map(([key, inner], i) =>
+        value(inner, before?.entries?.get(key), { key, path: `${path}/${key}`, depth: depth + 1, end: i + 1 < entries.size ? ',' : '' }),
+      ),
+    rest > 0
+      ? line(
+          { depth: depth + 1 },
+          false,
+          html`<button class="chip" data-key="rest ${path}"
+      @click=${show(count + STEP)}>Show ${Math.min(rest, STEP)} more of ${rest}</button>`,
+        )
+      : nothing,
     line({ depth }, false, `${text.at(-1)}${end}`),
   ];
 }
