@@ -205,7 +205,7 @@ fn id_of(actor: &'static str, route: &dyn ByteTarget) -> ActorId {
 
 #[cold]
 fn unencodable<M>(error: &EncodeError) -> Rejected<M> {
-    Rejected::Refused { message: None, failure: AskFailure::to_encode(error) }
+    Rejected::Refused { message: None, failure: Box::new(AskFailure::to_encode(error)) }
 }
 
 /// Decodes a message that was encoded but not accepted, to return it to its sender.

@@ -149,7 +149,7 @@ fn send_error<A: Handles<M>, T: Target<A>, M: Message>(to: &T, rejected: Rejecte
             };
         }
         Rejected::Unavailable { message, reason } => (message, AskFailure::Unavailable { reason }),
-        Rejected::Refused { message, failure } => (message, failure),
+        Rejected::Refused { message, failure } => (message, *failure),
     };
     let message = message.and_then(|message| A::unwrap(message).ok());
     SendError::refused(message.map(|(message, _)| message), failure)

@@ -87,8 +87,8 @@ pub enum Rejected<M> {
     Refused {
         /// The message.
         message: Option<M>,
-        /// The cause.
-        failure: AskFailure,
+        /// The cause. The box keeps the result of each send small.
+        failure: Box<AskFailure>,
     },
 }
 
@@ -100,7 +100,7 @@ impl<M> Rejected<M> {
             Self::Full(_) => AskFailure::MailboxFull,
             Self::Closed(_) => AskFailure::Stopped,
             Self::Unavailable { reason, .. } => AskFailure::Unavailable { reason },
-            Self::Refused { failure, .. } => failure,
+            Self::Refused { failure, .. } => *failure,
         }
     }
 }

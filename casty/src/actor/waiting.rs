@@ -103,6 +103,6 @@ impl<A: Actor> Local<A> {
         // If there is nothing to cancel, the message was admitted in the meantime, and the sender is already woken.
         let Some(message) = cell.mailbox.cancel(number) else { return Poll::Pending };
         *ticket = None;
-        Poll::Ready(Err(Rejected::Refused { message: Some(message), failure: AskFailure::Cycle { path } }))
+        Poll::Ready(Err(Rejected::Refused { message: Some(message), failure: Box::new(AskFailure::Cycle { path }) }))
     }
 }

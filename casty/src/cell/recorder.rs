@@ -368,7 +368,7 @@ impl Recorder<'_> {
     /// Returns a recorded state whose next record has all fields of the actor.
     fn unstored_state(&self) -> Result<RecordedState, BoxError> {
         let layout = self.records.state.layout();
-        Ok(RecordedState::new(layout, (None, Vec::new()), false, |saver| self.instance.save(saver))?)
+        RecordedState::new(layout, (None, Vec::new()), false, |saver| self.instance.save(saver))
     }
 
     /// Returns the state after a replacement, and the names of the fields that change. The actor stays as it is.

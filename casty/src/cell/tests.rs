@@ -16,6 +16,8 @@ use crate::actor::registration::Outbound;
 use crate::actor::{ActorSystem, ByteTarget};
 use crate::actor::{Env, Rejected, WireMessage};
 use crate::base::{BoxError, EntityId, NodeKey, RequestId, SessionId};
+use crate::ledger::testing::{Table, key_guard, message, post_guard};
+use crate::ledger::{GroupView, Guard, NoTable, Refusal, Rows};
 
 const LIMIT: Duration = Duration::from_secs(20);
 
@@ -152,4 +154,51 @@ async fn while_other_handlers_hold_all_threads_quick_messages_are_handled_and_ho
     drop(alarm);
     eventually("the entity is dropped", || HOOKS.lock().contains(&"drop")).await;
     assert_eq!(*HOOKS.lock(), ["drop"], "an entity that has not started has nothing to stop");
+}
+
+/// A leader that has not learned the level of its cluster yet. It passes on the replies.
+struct Lagging(mpsc::UnboundedSender<Reply>);
+
+impl GroupView for Lagging {
+    fn rows(&self) -> Result<Arc<dyn Rows>, NoTable> {
+        Ok(Arc::new(Table::default()))
+    }
+}
+
+impl Host for Lagging {
+    fn report(&self, report: Report) {
+        if let Report::Handled(handled) = report {
+            let _ = self.0.send(handled.reply);
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_post_waits_for_a_leader_that_has_yet_to_learn_the_level_and_a_key_is_refused() {
+    let system = ActorSystem::new("test");
+    let (sender, mut replies) = mpsc::unbounded_channel();
+    let request = RequestId { session: SessionId { origin: NodeKey(1), entity_type: 1, shard: 0 }, sequence: 1 };
+    let parts = CellParts {
+        id: "sleeper".into(),
+        version: 0,
+        state: None,
+        events: Vec::new(),
+        kept: None,
+        held_maps: Vec::new(),
+        is_singleton: false,
+        first_hook: request,
+        callers: None,
+        begins_later: true,
+        begins_with_repair: false,
+        host: Arc::new(Lagging(sender)),
+        route: Arc::new(Nowhere(system.env().clone())),
+        system,
+    };
+    let cell = Of::<Sleeper, Nothing>::NEW.start(parts).unwrap();
+    for guard in [post_guard(1, message("Blink", 0)), Guard::Key(key_guard("k", "Blink", 0))] {
+        let delivery = Delivery { request, tag: 0, body: &[], guard: Some(guard.into()), lineage: None.into() };
+        cell.deliver(delivery, true).unwrap();
+    }
+    assert!(matches!(replies.recv().await, Some(Reply::Full)));
+    assert!(matches!(replies.recv().await, Some(Reply::Refused(Refusal::RowsBelowLevel))));
 }

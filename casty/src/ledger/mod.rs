@@ -31,7 +31,7 @@ mod reminders;
 mod rows;
 mod surroundings;
 #[cfg(test)]
-mod testing;
+pub(crate) mod testing;
 mod time;
 
 use std::sync::Arc;

@@ -11,6 +11,7 @@ use parking_lot::Mutex;
 use super::*;
 use crate::base::{NodeKey, RangeScan, SessionId};
 use crate::codec::{Format, Shape, tag};
+use crate::state::key_of;
 
 /// The messages of the actor. Each has a `u8`, and replies with one. The last one is a flow.
 pub(super) const RING: &str = "Ring";
@@ -33,7 +34,7 @@ pub(super) fn format() -> &'static Format {
     Format::of(Shape::of_written::<u8>)
 }
 
-pub(super) fn message(name: &str, value: u8) -> StoredMessage {
+pub(crate) fn message(name: &str, value: u8) -> StoredMessage {
     StoredMessage { name: name.to_owned(), version: 1, schema: format().schema().to_owned(), body: vec![value].into() }
 }
 
@@ -52,7 +53,7 @@ pub(super) struct Group {
 }
 
 #[derive(Default)]
-pub(super) struct Table(pub(super) Mutex<Committed>);
+pub(crate) struct Table(pub(super) Mutex<Committed>);
 
 /// What the table and the runner of the group know.
 #[derive(Default)]
@@ -359,11 +360,11 @@ impl Stage {
     }
 }
 
-pub(super) fn key_guard(key: &str, name: &str, fingerprint: u64) -> KeyGuard {
+pub(crate) fn key_guard(key: &str, name: &str, fingerprint: u64) -> KeyGuard {
     KeyGuard { key: key.to_owned(), fingerprint, keep: 60_000, tag: tag(name), message: vec![0].into(), scope: None }
 }
 
-pub(super) fn post_guard(count: u64, message: StoredMessage) -> Guard {
+pub(crate) fn post_guard(count: u64, message: StoredMessage) -> Guard {
     let number = |count| Number { term: 1, count };
     let range = PostRange { source: SOURCE, after: number(count - 1), number: number(count) };
     Guard::Post(PostGuard { range, behind: (count > 1).then(|| number(count - 1)), message }, None)
@@ -382,7 +383,7 @@ fn describe(operation: &Operation) -> String {
         Operation::Put { space: Space::Reminders | Space::Keys, name, due, .. } => {
             format!("put {}@{}", text(name), due / 1_000)
         }
-        Operation::Put { space: Space::Dropped, name, .. } => format!("drop map {}", name[name.len() - 1]),
+        Operation::Put { space: Space::Dropped, name, .. } => format!("drop map {}", key_of::<u64>(name).unwrap()),
         Operation::Put { space: Space::Entries, name, .. } => format!("set {}", describe_entry(name)),
         Operation::Remove { space: Space::Entries, name } => format!("unset {}", describe_entry(name)),
         Operation::Put { space, .. } => format!("put {space:?}"),
@@ -393,7 +394,8 @@ fn describe(operation: &Operation) -> String {
     }
 }
 
-/// Returns the map and the key of an entry whose key is one byte.
+/// Returns the map and the key of an entry whose key is a `u8`.
 fn describe_entry(name: &[u8]) -> String {
-    format!("{}/{}", name[name.len() - 2], name[name.len() - 1])
+    let (map, key) = key_of::<(u64, u8)>(name).unwrap();
+    format!("{map}/{key}")
 }

@@ -167,7 +167,7 @@ impl Channel {
                 NotSent::NoRoom(message)
             }
             SendFailure::TooLarge { bytes, max } => {
-                let failure = Refusal::too_large(Payload::Message, bytes, max).into();
+                let failure = Box::new(Refusal::too_large(Payload::Message, bytes, max).into());
                 NotSent::Refused(Rejected::Refused { message: Some(message), failure })
             }
             failure => NotSent::Refused(self.unavailable(message, &failure.to_string())),

@@ -259,7 +259,8 @@ impl<A: Registered> Exported for Export<A> {
         let mut msg = match read.transpose() {
             Ok(msg) => msg,
             Err(error) => {
-                return Poll::Ready(Err(Rejected::Refused { message: outbound, failure: error.into_refusal().into() }));
+                let failure = Box::new(error.into_refusal().into());
+                return Poll::Ready(Err(Rejected::Refused { message: outbound, failure }));
             }
         };
         let sent = self.poll_deliver(cx, &mut msg, ticket);

@@ -318,7 +318,7 @@ impl EntityPath {
             true => Refusal::too_large(Payload::EntityId, id, ID_BYTES_MAX),
             false => Refusal::too_large(Payload::Message, bytes, MESSAGE_BYTES_MAX),
         };
-        Err(Rejected::Refused { message: Some(message), failure: refusal.into() })
+        Err(Rejected::Refused { message: Some(message), failure: Box::new(refusal.into()) })
     }
 
     fn request(&self, outbound: Outbound) -> NewRequest {

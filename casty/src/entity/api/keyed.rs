@@ -138,7 +138,7 @@ impl Keyed {
                 "refused a write, because its key has sent the entity another message; give each write its own key with `Key::part` or \
                  `Admitted::key_for`"
             );
-            return Err(Rejected::Refused { message: Some(message), failure: AskFailure::KeyReused });
+            return Err(Rejected::Refused { message: Some(message), failure: Box::new(AskFailure::KeyReused) });
         }
         let guard = KeyGuard {
             key: self.key.key.clone(),

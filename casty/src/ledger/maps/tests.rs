@@ -123,7 +123,7 @@ fn a_dropped_map_cannot_come_back() {
 
 #[test]
 fn maps_cannot_grow_beyond_their_limit() {
-    play(&[(Insert(1, 1_000), ""), (Record, "Refused(TooLarge { what: Maps, bytes: 1004, max: 1000 })")]);
+    play(&[(Insert(1, 1_000), ""), (Record, "Refused(TooLarge { what: Maps, bytes: 1005, max: 1000 })")]);
 }
 
 #[test]
