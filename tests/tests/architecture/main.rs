@@ -2,6 +2,7 @@
 
 #![cfg(test)]
 
+mod cell;
 mod http;
 mod limits;
 mod logs;
@@ -78,6 +79,14 @@ fn every_module_has_its_place() {
     let known = |module: &String| ranks.contains_key(module.as_str()) || FRONT.contains(&module.as_str());
     let strangers: Vec<_> = strangers.into_iter().filter(|module| !known(module)).collect();
     assert!(strangers.is_empty(), "modules without a place in the order: {strangers:?}");
+}
+
+/// A file is split when it has two jobs. This limit only catches one that nobody has looked at.
+#[test]
+fn no_file_has_more_than_a_thousand_lines() {
+    let mut long = sources_with_http();
+    long.retain(|(file, _)| fs::read_to_string(file).unwrap().lines().count() > 1_000);
+    assert!(long.is_empty(), "split these by their jobs, and do not squeeze them: {long:?}");
 }
 
 #[test]

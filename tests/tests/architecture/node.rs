@@ -59,3 +59,14 @@ fn few_files_compare_the_level_of_a_peer() {
     let files = files_with(|line| levels.iter().any(|name| names(line, name)));
     assert!((1..=2).contains(&files.len()), "add a `Capability` instead: {files:?}");
 }
+
+#[test]
+fn the_monitor_only_reads() {
+    let changes = ["Proposals", "Put", "Command"];
+    let mut files = files_with(|line| {
+        changes.iter().any(|name| names(line, name)) || line.contains(".retry()") || line.contains(".discard()")
+    });
+    assert!(files.iter().any(|file| file.starts_with("services/repairs/")));
+    files.retain(|file| file.starts_with("services/monitor/"));
+    assert!(files.is_empty(), "move the change to `services/repairs`: {files:?}");
+}
