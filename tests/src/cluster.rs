@@ -1,4 +1,4 @@
-//! Clusters of real nodes on loopback, within one process.
+//! Clusters of real nodes within one process. They use loopback, or a network in memory if the clock of the test is paused.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
@@ -16,7 +16,7 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 use tracing_subscriber::EnvFilter;
 
-use crate::fault::{Network, PORT};
+use crate::fault::{MemoryNet, Network, PORT};
 
 /// How long a test waits for an expected event before it fails.
 pub const DEADLINE: Duration = Duration::from_secs(20);
@@ -67,7 +67,6 @@ impl Cluster {
     /// Does the same, and leaves the number of groups to the cluster.
     pub async fn start_paused_with_defaults(size: usize, settings: impl Fn(NodeConfig) -> NodeConfig) -> Self {
         let mut cluster = Self::empty().await;
-        cluster.network = Network::in_memory();
         let address = |number: usize| format!("node-{}:{PORT}", number + 1);
         for number in 0..size {
             let config = insecure(&address(number)).node_id(format!("node-{}", number + 1)).expected_size(size);
@@ -424,7 +423,11 @@ pub fn steady(config: NodeConfig) -> NodeConfig {
 
 /// Returns the settings of a node whose connections are not encrypted.
 pub fn insecure(bind: &str) -> NodeConfig {
-    NodeConfig::new(bind).tls(Tls::insecure())
+    let config = NodeConfig::new(bind).tls(Tls::insecure());
+    match MemoryNet::of_paused_test() {
+        Some(memory) => config.net(memory),
+        None => config,
+    }
 }
 
 /// Starts a node. Its log is shown if the test fails and `RUST_LOG` is set.

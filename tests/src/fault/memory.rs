@@ -4,7 +4,7 @@ use std::collections::HashMap;
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicU16, AtomicU64, Ordering};
 use std::task::{Context, Poll, ready};
 
 use casty::cluster::{Listener, Net, Stream};
@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, DuplexStream, ReadBuf, duplex};
 use tokio::sync::mpsc::{UnboundedReceiver, UnboundedSender, unbounded_channel};
 
-/// The port of all nodes. Each has a host name of its own.
+/// The port of all nodes that have a host name of their own.
 pub const PORT: u16 = 7000;
 
 /// The bytes that a connection holds in each direction.
@@ -24,9 +24,20 @@ const BUFFER_BYTES: usize = 256 << 10;
 pub(crate) struct MemoryNet {
     listeners: Mutex<HashMap<String, UnboundedSender<Counted>>>,
     sent: Arc<AtomicU64>,
+    /// How many listeners have asked for any port.
+    chosen_ports: AtomicU16,
 }
 
 impl MemoryNet {
+    /// Returns the network of this thread's test, if its clock is paused. That clock would pass all timeouts while a socket is awaited.
+    pub(crate) fn of_paused_test() -> Option<Arc<Self>> {
+        thread_local!(static NET: Arc<MemoryNet> = Arc::default());
+        let before = tokio::time::Instant::now();
+        let real = std::time::Instant::now();
+        while real.elapsed().is_zero() {}
+        (tokio::time::Instant::now() == before).then(|| NET.with(Arc::clone))
+    }
+
     /// Returns the bytes that all nodes have sent.
     pub(crate) fn sent(&self) -> u64 {
         self.sent.load(Ordering::Relaxed)
@@ -36,8 +47,13 @@ impl MemoryNet {
 impl Net for MemoryNet {
     fn bind<'a>(&'a self, addr: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Listener>>> {
         let (sender, arrivals) = unbounded_channel();
-        self.listeners.lock().insert(addr.to_owned(), sender);
-        async { Ok(Box::new(Arrivals(arrivals)) as _) }.boxed()
+        let (host, port) = addr.rsplit_once(':').expect("an address with a port");
+        let port = match port.parse().expect("a port") {
+            0 => PORT + 1 + self.chosen_ports.fetch_add(1, Ordering::Relaxed),
+            port => port,
+        };
+        self.listeners.lock().insert(format!("{host}:{port}"), sender);
+        async move { Ok(Box::new(Arrivals(arrivals, port)) as _) }.boxed()
     }
 
     fn connect<'a>(&'a self, addr: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Stream>>> {
@@ -47,7 +63,7 @@ impl Net for MemoryNet {
     }
 }
 
-struct Arrivals(UnboundedReceiver<Counted>);
+struct Arrivals(UnboundedReceiver<Counted>, u16);
 
 impl Listener for Arrivals {
     fn accept(&mut self) -> BoxFuture<'_, io::Result<(Box<dyn Stream>, String)>> {
@@ -56,7 +72,7 @@ impl Listener for Arrivals {
     }
 
     fn port(&self) -> io::Result<u16> {
-        Ok(PORT)
+        Ok(self.1)
     }
 }
 

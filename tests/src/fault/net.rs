@@ -19,7 +19,9 @@ use super::stream::{Direction, FaultStream};
 type Gates = HashMap<(usize, String), Arc<Gate>>;
 
 /// The network of a cluster. Faults are injected at the dialing end of each connection, for both directions.
-#[derive(Clone, Default)]
+///
+/// While the clock of the test is paused, it has no sockets.
+#[derive(Clone)]
 pub struct Network {
     gates: Arc<Mutex<Gates>>,
     /// The node that listens at an address.
@@ -36,12 +38,18 @@ pub struct FaultNet {
     network: Network,
 }
 
-impl Network {
-    /// Creates a network without sockets, for a paused clock.
-    pub fn in_memory() -> Self {
-        Self { memory: Some(Arc::default()), ..Self::default() }
+impl Default for Network {
+    fn default() -> Self {
+        Self {
+            gates: Arc::default(),
+            listening: Arc::default(),
+            pace: Arc::default(),
+            memory: MemoryNet::of_paused_test(),
+        }
     }
+}
 
+impl Network {
     /// Returns the network as node number `node` sees it.
     pub fn of(&self, node: usize) -> Arc<FaultNet> {
         Arc::new(FaultNet { node, network: self.clone() })

@@ -5,6 +5,7 @@
 mod backups;
 mod clients;
 mod consensus;
+mod disks;
 mod durable;
 mod entities;
 mod founding;

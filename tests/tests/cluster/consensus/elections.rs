@@ -16,7 +16,7 @@ fn terms(cluster: &Cluster) -> BTreeMap<(usize, GroupId), u64> {
     cluster.statuses().into_iter().map(|(place, status)| (place, status.term)).collect()
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn many_concurrent_calls_to_few_entities_are_answered_and_cause_no_election() {
     let cluster = Cluster::start(3).await;
     let accounts = cluster.entities::<Account>("account").await;
@@ -39,7 +39,7 @@ async fn many_concurrent_calls_to_few_entities_are_answered_and_cause_no_electio
     assert_eq!(terms(&cluster), before);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_partitioned_node_causes_no_election_when_it_returns() {
     let cluster = Cluster::start(3).await;
     let isolated = cluster.leader_of(GroupId::META, 0).await;

@@ -15,7 +15,7 @@ fn logs(cluster: &Cluster) -> BTreeMap<(usize, GroupId), (u64, Option<u64>)> {
     statuses.map(|(place, status)| (place, (status.term, status.last_index))).collect()
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_thousand_reads_append_nothing_to_any_log() {
     let cluster = Cluster::start(3).await;
     let accounts = cluster.entities::<Account>("account").await;

@@ -1,18 +1,8 @@
-//! Tests of nodes that keep their state on disk.
+//! Tests of `casty::durable` in a cluster: reminders, posts, keys, subscriptions and listings.
 
-mod ahead;
-mod blackouts;
-mod disks;
-mod erasure;
-mod failing;
-mod first_release;
-mod identity;
-mod kills;
-mod large;
-mod leaving;
-mod levels;
-mod opening;
-pub(crate) mod recovery;
-pub(crate) mod restarts;
-mod terms;
-mod unsynced;
+mod firings;
+mod keys;
+mod listing;
+mod posts;
+mod reminders;
+mod subscriptions;

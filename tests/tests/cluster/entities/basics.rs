@@ -5,7 +5,7 @@ use casty_tests::bank::*;
 use casty_tests::cluster::{Cluster, DEADLINE};
 use tokio::time::timeout;
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn an_entity_is_reached_from_every_node() {
     let cluster = Cluster::start(3).await;
     let accounts = cluster.entities::<Account>("account").await;

@@ -13,7 +13,7 @@ use futures_util::future::join_all;
 /// a silent link, after 1.5 s.
 const FAILS_WITHIN: Duration = Duration::from_secs(4);
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_partitioned_node_fails_requests_quickly_stops_leading_and_recovers_after_the_partition() {
     let cluster = Cluster::start(3).await;
     let accounts = cluster.entities::<Account>("account").await;
@@ -82,7 +82,7 @@ async fn a_partitioned_node_fails_requests_quickly_stops_leading_and_recovers_af
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_short_partition_neither_loses_nor_repeats_requests() {
     let cluster = Cluster::start(3).await;
     let accounts = cluster.entities::<Account>("account").await;

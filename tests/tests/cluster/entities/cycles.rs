@@ -38,7 +38,7 @@ impl Asker {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_request_that_returns_to_a_waiting_entity_is_refused_at_once() {
     let cluster = Cluster::start(3).await;
     let askers = cluster.entities::<Asker>("asker").await;

@@ -106,7 +106,7 @@ impl Tab {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_deleted_entity_stays_away_until_its_next_message_also_through_a_hand_over() {
     let mut cluster = Cluster::start_with(3, steady).await;
     let members = cluster.entities::<Member>("member").await.remove(0);
@@ -125,7 +125,7 @@ async fn a_deleted_entity_stays_away_until_its_next_message_also_through_a_hand_
     assert_eq!(heir.show().await.unwrap().1 % 1_000, 1);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn messages_behind_a_delete_meet_a_new_entity_in_the_cluster_and_in_a_database() {
     let store = MemoryEntityStore::new();
     let mut cluster = Cluster::start_with(3, |config| steady(config).entity_store("store", store.clone())).await;
@@ -184,7 +184,7 @@ async fn deletes_and_failed_requests_leave_no_row_and_last_through_a_restart() {
     );
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_singleton_starts_again_at_once() {
     let cluster = Cluster::start(1).await;
     let chair = cluster.node(0).singleton::<Member>("chair").start().await.unwrap();
@@ -194,7 +194,7 @@ async fn a_singleton_starts_again_at_once() {
     assert_eq!(chair.show().await.unwrap().0, 1);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn below_the_level_a_delete_is_refused_and_a_row_without_state_counts_as_absent() {
     let cluster = Cluster::start_with(1, |config| config.level_max(0)).await;
     let tabs = cluster.entities::<Tab>("tab").await.remove(0);

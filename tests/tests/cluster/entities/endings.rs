@@ -122,7 +122,7 @@ async fn a_node_that_is_alone_handles_its_sends_and_their_consequences_before_it
     assert_eq!(cluster.entities::<Guest>("guest").await[0].entity("host").farewells().await, Ok(1));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_client_and_a_node_that_leaves_finish_their_sends() {
     let mut cluster = Cluster::start(3).await;
     let purses = cluster.entities::<Purse>("purse").await;

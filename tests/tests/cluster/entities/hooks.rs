@@ -72,7 +72,7 @@ async fn joined(cluster: &Cluster, players: &Entities<Player>, name: &str) -> (E
     (player, journal)
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn the_changes_and_sends_of_on_stop_are_committed_when_an_entity_leaves_memory() {
     let cluster = Cluster::start(1).await;
     let players = cluster.node(0).entities::<Player>("player").passivate_after(Duration::from_millis(1));
@@ -83,7 +83,7 @@ async fn the_changes_and_sends_of_on_stop_are_committed_when_an_entity_leaves_me
     assert_eq!((player.stops().await, journal.entries(Entries).await), (Ok(1), Ok(vec![1])));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn the_changes_and_sends_of_on_stop_are_committed_at_a_hand_over() {
     let mut cluster = Cluster::start(3).await;
     let (player, journal) = joined(&cluster, &cluster.entities("player").await[0], "moved-player").await;
@@ -176,7 +176,7 @@ impl Book {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_ring_of_asks_through_on_start_is_a_cycle() {
     let provided = Books::default();
     let cluster = Cluster::start_with(1, |config| config.provide(provided.clone())).await;

@@ -53,17 +53,17 @@ async fn survives_crash_of(victim: usize) {
     cluster.quiet().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn the_first_node_crashes_and_its_entities_soon_answer_with_all_writes() {
     survives_crash_of(0).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn another_node_crashes_and_its_entities_soon_answer_with_all_writes() {
     survives_crash_of(1).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn state_changes_in_on_start_are_replicated() {
     let mut cluster = Cluster::start(3).await;
     let journals = cluster.entities::<Journal>("journal").await;

@@ -27,12 +27,12 @@ impl Desk {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_node_without_a_value_leaves_the_entities_that_need_it_to_the_others() {
     only_nodes_with_the_value_run_entities(0).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_need_also_applies_on_nodes_that_do_not_start_the_type() {
     only_nodes_with_the_value_run_entities(1).await;
 }

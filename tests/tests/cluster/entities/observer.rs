@@ -5,7 +5,7 @@ use casty_tests::bank::*;
 use casty_tests::cluster::{Cluster, DEADLINE, config, node, ready};
 use tokio::time::timeout;
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn an_observer_that_starts_before_the_bootstrap_can_call_entities_and_holds_no_replicas() {
     let mut cluster = Cluster::empty().await;
     let first = node(config(1, 3)).await;

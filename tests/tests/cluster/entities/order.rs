@@ -9,7 +9,7 @@ use tokio::time::timeout;
 
 const MESSAGES: u64 = 900;
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn messages_of_one_sender_are_applied_once_and_in_order_when_the_leader_crashes() {
     let mut cluster = Cluster::start(3).await;
     let journals = cluster.entities::<Journal>("journal").await;

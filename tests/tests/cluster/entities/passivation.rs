@@ -135,7 +135,7 @@ async fn call_others_until(counters: &Entities<Counter>, what: &str, condition: 
     tokio::time::timeout(DEADLINE, calls).await.unwrap_or_else(|_| panic!("not in time: {what}"));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn an_idle_entity_is_passivated_and_keeps_its_state() {
     let cluster = Cluster::start(3).await;
     let mut all = Vec::new();
@@ -150,7 +150,7 @@ async fn an_idle_entity_is_passivated_and_keeps_its_state() {
     assert!(instances("idle").total >= 2, "a new instance was created");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn an_entity_type_without_passivation_stays_in_memory() {
     let (cluster, counters) = cluster(1, 0).await;
     let (stays, leaves) = ("stays", "leaves");
@@ -164,7 +164,7 @@ async fn an_entity_type_without_passivation_stays_in_memory() {
     assert_eq!(instances(stays), Instances { now: 1, total: 1, stopping: 0 });
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn an_entity_with_a_running_timer_stays_in_memory() {
     let (_cluster, counters) = cluster(1, 0).await;
     let ringing = counters.entity("ringing");
@@ -178,7 +178,7 @@ async fn an_entity_with_a_running_timer_stays_in_memory() {
     call_others_until(&counters, "silent", || instances("ringing").now == 0).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn an_entity_whose_drop_panics_is_passivated_nevertheless() {
     let (_cluster, counters) = cluster(1, 0).await;
     let fragile = counters.entity(FRAGILE);
@@ -187,7 +187,7 @@ async fn an_entity_whose_drop_panics_is_passivated_nevertheless() {
     assert_eq!(add(&fragile).await, 2);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_singleton_stays_in_memory() {
     let (cluster, counters) = cluster(1, 0).await;
     let alone = cluster.node(0).singleton::<Counter>("alone").start().await.unwrap();
@@ -197,7 +197,7 @@ async fn a_singleton_stays_in_memory() {
     assert_eq!((add(&alone).await, instances("alone")), (2, Instances { now: 1, total: 1, stopping: 0 }));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_node_keeps_no_more_entities_in_memory_than_configured() {
     const MAX: usize = 10;
     let (_cluster, counters) = cluster(1, MAX).await;
@@ -284,7 +284,7 @@ async fn requests_during_passivation_are_handled_once_and_in_order() {
     added_by_many(cluster.entities::<Counter>("counter").await, "met").await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn requests_during_passivation_to_a_store_are_handled_once_and_in_order() {
     let store = MemoryEntityStore::new();
     let with_store = |config: NodeConfig| config.live_entities_max(0).entity_store("ledger", store.clone());
@@ -296,7 +296,7 @@ async fn requests_during_passivation_to_a_store_are_handled_once_and_in_order() 
     added_by_many(all, "stored").await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_request_waits_until_the_entity_is_passivated() {
     let (_cluster, counters) = cluster(1, 0).await;
     let reluctant = counters.entity(RELUCTANT);

@@ -188,7 +188,7 @@ async fn reached(cluster: &Cluster, level: u16) {
     eventually(DEADLINE, "the level is reached", || cluster.live().all(|(_, node)| node.level() == level)).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn each_edit_logs_its_element_also_on_the_next_leader_and_the_replicas_stay_equal() {
     let (mut cluster, stores) = open_cluster(1).await;
     let libraries = cluster.entities::<Library>("library").await.remove(0);
@@ -211,7 +211,7 @@ async fn each_edit_logs_its_element_also_on_the_next_leader_and_the_replicas_sta
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn at_level_0_the_log_has_whole_fields_in_the_batches_of_the_first_releases() {
     let (cluster, stores) = open_cluster(0).await;
     let mut edited = Edited::through(&cluster.entities("library").await[0], "one").await;

@@ -70,7 +70,7 @@ impl Postman {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn references_in_messages_and_replies_point_to_the_same_entity_on_every_node() {
     let cluster = Cluster::start(3).await;
     let accounts = cluster.entities::<Account>("account").await;
@@ -91,7 +91,7 @@ async fn references_in_messages_and_replies_point_to_the_same_entity_on_every_no
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_reference_in_persistent_state_survives_a_crash() {
     let mut cluster = Cluster::start(3).await;
     let accounts = cluster.entities::<Account>("account").await;
@@ -106,7 +106,7 @@ async fn a_reference_in_persistent_state_survives_a_crash() {
     assert_eq!(accounts[2].entity("user").balance(GetBalance).await, Ok(2));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_reference_can_be_decoded_only_by_a_node() {
     let cluster = Cluster::start(2).await;
     let accounts = cluster.entities::<Account>("account").await;

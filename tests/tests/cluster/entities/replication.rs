@@ -10,7 +10,7 @@ use casty_tests::cluster::{Cluster, DEADLINE, eventually};
 /// The time within which a write is answered if it does not wait for a quorum. A write that waits is never answered here.
 const AT_ONCE: Duration = Duration::from_millis(200);
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn groups_have_the_configured_number_of_replicas() {
     for replicas in [1, 3, 5] {
         let replication = Durability::balanced().replicas(replicas);
@@ -58,7 +58,7 @@ async fn an_answer_waits_for_the_quorum_if_its_entity_type_is_configured_so() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn early_answered_writes_are_applied_once_while_their_leader_runs() {
     let cluster = Cluster::start_with(3, |config| config.durability(Durability::high_performance())).await;
     let accounts = cluster.entities::<Account>("account").await;

@@ -8,7 +8,7 @@ use casty_tests::cluster::{Cluster, DEADLINE, eventually};
 use casty_tests::gates::Gate;
 use casty_tests::journal::*;
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_retry_gets_the_first_reply_if_the_leader_crashes_between_commit_and_reply() {
     let mut cluster = Cluster::start(3).await;
     let journals = cluster.entities::<Journal>("journal").await;
@@ -47,7 +47,7 @@ async fn a_retry_gets_the_first_reply_if_the_leader_crashes_between_commit_and_r
     assert_eq!(account.balance(GetBalance).await, Ok(11));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn requests_that_a_crashed_leader_did_not_commit_are_applied_once_by_the_next_leader() {
     let mut cluster = Cluster::start(3).await;
     let accounts = cluster.entities::<Account>("account").await;

@@ -75,7 +75,7 @@ async fn messages_of_a_handler_are_sent_once_its_write_is_committed_and_arrive_o
     assert_eq!(office.entries(ASKER).await, [1, 2, 3], "both messages were sent once");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn messages_of_a_handler_that_panics_are_never_sent() {
     let office = office("panics").await;
     for journals in &office.journals {
@@ -120,7 +120,7 @@ async fn an_ask_of_a_handler_waits_until_earlier_writes_of_its_entity_are_commit
     assert_eq!(desk.handled(Handled).await, Ok(3));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn an_ask_of_a_handler_does_not_overtake_earlier_messages_of_its_entity() {
     let office = office_with("overtaking", |config| config.window(16)).await;
     give_journals(&office.desk, &office.journals[LEADER]);

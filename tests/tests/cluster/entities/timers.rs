@@ -167,7 +167,7 @@ async fn a_timer_of_an_entity_can_be_cancelled() {
     assert_eq!(rings_meanwhile(&alarm).await, 0);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_timer_that_is_due_while_a_handler_runs_has_no_backlog_and_can_still_be_cancelled() {
     let (_cluster, [alarm, _]) = alarm("stalled").await;
     alarm.ring_every(SOON).await.unwrap();

@@ -62,7 +62,7 @@ pub(crate) async fn reaches<T: PartialEq + Debug, E: Debug>(
     assert!(timeout(DEADLINE, shown).await.is_ok(), "{last:?} is not {expected:?}");
 }
 
-pub(super) async fn client_of(cluster: &Cluster) -> Client {
+pub(crate) async fn client_of(cluster: &Cluster) -> Client {
     let seeds = cluster.live().map(|(_, node)| node.address());
     Client::connect(ClientConfig::new(seeds).tls(Tls::insecure()).ask_timeout(DEADLINE)).await.unwrap()
 }
@@ -92,7 +92,7 @@ async fn a_client_follows_entities_in_the_cluster_and_in_a_database_through_a_fa
     assert!(timeout(DEADLINE, all.remove(0).1.collect::<Vec<_>>()).await.unwrap().iter().all(Result::is_err));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_stream_whose_link_breaks_during_a_read_needs_no_renewal_to_see_later_changes() {
     /// A renewal of the note would come later.
     const PATIENCE: Duration = Duration::from_secs(7);
@@ -115,7 +115,7 @@ async fn a_stream_whose_link_breaks_during_a_read_needs_no_renewal_to_see_later_
     assert_eq!(timeout(PATIENCE, levels.next()).await, Ok(Some(Ok(2))));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn streams_share_their_reads_drop_equal_replies_and_continue_after_errors() {
     let cluster = Cluster::start(1).await;
     let gauges = cluster.entities::<Gauge>("gauge").await.remove(0);

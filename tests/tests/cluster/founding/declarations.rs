@@ -6,7 +6,7 @@ use casty_tests::bank::*;
 use casty_tests::cluster::{Cluster, DEADLINE};
 use casty_tests::journal::*;
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn another_number_of_shards_or_another_actor_is_a_conflict_on_every_node() {
     let mut cluster = Cluster::start(3).await;
     let first = cluster.node(0).entities::<Account>("account").shards(64).start().await.unwrap();
@@ -31,7 +31,7 @@ async fn another_number_of_shards_or_another_actor_is_a_conflict_on_every_node()
     assert!(matches!(conflict, Err(EntityTypeError::Conflict { .. })));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn only_actor_types_without_a_unique_wire_name_are_refused() {
     #[persistent(calls)]
     struct Twin {
@@ -67,7 +67,7 @@ async fn only_actor_types_without_a_unique_wire_name_are_refused() {
     assert_eq!(accounts.ask("alice", Deposit { amount: 1 }).await, Ok(1));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn entities_of_two_types_with_one_actor_and_one_id_differ() {
     let cluster = Cluster::start(1).await;
     let accounts = cluster.entities::<Account>("account").await;

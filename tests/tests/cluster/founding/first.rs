@@ -37,7 +37,7 @@ async fn assert_has_joined(node: &Node) {
     assert_eq!(accounts.ask("alice", GetBalance).await, Ok(5));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_founder_in_memory_joins_the_members_that_dial_it() {
     let first = first("127.0.42.1");
     let mut cluster = grown(first.clone()).await;

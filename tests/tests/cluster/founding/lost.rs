@@ -33,7 +33,7 @@ async fn again_paused(cluster: &mut Cluster, number: usize, size: usize) -> usiz
     cluster.add(node(config).await)
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn nodes_that_have_lost_the_state_end_and_found_a_new_cluster() {
     let mut cluster = Cluster::start(3).await;
     let accounts = cluster.entities::<Account>("account").await;
@@ -61,7 +61,7 @@ async fn nodes_that_have_lost_the_state_end_and_found_a_new_cluster() {
     assert_eq!(accounts[0].ask("alice", GetBalance).await, Ok(0));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn one_of_two_nodes_keeps_the_state_when_the_other_one_restarts() {
     let mut cluster = Cluster::start(2).await;
     let accounts = cluster.entities::<Account>("account").await;
@@ -79,7 +79,7 @@ async fn one_of_two_nodes_keeps_the_state_when_the_other_one_restarts() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn nodes_that_restart_too_quickly_one_after_the_other_serve_or_end() {
     for waits_for_meta in [false, true] {
         let mut cluster = Cluster::start(3).await;
@@ -147,7 +147,7 @@ async fn a_node_that_cannot_hear_every_returned_one_ends_with_the_others() {
     assert_eq!(join_all(cluster.live().map(|(_, node)| ended(node))).await, [NotReady::StateLost; 5]);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_partition_does_not_end_a_node() {
     let mut cluster = Cluster::start(3).await;
     cluster.crash(1);

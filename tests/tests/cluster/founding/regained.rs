@@ -10,7 +10,7 @@ use casty_tests::cluster::{Cluster, DEADLINE, Folders, eventually};
 use futures_util::future::try_join_all;
 use tokio::time::timeout;
 
-use crate::durable::restarts::Tally;
+use crate::disks::restarts::Tally;
 
 const USERS: u64 = 60;
 
@@ -75,7 +75,7 @@ async fn two_neighbours_of_six_are_given_up_and_end_when_they_return() {
     assert_eq!(intact(&accounts[2]).await, USERS - 1);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn the_meta_group_and_then_the_others_continue_on_the_last_nodes() {
     let mut cluster = Cluster::start(5).await;
     let sums = try_join_all(cluster.live().map(|(_, node)| node.replicate("sum", Tally::default()).into_future()));
@@ -108,7 +108,7 @@ async fn the_meta_group_and_then_the_others_continue_on_the_last_nodes() {
     cluster.replicated(3).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn the_term_of_a_group_grows_when_it_is_recovered_empty_twice() {
     let mut cluster = Cluster::start_with(5, |config| config.durability(Durability::balanced().replicas(1))).await;
     let (group, mut before) = (GroupId(1), 0);

@@ -27,7 +27,7 @@ async fn empty_nodes(network: &Network, settings: fn(NodeConfig) -> NodeConfig) 
 
 /// Starts the empty nodes while they cannot reach the cluster of node 1, and checks that they join it later.
 async fn join_after(delay: Duration, settings: fn(NodeConfig) -> NodeConfig) {
-    let network = Network::in_memory();
+    let network = Network::default();
     let first = node(config(&network, 1)).await;
     let accounts = first.entities::<Account>("account").start().await.unwrap();
     accounts.ask("alice", Deposit { amount: 5 }).await.unwrap();
@@ -56,7 +56,7 @@ async fn nodes_that_only_join_wait_without_a_limit() {
 
 #[tokio::test(start_paused = true)]
 async fn a_seed_that_never_answers_only_delays_the_founding() {
-    let nodes = empty_nodes(&Network::in_memory(), |config| config).await;
+    let nodes = empty_nodes(&Network::default(), |config| config).await;
     let begun = Instant::now();
     timeout(Duration::from_secs(3), nodes[0].ready()).await.expect_err("the nodes wait");
     let health = nodes[0].monitor().cluster().await.health.to_string();

@@ -12,7 +12,7 @@ use tokio::time::timeout;
 /// How long a test checks that no cluster is bootstrapped. A bootstrap takes about 200 ms.
 const WATCHED: Duration = Duration::from_millis(1_500);
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn two_of_three_expected_nodes_wait_for_the_third_before_they_bootstrap() {
     let mut cluster = Cluster::empty().await;
     let first = node(config(1, 3)).await;

@@ -12,7 +12,7 @@ use tokio::time::timeout;
 
 use super::store::{Names, Put, names, put};
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_command_from_any_node_is_applied_on_every_replica_and_seen_by_every_later_read() {
     let cluster = Cluster::start(3).await;
     let replicas = names(&cluster, &[0, 1, 2]).await;
@@ -35,7 +35,7 @@ async fn a_command_from_any_node_is_applied_on_every_replica_and_seen_by_every_l
     );
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_command_is_applied_once_when_its_leader_crashes() {
     let mut cluster = Cluster::start(3).await;
     let replicas = names(&cluster, &[0, 1, 2]).await;
@@ -66,7 +66,7 @@ async fn a_command_is_applied_once_when_its_leader_crashes() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_command_that_panics_fails_and_the_machine_continues() {
     let cluster = Cluster::start(3).await;
     let replicas = names(&cluster, &[0, 1, 2]).await;
@@ -77,7 +77,7 @@ async fn a_command_that_panics_fails_and_the_machine_continues() {
     assert_eq!(put(&replicas[2], "after").await, Ok(2));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_machine_does_not_start_before_a_majority_has_declared_it() {
     let cluster = Cluster::start(3).await;
     let alone = cluster.node(0).replicate("names", Names::default()).within(Duration::from_millis(300)).await;
@@ -88,7 +88,7 @@ async fn a_machine_does_not_start_before_a_majority_has_declared_it() {
     assert_eq!(again.read(|names| names.0.len()).await, Ok(1), "it is the same machine");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn without_a_majority_commands_and_reads_fail() {
     let mut cluster = Cluster::start_with(3, |config| config.ask_timeout(Duration::from_secs(2))).await;
     let replicas = names(&cluster, &[0, 1, 2]).await;
@@ -103,7 +103,7 @@ async fn without_a_majority_commands_and_reads_fail() {
     assert_eq!(replicas[0].read_stale(|names| names.0[0].clone()), "before");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_command_is_not_sent_to_a_third_leader_after_two_crashes() {
     let mut cluster = Cluster::start_with(5, |config| config.durability(Durability::balanced().replicas(5))).await;
     // The observer has a replica, but never leads.

@@ -27,7 +27,7 @@ async fn a_node_that_joins_later_gets_the_whole_state_from_a_snapshot() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn all_replicas_are_replaced_one_after_the_other_and_nothing_is_lost() {
     let mut cluster = Cluster::start(3).await;
     let mut replicas = names(&cluster, &[0, 1, 2]).await;
@@ -42,7 +42,7 @@ async fn all_replicas_are_replaced_one_after_the_other_and_nothing_is_lost() {
     assert_eq!(replicas[0].read(|names| names.0.len()).await, Ok(3));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_rolling_update_that_waits_for_each_new_node_keeps_the_state() {
     let mut cluster = Cluster::start(3).await;
     let mut replicas = names(&cluster, &[0, 1, 2]).await;

@@ -74,7 +74,7 @@ fn of(lines: &[String], id: &str) -> Vec<String> {
     lines.iter().filter(|line| line.starts_with(id) && !line.ends_with("leads")).cloned().collect()
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn every_node_reports_once_that_each_member_is_up_and_who_leads() {
     let recorded = Recorded::start(3, |config| config).await;
     let leader = recorded.cluster.node(recorded.cluster.leader_of(GroupId::META, 0).await).id();
@@ -91,7 +91,7 @@ async fn every_node_reports_once_that_each_member_is_up_and_who_leads() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_partitioned_node_and_the_others_report_each_other_as_unreachable_and_later_as_up() {
     let recorded = Recorded::start(3, |config| config).await;
     let before: Vec<_> = (0..3).map(|number| recorded.lines(number).len()).collect();
@@ -113,7 +113,7 @@ async fn a_partitioned_node_and_the_others_report_each_other_as_unreachable_and_
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_leaving_node_is_reported_as_left_and_never_as_unreachable() {
     let mut recorded = Recorded::start(4, |config| config).await;
     let leaver = recorded.cluster.take(3);
@@ -125,7 +125,7 @@ async fn a_leaving_node_is_reported_as_left_and_never_as_unreachable() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_crashed_node_is_reported_as_unreachable_then_as_left_and_its_replacement_as_up() {
     let mut recorded = Recorded::start(4, |config| config.remove_after(REMOVE_AFTER)).await;
     recorded.cluster.crash(3);
@@ -149,7 +149,7 @@ async fn a_crashed_node_is_reported_as_unreachable_then_as_left_and_its_replacem
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn when_the_leader_crashes_the_other_nodes_report_the_new_leader() {
     let mut recorded = Recorded::start(3, |config| config).await;
     let old = recorded.cluster.leader_of(GroupId::META, 0).await;

@@ -44,7 +44,7 @@ async fn a_joining_node_gets_its_share_of_groups_and_no_request_fails() {
     cluster.quiet().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn replicas_on_new_nodes_survive_the_loss_of_all_original_nodes() {
     let mut cluster = Cluster::start_with(3, |config| config.remove_after(casty_tests::cluster::REMOVE_AFTER)).await;
     let accounts = cluster.entities::<Account>("account").await;
@@ -62,7 +62,7 @@ async fn replicas_on_new_nodes_survive_the_loss_of_all_original_nodes() {
     assert_eq!(accounts.ask("user-1", Deposit { amount: 1 }).await, Ok(2));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn an_observer_can_call_entities_and_holds_no_replicas() {
     let mut cluster = Cluster::start(3).await;
     let accounts = cluster.entities::<Account>("account").await;
@@ -76,7 +76,7 @@ async fn an_observer_can_call_entities_and_holds_no_replicas() {
     assert_eq!(cluster.node(observer).placements().len(), 4);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_node_with_the_default_size_and_a_seed_joins_a_cluster_of_one() {
     let mut cluster = Cluster::start(1).await;
     fill(&cluster.entities::<Account>("account").await[0], 24).await;
@@ -84,7 +84,7 @@ async fn a_node_with_the_default_size_and_a_seed_joins_a_cluster_of_one() {
     check_balances(&cluster.entities::<Account>("account").await[joined], 24).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn founders_do_not_wait_for_a_node_that_only_joins() {
     let mut cluster = Cluster::empty().await;
     cluster.add(node(config(1, 2)).await);

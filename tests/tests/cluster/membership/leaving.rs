@@ -35,7 +35,7 @@ async fn a_leaving_node_first_hands_over_its_groups_and_no_request_fails() {
     assert!(survivors.iter().all(|number| cluster.held(*number) == 16), "sixteen groups on three nodes");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_node_can_leave_although_another_one_has_failed_again_before_it_was_up_to_date() {
     let mut cluster = Cluster::start_with(5, |config| {
         config.durability(Durability::balanced().replicas(5)).remove_after(Duration::from_secs(600))
@@ -55,7 +55,7 @@ async fn a_node_can_leave_although_another_one_has_failed_again_before_it_was_up
     check_balances(&accounts[0], 24).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_cluster_shrinks_to_one_node_and_keeps_all_state() {
     let mut cluster = Cluster::start(3).await;
     let accounts = cluster.entities::<Account>("account").await;
@@ -70,7 +70,7 @@ async fn a_cluster_shrinks_to_one_node_and_keeps_all_state() {
     timeout(DEADLINE, cluster.node(2).leave()).await.unwrap().unwrap();
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_node_that_was_unreachable_for_too_long_stops_when_it_returns() {
     let mut cluster = Cluster::start_with(4, |config| config.remove_after(REMOVE_AFTER)).await;
     let accounts = cluster.entities::<Account>("account").await;
@@ -98,7 +98,7 @@ async fn a_node_without_a_leader_of_the_meta_group_cannot_leave() {
     assert!(matches!(left, Err(LeaveError::Unavailable { .. })), "{left:?}");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_node_whose_caller_stopped_waiting_for_the_leave_is_removed_and_stops() {
     let cluster = Cluster::start(4).await;
     let id = cluster.node(3).id();

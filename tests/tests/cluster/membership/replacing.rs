@@ -11,7 +11,7 @@ use tokio::time::timeout;
 
 use super::joining::{check_balances, fill};
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_restarted_node_without_disk_replaces_its_previous_incarnation() {
     let mut cluster = Cluster::start(3).await;
     let accounts = cluster.entities::<Account>("account").await;
@@ -28,7 +28,7 @@ async fn a_restarted_node_without_disk_replaces_its_previous_incarnation() {
     cluster.settled_on(&nodes).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_node_that_has_restarted_quickly_returns_although_it_could_not_ask_its_seeds() {
     let mut cluster = Cluster::start(3).await;
     cluster.crash(2);
@@ -45,7 +45,7 @@ async fn a_node_that_has_restarted_quickly_returns_although_it_could_not_ask_its
     ready(cluster.node(third)).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_restarted_node_whose_clock_is_behind_returns_at_once() {
     let mut cluster = Cluster::start(3).await;
     let seeds = [cluster.node(0).address(), cluster.node(1).address()];
@@ -61,7 +61,7 @@ async fn a_restarted_node_whose_clock_is_behind_returns_at_once() {
     assert!(cluster.node(back).me().incarnation > last);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_node_whose_clock_is_behind_returns_although_its_seeds_are_gone() {
     let mut cluster = Cluster::start(3).await;
     let (address, last) = (cluster.node(2).address(), cluster.node(2).me().incarnation);
@@ -85,7 +85,7 @@ async fn a_node_whose_clock_is_behind_returns_although_its_seeds_are_gone() {
     assert!(back.me().incarnation > last);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_node_does_not_start_while_another_process_has_its_name() {
     let cluster = Cluster::start(3).await;
     let taken = cluster.node(2).address();
@@ -95,7 +95,7 @@ async fn a_node_does_not_start_while_another_process_has_its_name() {
     ready(cluster.node(2)).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_node_of_another_cluster_may_have_the_same_name() {
     let mut cluster = Cluster::start(3).await;
     cluster.crash(2);
@@ -108,7 +108,7 @@ async fn a_node_of_another_cluster_may_have_the_same_name() {
     assert_eq!(neighbour.members().len(), 1);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn an_unreachable_node_is_replaced_after_the_configured_time() {
     let mut cluster = Cluster::start_with(4, |config| config.remove_after(REMOVE_AFTER)).await;
     let accounts = cluster.entities::<Account>("account").await;
@@ -121,7 +121,7 @@ async fn an_unreachable_node_is_replaced_after_the_configured_time() {
     check_balances(&accounts[0], 24).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn the_previous_incarnation_of_a_replaced_node_cannot_return() {
     let mut cluster = Cluster::start(3).await;
     let accounts = cluster.entities::<Account>("account").await;

@@ -3,7 +3,7 @@
 use casty::cluster::Member;
 use casty_tests::cluster::{Cluster, DEADLINE, config, eventually, node, ready};
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn every_node_sees_the_roles_and_metadata_of_all_members() {
     let mut cluster = Cluster::empty().await;
     for (number, (role, zone)) in [("frontend", "eu-1"), ("backend", "eu-1"), ("backend", "eu-2")].iter().enumerate() {

@@ -44,7 +44,7 @@ async fn two_rolling_updates_keep_all_state_and_no_request_fails() {
     check_balances(&accounts, 24).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_service_of_one_node_is_updated_twice_and_keeps_its_state() {
     let mut cluster = Cluster::start(1).await;
     fill(&cluster.entities::<Account>("account").await[0], 24).await;
@@ -57,7 +57,7 @@ async fn a_service_of_one_node_is_updated_twice_and_keeps_its_state() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn the_only_holder_hands_its_groups_to_a_node_that_is_not_ready_yet() {
     let mut cluster = Cluster::start(1).await;
     fill(&cluster.entities::<Account>("account").await[0], 24).await;
@@ -70,7 +70,7 @@ async fn the_only_holder_hands_its_groups_to_a_node_that_is_not_ready_yet() {
     check_balances(&cluster.entities::<Account>("account").await[0], 24).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_node_in_memory_is_ready_only_when_all_replicas_are_on_reachable_nodes() {
     let mut cluster = Cluster::start_with(4, |config| config.remove_after(REMOVE_AFTER)).await;
     cluster.crash(3);
@@ -83,7 +83,7 @@ async fn a_node_in_memory_is_ready_only_when_all_replicas_are_on_reachable_nodes
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_node_serves_from_the_first_time_it_is_ready_until_it_shuts_down() {
     let mut cluster = Cluster::start_with(3, |config| config.remove_after(DEADLINE)).await;
     assert!(cluster.live().all(|(_, node)| node.is_serving()));
@@ -112,7 +112,7 @@ impl Payer {
 /// How long a test checks that a removed node continues. The node learns of its removal within a second.
 const WATCHED: Duration = Duration::from_secs(3);
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn actors_that_drain_reach_entities_after_other_nodes_have_taken_over() {
     let mut cluster = Cluster::start(4).await;
     let account = cluster.entities::<Account>("account").await[3].entity("alice");

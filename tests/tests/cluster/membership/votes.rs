@@ -15,7 +15,7 @@ async fn has_voters(cluster: &Cluster, voters: usize) {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn the_meta_group_grows_and_shrinks_with_the_cluster() {
     let mut cluster = Cluster::start_with(2, |config| config.remove_after(REMOVE_AFTER)).await;
     has_voters(&cluster, 2).await;

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use casty_tests::bank::{Account, Deposit};
 use casty_tests::cluster::{Cluster, DEADLINE, config, eventually, node, ready};
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_cluster_survives_the_loss_of_its_largest_zone() {
     let zones = ["a", "a", "a", "b", "c"];
     let mut cluster = Cluster::empty().await;

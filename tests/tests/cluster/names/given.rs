@@ -13,7 +13,7 @@ async fn spawn(cluster: &Cluster, node: usize, name: &str) -> Result<ActorRef<Ro
     cluster.node(node).spawn(Room(format!("of node {node}"))).named(name).await
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_name_can_be_used_once_and_the_error_names_the_node_of_its_actor() {
     let cluster = Cluster::start(3).await;
     let _room = spawn(&cluster, 0, "general").await.unwrap();
@@ -28,7 +28,7 @@ async fn a_name_can_be_used_once_and_the_error_names_the_node_of_its_actor() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn only_one_of_many_simultaneous_spawns_gets_a_name() {
     let cluster = Cluster::start(3).await;
     let all = (0..30).map(|n| spawn(&cluster, n % 3, "wanted"));
@@ -36,7 +36,7 @@ async fn only_one_of_many_simultaneous_spawns_gets_a_name() {
     assert_eq!(got.iter().filter(|one| one.is_ok()).count(), 1);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_name_is_free_on_every_node_when_stopped_returns() {
     let cluster = Cluster::start(3).await;
     for round in 0..20 {
@@ -54,7 +54,7 @@ async fn a_name_is_free_on_every_node_when_stopped_returns() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_name_is_free_when_its_actor_has_stopped_and_watchers_are_notified() {
     let cluster = Cluster::start(3).await;
     let room = spawn(&cluster, 0, "general").await.unwrap();
@@ -68,7 +68,7 @@ async fn a_name_is_free_when_its_actor_has_stopped_and_watchers_are_notified() {
     assert_eq!(timeout(DEADLINE, watch.changed()).await.unwrap(), Some("node-2".into()));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn the_names_of_a_node_are_free_when_it_is_removed() {
     let mut cluster = Cluster::start_with(3, |config| config.remove_after(REMOVE_AFTER)).await;
     let room = spawn(&cluster, 2, "general").await.unwrap();
@@ -82,7 +82,7 @@ async fn the_names_of_a_node_are_free_when_it_is_removed() {
     let _again = spawn(&cluster, 1, "general").await.unwrap();
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn without_a_majority_no_actor_gets_a_name() {
     let mut cluster = Cluster::start_with(3, |config| config.ask_timeout(Duration::from_millis(500))).await;
     cluster.crash(1);

@@ -11,7 +11,7 @@ use tokio::time::timeout;
 
 use super::room::{Cellar, Private, Room};
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn an_actor_can_be_found_by_name_and_called_from_every_node() {
     let cluster = Cluster::start(3).await;
     let _room = cluster.node(1).spawn(Room("weather".to_owned())).named("general").await.unwrap();
@@ -21,7 +21,7 @@ async fn an_actor_can_be_found_by_name_and_called_from_every_node() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn many_simultaneous_lookups_wait_until_the_actor_is_spawned() {
     let cluster = Cluster::start(3).await;
     let missing = cluster.node(0).lookup::<Room>("general").within(Duration::ZERO).await;
@@ -38,7 +38,7 @@ async fn many_simultaneous_lookups_wait_until_the_actor_is_spawned() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_lookup_of_an_actor_of_another_type_fails() {
     let cluster = Cluster::start(3).await;
     let _cellar = cluster.node(0).spawn(Cellar).named("below").await.unwrap();
@@ -50,7 +50,7 @@ async fn a_lookup_of_an_actor_of_another_type_fails() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn names_of_local_actors_and_of_systems_without_a_cluster_are_not_visible_on_other_nodes() {
     let cluster = Cluster::start(3).await;
     let _private = cluster.node(0).spawn(Private).named("private").await.unwrap();

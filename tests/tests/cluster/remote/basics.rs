@@ -7,7 +7,7 @@ use casty_tests::cluster::{Cluster, DEADLINE, eventually};
 
 use super::support::{Echo, Note, Odd, echo, transferred};
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn asks_and_sends_reach_an_actor_of_another_node() {
     let cluster = Cluster::start(2).await;
     let (_near, far) = echo(&cluster).await;
@@ -19,7 +19,7 @@ async fn asks_and_sends_reach_an_actor_of_another_node() {
     assert_eq!(far.noted().await.unwrap(), [1, 2]);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_reference_sent_to_another_node_and_back_is_local_again() {
     let cluster = Cluster::start(2).await;
     let (_there, far) = echo(&cluster).await;
@@ -32,7 +32,7 @@ async fn a_reference_sent_to_another_node_and_back_is_local_again() {
     assert_eq!(here.noted().await.unwrap(), [3]);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_recipient_can_be_sent_to_another_node_and_back() {
     let cluster = Cluster::start(2).await;
     let (there, far) = echo(&cluster).await;
@@ -44,7 +44,7 @@ async fn a_recipient_can_be_sent_to_another_node_and_back() {
     assert_eq!(there.noted().await.unwrap(), [6]);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_handler_on_another_node_can_reply_to_the_sender() {
     let cluster = Cluster::start(2).await;
     let (_there, far) = echo(&cluster).await;
@@ -55,7 +55,7 @@ async fn a_handler_on_another_node_can_reply_to_the_sender() {
     assert_eq!(here.noted().await.unwrap(), [7]);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_reference_can_be_passed_on_to_a_third_node() {
     let cluster = Cluster::start(3).await;
     let first = cluster.node(0).spawn(Echo::default()).named("first").await.unwrap();
@@ -66,7 +66,7 @@ async fn a_reference_can_be_passed_on_to_a_third_node() {
     assert!(third.id().to_string().contains("`first` of node"), "{}", third.id());
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn an_exported_actor_keeps_running_without_local_references() {
     let cluster = Cluster::start(2).await;
     let (near, far) = echo(&cluster).await;

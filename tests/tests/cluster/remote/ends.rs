@@ -9,7 +9,7 @@ use tokio::time::timeout;
 
 use super::support::{Echo, Note, echo, gated, narrow, transferred};
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_panic_in_a_handler_fails_the_ask_immediately() {
     let cluster = Cluster::start(2).await;
     let near = cluster.node(0).spawn_with(Echo::default).await.unwrap();
@@ -18,7 +18,7 @@ async fn a_panic_in_a_handler_fails_the_ask_immediately() {
     assert_eq!(far.half(2).await, Ok(1), "the reference works after the restart");
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn asks_to_a_stopped_actor_fail_immediately() {
     let cluster = Cluster::start(2).await;
     let (_near, far) = echo(&cluster).await;
@@ -34,7 +34,7 @@ async fn asks_to_a_stopped_actor_fail_immediately() {
     timeout(DEADLINE, home.stopped()).await.unwrap();
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_drained_actor_handles_its_queued_messages() {
     let cluster = Cluster::start(2).await;
     let (near, far) = echo(&cluster).await;
@@ -48,7 +48,7 @@ async fn a_drained_actor_handles_its_queued_messages() {
     assert_eq!(cluster.node(0).dead_letters().total(), 0);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn pending_asks_fail_when_the_actor_stops() {
     let cluster = Cluster::start(2).await;
     let (gate, near, far) = gated(&cluster).await;
@@ -67,7 +67,7 @@ async fn pending_asks_fail_when_the_actor_stops() {
     assert_eq!(second, Err(AskError::Stopped));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn asks_to_a_full_mailbox_fail_immediately() {
     let cluster = Cluster::start(2).await;
     let (gate, far) = narrow(&cluster).await;
@@ -114,7 +114,7 @@ async fn a_slow_actor_blocks_its_senders_and_no_message_is_lost() {
     assert_eq!(cluster.node(0).dead_letters().total(), 0);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_late_reply_never_reaches_another_caller() {
     let cluster = Cluster::start(2).await;
     let (gate, _near, far) = gated(&cluster).await;

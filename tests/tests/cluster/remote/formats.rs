@@ -43,7 +43,7 @@ impl Till {
     fn refund(&mut self, _: Refund) {}
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_message_that_the_format_does_not_support_is_refused_unless_it_stays_on_its_node() {
     let cluster = Cluster::start(2).await;
     let pay = || Pay(Payment::Card { number: 1 });

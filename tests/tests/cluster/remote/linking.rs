@@ -110,7 +110,7 @@ async fn wait_for_messages(cluster: &Cluster, from: usize, to: usize) {
     transferred(cluster, from, to, &actor).ping().await.unwrap();
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_failure_stops_the_linked_actor_regardless_of_which_made_the_link() {
     let cluster = Cluster::start(2).await;
     for linker_fails in [true, false] {
@@ -126,7 +126,7 @@ async fn a_failure_stops_the_linked_actor_regardless_of_which_made_the_link() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_requested_stop_does_not_stop_the_linked_actor() {
     let cluster = Cluster::start(2).await;
     let (one, other) = (Watched::on(&cluster, 0).await, Watched::on(&cluster, 1).await);
@@ -137,7 +137,7 @@ async fn a_requested_stop_does_not_stop_the_linked_actor() {
     other.check_running().await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn linking_to_a_failed_actor_stops_the_caller_immediately() {
     let cluster = Cluster::start(2).await;
     let (one, failed) = (Watched::on(&cluster, 0).await, Watched::on(&cluster, 1).await);
@@ -148,7 +148,7 @@ async fn linking_to_a_failed_actor_stops_the_caller_immediately() {
     assert_eq!(one.end().await, StopReason::Linked { with: far.id() });
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn either_linked_actor_can_remove_the_link() {
     let cluster = Cluster::start(2).await;
     for linker_unlinks in [true, false] {
@@ -165,7 +165,7 @@ async fn either_linked_actor_can_remove_the_link() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_link_survives_a_restart() {
     let cluster = Cluster::start(2).await;
     let one = cluster.node(0).spawn_with(Partner::default).await.unwrap();
@@ -179,7 +179,7 @@ async fn a_link_survives_a_restart() {
     timeout(DEADLINE, one.stopped()).await.unwrap();
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_crashed_node_stops_the_actors_linked_to_its_actors() {
     let mut cluster = Cluster::start(3).await;
     let (lost, one, other) =
@@ -195,7 +195,7 @@ async fn a_crashed_node_stops_the_actors_linked_to_its_actors() {
     drop(lost);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn failures_and_unlinks_during_a_partition_are_delivered_afterwards() {
     let cluster = Cluster::start(2).await;
     let (unlinked, stays) = (Watched::on(&cluster, 0).await, Watched::on(&cluster, 1).await);
@@ -230,7 +230,7 @@ impl LocalOnly {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_local_only_actor_cannot_be_linked_to_another_node() {
     let cluster = Cluster::start(2).await;
     let far = transferred(&cluster, 1, 0, &cluster.node(1).spawn(Partner).await.unwrap());

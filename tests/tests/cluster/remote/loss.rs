@@ -7,7 +7,7 @@ use casty_tests::cluster::{Cluster, DEADLINE, eventually};
 
 use super::support::{Echo, Note, echo, gated, reached, transferred};
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_pending_ask_fails_immediately_when_the_node_crashes() {
     let mut cluster = Cluster::start(2).await;
     let (gate, near, far) = gated(&cluster).await;
@@ -26,7 +26,7 @@ async fn a_pending_ask_fails_immediately_when_the_node_crashes() {
     assert!(matches!(far.send(Note(3)).await, Err(SendError::Unavailable { message: Note(3), .. })));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_pending_ask_fails_immediately_when_the_link_breaks() {
     for (from, to) in [(1, 0), (0, 1)] {
         let cluster = Cluster::start(2).await;
@@ -44,7 +44,7 @@ async fn a_pending_ask_fails_immediately_when_the_link_breaks() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn references_to_a_crashed_node_do_not_reach_its_replacement() {
     let mut cluster = Cluster::start(2).await;
     let (_near, far) = echo(&cluster).await;

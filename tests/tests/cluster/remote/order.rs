@@ -5,7 +5,7 @@ use casty_tests::cluster::Cluster;
 
 use super::support::{Note, echo, reached};
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn ten_thousand_sends_arrive_in_order_and_complete() {
     let cluster = Cluster::start(2).await;
     let (_near, far) = echo(&cluster).await;

@@ -22,7 +22,7 @@ impl Worker {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn an_actor_is_spawned_on_the_given_node() {
     let cluster = Cluster::start(2).await;
     for (on, other) in [(0, 1), (1, 0)] {
@@ -37,7 +37,7 @@ async fn an_actor_is_spawned_on_the_given_node() {
     assert_eq!(here.add(1).await, Ok(2));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn failed_remote_spawns_return_specific_errors() {
     let cluster = Cluster::start(2).await;
     let (here, there) = (cluster.node(1), cluster.node(0).id());

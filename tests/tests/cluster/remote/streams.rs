@@ -69,7 +69,7 @@ async fn next(stream: &mut ReplyStream<u64>) -> Option<Result<u64, StreamError>>
     timeout(DEADLINE, stream.next()).await.unwrap()
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_stream_arrives_complete_and_in_order_with_few_items_produced_ahead() {
     let cluster = Cluster::start(2).await;
     let (_near, far, made) = source(&cluster).await;
@@ -83,7 +83,7 @@ async fn a_stream_arrives_complete_and_in_order_with_few_items_produced_ahead() 
     assert_eq!(next(&mut numbers).await, None);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn an_interrupted_stream_is_distinguished_from_a_complete_one() {
     let cluster = Cluster::start(2).await;
     let (near, far, _) = source(&cluster).await;
@@ -114,7 +114,7 @@ impl TryPublish for ActorRef<Source> {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_panic_while_producing_items_ends_the_stream_with_an_error() {
     let cluster = Cluster::start(2).await;
     let (_near, far, _) = source(&cluster).await;
@@ -125,7 +125,7 @@ async fn a_panic_while_producing_items_ends_the_stream_with_an_error() {
     assert_eq!(next(&mut broken).await, None);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn an_actor_is_notified_when_the_stream_is_dropped() {
     let cluster = Cluster::start(2).await;
     let (near, far, _) = source(&cluster).await;
@@ -140,7 +140,7 @@ async fn an_actor_is_notified_when_the_stream_is_dropped() {
     timeout(DEADLINE, async { while near.followers().await != Ok(0) {} }).await.unwrap();
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_lost_connection_ends_its_streams_immediately() {
     let cluster = Cluster::start(2).await;
     let (near, far, _) = source(&cluster).await;

@@ -27,7 +27,7 @@ async fn display(cluster: &Cluster, node: usize) -> (ActorRef<Display>, Arc<Mute
     (cluster.node(node).spawn(display).await.unwrap(), shown)
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_topic_delivers_to_subscribers_on_all_nodes_in_order() {
     let cluster = Cluster::start(3).await;
     let (mut displays, mut shown) = (Vec::new(), Vec::new());
@@ -50,7 +50,7 @@ async fn a_topic_delivers_to_subscribers_on_all_nodes_in_order() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn messages_are_not_sent_to_nodes_without_subscribers() {
     let cluster = Cluster::start(2).await;
     let (first, _) = display(&cluster, 0).await;
@@ -69,7 +69,7 @@ async fn messages_are_not_sent_to_nodes_without_subscribers() {
     eventually(DEADLINE, "the stopped subscriber is removed", || here.nodes() == 0).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn subscriptions_survive_a_broken_link_and_end_when_their_node_crashes() {
     let mut cluster = Cluster::start(3).await;
     let (far, shown) = display(&cluster, 0).await;
@@ -86,7 +86,7 @@ async fn subscriptions_survive_a_broken_link_and_end_when_their_node_crashes() {
     eventually(DEADLINE, "the crashed node's subscriber is removed", || here.nodes() == 0).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_stopped_subscriber_on_another_node_is_removed() {
     let cluster = Cluster::start(2).await;
     let shown = Arc::<Mutex<Vec<u64>>>::default();
@@ -107,7 +107,7 @@ async fn a_stopped_subscriber_on_another_node_is_removed() {
     .await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_subscription_through_an_old_handle_is_announced_although_the_node_has_opened_many_other_topics() {
     let cluster = Cluster::start(2).await;
     let (far, shown) = display(&cluster, 0).await;
@@ -122,7 +122,7 @@ async fn a_subscription_through_an_old_handle_is_announced_although_the_node_has
     drop(others);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn topics_whose_subscribers_have_stopped_do_not_count() {
     let cluster = Cluster::start(1).await;
     let node = cluster.node(0);
@@ -136,7 +136,7 @@ async fn topics_whose_subscribers_have_stopped_do_not_count() {
     assert!(node.topic::<Price>("one more").unwrap().subscribe(&first));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_stream_gets_the_messages_of_other_nodes() {
     let cluster = Cluster::start(2).await;
     let [there, here] = [0, 1].map(|node| cluster.node(node).topic::<Price>("prices").unwrap());

@@ -21,7 +21,7 @@ fn count(notified: &Notifications) -> usize {
     notified.lock().unwrap().len()
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_watcher_is_notified_once_with_the_reason_of_the_stop() {
     let cluster = Cluster::start(2).await;
     let (near, far) = echo(&cluster).await;
@@ -49,7 +49,7 @@ async fn a_watcher_is_notified_once_with_the_reason_of_the_stop() {
     assert_eq!(count(&notified), 2);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_watcher_is_notified_once_when_the_node_crashes() {
     let mut cluster = Cluster::start(3).await;
     let (_near, far) = echo(&cluster).await;
@@ -68,7 +68,7 @@ async fn a_watcher_is_notified_once_when_the_node_crashes() {
     assert_eq!(count(&notified), 1);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_stop_during_a_broken_link_is_reported_after_reconnecting() {
     let cluster = Cluster::start(2).await;
     let (near, far) = echo(&cluster).await;

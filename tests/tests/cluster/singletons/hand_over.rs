@@ -52,7 +52,7 @@ impl Leaseholder {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn the_next_instance_starts_after_on_stop_and_only_its_callers_wait() {
     let mut cluster = Cluster::start(3).await;
     let holder = cluster.node(0).singleton::<Leaseholder>("leaseholder").start().await.unwrap();

@@ -25,7 +25,7 @@ async fn clerk(node: &Node, name: &str) -> casty::cluster::EntityRef<Clerk> {
     node.singleton::<Clerk>(name).start().await.unwrap()
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_singleton_started_by_all_nodes_has_one_instance_and_starts_without_a_call() {
     let cluster = Cluster::start(3).await;
     let clerks = join_all((0..3).map(|node| clerk(cluster.node(node), "clerk-a"))).await;
@@ -41,7 +41,7 @@ async fn a_singleton_started_by_all_nodes_has_one_instance_and_starts_without_a_
     assert_eq!(starts("clerk-a"), 1);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_singleton_moves_with_its_state_when_its_node_crashes() {
     let mut cluster = Cluster::start(3).await;
     let clerks = join_all((0..3).map(|node| clerk(cluster.node(node), "clerk-b"))).await;
@@ -86,7 +86,7 @@ async fn a_singleton_moves_without_failed_calls_when_its_node_leaves() {
     assert_ne!(cluster.leader_of(group, 0).await, at);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_singleton_without_persistent_state_starts_again_on_another_node() {
     let mut cluster = Cluster::start(3).await;
     let cluster_now = &cluster;
@@ -103,7 +103,7 @@ async fn a_singleton_without_persistent_state_starts_again_on_another_node() {
     assert_eq!(visitors[survivor].next(Next).timeout(DEADLINE).await, Ok(1));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn the_name_of_an_entity_type_cannot_be_used_for_a_singleton() {
     let cluster = Cluster::start(3).await;
     cluster.node(0).entities::<Clerk>("clerk-d").shards(1).start().await.unwrap();

@@ -132,7 +132,7 @@ async fn both_halves_keep_their_rows_on_disk_through_a_crash_of_all_nodes() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn sends_and_posts_keep_their_order_and_keys_and_subscriptions_stay() {
     let cluster = Cluster::start_with(3, one_group).await;
     let rolls = cluster.entities::<Roll>("roll").await.remove(0);

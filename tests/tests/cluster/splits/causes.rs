@@ -11,7 +11,7 @@ use tokio::time::{interval, timeout};
 
 use super::{accounts, assert_rounds, deposit, one_group};
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn founders_agree_on_the_number_of_groups() {
     type Setting = fn(NodeConfig) -> NodeConfig;
     let cases: [(usize, Setting, usize); 6] = [
@@ -91,7 +91,7 @@ async fn a_table_splits_until_its_parts_are_small_enough() {
     },);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn the_report_for_the_console_has_each_split_and_the_cost_of_many_groups() {
     let cluster = Cluster::start_with(1, one_group).await;
     let monitor = cluster.node(0).monitor();

@@ -14,7 +14,7 @@ use tokio::time::interval;
 use super::{accounts, one_group};
 use crate::state::counted::Counted;
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_group_with_steady_writes_splits_although_one_voter_syncs_slowly() {
     let disks = Mutex::new(Vec::new());
     let cluster = Cluster::start_with(3, |config| {
@@ -64,7 +64,7 @@ impl Tenant {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_group_that_is_split_off_during_a_shutdown_starts_no_singleton() {
     const NAME: &str = "last-tenant";
     let cluster = Cluster::start_with(1, |config| config.groups(2)).await;

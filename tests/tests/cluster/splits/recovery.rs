@@ -13,7 +13,7 @@ use futures_util::future::join_all;
 use tempfile::TempDir;
 
 use super::{accounts, assert_rounds, deposit, one_group, rounds};
-use crate::durable::recovery::alone;
+use crate::disks::recovery::alone;
 
 const USERS: u64 = 100;
 
@@ -66,7 +66,7 @@ async fn copies_from_before_and_after_splits_are_recovered_together() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn an_operator_continues_both_halves_after_their_majority_is_lost() {
     let mut cluster = Cluster::start_with(3, one_group).await;
     deposit(cluster.node(0), USERS).await;

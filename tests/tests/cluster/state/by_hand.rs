@@ -88,7 +88,7 @@ impl Tally {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn fields_that_are_not_persistent_are_rebuilt_after_a_restore() {
     let cluster = Cluster::start(3).await;
     let words = &cluster.entities::<Words>("words").await[0];
@@ -101,7 +101,7 @@ async fn fields_that_are_not_persistent_are_rebuilt_after_a_restore() {
     assert_eq!(some.of_length(5).await.unwrap(), ["three"]);
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn custom_state_is_saved_and_restored() {
     let cluster = Cluster::start(3).await;
     let tallies = &cluster.entities::<Tally>("tally").await[0];

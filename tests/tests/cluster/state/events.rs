@@ -110,7 +110,7 @@ async fn book(ledgers: &Entities<Ledger>, id: &str, range: std::ops::Range<usize
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn events_and_snapshots_survive_a_crash_of_the_leader() {
     let mut cluster = Cluster::start(3).await;
     let ledgers = cluster.entities::<Ledger>("ledger").await;
@@ -143,7 +143,7 @@ async fn events_and_snapshots_survive_a_restart_of_all_nodes() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_retry_after_a_crash_of_the_leader_adds_its_events_once() {
     let mut cluster = Cluster::start(3).await;
     let ledgers = cluster.entities::<Ledger>("ledger").await;
@@ -177,7 +177,7 @@ async fn a_retry_after_a_crash_of_the_leader_adds_its_events_once() {
     assert_eq!(ledgers[caller].entity(second.as_str()).lines().await, Ok(numbers(0..9)));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn events_of_a_failed_handler_are_discarded() {
     let mut cluster = Cluster::start(3).await;
     let ledgers = cluster.entities::<Ledger>("ledger").await;
@@ -194,7 +194,7 @@ async fn events_of_a_failed_handler_are_discarded() {
 }
 
 /// This check only runs with debug assertions, which tests enable.
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_handler_that_changes_event_sourced_state_directly_fails() {
     let cluster = Cluster::start(3).await;
     let ledgers = cluster.node(0).entities::<Ledger>("ledger").start().await.unwrap();
@@ -210,7 +210,7 @@ async fn a_handler_that_changes_event_sourced_state_directly_fails() {
     assert_eq!(ledger.lines().await, Ok(numbers(0..20)));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_write_logs_only_its_events_unless_a_snapshot_is_due() {
     const NODES: usize = 3;
     const LINE_BYTES: usize = 1 << 10;
@@ -237,7 +237,7 @@ async fn a_write_logs_only_its_events_unless_a_snapshot_is_due() {
     assert_eq!(ledger.size().await, Ok(LINES * LINE_BYTES + 24 * "a line".len()));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn state_too_large_for_a_snapshot_continues_with_events() {
     const LINE_BYTES: usize = 400 << 10;
     let cluster = Cluster::start(3).await;

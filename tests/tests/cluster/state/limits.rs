@@ -82,7 +82,7 @@ fn too_large<T>(what: Payload, answer: Result<T, AskError>) -> (u64, u64) {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_too_deeply_nested_message_is_refused_and_no_node_crashes() {
     let cluster = Cluster::start(3).await;
     let vaults = cluster.entities::<Vault>("vault").await;
@@ -121,7 +121,7 @@ async fn a_write_that_nests_state_too_deeply_is_rolled_back_and_the_state_loads_
     assert_eq!(vault.write("more".to_owned()).await, Ok(levels as u64 / 200 + 1));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn too_large_values_are_refused_with_their_size_and_the_limit() {
     const STATE_MAX: u64 = 3 << 20;
     const MESSAGE_MAX: u64 = 16 << 20;

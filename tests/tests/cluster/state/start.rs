@@ -47,7 +47,7 @@ impl Shifting {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_changed_field_type_without_a_new_version_is_refused() {
     let cluster = Cluster::start(3).await;
     let shifting = cluster.node(0).entities::<Shifting>("shifting").start().await.unwrap();
@@ -106,7 +106,7 @@ impl Turning {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_changed_event_type_without_a_new_version_is_refused() {
     let cluster = Cluster::start(3).await;
     let turning = cluster.node(0).entities::<Turning>("turning").start().await.unwrap();

@@ -18,7 +18,7 @@ use parking_lot::Mutex;
 use tokio::time::sleep;
 
 use super::reminders::stuck_of;
-use super::watching::reaches;
+use crate::entities::watching::reaches;
 
 const ROOMS: &str = "room";
 const SECOND: Duration = Duration::from_secs(1);

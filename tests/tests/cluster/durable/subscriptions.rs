@@ -49,7 +49,7 @@ impl Depot {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn the_subscription_of_an_instance_ends_when_its_entity_moves() {
     let cluster = Cluster::start(3).await;
     let depots = cluster.entities::<Depot>("depot").await;
@@ -63,7 +63,7 @@ async fn the_subscription_of_an_instance_ends_when_its_entity_moves() {
     assert_eq!((topic.publish(Dividend), topic.subscribers()), (0, 0));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_subscription_that_others_make_for_an_entity_outlasts_its_instance() {
     let cluster = Cluster::start(1).await;
     let depots = cluster.node(0).entities::<Depot>("depot").passivate_after(Duration::from_millis(1));

@@ -8,7 +8,7 @@ use casty::prelude::*;
 use casty_tests::cluster::{Cluster, steady};
 use futures_util::future::join_all;
 
-use super::watching::client_of;
+use crate::entities::watching::client_of;
 
 /// The next version of `Put`.
 #[message(name = "keys::Put", version = 2)]
@@ -86,7 +86,7 @@ async fn a_repetition_in_another_version_of_the_message_gets_the_first_reply() {
     assert_eq!((rolled_back.ask(PutEuros(1)).await, rolled_back.put(100).await), (Ok(200), Ok(200)));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn an_err_is_kept_but_a_panic_or_a_refusal_is_not() {
     let cluster = Cluster::start(1).await;
     let tills = cluster.entities::<Till>("till").await.remove(0);

@@ -11,8 +11,8 @@ use casty_tests::cluster::{Cluster, DEADLINE, Folders, eventually, steady};
 use casty_tests::gates::Gate;
 
 use super::reminders::stuck_of;
-use super::watching::reaches;
-use crate::durable::recovery::alone;
+use crate::disks::recovery::alone;
+use crate::entities::watching::reaches;
 
 const BOXES: &str = "box";
 
@@ -198,7 +198,7 @@ async fn a_restored_backup_delivers_its_posts_once_and_keeps_its_keys() {
     reaches(&mut boxes.subscribe("restored", Got), texts(["a", "slow", "b", "c"])).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_stuck_post_delays_only_its_own_queue_until_it_is_retried_or_discarded() {
     let cluster = Cluster::start(1).await;
     let boxes = cluster.entities::<Mailbox>(BOXES).await.remove(0);
@@ -229,7 +229,7 @@ async fn a_stuck_post_delays_only_its_own_queue_until_it_is_retried_or_discarded
     reaches(&mut got, texts(["a", "bob", "b", "bulky", "c"])).await;
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn messages_of_an_earlier_program_are_handled_or_wait_with_what_is_missing() {
     let cluster = Cluster::start(1).await;
     let boxes = cluster.entities::<Mailbox>(BOXES).await.remove(0);
@@ -245,21 +245,20 @@ async fn messages_of_an_earlier_program_are_handled_or_wait_with_what_is_missing
     assert_eq!(boxes.exists("parcels").await, Ok(false));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_handler_whose_posts_cannot_be_stored_is_undone() {
     let cluster = Cluster::start_with(1, |config| config.entity_store("store", MemoryEntityStore::new())).await;
     let boxes = cluster.entities::<Mailbox>(BOXES).await.remove(0);
     cluster.node(0).entities::<Mailbox>("stored").stored_in("store").start().await.unwrap();
     let write = async |of: &str, to: &str, texts| boxes.entity("eager").write(of.into(), to.into(), texts, false).await;
-    let refusals = [
-        ("stored", 1, "a database keeps its entities"),
-        ("bax", 1, "does not know the entity type `bax`"),
-        (BOXES, 1_025, "1024 posts"),
-    ];
-    for (entity_type, posts, text) in refusals {
+    for (entity_type, posts, text) in [("stored", 1, "a database keeps its entities"), (BOXES, 1_025, "1024 posts")] {
         let refused = write(entity_type, "a", vec![String::new(); posts]).await;
-        assert!(matches!(&refused, Err(AskError::Unavailable { reason }) if reason.contains(text)), "{refused:?}");
+        assert!(matches!(&refused, Err(AskError::Invalid { reason }) if reason.contains(text)), "{refused:?}");
     }
+    // The program may still start that type.
+    let refused = write("bax", "a", texts(["early"])).await;
+    let is_unknown = |reason: &str| reason.contains("does not know the entity type `bax`");
+    assert!(matches!(&refused, Err(AskError::Unavailable { reason }) if is_unknown(reason)), "{refused:?}");
     let large = "x".repeat(1_000_000);
     assert!(matches!(write(BOXES, "a", vec![large.repeat(2)]).await, Err(AskError::TooLarge { .. })));
     assert!(matches!(write(BOXES, "a", vec![large.clone(); 4]).await, Err(AskError::TooLarge { .. })));

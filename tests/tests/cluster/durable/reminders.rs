@@ -11,7 +11,7 @@ use casty_tests::cluster::{Cluster, DEADLINE, Folders, eventually, steady};
 use casty_tests::gates::Gate;
 use tokio::time::timeout;
 
-use super::watching::{client_of, reaches};
+use crate::entities::watching::{client_of, reaches};
 
 #[persistent]
 struct Clock {
@@ -131,7 +131,7 @@ async fn after_a_crash_a_slow_call_is_counted_before_it_is_repeated_and_is_booke
     assert_eq!(clock.rung().await, Ok(names(["answered"])));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_setting_is_not_due_before_the_open_firing_that_it_waits_for() {
     let cluster = Cluster::start_with(1, steady).await;
     let clock = cluster.entities::<Clock>("clock").await.remove(0).entity("set back");
@@ -168,7 +168,7 @@ async fn a_stuck_reminder_is_listed_with_its_cause_and_can_be_retried_or_discard
     assert_eq!((broken.rung().await, clocks.stuck().await.unwrap().len()), (Ok(names(["kept"])), 0));
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_handler_whose_reminder_cannot_be_stored_is_undone_and_the_error_says_why() {
     let store = MemoryEntityStore::new();
     let cluster = Cluster::start_with(1, |config| config.entity_store("store", store.clone())).await;

@@ -42,7 +42,7 @@ async fn a_client_lists_the_ids_of_one_type_in_order_from_any_point() {
     }
 }
 
-#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+#[tokio::test(start_paused = true)]
 async fn a_listing_continues_under_a_new_leader_and_fails_without_one() {
     let mut cluster = Cluster::start(3).await;
     let accounts = cluster.node(0).entities::<Account>("account").shards(1).start().await.unwrap();

@@ -1,0 +1,19 @@
+//! Tests of nodes that keep their state on disk.
+
+mod ahead;
+mod blackouts;
+mod cold;
+mod erasure;
+mod failing;
+mod faulty;
+mod first_release;
+mod identity;
+mod kills;
+mod large;
+mod leaving;
+mod levels;
+mod opening;
+pub(crate) mod recovery;
+pub(crate) mod restarts;
+mod terms;
+mod unsynced;
