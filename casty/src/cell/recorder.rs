@@ -33,7 +33,7 @@ pub(super) struct Records {
     data: Option<Box<Data>>,
 }
 
-/// What the table has of an entity after its last record.
+/// The row of an entity in the table, after its last record.
 enum Stored {
     Nothing,
     State,
@@ -376,7 +376,8 @@ impl Recorder<'_> {
         let Records { state, stored, data, .. } = &*self.records;
         let layout = state.layout();
         if replacement.version != layout.version {
-            let (own, version) = (layout.version, replacement.version);
+            let own = layout.version;
+            let version = replacement.version;
             return Err(format!(
                 "its node runs version {own} of the state, not {version}; wait until the deploy has ended"
             )

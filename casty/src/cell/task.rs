@@ -68,7 +68,7 @@ pub(super) struct CellTask {
     callers: Callers,
     /// The request that has to be refused if the cell ends with an error now.
     current: Option<RequestId>,
-    /// Who waits for the running or the next handler. It is `Plain` again after the report.
+    /// The kind of caller that waits for the running or the next handler. It is `Plain` again after the report.
     asker: Asker,
     /// The message whose handler has passed the gate.
     passed: Option<&'static str>,
@@ -107,7 +107,7 @@ enum Begin {
     AfterRepair,
 }
 
-/// Why the next message has waited. It decides what a caller is told who has given up.
+/// The cause for which the next message has waited. It decides the refusal for a caller that has given up.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Pace {
     /// No handler has run since the entity was woken. So the message has waited for a thread.
@@ -117,7 +117,7 @@ enum Pace {
     Behind,
 }
 
-/// What the actor needs after a handler whose effects are reported.
+/// The next step of the actor after a handler whose effects are reported.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Then {
     Continue,

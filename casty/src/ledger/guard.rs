@@ -123,7 +123,7 @@ impl Opening {
     }
 }
 
-/// Who waits for the result of a request.
+/// The kind of caller that waits for the result of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Asker {
     /// A caller without a key, or nobody. The request has no guard.

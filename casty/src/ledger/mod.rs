@@ -42,17 +42,23 @@ use parking_lot::Mutex;
 pub(crate) use self::data::{Data, EFFECT_BYTES_MAX};
 pub use self::flows::Attempt;
 use self::flows::FlowFiring;
-pub(crate) use self::flows::{Answer, Caller, Entry, Kind, OpenStep, Polled, Replay, RunEvent, RunRow, StepAddress};
+pub(crate) use self::flows::{Caller, Entry, Kind, OpenStep, Polled, Replay, RunEvent, RunRow, StepAddress};
 pub(crate) use self::flows::{StepName, Stop, Turn, page_name};
-pub(crate) use self::guard::{Act, Asker, Closed, Guard, Opening, Put, Replaced, Replacement, Unreplaced, Verdict};
+#[cfg(any(feature = "export", feature = "sim"))]
+pub(crate) use self::guard::Put;
+pub(crate) use self::guard::{Act, Asker, Closed, Guard, Opening, Replaced, Replacement, Unreplaced, Verdict};
 pub(crate) use self::guard::{FOLLOW_UP, KEYED, POST, PUT, REMINDER, REWRITE};
 pub(crate) use self::indexes::Indexed;
 pub use self::invocation::InvocationId;
-pub(crate) use self::keys::{KeyGuard, StoredReply};
-pub(crate) use self::maps::{MAP_VALUE_BYTES_MAX, SORT_KEY_BYTES_MAX, entry_name, map_name};
+pub(crate) use self::keys::KeyGuard;
+#[cfg(feature = "export")]
+pub(crate) use self::maps::MAP_VALUE_BYTES_MAX;
+pub(crate) use self::maps::{SORT_KEY_BYTES_MAX, map_name};
 pub(crate) use self::message::StoredMessage;
 use self::overlay::{Change, Overlay};
-pub(crate) use self::posts::{Address, Chain, Claim, FollowUp, Maker, PostGuard, PostRange, Source, StoredPost};
+#[cfg(any(test, feature = "sim"))]
+pub(crate) use self::posts::Chain;
+pub(crate) use self::posts::{Address, Claim, FollowUp, Maker, PostGuard, PostRange, Source, StoredPost};
 use self::posts::{Called, Consumed};
 pub(crate) use self::program::Handlers;
 pub use self::program::{FlowOf, MessageOf};
@@ -66,6 +72,9 @@ pub(crate) use self::reminders::{Action, OpenFiring, ReminderGuard, StoredRemind
 pub(crate) use self::rows::{Number, Operation, Space, pack, pack_with, unpack, unpack_with};
 pub(crate) use self::surroundings::{Completing, GroupView, Owner, Rows, Seen};
 pub(crate) use self::time::{CLOCK_TOLERANCE, millis, time_of};
+// The samples of the formats need these.
+#[cfg(feature = "sim")]
+pub(crate) use self::{flows::Answer, keys::StoredReply, maps::entry_name};
 use crate::base::{EntityId, Level, RequestId, ThreadRng};
 
 /// The longest id of an entity that has reminders, keys, posts, maps or indexes, or that gets posts, in bytes.
@@ -155,7 +164,7 @@ impl From<Refusal> for Unsealed {
     }
 }
 
-/// What becomes of the entity in the record that is sealed.
+/// Whether the record that is sealed deletes its entity.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Fate {
     Stays,
@@ -342,7 +351,7 @@ impl Ledger {
     /// The checks do not read the table, because another leader may have changed it since the guard was judged.
     fn check(&self, own: &Own, operations: &[Operation]) {
         // `on_start` only borrows the trigger of the post that starts the entity.
-        let trigger = self.trigger().filter(|_| !self.is_starting);
+        let trigger = if self.is_starting { None } else { self.trigger() };
         keys::check(trigger, operations);
         reminders::check(trigger, own, operations);
         posts::check(trigger, own, operations);

@@ -437,7 +437,8 @@ impl Task {
         let has_threads = self.parts.system.env().handler_threads().is_some();
         self.region.input_after(self.epoch, async move {
             let _permit = loads.acquire().await;
-            let (entity_type, id) = (starting.entity_type, starting.id.clone());
+            let entity_type = starting.entity_type;
+            let id = starting.id.clone();
             let has_earlier_versions = starting.run.layout().is_some_and(|layout| layout.version > 1);
             let read = move || {
                 if has_earlier_versions {

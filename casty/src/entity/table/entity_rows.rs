@@ -67,7 +67,7 @@ pub(crate) struct Move {
     pub(crate) to: Option<(Timing, String)>,
 }
 
-/// What a step of the log does to a row.
+/// The effect of a step of the log on a row.
 enum Edit {
     Keep,
     Remove,
