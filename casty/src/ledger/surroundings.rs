@@ -1,4 +1,4 @@
-//! What a ledger needs to know of its entity and its group. The cell and the region implement these traits.
+//! The traits through which a ledger reads its entity and its group. The cell and the region implement them.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;

@@ -55,7 +55,7 @@ pub(super) struct Group {
 #[derive(Default)]
 pub(crate) struct Table(pub(super) Mutex<Committed>);
 
-/// What the table and the runner of the group know.
+/// The committed state, as the table and the runner of the group have it.
 #[derive(Default)]
 pub(super) struct Committed {
     pub(super) rows: BTreeMap<(Space, Bytes), (Number, u64, Bytes)>,
@@ -165,7 +165,7 @@ impl Rows for Table {
     }
 }
 
-/// What happens to an entity. Times are in seconds.
+/// An event in the life of an entity. Times are in seconds.
 #[derive(Clone, Debug)]
 pub(super) enum Input {
     // The requests of a handler.

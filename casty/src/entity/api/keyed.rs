@@ -140,14 +140,18 @@ impl Keyed {
             );
             return Err(Rejected::Refused { message: Some(message), failure: Box::new(AskFailure::KeyReused) });
         }
+        // A leader of an earlier release could not decode a guard with a scope.
+        let scope = match self.key.scope {
+            Some(scope) if self.path.router.level() >= Level::KEY_SCOPES => Some(scope),
+            _ => None,
+        };
         let guard = KeyGuard {
             key: self.key.key.clone(),
             fingerprint: self.key.fingerprint,
             keep: u64::try_from(self.key.keep.as_millis()).unwrap_or(u64::MAX),
             tag: message.tag,
             message: message.body.into(),
-            // A leader of an earlier release could not decode the guard.
-            scope: self.key.scope.filter(|_| self.path.router.level() >= Level::KEY_SCOPES),
+            scope,
         };
         Ok(Outbound { tag: KEYED, body: guard.encode(), ..message })
     }
@@ -163,9 +167,14 @@ impl Keyed {
 
 /// Gives a sender its message back as it was.
 fn unwrap(rejected: Rejected<Outbound>) -> Rejected<Outbound> {
-    let unwrap = |message: Outbound| match KeyGuard::decode(&message.body).ok().filter(|_| message.tag == KEYED) {
-        Some(guard) => Outbound { tag: guard.tag, body: guard.message.into(), ..message },
-        None => message,
+    let unwrap = |message: Outbound| {
+        if message.tag != KEYED {
+            return message;
+        }
+        match KeyGuard::decode(&message.body) {
+            Ok(guard) => Outbound { tag: guard.tag, body: guard.message.into(), ..message },
+            Err(_) => message,
+        }
     };
     match rejected {
         Rejected::Full(message) => Rejected::Full(unwrap(message)),

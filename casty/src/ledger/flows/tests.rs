@@ -19,7 +19,7 @@ enum Step {
     Fail,
 }
 
-/// What happens to the entity of the flow. Each record is committed at once.
+/// An event in the life of the flow's entity. Each record is committed at once.
 #[derive(Clone, Debug)]
 enum Event {
     Begin,

@@ -9,7 +9,7 @@ use crate::state::{IndexOf, Layout, SortKey};
 static INDEXED: Declared =
     Declared { maps: &[], indexes: &[IndexOf { name: "tags", describe: <u8 as SortKey>::__describe }] };
 
-/// What happens to an entity with one index. The numbers say how many values it has there.
+/// An event in the life of an entity with one index. The numbers say how many values it has there.
 #[derive(Clone, Debug)]
 enum Event {
     /// A record with some fields.

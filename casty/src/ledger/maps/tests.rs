@@ -8,7 +8,7 @@ use crate::state::{Declared, IndexValues, Layout, SortKey};
 static DECLARED: Declared =
     Declared { maps: &[MapOf { name: "items", key: <u8 as SortKey>::__describe, converted: &[] }], indexes: &[] };
 
-/// What happens to an entity with one map.
+/// An event in the life of an entity with one map.
 #[derive(Clone, Debug)]
 enum Event {
     Insert(u8, usize),

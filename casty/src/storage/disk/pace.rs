@@ -47,7 +47,8 @@ impl Pace {
 
     /// Records that the write has ended.
     pub(super) fn end(&self) {
-        let (mut state, now) = (self.state.lock(), (self.now)());
+        let mut state = self.state.lock();
+        let now = (self.now)();
         let was_very_slow = state.writes_since.take().is_some_and(|since| now > since + VERY_SLOW);
         state.very_slow_in_a_row = if was_very_slow { state.very_slow_in_a_row.saturating_add(1) } else { 0 };
         state.last_ended = now;

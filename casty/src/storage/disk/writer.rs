@@ -206,7 +206,8 @@ impl Writer {
 
     /// Returns why the disk makes no progress, unless it waits for space.
     pub(super) fn trouble(&self) -> Option<DiskTrouble> {
-        self.pace.trouble().filter(|_| self.space() == Space::Enough)
+        let trouble = self.pace.trouble()?;
+        if self.space() == Space::Enough { Some(trouble) } else { None }
     }
 
     /// Returns whether a write should test the disk. The last space is for entries and votes.

@@ -317,7 +317,8 @@ impl<'a> Survey<'a> {
         }
         // The nodes that remain may need each other for a majority.
         if let Some((from, to)) = self.cuts().into_iter().find(|(from, to)| *from != node && *to != node) {
-            let (from, to) = (self.names([from], "and"), self.names([to], "and"));
+            let from = self.names([from], "and");
+            let to = self.names([to], "and");
             return refused(Vec::new(), format!("{from} cannot reach {to}. Mend the network first."));
         }
         let doubt = affected.iter().find_map(|group| match group.leader {

@@ -23,7 +23,7 @@ pub(crate) struct Repairs {
     monitoring: Arc<Monitoring>,
 }
 
-/// What an operator does with stuck work.
+/// An operator's action on stuck work.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Remedy {
     Retry,
