@@ -14,6 +14,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use super::Host;
 use super::may_block::MayBlock;
 use crate::actor::Env;
+use crate::base::disk_wait::{self, Lendable};
 
 /// How many handlers that may block can run at the same time, for each worker thread of the runtime. More would leave consensus too
 /// little of the processor.
@@ -44,13 +45,17 @@ struct Users {
     waiting: usize,
     /// Since when entities have waited, and none has got a permit.
     starved_since: Option<Instant>,
+    /// The permits that were added because their holders wait for a disk.
+    lent: usize,
+    /// The permits that are still in use after their loan has ended. The next ones that are released are removed instead.
+    owed: usize,
 }
 
 /// Lets the task of an entity block its thread until this is dropped.
 pub(super) struct Permit {
     threads: Arc<HandlerThreads>,
     holder: Arc<MayBlock>,
-    _permit: Option<OwnedSemaphorePermit>,
+    permit: Option<OwnedSemaphorePermit>,
 }
 
 impl HandlerThreads {
@@ -88,7 +93,7 @@ impl HandlerThreads {
         users.waiting -= usize::from(waiting.take().is_some());
         // The other entities are not polled while they wait, so their time begins again here.
         users.starved_since = (users.waiting > 0).then(Instant::now);
-        Poll::Ready(Permit { threads: Arc::clone(self), holder: Arc::clone(holder), _permit: permit })
+        Poll::Ready(Permit { threads: Arc::clone(self), holder: Arc::clone(holder), permit })
     }
 
     fn join_queue(&self) -> Waiting {
@@ -132,6 +137,31 @@ impl HandlerThreads {
     }
 }
 
+// A handler that has read continues at once. If it queued for a permit, such handlers could take all threads of the blocking pool, which
+// the holders of the permits need.
+impl Lendable for HandlerThreads {
+    fn lend(&self) -> bool {
+        let mut users = self.users.lock();
+        if users.owed > 0 {
+            users.owed -= 1;
+        } else if users.lent < disk_wait::DISK_READS_MAX {
+            self.permits.add_permits(1);
+        } else {
+            return false;
+        }
+        users.lent += 1;
+        true
+    }
+
+    fn take_back(&self) {
+        let mut users = self.users.lock();
+        users.lent -= 1;
+        if self.permits.forget_permits(1) == 0 {
+            users.owed += 1;
+        }
+    }
+}
+
 impl Env {
     /// Returns the threads on which the entities of the node run. A simulation has none.
     pub(crate) fn handler_threads(&self) -> Option<Arc<HandlerThreads>> {
@@ -155,13 +185,24 @@ impl Permit {
     /// Notes that the task of the entity runs on this thread from now on.
     pub(super) fn enter(&self) {
         self.holder.permit();
+        disk_wait::hold(Some(self.threads.clone()));
     }
 }
 
 impl Drop for Permit {
     fn drop(&mut self) {
         self.holder.forbid();
-        self.threads.users.lock().holders.retain(|(holder, _)| !Arc::ptr_eq(holder, &self.holder));
+        disk_wait::hold(None);
+        let mut users = self.threads.users.lock();
+        users.holders.retain(|(holder, _)| !Arc::ptr_eq(holder, &self.holder));
+        let Some(permit) = self.permit.take() else { return };
+        if users.owed > 0 {
+            users.owed -= 1;
+            permit.forget();
+        } else {
+            // The lock is held, or a loan that ends now would miss this permit.
+            drop(permit);
+        }
     }
 }
 
@@ -180,6 +221,27 @@ mod tests {
 
     use super::super::may_block::tests::NoEffects;
     use super::*;
+
+    #[tokio::test]
+    async fn another_handler_runs_while_the_holder_of_a_permit_waits_for_a_disk() {
+        let threads = HandlerThreads::of(&Handle::current());
+        let host: Arc<dyn Host> = Arc::new(NoEffects);
+        let take = || {
+            let polled =
+                threads.poll_permit(&MayBlock::new(), &host, &mut None, &mut Context::from_waker(Waker::noop()));
+            if let Poll::Ready(permit) = polled { Some(permit) } else { None }
+        };
+        let mut permits: Vec<_> = std::iter::from_fn(take).collect();
+        assert_eq!(permits.len(), BLOCKING_PER_WORKER_MAX);
+        permits[0].enter();
+        disk_wait::allow(|| disk_wait::wait(&mut || permits.extend(std::iter::from_fn(take))));
+        assert_eq!(permits.len(), BLOCKING_PER_WORKER_MAX + 1);
+        // The loan has ended, so the first permit that is released goes to nobody.
+        permits.pop();
+        assert!(take().is_none());
+        permits.clear();
+        assert_eq!(threads.permits.available_permits(), BLOCKING_PER_WORKER_MAX);
+    }
 
     #[tokio::test]
     async fn an_entity_still_starves_after_the_one_before_it_has_got_a_permit() {

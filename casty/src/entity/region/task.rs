@@ -21,7 +21,7 @@ use super::search::LeaderSearch;
 use super::unsent::Unsent;
 use super::watching::{wait_in_test, watch};
 use super::{Condition, Events, Region, RegionParts, Signal};
-use crate::base::{EntityId, NodeKey, ReusableTimeout, label, line, spawn_boxed};
+use crate::base::{EntityId, NodeKey, ReusableTimeout, disk_wait, label, line, spawn_boxed};
 use crate::entity::external::SaveError;
 use crate::entity::protocol::{Announcement, Leading, Outcome, RouterMessage, append};
 use crate::entity::runner::{Course, Runner, RunnerParts};
@@ -40,9 +40,6 @@ const LINGER_TIME: Duration = Duration::from_millis(5);
 
 /// The delay before the region retries a request that the group refused temporarily.
 const RETRY_AFTER: Duration = Duration::from_millis(5);
-
-/// How many entities of a group are read from a slow disk at the same time.
-const LOADS_MAX: usize = 16;
 
 /// The task of a region.
 pub(super) struct Task {
@@ -116,7 +113,7 @@ impl Task {
             holds,
             watchers,
             expiry: Expiry::default(),
-            loads: Arc::new(Semaphore::new(LOADS_MAX)),
+            loads: Arc::new(Semaphore::new(disk_wait::DISK_READS_MAX)),
             has_stopped: false,
         }
     }

@@ -9,6 +9,9 @@ use crate::ledger::Space;
 /// The most rows that an agenda holds.
 const AGENDA_ROWS_MAX: usize = 4_096;
 
+/// The most due rows that are read ahead together.
+const AHEAD_ROWS: usize = 64;
+
 /// The keys of the first order rows. Some of them may be outdated, which shows when they are due.
 pub(super) struct Agenda {
     space: Space,
@@ -17,6 +20,8 @@ pub(super) struct Agenda {
     keys: BTreeSet<Vec<u8>>,
     /// The keys from here on are only in the table. `None` if there are none.
     until: Option<Vec<u8>>,
+    /// The rows up to this key have been read ahead. An earlier one that is added later is in memory, because it has just changed.
+    read_through: Vec<u8>,
 }
 
 /// A row that was due with this timing.
@@ -35,12 +40,12 @@ impl Due {
 
 impl Agenda {
     pub(super) fn new(space: Space) -> Self {
-        Self { space, entity_type: None, keys: BTreeSet::new(), until: Some(Vec::new()) }
+        Self { space, entity_type: None, keys: BTreeSet::new(), until: Some(Vec::new()), read_through: Vec::new() }
     }
 
     /// Returns the agenda of a type that has no reminders yet.
     pub(super) fn of_reminders(entity_type: u32) -> Self {
-        Self { space: Space::Reminders, entity_type: Some(entity_type), keys: BTreeSet::new(), until: None }
+        Self { entity_type: Some(entity_type), until: None, ..Self::new(Space::Reminders) }
     }
 
     /// Begins again with the rows of the table.
@@ -101,6 +106,7 @@ impl Agenda {
             self.keys.extend(keys.into_iter().filter(is_wanted));
             self.until = until;
         }
+        self.read_ahead(now, table);
         while let Some(key) = self.keys.first().filter(|key| due_of(key) <= now) {
             if let Some((row, timing)) = RowName::of_order_key(self.space, key) {
                 return Ok(Some(Due { row, timing }));
@@ -109,6 +115,19 @@ impl Agenda {
             self.keys.pop_first();
         }
         Ok(None)
+    }
+
+    /// Reads the next due rows together, if the disk is slow. One at a time, they would hold up the rest of the turn.
+    fn read_ahead(&mut self, now: u64, table: &SharedState) {
+        let has_unread = self.keys.first().is_some_and(|first| due_of(first) <= now && *first > self.read_through);
+        if !has_unread || !table.reads_slowly() {
+            return;
+        }
+        let due: Vec<_> = self.keys.iter().take(AHEAD_ROWS).take_while(|key| due_of(key) <= now).collect();
+        table.read_ahead(&mut due.iter().filter_map(|key| Some(RowName::of_order_key(self.space, key)?.0)));
+        if let Some(last) = due.last() {
+            self.read_through.clone_from(last);
+        }
     }
 }
 

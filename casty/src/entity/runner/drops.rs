@@ -15,6 +15,9 @@ use crate::state::MAP_PAGE_BYTES_MAX;
 /// The most removals that are not committed yet, and the most pages that a turn reads.
 const SWEPT_ROWS_MAX: usize = 256;
 
+/// The same limit while the disk is slow. Each row may cost a read, and reminders and posts wait for the end of the turn.
+const SWEPT_SLOW_ROWS_MAX: usize = 16;
+
 pub(super) struct Drops {
     /// The marks that were read, and whose maps are not swept yet.
     marks: VecDeque<(RowName, Number)>,
@@ -65,16 +68,18 @@ impl Drops {
 
     /// Removes the next rows. Returns whether it has to run again although it waits for no commit.
     pub(super) fn run(&mut self, turn: &mut Turn<'_>) -> io::Result<bool> {
-        if self.removing > 0 {
+        let has_work = self.has_more || self.round.is_some() || !self.marks.is_empty();
+        if self.removing > 0 || !has_work {
             return Ok(false);
         }
         let mut bytes = 0;
-        for _ in 0..SWEPT_ROWS_MAX {
-            if self.removing >= SWEPT_ROWS_MAX || bytes >= MAP_PAGE_BYTES_MAX {
+        let rows_max = if turn.table.reads_slowly() { SWEPT_SLOW_ROWS_MAX } else { SWEPT_ROWS_MAX };
+        for _ in 0..rows_max {
+            if self.removing >= rows_max || bytes >= MAP_PAGE_BYTES_MAX {
                 break;
             }
             if !self.marks.is_empty() {
-                bytes += self.sweep(turn)?;
+                bytes += self.sweep(rows_max - self.removing, turn)?;
             } else if let Some(from) = self.round.take() {
                 self.read_marks(&from, turn.table)?;
             } else if self.has_more && self.removing == 0 {
@@ -100,11 +105,11 @@ impl Drops {
     }
 
     /// Removes a page of the first map, and its mark after the last one. Returns the size of the values that it has read.
-    fn sweep(&mut self, turn: &mut Turn<'_>) -> io::Result<usize> {
+    fn sweep(&mut self, rows_max: usize, turn: &mut Turn<'_>) -> io::Result<usize> {
         let Some((mark, _)) = self.marks.front() else { return Ok(0) };
         let mut prefix = rows_prefix(Space::Entries, Some((mark.entity_type, Some(mark.entity.as_str()))));
         prefix.extend_from_slice(&mark.name);
-        let page = turn.table.page(&prefix, &self.entries, Direction::Up, SWEPT_ROWS_MAX - self.removing)?;
+        let page = turn.table.page(&prefix, &self.entries, Direction::Up, rows_max)?;
         let before = turn.moves.len();
         let bytes = page.rows.iter().map(|(_, value)| value.len()).sum();
         for (key, value) in page.rows {

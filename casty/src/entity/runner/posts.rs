@@ -436,6 +436,9 @@ impl Posts {
 
     fn fly(&mut self, id: QueueId, flight: &[Number], turn: &mut Turn<'_>) -> io::Result<()> {
         let Some(queue) = self.queues.get_mut(&id) else { return Ok(()) };
+        if flight.len() > 1 {
+            turn.table.read_ahead(&mut flight.iter().filter_map(|number| Some(self.posts.get(number)?.row.clone())));
+        }
         let mut behind = None;
         let mut unanswered = 0;
         for &number in flight {

@@ -108,7 +108,8 @@ impl Reminders {
         };
         let mut from = Some(Vec::new());
         while let Some(start) = from {
-            let (keys, next) = table.keys(&rows_prefix(Space::Reminders, None), &start)?;
+            // The region opens only after this, and each row may cost a read of the disk.
+            let (keys, next) = table.first_keys(&rows_prefix(Space::Reminders, None), &start, 1)?;
             from = next;
             for row in keys.iter().filter_map(|key| RowName::of_key(Space::Reminders, key)) {
                 reminders.lane(row.entity_type);

@@ -1,6 +1,11 @@
 //! Tests the core with lists of inputs. The test plays the log, the cells and the clock.
 
+use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use parking_lot::{Condvar, Mutex};
 
 use bytes::Bytes;
 use futures_util::FutureExt;
@@ -8,6 +13,7 @@ use futures_util::future::Abortable;
 
 use super::core::{Allowed, Core, Course, Input, Setting};
 use super::turn::{Call, Failed, POST_WAITS, REMINDER_WAITS, Request, Setback, Turn};
+use crate::base::RangeScan;
 use crate::base::{GroupId, bucket_of};
 use crate::codec::tag;
 use crate::entity::table::{EntityRow, GroupState, Move, RowName, SharedState, Timing, post_name};
@@ -15,7 +21,7 @@ use crate::ledger::{
     Action, Guard, Number, OpenFiring, Operation, PostRange, Space, StoredMessage, StoredPost, StoredReminder, When,
     pack, pack_with,
 };
-use crate::storage::MemoryState;
+use crate::storage::{Change, FrozenRows, KeyScan, MemoryState, StagedRows, StateStore};
 
 const GROUP: GroupId = GroupId(1);
 const SECOND: u64 = 1_000;
@@ -517,4 +523,112 @@ fn a_key_is_removed_at_its_time() {
     test.wait(1);
     test.commit();
     assert_eq!(test.table.entity_row(&key).unwrap(), None);
+}
+
+/// A table on a slow disk.
+struct SlowRows {
+    rows: MemoryState,
+    reads: Arc<Reads>,
+}
+
+#[derive(Default)]
+struct Reads {
+    /// The rows that scans have passed.
+    scanned: AtomicUsize,
+    /// Reads wait until this many more have begun.
+    awaited: Mutex<usize>,
+    begun: Condvar,
+}
+
+impl StateStore for SlowRows {
+    fn get(&self, key: &[u8]) -> io::Result<Option<Bytes>> {
+        let mut awaited = self.reads.awaited.lock();
+        *awaited = awaited.saturating_sub(1);
+        self.reads.begun.notify_all();
+        let late = self.reads.begun.wait_while_for(&mut awaited, |awaited| *awaited > 0, Duration::from_secs(20));
+        assert!(!late.timed_out(), "the rows are read at the same time");
+        self.rows.get(key)
+    }
+
+    fn reads_slowly(&self) -> bool {
+        true
+    }
+
+    fn is_in_memory(&self, _: &[u8]) -> bool {
+        false
+    }
+
+    fn scan(&self, scan: &mut KeyScan) -> io::Result<()> {
+        let rows = self.rows.all_rows()?;
+        let start = scan.start().to_vec();
+        for (key, value) in rows.iter().filter(|(key, _)| **key >= *start) {
+            if !scan.covers(key) {
+                break;
+            }
+            self.reads.scanned.fetch_add(1, Ordering::Relaxed);
+            scan.offer(key, value);
+        }
+        Ok(())
+    }
+
+    fn range(&self, scan: &mut RangeScan) -> io::Result<()> {
+        self.rows.range(scan)
+    }
+
+    fn write(&self, batch: &[Change<'_>]) -> io::Result<()> {
+        self.rows.write(batch)
+    }
+
+    fn freeze(&self) -> io::Result<FrozenRows> {
+        self.rows.freeze()
+    }
+
+    fn stage(&self) -> io::Result<Box<dyn StagedRows>> {
+        self.rows.stage()
+    }
+}
+
+/// Returns a runner on a slow disk, with 100 reminders of each of two types that are due in an hour.
+fn with_cold_reminders() -> (Test, Arc<Reads>) {
+    let reads = Arc::<Reads>::default();
+    let rows = SlowRows { rows: MemoryState::new(), reads: reads.clone() };
+    let mut test = Test::after(SharedState::new(GroupState::new(Box::new(rows))), HOUR, 0);
+    for number in 0..200 {
+        test.remind(&name(number % 2, &number.to_string(), "r"), 2 * HOUR);
+    }
+    (test, reads)
+}
+
+#[test]
+fn a_runner_that_starts_reads_two_reminders_of_each_type() {
+    let (test, reads) = with_cold_reminders();
+    reads.scanned.store(0, Ordering::Relaxed);
+    let reminders = super::reminders::Reminders::new((1, 1), WINDOW, &test.table).unwrap();
+    assert_eq!(reminders.types(), [0, 1]);
+    assert_eq!(reads.scanned.load(Ordering::Relaxed), 4);
+}
+
+#[test]
+fn due_reminders_are_read_from_a_slow_disk_at_the_same_time() {
+    let (mut test, reads) = with_cold_reminders();
+    *reads.awaited.lock() = 8;
+    test.wait(HOUR);
+    assert!(!test.requests.is_empty());
+}
+
+#[test]
+fn a_turn_removes_few_entries_of_a_dropped_map_from_a_slow_disk() {
+    let (mut test, _) = with_cold_reminders();
+    for key in 0..100 {
+        test.store(RowName { space: Space::Entries, ..name(1, "a", &format!("map{key:03}")) }, 0, Bytes::new());
+    }
+    let dropped = test.store(RowName { space: Space::Dropped, ..name(1, "a", "map") }, 0, Bytes::new());
+    test.turn([dropped]);
+    let mut removed = 0;
+    while !test.moves.is_empty() {
+        assert!(test.moves.len() <= 17, "{} rows are removed at once", test.moves.len());
+        removed += test.moves.len();
+        test.commit();
+    }
+    assert_eq!(removed, 101);
 }

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use super::record::{Command, Step, decode_command};
 use super::row::{Row, row_key};
 use super::{RowName, SharedState};
-use crate::base::disk_wait;
+use crate::base::{ThreadRng, disk_wait};
 use crate::codec::fields::ChangeBytes;
 use crate::ledger::Space;
 use crate::raft::Read;
@@ -31,6 +31,21 @@ impl SharedState {
     pub(super) fn read<T>(&self, read: impl FnOnce(&dyn StateStore) -> T) -> T {
         let rows = self.lock().rows.clone();
         disk_wait::allow(|| read(&*rows))
+    }
+
+    /// Brings rows into the cache with several reads at a time, if reads are slow.
+    pub(crate) fn read_ahead(&self, names: &mut dyn Iterator<Item = RowName>) {
+        // A simulation allows no other thread.
+        if !self.reads_slowly() || ThreadRng::is_seeded() {
+            return;
+        }
+        self.read(|rows| {
+            let keys: Vec<_> = names.map(|name| name.key()).filter(|key| !rows.is_in_memory(key)).collect();
+            // A single read gains nothing from a thread. An error is left to the later read of the same row.
+            if keys.len() > 1 {
+                disk_wait::read_all(keys.len(), &|position| drop(rows.get(&keys[position])));
+            }
+        });
     }
 
     /// Returns the row of an entity, or `None` if the entity has never changed.

@@ -399,7 +399,12 @@ impl SharedState {
 
     /// Returns the first keys with this prefix, from `from` on. Even an empty page may have a next one.
     pub(crate) fn keys(&self, prefix: &[u8], from: &[u8]) -> io::Result<KeyPage> {
-        let mut scan = KeyScan::new(prefix.to_vec(), from.to_vec(), |_, _| true, PAGE_KEYS, usize::MAX);
+        self.first_keys(prefix, from, PAGE_KEYS)
+    }
+
+    /// Returns a page of [`keys`](Self::keys) that has at most `keys_max` of them.
+    pub(crate) fn first_keys(&self, prefix: &[u8], from: &[u8], keys_max: usize) -> io::Result<KeyPage> {
+        let mut scan = KeyScan::new(prefix.to_vec(), from.to_vec(), |_, _| true, keys_max, usize::MAX);
         self.read(|rows| rows.scan(&mut scan))?;
         let (keys, next) = scan.finish();
         Ok((keys.into_iter().collect(), next))

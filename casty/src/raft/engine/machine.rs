@@ -17,7 +17,7 @@ use super::quiet::aloud;
 use super::replica::{Received, Replica, Saving, State};
 use super::types::{LogId, Snapshot, SnapshotMeta, StoredMembership, TypeConfig};
 use super::{saved, split};
-use crate::base::{BoxError, ReusableTimeout};
+use crate::base::{BoxError, ReusableTimeout, disk_wait};
 use crate::raft::{RaftSettings, Read};
 use crate::storage::SnapshotStore;
 
@@ -36,8 +36,6 @@ const TURN_TIME: Duration = Duration::from_millis(5);
 /// The most entries whose rows are read ahead together. Fewer are if they have this many bytes, so that the cache keeps their rows.
 const AHEAD_ENTRIES: usize = 64;
 const AHEAD_BYTES: usize = 256 << 10;
-/// How many of these rows a replica reads at the same time.
-const READS_AHEAD_MAX: usize = 16;
 
 /// The machine of a group, as the library drives it.
 pub(super) struct MachineAdapter {
@@ -147,7 +145,7 @@ impl MachineAdapter {
             prepared.push_back(next);
         }
         let reads = state.machine.read_ahead(&commands);
-        let readers = reads.len().min(READS_AHEAD_MAX);
+        let readers = reads.len().min(disk_wait::DISK_READS_MAX);
         let reads = Arc::new(Mutex::new(reads));
         let readers = (0..readers).map(|_| {
             let reads = reads.clone();

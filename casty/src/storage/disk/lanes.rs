@@ -3,6 +3,7 @@
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
+use super::read_ahead::ReadAhead;
 use super::work::{Lane, Queued, Work};
 
 /// The size in bytes after which a transaction takes no more work, so that later work does not wait too long.
@@ -40,6 +41,8 @@ struct BulkLane {
     queue: VecDeque<Queued>,
     /// The end of the pause, until which no work is taken from the lane.
     paused_until: Option<Instant>,
+    /// The reads for the first work of the queue. The lane also pauses for them.
+    ahead: Option<ReadAhead>,
 }
 
 /// The work of one transaction.
@@ -48,6 +51,8 @@ pub(super) struct Batch {
     pub(super) queued: Vec<Queued>,
     urgent: bool,
     bulk: Option<Lane>,
+    /// The reads for the bulk work.
+    pub(super) ahead: Option<ReadAhead>,
 }
 
 impl Lanes {
@@ -57,13 +62,30 @@ impl Lanes {
         bulk.map_or(&mut self.urgent, |bulk| &mut bulk.queue).push_back(queued);
     }
 
+    /// Starts the reads for the next work of each bulk lane.
+    pub(super) fn read_ahead(&mut self, start: impl Fn(&Work) -> Option<ReadAhead>) {
+        for bulk in &mut self.bulk {
+            if bulk.ahead.is_none() {
+                bulk.ahead = bulk.queue.front().and_then(|queued| start(&queued.work));
+            }
+        }
+    }
+
     /// Returns the work of the next transaction, or `None` if no work is queued or all lanes with work [pause](Self::pause).
     pub(super) fn take(&mut self) -> Option<Batch> {
         let mut batch = Batch::default();
         batch.urgent = batch.fill(&mut self.urgent, TRANSACTION_BYTES);
-        if self.urgent.is_empty() {
-            let ready = self.bulk.iter_mut().find(|bulk| !bulk.queue.is_empty() && bulk.pause().is_zero());
-            batch.bulk = ready.and_then(|bulk| batch.fill(&mut bulk.queue, BULK_BYTES).then_some(bulk.lane));
+        if self.urgent.is_empty()
+            && let Some(bulk) = self.bulk.iter_mut().find(|bulk| !bulk.queue.is_empty() && bulk.pause().is_zero())
+        {
+            batch.bulk = Some(bulk.lane);
+            batch.ahead = bulk.ahead.take();
+            if batch.ahead.as_ref().is_some_and(ReadAhead::is_slow) {
+                // The pages of later work are not read yet.
+                batch.queued.extend(bulk.queue.pop_front());
+            } else {
+                batch.fill(&mut bulk.queue, BULK_BYTES);
+            }
         }
         (batch.urgent || batch.bulk.is_some()).then_some(batch)
     }
@@ -80,13 +102,13 @@ impl Lanes {
         follow_up.into_iter().for_each(|work| self.push(Queued { work, done: None }));
     }
 
-    /// Returns the time until the first lane with work ends its pause, or `None` if no lane has work or one is ready.
+    /// Returns the time until the first lane with work ends its pause, or `None` if no lane has work.
     pub(super) fn pause(&self) -> Option<Duration> {
         let waiting = self.bulk.iter().filter(|bulk| !bulk.queue.is_empty());
-        waiting.map(BulkLane::pause).min().filter(|pause| !pause.is_zero())
+        waiting.map(BulkLane::pause).min()
     }
 
-    /// Ends all pauses, because no new work can arrive.
+    /// Ends the pauses that leave room for entries and votes, because no new ones can arrive.
     pub(super) fn end_pauses(&mut self) {
         self.bulk.iter_mut().for_each(|bulk| bulk.paused_until = None);
     }
@@ -94,7 +116,7 @@ impl Lanes {
 
 impl Default for Lanes {
     fn default() -> Self {
-        let bulk = |lane| BulkLane { lane, queue: VecDeque::new(), paused_until: None };
+        let bulk = |lane| BulkLane { lane, queue: VecDeque::new(), paused_until: None, ahead: None };
         Self { urgent: VecDeque::new(), bulk: [Lane::Snapshots, Lane::Rows].map(bulk) }
     }
 }
@@ -102,6 +124,7 @@ impl Default for Lanes {
 impl BulkLane {
     fn pause(&self) -> Duration {
         let until = self.paused_until.filter(|_| !self.queue.iter().any(|queued| queued.work.ends_pause()));
+        let until = until.max(self.ahead.as_ref().and_then(ReadAhead::until));
         until.map_or(Duration::ZERO, |until| until.saturating_duration_since(Instant::now()))
     }
 }

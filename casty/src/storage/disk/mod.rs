@@ -23,6 +23,7 @@ mod offline_table;
 mod overlay;
 mod pace;
 mod point_in_time;
+mod read_ahead;
 mod read_only;
 mod read_pace;
 mod rows;

@@ -249,16 +249,25 @@ pub(super) fn sweep(
     from: &[u8],
     kept: u128,
 ) -> Result<Option<Vec<u8>>, StorageError> {
-    let (mut bytes, mut until) = (0, None);
-    for row in rows.range(of.key(from)..of.end())? {
-        let (key, value) = row?;
-        if bytes >= SWEEP_BYTES {
-            until = Some(key.value().2.to_vec());
-            break;
-        }
-        bytes += key.value().2.len() + value.value().1.len();
-    }
+    let until = sweep_end(rows, of, from)?;
     let end = until.as_deref().map_or(of.end(), |until| of.key(until));
     rows.retain_in(of.key(from)..end, |(.., key), _| kept >> bucket_of_key(key) & 1 == 1)?;
     Ok(until)
+}
+
+/// Returns the key before which a [`sweep`] from `from` ends, if more rows follow.
+pub(super) fn sweep_end(
+    rows: &impl ReadableTable<RowKey, RowValue>,
+    of: Generation,
+    from: &[u8],
+) -> Result<Option<Vec<u8>>, StorageError> {
+    let mut bytes = 0;
+    for row in rows.range(of.key(from)..of.end())? {
+        let (key, value) = row?;
+        if bytes >= SWEEP_BYTES {
+            return Ok(Some(key.value().2.to_vec()));
+        }
+        bytes += key.value().2.len() + value.value().1.len();
+    }
+    Ok(None)
 }

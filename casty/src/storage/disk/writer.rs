@@ -18,6 +18,7 @@ use super::lanes::{Batch, Lanes};
 use super::lock::FolderLock;
 use super::meters::Meters;
 use super::pace::Pace;
+use super::read_ahead::ReadAhead;
 use super::rows::Generation;
 #[cfg(feature = "testkit")]
 use super::simulated::SimulatedDisk;
@@ -71,9 +72,9 @@ impl Writer {
         let (writer, mut work) = Self::new(file, newest, meters, Instant::now);
         let (meters, mut disk) = (writer.meters.clone(), SlowDisk::default());
         let run = move || {
-            while let Some(batch) = work.wait() {
+            while let Some(mut batch) = work.wait() {
                 let started = Instant::now();
-                let follow_up = work.write(&batch);
+                let follow_up = work.write(&mut batch);
                 let took = started.elapsed();
                 meters.synced(took);
                 disk.synced(work.file.path(), batch.bytes(), took);
@@ -96,12 +97,12 @@ impl Writer {
         tokio::spawn(async move {
             loop {
                 work.drain();
-                let Some(batch) = work.lanes.take() else {
+                let Some(mut batch) = work.lanes.take() else {
                     let Some(next) = work.queue.recv().await else { return work.finish() };
                     work.lanes.push(next);
                     continue;
                 };
-                let follow_up = work.write(&batch);
+                let follow_up = work.write(&mut batch);
                 disk.finish_syncs(&full_disk).await;
                 // The real duration is not part of the simulation, so nothing may depend on it.
                 work.end(batch, Duration::ZERO, follow_up);
@@ -299,11 +300,14 @@ impl WriterLoop {
     fn wait(&mut self) -> Option<Batch> {
         loop {
             self.drain();
+            if self.queue.is_closed() {
+                self.lanes.end_pauses();
+            }
+            self.lanes.read_ahead(|work| ReadAhead::start(&self.file, work));
             if let Some(batch) = self.lanes.take() {
                 return Some(batch);
             }
             match self.lanes.pause() {
-                Some(_) if self.queue.is_closed() => self.lanes.end_pauses(),
                 Some(pause) => thread::park_timeout(pause),
                 None => {
                     let next = self.queue.blocking_recv()?;
@@ -321,11 +325,13 @@ impl WriterLoop {
     }
 
     /// Writes a batch and returns the follow-up work. If the write fails, the store fails and there is no follow-up work.
-    fn write(&self, batch: &Batch) -> Vec<Work> {
+    fn write(&self, batch: &mut Batch) -> Vec<Work> {
         if self.health.failed.get().is_some() {
             return Vec::new();
         }
         self.pace.begin(batch.bytes());
+        // This waits for a read that hangs, which then counts as trouble of the disk.
+        drop(batch.ahead.take());
         let written = self.file.write(batch.queued.iter().map(|queued| &queued.work));
         written.unwrap_or_else(|why| {
             self.health.fail(why);

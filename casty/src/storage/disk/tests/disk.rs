@@ -3,7 +3,7 @@
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use parking_lot::{Condvar, Mutex};
 use rand::rngs::StdRng;
@@ -19,6 +19,9 @@ use crate::storage::{DiskSettings, DiskStores, Stores};
 
 /// The longest time that the disk waits for a test.
 const TIMEOUT: Duration = Duration::from_secs(20);
+
+/// Enough reads for the way from the root of a table to one row.
+const SLOW_READS: usize = 8;
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct FaultyDisk(Arc<Inner>);
@@ -67,6 +70,15 @@ struct State {
     full_at_sync: bool,
     /// Whether reads fail.
     unreadable: bool,
+    /// If this is set, reads wait, after [`SLOW_READS`] that are only slow.
+    reads_held: Option<HeldReads>,
+}
+
+#[derive(Debug, Default)]
+struct HeldReads {
+    /// The reads that have taken their time and passed.
+    passed: usize,
+    waiting: usize,
 }
 
 #[derive(Debug)]
@@ -131,6 +143,19 @@ impl FaultyDisk {
     /// Returns whether a sync is held back.
     pub(super) fn is_waiting(&self) -> bool {
         self.0.state.lock().waiting
+    }
+
+    pub(super) fn hold_reads(&self, held: bool) {
+        self.0.state.lock().reads_held = held.then(HeldReads::default);
+        self.0.changed.notify_all();
+    }
+
+    /// Waits until this many reads are held back.
+    pub(super) fn wait_for_reads(&self, count: usize) {
+        let mut state = self.0.state.lock();
+        let are_few = |state: &mut State| state.reads_held.as_ref().is_none_or(|reads| reads.waiting < count);
+        let late = self.0.changed.wait_while_for(&mut state, are_few, TIMEOUT);
+        assert!(!late.timed_out(), "{count} reads are under way");
     }
 
     pub(super) fn fail(&self) {
@@ -226,7 +251,20 @@ impl StorageBackend for FaultyFile {
     }
 
     fn read(&self, offset: u64, out: &mut [u8]) -> io::Result<()> {
-        let state = self.0.state.lock();
+        let mut state = self.0.state.lock();
+        match &mut state.reads_held {
+            Some(reads) if reads.passed < SLOW_READS => {
+                reads.passed += 1;
+                let begun = Instant::now();
+                while begun.elapsed() < Duration::from_millis(1) {}
+            }
+            Some(reads) => {
+                reads.waiting += 1;
+                self.0.changed.notify_all();
+                self.0.changed.wait_while_for(&mut state, |state| state.reads_held.is_some(), TIMEOUT);
+            }
+            None => {}
+        }
         if state.unreadable {
             return Err(io::Error::other("the disk cannot be read"));
         }

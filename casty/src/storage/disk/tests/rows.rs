@@ -326,3 +326,26 @@ fn after_a_loss_of_power_the_state_is_the_last_snapshot_plus_the_later_log() {
     }
     assert!(incomplete > 5 && replayed > 5, "in {incomplete} runs something was lost, in {replayed} replayed");
 }
+
+#[test]
+fn a_checkpoint_reads_its_pages_several_at_a_time_and_not_on_the_thread_of_the_writer() {
+    const ROWS: u64 = 2_000;
+    let folder = tempfile::tempdir().unwrap();
+    let disk = FaultyDisk::default();
+    let stores = disk.open(folder.path());
+    let log = stores.log(GROUP).unwrap();
+    let state = stores.state(GROUP).unwrap();
+    // The rows are eight times as large as the cache.
+    put(&*state, 0..ROWS, &[1; 4_000]);
+    save_durably(&log, &*state, 1);
+
+    disk.hold_reads(true);
+    put(&*state, 0..ROWS, b"new");
+    let (done, saved_once) = channel();
+    save(&log, &*state, 2, Box::new(move |result| done.send(result).unwrap()));
+    disk.wait_for_reads(8);
+    assert!(saved_once.try_recv().is_err());
+    disk.hold_reads(false);
+    saved_once.recv().unwrap().unwrap();
+    assert_eq!(saved(&log), (0..ROWS).map(|number| (key(number).to_vec(), b"new".to_vec())).collect());
+}
