@@ -16,7 +16,7 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 use tracing_subscriber::EnvFilter;
 
-use crate::fault::{MemoryNet, Network, PORT};
+use crate::fault::{Network, PORT, net_of_paused_test};
 
 /// How long a test waits for an expected event before it fails.
 pub const DEADLINE: Duration = Duration::from_secs(20);
@@ -424,7 +424,7 @@ pub fn steady(config: NodeConfig) -> NodeConfig {
 /// Returns the settings of a node whose connections are not encrypted.
 pub fn insecure(bind: &str) -> NodeConfig {
     let config = NodeConfig::new(bind).tls(Tls::insecure());
-    match MemoryNet::of_paused_test() {
+    match net_of_paused_test() {
         Some(memory) => config.net(memory),
         None => config,
     }

@@ -19,6 +19,8 @@ mod inbound;
 mod limits;
 mod listening;
 mod membership;
+#[cfg(any(test, feature = "testkit"))]
+mod memory;
 mod mesh;
 mod meters;
 mod settings;
@@ -43,6 +45,8 @@ pub use self::discovery::{SrvDiscovery, SrvError};
 pub use self::error::{ClusterError, SendFailure};
 pub use self::inbound::{Inbound, PeerEvent};
 pub use self::limits::{BULK_BYTES_MAX, CONTROL_BYTES_MAX};
+#[cfg(any(test, feature = "testkit"))]
+pub use self::memory::MemoryNet;
 pub use self::settings::{Compression, Settings, Timings};
 pub use self::sockets::{Halves, Listener, Net, Stream, TcpNet};
 pub use self::transport::Lane;

@@ -38,3 +38,8 @@ pub use cluster::{StartTestCluster, StuckError, TestCluster};
 pub use local::{Catcher, CatcherHandle, Probe, Received, Stub, TestActor, TestKit, Unmet};
 #[cfg(feature = "cluster")]
 pub use program::Program;
+
+// The tests of casty itself run clusters on this network.
+#[cfg(feature = "sim")]
+#[doc(hidden)]
+pub use crate::net::MemoryNet;

@@ -2,11 +2,10 @@
 
 mod frames;
 mod gate;
-mod memory;
 mod net;
 mod pace;
 mod stream;
 
-pub(crate) use memory::MemoryNet;
-pub use memory::PORT;
+pub use net::PORT;
+pub(crate) use net::net_of_paused_test;
 pub use net::{FaultNet, Network};

@@ -7,13 +7,25 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 
 use casty::cluster::{Kind, Listener, Net, Stream, TcpNet};
+use casty::testkit::MemoryNet;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 
 use super::gate::Gate;
-use super::memory::MemoryNet;
 use super::pace::Pace;
 use super::stream::{Direction, FaultStream};
+
+/// The port of all nodes that have a host name of their own.
+pub const PORT: u16 = 7000;
+
+/// Returns the network of this thread's test, if its clock is paused. That clock would pass all timeouts while a socket is awaited.
+pub(crate) fn net_of_paused_test() -> Option<Arc<MemoryNet>> {
+    thread_local!(static NET: Arc<MemoryNet> = Arc::default());
+    let before = tokio::time::Instant::now();
+    let real = std::time::Instant::now();
+    while real.elapsed().is_zero() {}
+    (tokio::time::Instant::now() == before).then(|| NET.with(Arc::clone))
+}
 
 /// The gates of a cluster, by the sending node and the address that it sends to.
 type Gates = HashMap<(usize, String), Arc<Gate>>;
@@ -40,12 +52,7 @@ pub struct FaultNet {
 
 impl Default for Network {
     fn default() -> Self {
-        Self {
-            gates: Arc::default(),
-            listening: Arc::default(),
-            pace: Arc::default(),
-            memory: MemoryNet::of_paused_test(),
-        }
+        Self { gates: Arc::default(), listening: Arc::default(), pace: Arc::default(), memory: net_of_paused_test() }
     }
 }
 

@@ -15,6 +15,7 @@ use std::time::Duration;
 
 use casty::base::BoxError;
 use casty::cluster::{Entities, Node, NodeConfig, Tls};
+use casty::testkit::MemoryNet;
 use clap::Parser;
 use futures_util::future::{join_all, try_join_all};
 use futures_util::{StreamExt, TryStreamExt, stream};
@@ -22,7 +23,7 @@ use tokio::runtime::Builder;
 use tokio::time::{Instant, sleep};
 
 use crate::bank::{Account, Deposit, GetBalance};
-use crate::fault::{MemoryNet, PORT};
+use crate::fault::PORT;
 
 const FOUNDERS: usize = 3;
 const CALLERS: usize = 20;

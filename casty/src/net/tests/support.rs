@@ -13,12 +13,13 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
-use tokio::io::{AsyncRead, AsyncWrite, ReadBuf, duplex};
+use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::sync::mpsc;
 use tokio::time::timeout;
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 
-use crate::base::{NodeKey, StableMap};
+use crate::base::NodeKey;
+pub(crate) use crate::net::MemoryNet;
 use crate::net::transport::{DialledConnection, dialler_handshake};
 use crate::net::trust::{HandshakeStream, Trust};
 use crate::net::wire::{HandshakeError, Hello, Versions};
@@ -256,53 +257,6 @@ pub(super) async fn full_mesh(nodes: &mut [Node]) {
 
 pub(super) fn tcp() -> Arc<dyn Net> {
     Arc::new(TcpNet)
-}
-
-/// A network in memory. Addresses differ only in their ports.
-#[derive(Default)]
-pub(crate) struct MemoryNet {
-    listening: Mutex<StableMap<u16, mpsc::Sender<Box<dyn Stream>>>>,
-}
-
-struct MemoryListener(u16, mpsc::Receiver<Box<dyn Stream>>);
-
-fn port(addr: &str) -> u16 {
-    addr.rsplit_once(':').unwrap().1.parse().unwrap()
-}
-
-impl Net for MemoryNet {
-    fn bind<'a>(&'a self, addr: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Listener>>> {
-        let mut listening = self.listening.lock();
-        let port = Some(port(addr)).filter(|port| *port != 0).unwrap_or(1 + listening.len() as u16);
-        let (connect, accept) = mpsc::channel(16);
-        listening.insert(port, connect);
-        async move { Ok(Box::new(MemoryListener(port, accept)) as Box<dyn Listener>) }.boxed()
-    }
-
-    fn connect<'a>(&'a self, addr: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Stream>>> {
-        let listening = self.listening.lock().get(&port(addr)).cloned();
-        async move {
-            let (near, far) = duplex(64 << 10);
-            let refused = || io::Error::from(io::ErrorKind::ConnectionRefused);
-            listening.ok_or_else(refused)?.send(Box::new(far)).await.map_err(|_| refused())?;
-            Ok(Box::new(near) as Box<dyn Stream>)
-        }
-        .boxed()
-    }
-}
-
-impl Listener for MemoryListener {
-    fn accept(&mut self) -> BoxFuture<'_, io::Result<(Box<dyn Stream>, String)>> {
-        async move {
-            let stream = self.1.recv().await.ok_or(io::ErrorKind::NotConnected)?;
-            Ok((stream, "memory:0".to_owned()))
-        }
-        .boxed()
-    }
-
-    fn port(&self) -> io::Result<u16> {
-        Ok(self.0)
-    }
 }
 
 /// Wraps another network, whose connections can be broken.

@@ -7,7 +7,6 @@
 
 mod clock;
 mod error;
-mod net;
 mod progress;
 mod start;
 

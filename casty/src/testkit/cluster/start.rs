@@ -8,9 +8,9 @@ use futures_util::future::BoxFuture;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
-use super::net::EmptyNet;
 use super::{TestCluster, clock};
 use crate::base::{BoxError, note_test_cluster};
+use crate::net::MemoryNet;
 use crate::net::Tls;
 use crate::node::{Node, NodeConfig};
 use crate::storage::{Identity, SimulatedDisk};
@@ -44,7 +44,7 @@ pub struct StartTestCluster {
 
 impl StartTestCluster {
     pub(super) fn new() -> Self {
-        let config = NodeConfig::new(EmptyNet::ADDRESS).cluster_name(NAME).node_id(NAME).tls(Tls::insecure());
+        let config = NodeConfig::new("test-cluster:1").cluster_name(NAME).node_id(NAME).tls(Tls::insecure());
         Self { config: config.groups(1), time: None }
     }
 
@@ -79,7 +79,7 @@ impl StartTestCluster {
         let now = self.time.unwrap_or(this_second).checked_sub(START_TIME).ok_or("its time is too early")?;
         let stores = SimulatedDisk::default().open(&Identity { node: NAME.into(), cluster: NAME.to_owned() })?;
         let (counter, turns) = watch::channel(0);
-        let config = self.config.net(Arc::new(EmptyNet)).stores(Arc::new(stores));
+        let config = self.config.net(Arc::new(MemoryNet::default())).stores(Arc::new(stores));
         let node = Node::start(config.of_test_cluster(now, counter)).await?;
         let Ok(ready) = timeout_at(first_moment, node.ready()).await else {
             return Err(format!("its node still waits for {}", node.missing().unwrap_or_default()).into());
