@@ -1,5 +1,6 @@
 //! Bearer tokens, and the files that list them.
 
+use std::cmp::Ordering;
 use std::collections::HashMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -14,9 +15,9 @@ use ring::digest::{SHA256, SHA256_OUTPUT_LEN, digest};
 use crate::problem::{Kind, Problem};
 use crate::watched::{FileError, Watched};
 
-/// The rights of an operator. Each role includes the ones before it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, serde::Serialize)]
-#[serde(rename_all = "lowercase")]
+/// The rights of an operator. Each role includes the ones before it, except for [`ExportOnly`](Self::ExportOnly).
+#[derive(Clone, Copy, Debug, PartialEq, Eq, serde::Serialize)]
+#[serde(rename_all = "kebab-case")]
 #[non_exhaustive]
 pub enum Role {
     /// Sees the health of the cluster, its nodes and its groups.
@@ -29,6 +30,21 @@ pub enum Role {
     Export,
     /// Also imports, replaces and deletes the entities of the types for which the program [allows it](crate::Admin::allow_repair).
     Repair,
+    /// Only exports entities, and never gets a hidden value. It compares as lower than all other roles.
+    ExportOnly,
+}
+
+impl Ord for Role {
+    fn cmp(&self, other: &Self) -> Ordering {
+        let rank = |role: &Self| (*role != Self::ExportOnly, *role as u8);
+        rank(self).cmp(&rank(other))
+    }
+}
+
+impl PartialOrd for Role {
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
 }
 
 impl Role {
@@ -39,6 +55,7 @@ impl Role {
             Self::Operate => "operate",
             Self::Export => "export",
             Self::Repair => "repair",
+            Self::ExportOnly => "export-only",
         }
     }
 }
@@ -73,7 +90,7 @@ impl Roles for Role {
     const FORM: TokenForm = TokenForm::WithRole;
 
     fn named(name: Option<&str>) -> Self {
-        [Self::Inspect, Self::Operate, Self::Export, Self::Repair]
+        [Self::Inspect, Self::Operate, Self::Export, Self::Repair, Self::ExportOnly]
             .into_iter()
             .find(|role| Some(role.name()) == name)
             .unwrap_or(Self::View)
@@ -171,7 +188,7 @@ mod tests {
             (ANN.into(), "write `NAME ROLE TOKEN`"),
             (format!("ann {ANN}").into(), "write `NAME ROLE TOKEN`"),
             (format!("ann {ANN} view").into(), "write `NAME ROLE TOKEN`"),
-            (format!("ann admin {ANN}").into(), "`view`, `inspect`, `operate`, `export` or `repair`"),
+            (format!("ann admin {ANN}").into(), "`view`, `inspect`, `operate`, `export`, `repair` or `export-only`"),
             (format!("ann view {ANN} {ANN}").into(), "write `NAME ROLE TOKEN`"),
             (format!("{ANN} view ann").into(), "16 or more characters"),
             (format!("ann view “{ANN}”").into(), "all ASCII"),

@@ -9,7 +9,9 @@ pub use crate::actor::format_check::FormatCheck;
 pub use crate::actor::generated::{
     Checked, FieldType, NotSerde, ReadFuture, WireField, WireFieldWithMap, read_handler, write_handler,
 };
-pub use crate::actor::invocation::{ErrByDebug, ErrByDisplay, ErrByName, ErrText, NoError, Replied, note_err};
+pub use crate::actor::invocation::{
+    ErrByDebug, ErrByDisplay, ErrByName, ErrMasked, ErrText, ErrUnmasked, NoError, Replied, note_err,
+};
 pub use crate::actor::registration::{
     MessageOf, NotAnEntity, Origin, Outbound, Probe, Registered, Registration, decode_message, encode_message,
     message_of,

@@ -19,5 +19,6 @@ pub use crate::node::services::monitor::view::{
 pub use crate::node::services::monitor::{Monitor, MonitorError};
 #[cfg(feature = "export")]
 pub use crate::node::services::repairs::transfer::{
-    Export, ExportSummary, ImportError, ImportReport, ImportTally, ImportedEntity, JsonLines, Overwritten,
+    Before, EntityDiff, Export, ExportSummary, ImportError, ImportReport, ImportTally, ImportedEntity, JsonLines,
+    MapDiff, Overwritten, ValueDiff,
 };

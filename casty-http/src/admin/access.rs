@@ -32,10 +32,11 @@ pub(super) struct Access {
 }
 
 impl Access {
-    /// Returns the sender of a request, if it has this role or a higher one.
-    pub(super) async fn admit(&self, head: &Parts, needed: Role) -> Result<Holder<Role>, Problem> {
+    /// Returns the sender of a request, if it has this role or a higher one. An export also admits the role that has only this right.
+    pub(super) async fn admit(&self, head: &Parts, needed: Role, is_export: bool) -> Result<Holder<Role>, Problem> {
         let holder = self.identify(head).await?;
-        if holder.role < needed {
+        let is_admitted = holder.role >= needed || is_export && holder.role == Role::ExportOnly;
+        if !is_admitted {
             let (name, role) = (label(&holder.name), holder.role);
             let detail =
                 format!("cannot do this: `{name}` has the role `{role}`; use a token with the role `{needed}`");

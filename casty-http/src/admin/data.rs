@@ -8,8 +8,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use casty::durable::ScanError;
 use casty::monitor::{
-    ExportSummary, ImportError, ImportReport, ImportTally, ImportedEntity, JsonLines, Monitor, MonitorError,
-    Overwritten,
+    EntityDiff, EntityReport, ExportSummary, ImportError, ImportReport, ImportTally, ImportedEntity, JsonLines,
+    Monitor, MonitorError, Overwritten,
 };
 use casty::text::{label, line};
 use futures_util::TryStreamExt;
@@ -53,6 +53,8 @@ pub(super) struct OfPutBack {
     r#type: String,
     id: String,
     backup: String,
+    #[serde(default)]
+    dry_run: bool,
 }
 
 /// An export that the program allows.
@@ -76,6 +78,11 @@ pub(super) struct Imported {
     /// Only a dry run has this.
     #[serde(skip_serializing_if = "Option::is_none")]
     overwritten: Option<Overwritten>,
+    /// Only a dry run has this.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    diffs: Option<Vec<EntityDiff>>,
+    /// The hidden fields that keep their stored values.
+    kept: BTreeSet<String>,
     /// The number of maps whose missing entries would go unnoticed.
     maps_without_len: u64,
     maps_with_len: u64,
@@ -87,11 +94,48 @@ pub(super) struct Imported {
     tally: Option<ImportTally>,
 }
 
+/// The answer to a delete: the work that the entity had directly before, if that could be read.
+#[derive(Default, Serialize)]
+pub(super) struct Deleted {
+    reminders: Option<Vec<String>>,
+    flows: Option<Vec<StoppedFlow>>,
+}
+
+/// A run that a delete stops. It posts the undos of its calls.
+#[derive(Serialize)]
+struct StoppedFlow {
+    name: String,
+    /// The entities that it has called, each as `type/id`.
+    called: BTreeSet<String>,
+}
+
+impl Deleted {
+    fn of(entity: EntityReport) -> Self {
+        let mut flows = Vec::new();
+        for run in entity.flows {
+            let calls = run.steps.into_iter().filter(|step| step.state != "refused");
+            let called = calls.filter_map(|step| Some(format!("{}/{}", step.target_type?, step.target_id?.as_str())));
+            flows.push(StoppedFlow { name: run.name, called: called.collect() });
+        }
+        let reminders = entity.reminders.into_iter().map(|reminder| reminder.name).collect();
+        Self { reminders: Some(reminders), flows: Some(flows) }
+    }
+}
+
 impl Export {
-    pub(super) async fn prepare(monitor: &Monitor, config: &Config, of: OfExport) -> Result<Self, Problem> {
+    /// `may_be_full` says whether the operator may get hidden values.
+    pub(super) async fn prepare(
+        monitor: &Monitor,
+        config: &Config,
+        of: OfExport,
+        may_be_full: bool,
+    ) -> Result<Self, Problem> {
         let OfExport { r#type, id, backup } = of;
         let backup = backup.map(|name| Backups::find(config.backups.as_deref(), &name)).transpose()?;
-        let lines_of = |name: &str| config.exported.get(name).or_else(|| Some(&config.shown.get(name)?.lines)).cloned();
+        let lines_of = |name: &str| {
+            let full = if may_be_full { config.exported.get(name) } else { None };
+            full.or_else(|| Some(&config.shown.get(name)?.lines)).cloned()
+        };
         if let Some(name) = r#type {
             // An unknown type has an error of its own.
             drop(monitor.ids(&name, "")?);
@@ -164,7 +208,7 @@ impl Change {
         OfImport { first_line, dry_run, partial }: OfImport,
         lines: Bytes,
     ) -> Result<Imported, Problem> {
-        let types = self.config.repairable.values().cloned();
+        let types = self.config.repairable.values().map(|lines| self.as_shown(lines));
         let types: Vec<_> = types.map(|lines| if partial { lines.in_parts() } else { lines }).collect();
         let first_line = first_line.unwrap_or(1).into();
         let mut report = match dry_run {
@@ -173,6 +217,8 @@ impl Change {
         };
         let mut imported = Imported {
             overwritten: dry_run.then(|| report.overwritten.clone()),
+            diffs: dry_run.then(|| std::mem::take(&mut report.diffs)),
+            kept: std::mem::take(&mut report.kept),
             maps_without_len: report.maps_without_len,
             maps_with_len: report.maps_with_len,
             first_loose_entry: report.first_loose_entry,
@@ -183,8 +229,9 @@ impl Change {
         Ok(imported)
     }
 
-    pub(super) async fn delete(self, entity_type: String, id: String) -> Result<(), Problem> {
+    pub(super) async fn delete(self, entity_type: String, id: String) -> Result<Deleted, Problem> {
         self.lines_of(&entity_type)?;
+        let before = self.monitor.entity(&entity_type, &id).await.map(Deleted::of).unwrap_or_default();
         let deleted = self.monitor.delete(&entity_type, &id).await;
         let is_certain = deleted.is_ok();
         if is_certain || matches!(deleted, Err(MonitorError::Unknown(_))) {
@@ -196,36 +243,42 @@ impl Change {
                 "an operator has deleted an entity"
             );
         }
-        Ok(deleted?)
+        deleted?;
+        Ok(before)
     }
 
     /// Gives an entity its value from a backup. Hidden values are included, because they do not leave the node. This blocks.
-    pub(super) fn put_back(self, OfPutBack { r#type, id, backup }: OfPutBack) -> Result<Imported, Problem> {
-        let lines = self.lines_of(&r#type)?.clone().with_hidden().in_parts();
+    pub(super) fn put_back(self, OfPutBack { r#type, id, backup, dry_run }: OfPutBack) -> Result<Imported, Problem> {
+        let lines = self.lines_of(&r#type)?;
         let folder = Backups::find(self.config.backups.as_deref(), &backup)?;
-        let export = || self.monitor.export(lines.clone()).id(id.as_str()).of_backup(&folder);
-        let mut summary = ExportSummary::default();
-        // The entity must not get a part of a value that cannot be read to its end.
-        export().write_to(&mut io::sink(), &mut summary)?;
-        if let Some(error) = summary.errors.pop() {
-            return Err(Problem::new(Kind::Refused, error));
-        }
-        let mut importer = Importer {
-            change: &self,
-            lines: &lines,
-            backup: &backup,
-            pending: Vec::new(),
-            imported: Imported::default(),
-            problem: None,
+        let pass = |is_dry| {
+            let mut importer = Importer::new(&self, self.as_shown(lines), &backup, is_dry);
+            let mut summary = ExportSummary::default();
+            let export = self.monitor.export(lines.clone().with_hidden()).id(id.as_str()).of_backup(&folder);
+            let exported = export.write_to(&mut importer, &mut summary);
+            importer.problem.take().map_or(Ok(()), Err)?;
+            exported?;
+            match summary.errors.pop() {
+                Some(error) => Err(Problem::new(Kind::Refused, error)),
+                None => importer.finish(),
+            }
         };
-        let exported = export().write_to(&mut importer, &mut summary);
-        if exported.is_ok() {
-            // An error is kept as the problem.
-            drop(importer.flush());
+        // The entity must not get a part of a value that cannot be read to its end.
+        let checked = pass(true)?;
+        if dry_run {
+            return Ok(checked);
         }
-        importer.problem.map_or(Ok(()), Err)?;
-        exported?;
-        Ok(importer.imported)
+        // The later parts of a large entity would count as changes, because the first one empties its maps.
+        if checked.diffs.as_ref().is_some_and(Vec::is_empty) {
+            return Ok(Imported { overwritten: None, diffs: None, ..checked });
+        }
+        pass(false)
+    }
+
+    /// Lets a diff have only the values that the console shows.
+    fn as_shown(&self, lines: &JsonLines) -> JsonLines {
+        let shown = self.config.shown.get(lines.entity_type());
+        lines.clone().only(|field| shown.is_some_and(|shown| shown.shows(field)))
     }
 
     fn lines_of(&self, entity_type: &str) -> Result<&JsonLines, Problem> {
@@ -275,39 +328,89 @@ impl Change {
     }
 }
 
-/// Imports the lines that are written to it.
+/// Checks or imports the lines of one entity that are written to it.
 struct Importer<'a> {
     change: &'a Change,
-    lines: &'a JsonLines,
+    lines: JsonLines,
     backup: &'a str,
+    is_dry: bool,
     pending: Vec<u8>,
+    /// The number of the first pending line.
+    first_line: u64,
+    tally: ImportTally,
+    diffs: Vec<EntityDiff>,
     imported: Imported,
     problem: Option<Problem>,
 }
 
-impl Importer<'_> {
-    fn import_pending(&mut self) -> Result<(), Problem> {
-        let pending = std::mem::take(&mut self.pending).into();
-        let report =
-            Handle::current().block_on(self.change.monitor.import(std::slice::from_ref(self.lines), pending, 1))?;
+fn not_put_back(kind: Kind, error: &ImportError) -> Problem {
+    Problem::new(kind, format!("cannot put the entity back: {}", error.cause))
+}
+
+impl<'a> Importer<'a> {
+    fn new(change: &'a Change, lines: JsonLines, backup: &'a str, is_dry: bool) -> Self {
+        Self {
+            change,
+            lines,
+            backup,
+            is_dry,
+            pending: Vec::new(),
+            first_line: 1,
+            tally: ImportTally::default(),
+            diffs: Vec::new(),
+            imported: Imported::default(),
+            problem: None,
+        }
+    }
+
+    fn import_pending(&mut self, is_last: bool) -> Result<(), Problem> {
+        let is_whole = is_last && self.first_line == 1;
+        let types = [if is_whole { self.lines.clone() } else { self.lines.clone().in_parts() }];
+        let pending = Bytes::from(std::mem::take(&mut self.pending));
+        let monitor = &self.change.monitor;
+        let mut report = Handle::current().block_on(match self.is_dry {
+            true => monitor.check_import(&types, pending, self.first_line),
+            false => monitor.import(&types, pending, self.first_line),
+        })?;
+        self.first_line += report.entities + report.entries;
+        self.diffs.append(&mut report.diffs);
+        if let Some(tally) = report.tally.take() {
+            self.tally.add(tally).map_err(|error| not_put_back(Kind::Refused, &error))?;
+        }
         let recorded = self.change.record(report, self.backup, &mut self.imported);
         // All parts are those of one entity.
         self.imported.changed = self.imported.changed.min(1);
-        recorded.map_err(|(kind, error)| Problem::new(kind, format!("cannot put the entity back: {}", error.cause)))
+        recorded.map_err(|(kind, error)| not_put_back(kind, &error))
+    }
+
+    fn finish(mut self) -> Result<Imported, Problem> {
+        self.import_pending(true)?;
+        if !self.is_dry {
+            return Ok(self.imported);
+        }
+        self.tally.finish().map_err(|error| not_put_back(Kind::Refused, &error))?;
+        self.diffs.extend(self.tally.diff());
+        let mut overwritten = Overwritten::default();
+        for diff in &self.diffs {
+            overwritten.add(diff);
+        }
+        Ok(Imported { overwritten: Some(overwritten), diffs: Some(self.diffs), ..self.imported })
     }
 }
 
 impl Write for Importer<'_> {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        self.pending.extend_from_slice(line);
-        if self.pending.len() >= PUT_BACK_BYTES {
-            self.flush()?;
+        if self.pending.len() >= PUT_BACK_BYTES
+            && let Err(problem) = self.import_pending(false)
+        {
+            self.problem = Some(problem);
+            return Err(io::ErrorKind::Other.into());
         }
+        self.pending.extend_from_slice(line);
         Ok(line.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        self.problem = self.import_pending().err();
-        self.problem.as_ref().map_or(Ok(()), |_| Err(io::ErrorKind::Other.into()))
+        Ok(())
     }
 }

@@ -146,6 +146,7 @@ impl Admin {
     }
 
     /// Lets the exports of an entity type have all values, also those that are not shown and those that are [hidden](casty::state::hidden).
+    /// The role `export-only` still gets only those that are shown.
     pub fn allow_full_export<A: Registered + Persistent + FromId>(&self, entities: &Entities<A>) -> &Self {
         self.allow_full_export_of::<A>(entities.name())
     }

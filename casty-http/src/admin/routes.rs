@@ -178,7 +178,7 @@ impl Shared {
             return Ok(([(ALLOW, method.as_str())], problem).into_response());
         }
         let operator = match needed {
-            Some(needed) => Some(config.access.admit(&head, needed).await?),
+            Some(needed) => Some(config.access.admit(&head, needed, matches!(route, Route::Export)).await?),
             None => None,
         };
         let body = match route {
@@ -282,7 +282,8 @@ impl Shared {
                 }))
             }
             Route::Export => {
-                let export = Export::prepare(monitor, &config, query(&head)?).await?;
+                let may_be_full = operator.as_ref().is_some_and(|operator| operator.role >= Role::Export);
+                let export = Export::prepare(monitor, &config, query(&head)?, may_be_full).await?;
                 let monitor = monitor.clone();
                 Ok(streamed(&head, JSON_LINES, move |out| {
                     let _permit = permit;
@@ -301,8 +302,7 @@ impl Shared {
             }
             Route::Delete => {
                 let OfEntity { r#type, id } = parse_json(&body)?;
-                to_the_end(permit, change().delete(r#type, id)).await?;
-                ok(&json!({}))
+                ok(&to_the_end(permit, change().delete(r#type, id)).await?)
             }
         }
     }

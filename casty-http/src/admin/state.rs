@@ -95,6 +95,10 @@ impl Shown {
         )
     }
 
+    pub(super) fn shows(&self, field: &str) -> bool {
+        self.fields.contains(field)
+    }
+
     fn new(
         lines: JsonLines,
         show: Show,

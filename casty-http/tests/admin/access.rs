@@ -44,6 +44,8 @@ async fn each_path_needs_its_role() {
         for headers in [&[JSON][..], &[JSON, &token("guess")], &[JSON, "authorization: Bearer "]] {
             assert_eq!(call(desk.address, target, headers, body).await.status, 401, "{target} {headers:?}");
         }
+        let status_of_analyst = call(desk.address, target, &[JSON, &token("export-only")], body).await.status;
+        assert_eq!(status_of_analyst, if target == "GET /api/v1/export" { 200 } else { 403 }, "{target}");
         for (rank, role) in ROLES.into_iter().enumerate() {
             let response = call(desk.address, target, &[JSON, &token(role)], body).await;
             assert_eq!(response.status, if rank < too_low { 403 } else { status }, "{target} {role}: {response:?}");

@@ -101,7 +101,8 @@ pub struct Desk {
 impl Desk {
     pub async fn of(node: &Node) -> Self {
         let (folder, admin) = (tempfile::tempdir().unwrap(), Admin::new(node));
-        let tokens = ROLES.map(|role| format!("{role}er {role} {role}-0123456789abcdef\n"));
+        let roles = ROLES.into_iter().chain(["export-only"]);
+        let tokens: Vec<_> = roles.map(|role| format!("{role}er {role} {role}-0123456789abcdef\n")).collect();
         std::fs::write(folder.path().join("tokens"), tokens.concat()).unwrap();
         admin.token_file(folder.path().join("tokens")).unwrap();
         let server = Server::bind("127.0.0.1:0").await.unwrap();

@@ -182,6 +182,40 @@ async fn hidden_values_stay_in_the_cluster_and_an_import_keeps_them() {
     assert!(line.contains(r#""cents":75,"pin":4711,"card":{"number":"4111-1111""#), "{line}");
     import(&desk, "", line).await;
     assert!(!log.text().contains("4111-1111"));
+
+    let set = r#"{"type":"account","id":"hid","version":1,"set":{"pin":1,"card.number":"2"}}"#;
+    let (_, checked) = import(&desk, "dry_run=true", set).await;
+    let values = checked["diffs"][0]["values"].as_array().unwrap();
+    assert!(values.len() == 2 && values.iter().all(|value| value["old"] == "\"hidden\""), "{checked}");
+    let url = format!("http://{}/api/v1/export?type=account", desk.address);
+    let request = move || {
+        let agent = ureq::Agent::config_builder().proxy(None).build().new_agent();
+        let response = agent.get(url).header("authorization", "Bearer export-only-0123456789abcdef").call();
+        response.unwrap().body_mut().read_to_string().unwrap()
+    };
+    let shown = tokio::task::spawn_blocking(request).await.unwrap();
+    assert!(shown.contains(r#""cents":75"#) && !shown.contains("4111") && !shown.contains("4711"), "{shown}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_dry_run_of_a_put_back_in_several_parts_counts_the_entries_that_no_part_has() {
+    let (_node, meters, desk) = start(config(1)).await;
+    let large = meters.entity("large");
+    for _ in 0..3 {
+        large.read(100, 16_000).await.unwrap();
+    }
+    let backup = back_up(&desk).await;
+    let put_back = async |dry_run: bool| {
+        desk.post("put-back", json!({"type": "meter", "id": "large", "backup": backup, "dry_run": dry_run}))
+            .await
+            .json()
+    };
+    assert_eq!(put_back(true).await["diffs"], json!([]));
+    large.read(2, 1).await.unwrap();
+    assert_eq!(put_back(true).await["diffs"][0]["maps"], json!({"readings": {"added": 0, "changed": 0, "removed": 2}}));
+    assert_eq!(large.figures().await.unwrap().1, 302);
+    assert_eq!(put_back(false).await["fields"], json!(["readings"]));
+    assert_eq!(large.figures().await.unwrap().2, 300);
 }
 
 #[tokio::test]
@@ -206,10 +240,11 @@ async fn a_wrong_line_is_refused_with_its_number_and_cause_and_nothing_is_writte
         (format!("[{head}]"), "it is not one JSON object"),
         (entry.replace("notes", "nodes"), "its type has no map `nodes`"),
         (entry.replace("null", "256"), "`value` is wrong: invalid value"),
-        (entry.replace("é", &"x".repeat(600)), "`key` is wrong: the key takes"),
-        (entry.replace("\"value\"", "\"hidden\""), "its entry has hidden parts"),
+        (entry.replace("é", &"x".repeat(600)), "`key` is wrong: it takes"),
         ("{\0\"\0".to_owned(), "it is not UTF-8"),
     ] {
+        // The line is of another entity, so that it has only this mistake.
+        let wrong = wrong.replace(r#""id":"b""#, r#""id":"d""#);
         let (status, answer) = import(&desk, "first_line=11", format!("{lines}\n{wrong}\n")).await;
         let detail = answer["detail"].as_str().unwrap_or_default();
         assert!(
@@ -217,6 +252,8 @@ async fn a_wrong_line_is_refused_with_its_number_and_cause_and_nothing_is_writte
             "{cause}: {detail}"
         );
     }
+    let (status, answer) = import(&desk, "", format!("{head}\n{}", entry.replace("\"value\"", "\"hidden\""))).await;
+    assert!(status == 409 && answer["detail"].as_str().unwrap().contains("it has hidden parts"), "{answer}");
     assert_eq!(meters.exists("b").await, Ok(false));
     assert_eq!(import(&desk, "", format!("\u{feff}{head}\r\n\r\n\u{feff}{entry}")).await.1["entries"], 1);
     let (status, answer) = import(&desk, "", entry.replace(r#""id":"b""#, r#""id":"c""#)).await;
@@ -240,7 +277,16 @@ async fn one_entity_is_put_back_from_a_backup_and_deleted() {
     let put_back = async |id: &str, backup: &str| {
         desk.post("put-back", json!({"type": "meter", "id": id, "backup": backup})).await
     };
-    assert_eq!(put_back("a", &backup).await.json()["fields"], json!(["notes", "readings", "town"]));
+    let checked =
+        desk.post("put-back", json!({"type": "meter", "id": "a", "backup": backup, "dry_run": true})).await.json();
+    let values = json!([
+        {"path": "town", "old": "\"Bonn\"", "new": "\"Ulm\""},
+        {"path": "readings[4]", "old": "\"x\"", "new": null},
+        {"path": "readings[5]", "old": "\"x\"", "new": null},
+    ]);
+    assert_eq!(checked["diffs"][0]["values"], values, "{checked}");
+    assert_eq!(put_back("a", &backup).await.json()["fields"], json!(["readings", "town"]));
+    assert_eq!(put_back("a", &backup).await.json()["changed"], 0);
     assert_eq!(changes.try_next().await, Ok(Some(("Ulm".to_owned(), 3, 3, true))));
     assert_eq!(meters.entity("a").read(0, 1).await, Ok(7), "no key is used again");
     assert_eq!(meters.entity("b").figures().await.unwrap().1, 5);

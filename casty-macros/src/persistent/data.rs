@@ -221,6 +221,16 @@ pub(super) fn constants(model: &Model, fields: &[Field<'_>], index_at: impl Fn(u
     }
 }
 
+/// Returns each version that a map converts, and its function. The function has the same explicit type wherever it is used, so the compiler
+/// reports a wrong signature once.
+pub(super) fn conversions(field: &Field<'_>, map: &MapArg) -> impl Iterator<Item = (TokenStream, TokenStream)> {
+    let casty = Casty;
+    let ty = field.ty;
+    map.conversions.iter().map(move |Migration { from, path }| {
+        (quote!(#from), quote!({ let convert: fn(_) -> <#ty as #casty::MapField>::Value = #path; convert }))
+    })
+}
+
 /// Returns the statement of `load` that takes a map out of the state. `default` is the function for a state without the map.
 pub(super) fn load(field: &Field<'_>, map: &MapArg, value: &Ident, default: Option<TokenStream>) -> TokenStream {
     let casty = Casty;
@@ -228,7 +238,7 @@ pub(super) fn load(field: &Field<'_>, map: &MapArg, value: &Ident, default: Opti
     let ty = field.ty;
     let default = default.unwrap_or_else(|| quote!(::core::default::Default::default));
     let conversions =
-        map.conversions.iter().map(|Migration { from, path }| quote!(#from => #casty::convert_entry(bytes, #path),));
+        conversions(field, map).map(|(from, convert)| quote!(#from => #casty::convert_entry(bytes, #convert),));
     quote! {
         let default: fn() -> #ty = #default;
         #[allow(clippy::match_single_binding)]

@@ -46,11 +46,23 @@ pub(crate) fn persistent(model: &Model, fields: &[Field<'_>]) -> TokenStream {
         let name = field.name();
         let member = &field.member;
         let ty = field.ty;
-        if field.map.is_some() {
-            return quote!(<#ty as #casty::MapField>::visit::<Self>(#name, |actor| &actor.#member, visit););
+        if let Some(map) = field.map {
+            let default = default_of(field).unwrap_or_else(|| quote!(::core::default::Default::default));
+            let conversions =
+                data::conversions(field, map).map(|(from, convert)| quote!(visit.conversion(#name, #from, #convert);));
+            return quote! {
+                <#ty as #casty::MapField>::visit::<Self>(#name, |actor| &actor.#member, visit);
+                let default: fn() -> #ty = #default;
+                visit.default_of_map::<#ty>(#name, default);
+                #(#conversions)*
+            };
         }
         let is_self_describing = model.self_describing.contains(member);
-        quote!(visit.field::<#ty>(#name, #is_self_describing, |actor| &actor.#member);)
+        let default = default_of(field).into_iter();
+        quote! {
+            visit.field::<#ty>(#name, #is_self_describing, |actor| &actor.#member);
+            #(let default: fn() -> #ty = #default; visit.default::<#ty>(#name, #is_self_describing, default);)*
+        }
     });
     let save_default = save_default(model, fields);
     let keeps_all = model.args.named.is_empty() && model.args.except.is_empty();
@@ -265,12 +277,12 @@ fn load(model: &Model, fields: &[Field<'_>]) -> TokenStream {
             ),
             false => (quote!(#value), quote!(#ty), quote!(default)),
         };
-        let Some(default) = default_of(field) else { return quote!(let #pattern: #stored = state.take(#name)?;) };
+        let Some(default) = default_of(field) else { return quote!(let #pattern: #stored = state.__load(#name)?;) };
         // The function is assigned to a variable with an explicit type, so that the compiler reports a wrong signature at the
         // function and nowhere else.
         quote! {
             let default: fn() -> #ty = #default;
-            let #pattern: #stored = state.take_or(#name, #or)?;
+            let #pattern: #stored = state.__load_or(#name, #or)?;
         }
     });
     let members = fields.iter().map(|field| &field.member);

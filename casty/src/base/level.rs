@@ -77,9 +77,13 @@ impl Level {
     /// The level from which only a map with `push` stores its highest key. Release 0.1.2 would find no entry in the others.
     pub(crate) const MAPS_WITHOUT_HIGHEST: u16 = 3;
 
-    /// The level from which an export has the length of each map. The import of release 0.1.2 would refuse it.
+    /// The level from which an export has the length of each map, and `exact`. The import of release 0.1.2 would refuse them.
     #[cfg(feature = "export")]
     pub(crate) const EXPORTED_LENGTHS: u16 = 3;
+
+    /// The level from which a repair may depend on stored values, and may remove entries.
+    #[cfg_attr(not(feature = "export"), allow(dead_code))]
+    pub(crate) const AMENDMENTS: u16 = 3;
 
     /// The level from which the guard and the row of a key may have a scope.
     pub(crate) const KEY_SCOPES: u16 = 3;

@@ -12,7 +12,7 @@ use crate::actor::Failure;
 use crate::base::{BoxError, EntityId, line};
 use crate::codec::fields::{DELETE, version_of};
 use crate::ledger::{
-    Data, EFFECT_BYTES_MAX, Fate, Operation, Payload, RecordFacts, Refusal, Replacement, Space, Unsealed,
+    Amendment, Data, EFFECT_BYTES_MAX, Fate, Operation, Payload, RecordFacts, Refusal, Replacement, Space, Unsealed,
 };
 use crate::state::{Emitted, EmittedEvents, IndexValues, KeptFields, Layout, RecordError, RecordLimits, RecordedState};
 use crate::state::{encode_fields, maps_in};
@@ -372,8 +372,13 @@ impl Recorder<'_> {
     }
 
     /// Returns the state after a replacement, and the names of the fields that change. The actor stays as it is.
-    pub(super) fn replaced_state(&self, replacement: &Replacement) -> Result<(Bytes, Vec<String>), BoxError> {
-        let Records { state, stored, data, .. } = &*self.records;
+    /// Returns `None` if a value has changed from which the amendment was computed.
+    pub(super) fn replaced_state(
+        &self,
+        replacement: &Replacement,
+        amendment: Option<&Amendment>,
+    ) -> Result<Option<(Bytes, Vec<String>)>, BoxError> {
+        let Records { version: records, state, stored, data } = &*self.records;
         let layout = state.layout();
         if replacement.version != layout.version {
             let own = layout.version;
@@ -398,7 +403,13 @@ impl Recorder<'_> {
         };
         let _maps = data.as_deref().map(Data::restoring);
         let before = Before { fields: &fields, is_known, stored, maps: self.instance.declared().maps };
-        replacement::apply(replacement, &before)
+        if let Some(amendment) = amendment
+            && !(is_known && (amendment.records == *records || replacement::has_values_of(amendment, &before)?))
+        {
+            return Ok(None);
+        }
+        let removed = amendment.map_or(&[][..], |amendment| &amendment.removed);
+        replacement::apply(replacement, removed, &before).map(Some)
     }
 
     /// Gives a new actor this state, and returns its record. After an error, the actor has to [restart](Self::restart).

@@ -4,9 +4,9 @@ use bytes::Bytes;
 
 use crate::base::BoxError;
 use crate::codec::fields::StateBytes;
-use crate::ledger::Replacement;
+use crate::ledger::{Amendment, Replacement};
 use crate::state::declared::has_push;
-use crate::state::map::{with_entries, with_highest_of};
+use crate::state::map::{entry_in, with_entries, with_highest_of};
 use crate::state::{MapOf, headers_in, split_name};
 
 /// The state of an entity before a replacement.
@@ -20,8 +20,35 @@ pub(super) struct Before<'a> {
     pub(super) maps: &'a [MapOf],
 }
 
+/// Returns whether the entity still has the values from which an amendment was computed. This reads the stored entries of maps.
+pub(super) fn has_values_of(amendment: &Amendment, before: &Before<'_>) -> Result<bool, BoxError> {
+    let state = StateBytes::decode(before.fields)?;
+    for (name, hashes) in &amendment.fields {
+        if !state.fields.get(name.as_str()).is_some_and(|value| hashes.contains(&Amendment::hash(value))) {
+            return Ok(false);
+        }
+    }
+    for (position, key, hash) in &amendment.entries {
+        let (_, field) = field_of(before.maps.get(*position).ok_or("its state lacks a map")?, &state)?;
+        if entry_in(field, key)?.map(|entry| Amendment::hash(&entry)) != *hash {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
+/// Returns the stored name and the encoded field of a map.
+fn field_of<'a>(map: &MapOf, state: &StateBytes<'a>) -> Result<(&'a str, &'a [u8]), BoxError> {
+    let field = state.fields.iter().find(|(name, _)| split_name(name).0 == map.name);
+    field.map(|(name, field)| (*name, *field)).ok_or_else(|| "its state lacks a map".into())
+}
+
 /// Returns the state with the new fields and entries, and the names of the fields that change. This reads the stored entries of maps.
-pub(super) fn apply(replacement: &Replacement, before: &Before<'_>) -> Result<(Bytes, Vec<String>), BoxError> {
+pub(super) fn apply(
+    replacement: &Replacement,
+    removed: &[(usize, Vec<u8>)],
+    before: &Before<'_>,
+) -> Result<(Bytes, Vec<String>), BoxError> {
     let mut state = StateBytes::decode(before.fields)?;
     let fields = with_used_keys(&replacement.fields, before)?;
     let mut changed = Vec::new();
@@ -33,11 +60,13 @@ pub(super) fn apply(replacement: &Replacement, before: &Before<'_>) -> Result<(B
     // The entries belong into the state before it is restored, because `after_restore` may read them.
     let mut filled = Vec::new();
     for (position, map) in before.maps.iter().enumerate() {
-        let mut own = replacement.entries.iter().filter(|(of, ..)| *of == position).peekable();
-        if own.peek().is_some() {
-            let field = state.fields.iter().find(|(name, _)| split_name(name).0 == map.name);
-            let (name, field) = field.ok_or("its state lacks a map")?;
-            filled.push((*name, with_entries(field, own.map(|(_, key, entry)| (key.clone(), entry.clone())))?));
+        let set = replacement.entries.iter().filter(|(of, ..)| *of == position);
+        let set = set.map(|(_, key, entry)| (key.clone(), Some(entry.clone())));
+        let removed = removed.iter().filter(|(of, _)| *of == position).map(|(_, key)| (key.clone(), None));
+        let mut changes = set.chain(removed).peekable();
+        if changes.peek().is_some() {
+            let (name, field) = field_of(map, &state)?;
+            filled.push((name, with_entries(field, changes)?));
         }
     }
     for (name, field) in &filled {

@@ -27,7 +27,7 @@ use crate::actor::{Access, ActorSystem, ByteTarget, DeadReason, Failure, Measure
 use crate::base::{BoxError, Callers, EntityId, Lineage, RequestId, ReusableTimeout, deadline, label, line};
 use crate::codec::encode;
 use crate::ledger::{Act, Asker, Closed, Fate, Guard, Handlers, Ledger, Opening, Owner, Payload, Refusal};
-use crate::ledger::{Replaced, Replacement, Unreplaced, Verdict};
+use crate::ledger::{Amended, Amendment, Replaced, Replacement, Unreplaced, Verdict};
 use crate::state::Layout;
 
 /// How long a cell that has to finish continues with its mailbox. The next instance gets the rest, so that `on_stop` has time.
@@ -623,7 +623,7 @@ impl CellTask {
             },
             Ok(Verdict::Act(act)) => return self.act(cause, act).await,
             Ok(Verdict::Rewrite) => return self.rewrite(cause),
-            Ok(Verdict::Replace(replacement)) => return self.replace(cause, replacement).await,
+            Ok(Verdict::Replace(replacement, amendment)) => return self.replace(cause, replacement, amendment).await,
             Ok(Verdict::Closed(closed)) => reply_to_repetition(closed),
             Err(why) => Reply::Refused(why),
         };
@@ -689,10 +689,23 @@ impl CellTask {
     }
 
     /// Applies an operator's replacement in one record, and continues with a new actor.
-    async fn replace(&mut self, cause: Cause, replacement: Replacement) -> Result<(), BoxError> {
-        let reply = |replaced: Replaced| Reply::Value(encode(&replaced).unwrap_or_default());
-        let (state, changed) = match caught(|| self.recorder().replaced_state(&replacement)) {
-            Ok(replaced) => replaced,
+    async fn replace(
+        &mut self,
+        cause: Cause,
+        replacement: Replacement,
+        amendment: Option<Box<Amendment>>,
+    ) -> Result<(), BoxError> {
+        let is_amendment = amendment.is_some();
+        let reply = |replaced: Replaced| {
+            let reply = if is_amendment { encode::<Amended>(&Some(replaced)) } else { encode(&replaced) };
+            Reply::Value(reply.unwrap_or_default())
+        };
+        let (state, changed) = match caught(|| self.recorder().replaced_state(&replacement, amendment.as_deref())) {
+            Ok(Some(replaced)) => replaced,
+            Ok(None) => {
+                self.answer_guard(cause, None, Reply::Value(encode::<Amended>(&None).unwrap_or_default()));
+                return Ok(());
+            }
             Err(why) => {
                 self.answer_guard(cause, None, reply(Err(Unreplaced(why.to_string()))));
                 return Ok(());

@@ -21,7 +21,7 @@ use crate::net::pem::{self, PemFault};
 const TOKEN_BYTES_MIN: usize = 16;
 
 /// The roles of operators.
-const ROLES: [&str; 5] = ["view", "inspect", "operate", "export", "repair"];
+const ROLES: [&str; 6] = ["view", "inspect", "operate", "export", "repair", "export-only"];
 
 /// Why a text cannot be read. `Display` gives the cause and its remedy, and never a token or a key.
 #[derive(Clone, PartialEq, Eq, thiserror::Error)]
@@ -99,13 +99,31 @@ pub enum TokenForm {
     Own,
 }
 
+/// Returns why a path is probably not meant as a file or a folder of this machine, and what to do.
+pub fn mistake_in_place(path: &std::path::Path) -> Option<&'static str> {
+    let text = path.to_string_lossy();
+    if text == "-" {
+        return Some("`-` is no folder, and this cannot go to stdout; name a folder");
+    }
+    // One letter is a drive of Windows.
+    let is_scheme =
+        |start: &str| start.len() > 1 && start.chars().all(|it| it.is_ascii_alphanumeric() || "+-.".contains(it));
+    let is_host = |start: &str| start.split('@').all(is_scheme);
+    match text.split_once(':') {
+        Some((start, rest)) if is_host(start) && (rest.starts_with(['/', '~']) || start.contains('@')) => {
+            Some("it is an address, and casty writes only to this machine; name a local path, and copy from there")
+        }
+        _ => None,
+    }
+}
+
 /// One line of a file of tokens. `Debug` leaves the secret out.
 #[derive(Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Token {
     /// The name of its holder. It is empty for a token that stands alone.
     pub name: String,
-    /// `view`, `inspect`, `operate`, `export` or `repair`.
+    /// `view`, `inspect`, `operate`, `export`, `repair` or `export-only`.
     pub role: Option<&'static str>,
     /// The token itself.
     pub secret: String,
@@ -152,7 +170,9 @@ fn token(line: &[u8], form: TokenForm) -> Result<Option<Token>, String> {
     let wrong_form = || {
         let expected = match form {
             TokenForm::Named => "`NAME TOKEN`",
-            TokenForm::WithRole => "`NAME ROLE TOKEN` with the role `view`, `inspect`, `operate`, `export` or `repair`",
+            TokenForm::WithRole => {
+                "`NAME ROLE TOKEN` with the role `view`, `inspect`, `operate`, `export`, `repair` or `export-only`"
+            }
             TokenForm::Own => "the token alone, or `NAME ROLE TOKEN`",
         };
         format!("the line has the wrong form; write {expected}")

@@ -46,6 +46,6 @@ fn mistake(path: &Path) -> Option<&'static str> {
     } else if text.contains(" #") || text.contains("\t#") {
         Some("its path has a comment; move that to a line of its own")
     } else {
-        None
+        super::parse::mistake_in_place(path)
     }
 }

@@ -127,7 +127,7 @@ mod transfer {
     use crate::base::{Direction, EntityId, Span};
     use crate::codec::{decode, encode};
     use crate::entity::table::EntryPage;
-    use crate::ledger::{PUT, Put, Replaced};
+    use crate::ledger::{Amended, PUT, Put};
 
     impl Inspector {
         /// Returns the first entries in a span of an entity's map.
@@ -146,13 +146,15 @@ mod transfer {
         }
 
         /// Has an entity replace or delete its state.
-        pub(crate) async fn put(&self, id: &EntityId, put: &Put) -> Result<Replaced, AskFailure> {
+        pub(crate) async fn put(&self, id: &EntityId, put: &Put) -> Result<Amended, AskFailure> {
             let body = encode(put).map_err(|error| AskFailure::Unavailable { reason: error.to_string() })?;
             let reply = self.scanner.path(id).write(PUT, body).await?;
-            match put {
-                Put::Delete => Ok(Ok(Vec::new())),
-                Put::Change(_) => decode(&reply).map_err(|error| AskFailure::Unknown { reason: error.to_string() }),
-            }
+            let amended = match put {
+                Put::Delete => Ok(Some(Ok(Vec::new()))),
+                Put::Change(_) => decode(&reply).map(Some),
+                Put::Amend(..) => decode(&reply),
+            };
+            amended.map_err(|error| AskFailure::Unknown { reason: error.to_string() })
         }
     }
 }

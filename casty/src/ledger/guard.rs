@@ -26,7 +26,7 @@ pub(crate) enum Guard {
     Post(PostGuard, Option<FollowUp>),
     /// Always holds, and has no handler. The cell stores the state and its indexed values as its program has them.
     Rewrite,
-    /// An operator's change of the state. It has no handler, and needs no condition, because a repetition changes nothing more.
+    /// An operator's change of the state. It has no handler, and a repetition changes nothing more.
     Put(Put),
 }
 
@@ -34,6 +34,8 @@ pub(crate) enum Guard {
 pub(crate) enum Put {
     Delete,
     Change(Replacement),
+    /// From [level 3](crate::base::Level::AMENDMENTS) on. Its reply is [`Amended`].
+    Amend(Replacement, Amendment),
 }
 
 /// New values of an entity's fields and entries.
@@ -46,6 +48,27 @@ pub(crate) struct Replacement {
     /// The entries that are set afterwards, each with the position of its map and its key.
     pub(crate) entries: Vec<(usize, Vec<u8>, Bytes)>,
 }
+
+/// The part of a [`Replacement`] that was computed from stored values: the hashes of these values, and the entries that it removes.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Amendment {
+    /// The number of records that the entity had. Without a further one, the values are the same, although their bytes may differ.
+    pub(crate) records: u64,
+    /// The stored name of each field, and the hashes of its known encodings.
+    pub(crate) fields: Vec<(String, Vec<u128>)>,
+    /// The position of each map, the key, and the hash of the entry if there was one.
+    pub(crate) entries: Vec<(usize, Vec<u8>, Option<u128>)>,
+    pub(crate) removed: Vec<(usize, Vec<u8>)>,
+}
+
+impl Amendment {
+    pub(crate) fn hash(bytes: &[u8]) -> u128 {
+        xxhash_rust::xxh3::xxh3_128(bytes)
+    }
+}
+
+/// The reply to an [`Amendment`]. `None` if one of its values has changed meanwhile, and so nothing was replaced.
+pub(crate) type Amended = Option<Replaced>;
 
 /// The reply to a [`Replacement`]: the stored names of the fields that have changed.
 pub(crate) type Replaced = Result<Vec<String>, Unreplaced>;
@@ -93,7 +116,7 @@ pub(crate) enum Verdict {
     /// The entity is stored again for an index. That needs no handler either.
     Rewrite,
     /// An operator replaces its state.
-    Replace(Replacement),
+    Replace(Replacement, Option<Box<Amendment>>),
 }
 
 /// The answer to a request that has changed its entity before.
@@ -165,7 +188,10 @@ impl Ledger {
             Guard::Post(guard, follow_up) => self.judge_post(guard, *follow_up),
             Guard::Rewrite => Ok(Verdict::Rewrite),
             Guard::Put(Put::Delete) => Ok(Verdict::act(None, Effect::Delete)),
-            Guard::Put(Put::Change(replacement)) => Ok(Verdict::Replace(replacement.clone())),
+            Guard::Put(Put::Change(replacement)) => Ok(Verdict::Replace(replacement.clone(), None)),
+            Guard::Put(Put::Amend(replacement, amendment)) => {
+                Ok(Verdict::Replace(replacement.clone(), Some(Box::new(amendment.clone()))))
+            }
         }
     }
 

@@ -46,7 +46,9 @@ pub(crate) use self::flows::{Caller, Entry, Kind, OpenStep, Polled, Replay, RunE
 pub(crate) use self::flows::{StepName, Stop, Turn, page_name};
 #[cfg(any(feature = "export", feature = "sim"))]
 pub(crate) use self::guard::Put;
-pub(crate) use self::guard::{Act, Asker, Closed, Guard, Opening, Replaced, Replacement, Unreplaced, Verdict};
+pub(crate) use self::guard::{
+    Act, Amended, Amendment, Asker, Closed, Guard, Opening, Replaced, Replacement, Unreplaced, Verdict,
+};
 pub(crate) use self::guard::{FOLLOW_UP, KEYED, POST, PUT, REMINDER, REWRITE};
 pub(crate) use self::indexes::Indexed;
 pub use self::invocation::InvocationId;
@@ -78,7 +80,7 @@ pub(crate) use self::{flows::Answer, keys::StoredReply, maps::entry_name};
 use crate::base::{EntityId, Level, RequestId, ThreadRng};
 
 /// The longest id of an entity that has reminders, keys, posts, maps or indexes, or that gets posts, in bytes.
-const OWNER_ID_BYTES_MAX: usize = 1 << 10;
+pub(crate) const OWNER_ID_BYTES_MAX: usize = 1 << 10;
 
 /// The rows of one entity, as its cell sees them: those of the table, with the uncommitted records and the next one on top.
 pub(crate) struct Ledger {

@@ -51,7 +51,7 @@ impl Layout {
     pub const NONE: Self = Self { version: 1, fields: &[], renamed: &[], removed: &[], migrations: &[], events: None };
 
     /// Returns the name that a field of an earlier version has after all renames.
-    pub(super) fn name_today<'a>(&self, name: &'a str) -> &'a str {
+    pub(crate) fn name_today<'a>(&self, name: &'a str) -> &'a str {
         let renamed = |name: &&'a str| self.renamed.iter().find(|(_, before)| before == name).map(|(now, _)| *now);
         std::iter::successors(Some(name), renamed).take(self.renamed.len() + 1).last().unwrap_or(name)
     }

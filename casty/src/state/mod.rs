@@ -14,6 +14,8 @@ mod error;
 mod events;
 mod history;
 pub(crate) mod index;
+#[cfg(feature = "export")]
+pub(crate) mod json;
 mod kept;
 mod layout;
 pub(crate) mod map;
@@ -24,6 +26,7 @@ mod saver;
 mod shape;
 mod shown;
 pub(crate) mod sort_key;
+mod value;
 pub(crate) mod visit;
 
 use bytes::Bytes;
@@ -43,6 +46,9 @@ pub use shape::StateMismatch;
 pub(crate) use shape::{Reader, Schemas, Standing, StateSchema};
 pub use shown::{ShowFields, hidden};
 pub(crate) use shown::{masked, show};
+pub(crate) use value::Value;
+#[cfg(feature = "export")]
+pub(crate) use {old::Form, old::OldField, value::VALUE_PARTS_MAX};
 
 pub(crate) use self::{
     declared::{Declared, MapOf},

@@ -11,7 +11,11 @@ use super::saver::{Captured, Saver};
 use super::{Layout, Migration, StateError};
 use crate::base::CollectTree;
 use crate::codec::fields::StateBytes;
-use crate::codec::{Doubt, EncodeError, Format, Use, decode_prefix, decode_stored};
+use crate::codec::{DecodeError, Doubt, EncodeError, Format, Use, decode_prefix, decode_stored};
+
+/// No stored field is larger, so a migration decodes no larger one in the line of an import.
+#[cfg(feature = "export")]
+const IMPORTED_FIELD_BYTES: usize = 8 << 20;
 
 /// Passes the default of a field to the saver, if the field has one.
 pub(super) type SaveDefault = fn(&str, &mut Saver<'_>) -> Result<(), EncodeError>;
@@ -41,11 +45,36 @@ pub(super) type SaveDefault = fn(&str, &mut Saver<'_>) -> Result<(), EncodeError
 pub struct OldState {
     of: &'static str,
     version: u32,
-    fields: BTreeMap<Box<str>, Bytes>,
+    fields: BTreeMap<Box<str>, OldField>,
     layout: &'static Layout,
     save_default: SaveDefault,
     /// The running migration.
     step: Step,
+}
+
+/// The value of a field.
+#[derive(Clone, Debug)]
+pub(crate) struct OldField {
+    pub(crate) bytes: Bytes,
+    pub(crate) form: Form,
+}
+
+/// The format of an [`OldField`]. Only the line of an import has the last two.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Form {
+    Stored,
+    /// Only a migration that takes the field knows its earlier type.
+    #[cfg(feature = "export")]
+    Json,
+    /// JSON that lacks hidden parts, so no migration may compute with it.
+    #[cfg(feature = "export")]
+    Masked,
+}
+
+impl OldField {
+    fn stored(bytes: Bytes) -> Self {
+        Self { bytes, form: Form::Stored }
+    }
 }
 
 /// A migration, and what it has done so far.
@@ -72,8 +101,29 @@ impl OldState {
     ) -> Result<Self, StateError> {
         let StateBytes { version, fields } =
             StateBytes::decode(bytes).map_err(|source| StateError::Damaged { of, source })?;
-        let fields = fields.into_iter().map(|(name, value)| (name.into(), bytes.slice_ref(value))).collect_tree();
+        let fields = fields
+            .into_iter()
+            .map(|(name, value)| (name.into(), OldField::stored(bytes.slice_ref(value))))
+            .collect_tree();
         Ok(Self { of, version, fields, layout, save_default, step: Step::default() })
+    }
+
+    /// Upgrades the fields in the line of an import, which has this version. Fields that have a default may be missing afterwards.
+    #[cfg(feature = "export")]
+    pub(crate) fn upgrade_line<A: super::Persistent>(
+        version: u32,
+        fields: Vec<(Box<str>, OldField)>,
+    ) -> Result<Vec<(Box<str>, OldField)>, StateError> {
+        let mut state = Self {
+            of: type_name::<A>(),
+            version,
+            fields: fields.into_iter().collect_tree(),
+            layout: A::LAYOUT,
+            save_default: A::save_default,
+            step: Step::default(),
+        };
+        state.upgrade()?;
+        Ok(state.fields.into_iter().collect())
     }
 
     /// Returns whether the state is stored in the version of the layout.
@@ -128,7 +178,7 @@ impl OldState {
         self.fields.retain(|name, _| !(has_slept && is_replaced(name)) || put.contains(name));
         for (field, default) in &defaults {
             let is_its_own = |name: &str| self.layout.name_today(name) == self.layout.name_today(field);
-            if self.fields.iter().any(|(name, value)| is_its_own(name) && value == default) {
+            if self.fields.iter().any(|(name, value)| is_its_own(name) && value.bytes == default) {
                 continue;
             }
             if let Some(other) =
@@ -149,7 +199,7 @@ impl OldState {
     }
 
     /// Removes a field, which may still have an earlier name, and returns its bytes.
-    fn take_bytes(&mut self, field: &str) -> Option<Bytes> {
+    fn take_bytes(&mut self, field: &str) -> Option<OldField> {
         if !self.has_slept() || self.fields.contains_key(field) {
             return self.fields.remove(field);
         }
@@ -193,8 +243,25 @@ impl OldState {
         self.take_bytes(field).map_or_else(|| Ok(default()), |bytes| self.decode_field(field, &bytes))
     }
 
-    fn take_existing(&mut self, field: &str) -> Result<Bytes, StateError> {
-        let bytes = self.take_bytes(field).or_else(|| self.take_default(field));
+    /// Works like [`take`](Self::take) after the last migration. Generated code calls it, and so compiles no reader of JSON.
+    #[doc(hidden)]
+    pub fn __load<T: DeserializeOwned>(&mut self, field: &str) -> Result<T, StateError> {
+        let value = self.take_existing(field)?;
+        decode_stored(&value.bytes).map_err(|source| self.unreadable(field, source))
+    }
+
+    /// Works like [`take_or`](Self::take_or) after the last migration.
+    #[doc(hidden)]
+    pub fn __load_or<T: DeserializeOwned>(
+        &mut self,
+        field: &str,
+        default: impl FnOnce() -> T,
+    ) -> Result<T, StateError> {
+        if self.fields.contains_key(field) { self.__load(field) } else { Ok(default()) }
+    }
+
+    fn take_existing(&mut self, field: &str) -> Result<OldField, StateError> {
+        let bytes = self.take_bytes(field).or_else(|| self.take_default(field).map(OldField::stored));
         self.step.has_missed |= bytes.is_none();
         bytes.ok_or_else(|| self.missing(field))
     }
@@ -203,13 +270,24 @@ impl OldState {
         StateError::Missing { of: self.of, field: field.to_owned(), stored: self.version }
     }
 
-    fn decode_field<T: DeserializeOwned>(&self, field: &str, bytes: &[u8]) -> Result<T, StateError> {
-        decode_stored(bytes).map_err(|source| StateError::Field {
-            of: self.of,
-            field: field.to_owned(),
-            stored: self.version,
-            source,
-        })
+    fn unreadable(&self, field: &str, source: DecodeError) -> StateError {
+        StateError::Field { of: self.of, field: field.to_owned(), stored: self.version, source }
+    }
+
+    fn decode_field<T: DeserializeOwned>(&self, field: &str, value: &OldField) -> Result<T, StateError> {
+        match value.form {
+            Form::Stored => decode_stored(&value.bytes).map_err(|source| self.unreadable(field, source)),
+            #[cfg(feature = "export")]
+            Form::Json => super::json::read(&String::from_utf8_lossy(&value.bytes), false, IMPORTED_FIELD_BYTES)
+                .map_err(|error| self.not_imported(field, &error)),
+            #[cfg(feature = "export")]
+            Form::Masked => Err(self.not_imported(field, &"the line lacks its hidden values; use `casty put-back`")),
+        }
+    }
+
+    #[cfg(feature = "export")]
+    fn not_imported(&self, field: &str, why: &dyn std::fmt::Display) -> StateError {
+        StateError::Migration { of: self.of, from: self.step.from, why: format!("cannot take `{field}`: {why}") }
     }
 
     /// Sets the value of a field, replacing any existing one. Wrap the value of a `#[self_describing]` field in
@@ -242,7 +320,7 @@ impl OldState {
         });
         checked.map_err(|source| StateError::Put { of: self.of, field: field.to_owned(), source })?;
         self.step.put.push(field.into());
-        self.fields.insert(field.into(), bytes.into());
+        self.fields.insert(field.into(), OldField::stored(bytes.into()));
         Ok(())
     }
 

@@ -12,14 +12,17 @@ pub trait ShowFields {
     fn field<T: Serialize + ?Sized>(&mut self, name: &'static str, value: &T);
 }
 
+/// The text that operators see instead of a hidden part.
+pub(crate) const PLACEHOLDER: &str = "hidden";
+
 thread_local! {
-    /// Set while values are shown. It says whether a hidden part has been replaced.
-    static HAS_MASKED: Cell<Option<bool>> = const { Cell::new(None) };
+    /// Set while values are shown: the text for hidden parts, and whether one has been replaced.
+    static MASK: Cell<Option<(&'static str, bool)>> = const { Cell::new(None) };
 }
 
 /// Hides a part of a persistent field or of a message from operators: `#[serde(serialize_with = "casty::state::hidden")]`.
 ///
-/// The console and the command `casty` show the text `"hidden"` instead. Everywhere else the value is written as usual: in stored state, in
+/// The console and the command `casty` show the text `"hidden"` instead, and so does the log if a handler returns an `Err` with such a part. Everywhere else the value is written as usual: in stored state, in
 /// messages, and in JSON.
 ///
 /// ```
@@ -32,11 +35,9 @@ thread_local! {
 /// ```
 pub fn hidden<T: Serialize + ?Sized, S: Serializer>(value: &T, serializer: S) -> Result<S::Ok, S::Error> {
     // `is_human_readable` cannot decide this. serde buffers some flattened values with a serializer that always says yes.
-    if HAS_MASKED.get().is_none() {
-        return value.serialize(serializer);
-    }
-    HAS_MASKED.set(Some(true));
-    serializer.serialize_str("hidden")
+    let Some((text, _)) = MASK.get() else { return value.serialize(serializer) };
+    MASK.set(Some((text, true)));
+    serializer.serialize_str(text)
 }
 
 /// Passes the persistent fields of `actor` to `show`.
@@ -46,16 +47,21 @@ pub(crate) fn show<A: Persistent>(actor: &A, show: &mut impl ShowFields) {
 
 /// Runs `serialize`, in which the [`hidden`] parts of values are replaced. Also returns whether there were any.
 pub(crate) fn masked<T>(serialize: impl FnOnce() -> T) -> (T, bool) {
-    /// Resets the flag, also after a panic.
+    masked_as(PLACEHOLDER, serialize)
+}
+
+/// Works like [`masked`], with another text for the hidden parts.
+pub(super) fn masked_as<T>(text: &'static str, serialize: impl FnOnce() -> T) -> (T, bool) {
+    /// Ends the mask, also after a panic.
     struct Showing;
 
     impl Drop for Showing {
         fn drop(&mut self) {
-            HAS_MASKED.set(None);
+            MASK.set(None);
         }
     }
 
-    HAS_MASKED.set(Some(false));
+    MASK.set(Some((text, false)));
     let _showing = Showing;
-    (serialize(), HAS_MASKED.get() == Some(true))
+    (serialize(), MASK.get() == Some((text, true)))
 }

@@ -3,6 +3,9 @@
 #![cfg(test)]
 
 mod clusters;
+mod diffs;
+mod earlier;
+mod edits;
 mod exactness;
 mod hooks;
 mod imports;
@@ -12,3 +15,4 @@ mod maps;
 mod repairs;
 mod rows;
 mod versions;
+mod wallet;

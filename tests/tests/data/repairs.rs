@@ -77,7 +77,7 @@ pub(super) async fn import(cluster: &TestCluster, lines: &JsonLines, text: &str)
     cluster.node().monitor().import(std::slice::from_ref(lines), text.to_owned().into(), 1).await.unwrap()
 }
 
-async fn check(cluster: &TestCluster, lines: &JsonLines, text: &str, first_line: u64) -> ImportReport {
+pub(super) async fn check(cluster: &TestCluster, lines: &JsonLines, text: &str, first_line: u64) -> ImportReport {
     let monitor = cluster.node().monitor();
     monitor.check_import(std::slice::from_ref(lines), text.to_owned().into(), first_line).await.unwrap()
 }

@@ -95,9 +95,12 @@ fn dispatch(model: &Model, names: &Names<'_>) -> TokenStream {
         // A reminder or a post has no caller who would see the error, and a flow must not undo a call that has returned one.
         let note_err = quote! {{
             #[allow(unused_imports)]
-            use #casty::{ErrByDebug as _, ErrByDisplay as _, ErrByName as _, NoError as _};
+            use #casty::{ErrByDebug as _, ErrByDisplay as _, ErrByName as _, ErrMasked as _, ErrUnmasked as _, NoError as _};
             if let ::core::option::Option::Some(error) = #error {
-                #casty::note_err(ctx, #retries, &|| (&&&#casty::ErrText(error)).casty_text());
+                #casty::note_err(ctx, #retries, &|| match (&&#casty::ErrText(error)).casty_masked() {
+                    ::core::option::Option::Some(masked) => masked,
+                    ::core::option::Option::None => (&&&#casty::ErrText(error)).casty_text(),
+                });
             }
         }};
         let answer = match (&handler.deferred, handler.undo_on_err) {

@@ -5,11 +5,13 @@ use std::fmt::{Debug, Display};
 use std::time::SystemTime;
 
 use rand::RngExt;
+use serde::Serialize;
 
 use super::{Ctx, Home};
 use crate::actor::Actor;
 use crate::base::ThreadRng;
 use crate::ledger::{InvocationId, time_of};
+use crate::state::Value;
 
 impl<A: Actor> Ctx<A> {
     /// Returns the id of the call, the post or the firing that the current handler handles.
@@ -117,6 +119,37 @@ pub trait ErrByDebug {
 #[doc(hidden)]
 pub trait ErrByName {
     fn casty_text(&self) -> String;
+}
+
+/// Describes an error that has [hidden](crate::state::hidden) parts, which `Display` and `Debug` would show. Generated code calls
+/// `(&&ErrText(error)).casty_masked()` first, and the compiler chooses [`ErrUnmasked`] if the type is not `Serialize`.
+#[doc(hidden)]
+pub trait ErrMasked {
+    fn casty_masked(&self) -> Option<String>;
+}
+
+#[doc(hidden)]
+pub trait ErrUnmasked {
+    #[inline]
+    fn casty_masked(&self) -> Option<String> {
+        None
+    }
+}
+
+impl<E> ErrUnmasked for ErrText<'_, E> {}
+
+impl<E: Serialize> ErrMasked for &ErrText<'_, E> {
+    fn casty_masked(&self) -> Option<String> {
+        masked_text(Value::of(self.0), std::any::type_name::<E>())
+    }
+}
+
+fn masked_text(error: Option<Value>, type_name: &str) -> Option<String> {
+    match error {
+        Some(error) => error.has_hidden_parts().then(|| error.to_string()),
+        // It may have hidden parts.
+        None => Some(format!("a `{type_name}` that is too large to show")),
+    }
 }
 
 impl<E: Display> ErrByDisplay for &&ErrText<'_, E> {

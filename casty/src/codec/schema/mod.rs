@@ -5,6 +5,8 @@
 
 mod compare;
 mod deserializer;
+#[cfg(feature = "export")]
+mod measure;
 mod parse;
 mod samples;
 #[cfg(test)]

@@ -23,7 +23,7 @@ pub(crate) const SHOWN_ENTRIES: usize = 10;
 )]
 pub trait MapField: Default {
     /// The type of the values.
-    type Value;
+    type Value: InMap;
     /// Describes the keys.
     const KEY: fn() -> String;
     /// Returns the shape of the values.
@@ -108,7 +108,7 @@ fn take_raw(state: &mut OldState, name: &str) -> Result<Option<RawMap>, StateErr
         return Ok(None);
     }
     let earlier = Some(state.version()).filter(|_| !state.is_current());
-    Ok(Some(RawMap::restored(state.take::<Saved>(name)?, earlier)))
+    Ok(Some(RawMap::restored(state.__load::<Saved>(name)?, earlier)))
 }
 
 /// Decodes a value of an earlier version, and converts it. Generated code calls this function.

@@ -16,17 +16,18 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use self::fail::fail;
+pub(crate) use self::field::InMap;
 #[cfg(feature = "cluster")]
 pub(crate) use self::field::SHOWN_ENTRIES;
 pub use self::field::{MapField, convert_entry};
 pub use self::raw::RawMap;
-#[cfg(feature = "export")]
-pub(crate) use self::raw::empty_map;
 pub(crate) use self::raw::{
-    Changes, MAP_PAGE_BYTES_MAX, Restoring, StoredEntries, headers_in, maps_in, value_bytes, with_entries,
+    Changes, MAP_PAGE_BYTES_MAX, Restoring, StoredEntries, entry_in, headers_in, maps_in, value_bytes, with_entries,
     with_highest_of,
 };
 use self::raw::{PRESENT, RawRange, split_entry};
+#[cfg(feature = "export")]
+pub(crate) use self::raw::{empty_map, entry_of_value, value_in};
 use super::sort_key::{bytes_of, key_of, span_of, span_of_prefix};
 use super::{AsKey, Prefixed, SortKey};
 use crate::base::{Direction, Span};
@@ -235,6 +236,16 @@ impl<K: SortKey, V: Serialize + DeserializeOwned> Map<K, V> {
         let mut entries = RawRange::new(&self.raw, Span { from: Vec::new(), until });
         let raw = std::iter::from_fn(move || entries.next(Direction::Up));
         raw.map(|(key, entry)| Some((key_of(&key)?, self.decode(&entry).ok()?)))
+    }
+
+    /// Returns the value of an entry as this program would store it, or `None` if it cannot be decoded.
+    pub(crate) fn converted(&self, entry: &[u8]) -> Option<Vec<u8>> {
+        let (version, value) = split_entry(entry);
+        let version = if version == PRESENT { PRESENT } else { version.max(self.raw.header.since) };
+        match self.convert.and_then(|convert| convert(version, value)) {
+            Some(converted) => crate::codec::encode(&converted.ok()?).ok(),
+            None => Some(value.to_vec()),
+        }
     }
 
     /// Returns the highest key that the map has ever had.

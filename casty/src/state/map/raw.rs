@@ -64,7 +64,7 @@ pub(crate) struct Header {
     /// The size of the keys and values.
     pub(crate) bytes: u64,
     /// The highest key that the map has ever had. A map with entries lacks it after [`RawMap::forget_highest`].
-    pub(super) highest: Option<Vec<u8>>,
+    pub(crate) highest: Option<Vec<u8>>,
     /// The version in which the map came into its field. Earlier entries have the type that the field had then.
     pub(crate) since: u32,
 }
@@ -106,6 +106,18 @@ pub(crate) fn value_bytes(entry: &[u8]) -> usize {
     split_entry(entry).1.len()
 }
 
+/// Returns the encoded value in an entry.
+#[cfg(feature = "export")]
+pub(crate) fn value_in(entry: &[u8]) -> &[u8] {
+    split_entry(entry).1
+}
+
+/// Returns the entry of the running program that has this encoded value.
+#[cfg(feature = "export")]
+pub(crate) fn entry_of_value(value: &[u8]) -> Bytes {
+    [&[PRESENT as u8], value].concat().into()
+}
+
 /// Returns the names and the headers of all maps in an encoded state, also of those that this program does not know.
 pub(crate) fn headers_in(state: &[u8]) -> impl Iterator<Item = (&str, Header)> {
     let fields = StateBytes::decode(state).map(|state| state.fields).unwrap_or_default();
@@ -130,17 +142,34 @@ pub(crate) fn with_highest_of(field: &[u8], earlier: Header) -> Result<Vec<u8>, 
     Ok(encode(&(header, entries))?)
 }
 
-/// Returns the encoded field of a map after these entries are set. This panics if the stored entries cannot be read.
-pub(crate) fn with_entries(field: &[u8], entries: impl Iterator<Item = (Vec<u8>, Bytes)>) -> Result<Vec<u8>, BoxError> {
+/// Returns the encoded field of a map after these entries are set or removed. This panics if the stored entries cannot be read.
+pub(crate) fn with_entries(
+    field: &[u8],
+    entries: impl Iterator<Item = (Vec<u8>, Option<Bytes>)>,
+) -> Result<Vec<u8>, BoxError> {
     let mut map = RawMap::restored(decode(field)?, None);
     for (key, entry) in entries {
         let old = map.get(&key);
-        map.set(key, old.as_ref(), Some(entry));
+        map.set(key, old.as_ref(), entry);
     }
     Ok(encode(&map.saved())?)
 }
 
+/// Returns an entry of the map that has this encoded field. This panics if the stored entries cannot be read.
+pub(crate) fn entry_in(field: &[u8], key: &[u8]) -> Result<Option<Bytes>, BoxError> {
+    Ok(RawMap::restored(decode(field)?, None).get(key))
+}
+
 impl RawMap {
+    /// Iterates over the keys from `from` on, with their entries.
+    #[cfg(feature = "export")]
+    pub(crate) fn entries_from(&self, from: &[u8]) -> impl Iterator<Item = (Vec<u8>, Bytes)> + use<'_> {
+        let span = Span { from: from.to_vec(), until: None };
+        // Each page is a request to another node.
+        let mut entries = RawRange { page_rows: 4_096, ..RawRange::new(self, span) };
+        std::iter::from_fn(move || entries.next(Direction::Up))
+    }
+
     /// Creates the map of a stored state. `earlier` is its version, unless that is the present one.
     pub(in crate::state) fn restored((header, own): Saved, earlier: Option<u32>) -> Self {
         let version = earlier.unwrap_or(PRESENT);
@@ -190,7 +219,7 @@ impl RawMap {
         Some((id, stored))
     }
 
-    pub(super) fn get(&self, key: &[u8]) -> Option<Bytes> {
+    pub(crate) fn get(&self, key: &[u8]) -> Option<Bytes> {
         if self.header.len == 0 || self.header.highest.as_deref().is_some_and(|highest| highest < key) {
             return None;
         }

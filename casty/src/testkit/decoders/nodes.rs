@@ -30,7 +30,7 @@ use crate::ledger::{
     Operation, PostGuard, PostRange, ReminderGuard, RunRow, Source, Space, StepAddress, StepName, Stop, StoredMessage,
     StoredPost, StoredReminder, StoredReply, When,
 };
-use crate::ledger::{Put, Replacement};
+use crate::ledger::{Amendment, Put, Replacement};
 use crate::net::{Member, Role};
 use crate::node::{
     Applied, Charter, Command, ControlMessage, Expected, Founder, MachineMessage, Poll, RecoveryAnswer, ReplicaReport,
@@ -264,11 +264,18 @@ pub(super) fn guards() -> Vec<Vec<u8>> {
         fields: vec![(name.clone(), body.clone())],
         entries: vec![(1, vec![7], body.clone())],
     };
+    let amendment = Amendment {
+        records: 300,
+        fields: vec![(name.clone(), vec![u128::MAX])],
+        entries: vec![(1, vec![7], Some(9))],
+        removed: vec![(1, vec![8])],
+    };
     let key = KeyGuard { key: name.clone(), fingerprint: 9, keep: 1_000, tag: 6, message: body.clone(), scope: None };
     let reply = StoredReply { tag: 6, fingerprint: 9, schema: "u8".to_owned(), reply: body.clone() };
     vec![
         encoded(&(14_u8, Put::Delete)),
-        encoded(&(14_u8, Put::Change(replacement))),
+        encoded(&(14_u8, Put::Change(replacement.clone()))),
+        encoded(&(14_u8, Put::Amend(replacement, amendment))),
         encoded(&(12_u8, run_row())),
         encoded(&(13_u8, message.clone().called_by(&caller))),
         encoded(&(13_u8, StoredMessage::answering(&Answer { step, is_err: true }, "u8", &[7]))),

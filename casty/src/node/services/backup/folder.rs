@@ -53,6 +53,15 @@ impl BackupFolder {
     ///
     /// Fails if `newest` is no complete backup, or if a folder cannot be read or removed.
     pub fn remove_old(&self, newest: &Path, keep: NonZeroUsize) -> io::Result<()> {
+        self.remove_old_with(newest, keep, &mut |_| {})
+    }
+
+    /// Works like [`remove_old`](Self::remove_old), and calls `removed` with each folder that it has removed.
+    ///
+    /// # Errors
+    ///
+    /// Fails like that method.
+    pub fn remove_old_with(&self, newest: &Path, keep: NonZeroUsize, removed: &mut dyn FnMut(&Path)) -> io::Result<()> {
         let backup = ClusterBackup::read(newest).map_err(io::Error::other)?;
         let abandoned = self.0.join(Self::name_at(backup.time - ABANDONED_AGE));
         let mut kept = 1;
@@ -62,6 +71,7 @@ impl BackupFolder {
             if is_ours && kept > keep.get() || path < abandoned && !fs::exists(path.join(MANIFEST))? {
                 fs::remove_dir_all(&path)?;
                 tracing::info!(folder = %line(&path.display()), "removed an old backup");
+                removed(&path);
             }
         }
         Ok(())

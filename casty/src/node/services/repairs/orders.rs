@@ -76,7 +76,8 @@ impl Monitor {
     ///
     /// The line of an entity replaces its fields and empties its maps, and the line of an entry sets that entry. So an import can be repeated.
     /// Both are committed together for the first MiB of entries. No handler runs, and reminders, posts and flows stay as they are. An entity
-    /// in memory restarts. A state that cannot be loaded any more can be replaced too.
+    /// in memory restarts, unless it has the values already. A state that cannot be loaded any more can be replaced too. The lines of an earlier
+    /// version pass through the migrations.
     ///
     /// The order of the lines does not matter. They are refused if they have a field or a key of an entity twice, or if a map has another
     /// number of entries than its `len`. So pass all lines of an entity in one call, or use [`JsonLines::in_parts`].
@@ -93,7 +94,8 @@ impl Monitor {
         async move { self.repairs()?.import(types, lines, first_line, Mode::Write).await }.boxed()
     }
 
-    /// Checks lines like [`import`](Self::import), and changes nothing. It computes neither indexed values nor the size of maps.
+    /// Checks lines like [`import`](Self::import), and changes nothing. The report has their [diffs](ImportReport::diffs). It computes
+    /// no indexed values.
     pub fn check_import<'a>(
         &'a self,
         types: &'a [JsonLines],

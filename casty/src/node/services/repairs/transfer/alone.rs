@@ -2,22 +2,32 @@
 
 use bytes::Bytes;
 
-use super::JsonLines;
-use super::plan::{PANICKED, Plan};
-use crate::base::EntityId;
-use crate::ledger::Replacement;
+use super::plan::{PANICKED, Plan, Planned};
+use super::resolve::{Found, Resolved, Setting};
+use super::{ImportError, JsonLines};
+use crate::base::{EntityId, Level};
+use crate::ledger::{Put, Replacement};
 
 impl JsonLines {
     /// Returns the writes that the lines of an import ask for, or `None` if a line is wrong.
     pub(crate) fn writes_of(&self, text: &[u8]) -> Option<Vec<(EntityId, Vec<Replacement>)>> {
         let plan = Plan::of(std::slice::from_ref(self), text, 1);
-        if let Some(error) = plan.report.error {
+        let setting = Setting { level: Level::NEWEST, map_bytes_max: u64::MAX, lists: true };
+        let writes = |planned: &Planned| {
+            let Resolved { writes, .. } = planned.resolve(self, &Found::Missing, setting)?;
+            let replacements = writes.into_iter().filter_map(|(_, write)| match write {
+                Put::Change(replacement) | Put::Amend(replacement, _) => Some(replacement),
+                Put::Delete => None,
+            });
+            Ok((planned.id.clone(), replacements.collect()))
+        };
+        let written: Result<_, ImportError> =
+            plan.report.error.map_or_else(|| plan.entities.iter().map(writes).collect(), Err);
+        if let Err(error) = &written {
             assert!(error.cause != PANICKED, "reading line {} has panicked", error.line);
             assert!(!error.cause.contains(char::is_control), "the error is not one line of text: {error:?}");
-            return None;
         }
-        let replacements = |writes: Vec<(u64, Replacement)>| writes.into_iter().map(|(_, write)| write).collect();
-        Some(plan.entities.into_iter().map(|planned| (planned.id, replacements(planned.writes))).collect())
+        written.ok()
     }
 
     /// Appends the lines of a state that has the entries of its maps in itself. Returns whether the state can be exported.

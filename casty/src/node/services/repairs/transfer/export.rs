@@ -13,12 +13,11 @@ use super::sources::{Backup, Live, Source, Stored};
 use super::write::Unwritten;
 use crate::actor::Env;
 use crate::base::{EntityId, Level, label, line};
-use crate::codec::fields::version_of;
 use crate::codec::{stack, tag};
 use crate::entity::EntityTypes;
 use crate::node::offline::inspection::tables_of_backup;
 use crate::node::services::monitor::{Monitor, MonitorError};
-use crate::state::{Restoring, narrow};
+use crate::state::Restoring;
 
 /// The most entities that a summary names, of each kind.
 const NAMED_ENTITIES_MAX: usize = 10;
@@ -76,7 +75,7 @@ impl Export {
     /// Fails if a group does not answer, the backup cannot be read, `out` fails, or the single entity has no state.
     pub fn write_to(mut self, out: &mut dyn Write, summary: &mut ExportSummary) -> Result<(), MonitorError> {
         let repairs = self.monitor.repairs()?;
-        self.lines.has_lengths = repairs.core.level() >= Level::EXPORTED_LENGTHS;
+        self.lines.has_checks = repairs.core.level() >= Level::EXPORTED_LENGTHS;
         let name = label(&self.lines.entity_type);
         let failed = |why: &dyn std::fmt::Display| format!("cannot export `{name}`: {}", line(&why));
         let env = repairs.core.env().clone();
@@ -144,19 +143,10 @@ impl Export {
         out: &mut dyn Write,
     ) -> Result<u64, Unwritten> {
         let failed = |why: &str| Unwritten::Entity(why.to_owned());
-        let JsonLines { entity_type, layout, write, .. } = &self.lines;
-        let (mut state, events) =
-            stored.state.clone().ok_or_else(|| failed("its state and its events are too large"))?;
-        if let Some(version) = version_of(&state).filter(|version| *version > layout.version) {
-            if !types.keeps(tag(entity_type), layout.version, version) {
-                return Err(failed("a newer program has stored it; ask one of its nodes"));
-            }
-            // After a rollback, the export has the fields that this program sees.
-            narrow(&mut state, layout).map_err(|_| failed("its stored state is damaged"))?;
-        }
+        let state = stored.readable(&self.lines, types).map_err(failed)?;
         let _inside = env.enter();
         let _maps = Restoring::with(stored.entries.clone());
-        let written = catch_unwind(AssertUnwindSafe(|| write(&self.lines, &stored.id, &(state, events), out)));
+        let written = catch_unwind(AssertUnwindSafe(|| (self.lines.write)(&self.lines, &stored.id, &state, out)));
         written.unwrap_or_else(|_| Err(failed("the program has panicked, or its entries cannot be read; see the log")))
     }
 }

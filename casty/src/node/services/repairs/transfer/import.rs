@@ -1,24 +1,36 @@
 //! Imports lines, and deletes single entities.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::{FutureExt, StreamExt, stream};
+use tokio::sync::Semaphore;
+use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
-use super::plan::{Plan, Planned};
+use super::plan::{PANICKED, Plan, Planned};
+use super::resolve::{Found, Resolved, Setting};
+use super::sources::{READ_AHEAD_MAX, Reader};
+use super::tally::Compared;
 use super::{ImportError, ImportReport, ImportedEntity, JsonLines};
-use crate::actor::{AskError, AskFailure};
-use crate::base::{EntityId, label, line};
-use crate::codec::stack;
-use crate::entity::Inspector;
-use crate::ledger::{Put, Replaced};
+use crate::actor::{AskError, AskFailure, Env};
+use crate::base::{EntityId, ThreadRng, label, line};
+use crate::codec::{stack, tag};
+use crate::entity::{EntityTypes, Inspector};
+use crate::ledger::{Amended, Put};
 use crate::node::services::monitor::MonitorError;
 use crate::node::services::monitor::entities::unread;
 use crate::node::services::repairs::Repairs;
-use crate::state::split_name;
+use crate::state::{Restoring, split_name};
+
+/// The most values that the diffs of one call list together.
+const DIFF_VALUES_MAX: usize = 10_000;
+
+/// How often the lines of an entity are applied to its stored values, if these keep changing meanwhile.
+const AMENDMENTS_MAX: usize = 100;
 
 /// The most entities that an import writes at a time.
 const IMPORTED_AT_ONCE_MAX: usize = 256;
@@ -29,31 +41,147 @@ const REPEAT_FOR: Duration = Duration::from_secs(2);
 /// The time between two attempts.
 const REPEAT_EVERY: Duration = Duration::from_millis(20);
 
-impl Planned {
-    /// Makes the writes in their order, until one fails.
-    async fn write(self, inspector: &Inspector) -> (Option<ImportedEntity>, Option<ImportError>) {
+/// One call of an import.
+struct Import {
+    types: Arc<[JsonLines]>,
+    /// By the position of their type.
+    inspectors: BTreeMap<usize, Arc<Inspector>>,
+    env: Arc<Env>,
+    entity_types: EntityTypes,
+    level: u16,
+    mode: Mode,
+    first_line: u64,
+    /// Comparing a large entity takes much memory, so only two are compared at a time.
+    comparing: Semaphore,
+}
+
+/// Runs code of the user's types, which may take long, or wait for the entries of a map.
+async fn run_blocking<T: Send + 'static>(env: &Arc<Env>, work: impl FnOnce() -> T + Send + 'static) -> Option<T> {
+    let env = env.clone();
+    let work = move || {
+        let _inside = env.enter();
+        stack::on_large(|| catch_unwind(AssertUnwindSafe(work)).ok())
+    };
+    // A simulation runs everything on one thread.
+    if ThreadRng::is_seeded() { work() } else { spawn_blocking(work).await.ok()? }
+}
+
+impl Import {
+    fn setting(&self, lines: &JsonLines) -> Setting {
+        let map_bytes_max = self.entity_types.settings(tag(&lines.entity_type)).map_bytes_max();
+        Setting { level: self.level, map_bytes_max, lists: self.mode == Mode::DryRun }
+    }
+
+    /// Reads an entity, and compares it with its lines.
+    async fn resolve(&self, planned: &Arc<Planned>) -> Result<Resolved, ImportError> {
+        let lines = &self.types[planned.entity_type];
+        let inspector = &self.inspectors[&planned.entity_type];
+        let wrong = |cause: &str| ImportError::wrong(planned.line, cause);
+        if inspector.declaration.single && planned.id.as_str() != lines.entity_type {
+            return Err(wrong(&format!("its type is a singleton, whose only id is `{}`", label(&lines.entity_type))));
+        }
+        let reader = Reader::new(inspector.clone());
+        let id = planned.id.clone();
+        let has_maps = planned.reads_entries() || ThreadRng::is_seeded();
+        let stored = if has_maps { reader.read(id).await } else { reader.read_fields(id).await };
+        let stored = stored.map_err(|error| ImportError {
+            line: planned.line,
+            cause: unread(error).to_string(),
+            is_wrong: false,
+        })?;
+        // In the dry run of a file, an earlier part may have created the entity.
+        let begins_part = planned.line == self.first_line || lines.is_in_parts;
+        let may_continue = self.mode == Mode::DryRun && planned.has_only_entries && begins_part && self.first_line > 1;
+        if stored.is_none() && !planned.is_complete() && !may_continue {
+            return Err(wrong(match planned.has_only_entries {
+                true => {
+                    "the entity does not exist; check the id, and put the entries directly behind the line of their entity"
+                }
+                false => "the entity does not exist, so it needs all its values in `fields` and `maps`",
+            }));
+        }
+        let setting = self.setting(lines);
+        let state = stored.as_ref().and_then(|stored| stored.readable(lines, &self.entity_types).ok());
+        let types = self.types.clone();
+        let own = planned.clone();
+        let resolve = move || {
+            let _maps = stored.as_ref().map(|stored| Restoring::with(stored.entries.clone()));
+            let found = match (&stored, &state) {
+                (Some(stored), Some(state)) => Found::State(state, stored.records),
+                (Some(_), None) => Found::Unreadable,
+                (None, _) => Found::Missing,
+            };
+            own.resolve(&types[own.entity_type], &found, setting)
+        };
+        let _turn = self.comparing.acquire().await;
+        run_blocking(&self.env, resolve).await.unwrap_or_else(|| Err(wrong(PANICKED)))
+    }
+
+    /// Makes the writes of an entity in their order, until one fails.
+    async fn write(
+        &self,
+        planned: Arc<Planned>,
+        mut resolved: Resolved,
+    ) -> (Option<ImportedEntity>, Option<ImportError>) {
+        let inspector = &self.inspectors[&planned.entity_type];
         let entity_type = inspector.declaration.name.clone();
-        let mut entity = ImportedEntity { entity_type, id: self.id, changed: BTreeSet::new(), is_certain: true };
-        for (done, (number, replacement)) in self.writes.into_iter().enumerate() {
-            let error = match put(inspector, &entity.id, &Put::Change(replacement)).await {
-                Ok(Ok(changed)) => {
-                    entity.changed.extend(changed.iter().map(|name| split_name(name).0.to_owned()));
+        let mut entity =
+            ImportedEntity { entity_type, id: planned.id.clone(), changed: BTreeSet::new(), is_certain: true };
+        let mut done = 0;
+        let mut attempts = 1;
+        while let Some((number, write)) = resolved.writes.get(done) {
+            let error = match put(inspector, &entity.id, write).await {
+                Ok(Some(Ok(changed))) => {
+                    let names = changed.iter().map(|name| split_name(name).0);
+                    entity.changed.extend(names.filter(|name| !resolved.rewritten.contains(name)).map(str::to_owned));
+                    done += 1;
                     continue;
                 }
-                Ok(Err(cause)) => ImportError::wrong(number, line(&cause).to_string()),
+                // Only the first write depends on stored values, so nothing is written yet.
+                Ok(None) if attempts < AMENDMENTS_MAX => match self.resolve(&planned).await {
+                    Ok(again) => {
+                        resolved = again;
+                        attempts += 1;
+                        continue;
+                    }
+                    Err(error) => error,
+                },
+                Ok(None) => {
+                    let cause =
+                        "handlers keep changing the values that it depends on, so the entity is not changed; try again";
+                    ImportError { line: *number, cause: cause.to_owned(), is_wrong: false }
+                }
+                Ok(Some(Err(cause))) => ImportError::wrong(*number, line(&cause).to_string()),
                 Err(failure) => {
                     entity.is_certain = !may_be_applied(&failure);
                     let is_wrong = matches!(failure, AskFailure::TooLarge { .. } | AskFailure::TooDeep { .. });
-                    ImportError { line: number, cause: describe(failure), is_wrong }
+                    ImportError { line: *number, cause: describe(failure), is_wrong }
                 }
             };
             return ((done > 0 || !entity.is_certain).then_some(entity), Some(error));
         }
         (Some(entity), None)
     }
+
+    /// Adds the result of a dry run for one entity to the report. `room` is the number of values that may still be listed.
+    fn report(&self, planned: &Planned, resolved: Resolved, room: &mut usize, report: &mut ImportReport) {
+        let Resolved { mut diff, maps, .. } = resolved;
+        let lines = &self.types[planned.entity_type];
+        if lines.is_in_parts {
+            let maps = maps.into_iter().map(|(name, map)| (name.to_owned(), map)).collect();
+            let compared =
+                Compared { line: planned.line, diff, maps, map_bytes_max: self.setting(lines).map_bytes_max };
+            report.tally = Some(planned.tally.clone().with(compared));
+        } else if !diff.is_empty() {
+            diff.truncate(*room);
+            *room -= diff.values.len();
+            report.overwritten.add(&diff);
+            report.diffs.push(diff);
+        }
+    }
 }
 
-async fn put(inspector: &Inspector, id: &EntityId, put: &Put) -> Result<Replaced, AskFailure> {
+async fn put(inspector: &Inspector, id: &EntityId, put: &Put) -> Result<Amended, AskFailure> {
     let deadline = Instant::now() + REPEAT_FOR;
     loop {
         match inspector.put(id, put).await {
@@ -95,47 +223,49 @@ impl Repairs {
         first_line: u64,
         mode: Mode,
     ) -> Result<ImportReport, MonitorError> {
-        let is_dry = mode == Mode::DryRun;
         self.check_level()?;
         let env = self.core.env().clone();
-        let readers = Arc::<[JsonLines]>::from(types);
-        let read = move || {
-            let _inside = env.enter();
-            Ok(stack::on_large(|| Plan::of(&readers, &text, first_line)))
-        };
-        let plan = self.core.on_disk(read).await.map_err(|error| MonitorError::Unavailable(error.to_string()))?;
-        let Plan { mut entities, mut report, .. } = plan;
-        if let [planned] = &mut entities[..]
-            && is_dry
-            && types[planned.entity_type].is_in_parts
-        {
-            report.tally = Some(std::mem::take(&mut planned.tally));
-        }
+        let types = Arc::<[JsonLines]>::from(types);
+        let readers = types.clone();
+        let plan = run_blocking(&env, move || Plan::of(&readers, &text, first_line)).await;
+        let Plan { entities, mut report } = plan.ok_or_else(|| MonitorError::Unavailable(PANICKED.to_owned()))?;
         let mut inspectors = BTreeMap::new();
         for entity_type in entities.iter().map(|planned| planned.entity_type).collect::<BTreeSet<_>>() {
-            inspectors.insert(entity_type, self.inspector_for(&types[entity_type])?);
+            inspectors.insert(entity_type, Arc::new(self.inspector_for(&types[entity_type])?));
         }
-        let checks = entities
-            .iter()
-            .map(|it| it.check(&types[it.entity_type], &inspectors[&it.entity_type], first_line, is_dry).boxed());
-        let checks = stream::iter(checks.collect::<Vec<_>>()).buffer_unordered(IMPORTED_AT_ONCE_MAX);
-        for checked in checks.collect::<Vec<_>>().await {
-            match checked {
-                Ok(overwritten) => report.overwritten.add(overwritten),
-                Err(error) => report.error = report.error.into_iter().chain([error]).min_by_key(|error| error.line),
-            }
-        }
-        if is_dry || report.error.is_some() {
+        if report.error.is_some() {
             return Ok(report);
         }
-        let writes = entities.into_iter().map(|planned| {
-            let inspector = &inspectors[&planned.entity_type];
-            planned.write(inspector).boxed()
+        let entity_types = self.monitoring.entity_types().clone();
+        let level = self.core.level();
+        let import =
+            &Import { types, inspectors, env, entity_types, level, mode, first_line, comparing: Semaphore::new(2) };
+        let resolving = entities.into_iter().map(Arc::new).map(|planned| {
+            async move {
+                let resolved = import.resolve(&planned).await;
+                (planned, resolved)
+            }
+            .boxed()
         });
-        let mut writes = stream::iter(writes.collect::<Vec<_>>()).buffer_unordered(IMPORTED_AT_ONCE_MAX);
+        let mut resolving = stream::iter(resolving.collect::<Vec<_>>()).buffered(READ_AHEAD_MAX);
+        let mut writes = Vec::new();
+        let mut room = DIFF_VALUES_MAX;
+        while let Some((planned, resolved)) = resolving.next().await {
+            match resolved {
+                Ok(resolved) if mode == Mode::DryRun => import.report(&planned, resolved, &mut room, &mut report),
+                Ok(resolved) => writes.push(import.write(planned, resolved).boxed()),
+                Err(error) => {
+                    report.fail(error);
+                    return Ok(report);
+                }
+            }
+        }
+        let mut writes = stream::iter(writes).buffer_unordered(IMPORTED_AT_ONCE_MAX);
         while let Some((entity, error)) = writes.next().await {
             report.written.extend(entity);
-            report.error = error.into_iter().chain(report.error).min_by_key(|error| error.line);
+            if let Some(error) = error {
+                report.fail(error);
+            }
         }
         Ok(report)
     }

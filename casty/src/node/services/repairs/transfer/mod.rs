@@ -2,23 +2,34 @@
 //!
 //! An entity has one line with its fields, and then one line for each entry of its maps. So no line grows with a map. The first
 //! line has the length of each map, so that an import notices missing lines.
+//!
+//! An import reads each [`line`], gives those of an earlier version an [`upgrade`], and gathers them in a [`plan`]. It then compares each
+//! entity with its stored state ([`resolve`]), which gives the [`diff`] of a dry run and the writes. A write that was computed from stored
+//! values ([`slot`]) is applied only if the entity still has them.
 
 #[cfg(feature = "sim")]
 mod alone;
-mod check;
+mod diff;
+mod digits;
 mod export;
 mod import;
+mod line;
+mod parts;
+mod path;
 mod plan;
-mod read;
 mod report;
+mod resolve;
+mod slot;
 mod sources;
 mod tally;
+mod upgrade;
 mod values;
 mod write;
 
 use std::collections::BTreeSet;
 use std::fmt;
 
+pub use self::diff::{Before, EntityDiff, MapDiff, ValueDiff};
 pub use self::export::{Export, ExportSummary};
 pub(super) use self::import::Mode;
 pub use self::report::{ImportError, ImportReport, ImportedEntity, Overwritten};
@@ -39,24 +50,30 @@ use crate::state::{Layout, Persistent, split_name};
 /// {"type":"account","id":"ann","map":"lines","key":1,"value":-30}
 /// ```
 ///
-/// An import also takes `{"type":"account","id":"ann","version":1,"set":{"cents":75}}`, which changes only these fields.
+/// An import also takes lines that change only the values which they name, and only if their condition holds:
+///
+/// ```text
+/// {"type":"account","id":"ann","version":1,"set":{"profile.cents":75},"remove":["lines[1]"],"if":{"profile.cents":70}}
+/// ```
 ///
 /// Values have the JSON of serde. One that this would not give back exactly, such as NaN, is written as `{"$bytes":"…"}`, with its stored
-/// bytes in hexadecimal. `hidden` has the fields that are hidden, or have [hidden](crate::state::hidden) parts. An import keeps their
-/// stored values. The lines have no reminders, posts, runs of flows or keys of requests.
+/// bytes in hexadecimal. `hidden` has the fields that are hidden, or have [hidden](crate::state::hidden) parts. An import keeps the stored
+/// values of these parts. The lines have no reminders, posts, runs of flows or keys of requests.
 #[derive(Clone)]
 pub struct JsonLines {
     entity_type: String,
     actor: &'static str,
     layout: &'static Layout,
-    /// The fields that an export has.
+    /// The fields whose values an export and a diff have.
     shown: BTreeSet<&'static str>,
     has_hidden_parts: bool,
-    /// Whether an export has the length of each map.
-    has_lengths: bool,
+    /// Whether an export has the members with which an import notices missing lines and rounded numbers.
+    has_checks: bool,
     is_in_parts: bool,
     write: write::WriteEntity,
-    read: read::ReadLine,
+    parts: Vec<parts::Part>,
+    load: parts::Load,
+    history: upgrade::History,
 }
 
 impl JsonLines {
@@ -68,20 +85,22 @@ impl JsonLines {
             layout: A::LAYOUT,
             shown: names(A::LAYOUT).collect(),
             has_hidden_parts: false,
-            has_lengths: true,
+            has_checks: true,
             is_in_parts: false,
             write: write::entity::<A>,
-            read: read::line::<A>,
+            parts: parts::of::<A>(),
+            load: parts::load::<A>,
+            history: upgrade::History::of::<A>(),
         }
     }
 
-    /// Hides the fields for which `is_shown` returns `false`.
+    /// Hides the fields for which `is_shown` returns `false`, in an export and in the diff of a dry run.
     pub fn only(mut self, is_shown: impl Fn(&str) -> bool) -> Self {
         self.shown.retain(|name| is_shown(name));
         self
     }
 
-    /// Lets an export have all fields, with their hidden parts.
+    /// Lets an export have all fields, with their hidden parts. A diff never has these parts.
     pub fn with_hidden(mut self) -> Self {
         self.shown = names(self.layout).collect();
         self.has_hidden_parts = true;
@@ -91,7 +110,8 @@ impl JsonLines {
     /// Lets an import take only a part of an entity's lines, for an entity that is too large for one call. The first part must have the
     /// line with its fields.
     ///
-    /// The import then cannot notice missing entries, or a key that is in two parts. An [`ImportTally`] finds both.
+    /// The import then cannot notice missing entries, or a key that is in two parts. An [`ImportTally`] finds both, and gives the diff. If the
+    /// entity has an earlier version, each of its entries needs the member `version`.
     pub fn in_parts(mut self) -> Self {
         self.is_in_parts = true;
         self
@@ -100,6 +120,11 @@ impl JsonLines {
     /// Returns the name of the entity type.
     pub fn entity_type(&self) -> &str {
         &self.entity_type
+    }
+
+    /// Returns the field or the map with this name, and its position.
+    fn part(&self, name: &str) -> Option<(usize, &parts::Part)> {
+        self.parts.iter().enumerate().find(|(_, part)| part.name == name)
     }
 }
 

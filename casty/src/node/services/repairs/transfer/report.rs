@@ -2,9 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
-use super::ImportTally;
+use super::{Before, EntityDiff, ImportTally};
 use crate::base::EntityId;
 
 /// The result of [`Monitor::import`](crate::monitor::Monitor::import).
@@ -23,24 +23,51 @@ pub struct ImportReport {
     pub first_loose_entry: Option<u64>,
     /// The tally of the lines, if they are [a part](super::JsonLines::in_parts) of one entity. Only a dry run has it.
     pub tally: Option<ImportTally>,
-    /// The entities that were written, or may have been. It is empty after a dry run.
+    /// The hidden fields and maps of which the lines have no part, and which so keep their stored values.
+    pub kept: BTreeSet<String>,
+    /// The entities that would change, in the order of their lines. Only a dry run has them. The diff of an entity in parts is in its tally.
+    pub diffs: Vec<EntityDiff>,
+    /// The entities that have the values of their lines now, or may have them. It is empty after a dry run.
     pub written: Vec<ImportedEntity>,
-    /// The stored data that the lines would replace. Only a dry run finds that out.
+    /// The sum of the diffs.
     pub overwritten: Overwritten,
     /// Why the first line has failed that was not applied.
     pub error: Option<ImportError>,
 }
 
 /// The stored data that an import would replace.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Overwritten {
-    /// The number of entities that exist already.
+    /// The number of stored entities that would get other values.
     pub entities: u64,
-    /// The fields that would get another value in any of them. All count in a state with events, or of another version.
+    /// The fields that would get another value in any of them.
     pub fields: BTreeSet<String>,
-    /// The number of entries in their maps that the lines would empty.
+    /// The number of entries in their maps that would be removed, or get another value.
     pub entries: u64,
+}
+
+impl Overwritten {
+    /// Adds the data that one entity would lose.
+    pub fn add(&mut self, diff: &EntityDiff) {
+        if diff.before == Before::Missing {
+            return;
+        }
+        self.entities += 1;
+        self.fields.extend(diff.fields.iter().cloned());
+        for map in diff.maps.values() {
+            self.entries = self.entries.saturating_add(map.changed).saturating_add(map.removed);
+        }
+    }
+}
+
+impl ImportReport {
+    /// Keeps the error of the earliest line.
+    pub(super) fn fail(&mut self, error: ImportError) {
+        if self.error.as_ref().is_none_or(|earlier| error.line < earlier.line) {
+            self.error = Some(error);
+        }
+    }
 }
 
 /// An entity that an import has written.
@@ -51,7 +78,7 @@ pub struct ImportedEntity {
     pub entity_type: String,
     /// Its id.
     pub id: EntityId,
-    /// The fields and maps that have got other values. A map with entries always counts.
+    /// The fields and maps that have got other values.
     pub changed: BTreeSet<String>,
     /// Whether all its writes were answered. Otherwise the last one may have been applied or not.
     pub is_certain: bool,
@@ -76,6 +103,10 @@ impl ImportError {
         let cause = "its entity has no line with `fields`, so the file may be cut off; use the complete export, or import added entries \
                      from a file of their own";
         Self::wrong(line, cause)
+    }
+
+    pub(super) fn maps_too_large(line: u64, bytes: u64, bytes_max: u64) -> Self {
+        Self::wrong(line, format!("its maps take {bytes} bytes, and the limit of its type is {bytes_max}"))
     }
 
     /// Returns the error of a line that no repetition can import.

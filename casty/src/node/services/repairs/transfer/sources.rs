@@ -1,4 +1,4 @@
-//! Reads the stored entities of a type in the order of their ids: from the running cluster, or from a backup. Everything here blocks.
+//! Reads the stored entities of a type in the order of their ids: from the running cluster, or from a backup. A source blocks.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -8,16 +8,18 @@ use futures_util::stream::{self, BoxStream};
 use futures_util::{StreamExt, TryStreamExt};
 use tokio::runtime::Handle;
 
+use super::JsonLines;
 use super::write::Encoded;
 use crate::base::BoxError;
 use crate::base::{Direction, EntityId, Page, RangeScan, Span};
-use crate::codec::fields::StateBytes;
-use crate::entity::table::{Committed, EntryPage, IdRange, SharedState};
-use crate::entity::{Inspector, ScanError};
-use crate::state::{StoredEntries, maps_in, split_name};
+use crate::codec::fields::{StateBytes, version_of};
+use crate::codec::tag;
+use crate::entity::table::{Committed, EntryPage, IdRange, Row, SharedState};
+use crate::entity::{EntityTypes, Inspector, ScanError};
+use crate::state::{StoredEntries, maps_in, narrow, split_name};
 
 /// The most entities that are read from the cluster at a time.
-const READ_AHEAD_MAX: usize = 32;
+pub(super) const READ_AHEAD_MAX: usize = 32;
 
 /// How often an entity is read whose maps change meanwhile.
 const READS_MAX: usize = 4;
@@ -29,9 +31,27 @@ pub(super) struct Stored {
     pub(super) id: EntityId,
     /// `None` if the state and its events are too large to read.
     pub(super) state: Option<Encoded>,
+    pub(super) records: u64,
     pub(super) entries: Arc<Entries>,
     /// Whether its maps may still change while their entries are read.
     pub(super) may_change: bool,
+}
+
+impl Stored {
+    /// Returns the state with the fields that this program knows.
+    pub(super) fn readable(&self, lines: &JsonLines, types: &EntityTypes) -> Result<Encoded, &'static str> {
+        let layout = lines.layout;
+        let too_large = "its state and its events are too large to send between nodes; export it from a backup";
+        let (mut state, events) = self.state.clone().ok_or(too_large)?;
+        if let Some(version) = version_of(&state).filter(|version| *version > layout.version) {
+            if !types.keeps(tag(&lines.entity_type), layout.version, version) {
+                return Err("a newer program has stored it; ask one of its nodes");
+            }
+            // After a rollback, this program sees only some of the fields.
+            narrow(&mut state, layout).map_err(|_| "its stored state is damaged")?;
+        }
+        Ok((state, events))
+    }
 }
 
 /// The entries of an entity's maps.
@@ -109,14 +129,24 @@ impl Source for Live {
 }
 
 #[derive(Clone)]
-struct Reader {
+pub(super) struct Reader {
     runtime: Handle,
     inspector: Arc<Inspector>,
 }
 
 impl Reader {
+    pub(super) fn new(inspector: Arc<Inspector>) -> Self {
+        Self { runtime: Handle::current(), inspector }
+    }
+
+    /// Reads an entity. Its entries are read when they are needed.
+    pub(super) async fn read_fields(self, id: EntityId) -> Result<Option<Stored>, ScanError> {
+        let committed = self.inspector.committed(&id).await?;
+        Ok(committed.map(|it| self.stored(id, it, BTreeMap::new(), true)))
+    }
+
     /// Reads an entity. If each of its maps fits into one page, these are of the same moment as its fields.
-    async fn read(self, id: EntityId) -> Result<Option<Stored>, ScanError> {
+    pub(super) async fn read(self, id: EntityId) -> Result<Option<Stored>, ScanError> {
         let mut committed = self.inspector.committed(&id).await?;
         for _ in 1..READS_MAX {
             let Some(Committed { state: Some((state, _)), .. }) = &committed else { break };
@@ -164,7 +194,8 @@ impl Reader {
                 .block_on(self.inspector.entries(&owner, map, span, direction))
                 .map_err(|error| error.to_string())
         });
-        Stored { id, state: committed.state, entries: Arc::new(Entries { whole, fetch }), may_change }
+        let entries = Arc::new(Entries { whole, fetch });
+        Stored { id, state: committed.state, records: committed.records, entries, may_change }
     }
 }
 
@@ -216,7 +247,8 @@ impl Backup {
             };
             let id = EntityId::from(table.ids.pop_front().unwrap_or_default());
             // A single id is looked for in each table.
-            let Some(committed) = table.rows.lock().row(entity_type, id.as_str())?.and_then(Committed::of) else {
+            let Some(Row { version, state: Some(state), events }) = table.rows.lock().row(entity_type, id.as_str())?
+            else {
                 continue;
             };
             let rows = table.rows.clone();
@@ -225,7 +257,7 @@ impl Backup {
                 rows.entries(entity_type, owner.as_str(), map, &span, direction).map_err(|error| error.to_string())
             });
             let entries = Arc::new(Entries { whole: BTreeMap::new(), fetch });
-            return Ok(Some(Stored { id, state: committed.state, entries, may_change: false }));
+            return Ok(Some(Stored { id, state: Some((state, events)), records: version, entries, may_change: false }));
         }
     }
 }

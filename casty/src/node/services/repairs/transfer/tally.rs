@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_128_with_seed;
 
-use super::ImportError;
+use super::{EntityDiff, ImportError};
 use crate::base::{label, stable_hash_parts};
 
 /// The fields and keys that the lines of one entity name. It checks an entity that is imported [in parts](super::JsonLines::in_parts).
@@ -19,6 +19,28 @@ pub struct ImportTally {
     entries: BTreeMap<String, u64>,
     /// The line of each entry, by a hash of its map and its key.
     keys: BTreeMap<u128, u64>,
+    #[serde(default)]
+    compared: Option<Compared>,
+}
+
+/// The comparison of the parts with the stored entity.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Compared {
+    pub(super) line: u64,
+    /// It lacks the entries that no part has.
+    pub(super) diff: EntityDiff,
+    pub(super) maps: BTreeMap<String, MapTally>,
+    pub(super) map_bytes_max: u64,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct MapTally {
+    /// The number of stored entries, if the lines empty the map.
+    pub(super) emptied: u64,
+    /// The number of stored entries whose keys the lines have.
+    pub(super) matched: u64,
+    /// The size of the entries in the lines.
+    pub(super) bytes: u64,
 }
 
 /// A field or a map that gets a new value.
@@ -51,6 +73,10 @@ impl ImportTally {
         Ok(())
     }
 
+    pub(super) fn with(self, compared: Compared) -> Self {
+        Self { compared: Some(compared), ..self }
+    }
+
     /// Adds the tally of the next part of the entity.
     ///
     /// # Errors
@@ -76,14 +102,36 @@ impl ImportTally {
             let sum = self.entries.entry(map).or_default();
             *sum = sum.saturating_add(count);
         }
+        if let (Some(compared), Some(next)) = (&mut self.compared, next.compared) {
+            compared.diff.add(next.diff);
+            for (map, MapTally { matched, bytes, .. }) in next.maps {
+                let sum = compared.maps.entry(map).or_default();
+                sum.matched = sum.matched.saturating_add(matched);
+                sum.bytes = sum.bytes.saturating_add(bytes);
+            }
+        }
         Ok(())
+    }
+
+    /// Returns how all parts together would change the entity, unless they leave it as it is. Removed entries are only counted.
+    pub fn diff(&self) -> Option<EntityDiff> {
+        let Compared { diff, maps, .. } = self.compared.as_ref()?;
+        let mut diff = diff.clone();
+        for (name, map) in maps {
+            let removed = map.emptied.saturating_sub(map.matched);
+            if removed > 0 {
+                diff.maps.entry(name.clone()).or_default().removed = removed;
+                diff.unlisted = diff.unlisted.saturating_add(removed);
+            }
+        }
+        (!diff.is_empty()).then_some(diff)
     }
 
     /// Checks the entity after its last part.
     ///
     /// # Errors
     ///
-    /// Fails if a map has more or fewer entries than the line of its entity says.
+    /// Fails if a map has more or fewer entries than the line of its entity says, or if the maps are larger than their limit.
     pub fn finish(&self) -> Result<(), ImportError> {
         for Named { name, line, len } in &self.fields {
             let found = self.entries.get(name).copied().unwrap_or(0);
@@ -96,6 +144,12 @@ impl ImportTally {
                     label(name)
                 );
                 return Err(ImportError::wrong(*line, cause));
+            }
+        }
+        if let Some(Compared { line, maps, map_bytes_max, .. }) = &self.compared {
+            let bytes = maps.values().map(|map| map.bytes).fold(0, u64::saturating_add);
+            if bytes > *map_bytes_max {
+                return Err(ImportError::maps_too_large(*line, bytes, *map_bytes_max));
             }
         }
         Ok(())

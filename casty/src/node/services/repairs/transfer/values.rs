@@ -1,21 +1,20 @@
-//! One value as JSON, and back without a loss.
+//! Writes one value as JSON from which an import gets it back without a loss.
 
-use std::fmt::Write;
-
+use serde::Serialize;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 
 use crate::codec::described::SelfDescribing;
-use crate::codec::{EncodeError, decode_stored, encode};
-use crate::state::masked;
+use crate::codec::{EncodeError, encode};
+use crate::state::{SortKey, Value, bytes_of, json, masked};
 
-/// A value as its stored bytes in hexadecimal.
-#[derive(Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-struct AsBytes {
-    #[serde(rename = "$bytes")]
-    hex: String,
-}
+/// The member that has the stored bytes of a value.
+pub(super) const VALUE_BYTES: &str = "$bytes";
+
+/// The member that has the bytes of a key which serde cannot write, such as a time before 1970.
+pub(super) const KEY_BYTES: &str = "$key";
+
+/// The JSON that stands for a hidden part.
+pub(super) const PLACEHOLDER: &str = r#""hidden""#;
 
 /// The JSON of a value.
 pub(super) enum Json {
@@ -24,37 +23,55 @@ pub(super) enum Json {
     Masked(String),
 }
 
+/// How a value is written.
+#[derive(Clone, Copy, Default)]
+pub(super) struct Style {
+    pub(super) is_self_describing: bool,
+    pub(super) has_hidden_parts: bool,
+    /// Whether the value is written as its bytes if they are shorter than its JSON.
+    pub(super) is_short: bool,
+}
+
 /// Returns the bytes in which a value is stored.
 pub(super) fn stored<T: Serialize>(value: &T, is_self_describing: bool) -> Result<Vec<u8>, EncodeError> {
     if is_self_describing { encode(&SelfDescribing(value)) } else { encode(value) }
 }
 
 /// Returns the JSON of a value, or `None` if it cannot be serialized.
-pub(super) fn write<T: Serialize + DeserializeOwned>(
-    value: &T,
-    is_self_describing: bool,
-    has_hidden_parts: bool,
-) -> Option<Json> {
+pub(super) fn write<T: Serialize + DeserializeOwned>(value: &T, style: Style) -> Option<Json> {
+    let Style { is_self_describing, has_hidden_parts, is_short } = style;
     let to_json = || serde_json::to_string(value).ok();
     let (json, is_masked) = if has_hidden_parts { (to_json(), false) } else { masked(to_json) };
     let bytes = stored(value, is_self_describing).ok()?;
+    let hides = || masked(|| stored(value, is_self_describing)).1;
     // JSON may have failed before it came to a hidden part, so the bytes need a look of their own.
-    if is_masked || json.is_none() && !has_hidden_parts && masked(|| stored(value, is_self_describing)).1 {
-        return Some(Json::Masked(json.unwrap_or_else(|| "null".to_owned())));
+    if is_masked || json.is_none() && !has_hidden_parts && hides() {
+        return Some(Json::Masked(json.unwrap_or_else(|| PLACEHOLDER.to_owned())));
     }
     let reads_back = |json: &String| {
-        let again = read::<T>(json, is_self_describing).ok().and_then(|read| stored(&read, is_self_describing).ok());
         // A raw value may have line breaks.
-        again.is_some_and(|again| is_same(&bytes, again)) && !json.contains(['\n', '\r'])
+        if json.contains(['\n', '\r']) || is_short && json.len() > 2 * bytes.len() + 16 {
+            return false;
+        }
+        // An import never stores a placeholder, so a hidden part that really has this text needs another form.
+        if json.contains(PLACEHOLDER) && hides() && Value::of(value).is_none_or(|it| it.stored_placeholders() > 0) {
+            return false;
+        }
+        let again = json::read::<T>(json, is_self_describing, usize::MAX).ok();
+        again.and_then(|again| stored(&again, is_self_describing).ok()).is_some_and(|again| is_same(&bytes, again))
     };
-    if let Some(json) = json.filter(reads_back) {
-        return Some(Json::Exact(json));
+    Some(Json::Exact(json.filter(reads_back).unwrap_or_else(|| json::of_bytes(VALUE_BYTES, &bytes))))
+}
+
+/// Returns the JSON of a key. Every key has one.
+pub(super) fn write_key<K: SortKey + Serialize + DeserializeOwned>(key: &K, has_hidden_parts: bool) -> Json {
+    if let Some(json) = write(key, Style { has_hidden_parts, ..Style::default() }) {
+        return json;
     }
-    let mut hex = String::with_capacity(2 * bytes.len());
-    for byte in bytes {
-        write!(hex, "{byte:02x}").ok()?;
+    if !has_hidden_parts && Value::of(key).is_none_or(|key| key.has_hidden_parts()) {
+        return Json::Masked(PLACEHOLDER.to_owned());
     }
-    serde_json::to_string(&AsBytes { hex }).ok().map(Json::Exact)
+    Json::Exact(json::of_bytes(KEY_BYTES, &bytes_of::<K>(key)))
 }
 
 /// Returns whether two encodings have the same bytes. Their order may differ, as that of a `HashMap` does.
@@ -68,53 +85,20 @@ fn is_same(bytes: &[u8], mut other: Vec<u8>) -> bool {
     bytes == other
 }
 
-/// Reads the JSON of a value. The error names the part that is wrong.
-pub(super) fn read<T: DeserializeOwned>(json: &str, is_self_describing: bool) -> Result<T, String> {
-    if json.starts_with('{')
-        && let Ok(AsBytes { hex }) = serde_json::from_str(json)
-    {
-        let bytes = from_hex(&hex).ok_or("`$bytes` is not hexadecimal")?;
-        let value = match is_self_describing {
-            true => decode_stored(&bytes).map(|SelfDescribing(value)| value),
-            false => decode_stored(&bytes),
-        };
-        return value.map_err(|error| error.to_string());
-    }
-    // serde would drop a misspelt member, and give an optional one no value.
-    let mut unknown = None;
-    let mut note =
-        |path: serde_ignored::Path<'_>| _ = unknown.get_or_insert_with(|| path.to_string().replace("?.", ""));
-    let mut deserializer = serde_json::Deserializer::from_str(json);
-    let value = serde_path_to_error::deserialize(serde_ignored::Deserializer::new(&mut deserializer, &mut note));
-    let value = value.map_err(|error| match error.path().iter().len() {
-        0 => without_place(error.inner()),
-        _ => format!("at `{}`: {}", error.path(), without_place(error.inner())),
-    })?;
-    unknown.map_or(Ok(value), |path| Err(format!("its type has no member `{path}`")))
-}
-
-/// Returns the text of an error without its line and column, which count from the begin of the value.
-pub(super) fn without_place(error: &serde_json::Error) -> String {
-    let text = error.to_string();
-    let place = format!(" at line {} column {}", error.line(), error.column());
-    text.strip_suffix(&place).unwrap_or(&text).to_owned()
-}
-
-fn from_hex(hex: &str) -> Option<Vec<u8>> {
-    let digit = |digit: u8| char::from(digit).to_digit(16);
-    let byte = |pair: &[u8]| Some((digit(*pair.first()?)? * 16 + digit(*pair.get(1)?)?) as u8);
-    hex.as_bytes().chunks(2).map(byte).collect()
-}
-
 #[cfg(test)]
 mod tests {
     use std::collections::{BTreeMap, HashMap};
 
+    use serde::Deserialize;
+
     use super::*;
 
+    const FULL: Style = Style { is_self_describing: false, has_hidden_parts: true, is_short: false };
+
     fn exact<T: Serialize + DeserializeOwned>(value: &T) -> String {
-        let Some(Json::Exact(json)) = write(value, false, false) else { panic!("it is not exact") };
-        assert!(is_same(&encode(value).unwrap(), encode(&read::<T>(&json, false).unwrap()).unwrap()), "{json}");
+        let Some(Json::Exact(json)) = write(value, FULL) else { panic!("it is not exact") };
+        let again: T = json::read(&json, false, usize::MAX).unwrap();
+        assert!(is_same(&encode(value).unwrap(), encode(&again).unwrap()), "{json}");
         json
     }
 
@@ -127,6 +111,7 @@ mod tests {
             exact(&Some(None::<u8>)),
             exact(&BTreeMap::from([((1, 2), 3)])),
             exact(&BTreeMap::from([("$bytes".to_owned(), "00".to_owned())])),
+            exact(&Card { limits: BTreeMap::new(), pin: "hidden".to_owned() }),
         ];
         assert!(lossy.iter().all(|json| json.starts_with(r#"{"$bytes":""#)), "{lossy:?}");
     }
@@ -135,21 +120,13 @@ mod tests {
     struct Card {
         limits: BTreeMap<(u8, u8), u8>,
         #[serde(serialize_with = "crate::state::hidden")]
-        pin: Option<u16>,
+        pin: String,
     }
 
     #[test]
     fn a_hidden_part_never_leaves_as_bytes() {
-        let card = Card { limits: [((1, 2), 3)].into(), pin: Some(1234) };
-        assert!(matches!(write(&card, false, false), Some(Json::Masked(json)) if json == "null"));
-        assert!(matches!(write(&card, false, true), Some(Json::Exact(_))));
-    }
-
-    #[test]
-    fn a_wrong_value_is_refused_with_its_place() {
-        let error = |json| read::<Vec<Card>>(json, false).unwrap_err();
-        assert_eq!(error(r#"[{"limits":{},"pinn":1}]"#), "its type has no member `0.pinn`");
-        assert_eq!(error(r#"[{"limits":{},"pin":-1}]"#), "at `[0].pin`: invalid value: integer `-1`, expected u16");
-        assert_eq!(error(r#"{"$bytes":"0"}"#), "`$bytes` is not hexadecimal");
+        let card = Card { limits: [((1, 2), 3)].into(), pin: "1234".to_owned() };
+        assert!(matches!(write(&card, Style::default()), Some(Json::Masked(json)) if json == PLACEHOLDER));
+        assert!(matches!(write(&card, FULL), Some(Json::Exact(_))));
     }
 }

@@ -6,14 +6,17 @@ use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::JsonLines;
-use super::values::{self, Json};
+use super::values::{self, Json, Style};
+use super::{JsonLines, digits};
 use crate::actor::FromId;
 use crate::base::EntityId;
 use crate::state::declared::has_push;
 use crate::state::map::Map;
 use crate::state::visit::VisitFields;
 use crate::state::{self, Persistent, SortKey};
+
+/// If the line of an entity would be longer, its values are written as their bytes. An import takes lines of up to 24 MiB.
+const READABLE_LINE_BYTES: usize = 23 << 20;
 
 /// Why the lines of an entity are missing or incomplete. No error has a value of the state.
 pub(super) enum Unwritten {
@@ -36,10 +39,17 @@ pub(super) fn entity<A: Persistent + FromId>(
     let failed = |why: &str| Unwritten::Entity(why.to_owned());
     let mut actor = A::create(id).ok_or_else(|| failed("it has no `new(EntityId)`"))?;
     state::rebuild(&mut actor, state, events).map_err(|_| failed("this program cannot decode or migrate its state"))?;
-    let mut head = Head { actor: &actor, members: Members::of(lines) };
-    A::__visit(&mut head);
     let begin = format!(r#"{{"type":{},"id":{}"#, quoted(&lines.entity_type), quoted(id.as_str()));
-    out.write_all(head.members.line(&begin)?.as_bytes()).map_err(Unwritten::Output)?;
+    let head = |is_short| {
+        let mut head = Head { actor: &actor, members: Members::of(lines), is_short };
+        A::__visit(&mut head);
+        head.members.line(&begin)
+    };
+    let mut line = head(false)?;
+    if line.len() > READABLE_LINE_BYTES {
+        line = head(true)?;
+    }
+    out.write_all(line.as_bytes()).map_err(Unwritten::Output)?;
     let mut entries = Entries { actor: &actor, lines, begin: &begin, out, written: Ok(0) };
     A::__visit(&mut entries);
     entries.written
@@ -82,7 +92,7 @@ impl<'a> Members<'a> {
 
     fn add_map(&mut self, name: &str, len: usize, highest: Option<Json>) {
         let mut members = Vec::new();
-        if self.lines.has_lengths {
+        if self.lines.has_checks {
             members.push(format!(r#""len":{len}"#));
         }
         if let Some(Json::Exact(json)) = highest {
@@ -105,13 +115,20 @@ impl<'a> Members<'a> {
                 line += &format!(r#","{name}":{{{}}}"#, members.join(","));
             }
         }
-        Ok(line + "}\n")
+        Ok(end(line, self.lines))
     }
+}
+
+/// Ends a line.
+fn end(line: String, lines: &JsonLines) -> String {
+    let exact = if lines.has_checks { digits::exact_member(&line) } else { String::new() };
+    line + &exact + "}\n"
 }
 
 struct Head<'a, A> {
     actor: &'a A,
     members: Members<'a>,
+    is_short: bool,
 }
 
 impl<A> VisitFields<A> for Head<'_, A> {
@@ -122,7 +139,9 @@ impl<A> VisitFields<A> for Head<'_, A> {
         get: fn(&A) -> &T,
     ) {
         if self.members.shows(name) {
-            let json = values::write(get(self.actor), is_self_describing, self.members.lines.has_hidden_parts);
+            let has_hidden_parts = self.members.lines.has_hidden_parts;
+            let json =
+                values::write(get(self.actor), Style { is_self_describing, has_hidden_parts, is_short: self.is_short });
             self.members.add_field(name, json);
         }
     }
@@ -136,7 +155,7 @@ impl<A> VisitFields<A> for Head<'_, A> {
             let map = get(self.actor);
             // The state of an entity that was last written below level 3 has the highest key of every map, even a removed one.
             let highest = if has_push(K::__describe) { map.highest() } else { None };
-            self.members.add_map(name, map.len(), highest.and_then(|key| values::write(&key, false, true)));
+            self.members.add_map(name, map.len(), highest.map(|key| values::write_key(&key, true)));
         }
     }
 }
@@ -165,13 +184,16 @@ impl<A> VisitFields<A> for Entries<'_, A> {
         let has_hidden_parts = self.lines.has_hidden_parts;
         let mut entries = get(self.actor).try_iter().map(|entry| {
             let (key, value) = entry?;
-            Some((values::write(&key, false, has_hidden_parts)?, values::write(&value, false, has_hidden_parts)?))
+            let value = values::write(&value, Style { has_hidden_parts, ..Style::default() })?;
+            Some((values::write_key(&key, has_hidden_parts), value))
         });
-        self.written = write_entries(self.begin, name, &mut entries, self.out).map(|written| before + written);
+        self.written =
+            write_entries(self.lines, self.begin, name, &mut entries, self.out).map(|written| before + written);
     }
 }
 
 fn write_entries(
+    lines: &JsonLines,
     begin: &str,
     map: &str,
     entries: &mut dyn Iterator<Item = Option<(Json, Json)>>,
@@ -185,7 +207,7 @@ fn write_entries(
             (Json::Exact(key), Json::Exact(value)) => (key, "value", value),
             (Json::Exact(key) | Json::Masked(key), Json::Exact(value) | Json::Masked(value)) => (key, "hidden", value),
         };
-        let line = format!("{begin},\"map\":{name},\"key\":{key},\"{member}\":{value}}}\n");
+        let line = end(format!(r#"{begin},"map":{name},"key":{key},"{member}":{value}"#), lines);
         out.write_all(line.as_bytes()).map_err(Unwritten::Output)?;
         written += 1;
     }

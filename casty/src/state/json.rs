@@ -1,0 +1,313 @@
+//! Reads values from JSON that an operator has written, or that has passed through a tool. The errors are for that operator.
+
+use std::cell::Cell;
+use std::fmt::{self, Write};
+
+use serde::de::{DeserializeOwned, MapAccess, Visitor};
+use serde::{Deserialize, Deserializer};
+use serde_json::value::RawValue;
+
+use super::value::{VALUE_DEPTH_MAX, VALUE_PARTS_MAX, Value};
+use crate::codec::described::SelfDescribing;
+use crate::codec::{Shape, decode_stored};
+
+/// A double has every integer up to this one.
+pub(crate) const EXACT_IN_DOUBLE: u64 = 1 << 53;
+
+/// JSON of this size cannot take much memory, so it is decoded without being measured first.
+const UNMEASURED_BYTES: usize = 16 << 10;
+
+/// Why JSON is no value of a type.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct JsonError {
+    /// The part that is wrong. It is empty for the value itself.
+    pub(crate) path: String,
+    text: String,
+    pub(crate) mistake: Mistake,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Mistake {
+    /// The part is the placeholder of a hidden one, and its type is no text.
+    Placeholder,
+    /// The text quotes at most the part that is wrong.
+    InOnePart,
+    /// A `Deserialize` has written the text, which may quote any part of its value.
+    Custom,
+}
+
+impl JsonError {
+    pub(crate) fn new(why: impl fmt::Display) -> Self {
+        Self { path: String::new(), text: why.to_string(), mistake: Mistake::InOnePart }
+    }
+
+    /// Returns the error without any text that could quote another part than the wrong one.
+    pub(crate) fn discreet(self) -> Self {
+        if self.mistake == Mistake::Custom { Self { text: "its type refuses it".to_owned(), ..self } } else { self }
+    }
+}
+
+impl fmt::Display for JsonError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if !self.path.is_empty() {
+            write!(f, "at `{}`: ", self.path)?;
+        }
+        f.write_str(&self.text)
+    }
+}
+
+/// Returns the JSON that has bytes in hexadecimal, in a member with this name.
+pub(crate) fn of_bytes(member: &str, bytes: &[u8]) -> String {
+    let mut json = format!(r#"{{"{member}":""#);
+    for byte in bytes {
+        let _ = write!(json, "{byte:02x}");
+    }
+    json + "\"}"
+}
+
+/// Returns the bytes in the JSON of [`of_bytes`], or `None` if this is other JSON.
+pub(crate) fn bytes_in(member: &str, json: &str) -> Option<Result<Vec<u8>, JsonError>> {
+    let rest = json.strip_prefix('{')?.trim_start().strip_prefix('"')?.strip_prefix(member)?.strip_prefix('"')?;
+    let hex: &str = serde_json::from_str(rest.trim_start().strip_prefix(':')?.strip_suffix('}')?).ok()?;
+    let digit = |digit: u8| char::from(digit).to_digit(16);
+    let byte = |pair: &[u8]| Some((digit(*pair.first()?)? * 16 + digit(*pair.get(1)?)?) as u8);
+    let bytes: Option<Vec<u8>> = hex.as_bytes().chunks(2).map(byte).collect();
+    Some(bytes.ok_or_else(|| JsonError::new(format_args!("`{member}` is not hexadecimal"))))
+}
+
+/// Reads a value that may be stored in `bytes_max` bytes. A larger one is refused before it takes any memory.
+pub(crate) fn read<T: DeserializeOwned>(
+    json: &str,
+    is_self_describing: bool,
+    bytes_max: usize,
+) -> Result<T, JsonError> {
+    let mut value = None;
+    let mut decode = |input: Input<'_>| {
+        value = Some(match input {
+            Input::Json(json) => decode_json(json)?,
+            Input::Stored(bytes) if is_self_describing => {
+                decode_stored(bytes).map(|SelfDescribing(value)| value).map_err(JsonError::new)?
+            }
+            Input::Stored(bytes) => decode_stored(bytes).map_err(JsonError::new)?,
+        });
+        Ok(())
+    };
+    read_with(json, Limit { shape: Shape::of::<T>, is_self_describing, bytes_max }, &mut decode)?;
+    value.ok_or_else(|| JsonError::new("it has no value"))
+}
+
+enum Input<'a> {
+    Json(&'a str),
+    Stored(&'a [u8]),
+}
+
+struct Limit {
+    shape: fn() -> Shape,
+    is_self_describing: bool,
+    bytes_max: usize,
+}
+
+/// The part of [`read`] that is the same for all types.
+fn read_with(
+    json: &str,
+    limit: Limit,
+    decode: &mut dyn FnMut(Input<'_>) -> Result<(), JsonError>,
+) -> Result<(), JsonError> {
+    let too_large = || JsonError::new(format_args!("it takes more bytes, and the limit is {}", limit.bytes_max));
+    if let Some(bytes) = bytes_in("$bytes", json) {
+        let bytes = bytes?;
+        return if bytes.len() > limit.bytes_max { Err(too_large()) } else { decode(Input::Stored(&bytes)) };
+    }
+    if json.len() > UNMEASURED_BYTES && limit.bytes_max < usize::MAX {
+        let input = &mut serde_json::Deserializer::from_str(json);
+        if (limit.shape)().schema().exceeds(input, limit.is_self_describing, limit.bytes_max) {
+            return Err(too_large());
+        }
+    }
+    let Err(error) = decode(Input::Json(json)) else { return Ok(()) };
+    // Tools for tables write integers as floats, and give all objects of a column the same members, with `null` in the others.
+    if let Ok(parsed) = parse(json) {
+        let with_integers = with_integers(&parsed);
+        for tidied in [&with_integers, &without_nulls(&with_integers)] {
+            if *tidied != parsed && decode(Input::Json(&tidied.to_string())).is_ok() {
+                return Ok(());
+            }
+        }
+    }
+    Err(error)
+}
+
+fn decode_json<T: DeserializeOwned>(json: &str) -> Result<T, JsonError> {
+    // serde would drop a misspelt member, and give an optional one no value.
+    let mut unknown = None;
+    let mut note =
+        |path: serde_ignored::Path<'_>| _ = unknown.get_or_insert_with(|| path.to_string().replace("?.", ""));
+    let mut deserializer = serde_json::Deserializer::from_str(json);
+    let value = serde_path_to_error::deserialize(serde_ignored::Deserializer::new(&mut deserializer, &mut note));
+    let value = value.map_err(at_its_path)?;
+    unknown.map_or(Ok(value), |path| Err(JsonError::new(format_args!("its type has no member `{path}`"))))
+}
+
+fn at_its_path(error: serde_path_to_error::Error<serde_json::Error>) -> JsonError {
+    let path = if error.path().iter().len() == 0 { String::new() } else { error.path().to_string() };
+    let text = without_place(error.inner());
+    // serde's errors have no kinds, so its own ones are known only by their first words.
+    let of_serde = ["invalid type", "invalid value", "invalid length", "missing field", "unknown variant"];
+    let mistake = if text.starts_with(&format!("invalid type: string {}", Value::placeholder())) {
+        Mistake::Placeholder
+    } else if of_serde.iter().any(|start| text.starts_with(start)) {
+        Mistake::InOnePart
+    } else {
+        Mistake::Custom
+    };
+    JsonError { path, text, mistake }
+}
+
+/// Writes `7.0` as `7`. A larger float than [`EXACT_IN_DOUBLE`] may be a rounded integer, so it stays, and its type refuses it.
+fn with_integers(value: &Value) -> Value {
+    if let Value::Literal(text) = value
+        && let Some(digits) = text.strip_suffix(".0")
+        && digits.parse::<i64>().is_ok_and(|integer| integer.unsigned_abs() < EXACT_IN_DOUBLE)
+    {
+        return Value::Literal(digits.into());
+    }
+    value.map_parts(&with_integers)
+}
+
+fn without_nulls(value: &Value) -> Value {
+    let mut value = value.map_parts(&without_nulls);
+    if let Value::Object(members) = &mut value {
+        members.retain(|(_, member)| *member != Value::Null);
+    }
+    value
+}
+
+/// Returns the text of an error without its line and column, which count from the begin of the value.
+pub(crate) fn without_place(error: &serde_json::Error) -> String {
+    let text = error.to_string();
+    let place = format!(" at line {} column {}", error.line(), error.column());
+    text.strip_suffix(&place).unwrap_or(&text).to_owned()
+}
+
+/// Reads JSON without a type. Its numbers keep their digits.
+pub(crate) fn parse(json: &str) -> Result<Value, JsonError> {
+    parse_part(json, 0, &Cell::new(VALUE_PARTS_MAX)).map_err(|error| JsonError::new(without_place(&error)))
+}
+
+fn parse_part(json: &str, depth: usize, room: &Cell<usize>) -> Result<Value, serde_json::Error> {
+    if room.get() == 0 || depth >= VALUE_DEPTH_MAX {
+        return Err(serde::de::Error::custom(format_args!(
+            "it has more than {VALUE_PARTS_MAX} parts, or more than {VALUE_DEPTH_MAX} levels"
+        )));
+    }
+    room.set(room.get() - 1);
+    let mut input = serde_json::Deserializer::from_str(json);
+    match json.as_bytes().first() {
+        Some(b'[' | b'{') => input.deserialize_any(Container { depth: depth + 1, room }),
+        Some(b'"') => Ok(Value::Text(Box::deserialize(&mut input)?)),
+        _ if json == "null" => Ok(Value::Null),
+        _ => Ok(Value::Literal(json.into())),
+    }
+}
+
+/// Reads a list or an object. serde would round the numbers in it, so each part is read from its own text.
+struct Container<'a> {
+    depth: usize,
+    room: &'a Cell<usize>,
+}
+
+impl Container<'_> {
+    fn part<E: serde::de::Error>(&self, json: &RawValue) -> Result<Value, E> {
+        parse_part(json.get(), self.depth, self.room).map_err(|error| E::custom(without_place(&error)))
+    }
+}
+
+impl<'de> Visitor<'de> for Container<'_> {
+    type Value = Value;
+
+    fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("a list or an object")
+    }
+
+    fn visit_seq<S: serde::de::SeqAccess<'de>>(self, mut list: S) -> Result<Value, S::Error> {
+        let mut parts = Vec::new();
+        while let Some(json) = list.next_element()? {
+            parts.push(self.part(json)?);
+        }
+        Ok(Value::List(parts))
+    }
+
+    fn visit_map<M: MapAccess<'de>>(self, mut object: M) -> Result<Value, M::Error> {
+        let mut members = Vec::new();
+        while let Some((key, json)) = object.next_entry()? {
+            members.push((Value::Text(key), self.part(json)?));
+        }
+        Ok(Value::Object(members))
+    }
+}
+
+/// Iterates over the numbers in valid JSON.
+pub(crate) fn numbers(json: &str) -> impl Iterator<Item = &str> {
+    let mut rest = json;
+    std::iter::from_fn(move || {
+        loop {
+            rest = &rest[rest.find(|char: char| char == '"' || char.is_ascii_digit())?..];
+            if let Some(text) = rest.strip_prefix('"') {
+                let mut is_escaped = false;
+                let end = text.bytes().position(|byte| {
+                    let is_end = byte == b'"' && !is_escaped;
+                    is_escaped = byte == b'\\' && !is_escaped;
+                    is_end
+                });
+                rest = &text[end? + 1..];
+                continue;
+            }
+            let length = rest.find([',', ']', '}', ' ', '\t', '\r', '\n']).unwrap_or(rest.len());
+            let (number, after) = rest.split_at(length);
+            rest = after;
+            return Some(number);
+        }
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use super::*;
+
+    #[derive(Debug, PartialEq, Deserialize)]
+    enum Payment {
+        Cash(u64),
+        Card { limit: Option<u16> },
+    }
+
+    fn payments(json: &str) -> Result<Vec<Payment>, String> {
+        read(json, false, 1 << 20).map_err(|error| error.to_string())
+    }
+
+    #[test]
+    fn a_wrong_value_is_refused_with_its_place() {
+        assert_eq!(payments(r#"[{"Card":{"limitt":1}}]"#).unwrap_err(), "its type has no member `0.limitt`");
+        assert_eq!(
+            payments(r#"[{"Cash":-1}]"#).unwrap_err(),
+            "at `[0].Cash`: invalid value: integer `-1`, expected u64"
+        );
+        assert_eq!(payments(r#"{"$bytes":"0"}"#).unwrap_err(), "`$bytes` is not hexadecimal");
+    }
+
+    #[test]
+    fn the_floats_and_nulls_of_a_table_are_read_unless_they_may_be_rounded() {
+        assert_eq!(payments(r#"[{"Cash":7.0,"Card":null}]"#), Ok(vec![Payment::Cash(7)]));
+        assert!(payments(r#"[{"Cash":7.5}]"#).is_err() && payments(r#"[{"Cash":9007199254740992.0}]"#).is_err());
+        let limits = read::<BTreeMap<String, Option<u8>>>(r#"{"a":null,"b":1.0}"#, false, 100).unwrap();
+        assert_eq!(limits.len(), 2, "a `null` that the type takes stays");
+    }
+
+    #[test]
+    fn numbers_keep_their_digits_and_texts_have_none() {
+        let json = r#"{"a\"1":[340282366920938463463374607431768211455,"2\\",1.5e-7],"b":true}"#;
+        assert_eq!(parse(json).unwrap().to_string(), json);
+        assert_eq!(numbers(json).collect::<Vec<_>>(), ["340282366920938463463374607431768211455", "1.5e-7"]);
+    }
+}
