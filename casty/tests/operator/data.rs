@@ -1,6 +1,7 @@
 //! The commands that move data: `export`, `import` and `backup --into`.
 
 use std::fs;
+use std::io::Write;
 use std::ops::Range;
 
 use casty::admin::ClusterBackup;
@@ -120,12 +121,14 @@ fn an_import_checks_the_whole_file_first_and_keeps_an_entity_with_its_entries() 
     };
     let mock = Mock::new([counts()]);
     mock.folder.write("in", &file);
-    assert_eq!(mock.run(&["import", "in"]).out, "Imported 2,000 entities and 4 entries of maps. Changed fields: m.\n");
+    assert_eq!(
+        mock.run(&["import", "in"]).out,
+        "Imported 2,000 entities and 4 entries of maps. Changed fields: m.\nThis has changed or created 2 entities.\n"
+    );
     // The check of a later part begins with an empty line.
     let parts = |is_dry| [1, 2_003 - u64::from(is_dry)].map(|line| format!("first_line={line}&dry_run={is_dry}"));
     assert_eq!(queries(&mock), [parts(true), parts(false)].concat());
-    let losses =
-        "The lines change 6 stored entities.\nFields with other values: cents.\nThe maps lose their 10 entries,";
+    let losses = "The lines change 6 stored entities.\nFields with other values: cents.\nThe maps lose the values of 10 entries.";
     assert!(mock.run(&["import", "in", "--dry-run"]).out.contains(losses));
 
     let mock = Mock::new([counts(), problem(409, "cannot import line 2003: it lacks `id`")]);
@@ -133,6 +136,91 @@ fn an_import_checks_the_whole_file_first_and_keeps_an_entity_with_its_entries() 
     let ran = mock.run(&["import", "in"]);
     assert_eq!((ran.code, &*ran.err), (1, "cannot import line 2003: it lacks `id` (nothing was changed)\n"));
     assert_eq!(queries(&mock), parts(true));
+}
+
+fn diff_of_ann() -> serde_json::Value {
+    let values = json!([{ "path": "cents", "old": "1", "new": "2" }, { "path": "m[\u{1b}]", "old": "3", "new": null }]);
+    let maps = json!({ "m": { "added": 0, "changed": 0, "removed": 1 } });
+    json!({ "type": "a", "id": "ann", "before": "stored", "fields": ["cents"], "maps": maps, "values": values, "unlisted": 0 })
+}
+
+#[test]
+fn a_dry_run_prints_the_diff_and_names_the_hidden_fields_that_stay() {
+    let overwritten = json!({ "entities": 1, "fields": ["cents"], "entries": 1 });
+    let answer = json!({ "entities": 4, "entries": 0, "changed": 0, "overwritten": overwritten, "diffs": [diff_of_ann()], "kept": ["pin"] });
+    let mock = Mock::new([ok(answer)]);
+    mock.folder.write("in", LINES);
+    let diff = "a ann\n  ~ cents: 1 → 2\n  - m[\\u{1b}]: 3\n  map m: 0 entries added, 0 changed, 1 removed\n";
+    let ran = mock.run(&["import", "in", "--dry-run"]);
+    assert!(ran.out.contains(diff) && ran.out.contains("keep their stored values: pin."), "{ran:?}");
+    let ran = mock.run(&["put-back", "a", "ann", "--backup", "x", "--dry-run"]);
+    assert!(ran.out.starts_with(diff) && ran.out.ends_with("Nothing was changed.\n"), "{ran:?}");
+    assert!(mock.requests()[1].contains(r#""dry_run":true"#), "{:?}", mock.requests());
+}
+
+#[test]
+fn compressed_files_and_those_in_utf_16_are_sent_as_plain_lines() {
+    let lines = LINES.replace("\"1\"", "\"é🦀\"");
+    let utf16 = |unit: fn(u16) -> [u8; 2]| format!("\u{feff}{lines}").encode_utf16().flat_map(unit).collect::<Vec<_>>();
+    let gzip = |bytes: &[u8]| {
+        let mut packed = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+        packed.write_all(bytes).unwrap();
+        packed.finish().unwrap()
+    };
+    let counts = || ok(json!({ "entities": 1, "entries": 0, "changed": 1 }));
+    let little = utf16(u16::to_le_bytes);
+    for file in [gzip(lines.as_bytes()), gzip(&little), utf16(u16::to_be_bytes), little.clone()] {
+        let mock = Mock::new([counts()]);
+        mock.folder.write("in", file);
+        assert_eq!(mock.run(&["import", "in"]).code, 0);
+        assert!(mock.requests()[1].contains(lines.trim_end()), "{:?}", mock.requests());
+    }
+    let packed = gzip(lines.as_bytes());
+    let cut = [&packed[..packed.len() - 4], &little[..little.len() - 1]];
+    for (file, cause) in
+        [(cut[0], "cannot read line"), (cut[1], "cannot read line"), (b"\x28\xb5\x2f\xfd\0", "`zstd -dc`")]
+    {
+        let mock = Mock::new([counts()]);
+        mock.folder.write("in", file);
+        let ran = mock.run(&["import", "in"]);
+        assert!(ran.code == 2 && ran.err.contains(cause) && mock.requests().is_empty(), "{ran:?}");
+    }
+}
+
+#[test]
+fn delete_and_put_back_need_a_terminal_or_yes_and_a_delete_names_its_undos() {
+    let mock =
+        Mock::new([ok(json!({ "reminders": ["bill"], "flows": [{ "name": "place", "called": ["account/ann"] }] }))]);
+    for command in [&["delete", "order", "1"][..], &["put-back", "order", "1", "--backup", "x"]] {
+        let ran = mock.run(command);
+        assert!(ran.code == 2 && ran.err.contains("`--yes`") && mock.requests().is_empty(), "{ran:?}");
+    }
+    let effects = "Its reminders are removed: bill.\nIts flow place stops, and posts the undos of its calls. They may change account/ann.";
+    assert_eq!(mock.run(&["delete", "order", "1", "--yes"]).out, format!("order 1 is deleted.\n{effects}\n"));
+    assert!(
+        Mock::new([ok("{}")]).run(&["delete", "order", "1", "--yes"]).out.contains("undos"),
+        "a node of 0.1.2 does not say"
+    );
+}
+
+#[test]
+fn no_command_takes_an_address_or_a_dash_for_a_folder() {
+    let mock = Mock::new([ok(format!("{LINES}{}", end(0)))]);
+    for place in ["bucket://backups/shop", "ann@elsewhere:backups", "-"] {
+        let commands = [
+            ["backup", "--into", place].to_vec(),
+            ["recover", "old", "--into", place].to_vec(),
+            ["certs", "--host", "a", "--out", place].to_vec(),
+        ];
+        for command in commands {
+            let ran = mock.run(&command);
+            assert!(ran.code == 2 && ran.err.contains("; name a"), "{ran:?}");
+        }
+    }
+    assert_eq!(mock.run(&["export", "a", "--out", "bucket://a.jsonl"]).code, 2);
+    assert!(mock.requests().is_empty());
+    assert_eq!(mock.run(&["export", "a", "--out", "-"]).out, LINES);
+    assert!(!mock.folder.path("bucket:").exists() && !mock.folder.path("-").exists());
 }
 
 /// Returns the answer of a node that sends these files as the backup with this name.
@@ -183,6 +271,7 @@ async fn only_a_verified_download_is_kept_and_replaces_older_copies() {
         ]);
         let names: Vec<_> =
             fs::read_dir(&copies).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
+        assert_eq!(ran.out.contains("Removed the older backup"), code == 0 && kept == day(2), "{ran:?}");
         assert_eq!((ran.code, names), (code, vec![kept]), "{ran:?}");
     }
 }

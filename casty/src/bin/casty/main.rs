@@ -8,6 +8,7 @@ mod contract;
 mod inspect;
 mod live;
 mod output;
+mod place;
 mod recover;
 mod sim;
 

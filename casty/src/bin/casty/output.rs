@@ -53,6 +53,16 @@ pub(crate) fn note(text: impl Display) {
     let _ = writeln!(io::stderr(), "{text}");
 }
 
+/// Fails unless a person can be asked. A change that cannot be undone needs `--yes` in a script.
+pub(crate) fn need_terminal() -> Result<(), Failure> {
+    if io::stdin().is_terminal() {
+        return Ok(());
+    }
+    Err(Exit::Usage.because(
+        "cannot ask whether to continue: there is no terminal; nothing was changed, so add `--yes` if you are sure",
+    ))
+}
+
 /// Asks the person at the terminal whether to continue. A script is not asked.
 pub(crate) fn confirm(question: impl Display) -> Result<(), Failure> {
     if !io::stdin().is_terminal() {

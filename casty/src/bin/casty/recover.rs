@@ -26,7 +26,7 @@ pub(crate) struct Options {
     #[arg(required_unless_present = "running", value_name = "FOLDER|GROUP")]
     from: Vec<PathBuf>,
     /// The folder for the only node of the new cluster. Without `--node`, the node gets the name of one of the old nodes
-    #[arg(long, value_name = "FOLDER", required_unless_present = "running", conflicts_with = "running")]
+    #[arg(long, value_name = "FOLDER", value_parser = crate::place::folder(), required_unless_present = "running", conflicts_with = "running")]
     into: Option<PathBuf>,
     /// Give the new cluster another name, for a copy that runs beside the original
     #[arg(long = "as", value_name = "NAME", conflicts_with = "running")]

@@ -52,8 +52,9 @@ pub(super) fn run(admin: &Admin, into: &Path, keep: Option<NonZeroUsize>, wait: 
         )));
     }
     fs::rename(unfinished.path(), &path).and_then(|()| sync_folder(into)).map_err(unwritable)?;
+    let mut removed = Vec::new();
     if let Some(keep) = keep {
-        folder.remove_old(&path, keep).map_err(|error| {
+        folder.remove_old_with(&path, keep, &mut |old| removed.push(old.display().to_string())).map_err(|error| {
             Exit::Refused
                 .because(format_args!("the backup is in `{}`, but old ones cannot be removed: {error}", path.display()))
         })?;
@@ -61,7 +62,12 @@ pub(super) fn run(admin: &Admin, into: &Path, keep: Option<NonZeroUsize>, wait: 
     drop(progress);
     let path = Text(path.display().to_string());
     json["path"] = json!(path.0);
-    admin.print(&json.to_string(), format!("{}\nIts copy is verified, and is in {path}.\n", backup.sentence()))?;
+    json["removed"] = json!(removed);
+    let mut text = format!("{}\nIts copy is verified, and is in {path}.\n", backup.sentence());
+    for old in removed {
+        text += &format!("Removed the older backup {}.\n", Text(old));
+    }
+    admin.print(&json.to_string(), text)?;
     Ok(Exit::Ok)
 }
 

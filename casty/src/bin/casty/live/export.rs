@@ -30,7 +30,7 @@ pub(crate) struct Options {
     #[arg(long, value_name = "NAME")]
     backup: Option<String>,
     /// Write to this file instead of stdout. Until the export is complete, the lines are in FILE.incomplete
-    #[arg(long, short, value_name = "FILE")]
+    #[arg(long, short, value_name = "FILE", value_parser = crate::place::file_or_stdout())]
     out: Option<PathBuf>,
     /// How long the export may take
     #[arg(long, value_name = "TIME", default_value = "24h", value_parser = duration)]
@@ -60,7 +60,8 @@ struct Summary {
 
 pub(super) fn run(options: &Options) -> Result<Exit, Failure> {
     let admin = options.access.admin()?;
-    let mut file = options.out.as_deref().map(create_beside).transpose()?;
+    let out = options.out.as_deref().filter(|path| path.as_os_str() != "-");
+    let mut file = out.map(create_beside).transpose()?;
     let arguments = [("type", &options.name), ("id", &options.id), ("backup", &options.backup)];
     let query: Vec<_> = arguments.into_iter().filter_map(|(key, value)| Some((key, value.as_deref()?))).collect();
     let mut answer = admin.with_progress(|| admin.download("export", Some(&query), options.wait))?;
@@ -73,7 +74,7 @@ pub(super) fn run(options: &Options) -> Result<Exit, Failure> {
     let summary: Summary = serde_json::from_str(end.get()).map_err(|error| admin.strange(error))?;
     let entities = count_of(summary.entities, "entity", "entities");
     let text = format!("Exported {entities} and {} of maps.", count_of(summary.entries, "entry", "entries"));
-    if let Some((file, path)) = file.zip(options.out.as_ref()) {
+    if let Some((file, path)) = file.zip(out) {
         file.as_file().sync_all().map_err(unwritable)?;
         if summary.failed == 0 {
             file.persist(path).map_err(|error| unwritable(error.error))?;
@@ -125,25 +126,30 @@ fn copy(
     let progress = admin.progress();
     let mut out = BufWriter::with_capacity(256 << 10, out);
     let mut line = Vec::new();
+    // A long line is copied in pieces.
+    let mut is_continued = false;
     let mut lines = 0;
     let mut bytes = 0;
     loop {
         line.clear();
         answer.take(TRANSFER_LINE_BYTES_MAX as u64).read_until(b'\n', &mut line).map_err(|error| cut_off(&error))?;
-        if line.last() != Some(&b'\n') {
-            return Err(cut_off(&"the node has stopped, or a line is too long"));
+        let is_end = line.last() == Some(&b'\n');
+        if !is_end && line.len() < TRANSFER_LINE_BYTES_MAX {
+            return Err(cut_off(&"the node has stopped"));
         }
-        if !line.starts_with(br#"{"type":"#) {
+        if !is_continued && !line.starts_with(br#"{"type":"#) {
             break;
         }
         let written = match is_terminal {
+            true if !is_end => return Err(Exit::Usage.because("cannot show a line that is this long; use `--out`")),
             true => writeln!(out, "{}", output::json(&String::from_utf8_lossy(&line), false)),
             false => out.write_all(&line),
         };
+        is_continued = !is_end;
         if let Err(error) = written {
             return closed(error);
         }
-        lines += 1;
+        lines += u64::from(is_end);
         bytes += line.len() as u64;
         if lines % 256 == 1 {
             progress.set(format!("exported {}, {}", count(lines, "line"), HumanBytes(bytes)));

@@ -5,23 +5,30 @@ use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Seek, Write};
 use std::path::PathBuf;
 
-use casty::monitor::{ImportError, ImportTally};
+use casty::monitor::{Before, EntityDiff, ImportError, ImportTally, Overwritten};
 use clap::Args;
 use serde::{Deserialize, Serialize};
 use tempfile::SpooledTempFile;
 
 use super::admin::{Access, Admin};
 use super::parts::{Part, Parts};
+use super::{diff, input};
 use crate::output::{Exit, Failure, Text, confirm, count, count_of, note};
 
 /// The lines of a pipe wait in a temporary file for the end of their entity when they have this many bytes.
 const HELD_IN_MEMORY: usize = 8 << 20;
 
+/// The most values that the diff of an import lists, with one for each entity. Further entities are counted.
+const SHOWN_CHANGES_MAX: usize = 100_000;
+
+/// The most entities that the question at a terminal shows.
+const ASKED_ENTITIES: usize = 20;
+
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Options {
-    /// A file with the lines of `casty export`, or `-` for stdin. All lines of a file are checked before the first is written
+    /// A file with the lines of `casty export`, or `-` for stdin. It may be compressed with gzip. All lines of a file are checked before the first is written
     file: PathBuf,
-    /// Only check the lines, and say which stored data they would replace
+    /// Only check the lines, and show the values that they would change
     #[arg(long)]
     dry_run: bool,
     /// Do not ask at a terminal before stored data is replaced
@@ -41,6 +48,20 @@ struct Imported {
     /// Only a dry run has this.
     #[serde(skip_serializing_if = "Option::is_none")]
     overwritten: Option<Overwritten>,
+    /// Only a dry run has this.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    diffs: Option<Vec<EntityDiff>>,
+    /// The number of entities that a dry run would create.
+    #[serde(skip_deserializing)]
+    new: u64,
+    /// The number of entities that would change, and are not in `diffs`.
+    #[serde(skip_deserializing)]
+    unlisted: u64,
+    /// The number of entities and values in `diffs`.
+    #[serde(skip)]
+    listed: usize,
+    #[serde(default)]
+    kept: BTreeSet<String>,
     #[serde(default)]
     maps_without_len: u64,
     #[serde(default, skip_serializing)]
@@ -51,13 +72,6 @@ struct Imported {
     /// Only the dry run of a partial part has this.
     #[serde(skip_serializing)]
     tally: Option<ImportTally>,
-}
-
-#[derive(Default, Deserialize, Serialize)]
-struct Overwritten {
-    entities: u64,
-    fields: BTreeSet<String>,
-    entries: u64,
 }
 
 impl Imported {
@@ -75,6 +89,23 @@ impl Imported {
             all.fields.extend(part.fields);
             all.entries += part.entries;
         }
+        self.kept.extend(part.kept);
+        if let Some(diffs) = part.diffs {
+            self.diffs.get_or_insert_default();
+            for diff in diffs {
+                self.list(diff);
+            }
+        }
+    }
+
+    fn list(&mut self, diff: EntityDiff) {
+        self.new += u64::from(diff.before == Before::Missing);
+        if self.listed >= SHOWN_CHANGES_MAX {
+            self.unlisted += 1;
+            return;
+        }
+        self.listed += 1 + diff.values.len();
+        self.diffs.get_or_insert_default().push(diff);
     }
 
     fn lines(&self) -> String {
@@ -97,27 +128,41 @@ impl Imported {
         }
     }
 
-    /// Returns the lines that say which stored data the import replaces, if it does.
-    fn losses(&self) -> Option<String> {
-        let Overwritten { entities, fields, entries } = self.overwritten.as_ref().filter(|it| it.entities > 0)?;
-        let mut text = format!(
-            "The lines change {}.
-",
-            count_of(*entities, "stored entity", "stored entities")
-        );
-        text += &format!(
-            "Fields with other values: {}.
-",
-            names(fields)
-        );
-        if *entries > 0 {
-            text += &format!(
-                "The maps lose their {}, and get those of the lines.
-",
-                count_of(*entries, "entry", "entries")
-            );
+    fn changed_entities(&self) -> u64 {
+        self.overwritten.as_ref().map_or(0, |overwritten| overwritten.entities)
+    }
+
+    /// Returns the diffs of the first entities, and their sum. A node of release 0.1.2 sends only the sum.
+    fn diff(&self, entities_max: usize) -> String {
+        let mut diffs: Vec<_> = self.diffs.iter().flatten().collect();
+        // Only stored entities can lose data.
+        diffs.sort_by_key(|diff| diff.before == Before::Missing);
+        let mut text: String = diffs.iter().take(entities_max).map(|it| diff::describe(it)).collect();
+        let further = self.unlisted + diffs.len().saturating_sub(entities_max) as u64;
+        if further > 0 {
+            text += &format!("and {}\n", count_of(further, "further entity", "further entities"));
         }
-        Some(text)
+        let stored = count_of(self.changed_entities(), "stored entity", "stored entities");
+        let new = if self.new > 0 {
+            format!(", and create {}", count_of(self.new, "entity", "entities"))
+        } else {
+            String::new()
+        };
+        text += &format!("The lines change {stored}{new}.\n");
+        if let Some(Overwritten { fields, entries, .. }) = self.overwritten.as_ref().filter(|it| it.entities > 0) {
+            text += &format!("Fields with other values: {}.\n", names(fields));
+            if *entries > 0 {
+                text += &format!("The maps lose the values of {}.\n", count_of(*entries, "entry", "entries"));
+            }
+        }
+        text + &self.kept()
+    }
+
+    fn kept(&self) -> String {
+        if self.kept.is_empty() {
+            return String::new();
+        }
+        format!("These are hidden, and keep their stored values: {}.\n", names(&self.kept))
     }
 }
 
@@ -135,10 +180,13 @@ pub(super) fn run(options: &Options) -> Result<Exit, Failure> {
     };
     let lines = imported.lines();
     let text = match options.dry_run {
-        true => {
-            format!("The lines are valid: {lines}.\n{}Nothing was changed.\n", imported.losses().unwrap_or_default())
-        }
-        false => format!("Imported {lines}. Changed fields: {}.\n", names(&imported.fields)),
+        true => format!("The lines are valid: {lines}.\n{}Nothing was changed.\n", imported.diff(usize::MAX)),
+        false => format!(
+            "Imported {lines}. Changed fields: {}.\nThis has changed or created {}.\n{}",
+            names(&imported.fields),
+            count_of(imported.changed, "entity", "entities"),
+            imported.kept()
+        ),
     };
     admin.print(&serde_json::to_string(&imported).unwrap_or_default(), text)?;
     Ok(Exit::Ok)
@@ -157,8 +205,8 @@ fn import_file(admin: &Admin, options: &Options) -> Result<Imported, Failure> {
     if options.dry_run {
         return Ok(checked);
     }
-    if let (Some(losses), false) = (checked.losses(), options.yes) {
-        confirm(format_args!("{losses}Import {}?", checked.lines()))?;
+    if checked.changed_entities() > 0 && !options.yes {
+        confirm(format_args!("{}Import {}?", checked.diff(ASKED_ENTITIES), checked.lines()))?;
     }
     file.rewind().map_err(unreadable)?;
     Pass::new(admin, Mode::Write).send(&mut file, Some(metadata.len()))
@@ -192,6 +240,8 @@ struct Pass<'a> {
     written_lines: u64,
     /// Whether the node may have imported further lines.
     is_writing: bool,
+    /// Whether a part has changed the entity of the last part.
+    has_changed_entity: bool,
     /// The tally of the checked parts of a large entity.
     tally: ImportTally,
     /// The checked parts that wait for the end of their entity, each with the size of its text.
@@ -209,6 +259,7 @@ impl<'a> Pass<'a> {
             written: Imported::default(),
             written_lines: 0,
             is_writing: false,
+            has_changed_entity: false,
             tally: ImportTally::default(),
             held: Vec::new(),
             held_text: SpooledTempFile::new(HELD_IN_MEMORY),
@@ -217,7 +268,11 @@ impl<'a> Pass<'a> {
 
     /// Sends all parts of an input, whose size may be known.
     fn send(mut self, input: &mut dyn BufRead, size: Option<u64>) -> Result<Imported, Failure> {
-        match self.send_parts(Parts::new(input), size) {
+        let sent = match input::decoded(input) {
+            Ok(mut text) => self.send_parts(Parts::new(&mut *text), size),
+            Err(error) => Err(Exit::Usage.because(format_args!("cannot read the lines: {error}"))),
+        };
+        match sent {
             Ok(()) if self.mode == Mode::Check => Ok(self.checked),
             Ok(()) => Ok(self.written),
             Err(failure) => Err(Failure { text: format!("{} ({})", failure.text, self.changes()), ..failure }),
@@ -241,7 +296,11 @@ impl<'a> Pass<'a> {
                     self.write_at_end_of_entity(part)?;
                 }
             }
-            let share = size.map(|size| format!(", {}%", bytes * 100 / size.max(1))).unwrap_or_default();
+            // The text of a compressed file is larger than the file.
+            let share = size
+                .filter(|size| bytes <= *size)
+                .map(|size| format!(", {}%", bytes * 100 / size.max(1)))
+                .unwrap_or_default();
             progress.set(format!("{verb} {}{share}", count(lines, "line")));
             next = parts.next()?;
         }
@@ -260,7 +319,12 @@ impl<'a> Pass<'a> {
             self.tally.add(tally).map_err(refused)?;
         }
         if !part.continues {
-            std::mem::take(&mut self.tally).finish().map_err(refused)?;
+            let tally = std::mem::take(&mut self.tally);
+            tally.finish().map_err(refused)?;
+            if let Some(diff) = tally.diff() {
+                checked.overwritten.get_or_insert_default().add(&diff);
+                checked.diffs.get_or_insert_default().push(diff);
+            }
         }
         self.checked.add(checked);
         // A node sees only one part.
@@ -295,8 +359,14 @@ impl<'a> Pass<'a> {
 
     fn write(&mut self, part: &Part) -> Result<(), Failure> {
         self.is_writing = true;
-        let written = self.post(part, part.first_line, &part.text, false)?;
+        let mut written = self.post(part, part.first_line, &part.text, false)?;
         self.is_writing = false;
+        // An entity counts once, however many of its parts have changed it.
+        let is_counted = part.is_continued && self.has_changed_entity;
+        self.has_changed_entity = is_counted || written.changed > 0;
+        if is_counted {
+            written.changed = 0;
+        }
         self.written.add(written);
         self.written_lines += part.lines;
         Ok(())

@@ -1,11 +1,13 @@
 //! The commands for a running cluster. They call the admin service of one node over HTTP.
 
 mod admin;
+mod diff;
 mod download;
 mod entities;
 mod export;
 mod flows;
 mod import;
+mod input;
 mod operations;
 mod parts;
 mod progress;
@@ -54,13 +56,13 @@ pub(crate) enum Command {
     /// Write entities as JSON lines, from the running cluster or from a backup
     #[command(after_help = EXIT_CODES)]
     Export(export::Options),
-    /// Create or replace entities from the lines of an export
+    /// Create or replace entities from the lines of an export, or change single values
     #[command(after_help = EXIT_CODES)]
     Import(import::Options),
     /// Give one entity its value from a backup
     #[command(after_help = EXIT_CODES)]
     PutBack(repair::PutBack),
-    /// Delete one entity, with its maps, reminders and flows
+    /// Delete one entity with its maps and reminders. Its flows stop, and post their undos
     #[command(after_help = EXIT_CODES)]
     Delete(repair::Delete),
     /// Move the replicas of a node to other nodes, and remove it from the cluster

@@ -8,6 +8,7 @@ use std::collections::HashMap;
 use std::io::{BufRead, Read};
 
 use serde::Deserialize;
+use serde::de::IgnoredAny;
 use xxhash_rust::xxh3::{xxh3_64, xxh3_128_with_seed};
 
 use crate::output::{Exit, Failure};
@@ -67,6 +68,8 @@ pub(super) struct Parts<'a> {
     open: Option<Option<Entity>>,
     /// A run that is read, and begins the next part.
     next_run: Option<Run>,
+    /// The version of the last entity that takes several parts.
+    version: Option<u64>,
     /// The first line of each entity so far.
     seen: HashMap<Entity, u64>,
 }
@@ -80,6 +83,7 @@ impl<'a> Parts<'a> {
             next_entity: None,
             open: None,
             next_run: None,
+            version: None,
             seen: HashMap::new(),
         }
     }
@@ -137,7 +141,39 @@ impl<'a> Parts<'a> {
             part.lines += 1;
             self.next_number += 1;
         }
+        if part.is_partial() {
+            self.add_versions(&mut part);
+        }
         Ok((part.lines > 0).then_some(Run { part, entity }))
+    }
+
+    /// Gives each entry the version of its entity. The node that gets a later part has to convert the entries of an earlier version.
+    fn add_versions(&mut self, part: &mut Part) {
+        #[derive(Deserialize)]
+        struct Line {
+            // A table may have it as a float.
+            version: Option<f64>,
+            map: Option<IgnoredAny>,
+        }
+
+        let read =
+            |line: &[u8]| serde_json::from_slice::<Line>(line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(line)).ok();
+        let lines = || part.text.split_inclusive(|byte| *byte == b'\n');
+        if !part.is_continued {
+            self.version = lines().filter_map(read).find_map(|line| line.version).map(|version| version as u64);
+        }
+        let Some(version) = self.version else { return };
+        let mut text = Vec::with_capacity(part.text.len());
+        for line in lines() {
+            let is_entry = read(line).is_some_and(|line| line.map.is_some() && line.version.is_none());
+            match line.iter().rposition(|byte| *byte == b'}') {
+                Some(end) if is_entry => {
+                    text.extend([&line[..end], format!(r#","version":{version}"#).as_bytes(), &line[end..]].concat())
+                }
+                _ => text.extend(line),
+            }
+        }
+        part.text = text;
     }
 
     /// Reads the next line, unless it is read already. Returns `false` at the end of the input.

@@ -1,12 +1,13 @@
 //! `casty put-back` and `casty delete` repair one entity.
 
+use casty::monitor::EntityDiff;
 use clap::Args;
-use serde::Deserialize;
-use serde::de::IgnoredAny;
+use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::admin::Access;
-use crate::output::{Exit, Failure, Text, confirm};
+use super::diff;
+use crate::output::{Exit, Failure, Text, confirm, need_terminal};
 
 #[derive(Args, Clone, Debug)]
 struct Target {
@@ -16,7 +17,7 @@ struct Target {
     /// The id of the entity
     #[arg(allow_negative_numbers = true)]
     id: String,
-    /// Do not ask at a terminal
+    /// Do not ask. Without a terminal, the command needs this
     #[arg(long, short)]
     yes: bool,
 }
@@ -28,6 +29,9 @@ pub(crate) struct PutBack {
     /// The name of a backup in `http.backup_dir` of the node
     #[arg(long, value_name = "NAME")]
     backup: String,
+    /// Only show the values that would change
+    #[arg(long)]
+    dry_run: bool,
     #[command(flatten)]
     access: Access,
 }
@@ -46,7 +50,14 @@ impl Target {
     }
 }
 
-pub(super) fn put_back(PutBack { target, backup, access }: &PutBack) -> Result<Exit, Failure> {
+const NOT_PUT_BACK: &str = "Its reminders, posts and flows";
+
+pub(super) fn put_back(PutBack { target, backup, dry_run, access }: &PutBack) -> Result<Exit, Failure> {
+    #[derive(Deserialize)]
+    struct Checked {
+        diffs: Vec<EntityDiff>,
+    }
+
     #[derive(Deserialize)]
     struct Changed {
         fields: Vec<Text>,
@@ -54,31 +65,85 @@ pub(super) fn put_back(PutBack { target, backup, access }: &PutBack) -> Result<E
 
     let admin = access.admin()?;
     let entity = target.describe();
-    if !target.yes {
-        confirm(format_args!(
-            "All changes of {entity} since the backup {} will be lost. Put it back?",
-            Text(backup.clone())
-        ))?;
-    }
     let body = json!({ "type": target.name, "id": target.id, "backup": backup });
+    let unchanged = format!("{entity} already has its value from the backup.\n");
+    let check = || {
+        let mut body = body.clone();
+        body["dry_run"] = json!(true);
+        let answer = admin.with_progress(|| admin.post::<Checked>("put-back", &body))?;
+        let diff = answer.value.diffs.first().map_or_else(|| unchanged.clone(), diff::describe);
+        Ok::<_, Failure>((answer.json, diff))
+    };
+    if *dry_run {
+        let (json, diff) = check()?;
+        admin.print(&json, format!("{diff}{NOT_PUT_BACK} would not be put back.\nNothing was changed.\n"))?;
+        return Ok(Exit::Ok);
+    }
+    if !target.yes {
+        need_terminal()?;
+        let diff = match check() {
+            Ok((_, diff)) => diff,
+            // A node of release 0.1.2 has no dry run.
+            Err(Failure { exit: Exit::Usage, .. }) => String::new(),
+            Err(failure) => return Err(failure),
+        };
+        let backup = Text(backup.clone());
+        confirm(format_args!("{diff}All changes of {entity} since the backup {backup} will be lost. Put it back?"))?;
+    }
     let answer = admin.with_progress(|| admin.post::<Changed>("put-back", &body))?;
     let fields: Vec<_> = answer.value.fields.iter().map(Text::to_string).collect();
     let text = match fields.is_empty() {
-        true => format!("{entity} already has its value from the backup.\n"),
+        true => unchanged,
         false => format!("{entity} has its value from the backup. Replaced: {}.\n", fields.join(", ")),
     };
-    admin.print(&answer.json, text + "Its reminders, posts and flows were not put back.\n")?;
+    admin.print(&answer.json, format!("{text}{NOT_PUT_BACK} were not put back.\n"))?;
     Ok(Exit::Ok)
+}
+
+/// The work that a deleted entity had. A node of release 0.1.2 does not say.
+#[derive(Deserialize, Serialize)]
+struct Deleted {
+    reminders: Option<Vec<String>>,
+    flows: Option<Vec<StoppedFlow>>,
+}
+
+#[derive(Deserialize, Serialize)]
+struct StoppedFlow {
+    name: String,
+    called: Vec<String>,
+}
+
+const UNDOS: &str = "Its flows stop and post the undos of their calls, which change other entities.";
+
+impl Deleted {
+    fn describe(&self) -> String {
+        let joined = |names: &[String]| Text(names.join(", "));
+        let mut text = String::new();
+        if let Some(reminders) = self.reminders.as_deref().filter(|names| !names.is_empty()) {
+            text += &format!("Its reminders are removed: {}.\n", joined(reminders));
+        }
+        let Some(flows) = &self.flows else { return format!("{text}{UNDOS}\n") };
+        for StoppedFlow { name, called } in flows {
+            text += &format!("Its flow {} stops, and posts the undos of its calls.", Text(name.clone()));
+            if !called.is_empty() {
+                text += &format!(" They may change {}.", joined(called));
+            }
+            text.push('\n');
+        }
+        text
+    }
 }
 
 pub(super) fn delete(Delete { target, access }: &Delete) -> Result<Exit, Failure> {
     let admin = access.admin()?;
     let entity = target.describe();
     if !target.yes {
-        confirm(format_args!("Delete {entity} for good, with its maps, reminders and flows?"))?;
+        need_terminal()?;
+        confirm(format_args!("This deletes {entity} for good, with its maps and reminders.\n{UNDOS}\nDelete it?"))?;
     }
-    admin.with_progress(|| admin.post::<IgnoredAny>("delete", &json!({ "type": target.name, "id": target.id })))?;
-    let json = json!({ "type": target.name, "id": target.id, "state": "deleted" });
-    admin.print(&json.to_string(), format!("{entity} is deleted.\n"))?;
+    let body = json!({ "type": target.name, "id": target.id });
+    let deleted = admin.with_progress(|| admin.post::<Deleted>("delete", &body))?.value;
+    let json = json!({ "type": target.name, "id": target.id, "state": "deleted", "reminders": deleted.reminders, "flows": deleted.flows });
+    admin.print(&json.to_string(), format!("{entity} is deleted.\n{}", deleted.describe()))?;
     Ok(Exit::Ok)
 }
