@@ -1,5 +1,6 @@
 //! The task of a cell. It takes one request or timer at a time, runs its handler, and reports the effects to the region.
 //!
+//! Between requests it starts, restarts and unloads the instance. A request can cause each of these, so they share this file.
 //! Only this file touches the fields of [`CellTask`]. It lends some of them to the [`Recorder`] for one step.
 
 use std::future::poll_fn;
@@ -442,7 +443,7 @@ impl CellTask {
         let is_err = error.is_some();
         // A flow gets the error of its call, like a caller who asks.
         if let Some(error) = error
-            && self.asker != Asker::Flow
+            && self.asker != Asker::FlowCall
         {
             if error.retries {
                 return Err(Unrecorded::Retried(error.text));
@@ -459,7 +460,7 @@ impl CellTask {
             return Err(Unrecorded::failed(OPERATION_IN_READ));
         }
         let reply = match reply {
-            Some(SinkReply::Value(reply)) if self.asker == Asker::Flow => {
+            Some(SinkReply::Value(reply)) if self.asker == Asker::FlowCall => {
                 let now = self.shared.env.now();
                 self.ledger().answer_call(&reply, is_err, now)?;
                 Vec::new()
@@ -537,7 +538,7 @@ impl CellTask {
         self.ledger().discard();
         match self.asker {
             // The guard stays open, and the runner tries again.
-            Asker::Runner | Asker::Flow => {
+            Asker::Runner | Asker::FlowCall => {
                 self.refuse(cause, Reply::Refused(Refusal::HandlerFailed(line(&failure.reason).to_string())));
             }
             Asker::Plain | Asker::Keyed => {
@@ -577,7 +578,7 @@ impl CellTask {
         let reply = match reply {
             // Stored work shows that the cluster has the level, so this node learns it soon. A runner then counts no failure.
             Reply::Refused(Refusal::RowsBelowLevel | Refusal::DataBelowLevel)
-                if matches!(self.asker, Asker::Runner | Asker::Flow) =>
+                if matches!(self.asker, Asker::Runner | Asker::FlowCall) =>
             {
                 Reply::Full
             }
@@ -611,9 +612,9 @@ impl CellTask {
         self.current = None;
         self.asker = if matches!(*guard, Guard::Key(_)) { Asker::Keyed } else { Asker::Runner };
         let reply = match verdict {
-            Ok(Verdict::Run(opening)) => match self.open(request, lineage, opening) {
+            Ok(Verdict::Run(opening)) => match self.queue_handler(request, lineage, opening) {
                 Ok(()) => {
-                    // The next poll has a large stack, if the message needs one.
+                    // The loop runs the handler next. That poll has a large stack, if the message needs one.
                     if self.shared.deep.get() {
                         tokio::task::yield_now().await;
                     }
@@ -637,7 +638,7 @@ impl CellTask {
     }
 
     /// Makes the message of a guard that holds the next one.
-    fn open(&mut self, request: RequestId, lineage: Lineage, opening: Opening) -> Result<(), Refusal> {
+    fn queue_handler(&mut self, request: RequestId, lineage: Lineage, opening: Opening) -> Result<(), Refusal> {
         match self.instance.push(request, lineage, opening.tag, &opening.body) {
             Ok(()) => {
                 self.asker = self.ledger().open(opening);

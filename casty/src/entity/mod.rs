@@ -40,7 +40,7 @@ mod transport;
 mod types;
 
 pub use acknowledge::Acknowledge;
-pub use api::call::{AskEntity, SendEntity};
+pub use api::futures::{AskEntity, SendEntity};
 pub use api::handle::{Entities, EntityRef};
 pub use api::keyed::Key;
 pub use api::listing::{Ids, ScanError};

@@ -156,7 +156,7 @@ pub(crate) enum Asker {
     /// A runner or an operator. It wants no reply of a handler, but the cause of a failure.
     Runner,
     /// A runner that delivers the call of a flow. The reply is posted to that flow.
-    Flow,
+    FlowCall,
 }
 
 /// A change without a handler.
@@ -207,7 +207,7 @@ impl Ledger {
     pub(crate) fn open(&mut self, opening: Opening) -> Asker {
         let asker = match opening.trigger {
             Trigger::Key(..) => Asker::Keyed,
-            Trigger::Post(_, Some(_)) => Asker::Flow,
+            Trigger::Post(_, Some(_)) => Asker::FlowCall,
             Trigger::Post(_, None) | Trigger::Firing(_) | Trigger::Flow(_) | Trigger::Answer(_) => Asker::Runner,
         };
         let draft = self.draft();

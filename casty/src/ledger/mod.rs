@@ -135,7 +135,7 @@ struct Own {
     is_left_open: bool,
     /// Why the handler has to be undone.
     refusal: Option<Refusal>,
-    error: Option<Unheard>,
+    error: Option<HandlerErr>,
     /// Whether its run waits for a condition afterwards.
     waits: bool,
     /// How its run has ended.
@@ -144,8 +144,8 @@ struct Own {
     wakes: Option<Vec<Operation>>,
 }
 
-/// The `Err` of a reminder's or a post's handler, which no caller gets.
-pub(crate) struct Unheard {
+/// The `Err` of a reminder's or a post's handler. No caller waits for it, but a flow whose call it is counts the call as refused.
+pub(crate) struct HandlerErr {
     pub(crate) text: String,
     /// Whether the handler has `retry_on_err`.
     pub(crate) retries: bool,
@@ -230,15 +230,15 @@ impl Ledger {
         self.is_starting = false;
     }
 
-    /// Keeps the `Err` of the running handler, if no caller gets it.
+    /// Keeps the `Err` of the running handler, if that is the handler of a reminder or a post.
     pub(crate) fn note_err(&mut self, retries: bool, text: &dyn Fn() -> String) {
         if matches!(self.trigger(), Some(Trigger::Firing(_) | Trigger::Post(..))) {
-            self.draft().own.error = Some(Unheard { text: text(), retries });
+            self.draft().own.error = Some(HandlerErr { text: text(), retries });
         }
     }
 
     #[inline]
-    pub(crate) fn take_err(&mut self) -> Option<Unheard> {
+    pub(crate) fn take_err(&mut self) -> Option<HandlerErr> {
         self.draft.as_mut()?.own.error.take()
     }
 

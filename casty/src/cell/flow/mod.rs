@@ -117,7 +117,7 @@ impl<A: Actor> Flow<'_, A> {
         Step::new(self.replay.waited().map(drop))
     }
 
-    /// Makes the step of a call. `addressee` returns the entity with this type and id.
+    /// Makes the step of `Flow::call`, which is in `entity/api/flow.rs`. `addressee` returns the entity with this type and id.
     pub(crate) fn call_entity<B, M: WireMessage, R: WireReply>(
         &mut self,
         (entity_type, id): (&str, &EntityId),

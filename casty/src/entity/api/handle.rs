@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::call::{AskEntity, SendEntity};
+use super::futures::{AskEntity, SendEntity};
 use super::keyed::{Key, Keyed};
 use super::listing::{Ids, ScanError, Scanner};
 use super::stuck::{Stuck, stuck};

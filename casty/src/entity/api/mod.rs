@@ -2,7 +2,8 @@
 //!
 //! They turn each call into a request for the [router](super::router), or for the ledger of the calling entity.
 
-pub(super) mod call;
+mod flow;
+pub(super) mod futures;
 pub(super) mod handle;
 pub(super) mod keyed;
 pub(super) mod listing;

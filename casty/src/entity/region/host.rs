@@ -63,7 +63,7 @@ impl Surroundings for OnNode {
             .roster()
             .voters
             .into_iter()
-            .filter(|node| *node != parts.me && parts.post.is_linked(*node))
+            .filter(|node| *node != parts.me && parts.transport.is_linked(*node))
             .collect()
     }
 
@@ -73,7 +73,7 @@ impl Surroundings for OnNode {
             return able;
         }
         let roster = self.parts.group.roster();
-        able.retain(|node| roster.voters.contains(node) && self.parts.post.is_linked(*node));
+        able.retain(|node| roster.voters.contains(node) && self.parts.transport.is_linked(*node));
         // Callers wait while the next leader catches up.
         if able.iter().any(|node| roster.caught_up.contains(node)) {
             able.retain(|node| roster.caught_up.contains(node));

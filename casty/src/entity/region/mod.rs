@@ -69,7 +69,7 @@ pub(crate) struct RegionParts {
     pub(crate) state: SharedState,
     pub(crate) entity_types: EntityTypes,
     pub(crate) origins: Arc<Origins>,
-    pub(crate) post: Arc<dyn FrameTransport>,
+    pub(crate) transport: Arc<dyn FrameTransport>,
     pub(crate) system: ActorSystem,
     pub(crate) live: Arc<LiveEntities>,
     pub(crate) replies: Arc<Replies>,

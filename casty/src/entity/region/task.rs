@@ -216,7 +216,7 @@ impl Task {
             holds_reminders: self.parts.holds_reminders,
             course: self.course,
             commit: Arc::new(move |steps| region.input(epoch, Input::Steps(steps))),
-            post: self.parts.post.clone(),
+            transport: self.parts.transport.clone(),
         });
         if let Some(error) = started.as_ref().err().filter(|error| error.kind() != ErrorKind::Unsupported) {
             tracing::error!(group = %self.region.group(), error = %line(&error), "cannot read the posts of a group; its reminders and posts wait");
@@ -249,7 +249,7 @@ impl Task {
         self.region.announced.lock().clone_from(&leading);
         self.router.learn(&leading);
         let announcement = Announcement { cluster_id: Some(self.parts.cluster_id), leading, ..Announcement::default() };
-        self.parts.post.broadcast(Kind::ROUTE, &mut |out| append(&announcement, out));
+        self.parts.transport.broadcast(Kind::ROUTE, &mut |out| append(&announcement, out));
     }
 
     fn input(&mut self, now: Instant, input: Input) {

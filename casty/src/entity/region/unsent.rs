@@ -42,13 +42,13 @@ impl Unsent {
                 continue;
             }
             post(parts, to, &mut messages);
-            if messages.is_empty() || !parts.post.is_linked(to) {
+            if messages.is_empty() || !parts.transport.is_linked(to) {
                 lost.append(&mut messages);
                 continue;
             }
             let waiting = self.waiting.entry(to).or_default();
             if waiting.is_empty() {
-                self.region.signal_after(parts.post.room(to).map(move |()| Signal::Room(to)));
+                self.region.signal_after(parts.transport.room(to).map(move |()| Signal::Room(to)));
             }
             waiting.append(&mut messages);
             lost.extend(shorten(waiting));
@@ -66,7 +66,10 @@ fn post(parts: &RegionParts, to: NodeKey, messages: &mut Vec<RouterMessage>) {
             bytes <= WORDS_BYTES_MAX && !matches!(message, RouterMessage::HoldsThread { .. })
         };
         let count = messages.iter().take_while(|message| fits(message)).count().max(1);
-        if !parts.post.post(to, Kind::REPLY, &mut |out| encode_to_router(parts.group.id(), &messages[..count], out)) {
+        if !parts
+            .transport
+            .post(to, Kind::REPLY, &mut |out| encode_to_router(parts.group.id(), &messages[..count], out))
+        {
             return;
         }
         messages.drain(..count);

@@ -23,7 +23,8 @@ impl Arrivals {
     /// Sends the confirmations. Those that do not fit into the queue of a connected peer stay for the next call.
     pub(super) fn send_all(&mut self, group: GroupId, sender: &FrameSender) {
         self.0.retain(|(node, session, sequence)| {
-            !sender.send(*node, Way::Link, confirmation(group, *session, *sequence)) && sender.post.is_linked(*node)
+            !sender.send(*node, Way::Link, confirmation(group, *session, *sequence))
+                && sender.transport.is_linked(*node)
         });
     }
 }

@@ -130,13 +130,13 @@ impl Router {
     /// Creates a router that does not know the groups of the cluster yet.
     pub(crate) fn new(
         me: NodeKey,
-        post: Arc<dyn FrameTransport>,
+        transport: Arc<dyn FrameTransport>,
         regions: Arc<Regions>,
         settings: RouterSettings,
         env: Arc<Env>,
     ) -> Arc<Self> {
         let meters = RequestMeters::new(env.system());
-        let sender = Arc::new(FrameSender::new(me, post, regions, meters, settings.tracer.clone()));
+        let sender = Arc::new(FrameSender::new(me, transport, regions, meters, settings.tracer.clone()));
         let (families, busy) = (OnceLock::new(), Notify::new());
         let origin_number = settings.first_number;
         let (origin, origin_number, closed) =
@@ -238,7 +238,7 @@ impl Router {
 
     /// Returns the level of the cluster, as far as this process knows.
     pub(super) fn level(&self) -> u16 {
-        self.sender.post.level()
+        self.sender.transport.level()
     }
 
     /// Returns the origin under which requests leave.

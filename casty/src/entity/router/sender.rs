@@ -22,7 +22,7 @@ pub(super) enum Way {
 /// Sends frames to regions on this node and on peers.
 pub(super) struct FrameSender {
     pub(super) me: NodeKey,
-    pub(super) post: Arc<dyn FrameTransport>,
+    pub(super) transport: Arc<dyn FrameTransport>,
     regions: Arc<Regions>,
     counter: AtomicU64,
     pub(super) meters: RequestMeters,
@@ -32,17 +32,17 @@ pub(super) struct FrameSender {
 impl FrameSender {
     pub(super) fn new(
         me: NodeKey,
-        post: Arc<dyn FrameTransport>,
+        transport: Arc<dyn FrameTransport>,
         regions: Arc<Regions>,
         meters: RequestMeters,
         tracer: Option<Tracer>,
     ) -> Self {
-        Self { me, post, regions, counter: AtomicU64::new(0), meters, tracer }
+        Self { me, transport, regions, counter: AtomicU64::new(0), meters, tracer }
     }
 
     /// Returns the shortest way to a node.
     pub(super) fn way_to(&self, node: NodeKey) -> Way {
-        if self.post.is_direct(node) { Way::Direct } else { Way::Link }
+        if self.transport.is_direct(node) { Way::Direct } else { Way::Link }
     }
 
     /// Sends a frame to the region on `to`. Returns `false` if the frame did not leave.
@@ -55,13 +55,13 @@ impl FrameSender {
         }
         if let Call::Request(Request { lineage, .. }) = &mut frame.what
             && !lineage.is_empty()
-            && !self.post.reads_traces(to)
+            && !self.transport.reads_traces(to)
         {
-            *lineage = Lineage::from(lineage.to_callers().filter(|_| self.post.is_later(to)));
+            *lineage = Lineage::from(lineage.to_callers().filter(|_| self.transport.is_later(to)));
         }
         match way {
-            Way::Link => self.post.post(to, Kind::ENTITY, &mut |out| frame.encode(out)),
-            Way::Direct => self.post.post_directly(to, &mut |out| frame.encode(out)),
+            Way::Link => self.transport.post(to, Kind::ENTITY, &mut |out| frame.encode(out)),
+            Way::Direct => self.transport.post_directly(to, &mut |out| frame.encode(out)),
         }
     }
 

@@ -63,7 +63,7 @@ pub(super) struct RunnerParts {
     pub(super) course: Course,
     /// Adds steps to the log.
     pub(super) commit: Arc<dyn Fn(Vec<Step>) + Send + Sync>,
-    pub(super) post: Arc<dyn FrameTransport>,
+    pub(super) transport: Arc<dyn FrameTransport>,
 }
 
 /// A runner. It stops when this is dropped.

@@ -209,7 +209,7 @@ impl Passes {
     fn is_rolled_out(&self, wanted: &StoredType) -> bool {
         let programs = self.0.types.programs();
         // A node that has just started has not heard the programs of the others yet.
-        let is_silent = |voter| self.0.post.is_linked(voter) && !programs.has_heard(voter);
+        let is_silent = |voter| self.0.transport.is_linked(voter) && !programs.has_heard(voter);
         let me = self.0.group.status().leader.map(|leader| leader.node);
         !self.0.group.roster().voters.into_iter().any(|voter| Some(voter) != me && is_silent(voter))
             && programs.versions(wanted.tag).is_none_or(|(lowest, _)| lowest >= wanted.version)

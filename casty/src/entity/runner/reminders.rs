@@ -8,7 +8,7 @@ use futures_util::future::AbortHandle;
 use super::agenda::{Agenda, Due};
 use super::places::Places;
 use super::sweep::Sweep;
-use super::turn::{Call, Failed, REMINDER_WAITS, Request, Setback, Turn};
+use super::turn::{Completion, Failed, REMINDER_WAITS, Request, Setback, Turn};
 use crate::base::{EntityId, StableMap};
 use crate::codec::encode;
 use crate::entity::table::{EntityRow, Move, RowName, SharedState, Timing, rows_prefix};
@@ -341,7 +341,7 @@ impl Reminders {
             (Ok(()), Some(future)) => {
                 let (handle, cancel) = AbortHandle::new_pair();
                 firing.phase = Phase::Running { _future: Cancel(handle) };
-                turn.calls.push(Call { row: row.clone(), number, future, cancel });
+                turn.completions.push(Completion { row: row.clone(), number, future, cancel });
             }
             (Ok(()), None) => fail(row, firing, &stored, Failed::answered("its handler has not ended it".into()), turn),
             (Err(Setback::Failed(failure)), _) => fail(row, firing, &stored, failure, turn),

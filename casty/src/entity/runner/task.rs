@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::core::{Allowed, Core, Course, Input, Setting};
 use super::meters::RunnerMeters;
-use super::turn::{Call, Request, Setback, Target, Turn};
+use super::turn::{Completion, Request, Setback, Target, Turn};
 use super::{RunnerParts, Shared};
 use crate::actor::reply::ReplySlot;
 use crate::actor::{Access, AskFailure, Failure};
@@ -226,8 +226,8 @@ impl Task {
         for request in turn.requests {
             self.submit(request);
         }
-        for call in turn.calls {
-            self.start(call);
+        for completion in turn.completions {
+            self.start(completion);
         }
         if !turn.moves.is_empty() {
             (self.parts.commit)(turn.moves.into_iter().map(Step::Move).collect());
@@ -244,7 +244,7 @@ impl Task {
     }
 
     /// Runs the future of a `complete_later`. Its result returns as an event.
-    fn start(&self, Call { row, number, future, cancel }: Call) {
+    fn start(&self, Completion { row, number, future, cancel }: Completion) {
         let events = self.shared.events.clone();
         let future = Abortable::new(AssertUnwindSafe(future).catch_unwind(), cancel);
         spawn_boxed(future.map(move |ended| {

@@ -12,7 +12,7 @@ use futures_util::FutureExt;
 use futures_util::future::Abortable;
 
 use super::core::{Allowed, Core, Course, Input, Setting};
-use super::turn::{Call, Failed, POST_WAITS, REMINDER_WAITS, Request, Setback, Turn};
+use super::turn::{Completion, Failed, POST_WAITS, REMINDER_WAITS, Request, Setback, Turn};
 use crate::base::RangeScan;
 use crate::base::{GroupId, bucket_of};
 use crate::codec::tag;
@@ -40,7 +40,7 @@ struct Test {
     moves: Vec<Move>,
     /// The requests without an answer.
     requests: Vec<Request>,
-    calls: Vec<Call>,
+    calls: Vec<Completion>,
     failures: usize,
 }
 
@@ -89,7 +89,7 @@ impl Test {
         while self.core.run(allowed, &mut turn).unwrap().is_some_and(|next| next <= self.now) {}
         self.moves.extend(turn.moves);
         self.requests.extend(turn.requests);
-        self.calls.extend(turn.calls);
+        self.calls.extend(turn.completions);
         self.failures += turn.failures.len();
     }
 
@@ -175,7 +175,7 @@ impl Test {
 
     /// Returns whether the oldest call is cancelled.
     fn is_cancelled(&mut self) -> bool {
-        let Call { future, cancel, .. } = self.calls.remove(0);
+        let Completion { future, cancel, .. } = self.calls.remove(0);
         Abortable::new(future, cancel).now_or_never().is_some()
     }
 
@@ -256,7 +256,7 @@ fn calls_beyond_the_limit_are_late_and_do_not_fail() {
         test.leave_open();
     }
     assert_eq!((test.calls.len(), test.failures, test.moves.len()), (4_096, 0, 0));
-    let Call { row, number, .. } = test.calls.remove(0);
+    let Completion { row, number, .. } = test.calls.remove(0);
     test.turn([Input::Completed(row, number, Ok(message()))]);
     test.handle();
     assert_eq!(test.requests.len(), 1, "the next firing gets the place");

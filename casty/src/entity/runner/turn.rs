@@ -49,7 +49,7 @@ pub(super) struct Turn<'a> {
     pub(super) table: &'a SharedState,
     pub(super) moves: Vec<Move>,
     pub(super) requests: Vec<Request>,
-    pub(super) calls: Vec<Call>,
+    pub(super) completions: Vec<Completion>,
     /// The attempts that have failed.
     pub(super) failures: Vec<(RowName, String)>,
     /// The entity type and the flow of each run whose step has failed for the first time.
@@ -73,8 +73,8 @@ pub(super) struct Request {
     pub(super) is_suspect: bool,
 }
 
-/// The future of a `complete_later` that starts now.
-pub(super) struct Call {
+/// The future of a `complete_later`, or of a flow's `run`, that starts now.
+pub(super) struct Completion {
     pub(super) row: RowName,
     pub(super) number: Number,
     pub(super) future: Completing,
@@ -133,7 +133,7 @@ impl<'a> Turn<'a> {
             table,
             moves: Vec::new(),
             requests: Vec::new(),
-            calls: Vec::new(),
+            completions: Vec::new(),
             failures: Vec::new(),
             stuck_runs: Vec::new(),
             delays: Vec::new(),

@@ -2,7 +2,7 @@
 //!
 //! A call takes this way. [`Replay::call`] opens the step, and posts the message with its [`Caller`]. The target's handler runs, and
 //! [`Ledger::answer_call`] posts its reply back. [`Ledger::take_answer`] stores that value, and makes the run due. Its next firing
-//! [replays](replay) the function past the step.
+//! [replays](replay) the function past the step. That makes three records. After the commit of each, `entity/runner` sends the next request.
 
 mod call;
 mod replay;

@@ -362,7 +362,7 @@ impl Replicas {
             state,
             entity_types: self.entity_types.clone(),
             origins: self.origins.clone(),
-            post: self.core.links().clone(),
+            transport: self.core.links().clone(),
             system: self.core.system().clone(),
             live: self.live.clone(),
             replies: self.replies.clone(),

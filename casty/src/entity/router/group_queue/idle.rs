@@ -36,7 +36,7 @@ impl GroupQueue {
         }
         if let Some(leader) = self.leader
             && self.must_report
-            && sender.post.ends_sessions(leader.leader.node)
+            && sender.transport.ends_sessions(leader.leader.node)
         {
             self.must_report = !self.report(leader, sender);
         }

@@ -168,7 +168,7 @@ impl GroupQueue {
         // The request has not waited, so this is when its caller began to wait.
         let now = request.deadline - request.timeout;
         if let Some(reason) = self.leader_timeout(now) {
-            sender.post.reconnect();
+            sender.transport.reconnect();
             // The sender of a message without a reply would not learn of a later failure.
             if request.reply.is_none() || !self.awaits_leader(sender) {
                 self.calls.refuse(&request, now, FailureKind::Unavailable);
@@ -476,7 +476,7 @@ impl GroupQueue {
 
     /// Returns whether the group may have found a leader in time, although the news has not arrived yet.
     fn awaits_leader(&self, sender: &FrameSender) -> bool {
-        self.leaderless_since.is_some_and(|since| sender.post.awaits_leaders(since + self.patience))
+        self.leaderless_since.is_some_and(|since| sender.transport.awaits_leaders(since + self.patience))
     }
 
     fn session(&mut self, id: SessionId) -> &mut Session {
