@@ -1,6 +1,7 @@
 //! Reads values from JSON that an operator has written, or that has passed through a tool. The errors are for that operator.
 
 use std::cell::Cell;
+use std::collections::BTreeSet;
 use std::fmt::{self, Write};
 
 use serde::de::{DeserializeOwned, MapAccess, Visitor};
@@ -16,6 +17,9 @@ pub(crate) const EXACT_IN_DOUBLE: u64 = 1 << 53;
 
 /// JSON of this size cannot take much memory, so it is decoded without being measured first.
 const UNMEASURED_BYTES: usize = 16 << 10;
+
+/// The most JSON that is decoded to find out which `null`s a tool has added to one value.
+const TRIED_BYTES_MAX: usize = 64 << 20;
 
 /// Why JSON is no value of a type.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -125,16 +129,35 @@ fn read_with(
         }
     }
     let Err(error) = decode(Input::Json(json)) else { return Ok(()) };
-    // Tools for tables write integers as floats, and give all objects of a column the same members, with `null` in the others.
-    if let Ok(parsed) = parse(json) {
-        let with_integers = with_integers(&parsed);
-        for tidied in [&with_integers, &without_nulls(&with_integers)] {
-            if *tidied != parsed && decode(Input::Json(&tidied.to_string())).is_ok() {
-                return Ok(());
-            }
+    if decode_from_table(json, decode) { Ok(()) } else { Err(error) }
+}
+
+/// Tools for tables write integers as floats, and give all objects of a column the same members, with `null` in the others. This returns
+/// whether the JSON decodes without these changes. The last call of `decode` that succeeds has the value.
+fn decode_from_table(json: &str, decode: &mut dyn FnMut(Input<'_>) -> Result<(), JsonError>) -> bool {
+    let Ok(parsed) = parse(json) else { return false };
+    let table = with_integers(&parsed);
+    let mut decodes = |value: &Value| decode(Input::Json(&value.to_string())).is_ok();
+    if table != parsed && decodes(&table) {
+        return true;
+    }
+    let mut columns = BTreeSet::new();
+    let bare = without_nulls(&table, &mut Vec::new(), &mut |column| {
+        columns.insert(column.to_vec());
+        false
+    });
+    if columns.is_empty() || columns.len().saturating_mul(json.len()) > TRIED_BYTES_MAX || !decodes(&bare) {
+        return false;
+    }
+    // A `null` that the type takes may be a value, such as the `None` of an entry in a map. So only the others are dropped.
+    let mut kept = BTreeSet::new();
+    for tried in columns {
+        let mut is_kept = |column: &[&Value]| *column == *tried || kept.contains(column);
+        if decodes(&without_nulls(&table, &mut Vec::new(), &mut is_kept)) {
+            kept.insert(tried);
         }
     }
-    Err(error)
+    true
 }
 
 fn decode_json<T: DeserializeOwned>(json: &str) -> Result<T, JsonError> {
@@ -174,12 +197,27 @@ fn with_integers(value: &Value) -> Value {
     value.map_parts(&with_integers)
 }
 
-fn without_nulls(value: &Value) -> Value {
-    let mut value = value.map_parts(&without_nulls);
-    if let Value::Object(members) = &mut value {
-        members.retain(|(_, member)| *member != Value::Null);
+/// Drops the members that are `null`, unless their column is kept. A column is the names of the members that lead to an object.
+fn without_nulls<'a>(
+    value: &'a Value,
+    column: &mut Vec<&'a Value>,
+    is_kept: &mut dyn FnMut(&[&'a Value]) -> bool,
+) -> Value {
+    match value {
+        Value::List(parts) => Value::List(parts.iter().map(|part| without_nulls(part, column, is_kept)).collect()),
+        Value::Object(members) => {
+            let mut rest = Vec::new();
+            for (name, member) in members {
+                if *member != Value::Null || is_kept(column) {
+                    column.push(name);
+                    rest.push((name.clone(), without_nulls(member, column, is_kept)));
+                    column.pop();
+                }
+            }
+            Value::Object(rest)
+        }
+        other => other.clone(),
     }
-    value
 }
 
 /// Returns the text of an error without its line and column, which count from the begin of the value.
@@ -302,6 +340,9 @@ mod tests {
         assert!(payments(r#"[{"Cash":7.5}]"#).is_err() && payments(r#"[{"Cash":9007199254740992.0}]"#).is_err());
         let limits = read::<BTreeMap<String, Option<u8>>>(r#"{"a":null,"b":1.0}"#, false, 100).unwrap();
         assert_eq!(limits.len(), 2, "a `null` that the type takes stays");
+        let both = r#"[[{"Cash":7,"Card":null}],{"limits":{"a":null}}]"#;
+        let (_, maps): (Vec<Payment>, BTreeMap<String, BTreeMap<String, Option<u8>>>) = read(both, false, 100).unwrap();
+        assert_eq!(maps["limits"].len(), 1, "also beside one that it does not take");
     }
 
     #[test]

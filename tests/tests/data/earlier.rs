@@ -129,3 +129,63 @@ async fn an_earlier_export_passes_through_migrations_renames_defaults_and_conver
         assert!(error.cause.contains(cause), "{cause}: {error}");
     }
 }
+
+/// Version 1 has stored a card as a pair, and its export has not shown the PIN.
+mod safe {
+    use super::*;
+
+    #[message]
+    #[derive(Default)]
+    struct Card {
+        holder: String,
+        #[serde(serialize_with = "casty::state::hidden")]
+        pin: String,
+    }
+
+    fn to_card((holder, pin): (String, String)) -> Card {
+        Card { holder, pin: pin.to_uppercase() }
+    }
+
+    fn migrate(old: &mut OldState) -> Result<(), BoxError> {
+        let card = to_card(old.take("card")?);
+        Ok(old.put("card", &card)?)
+    }
+
+    #[persistent(version = 2, migrate(1 = migrate), maps(spare(1 = to_card)))]
+    #[derive(Default)]
+    pub(super) struct Safe {
+        card: Card,
+        door: String,
+        spare: Map<u8, Card>,
+    }
+
+    #[actor(name = "data.Safe")]
+    impl Safe {
+        fn new(_: EntityId) -> Self {
+            Self::default()
+        }
+
+        #[handler]
+        fn describe(&mut self, _: Describe) -> String {
+            format!("{} {} {}", self.door, self.card.pin, self.spare.get(1).unwrap_or_default().pin)
+        }
+    }
+}
+
+#[tokio::test]
+async fn no_migration_or_conversion_makes_a_hidden_part_from_the_placeholder() {
+    let cluster = TestCluster::start().await;
+    let safes = cluster.entities::<safe::Safe>("safe").await;
+    let lines = JsonLines::of::<safe::Safe>("safe");
+    let text = concat!(
+        r#"{"type":"safe","id":"a","version":1,"fields":{"card":["Ann","one"],"door":"hidden"},"maps":{"spare":{}}}"#,
+        "\n",
+        r#"{"type":"safe","id":"a","map":"spare","key":1,"value":["Bob","two"]}"#,
+    );
+    assert_eq!(import(&cluster, &lines, text).await.error, None);
+    for (pin, line) in [("one", 1), ("two", 2)] {
+        let error = import(&cluster, &lines, &text.replace(pin, "hidden")).await.error.unwrap();
+        assert!(error.line == line && error.cause.contains("may end up in a hidden part"), "{error}");
+    }
+    assert_eq!(safes.ask("a", Describe).await.unwrap(), "hidden ONE TWO");
+}

@@ -7,15 +7,19 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::line::{Body, Entry, Line, Member, Place, Whole};
-use super::values::{KEY_BYTES, VALUE_BYTES, stored};
+use super::values::{KEY_BYTES, PLACEHOLDER, VALUE_BYTES, stored};
 use super::{ImportError, JsonLines};
 use crate::base::label;
 use crate::ledger::MAP_VALUE_BYTES_MAX;
 use crate::state::map::{InMap, Map, MapField, value_in};
 use crate::state::visit::VisitFields;
-use crate::state::{Form, OldField, OldState, Persistent, RawMap, SortKey, StateError, json};
+use crate::state::{Form, OldField, OldState, Persistent, RawMap, SortKey, StateError, Value, json};
 
 type Fields = Vec<(Box<str>, OldField)>;
+
+/// Nobody knows which parts an earlier type has hidden, or what a migration computes from them. So the text must not come near one.
+const TAKEN_PLACEHOLDER: &str =
+    "it has the text \"hidden\", which may end up in a hidden part; write the real value, or use `casty put-back`";
 
 /// The functions of an actor type that know its earlier versions.
 #[derive(Clone, Copy)]
@@ -63,7 +67,7 @@ pub(super) fn upgrade(of: &JsonLines, lines: &mut Vec<Line<'_>>) -> Result<(), I
     }
     let is_removed = |entry: &Entry<'_>| entry.version.is_some() && of.layout.removed.contains(&&*entry.map);
     lines.retain(|line| !matches!(&line.body, Body::Entry(entry) if is_removed(entry)));
-    let mut earlier = Earlier { own, lines, error: None };
+    let mut earlier = Earlier { of, lines, error: None };
     (of.history.visit)(&mut earlier);
     earlier.error.map_or(Ok(()), Err)
 }
@@ -95,8 +99,16 @@ fn migrate(of: &JsonLines, whole: &mut Whole<'_>) -> Result<(), String> {
             None => return Err(format!("its version {} cannot be migrated: {error}", whole.version)),
         };
     };
+    // A migration may compute with each field that it does not pass on.
+    let is_passed_on =
+        |field: &OldField| migrated.iter().any(|(_, other)| other.bytes.as_ptr() == field.bytes.as_ptr());
+    let mut taken = fields.iter().filter(|(_, field)| field.form == Form::Json && !is_passed_on(field));
+    let has_taken_placeholder = taken.any(|(_, field)| has_placeholder(&String::from_utf8_lossy(&field.bytes)));
     for (name, OldField { bytes, form }) in migrated {
         let json = match form {
+            Form::Stored if has_taken_placeholder && has_hidden_parts(of, &name, &bytes) => {
+                return Err(format!("its version {} cannot be migrated: {TAKEN_PLACEHOLDER}", whole.version));
+            }
             Form::Stored => json::of_bytes(VALUE_BYTES, &bytes),
             Form::Json | Form::Masked => String::from_utf8_lossy(&bytes).into_owned(),
         };
@@ -106,9 +118,20 @@ fn migrate(of: &JsonLines, whole: &mut Whole<'_>) -> Result<(), String> {
     Ok(())
 }
 
+/// Returns whether JSON has the text that stands for a hidden part.
+fn has_placeholder(json: &str) -> bool {
+    json.contains(PLACEHOLDER) && json::parse(json).map_or(true, |value| value.count(Value::is_placeholder) > 0)
+}
+
+/// Returns whether these bytes of a field, or of a value in a map, have hidden parts.
+fn has_hidden_parts(of: &JsonLines, name: &str, bytes: &[u8]) -> bool {
+    let Some((_, part)) = of.part(name) else { return false };
+    part.value.value(bytes).map_or_else(|opaque| opaque.has_hidden_parts, |value| value.has_hidden_parts())
+}
+
 /// Adds the defaults to lines of an earlier version, and converts their entries.
 struct Earlier<'a, 'text> {
-    own: u32,
+    of: &'a JsonLines,
     lines: &'a mut Vec<Line<'text>>,
     error: Option<ImportError>,
 }
@@ -116,7 +139,7 @@ struct Earlier<'a, 'text> {
 impl Earlier<'_, '_> {
     /// Adds a member to the line of the entity, unless the line has it. Returns the number of that line if it has added one.
     fn add(&mut self, name: &str, place: Place, json: &dyn Fn() -> Option<String>) -> Option<u64> {
-        let own = self.own;
+        let own = self.of.layout.version;
         self.lines.iter_mut().find_map(|line| {
             let Body::Whole(whole) = &mut line.body else { return None };
             if whole.version == own || whole.members.iter().any(|member| member.name == name) {
@@ -147,6 +170,12 @@ impl Earlier<'_, '_> {
             let converted = match entry.is_masked {
                 true => Err("the line lacks its hidden values; use `casty put-back`".to_owned()),
                 false => convert(&entry.value),
+            };
+            let converted = match converted {
+                Ok(bytes) if has_placeholder(&entry.value) && has_hidden_parts(self.of, map, &bytes) => {
+                    Err(TAKEN_PLACEHOLDER.to_owned())
+                }
+                other => other,
             };
             match converted {
                 Ok(bytes) => entry.value = json::of_bytes(VALUE_BYTES, &bytes).into(),
