@@ -88,6 +88,12 @@ impl Level {
     /// The level from which the guard and the row of a key may have a scope.
     pub(crate) const KEY_SCOPES: u16 = 3;
 
+    /// The level from which a runner may withdraw the call of a flow.
+    pub(crate) const WITHDRAWALS: u16 = 3;
+
+    /// The level from which a run that begins has the names of its steps in their keys.
+    pub(crate) const NAMED_STEP_KEYS: u16 = 3;
+
     /// Returns the level with this number.
     pub(crate) fn of(number: u16) -> Self {
         let release = RELEASES.get(usize::from(number)).copied().unwrap_or(THIS);

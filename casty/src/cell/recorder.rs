@@ -197,7 +197,9 @@ impl Recorder<'_> {
     /// Returns a record that has the state in the version of this program, and all indexed values.
     pub(super) fn rewrite(&mut self) -> Result<Write, Unrecorded> {
         if self.records.has_state() {
-            let change = self.next_change_with_data(EmittedEvents::default(), self.limits(0), Stores::Rewritten)?;
+            // A migration may have changed what a run waits for.
+            let wakes = self.seal(&[], Fate::Stays)?;
+            let change = self.next_change_with_data(EmittedEvents::default(), self.limits(wakes), Stores::Rewritten)?;
             return Ok(self.next_write(change));
         }
         // Release 0.1.2 could delete an entity and leave its indexed values.

@@ -152,7 +152,7 @@ fn find(
             Found::Entries(table.entries(entity_type, &id, map, &span, direction)?)
         }
         (None, Wanted::RunCounts(span)) => {
-            let flows = if let TypeStatus::Known { run, .. } = types.get(entity_type) { run.flows() } else { &[] };
+            let flows = types.flows(entity_type).unwrap_or_default();
             let (counts, rest) = table.count_runs(entity_type, flows, span)?;
             Found::RunCounts(counts, rest)
         }

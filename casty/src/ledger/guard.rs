@@ -5,8 +5,8 @@ use std::time::SystemTime;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::{Called, Consumed, Replay, StoredMessage, StoredPost, Trigger};
 use super::{Fate, FollowUp, KeyGuard, Ledger, Operation, PostGuard, Refusal, ReminderGuard};
-use super::{StoredMessage, StoredPost, Trigger};
 use crate::codec::{DecodeError, decode, tag};
 
 pub(crate) const KEYED: u32 = tag("casty.keyed");
@@ -170,6 +170,10 @@ pub(super) enum Effect {
     Delete,
     /// Stores the value of a flow's step.
     TakeAnswer(StoredMessage),
+    /// Answers a call whose handler is not to run.
+    Withdraw(Consumed, Box<Called>),
+    /// Ends a stopped run whose function the program lacks.
+    GiveUp(Box<Replay>),
     Nothing,
 }
 
@@ -223,6 +227,8 @@ impl Ledger {
         let acted = match effect {
             Effect::Post(post) => self.post(post.address(), post.message, now),
             Effect::TakeAnswer(answer) => self.take_answer(&answer, now),
+            Effect::Withdraw(consumed, called) => self.answer_withdrawal(consumed, called, now),
+            Effect::GiveUp(replay) => replay.give_up(self),
             Effect::Nothing => Ok(()),
             Effect::Delete => return Fate::Deleted,
         };

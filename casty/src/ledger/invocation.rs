@@ -23,6 +23,11 @@ impl InvocationId {
     pub(crate) fn of_step(self, place: u16) -> Self {
         Self::of(&[b"step", &self.0.to_le_bytes(), &self.1.to_le_bytes(), &place.to_le_bytes()])
     }
+
+    /// Works like [`of_step`](Self::of_step). After a restore, a run may make another step at the same place, which gets another id.
+    pub(crate) fn of_named_step(self, place: u16, name: &[u8]) -> Self {
+        Self::of(&[b"named step", &self.0.to_le_bytes(), &self.1.to_le_bytes(), &place.to_le_bytes(), name])
+    }
 }
 
 impl fmt::Display for InvocationId {

@@ -42,7 +42,7 @@ use parking_lot::Mutex;
 pub(crate) use self::data::{Data, EFFECT_BYTES_MAX};
 pub use self::flows::Attempt;
 use self::flows::FlowFiring;
-pub(crate) use self::flows::{Caller, Entry, Kind, OpenStep, Polled, Replay, RunEvent, RunRow, StepAddress};
+pub(crate) use self::flows::{Ahead, Caller, Entry, Kind, OpenStep, Polled, Replay, RunEvent, RunRow, StepAddress};
 pub(crate) use self::flows::{StepName, Stop, Turn, page_name};
 #[cfg(any(feature = "export", feature = "sim"))]
 pub(crate) use self::guard::Put;

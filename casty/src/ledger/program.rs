@@ -25,6 +25,8 @@ pub struct FlowOf {
     pub(crate) tag: u32,
     /// The wire name of its message.
     pub(crate) name: &'static str,
+    /// The name of its method.
+    pub(crate) method: &'static str,
     /// Its steps and undos in the order of its source, such as `call Hold`.
     pub(crate) steps: &'static [&'static str],
 }

@@ -25,7 +25,7 @@ const fn handler(name: &'static str) -> MessageOf {
 static HANDLERS: Handlers = Handlers {
     actor: "Shop",
     messages: &[handler(RING), handler(PAY), handler(ORDER)],
-    flows: &[FlowOf { tag: tag(ORDER), name: ORDER, steps: &[] }],
+    flows: &[FlowOf { tag: tag(ORDER), name: ORDER, method: "order_2", steps: &[] }],
 };
 
 pub(super) const SOURCE: Source = Source { family: 1, bucket: 2 };

@@ -76,7 +76,7 @@ impl Node {
         let mut work = Vec::new();
         for (entity_type, name, shards) in self.inner.entity_types.all_shards() {
             for table in self.tables() {
-                let rows = table.stuck(entity_type, later)?;
+                let rows = table.unfinished(entity_type, later)?;
                 work.extend(
                     rows.into_iter().map(|row| Stuck::of_row(self.inner.core.router().clone(), &name, shards, row)),
                 );

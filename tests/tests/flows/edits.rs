@@ -159,6 +159,79 @@ async fn a_stop_undoes_a_waiting_run_that_no_longer_fits() {
     assert_eq!(order.get_notes().await.unwrap(), ["5", "-5"]);
 }
 
+// It has the messages of an order with a fee, and no flow.
+program!(flowless {
+    #[message]
+    fn cancel(&mut self, ctx: &mut Ctx<Self>) {
+        ctx.forget("checkout");
+    }
+
+    #[message]
+    fn book(&mut self, cents: i32) {
+        self.notes.push(cents.to_string());
+    }
+});
+
+#[tokio::test]
+async fn a_waiting_run_whose_function_is_gone_is_stuck_at_once_and_a_stop_undoes_it() {
+    let cluster = TestCluster::start().program(Program::of::<cheap::Order>()).await;
+    let orders = cluster.entities::<cheap::Order>("order").await;
+    for id in ["ann", "bob"] {
+        orders.entity(id).checkout().await.unwrap();
+    }
+    cluster.settle().await;
+    cluster.deploy(Program::of::<flowless::Order>()).await.unwrap();
+    assert_eq!(orders.stuck().await.unwrap().len(), 2);
+    assert_eq!(cluster.node().monitor().entity("order", "ann").await.unwrap().live, None);
+    orders.entity("ann").cancel().await.unwrap();
+    assert!(cluster.try_advance(SECOND).await.is_err());
+    assert_eq!(orders.entity("ann").get_notes().await.unwrap(), ["5", "-5"]);
+
+    // The other run sleeps to its end when its function is back.
+    cluster.deploy(Program::of::<cheap::Order>()).await.unwrap();
+    cluster.advance(HOUR / 2).await;
+    assert_eq!(orders.entity("bob").get_notes().await.unwrap(), ["5"]);
+    cluster.advance(HOUR).await;
+    assert_eq!(orders.entity("bob").get_notes().await.unwrap(), ["5", "-5"]);
+}
+
+/// Its migration marks each order as paid, and its index has each one stored again.
+mod forgiving {
+    use super::*;
+
+    fn forgive(old: &mut casty::state::OldState) -> Result<(), BoxError> {
+        Ok(old.put("is_paid", &true)?)
+    }
+
+    #[persistent(version = 2, migrate(1 = forgive), index(is_paid))]
+    #[derive(Default)]
+    pub(super) struct Order {
+        is_paid: bool,
+        notes: Vec<String>,
+    }
+
+    #[actor(name = "edits.Order", messages = "edits.order")]
+    impl Order {
+        fn new(_: EntityId) -> Self {
+            Self::default()
+        }
+
+        #[message(flow)]
+        async fn checkout(flow: &mut Flow<'_, Self>) {
+            flow.with("price", |_, _| 5_u32).await;
+            flow.until("pay", When::after(Duration::MAX), |order| order.is_paid).await;
+        }
+    }
+}
+
+#[tokio::test]
+async fn a_migration_wakes_the_run_that_waits_for_its_change() {
+    let (cluster, _) = waiting().await;
+    cluster.deploy(Program::of::<forgiving::Order>()).await.unwrap();
+    cluster.advance(HOUR).await;
+    assert_eq!(cluster.node().monitor().flows().await.unwrap().flows, []);
+}
+
 /// Starts the first program, whose order of Ann waits for its payment.
 async fn waiting() -> (TestCluster, Entities<first::Order>) {
     let cluster = TestCluster::start().program(Program::of::<first::Order>()).await;

@@ -7,3 +7,4 @@ mod edits;
 mod stage;
 mod steps;
 mod stopping;
+mod stranded;

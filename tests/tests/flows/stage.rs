@@ -19,6 +19,8 @@ pub(crate) struct World {
     pub(crate) attempts: Mutex<Vec<Attempt>>,
     /// How many more attempts fail.
     pub(crate) failures: AtomicU32,
+    /// The seconds by which each attempt takes longer.
+    pub(crate) more_seconds: AtomicU32,
     /// Whether `Do::Stumble` and the till `broken` work.
     pub(crate) is_repaired: AtomicBool,
     /// How often `on_start` of a player has run.
@@ -29,7 +31,7 @@ impl World {
     /// Takes ten seconds.
     async fn call(self: Arc<Self>, attempt: Attempt) -> Result<u32, String> {
         self.attempts.lock().push(attempt);
-        tokio::time::sleep(10 * SECOND).await;
+        tokio::time::sleep((10 + self.more_seconds.load(Ordering::Relaxed)) * SECOND).await;
         let fails =
             self.failures.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_ok();
         if fails { Err("the bank is closed".to_owned()) } else { Ok(attempt.failures) }
@@ -66,6 +68,7 @@ impl Till {
             "broken" => assert!(world(ctx.provided()).is_repaired.load(Ordering::Relaxed), "the till is broken"),
             // The answer follows this post.
             "erasing" => ctx.post(&ctx.entity::<Player>("player", "ann"), Vanish),
+            "rude" => ctx.post(&ctx.entity::<Player>("player", "ann"), Complain),
             _ => {}
         }
         if cents == 0 { Err("nothing to take".to_owned()) } else { Ok(cents + 1) }
@@ -106,6 +109,10 @@ pub(crate) enum Do {
     Invite(String),
     CallItself,
     Run,
+    /// Gets so many bytes from another system.
+    Fetch(usize),
+    /// Posts so many messages.
+    Post(u32),
     Note(String),
     /// Stores so many bytes.
     Keep(usize),
@@ -181,6 +188,19 @@ impl Player {
                 }
                 Do::CallItself => flow.call(&flow.entity::<Self>("player", flow.id()), Go).await,
                 Do::Run => sum += flow.run("bank", |_, attempt| world.clone().call(attempt)).await as usize,
+                Do::Fetch(bytes) => {
+                    let world = world.clone();
+                    let fetch = move |attempt| async move { world.call(attempt).await.map(|_| "x".repeat(bytes)) };
+                    sum += flow.run("fetch", |_, attempt| fetch(attempt)).await.len();
+                }
+                Do::Post(posts) => {
+                    flow.with("post", |_, ctx| {
+                        for cents in 0..posts {
+                            ctx.post(&ctx.entity::<Till>("till", "posted"), GiveBack { cents });
+                        }
+                    })
+                    .await;
+                }
                 Do::Note(text) => flow.with("note", |player, _| player.notes.push(text)).await,
                 Do::Keep(bytes) => sum += flow.with("keep", |_, _| "x".repeat(bytes)).await.len(),
                 Do::Until(patience) => {
@@ -244,6 +264,23 @@ impl Player {
     }
 
     #[message]
+    fn complain(&mut self, ctx: &mut Ctx<Self>) {
+        assert!(world(ctx.provided()).is_repaired.load(Ordering::Relaxed), "nobody listens");
+        self.notes.push("complaint".to_owned());
+    }
+
+    #[message(flow)]
+    pub(crate) async fn charge_after_14_days(flow: &mut Flow<'_, Self>) {
+        flow.sleep("trial", When::after(14 * 24 * HOUR)).await;
+        flow.with("charge", |player, _| player.notes.push("charged".to_owned())).await;
+    }
+
+    #[message]
+    pub(crate) fn end_trial(&mut self, ctx: &mut Ctx<Self>) -> bool {
+        ctx.forget("charge_after_14_days")
+    }
+
+    #[message]
     pub(crate) fn remark(&mut self, text: String) {
         self.notes.push(text);
     }
@@ -279,8 +316,13 @@ pub(crate) struct Stage {
 
 impl Stage {
     pub(crate) async fn start() -> Self {
+        Self::at_level(u16::MAX).await
+    }
+
+    pub(crate) async fn at_level(level: u16) -> Self {
         let world = Arc::new(World::default());
-        let cluster = TestCluster::start().provide(Shared(world.clone())).await;
+        let start = TestCluster::start().provide(Shared(world.clone()));
+        let cluster = start.configure(move |config| config.level_max(level)).await;
         let players = cluster.entities::<Player>("player").await;
         Self { tills: cluster.entities("till").await, ann: players.entity("ann"), players, world, cluster }
     }

@@ -91,10 +91,8 @@ async fn a_change_does_not_move_the_deadline_of_a_wait() {
 async fn a_run_step_repeats_with_its_key_and_counts_its_failures() {
     let stage = Stage::playing([Do::Run, Do::Run]).await;
     stage.world.failures.store(2, Ordering::Relaxed);
-    assert!(stage.cluster.try_advance(10 * SECOND).await.is_err());
-    let stuck = stage.stuck_flow().await;
-    assert_eq!(stuck.reason(), "the step `run bank` has failed: the bank is closed");
-    assert_eq!(stuck.message(), Some("flows.player::Play"));
+    let error = stage.cluster.try_advance(10 * SECOND).await.unwrap_err().to_string();
+    assert!(error.contains("the step `run bank` has failed: the bank is closed"), "{error}");
 
     stage.cluster.advance(HOUR).await;
     assert_eq!(stage.notes().await, ["Ok(2)"]);
@@ -105,6 +103,69 @@ async fn a_run_step_repeats_with_its_key_and_counts_its_failures() {
     stage.ann.play(vec![Do::Run]).await.unwrap();
     stage.cluster.settle().await;
     assert_ne!(stage.world.attempts.lock()[4].key, attempts[0].key, "another run has other keys");
+}
+
+#[tokio::test]
+async fn a_run_step_is_stuck_only_when_it_has_failed_for_a_minute() {
+    let stage = Stage::playing([Do::Run]).await;
+    stage.world.failures.store(u32::MAX, Ordering::Relaxed);
+    for _ in 0..5 {
+        assert!(stage.cluster.try_advance(10 * SECOND).await.is_err());
+        assert!(stage.players.stuck().await.unwrap().is_empty());
+    }
+    assert!(stage.cluster.try_advance(10 * SECOND).await.is_err());
+    let stuck = stage.stuck_flow().await;
+    assert_eq!(stuck.reason(), "the step `run bank` has failed: the bank is closed");
+    assert_eq!(stuck.message(), Some("flows.player::Play"));
+}
+
+#[tokio::test]
+async fn a_run_step_that_takes_long_is_not_stuck() {
+    let stage = Stage::start().await;
+    stage.world.more_seconds.store(600, Ordering::Relaxed);
+    stage.ann.play(vec![Do::Run]).await.unwrap();
+    stage.cluster.advance(300 * SECOND).await;
+    assert!(stage.has_runs().await && stage.players.stuck().await.unwrap().is_empty());
+}
+
+#[tokio::test]
+async fn an_attempt_that_a_restart_has_hurried_is_no_failure() {
+    let stage = Stage::playing([Do::Run]).await;
+    stage.world.failures.store(u32::MAX, Ordering::Relaxed);
+    // The eighth attempt has failed after 207 s, and the next one is due 128 s later.
+    let _ = stage.cluster.try_advance(210 * SECOND).await;
+    for _ in 0..3 {
+        stage.cluster.restart().await;
+        let _ = stage.cluster.try_advance(20 * SECOND).await;
+    }
+    let failures: Vec<_> = stage.world.attempts.lock().iter().map(|attempt| attempt.failures).collect();
+    assert_eq!(failures, [0, 1, 2, 3, 4, 5, 6, 7, 8, 8, 8]);
+}
+
+#[tokio::test]
+async fn a_value_that_cannot_be_stored_is_fetched_again_only_after_a_retry_or_a_restart() {
+    let stage = Stage::playing([Do::Fetch(100_000)]).await;
+    let attempts_after_a_day = async || {
+        assert!(stage.cluster.try_advance(24 * HOUR).await.is_err());
+        stage.world.attempts.lock().len()
+    };
+    assert_eq!(attempts_after_a_day().await, 1);
+    let stuck = stage.stuck_flow().await;
+    assert!(stuck.reason().contains("has succeeded, but its value cannot be stored"), "{stuck}");
+    stuck.retry().await.unwrap();
+    assert_eq!(attempts_after_a_day().await, 2);
+    stage.cluster.restart().await;
+    assert_eq!(attempts_after_a_day().await, 3);
+}
+
+#[tokio::test]
+async fn the_steps_behind_a_wait_that_ends_at_once_have_limits_of_their_own() {
+    let stage = Stage::start().await;
+    stage.ann.go().await.unwrap();
+    let script = [Do::Post(600), Do::Until(HOUR), Do::Post(600), Do::Sleep(Duration::ZERO), Do::Post(600)];
+    stage.ann.play(script.into()).await.unwrap();
+    stage.cluster.settle().await;
+    assert_eq!(stage.till("posted").await.len(), 1_800);
 }
 
 #[tokio::test]

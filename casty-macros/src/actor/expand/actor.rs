@@ -72,9 +72,10 @@ pub(super) fn actor(model: &Model, names: &Names<'_>) -> TokenStream {
 /// Returns the list of the actor's flows, if it has any.
 fn flows(model: &Model) -> Option<TokenStream> {
     let casty = Casty;
-    let flows = model.handlers.iter().filter_map(|Handler { flow, message, .. }| {
+    let flows = model.handlers.iter().filter_map(|Handler { flow, message, ident, .. }| {
         let steps = &flow.as_ref()?.steps;
-        Some(quote!(#casty::FlowOf::new::<#message>(&[#(#steps),*])))
+        let method = syn::ext::IdentExt::unraw(ident).to_string();
+        Some(quote!(#casty::FlowOf::new::<#message>(&[#(#steps),*]).method(#method)))
     });
     let flows: Vec<_> = flows.collect();
     (!flows.is_empty()).then(|| quote!(const __FLOWS: &'static [#casty::FlowOf] = &[#(#flows),*];))

@@ -104,7 +104,8 @@ impl<A: Actor> Ctx<A> {
 
     /// Removes a reminder, and cancels the future of its [`complete_later`](Self::complete_later). Returns whether it was set.
     ///
-    /// If the reminder has begun a flow, that flow [stops](crate::guide::flows#stopping) at its next wait, and posts its undos.
+    /// If the reminder has begun a flow, that flow [stops](crate::guide::flows#stopping) at its next wait, and posts its undos. The name
+    /// of a flow's method also stands for the reminder that its message has set.
     ///
     /// If the disk of the node has failed, this may return `false` for a reminder that is set. The handler is then undone.
     pub fn forget(&mut self, name: impl AsRef<str>) -> bool {

@@ -12,7 +12,12 @@ use crate::ledger::{FlowOf, Ledger, Polled, Refusal, StoredMessage};
 impl FlowOf {
     /// Describes the flow of the message `M`.
     pub const fn new<M: WireMessage>(steps: &'static [&'static str]) -> Self {
-        Self { tag: M::TAG, name: M::NAME, steps }
+        Self { tag: M::TAG, name: M::NAME, method: "", steps }
+    }
+
+    /// Adds the name of the flow's method.
+    pub const fn method(self, method: &'static str) -> Self {
+        Self { method, ..self }
     }
 }
 

@@ -20,7 +20,7 @@ use crate::actor::reminders::Addressee;
 use crate::actor::{Actor, Ctx, ReplyCodec, WireMessage, WireReply};
 use crate::base::{EntityId, label, line};
 use crate::codec::{EncodeError, Format, Shape, Use, buffer, decode};
-use crate::ledger::{Attempt, Kind, Refusal, Replay, StepName, StoredMessage, Turn, When};
+use crate::ledger::{Attempt, Kind, Replay, StepName, StoredMessage, Turn, When};
 
 /// The first argument of a `#[message(flow)]` function. Its methods are the steps of the flow.
 ///
@@ -58,7 +58,7 @@ impl<A: Actor> Flow<'_, A> {
         let step = StepName::new(Kind::With, name);
         let format = Format::of(Shape::of_written::<T>);
         if self.replay.turn(step) == Turn::Due {
-            self.replay.enter(self.ctx.flow_ledger());
+            self.replay.enter(self.ctx.flow_ledger(), step);
             let value = encode_value(format, &change(self.actor, self.ctx));
             let fate = self.ctx.fate();
             self.replay.changed(self.ctx.flow_ledger(), step, format, value, fate);
@@ -71,7 +71,7 @@ impl<A: Actor> Flow<'_, A> {
     ///
     /// The future starts after all earlier steps are committed, and the entity handles other messages meanwhile. After an `Err`, a panic
     /// or a crash, `call` runs again with the same [`key`](Attempt::key): after a second at first, and at last every ten minutes.
-    /// [`stuck`](crate::cluster::Entities::stuck) lists the flow meanwhile. To give up, return an `Ok` value that says so.
+    /// [`stuck`](crate::cluster::Entities::stuck) lists the flow when the step has failed for a minute. To give up, return an `Ok` value that says so.
     ///
     /// Give the future a timeout, because the flow waits for it. If the entity has been deleted, the future is cancelled, and the flow
     /// ends with its undos.
@@ -87,8 +87,8 @@ impl<A: Actor> Flow<'_, A> {
             && let Some(attempt) = self.replay.attempt(step)
         {
             let future = call(self.actor, attempt).map(move |result| match result {
-                Ok(value) => encode_value(format, &value).map_err(Refusal::other),
-                Err(error) => Err(Refusal::other(line(&error))),
+                Ok(value) => Ok(encode_value(format, &value)),
+                Err(error) => Err(line(&error).to_string()),
             });
             self.replay.leave_open(format, future.boxed());
         }
@@ -102,7 +102,7 @@ impl<A: Actor> Flow<'_, A> {
     pub fn until(&mut self, name: &str, deadline: When, condition: impl FnOnce(&A) -> bool) -> Step<'_, bool> {
         let step = StepName::new(Kind::Until, name);
         if self.replay.turn(step) == Turn::Due {
-            self.replay.wait(step, &deadline, condition(self.actor));
+            self.replay.wait(self.ctx.flow_ledger(), step, &deadline, condition(self.actor));
         }
         Step::new(self.replay.waited())
     }
@@ -112,7 +112,7 @@ impl<A: Actor> Flow<'_, A> {
     pub fn sleep(&mut self, name: &str, when: When) -> Step<'_, ()> {
         let step = StepName::new(Kind::Sleep, name);
         if self.replay.turn(step) == Turn::Due {
-            self.replay.wait(step, &when, false);
+            self.replay.wait(self.ctx.flow_ledger(), step, &when, false);
         }
         Step::new(self.replay.waited().map(drop))
     }

@@ -10,7 +10,7 @@ use super::keys::Keys;
 use super::outbox::Outbox;
 use super::posts::Posts;
 use super::reminders::Reminders;
-use super::turn::{Setback, Turn};
+use super::turn::{Failed, Setback, Turn};
 use crate::base::{GroupId, line};
 use crate::entity::table::{EntityRow, Move, RowName, rows_prefix};
 use crate::ledger::Completing;
@@ -44,12 +44,14 @@ pub(super) enum Input {
     Put(RowName, EntityRow),
     /// A committed handler has removed a row.
     Removed(RowName),
+    /// A committed handler has changed a run that keeps its time, for example to stop it in a call.
+    Amended(RowName),
     /// A move is committed. It may have had no effect.
     Moved(Move),
     Answered(RowName, Number, Result<(), Setback>),
     /// The handler of a reminder has called `complete_later`.
     LeftOpen(RowName, Number, Completing),
-    Completed(RowName, Number, Result<StoredMessage, String>),
+    Completed(RowName, Number, Result<StoredMessage, Failed>),
     /// The node may have learned of other groups.
     Groups(Vec<GroupId>),
     /// A group has another leader, whose program may handle what the last one could not.
@@ -156,6 +158,7 @@ impl Core {
                 Space::Entries | Space::Indexed | Space::Steps => {}
             },
             Input::Removed(name) => self.reminders.changed(&name, None, turn)?,
+            Input::Amended(name) => self.posts.hurry_refused(&name),
             Input::Moved(step) => match step.row.space {
                 Space::Reminders => self.reminders.moved(&step, turn)?,
                 Space::Keys => self.keys.removed(),

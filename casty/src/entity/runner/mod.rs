@@ -16,6 +16,7 @@ mod pass;
 mod places;
 mod posts;
 mod reminders;
+mod review;
 mod sweep;
 mod task;
 #[cfg(test)]

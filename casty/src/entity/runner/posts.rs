@@ -3,18 +3,22 @@
 //! The posts of one sender to one target are a queue. A queue sends its first posts together, as a flight, and the next ones when all of
 //! them are answered. Entity types take turns in the lane to a group, and so do the targets of a type. A target that does not answer soon
 //! has no more than one place.
+//!
+//! Flows have two exceptions. The answer to a call passes a post that keeps failing, and a call that can never succeed is withdrawn once its
+//! run is stopped.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 
 use super::places::Places;
-use super::turn::{Failed, POST_WAITS, Request, Setback, Target, Turn, answered_failure};
+use super::turn::{Failed, Outlook, POST_WAITS, Request, Setback, Target, Turn, answered_failure};
 use crate::base::{EntityId, GroupId, Home, Level, StableMap};
 use crate::codec::{encode, tag};
 use crate::entity::shard::home_of;
-use crate::entity::table::{EntityRow, Move, RowName, Timing};
+use crate::entity::table::{EntityRow, Move, RowName, SharedState, Timing};
 use crate::ledger::{
-    Claim, FOLLOW_UP, FollowUp, Number, POST, PostGuard, PostRange, Source, StoredPost, unpack, unpack_with,
+    Claim, FOLLOW_UP, FollowUp, Number, POST, PostGuard, PostRange, RunRow, Source, Space, StoredMessage, StoredPost,
+    unpack, unpack_with,
 };
 
 /// The most posts of a group that are under way to one entity.
@@ -22,6 +26,9 @@ const FLIGHT_POSTS_MAX: usize = 32;
 
 /// A flight takes no more posts when it has this many bytes.
 const FLIGHT_BYTES: usize = 1 << 20;
+
+/// Answers pass a post after this many failures. Fewer ones happen in a failover, which should not change the order.
+const PASSED_FAILURES: u16 = 3;
 
 /// The number of the post that has begun a queue.
 type QueueId = Number;
@@ -46,6 +53,8 @@ pub(super) struct Posts {
     delayed: BTreeSet<(u64, QueueId)>,
     /// The queue of each post that is under way, or that is the last one of a flight to be marked.
     awaited: StableMap<Number, QueueId>,
+    /// The posts whose last attempt was refused for good.
+    refused: BTreeSet<Number>,
 }
 
 struct Post {
@@ -63,6 +72,8 @@ struct Post {
     ready_at: u64,
     /// Whether an earlier leader may have tried it.
     is_inherited: bool,
+    /// Whether it is the answer to the call of a flow.
+    is_answer: bool,
 }
 
 struct Queue {
@@ -118,6 +129,11 @@ impl Post {
     fn is_delayed(&self) -> bool {
         self.timing.failed > 0 || self.timing.lost > 0 || self.waits_for_room
     }
+
+    /// Returns whether answers pass the post. It may fail until their runs have ended, for example for lack of room for a reminder.
+    fn is_passed(&self) -> bool {
+        answered_failure(self.timing).is_some() && self.timing.failed >= PASSED_FAILURES
+    }
 }
 
 impl Posts {
@@ -135,6 +151,7 @@ impl Posts {
             lanes: BTreeMap::new(),
             delayed: BTreeSet::new(),
             awaited: StableMap::default(),
+            refused: BTreeSet::new(),
         }
     }
 
@@ -169,22 +186,67 @@ impl Posts {
         let (post, chain): (StoredPost, _) = unpack_with(content).map_err(io::Error::other)?;
         let home = home_of(&post.entity_type, post.shard, post.entity.as_str(), self.families);
         let claim = Claim::of(&post, chain, content.len());
+        let is_answer = post.message.is_answer();
         let target = Target { home, entity_type: tag(&post.entity_type), shard: post.shard, entity: post.entity };
         let sender = (row.entity_type, row.entity.clone());
         let queue = *self.ids.entry((sender.0, sender.1.clone(), target.clone())).or_insert(number);
         self.order.insert((row.bucket(), group_of(&self.groups, home), number));
         // This node may have another program than the leader under which the post has failed.
         let ready_at = if answered_failure(timing).is_some() { turn.uptime } else { turn.uptime_of(timing) };
-        let post =
-            Post { row, queue, home, claim, timing, unmarked: None, waits_for_room: false, ready_at, is_inherited };
+        let post = Post {
+            row,
+            queue,
+            home,
+            claim,
+            timing,
+            unmarked: None,
+            waits_for_room: false,
+            ready_at,
+            is_inherited,
+            is_answer,
+        };
         self.posts.insert(number, post);
         let new = || Queue { sender, target, posts: VecDeque::new(), forced: None, phase: Phase::Ready };
-        self.queues.entry(queue).or_insert_with(new).posts.push_back(number);
+        let posts = &mut self.queues.entry(queue).or_insert_with(new).posts;
+        let first = posts.front().and_then(|first| self.posts.get(first));
+        if is_answer && first.is_some_and(Post::is_passed) {
+            self.pass(queue, number);
+            return Ok(claim);
+        }
+        posts.push_back(number);
         // A queue has the number of the post that has begun it, so this queue is new.
         if queue == number {
             self.schedule(queue);
         }
         Ok(claim)
+    }
+
+    /// Gives an answer a queue of its own, in place of this one. No later post joins it.
+    fn pass(&mut self, id: QueueId, answer: Number) {
+        let (Some(queue), Some(post)) = (self.queues.get(&id), self.posts.get_mut(&answer)) else { return };
+        debug_assert_ne!(id, answer, "the first post of a queue passes another one");
+        post.queue = answer;
+        let sender = queue.sender.clone();
+        let target = queue.target.clone();
+        self.queues.insert(answer, Queue { sender, target, posts: [answer].into(), forced: None, phase: Phase::Ready });
+        self.schedule(answer);
+    }
+
+    /// Lets the answers in a queue without a flight pass its first post.
+    fn pass_first(&mut self, id: QueueId) {
+        let Some(queue) = self.queues.get_mut(&id) else { return };
+        let first = queue.posts.front().copied();
+        let mut answers = Vec::new();
+        queue.posts.retain(|number| {
+            let passes = Some(*number) != first && self.posts.get(number).is_some_and(|post| post.is_answer);
+            if passes {
+                answers.push(*number);
+            }
+            !passes
+        });
+        for answer in answers {
+            self.pass(id, answer);
+        }
     }
 
     /// Takes the commit of a move. Returns the room of a post that has left the table.
@@ -196,6 +258,7 @@ impl Posts {
             None => {
                 if let Some(post) = self.posts.remove(number) {
                     self.order.remove(&(post.row.bucket(), group_of(&self.groups, post.home), *number));
+                    self.refused.remove(number);
                     removed = Some(post.claim);
                 }
             }
@@ -244,6 +307,18 @@ impl Posts {
         let hurried: Vec<_> = self.delayed.extract_if(.., |(_, id)| has_failed(id)).collect();
         for (_, id) in hurried {
             self.make_ready(id);
+        }
+    }
+
+    /// Ends the delays of an entity's refused posts, because its run with this row may have been stopped.
+    pub(super) fn hurry_refused(&mut self, run: &RowName) {
+        let refused = self.refused.iter().filter_map(|number| self.posts.get(number));
+        let own = refused.filter(|post| post.row.entity_type == run.entity_type && post.row.entity == run.entity);
+        for id in own.map(|post| post.queue).collect::<Vec<_>>() {
+            if let Some(&Queue { phase: Phase::Delayed(due), .. }) = self.queues.get(&id) {
+                self.delayed.remove(&(due, id));
+                self.make_ready(id);
+            }
         }
     }
 
@@ -298,10 +373,17 @@ impl Posts {
                     continue;
                 }
                 (0, Setback::Failed(failure)) => {
+                    if failure.outlook == Outlook::Final {
+                        self.refused.insert(number);
+                    } else {
+                        self.refused.remove(&number);
+                    }
                     post.timing = turn.fail(post.row.clone(), number, post.timing, failure)
                 }
                 // A later post without an answer may have crashed a node too, so its next attempt is marked.
-                (_, Setback::Failed(Failed { is_lost: true, .. })) => post.timing = Timing { lost: 1, ..answered },
+                (_, Setback::Failed(Failed { outlook: Outlook::Lost, .. })) => {
+                    post.timing = Timing { lost: 1, ..answered }
+                }
                 _ => {
                     if unmarked.is_some() {
                         turn.unmark(post.row.clone(), number, answered);
@@ -330,11 +412,18 @@ impl Posts {
             Some(first) if first.is_delayed() => {
                 queue.phase = Phase::Delayed(first.ready_at);
                 self.delayed.insert((first.ready_at, id));
+                if first.is_passed() {
+                    self.pass_first(id);
+                }
             }
             Some(_) => self.make_ready(id),
             None => {
                 if let Some(Queue { sender, target, .. }) = self.queues.remove(&id) {
-                    self.ids.remove(&(sender.0, sender.1, target));
+                    let key = (sender.0, sender.1, target);
+                    // The queue of an answer that has passed is not the one of its sender and its target.
+                    if self.ids.get(&key) == Some(&id) {
+                        self.ids.remove(&key);
+                    }
                 }
             }
         }
@@ -448,7 +537,13 @@ impl Posts {
                 queue.posts.retain(|it| *it != number);
                 continue;
             };
-            let StoredPost { message, .. } = unpack(&stored.content).map_err(io::Error::other)?;
+            let StoredPost { mut message, .. } = unpack(&stored.content).map_err(io::Error::other)?;
+            if self.refused.contains(&number)
+                && turn.level >= Level::WITHDRAWALS
+                && let Some(withdrawal) = withdrawal(&post.row, &message, turn.table)?
+            {
+                message = withdrawal;
+            }
             let bucket = post.row.bucket();
             let group = group_of(&self.groups, post.home);
             let earlier = self.order.range((bucket, group, Number::default())..(bucket, group, number)).next_back();
@@ -496,6 +591,17 @@ impl Lane {
     }
 }
 
+/// Returns the message that takes the place of a post, if that is the call of a run which may give up.
+fn withdrawal(post: &RowName, message: &StoredMessage, table: &SharedState) -> io::Result<Option<StoredMessage>> {
+    let Ok((Some(caller), _)) = message.caller() else { return Ok(None) };
+    let name = RowName { space: Space::Reminders, name: caller.step.name.clone().into(), ..post.clone() };
+    let Some(row) = table.entity_row(&name)? else { return Ok(None) };
+    let Ok(Some(run)) = RunRow::of(&row.content) else { return Ok(None) };
+    let may_give_up = table.transcript(&name, &run)?.is_some_and(|transcript| run.may_give_up(&transcript));
+    // An operator may have discarded the run that has called.
+    Ok((run.id == caller.step.run && may_give_up).then(|| StoredMessage::withdrawing(&caller)))
+}
+
 /// Returns the group of an entity among these, which are sorted by family and first bucket.
 fn group_of(groups: &[GroupId], home: Home) -> GroupId {
     let before = groups.partition_point(|group| (group.family(), group.first()) <= (home.family, home.bucket));
@@ -507,8 +613,8 @@ mod tests {
     use bytes::Bytes;
 
     use super::*;
-    use crate::entity::table::{GroupState, SharedState, post_name};
-    use crate::ledger::{Space, StoredMessage, pack};
+    use crate::entity::table::{GroupState, post_name};
+    use crate::ledger::pack;
     use crate::storage::MemoryState;
 
     #[test]

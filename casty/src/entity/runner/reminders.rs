@@ -7,12 +7,13 @@ use futures_util::future::AbortHandle;
 
 use super::agenda::{Agenda, Due};
 use super::places::Places;
+use super::review::Review;
 use super::sweep::Sweep;
-use super::turn::{Completion, Failed, REMINDER_WAITS, Request, Setback, Turn};
+use super::turn::{Completion, Failed, Outlook, REMINDER_WAITS, Request, Setback, Turn, longest_delay};
 use crate::base::{EntityId, StableMap};
 use crate::codec::encode;
-use crate::entity::table::{EntityRow, Move, RowName, SharedState, Timing, rows_prefix};
-use crate::ledger::Completing;
+use crate::entity::table::{EntityRow, Move, RowName, STUCK_FAILURES, SharedState, Timing, rows_prefix};
+use crate::ledger::{Ahead, Completing, Kind};
 use crate::ledger::{Number, REMINDER, ReminderGuard, RunRow, Space, StoredMessage, StoredReminder};
 
 /// The most firings of a group that have begun and not ended, such as those with a future of `complete_later`.
@@ -38,7 +39,19 @@ pub(super) struct Reminders {
     asked: Places,
     /// The firings that wait for room, by the [uptime](Turn::uptime) of their next attempt.
     waiting: BTreeSet<(u64, Vec<u8>)>,
+    /// The runs whose next attempt is no ordinary one, while they keep failing.
+    exceptions: StableMap<RowName, Exception>,
     sweep: Sweep,
+    review: Review,
+}
+
+#[derive(Clone, Copy)]
+enum Exception {
+    /// Another system has answered its step with a value that cannot be stored. That may cost money each time, so the run is not
+    /// tried again with this timing.
+    Held(Timing),
+    /// It is tried before the delay of this timing has ended. If that fails too, it does not count.
+    Hurried(Timing),
 }
 
 /// The reminders of one entity type.
@@ -104,7 +117,9 @@ impl Reminders {
             freed: Vec::new(),
             asked: Places::new(asked_max),
             waiting: BTreeSet::new(),
+            exceptions: StableMap::default(),
             sweep: Sweep::default(),
+            review: Review::default(),
         };
         let mut from = Some(Vec::new());
         while let Some(start) = from {
@@ -184,12 +199,25 @@ impl Reminders {
         let lanes = self.lanes.iter().filter(|(entity_type, lane)| self.has_room(**entity_type) && may_fire(lane));
         let due = lanes.filter_map(|(_, lane)| lane.agenda.next_time()).min();
         let waited = self.waiting.first().map(|(until, _)| turn.time_of(*until));
-        Ok([due, waited, self.sweep.run(turn)?].into_iter().flatten().min())
+        if self.sweep.watch_time(turn) {
+            self.review.begin(self.turns.iter().copied());
+        }
+        let swept = self.sweep.run(turn, &mut |row, before| {
+            self.exceptions.entry(row).or_insert(Exception::Hurried(before));
+        })?;
+        Ok([due, waited, swept, self.review.run(turn)?].into_iter().flatten().min())
     }
 
     /// Makes the reminders due whose last attempt has failed.
     pub(super) fn hurry(&mut self, turn: &Turn<'_>) {
         self.sweep.hurry(turn);
+        self.exceptions.retain(|row, exception| {
+            let Exception::Held(timing) = exception else { return true };
+            if let Some(lane) = self.lanes.get_mut(&row.entity_type) {
+                lane.agenda.add(row, *timing);
+            }
+            false
+        });
     }
 
     fn has_room(&self, entity_type: u32) -> bool {
@@ -239,12 +267,25 @@ impl Reminders {
             if self.firings.contains_key(&due.row) {
                 continue;
             }
+            if matches!(self.exceptions.get(&due.row), Some(Exception::Held(_))) {
+                continue;
+            }
             let Some(stored) = due.read(turn.table)? else { continue };
             let Due { row, timing } = due;
-            // The row was delayed or retried, and the time of the cluster has gone back.
+            // A review has made the row due. Or it was delayed or retried, and the time of the cluster has gone back.
             if let Some(planned) = StoredReminder::planned_in(&stored.content).filter(|planned| *planned > turn.now) {
-                turn.shift(row, stored.number, Timing { due: planned, ..Timing::default() }, "");
-                continue;
+                match Ahead::of(&stored.content, (turn.flows)(row.entity_type)) {
+                    Ahead::Fires => {}
+                    Ahead::Waits => {
+                        turn.shift(row, stored.number, Timing { due: planned, ..Timing::default() }, "");
+                        continue;
+                    }
+                    Ahead::Fails(why) => {
+                        let hurried = self.exceptions.remove(&row);
+                        delay(&row, &stored, Failed::answered(why.to_string()), hurried, turn);
+                        continue;
+                    }
+                }
             }
             // A row without a cause is tried for the first time.
             if stored.why.is_empty() {
@@ -273,6 +314,14 @@ impl Reminders {
     pub(super) fn changed(&mut self, row: &RowName, timing: Option<Timing>, turn: &mut Turn<'_>) -> io::Result<()> {
         if let Some(timing) = timing {
             self.lane(row.entity_type).agenda.add(row, timing);
+        }
+        if let Some(exception) = self.exceptions.get_mut(row) {
+            match (exception, timing.filter(|timing| timing.failed > 0)) {
+                // An operator has retried the run, or it has come further.
+                (_, None) => _ = self.exceptions.remove(row),
+                (Exception::Held(held), Some(timing)) => *held = timing,
+                (Exception::Hurried(_), Some(_)) => {}
+            }
         }
         // In the other phases, an answer or a commit is still to come.
         if let Some(Firing { number, phase: Phase::Running { .. } | Phase::Waiting(_), .. }) = self.firings.get(row) {
@@ -337,14 +386,24 @@ impl Reminders {
                 return Ok(());
             }
         };
+        let is_running = matches!(firing.phase, Phase::Running { .. });
+        let mut fail = |failure: Failed| {
+            let is_held = is_running && failure.outlook == Outlook::Final;
+            let timing = delay(row, &stored, failure, self.exceptions.remove(row), turn);
+            if is_held {
+                self.exceptions.insert(row.clone(), Exception::Held(timing));
+            }
+            firing.phase = Phase::Moving(timing);
+            firing.unmarked = None;
+        };
         match (answer, future) {
             (Ok(()), Some(future)) => {
                 let (handle, cancel) = AbortHandle::new_pair();
                 firing.phase = Phase::Running { _future: Cancel(handle) };
                 turn.completions.push(Completion { row: row.clone(), number, future, cancel });
             }
-            (Ok(()), None) => fail(row, firing, &stored, Failed::answered("its handler has not ended it".into()), turn),
-            (Err(Setback::Failed(failure)), _) => fail(row, firing, &stored, failure, turn),
+            (Ok(()), None) => fail(Failed::answered("its handler has not ended it".into())),
+            (Err(Setback::Failed(failure)), _) => fail(failure),
             (Err(Setback::NoRoom), _) => {
                 // The answer shows that the attempt has crashed no node.
                 let before = firing.unmarked.take().unwrap_or(stored.timing);
@@ -365,7 +424,7 @@ impl Reminders {
         &mut self,
         row: &RowName,
         number: Number,
-        result: Result<StoredMessage, String>,
+        result: Result<StoredMessage, Failed>,
         turn: &mut Turn<'_>,
     ) -> io::Result<()> {
         let is_running =
@@ -378,7 +437,7 @@ impl Reminders {
                 ask(self.opening, row, firing, turn);
                 Ok(())
             }
-            Err(why) => self.answered(row, number, Err(Setback::Failed(Failed::answered(why))), turn),
+            Err(failure) => self.answered(row, number, Err(Setback::Failed(failure)), turn),
         }
     }
 
@@ -414,12 +473,30 @@ fn ask(opening: (u64, u64), row: &RowName, firing: &Firing, turn: &mut Turn<'_>)
     });
 }
 
-fn fail(row: &RowName, firing: &mut Firing, stored: &EntityRow, failure: Failed, turn: &mut Turn<'_>) {
-    if stored.timing.failed == 0
-        && let Ok(Some(run)) = RunRow::of(&stored.content)
+/// Delays a row after a failed attempt, and returns its new timing.
+fn delay(
+    row: &RowName,
+    stored: &EntityRow,
+    failure: Failed,
+    exception: Option<Exception>,
+    turn: &mut Turn<'_>,
+) -> Timing {
+    if let Some(Exception::Hurried(before)) = exception
+        && before.due > turn.now
+        && failure.outlook != Outlook::Lost
     {
-        turn.stuck_runs.push((row.entity_type, run.flow().0.to_owned()));
+        // Its earlier time may come from a clock that was ahead.
+        let timing = Timing { due: before.due.min(turn.now + longest_delay(before)), ..before };
+        turn.delay(row.clone(), stored.number, timing, failure.why);
+        return timing;
     }
-    firing.phase = Phase::Moving(turn.fail(row.clone(), stored.number, stored.timing, failure));
-    firing.unmarked = None;
+    if let Ok(Some(run)) = RunRow::of(&stored.content) {
+        let is_patient =
+            run.open.as_ref().is_some_and(|open| open.kind == Kind::Run) && failure.outlook != Outlook::Final;
+        let failures = if is_patient { STUCK_FAILURES } else { 1 };
+        if stored.timing.failed == failures - 1 {
+            turn.stuck_runs.push((row.entity_type, run.flow().0.to_owned()));
+        }
+    }
+    turn.fail(row.clone(), stored.number, stored.timing, failure)
 }

@@ -9,13 +9,13 @@ use std::time::Duration;
 
 use super::turn::{FAILURE_DELAY_MAX, Turn, answered_failure, longest_delay};
 use crate::entity::table::{RowName, Timing, due_of, order_prefix};
-use crate::ledger::Space;
+use crate::ledger::{RunRow, Space};
 
 /// The pause between two pages.
-const PAGE_PERIOD: Duration = Duration::from_millis(20);
+pub(super) const PAGE_PERIOD: Duration = Duration::from_millis(20);
 
 /// Clocks that differ by less count as equal.
-const TOLERANCE: Duration = Duration::from_secs(2);
+pub(super) const TOLERANCE: Duration = Duration::from_secs(2);
 
 #[derive(Default)]
 pub(super) struct Sweep {
@@ -40,16 +40,27 @@ impl Sweep {
         self.next = Some(([&order_prefix(Space::Reminders)[..], &turn.now.to_be_bytes()].concat(), turn.uptime));
     }
 
-    /// Reads a page if one is due. Returns the time of the next one.
-    pub(super) fn run(&mut self, turn: &mut Turn<'_>) -> io::Result<Option<u64>> {
+    /// Begins a sweep of all rows if the runner has just started, or the time has gone back. Returns whether it has.
+    pub(super) fn watch_time(&mut self, turn: &Turn<'_>) -> bool {
         let started_at = turn.now.saturating_sub(turn.uptime);
         // The uptime never jumps, so an earlier start shows that the time of the cluster has gone back.
-        if self.started_at.is_none_or(|earlier| started_at + (TOLERANCE.as_millis() as u64) < earlier) {
+        let begins = self.started_at.is_none_or(|earlier| started_at + (TOLERANCE.as_millis() as u64) < earlier);
+        if begins {
             self.started_at = Some(started_at);
             self.reads_all = true;
             self.begin(turn);
         }
         self.started_at = self.started_at.max(Some(started_at));
+        begins
+    }
+
+    /// Reads a page if one is due. Returns the time of the next one. `hurried` gets each run that is made due, with its earlier timing.
+    pub(super) fn run(
+        &mut self,
+        turn: &mut Turn<'_>,
+        hurried: &mut dyn FnMut(RowName, Timing),
+    ) -> io::Result<Option<u64>> {
+        let started_at = turn.now.saturating_sub(turn.uptime);
         if let Some((from, _)) = self.next.take_if(|(_, at)| *at <= turn.uptime) {
             let (keys, next) = turn.table.keys(&order_prefix(Space::Reminders), &from)?;
             let next =
@@ -60,6 +71,9 @@ impl Sweep {
                 if let Some(due) = earlier_time(timing, turn.now, started_at + self.hurried_at)
                     && let Some(row) = turn.table.entity_row(&name)?.filter(|row| row.timing == timing)
                 {
+                    if due == turn.now && RunRow::is_in(&row.content) {
+                        hurried(name.clone(), timing);
+                    }
                     turn.shift(name, row.number, Timing { due, ..timing }, &row.why);
                 }
             }

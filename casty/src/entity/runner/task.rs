@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::core::{Allowed, Core, Course, Input, Setting};
 use super::meters::RunnerMeters;
-use super::turn::{Completion, Request, Setback, Target, Turn};
+use super::turn::{Completion, Failed, Request, Setback, Target, Turn};
 use super::{RunnerParts, Shared};
 use crate::actor::reply::ReplySlot;
 use crate::actor::{Access, AskFailure, Failure};
@@ -25,7 +25,7 @@ use crate::entity::protocol::Leading;
 use crate::entity::router::{NewRequest, Router, Submit};
 use crate::entity::shard::shard_of;
 use crate::entity::table::{Command, EntityRow, RowName, Step, Timing, decode_command};
-use crate::ledger::{Number, Operation, Space, millis};
+use crate::ledger::{Number, Operation, RunRow, Space, millis};
 use crate::raft::LeaderId;
 
 /// The most events in one turn.
@@ -96,6 +96,7 @@ impl Task {
         let mut leaders = self.parts.router.watch_leaders();
         let mut events = vec![Event::Steer(self.parts.course, None)];
         let mut programs = self.parts.types.programs().watch();
+        let mut learned = self.parts.types.learned();
         let mut hurry_again = None;
         leaders.mark_changed();
         loop {
@@ -121,6 +122,8 @@ impl Task {
                     events.push(Event::Input(Input::NewProgram));
                     hurry_again = Some(deadline(PROGRAM_SPREAD));
                 }
+                // The runs of a type are reviewed as soon as its flows are known.
+                Ok(()) = learned.changed() => {}
                 () = spread, if hurry_again.is_some() => {
                     hurry_again = None;
                     if self.parts.types.programs().are_mixed() {
@@ -152,7 +155,10 @@ impl Task {
         if let Some(time) = time {
             self.started_at = time.saturating_sub(uptime);
         }
+        let shared = self.shared.clone();
+        let flows = |entity_type| shared.types.flows(entity_type);
         let mut turn = Turn::new(self.started_at + uptime, uptime, &table);
+        turn.flows = &flows;
         turn.level = self.parts.types.level().load(Ordering::Relaxed);
         for event in events.drain(..) {
             self.handle(event, &mut turn)?;
@@ -212,6 +218,9 @@ impl Task {
                     Input::Put(row(space, name), EntityRow { number, timing, why: String::new(), content })
                 }
                 Operation::Remove { space, name } => Input::Removed(row(space, name)),
+                Operation::Amend { name, content } if RunRow::is_in(&content) => {
+                    Input::Amended(row(Space::Reminders, name))
+                }
                 Operation::Handled(_) | Operation::Amend { .. } => continue,
             };
             self.core.handle(input, turn)?;
@@ -249,8 +258,12 @@ impl Task {
         let future = Abortable::new(AssertUnwindSafe(future).catch_unwind(), cancel);
         spawn_boxed(future.map(move |ended| {
             let result = match ended {
-                Ok(Ok(result)) => result.map_err(|why| why.to_string()),
-                Ok(Err(panic)) => Err(format!("its future has panicked: {}", Failure::from_panic(panic).reason)),
+                Ok(Ok(Ok(message))) => Ok(message),
+                Ok(Ok(Err(why))) if why.is_unstorable_value() => Err(Failed::for_good(why.to_string())),
+                Ok(Ok(Err(why))) => Err(Failed::answered(why.to_string())),
+                Ok(Err(panic)) => {
+                    Err(Failed::answered(format!("its future has panicked: {}", Failure::from_panic(panic).reason)))
+                }
                 // The core has cancelled the call.
                 Err(_) => return,
             };

@@ -14,13 +14,14 @@ use futures_util::future::Abortable;
 use super::core::{Allowed, Core, Course, Input, Setting};
 use super::turn::{Completion, Failed, POST_WAITS, REMINDER_WAITS, Request, Setback, Turn};
 use crate::base::RangeScan;
-use crate::base::{GroupId, bucket_of};
+use crate::base::{GroupId, Level, bucket_of};
 use crate::codec::tag;
 use crate::entity::table::{EntityRow, GroupState, Move, RowName, SharedState, Timing, post_name};
 use crate::ledger::{
     Action, Guard, Number, OpenFiring, Operation, PostRange, Space, StoredMessage, StoredPost, StoredReminder, When,
     pack, pack_with,
 };
+use crate::ledger::{Answer, FlowOf, InvocationId, Kind, RunRow, StepAddress, StepName};
 use crate::storage::{Change, FrozenRows, KeyScan, MemoryState, StagedRows, StateStore};
 
 const GROUP: GroupId = GroupId(1);
@@ -29,6 +30,10 @@ const HOUR: u64 = 3_600 * SECOND;
 
 /// A type alone gets 8 places for reminders, and 4 for the posts to a group.
 const WINDOW: usize = 64;
+
+/// The only entity type that the node runs. Its message `m` is a flow.
+const WITH_FLOWS: u32 = 77;
+static FLOWS: [FlowOf; 1] = [FlowOf { tag: tag("m"), name: "m", method: "m", steps: &[] }];
 
 struct Test {
     core: Core,
@@ -82,6 +87,7 @@ impl Test {
 
     fn turn(&mut self, inputs: impl IntoIterator<Item = Input>) {
         let mut turn = Turn::new(self.now, self.uptime, &self.table);
+        turn.flows = &|entity_type| (entity_type == WITH_FLOWS).then_some(&FLOWS[..]);
         for input in inputs {
             self.core.handle(input, &mut turn).unwrap();
         }
@@ -121,9 +127,24 @@ impl Test {
         self.turn([Input::Removed(row.clone())]);
     }
 
+    /// Stores a run of this version that is due at a time, in a step of this kind whose deadline is the same time.
+    fn run(&mut self, entity: &str, version: u32, kind: Kind, due: u64) -> RowName {
+        let message = StoredMessage { version, ..message() };
+        let mut run = RunRow::begin(InvocationId::of(&[]), &reminder(due), &message, None, Level::NEWEST);
+        run.open = Some(StepName::new(kind, "step").opened(due, due));
+        let row = name(WITH_FLOWS, entity, "m");
+        let put = self.store(row.clone(), due, run.pack());
+        self.turn([put]);
+        row
+    }
+
     fn post(&mut self, entity_type: &str, target: &str) -> RowName {
+        self.post_message(entity_type, target, message())
+    }
+
+    fn post_message(&mut self, entity_type: &str, target: &str, message: StoredMessage) -> RowName {
         let (entity_type, entity) = (entity_type.to_owned(), target.into());
-        let post = StoredPost { entity_type, shard: 0, entity, since: self.now, message: message() };
+        let post = StoredPost { entity_type, shard: 0, entity, since: self.now, message };
         let put = self.store(RowName { space: Space::Posts, ..name(1, "sender", "") }, self.now, pack(&post));
         let Input::Put(row, _) = &put else { unreachable!() };
         let row = row.clone();
@@ -373,7 +394,7 @@ fn work_that_may_have_crashed_its_node_keeps_its_delay_for_another_program() {
     test.remind(&name(1, "a", "r"), test.now + 1);
     test.wait(1);
     for _ in 0..2 {
-        test.answer(Err(Setback::Failed(Failed { why: "no answer".to_owned(), is_lost: true })));
+        test.answer(Err(Setback::Failed(Failed::lost("no answer".to_owned()))));
     }
     test.commit();
     test.wait(1);
@@ -400,6 +421,70 @@ fn a_retry_that_was_planned_under_a_wrong_clock_has_a_cap() {
         test.wait(SECOND);
         assert_eq!((test.handle(), test.requests.len()), ("r".to_owned(), 0));
     }
+}
+
+#[test]
+fn a_run_that_names_no_time_continues_after_a_clock_that_was_ahead() {
+    for has_moved in [false, true] {
+        let mut test = Test::new();
+        test.steer(Course::Stopped);
+        test.now += 100 * HOUR;
+        test.wait(0);
+        let due = test.run("due", 1, Kind::Run, test.now);
+        test.run("asleep", 1, Kind::Sleep, test.now + SECOND);
+        test.remind(&name(WITH_FLOWS, "begun", "m"), test.now);
+        if has_moved {
+            test.now -= 100 * HOUR;
+            test = test.next_leader();
+        } else {
+            // The runner sees the wrong time, but the rows are not due yet.
+            test.now -= HOUR;
+            test.steer(Course::Running);
+            test.now -= 99 * HOUR;
+        }
+        test.wait(1);
+        // The second commit has the marks.
+        test.commit();
+        test.commit();
+        let fired: Vec<_> = test.requests.iter().map(|request| request.row.entity.as_str()).collect();
+        assert_eq!(fired, ["begun", due.entity.as_str()], "has moved: {has_moved}");
+    }
+}
+
+#[test]
+fn a_new_leader_fails_the_waiting_runs_of_a_missing_version_without_asking_their_entities() {
+    let mut test = Test::new();
+    let rows = [1, 2].map(|version| test.run(&version.to_string(), version, Kind::Sleep, 500 * HOUR));
+    let mut test = test.next_leader();
+    test.commit();
+    test.commit();
+    assert_eq!((rows.each_ref().map(|row| test.row(row).timing.failed), test.requests.len()), ([0, 1], 0));
+    assert!(test.row(&rows[1]).why.contains("`m` of version 2 is no flow in this program"));
+}
+
+#[test]
+fn an_answer_passes_a_post_only_if_that_keeps_failing() {
+    let step = StepAddress { name: "m".to_owned(), run: InvocationId::of(&[]), place: 0 };
+    let answer = || StoredMessage::answering(&Answer { step: step.clone(), is_err: false }, "", &[]);
+    let mut test = Test::new();
+    let failing = test.post("target", "a");
+    let first = test.post_message("target", "a", answer());
+    test.post("target", "a");
+    for delay in [SECOND, 2 * SECOND] {
+        test.answer(failure());
+        test.commit();
+        test.wait(delay);
+        assert!(test.requests.len() == 1 && test.requests[0].row == failing);
+    }
+    test.answer(failure());
+    let second = test.post_message("target", "a", answer());
+    assert_eq!(Vec::from_iter(test.requests.iter().map(|request| &request.row)), [&first, &second]);
+    assert!(test.range(0).after >= test.row(&failing).number, "the failed post would count as handled");
+    test.answer(Ok(()));
+    test.answer(Ok(()));
+    test.commit();
+    test.post("target", "a");
+    assert!(test.requests.is_empty(), "other posts still wait");
 }
 
 #[test]

@@ -7,8 +7,7 @@ use futures_util::future::AbortRegistration;
 use crate::actor::AskFailure;
 use crate::base::{EntityId, Home, Level, stable_hash_parts};
 use crate::entity::table::{Move, RowName, SharedState, Timing};
-use crate::ledger::Completing;
-use crate::ledger::Number;
+use crate::ledger::{Completing, FlowOf, Number};
 
 /// The delay after a failed attempt. It doubles with each further one.
 const FAILURE_DELAY_MIN: Duration = Duration::from_secs(1);
@@ -47,12 +46,14 @@ pub(super) struct Turn<'a> {
     /// The level of the cluster.
     pub(super) level: u16,
     pub(super) table: &'a SharedState,
+    /// Returns the flows of an entity type, if this node runs the type.
+    pub(super) flows: &'a dyn Fn(u32) -> Option<&'static [FlowOf]>,
     pub(super) moves: Vec<Move>,
     pub(super) requests: Vec<Request>,
     pub(super) completions: Vec<Completion>,
     /// The attempts that have failed.
     pub(super) failures: Vec<(RowName, String)>,
-    /// The entity type and the flow of each run whose step has failed for the first time.
+    /// The entity type and the flow of each run that has just got stuck.
     pub(super) stuck_runs: Vec<(u32, String)>,
     /// For each reminder that is tried for the first time: how many milliseconds it is late.
     pub(super) delays: Vec<u64>,
@@ -100,13 +101,30 @@ pub(super) enum Setback {
 #[derive(Clone, Debug)]
 pub(super) struct Failed {
     pub(super) why: String,
-    /// Whether no answer has arrived.
-    pub(super) is_lost: bool,
+    pub(super) outlook: Outlook,
+}
+
+/// What a failed attempt says about the next one.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Outlook {
+    MaySucceed,
+    /// It fails too, unless the program changes.
+    Final,
+    /// No answer has arrived, so the attempt may have crashed a node.
+    Lost,
 }
 
 impl Failed {
     pub(super) fn answered(why: String) -> Self {
-        Self { why, is_lost: false }
+        Self { why, outlook: Outlook::MaySucceed }
+    }
+
+    pub(super) fn lost(why: String) -> Self {
+        Self { why, outlook: Outlook::Lost }
+    }
+
+    pub(super) fn for_good(why: String) -> Self {
+        Self { why, outlook: Outlook::Final }
     }
 }
 
@@ -114,11 +132,13 @@ impl From<AskFailure> for Setback {
     fn from(failure: AskFailure) -> Self {
         Self::Failed(match failure {
             AskFailure::MailboxFull => return Self::NoRoom,
-            AskFailure::Unknown { reason } => Failed { why: reason, is_lost: true },
-            AskFailure::Timeout { .. } | AskFailure::Stopped => {
-                Failed { why: "no answer has arrived".to_owned(), is_lost: true }
+            AskFailure::Unknown { reason } => Failed::lost(reason),
+            AskFailure::Timeout { .. } | AskFailure::Stopped => Failed::lost("no answer has arrived".to_owned()),
+            AskFailure::Unavailable { reason } => Failed::answered(reason),
+            AskFailure::Invalid { reason } => Failed::for_good(reason),
+            AskFailure::TooLarge { .. } | AskFailure::TooDeep { .. } | AskFailure::UnsupportedFormat { .. } => {
+                Failed::for_good(failure.to_string())
             }
-            AskFailure::Unavailable { reason } | AskFailure::Invalid { reason } => Failed::answered(reason),
             other => Failed::answered(other.to_string()),
         })
     }
@@ -131,6 +151,7 @@ impl<'a> Turn<'a> {
             uptime,
             level: Level::NEWEST,
             table,
+            flows: &|_| None,
             moves: Vec::new(),
             requests: Vec::new(),
             completions: Vec::new(),
@@ -179,19 +200,24 @@ impl<'a> Turn<'a> {
 
     /// Delays a row after an attempt, and returns its new timing.
     pub(super) fn fail(&mut self, row: RowName, number: Number, before: Timing, failure: Failed) -> Timing {
-        let Failed { mut why, is_lost } = failure;
+        let Failed { why, outlook } = failure;
         let failed = before.failed.saturating_add(1);
         let due = self.now + failure_delay(failed);
-        let timing = if is_lost {
+        let timing = if outlook == Outlook::Lost {
             // The attempt may have crashed a node, so the row keeps the delay of its mark, if it has one.
             Timing { due: due.max(before.due), failed, lost: before.lost.max(1) }
         } else {
             Timing { due, failed, lost: 0 }
         };
+        self.delay(row, number, timing, why);
+        timing
+    }
+
+    /// Gives a row this timing after a failed attempt.
+    pub(super) fn delay(&mut self, row: RowName, number: Number, timing: Timing, mut why: String) {
         why.truncate(why.floor_char_boundary(CAUSE_BYTES_MAX));
         self.shift(row.clone(), number, timing, &why);
         self.failures.push((row, why));
-        timing
     }
 }
 

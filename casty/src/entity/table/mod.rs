@@ -45,5 +45,5 @@ pub(crate) use runs::{Place, RunCount, RunCounts, SeenRun};
 pub(crate) use sizes::Sizes;
 pub(crate) use split::Child;
 pub(crate) use state::{BatchOutcome, GroupState, SharedState};
-pub(crate) use stuck::{OF_RUN, StuckCount, StuckRow};
+pub(crate) use stuck::{OF_RUN, STUCK_FAILURES, StuckCount, StuckRow};
 pub(crate) use versions::VersionCounts;

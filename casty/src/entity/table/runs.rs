@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::io;
 
+use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::entity_rows::malformed;
@@ -23,6 +24,9 @@ const PLACES_MAX: usize = 1_000;
 
 /// The most steps that are listed of all runs of an entity. Further runs have only their open step.
 const LISTED_STEPS_MAX: usize = 2_048;
+
+/// Reminders in the order of their keys, and the span of the keys that follow.
+type ReminderPage = (Vec<(RowName, EntityRow)>, Option<Span>);
 
 /// A run of one entity.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -88,18 +92,13 @@ impl SharedState {
         flows: &[FlowOf],
         span: Span,
     ) -> io::Result<(RunCounts, Option<Span>)> {
-        let store = self.lock().rows.clone();
-        let of_type = Span::prefixed(rows_prefix(Space::Reminders, Some((entity_type, None))));
         let mut counts = RunCounts::default();
-        let mut rest = Some(span.and(of_type));
+        let mut rest = Some(span);
         for _ in 0..COUNT_PAGE_ROWS / READ_ROWS {
             let Some(span) = rest else { break };
-            let mut scan = RangeScan::new(span, Direction::Up, READ_ROWS, MAP_PAGE_BYTES_MAX);
-            store.range(&mut scan)?;
-            let page = scan.finish();
-            for (key, value) in &page.rows {
-                let name = RowName::of_key(Space::Reminders, key).ok_or_else(malformed)?;
-                let row = EntityRow::decode(value).ok_or_else(malformed)?;
+            let rows;
+            (rows, rest) = self.reminder_page(entity_type, span, READ_ROWS)?;
+            for (name, row) in rows {
                 if let Some((key, began)) = place_of(&row.content, flows)? {
                     counts.add(
                         key,
@@ -107,9 +106,27 @@ impl SharedState {
                     );
                 }
             }
-            rest = page.rest;
         }
         Ok((counts, rest))
+    }
+
+    /// Returns the first reminders of a type in a span of keys. This may read a disk.
+    pub(crate) fn reminder_page(&self, entity_type: u32, span: Span, rows_max: usize) -> io::Result<ReminderPage> {
+        let of_type = Span::prefixed(rows_prefix(Space::Reminders, Some((entity_type, None))));
+        let mut scan = RangeScan::new(span.and(of_type), Direction::Up, rows_max, MAP_PAGE_BYTES_MAX);
+        self.read(|rows| rows.range(&mut scan))?;
+        let page = scan.finish();
+        let mut rows = Vec::with_capacity(page.rows.len());
+        for (key, value) in &page.rows {
+            let name = RowName::of_key(Space::Reminders, key).ok_or_else(malformed)?;
+            rows.push((name, EntityRow::decode(value).ok_or_else(malformed)?));
+        }
+        Ok((rows, page.rest))
+    }
+
+    /// Returns the transcript of the run that has this row, unless the run has just ended.
+    pub(crate) fn transcript(&self, name: &RowName, run: &RunRow) -> io::Result<Option<Bytes>> {
+        run.transcript(&name.name, |page| Ok(self.entity_row(&name.page(page))?.map(|page| page.content)))
     }
 
     /// Returns the runs of an entity, by the names of their reminders. This may read a disk.
@@ -123,9 +140,7 @@ impl SharedState {
             listed += usize::from(run.steps);
             let mut ended = Vec::new();
             if listed <= LISTED_STEPS_MAX {
-                let read = |page| self.entity_row(&name.page(page)).map(|page| page.map(|page| page.content));
-                // Without its transcript, the run has just ended.
-                let Some(transcript) = run.transcript(&name.name, read)? else { return Ok(true) };
+                let Some(transcript) = self.transcript(&name, &run)? else { return Ok(true) };
                 ended.extend(
                     Entry::all(&transcript)
                         .filter(|entry| entry.step.kind.is_step())

@@ -21,6 +21,12 @@ const SHOWN_MESSAGE_BYTES_MAX: usize = 256 << 10;
 /// A row counts as stuck when it is this late.
 const STUCK_AFTER: Duration = Duration::from_secs(60);
 
+/// The delays after this many failures add up to [`STUCK_AFTER`].
+pub(crate) const STUCK_FAILURES: u16 = 7;
+
+/// The most late or failed reminders of a type that are read to tell whether they are at a `run` step. Further ones count as stuck.
+const EXCUSED_ROWS_MAX: usize = 16_384;
+
 /// No failure delays a row for longer. Later rows need not be read.
 const HORIZON: Duration = Duration::from_secs(2 * 3_600);
 
@@ -67,21 +73,64 @@ fn is_stuck(Timing { due, failed, lost }: Timing, now: u64) -> bool {
     failed > 0 || lost > 1 || due.saturating_add(STUCK_AFTER.as_millis() as u64) < now
 }
 
+/// Returns whether a row that [`is_stuck`] by its timing is a run at a `run` step which has not failed for a minute. Another system may
+/// take long, and may fail now and then.
+fn is_excused(row: &EntityRow, now: u64) -> bool {
+    let Ok(Some(RunRow { open: Some(open), .. })) = RunRow::of(&row.content) else { return false };
+    let is_long_ago = |time: u64| time.saturating_add(STUCK_AFTER.as_millis() as u64) < now;
+    let has_failed_for_long = match row.timing.failed {
+        0 => false,
+        // The first attempt may have been long and healthy.
+        1 => is_long_ago(row.timing.due),
+        _ => is_long_ago(open.since),
+    };
+    open.kind == Kind::Run && !has_failed_for_long
+}
+
 impl SharedState {
     /// Returns the first stuck reminders and posts of an entity type. This may take long, and does not hold the table meanwhile.
     pub(crate) fn stuck(&self, entity_type: u32, now: u64) -> io::Result<Vec<StuckRow>> {
-        Ok([self.stuck_reminders(entity_type, now)?, self.stuck_posts(entity_type, now)?.0].concat())
+        Ok([self.stuck_reminders(entity_type, now, EXCUSED_ROWS_MAX)?, self.stuck_posts(entity_type, now)?.0].concat())
+    }
+
+    /// Works like [`stuck`](Self::stuck), and also lists each `run` step that is late or has failed once.
+    #[cfg(feature = "testkit")]
+    pub(crate) fn unfinished(&self, entity_type: u32, now: u64) -> io::Result<Vec<StuckRow>> {
+        Ok([self.stuck_reminders(entity_type, now, 0)?, self.stuck_posts(entity_type, now)?.0].concat())
+    }
+
+    /// Calls `visit` with the stuck reminders of a type, until it returns `false`. The first `excused_max` of them may be excused.
+    fn visit_stuck(
+        &self,
+        entity_type: u32,
+        now: u64,
+        mut excused_max: usize,
+        visit: &mut dyn FnMut(RowName, Timing) -> io::Result<bool>,
+    ) -> io::Result<()> {
+        self.visit_keys(&order_prefix(Space::Reminders), &mut |key| {
+            if due_of(key) >= now + HORIZON.as_millis() as u64 {
+                return Ok(false);
+            }
+            let Some((row, timing)) = RowName::of_order_key(Space::Reminders, key) else { return Ok(true) };
+            if row.entity_type != entity_type || !is_stuck(timing, now) {
+                return Ok(true);
+            }
+            if timing.failed < STUCK_FAILURES && timing.lost <= 1 && excused_max > 0 {
+                excused_max -= 1;
+                if self.entity_row(&row)?.is_none_or(|row| is_excused(&row, now)) {
+                    return Ok(true);
+                }
+            }
+            visit(row, timing)
+        })
     }
 
     /// Counts the stuck reminders and posts of an entity type, also those that [`stuck`](Self::stuck) leaves out.
     pub(crate) fn count_stuck(&self, entity_type: u32, now: u64) -> io::Result<StuckCount> {
         let mut reminders = 0;
-        self.visit_keys(&order_prefix(Space::Reminders), &mut |key| {
-            let order = RowName::of_order_key(Space::Reminders, key);
-            if order.is_some_and(|(row, timing)| row.entity_type == entity_type && is_stuck(timing, now)) {
-                reminders += 1;
-            }
-            Ok(reminders < STUCK_COUNTED_MAX && due_of(key) < now + HORIZON.as_millis() as u64)
+        self.visit_stuck(entity_type, now, EXCUSED_ROWS_MAX, &mut |_, _| {
+            reminders += 1;
+            Ok(reminders < STUCK_COUNTED_MAX)
         })?;
         let (_, queues) = self.stuck_posts(entity_type, now)?;
         Ok(StuckCount { count: reminders + queues, is_cut: reminders == STUCK_COUNTED_MAX })
@@ -93,9 +142,7 @@ impl SharedState {
         let message = if name.space == Space::Posts {
             unpack::<StoredPost>(&row.content).map_err(io::Error::other)?.message
         } else if let Some(run) = RunRow::of(&row.content).map_err(io::Error::other)? {
-            let page = |page| self.entity_row(&name.page(page)).map(|row| row.map(|row| row.content));
-            let Some(message) = run.transcript(&name.name, page)?.and_then(|transcript| run.message(&transcript))
-            else {
+            let Some(message) = self.transcript(name, &run)?.and_then(|transcript| run.message(&transcript)) else {
                 return Ok(None);
             };
             message
@@ -108,14 +155,11 @@ impl SharedState {
         Ok((message.body.len() <= SHOWN_MESSAGE_BYTES_MAX).then_some(message))
     }
 
-    fn stuck_reminders(&self, entity_type: u32, now: u64) -> io::Result<Vec<StuckRow>> {
+    fn stuck_reminders(&self, entity_type: u32, now: u64, excused_max: usize) -> io::Result<Vec<StuckRow>> {
         let mut stuck = Vec::new();
-        self.visit_keys(&order_prefix(Space::Reminders), &mut |key| {
-            if let Some((row, timing)) = RowName::of_order_key(Space::Reminders, key)
-                && row.entity_type == entity_type
-                && is_stuck(timing, now)
-                && let Some(EntityRow { number, why, content, .. }) =
-                    self.entity_row(&row)?.filter(|it| it.timing == timing)
+        self.visit_stuck(entity_type, now, excused_max, &mut |row, timing| {
+            if let Some(EntityRow { number, why, content, .. }) =
+                self.entity_row(&row)?.filter(|it| it.timing == timing)
             {
                 let StoredReminder { planned, action, .. } = unpack(&content).map_err(io::Error::other)?;
                 let run = RunRow::of(&content).map_err(io::Error::other)?;
@@ -129,7 +173,7 @@ impl SharedState {
                 };
                 stuck.push(StuckRow { row, number, target: None, message, since, timing, why });
             }
-            Ok(stuck.len() < STUCK_ROWS_MAX && due_of(key) < now + HORIZON.as_millis() as u64)
+            Ok(stuck.len() < STUCK_ROWS_MAX)
         })?;
         Ok(stuck)
     }

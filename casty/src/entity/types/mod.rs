@@ -24,6 +24,7 @@ use crate::actor::remote::NoEntity;
 use crate::base::{Level, StableMap, label, line};
 use crate::cell::EntityType;
 use crate::codec::tag;
+use crate::ledger::FlowOf;
 use crate::state::{Reader, Schemas, Standing, StateMismatch, StateShape};
 
 /// The most entity types of a cluster, including singletons. Entity types are never removed: they stay in the memory
@@ -317,6 +318,11 @@ impl EntityTypes {
     /// Returns a receiver that changes with each new entity type, each new shape of a state, and each new level.
     pub(crate) fn learned(&self) -> watch::Receiver<()> {
         self.learned.subscribe()
+    }
+
+    /// Returns the flows of an entity type, if this node runs it.
+    pub(crate) fn flows(&self, tag: u32) -> Option<&'static [FlowOf]> {
+        if let TypeStatus::Known { run, .. } = self.get(tag) { Some(run.flows()) } else { None }
     }
 
     /// Returns the names of the singletons.

@@ -1,4 +1,5 @@
-//! The calls of flows, and the answers to their steps. Both are stored messages with reserved names, and belong to level 2.
+//! The calls of flows, and the answers to their steps. All are stored messages with reserved names. A withdrawal and its answer belong to
+//! level 3, and the others to level 2.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
@@ -12,6 +13,12 @@ const CALL: &str = "casty.call ";
 
 /// The name of an answer.
 const ANSWER: &str = "casty.answer ";
+
+/// The name of the message that a runner delivers in place of a call. Its body is the [`Caller`].
+const WITHDRAWAL: &str = "casty.withdrawal ";
+
+/// The name of the answer to a withdrawal. The handler of the call has not run, and never will.
+const UNMADE: &str = "casty.unmade ";
 
 /// The step for which an answer is meant.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -50,18 +57,36 @@ impl StoredMessage {
         Self { name: ANSWER.to_owned(), version: 1, schema: schema.to_owned(), body: joined(answer, value) }
     }
 
+    /// Returns the message that takes the place of this caller's call.
+    pub(crate) fn withdrawing(caller: &Caller) -> Self {
+        Self { name: WITHDRAWAL.to_owned(), version: 1, schema: String::new(), body: joined(caller, &[]) }
+    }
+
+    /// Returns the answer to a withdrawal.
+    pub(crate) fn unmade(step: StepAddress) -> Self {
+        Self { name: UNMADE.to_owned(), ..Self::answering(&Answer { step, is_err: true }, "", &[]) }
+    }
+
     /// Returns the wire name that the user's program knows.
     pub(crate) fn wire_name(&self) -> &str {
         self.name.strip_prefix(CALL).unwrap_or(&self.name).trim_end()
     }
 
     pub(crate) fn is_answer(&self) -> bool {
-        self.name == ANSWER
+        self.name == ANSWER || self.is_unmade()
     }
 
-    /// Returns the caller if this is a call, and the body for the handler.
+    pub(super) fn is_unmade(&self) -> bool {
+        self.name == UNMADE
+    }
+
+    pub(crate) fn is_withdrawal(&self) -> bool {
+        self.name == WITHDRAWAL
+    }
+
+    /// Returns the caller if this is a call or a withdrawal, and the body for the handler.
     pub(crate) fn caller(&self) -> Result<(Option<Caller>, Bytes), DecodeError> {
-        if !self.name.starts_with(CALL) {
+        if !self.name.starts_with(CALL) && !self.is_withdrawal() {
             return Ok((None, self.body.clone()));
         }
         let (caller, length) = decode_prefix(&self.body)?;

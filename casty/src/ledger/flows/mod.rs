@@ -4,6 +4,7 @@
 //! [`Ledger::answer_call`] posts its reply back. [`Ledger::take_answer`] stores that value, and makes the run due. Its next firing
 //! [replays](replay) the function past the step. That makes three records. After the commit of each, `entity/runner` sends the next request.
 
+mod ahead;
 mod call;
 mod replay;
 mod run;
@@ -14,15 +15,17 @@ use std::time::SystemTime;
 
 use bytes::Bytes;
 
+pub(crate) use self::ahead::Ahead;
 pub(crate) use self::call::{Answer, Caller, StepAddress};
 pub use self::replay::Attempt;
 pub(crate) use self::replay::{Polled, Replay, Turn};
 use self::replay::{Resumed, STEP_VALUE_BYTES_MAX};
 pub(crate) use self::run::{Entry, Kind, OpenStep, RunRow, StepName, Stop, page_name};
 use super::guard::Effect;
+use super::posts::{Called, Consumed};
 use super::refusal::FlowFault;
-use super::{Action, Address, Completing, InvocationId, Ledger, Number, Opening, Operation, Payload, Refusal};
-use super::{ReminderGuard, Seen, Space, StoredMessage, StoredReminder, Trigger, Verdict, When, millis, posts};
+use super::{Action, Address, Completing, FlowOf, InvocationId, Ledger, Number, Opening, Operation, Payload, Refusal};
+use super::{ReminderGuard, Seen, Space, StoredMessage, StoredReminder, Trigger, Verdict, When, millis, posts, unpack};
 use crate::base::{Level, label};
 
 /// An event in the life of a run, which the metrics count.
@@ -109,14 +112,21 @@ impl Ledger {
         guard: &ReminderGuard,
         run: RunRow,
         message: StoredMessage,
+        now: SystemTime,
     ) -> Result<Verdict, Refusal> {
         self.allow_flows()?;
         let transcript = run.tail.clone();
-        self.resume(guard, run, transcript, message, Resume::First)
+        self.resume(guard, run, transcript, message, Resume::First, now)
     }
 
     /// Judges a firing of a run that has begun. `failures` is the number of its attempts that have failed.
-    pub(super) fn judge_run(&self, guard: &ReminderGuard, run: RunRow, failures: u16) -> Result<Verdict, Refusal> {
+    pub(super) fn judge_run(
+        &self,
+        guard: &ReminderGuard,
+        run: RunRow,
+        failures: u16,
+        now: SystemTime,
+    ) -> Result<Verdict, Refusal> {
         if let Some(result) = &guard.result {
             // The future of a `run` step has ended. Storing its value replaces the row, and so closes the guard.
             return Ok(Verdict::act(None, Effect::TakeAnswer(result.clone())));
@@ -133,7 +143,7 @@ impl Ledger {
             return Err(FlowFault::AwaitsAnswer { step: open.name().to_string() }.into());
         }
         let message = run.message(&transcript).ok_or(FlowFault::MalformedTranscript)?;
-        self.resume(guard, run, transcript, message, Resume::Again { failures })
+        self.resume(guard, run, transcript, message, Resume::Again { failures }, now)
     }
 
     fn resume(
@@ -143,15 +153,24 @@ impl Ledger {
         transcript: Bytes,
         message: StoredMessage,
         resume: Resume,
+        now: SystemTime,
     ) -> Result<Verdict, Refusal> {
-        let tag = self.handlers.tag_of(&message)?;
-        let Some(flow) = self.handlers.flows.iter().find(|flow| flow.tag == tag) else {
-            return Err(FlowFault::NoFlow { flow: label(&message.name).to_string(), version: message.version }.into());
-        };
         let (closing, failures) = match resume {
             // The closures of the first firing must see that the reminder has become a run. The firing then stores the row itself.
             Resume::First => (Some(Operation::put(Space::Reminders, &guard.name, row.began, row.pack())), 0),
             Resume::Again { failures } => (None, failures),
+        };
+        let flow = self.flow_of(&message);
+        let before = Standing { id: row.id, steps: row.steps, waits_for: row.waits_for(), stop: row.stop };
+        let resumed = Resumed { name: guard.name.clone(), number: guard.number, failures, row, message, transcript };
+        let Resumed { row, message, transcript, .. } = &resumed;
+        let flow = match flow {
+            Ok(flow) => flow,
+            // The transcript has the undos, so a stopped run ends without its function.
+            Err(_) if row.stops_in_open_step() || row.open.is_none() && row.may_give_up(transcript) => {
+                return Ok(Verdict::act(None, Effect::GiveUp(Box::new(Replay::new(resumed, now)))));
+            }
+            Err(why) => return Err(why),
         };
         let body = message.body.clone();
         let firing = FlowFiring {
@@ -160,17 +179,27 @@ impl Ledger {
             began: row.began,
             flow: flow.name,
             resume,
-            before: Standing { id: row.id, steps: row.steps, waits_for: row.waits_for(), stop: row.stop },
-            resumed: Some(Resumed {
-                name: guard.name.clone(),
-                number: guard.number,
-                failures,
-                row,
-                message,
-                transcript,
-            }),
+            before,
+            resumed: Some(resumed),
         };
-        Ok(Verdict::Run(Opening { tag, body, closing, trigger: Trigger::Flow(Box::new(firing)) }))
+        Ok(Verdict::Run(Opening { tag: flow.tag, body, closing, trigger: Trigger::Flow(Box::new(firing)) }))
+    }
+
+    /// Returns the flow that continues the runs of this message.
+    fn flow_of(&self, message: &StoredMessage) -> Result<&'static FlowOf, Refusal> {
+        let tag = self.handlers.tag_of(message)?;
+        let flow = self.handlers.flows.iter().find(|flow| flow.tag == tag);
+        flow.ok_or_else(|| no_flow(&message.name, message.version))
+    }
+
+    /// Returns the name of the reminder that a message of the flow with this method has set, if that name is another one.
+    pub(super) fn reminder_of_method(&self, method: &str) -> Result<Option<String>, Refusal> {
+        let Some(flow) = self.handlers.flows.iter().find(|flow| flow.method == method) else { return Ok(None) };
+        let name = reminder_name(flow.name);
+        let Some(row) = self.row(Space::Reminders, &name)? else { return Ok(None) };
+        // Another flow, or a handler, may have set a reminder with the same name.
+        let StoredReminder { action, .. } = unpack(&row.content).map_err(Refusal::other)?;
+        Ok(matches!(action, Action::Handle(message) if message.name == flow.name).then_some(name))
     }
 
     pub(super) fn flow_firing(&self) -> Option<&FlowFiring> {
@@ -271,8 +300,25 @@ impl Ledger {
         };
         Refusal::check_size(Payload::Reply, reply.len(), STEP_VALUE_BYTES_MAX)?;
         let schema = self.handlers.schema_of_reply(called.tag, reply)?;
-        let Caller { entity_type, entity, step } = called.caller.clone();
-        let message = StoredMessage::answering(&Answer { step, is_err }, schema, reply);
+        let step = called.caller.step.clone();
+        self.post_answer(StoredMessage::answering(&Answer { step, is_err }, schema, reply), now)
+    }
+
+    /// Has the next record tell the flow that has called that its call is not made.
+    pub(super) fn answer_withdrawal(
+        &mut self,
+        consumed: Consumed,
+        called: Box<Called>,
+        now: SystemTime,
+    ) -> Result<(), Refusal> {
+        let step = called.caller.step.clone();
+        self.draft().trigger = Some(Trigger::Post(consumed, Some(called)));
+        self.post_answer(StoredMessage::unmade(step), now)
+    }
+
+    fn post_answer(&mut self, message: StoredMessage, now: SystemTime) -> Result<(), Refusal> {
+        let Some(Trigger::Post(_, Some(called))) = self.trigger() else { return Ok(()) };
+        let Caller { entity_type, entity, .. } = called.caller.clone();
         self.draft().answer = Some(self.addressed(Address { entity_type, entity }, message, millis(now))?);
         Ok(())
     }
@@ -286,6 +332,12 @@ impl Ledger {
             return Ok(());
         }
         let Some(open) = run.open.take() else { return Ok(()) };
+        if message.is_unmade() {
+            // The function would post the call again. An answer must not wait for room, so the next firing posts the undos.
+            run.open = Some(StepName::new(Kind::Undo, "").opened(millis(now), 0));
+            self.draft().own.operations.extend(run.store(&step.name, millis(now)));
+            return Ok(());
+        }
         run.add(&Entry { step: open.name(), is_err, schema: message.schema.as_bytes(), value });
         let draft = self.draft();
         draft.own.operations.extend(run.store(&step.name, millis(now)));
@@ -305,7 +357,9 @@ impl Ledger {
         let was_ending = run.stops_in_open_step();
         run.stop = run.stop.max(Some(stop));
         run.next = next;
-        if !was_ending && run.stops_in_open_step() {
+        let is_firing = self.flow_firing().is_some_and(|firing| firing.name == name);
+        // A run between two steps may have failed for long, and may give up now.
+        if !was_ending && run.stops_in_open_step() || run.open.is_none() && !is_firing {
             // The run has to fire now, to post its undos.
             self.draft().own.operations.extend(run.store(name, millis(now)));
         } else {
@@ -380,6 +434,10 @@ impl Seen {
     pub(super) fn run(&self) -> Result<Option<RunRow>, Refusal> {
         RunRow::of(&self.content).map_err(Refusal::other)
     }
+}
+
+fn no_flow(flow: &str, version: u32) -> Refusal {
+    FlowFault::NoFlow { flow: label(&flow).to_string(), version }.into()
 }
 
 /// Returns the last part of a wire name in the form of a method: `top_up` for `shop::TopUp`. So all versions of a flow have one name.

@@ -43,6 +43,9 @@ pub struct Attempt {
     pub failures: u32,
 }
 
+/// The end of an attempt: its encoded value, or the text of its error.
+pub(crate) type Attempted = Result<Result<Vec<u8>, EncodeError>, String>;
+
 /// A run whose reminder has fired.
 pub(super) struct Resumed {
     /// The name of its reminder.
@@ -84,6 +87,8 @@ enum Halt {
     Stops,
     /// The firing is undone for this reason.
     Fails(FlowFault),
+    /// The present call cannot be posted. The firing fails too, unless the run [may give up](RunRow::may_give_up).
+    Unposted(FlowFault),
 }
 
 /// How one poll of the function has ended.
@@ -182,7 +187,12 @@ impl Replay {
 
     #[cold]
     fn failure(&self, step: StepName<'_>, cause: StepFault) -> Halt {
-        Halt::Fails(FlowFault::NoStep { step: step.to_string(), flow: self.flow(), cause })
+        Halt::Fails(self.no_step(step, cause))
+    }
+
+    #[cold]
+    fn no_step(&self, step: StepName<'_>, cause: StepFault) -> FlowFault {
+        FlowFault::NoStep { step: step.to_string(), flow: self.flow(), cause }
     }
 
     fn entry_at(&self, start: usize) -> Option<Entry<'_>> {
@@ -242,13 +252,17 @@ impl Replay {
     }
 
     /// Returns the id of the step that is due. It is the same in each attempt.
-    fn id(&self) -> InvocationId {
-        self.run.row.id.of_step(self.passed)
+    fn id(&self, name: &[u8]) -> InvocationId {
+        if Entry::has_named_keys(&self.run.transcript) {
+            self.run.row.id.of_named_step(self.passed, name)
+        } else {
+            self.run.row.id.of_step(self.passed)
+        }
     }
 
-    /// Prepares the context for a closure of the user.
-    pub(crate) fn enter(&self, ledger: &mut Ledger) {
-        ledger.enter_step(self.id());
+    /// Prepares the context for the closure of a step.
+    pub(crate) fn enter(&self, ledger: &mut Ledger, step: StepName<'_>) {
+        ledger.enter_step(self.id(step.name));
     }
 
     /// Ends a `with` whose closure has returned this value.
@@ -269,17 +283,24 @@ impl Replay {
             self.run.row.next = None;
             self.run.row.stop = Some(Stop::Deleted);
         }
-        match checked_value(value.map_err(Refusal::other)) {
+        match checked_value(value) {
             Ok(value) => self.record(step, format.schema(), &value),
             Err(why) => self.halt = Some(self.failure(step, why)),
         }
     }
 
     /// Ends a wait if its condition `holds` or its time has come, and otherwise leaves it open.
-    pub(crate) fn wait(&mut self, step: StepName<'_>, when: &When, holds: bool) {
+    pub(crate) fn wait(&mut self, ledger: &Ledger, step: StepName<'_>, when: &When, holds: bool) {
+        let now = millis(self.now);
         let open = self.run.row.open.as_ref().map(|open| open.deadline);
         match open.map_or_else(|| when.first(self.now), Ok) {
-            Ok(deadline) if holds || deadline <= millis(self.now) => self.record(step, "", &[holds.into()]),
+            // The steps after a wait have limits of their own, so the posts so far are committed first. The next firing checks the
+            // condition again, and so it still holds in the step that follows.
+            Ok(deadline) if (holds || deadline <= now) && ledger.has_posted() => {
+                self.open(step, deadline);
+                self.halt = Some(Halt::Waits(now));
+            }
+            Ok(deadline) if holds || deadline <= now => self.record(step, "", &[holds.into()]),
             Ok(deadline) if open.is_some() => self.halt = Some(Halt::Waits(deadline)),
             Ok(deadline) => self.open(step, deadline),
             Err(why) => self.halt = Some(self.failure(step, why.into())),
@@ -292,15 +313,16 @@ impl Replay {
             self.open(step, millis(self.now));
             return None;
         }
-        Some(Attempt { key: self.id(), failures: self.run.failures.into() })
+        Some(Attempt { key: self.id(step.name), failures: self.run.failures.into() })
     }
 
-    /// Takes the future of an attempt, which returns the encoded value.
-    pub(crate) fn leave_open(&mut self, format: &'static Format, future: BoxFuture<'static, Result<Vec<u8>, Refusal>>) {
+    /// Takes the future of an attempt.
+    pub(crate) fn leave_open(&mut self, format: &'static Format, future: BoxFuture<'static, Attempted>) {
         let answer = Answer { step: self.address(), is_err: false };
         let step = self.run.row.open.as_ref().map(|open| open.name().to_string()).unwrap_or_default();
-        let completing = future.map(move |value| match checked_value(value) {
-            Ok(value) => Ok(StoredMessage::answering(&answer, format.schema(), &value)),
+        let completing = future.map(move |attempted| match attempted.map(checked_value) {
+            Ok(Ok(value)) => Ok(StoredMessage::answering(&answer, format.schema(), &value)),
+            Ok(Err(cause)) => Err(FlowFault::Unstorable { step, cause }.into()),
             Err(cause) => Err(FlowFault::StepFailed { step, cause }.into()),
         });
         self.halt = Some(Halt::Runs(completing.boxed()));
@@ -319,7 +341,7 @@ impl Replay {
                 self.open(step, millis(self.now + CALL_STUCK_AFTER));
                 self.is_calling = true;
             }
-            Err(why) => self.halt = Some(self.failure(step, why.into())),
+            Err(why) => self.halt = Some(Halt::Unposted(self.no_step(step, why.into()))),
         }
     }
 
@@ -335,7 +357,7 @@ impl Replay {
             // A call must not be made if its undo could not be posted.
             Err(why) => {
                 let call = self.run.row.open.as_ref();
-                self.halt = call.map(|call| self.failure(call.name(), StepFault::Undo(Box::new(why))));
+                self.halt = call.map(|call| Halt::Unposted(self.no_step(call.name(), StepFault::Undo(Box::new(why)))));
             }
         }
     }
@@ -353,7 +375,14 @@ impl Replay {
             self.halt = left.map(|left| self.differs(left, "the end of the function"));
         }
         match (self.halt.take(), polled) {
-            (Some(Halt::Fails(why)), _) => Err(why.into()),
+            (Some(Halt::Unposted(_)), Polled::Suspended) if self.run.row.may_give_up(&self.run.transcript) => {
+                if self.run.row.open.is_some() {
+                    // Only its undo was refused, so the call is the last post of this firing.
+                    ledger.drop_last_post();
+                }
+                self.give_up(ledger).map(|()| None)
+            }
+            (Some(Halt::Fails(why) | Halt::Unposted(why)), _) => Err(why.into()),
             (Some(Halt::Waits(due)), Polled::Suspended) => {
                 ledger.suspend_run(&self.run.name, self.run.row, due);
                 Ok(None)
@@ -362,17 +391,18 @@ impl Replay {
                 ledger.run_step(&self.run.name, self.run.number, future)?;
                 Ok(None)
             }
-            (Some(Halt::Stops), Polled::Suspended) => {
-                // A run that stops has no result.
-                self.end(ledger, RunEvent::Undone)?;
-                Ok(None)
-            }
+            (Some(Halt::Stops), Polled::Suspended) => self.give_up(ledger).map(|()| None),
             (None, Polled::Returned) => self.end(ledger, RunEvent::Ended),
             (None, Polled::Failed) => self.end(ledger, RunEvent::Undone),
             // A macro can hide these mistakes from the compiler's check.
             (None, Polled::Suspended) => Err(FlowFault::AwaitsNoStep { flow: self.flow() }.into()),
             (Some(_), Polled::Returned | Polled::Failed) => Err(FlowFault::StepNotAwaited { flow: self.flow() }.into()),
         }
+    }
+
+    /// Ends a stopped run with its undos. It has no result.
+    pub(in crate::ledger) fn give_up(self, ledger: &mut Ledger) -> Result<(), Refusal> {
+        self.end(ledger, RunEvent::Undone).map(drop)
     }
 
     /// Ends the run. Returns nothing if its entity was deleted after the run has begun.
@@ -383,7 +413,8 @@ impl Replay {
                 ledger.post(call.address(), message, self.now)?;
             }
         }
-        self.enter(ledger);
+        // `then` has the id of a step without a name.
+        ledger.enter_step(self.id(&[]));
         let Resumed { name, row, message, .. } = self.run;
         let when = row.reminder.when;
         let next = match row.next {
@@ -415,8 +446,8 @@ impl Ended {
 }
 
 /// Returns the encoded value of a step, if it can be stored.
-fn checked_value(value: Result<Vec<u8>, Refusal>) -> Result<Vec<u8>, StepFault> {
-    let value = value?;
+fn checked_value(value: Result<Vec<u8>, EncodeError>) -> Result<Vec<u8>, StepFault> {
+    let value = value.map_err(Refusal::other)?;
     check_size(&value)?;
     Ok(value)
 }

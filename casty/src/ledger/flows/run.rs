@@ -1,4 +1,4 @@
-//! The rows of a flow that has begun. All of them belong to level 2.
+//! The rows of a flow that has begun. They belong to level 2, except for [named keys](NAMED_KEYS) and an open [`Kind::Undo`].
 //!
 //! A run takes the row of its reminder. Its *transcript* is a sequence of [entries](Entry): the message, and then each step that has ended.
 //! The undo of a call precedes that call. The row has the end of the transcript. Earlier parts are *pages* in [`Space::Steps`], so no step logs
@@ -7,7 +7,7 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use crate::base::{EntityId, label};
+use crate::base::{EntityId, Level, label};
 use crate::codec::plain::{Cursor, put_bytes};
 use crate::codec::{DecodeError, decode, encode_into};
 use crate::ledger::rows::RUNNING;
@@ -18,6 +18,9 @@ const TAIL_BYTES: usize = 1 << 10;
 
 /// Ends the name of the reminder in the name of a page. No UTF-8 has it.
 const END_OF_NAME: u8 = 0xff;
+
+/// The name of the first entry in the transcript of a run whose keys have the names of their steps.
+const NAMED_KEYS: &str = "named keys";
 
 /// The content of a run's row. It begins like that of an open firing, so it can also be read as one.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -58,7 +61,7 @@ pub(crate) enum Kind {
     With,
     Until,
     Sleep,
-    /// Its value is the [`StoredMessage`] that takes the next call back.
+    /// Its value is the [`StoredMessage`] that takes the next call back. As the open step, it says that only the undos are left.
     Undo,
 }
 
@@ -185,6 +188,29 @@ impl<'a> Entry<'a> {
         std::iter::from_fn(|| Self::read(transcript)).find(|entry| entry.step.kind.is_step())
     }
 
+    /// Returns whether the keys of a transcript's run have the names of their steps.
+    pub(super) fn has_named_keys(transcript: &'a [u8]) -> bool {
+        Self::all(transcript).next().is_some_and(|message| message.step.name == NAMED_KEYS.as_bytes())
+    }
+
+    /// Returns whether the last step of a transcript that has taken effect cannot be undone. It may be the one that decides the flow,
+    /// such as the deposit of a transfer. The undos of the earlier calls would then create money.
+    fn is_decided(transcript: &'a [u8]) -> bool {
+        let mut is_decided = false;
+        let mut has_undo = false;
+        for entry in Self::all(transcript) {
+            match entry.step.kind {
+                Kind::Call if !entry.is_err => is_decided = !has_undo,
+                Kind::Run => is_decided = true,
+                // A stop would have ended the run at this wait, so the flow allows its undos here.
+                Kind::Until | Kind::Sleep => is_decided = false,
+                Kind::Message | Kind::Call | Kind::With | Kind::Undo => {}
+            }
+            has_undo = entry.step.kind == Kind::Undo;
+        }
+        is_decided
+    }
+
     /// Returns each call of a transcript that has succeeded and has an undo, with that undo.
     pub(crate) fn undos(transcript: &'a [u8]) -> Result<Vec<(StepName<'a>, StoredMessage)>, DecodeError> {
         let pairs = Self::all(transcript).zip(Self::all(transcript).skip(1));
@@ -202,6 +228,7 @@ impl RunRow {
         reminder: &StoredReminder,
         message: &StoredMessage,
         next: Option<StoredReminder>,
+        level: u16,
     ) -> Self {
         let header = StoredMessage { schema: String::new(), body: Bytes::new(), ..message.clone() };
         let mut row = Self {
@@ -221,7 +248,8 @@ impl RunRow {
             open: None,
             stop: None,
         };
-        let step = StepName::new(Kind::Message, "");
+        // Two releases must never send two keys for one step, so a run keeps the kind of keys with which it has begun.
+        let step = StepName::new(Kind::Message, if level >= Level::NAMED_STEP_KEYS { NAMED_KEYS } else { "" });
         row.add(&Entry { step, is_err: false, schema: message.schema.as_bytes(), value: &message.body });
         row
     }
@@ -326,11 +354,24 @@ impl RunRow {
         self.waits_for().is_some_and(|kind| self.stops_at(kind))
     }
 
+    /// Returns whether the run ends with its undos if it cannot continue up to a step at which it [stops](Self::stops_at).
+    pub(crate) fn may_give_up(&self, transcript: &[u8]) -> bool {
+        self.stop.is_some() && !Entry::is_decided(transcript)
+    }
+
+    /// Returns whether the run is planned for the deadline of its open step. Otherwise its time only says when it could continue.
+    pub(super) fn awaits_deadline(&self) -> bool {
+        self.open.as_ref().is_some_and(|open| {
+            matches!(open.kind, Kind::Until | Kind::Sleep | Kind::Call) && open.deadline == self.reminder.planned
+        })
+    }
+
     /// Returns whether the run ends at a step of this kind, instead of making it.
     pub(crate) fn stops_at(&self, kind: Kind) -> bool {
         match kind {
             // The reply decides whether a call has to be undone, and the calls after it complete the change.
-            Kind::Message | Kind::Undo | Kind::Call => false,
+            Kind::Message | Kind::Call => false,
+            Kind::Undo => true,
             // Another system may have acted, and only `with` can book that.
             Kind::Run | Kind::With => self.stop == Some(Stop::Deleted),
             Kind::Until | Kind::Sleep => self.stop.is_some(),
@@ -354,7 +395,7 @@ mod tests {
         let message = StoredMessage { name: "m".to_owned(), version: 2, schema: "u8".to_owned(), body: vec![7].into() };
         let reminder = StoredReminder { planned: 5, when: When::now(), action: Action::Handle(message.clone()) };
         let next = StoredReminder { planned: 9, when: When::now(), action: Action::Delete };
-        (RunRow::begin(InvocationId::of(&[]), &reminder, &message, Some(next)), message)
+        (RunRow::begin(InvocationId::of(&[]), &reminder, &message, Some(next), Level::NEWEST), message)
     }
 
     #[test]

@@ -12,6 +12,8 @@ enum Step {
     With,
     /// Calls `Pay` of this entity, with `Ring` as the undo.
     Call(&'static str),
+    /// Makes such a call, whose undo cannot be stored.
+    CallWithoutRoom,
     Run,
     /// Waits for a condition that never holds, for up to 100 s.
     Until,
@@ -27,6 +29,8 @@ enum Event {
     Fire,
     /// The oldest call is handled by its target, and its answer is delivered.
     Reply,
+    /// The runner withdraws the oldest call, and a late copy of it arrives. The answer is delivered.
+    Withdraw,
     /// An operator discards the run.
     DiscardRun,
     Deploy(&'static [Step]),
@@ -74,6 +78,17 @@ impl Play {
                 self.delivered += 1;
                 stage.judge(post_guard(self.delivered, answer.message))
             }
+            Withdraw => {
+                let call = stage.group.table.0.lock().posts.pop_front().unwrap().message;
+                let withdrawal = StoredMessage::withdrawing(&call.caller().unwrap().0.unwrap());
+                let mut target = Stage::new();
+                assert_eq!(target.judge(post_guard(1, withdrawal)), "handled 1, post unmade to ann");
+                assert_eq!(target.judge(post_guard(1, call)), "Done");
+                target.take(Input::Commit);
+                let answer = target.group.table.0.lock().posts.pop_front().unwrap();
+                self.delivered += 1;
+                stage.judge(post_guard(self.delivered, answer.message))
+            }
             DiscardRun => {
                 stage.group.table.0.lock().rows.clear();
                 String::new()
@@ -112,18 +127,26 @@ fn make(step: Step, replay: &mut Replay, ledger: &mut Ledger) -> Polled {
             id = entity.into();
             StepName::of_call(PAY, "shops", &id)
         }
+        Step::CallWithoutRoom => {
+            id = "cy".into();
+            StepName::of_call(PAY, "shops", &id)
+        }
         Step::Fail => return Polled::Failed,
     };
     if replay.turn(name) == Turn::Due {
         match step {
             Step::With => replay.changed(ledger, name, format(), Ok(vec![1]), Fate::Stays),
-            Step::Until => replay.wait(name, &When::after(seconds(100)), false),
+            Step::Until => replay.wait(ledger, name, &When::after(seconds(100)), false),
             Step::Call(entity) => {
                 replay.call(ledger, name, Ok((address(entity), message(PAY, 0))));
                 replay.keep_undo(Ok(message(RING, 0)));
             }
+            Step::CallWithoutRoom => {
+                replay.call(ledger, name, Ok((address("cy"), message(PAY, 0))));
+                replay.keep_undo(Err(Refusal::TooDeep { what: Payload::StoredMessage }));
+            }
             Step::Run if replay.attempt(name).is_some() => {
-                replay.leave_open(format(), std::future::ready(Ok(vec![1])).boxed());
+                replay.leave_open(format(), std::future::ready(Ok(Ok(vec![1]))).boxed());
             }
             Step::Run | Step::Fail => {}
         }
@@ -251,6 +274,78 @@ fn a_changed_function_leaves_its_run_as_it_is() {
             (Fire, "remove order"),
         ],
     );
+}
+
+#[test]
+fn a_withdrawn_call_is_not_undone_and_its_run_ends_with_the_earlier_undos() {
+    play(
+        &[Step::Call("bob"), Step::Call("cy")],
+        &[
+            (Begin, "put order@0"),
+            (Fire, CALLS_BOB),
+            (Reply, "handled 1, run order@0"),
+            (Fire, "run order@60, post call Pay to cy"),
+            (Other(Input::Forget("order")), "true"),
+            (Other(Input::Record), "amend order"),
+            (Withdraw, "handled 2, run order@0"),
+            (Fire, "remove order, post Ring to bob"),
+        ],
+    );
+}
+
+#[test]
+fn a_stop_ends_a_run_whose_undo_cannot_be_stored_and_that_call_is_not_posted() {
+    play(
+        &[Step::Call("bob"), Step::CallWithoutRoom],
+        &[
+            (Begin, "put order@0"),
+            (Fire, CALLS_BOB),
+            (Reply, "handled 1, run order@0"),
+            (Fire, "Refused(Flow(NoStep.."),
+            // This is the name of the method.
+            (Other(Input::Forget("order_2")), "true"),
+            (Other(Input::Record), "run order@0"),
+            (Fire, "remove order, post Ring to bob"),
+        ],
+    );
+}
+
+#[test]
+fn the_name_of_a_method_removes_no_reminder_with_another_message() {
+    let script = [
+        (Other(Input::Remind("order", When::now())), ""),
+        (Other(Input::Record), "put order@0"),
+        (Other(Input::Forget("order_2")), "false"),
+    ];
+    play(&[], &script);
+}
+
+#[test]
+fn only_a_run_that_begins_at_level_3_has_the_names_of_its_steps_in_their_keys() {
+    let keys = |level| {
+        let script = [
+            (Other(Input::Level(level)), ""),
+            (Begin, "put order@0"),
+            (Fire, "run order@0"),
+            (Other(Input::Level(3)), ""),
+            (Other(Input::Fire("order")), "Order for Runner"),
+        ];
+        let mut stage = play(&[Step::Run], &script).stage;
+        let released = stage.ledger.run("order").unwrap().unwrap().id.of_step(0);
+        let mut replay = stage.ledger.take_replay(stage.now).unwrap();
+        (["capture", "release"].map(|name| replay.attempt(StepName::new(Kind::Run, name)).unwrap().key), released)
+    };
+    let (earlier, released) = keys(2);
+    assert_eq!(earlier, [released; 2]);
+    let ([capture, release], _) = keys(3);
+    assert_ne!(capture, release);
+}
+
+#[test]
+fn a_flow_that_a_clock_which_was_ahead_has_begun_fires_at_once() {
+    let mut play = play(&[Step::With], &[(Other(Input::Wait(86_400)), ""), (Begin, "put order@86400")]);
+    play.stage.now -= seconds(86_400);
+    assert_eq!(play.take(Fire), "remove order");
 }
 
 #[test]

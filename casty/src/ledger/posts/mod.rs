@@ -66,6 +66,15 @@ impl Ledger {
         Ok(())
     }
 
+    /// Returns whether the running handler has made a post.
+    pub(super) fn has_posted(&self) -> bool {
+        self.draft.as_ref().is_some_and(|draft| !draft.own.posts.is_empty())
+    }
+
+    pub(super) fn drop_last_post(&mut self) {
+        self.draft().own.posts.pop();
+    }
+
     /// Returns the row of a post, if its target can get posts.
     pub(super) fn addressed(&self, to: Address, message: StoredMessage, since: u64) -> Result<StoredPost, Refusal> {
         let Address { entity_type, entity } = to;
@@ -95,8 +104,15 @@ impl Ledger {
         let first = || FollowUp { chain: Chain::begun_by(self.group.entity_type(), message), is_forced: false };
         let FollowUp { chain, is_forced } = follow_up.unwrap_or_else(first);
         let consumed = Consumed { id: self.id_of(&parts), chain, is_forced, bytes: message.body.len() };
-        let tag = self.handlers.tag_of(message)?;
         let (caller, body) = message.caller().map_err(Refusal::other)?;
+        if message.is_withdrawal()
+            && let Some(caller) = caller
+        {
+            // This closes the guard of the call, so a late copy of that does nothing.
+            let called = Box::new(Called { caller, tag: message.tag() });
+            return Ok(Verdict::act(closing, Effect::Withdraw(consumed, called)));
+        }
+        let tag = self.handlers.tag_of(message)?;
         let called = caller.map(|caller| Box::new(Called { caller, tag }));
         Ok(Verdict::Run(Opening { tag, body, closing, trigger: Trigger::Post(consumed, called) }))
     }

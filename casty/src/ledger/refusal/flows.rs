@@ -32,9 +32,13 @@ pub(crate) enum FlowFault {
     TypeDiffers { flow: String, version: u32, number: u16, step: String, stored: String, present: String },
     #[error("cannot make the step {step} of the flow `{flow}`: {cause}")]
     NoStep { step: String, flow: String, cause: StepFault },
-    /// The future of a `run` has not returned a value that can be stored.
+    /// The future of a `run` has returned an `Err`.
     #[error("the step {step} has failed: {cause}")]
-    StepFailed { step: String, cause: StepFault },
+    StepFailed { step: String, cause: String },
+    #[error(
+        "the step {step} has succeeded, but its value cannot be stored: {cause}; it is made again only after a deploy, a restart or a retry"
+    )]
+    Unstorable { step: String, cause: StepFault },
     #[error("the flow `{flow}` awaits a future that is no step; put it into `flow.run`")]
     AwaitsNoStep { flow: String },
     #[error("the flow `{flow}` has not awaited one of its steps; add `.await`")]
@@ -61,6 +65,13 @@ pub(crate) enum StepFault {
 }
 
 const END_IT: &str = "`forget` ends it with its undos; let `then` continue such work in a new run";
+
+impl Refusal {
+    /// Returns whether another system has answered a step, and would only give the same useless answer again.
+    pub(crate) fn is_unstorable_value(&self) -> bool {
+        matches!(self, Self::Flow(fault) if matches!(**fault, FlowFault::Unstorable { .. }))
+    }
+}
 
 impl From<FlowFault> for Refusal {
     fn from(fault: FlowFault) -> Self {

@@ -180,9 +180,14 @@ impl Ledger {
         Ok(row.run()?.is_none_or(|run| !run.is_forgotten()))
     }
 
-    /// Removes a reminder. Returns whether it was set.
+    /// Removes a reminder, or that of the flow whose method has this name. Returns whether it was set.
     pub(crate) fn forget(&mut self, name: &str, now: SystemTime) -> Result<bool, Refusal> {
         let row = self.row(Space::Reminders, name)?;
+        if row.is_none()
+            && let Some(name) = self.reminder_of_method(name)?
+        {
+            return self.forget(&name, now);
+        }
         if let Some(row) = &row {
             match row.run()? {
                 Some(run) if run.is_forgotten() => return Ok(false),
@@ -247,11 +252,12 @@ impl Ledger {
             _ => return Ok(Verdict::Closed(Closed::Done)),
         };
         if let Some(run) = row.run()? {
-            return self.judge_run(guard, run, row.failures);
+            return self.judge_run(guard, run, row.failures, now);
         }
         let (reminder, open) = row.reminder()?;
         // The runner and this cell may each have a clock that is off by the tolerance.
-        if result.is_none() && millis(now + 2 * CLOCK_TOLERANCE) < reminder.planned {
+        let is_early = millis(now + 2 * CLOCK_TOLERANCE) < reminder.planned;
+        if result.is_none() && is_early && !reminder.begins_run_now(self.handlers.flows) {
             return Err(Refusal::NotDue);
         }
         let is_open = open.is_some();
@@ -275,7 +281,8 @@ impl Ledger {
             [b"firing", name.as_bytes(), &number.to_bytes(), &reminder.planned.to_le_bytes(), &[is_result.into()]];
         let id = self.id_of(&parts);
         if !is_result && FlowOf::has(self.handlers.flows, message.tag()) {
-            return self.begin_run(guard, RunRow::begin(id, &reminder, &message, setting), message);
+            let run = RunRow::begin(id, &reminder, &message, setting, self.group.level());
+            return self.begin_run(guard, run, message, now);
         }
         let tag = self.handlers.tag_of(&message)?;
         let firing = Firing { id, name: name.clone(), number: *number, reminder, is_open, is_result };

@@ -4,7 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::When;
 use crate::codec::plain::Cursor;
-use crate::ledger::{Number, StoredMessage, StoredPost};
+use crate::ledger::{FlowOf, Number, StoredMessage, StoredPost};
 
 /// The content of a reminder's row.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -19,6 +19,11 @@ impl StoredReminder {
     /// Reads only the planned time of a content.
     pub(crate) fn planned_in(content: &[u8]) -> Option<u64> {
         Cursor(content.get(1..)?).number()
+    }
+
+    /// Returns whether the reminder begins a run of one of these flows, and names no time.
+    pub(in crate::ledger) fn begins_run_now(&self, flows: &[FlowOf]) -> bool {
+        self.when == When::now() && matches!(&self.action, Action::Handle(message) if FlowOf::has(flows, message.tag()))
     }
 }
 

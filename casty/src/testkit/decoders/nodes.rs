@@ -277,7 +277,16 @@ pub(super) fn guards() -> Vec<Vec<u8>> {
         encoded(&(14_u8, Put::Change(replacement.clone()))),
         encoded(&(14_u8, Put::Amend(replacement, amendment))),
         encoded(&(12_u8, run_row())),
+        encoded(&(
+            12_u8,
+            RunRow {
+                open: Some(StepName::new(Kind::Undo, "").opened(1 << 40, 0)),
+                ..run_row_of(Level::NAMED_STEP_KEYS)
+            },
+        )),
         encoded(&(13_u8, message.clone().called_by(&caller))),
+        encoded(&(13_u8, StoredMessage::withdrawing(&caller))),
+        encoded(&(13_u8, StoredMessage::unmade(step.clone()))),
         encoded(&(13_u8, StoredMessage::answering(&Answer { step, is_err: true }, "u8", &[7]))),
         encoded(&(
             8_u8,
@@ -303,9 +312,13 @@ pub(super) fn guards() -> Vec<Vec<u8>> {
 }
 
 pub(super) fn run_row() -> RunRow {
+    run_row_of(Level::FLOWS)
+}
+
+fn run_row_of(level: u16) -> RunRow {
     let body = Bytes::from_static(b"body");
     let message = StoredMessage { name: "name".to_owned(), version: 2, schema: "u8".to_owned(), body };
-    let mut run = RunRow::begin(InvocationId::of(&[]), &deletion(1 << 40), &message, Some(deletion(1 << 41)));
+    let mut run = RunRow::begin(InvocationId::of(&[]), &deletion(1 << 40), &message, Some(deletion(1 << 41)), level);
     run.add(&Entry { step: StepName::new(Kind::With, "with"), is_err: false, schema: b"u8", value: &[7] });
     run.open = Some(open_call());
     run.stop = Some(Stop::Deleted);

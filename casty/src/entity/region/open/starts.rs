@@ -172,8 +172,8 @@ impl Starts {
         let tag = match accepted.guard(&self.opening).map(|guard| guard.map(|guard| *guard)) {
             Ok(None) => Some(accepted.request.tag),
             Ok(Some(Guard::Key(guard))) => Some(guard.tag),
-            // The answer to a flow needs no handler.
-            Ok(Some(Guard::Post(guard, _))) if guard.message.is_answer() => None,
+            // These need no handler.
+            Ok(Some(Guard::Post(guard, _))) if guard.message.is_answer() || guard.message.is_withdrawal() => None,
             Ok(Some(Guard::Post(guard, _))) => Some(guard.message.tag()),
             // The result of a call is known only to this leader.
             Ok(Some(Guard::Reminder(guard))) if guard.result.is_none() => {

@@ -1,0 +1,65 @@
+//! Finds the runs that must not wait for their planned time: those that a clock which was ahead has planned for its "now", and those that
+//! this program cannot continue. A review makes them due, and [`Ahead`] then decides again.
+//!
+//! Only its content tells such a row from the others. So a review reads all reminders of a type, a page at a time: when the runner starts,
+//! and whenever the time goes back.
+
+use std::collections::BTreeMap;
+use std::io;
+
+use super::sweep::{PAGE_PERIOD, TOLERANCE};
+use super::turn::Turn;
+use crate::base::Span;
+use crate::entity::table::Timing;
+use crate::ledger::Ahead;
+
+/// How many rows a page has.
+const PAGE_ROWS: usize = 1_024;
+
+/// The same while the disk is slow, because reminders and posts wait for the end of the turn.
+const SLOW_PAGE_ROWS: usize = 64;
+
+#[derive(Default)]
+pub(super) struct Review {
+    /// The keys that are left of each entity type.
+    left: BTreeMap<u32, Span>,
+    /// The uptime at which the next page is read.
+    next_at: u64,
+}
+
+impl Review {
+    /// Begins again with the first reminder of each of these types.
+    pub(super) fn begin(&mut self, types: impl Iterator<Item = u32>) {
+        self.left = types.map(|entity_type| (entity_type, Span::default())).collect();
+    }
+
+    /// Reads a page if one is due. Returns the time of the next one.
+    pub(super) fn run(&mut self, turn: &mut Turn<'_>) -> io::Result<Option<u64>> {
+        if self.next_at <= turn.uptime
+            && let Some(entity_type) = self.next_type(turn)
+            && let Some(span) = self.left.remove(&entity_type)
+        {
+            let flows = (turn.flows)(entity_type);
+            let rows_max = if turn.table.reads_slowly() { SLOW_PAGE_ROWS } else { PAGE_ROWS };
+            let (rows, rest) = turn.table.reminder_page(entity_type, span, rows_max)?;
+            for (name, row) in rows {
+                // The sweep brings back the rows that have failed.
+                let is_later = row.timing.due > turn.now + TOLERANCE.as_millis() as u64;
+                let is_untried = row.timing.failed == 0 && row.timing.lost == 0;
+                if is_later && is_untried && Ahead::of(&row.content, flows) != Ahead::Waits {
+                    turn.shift(name, row.number, Timing { due: turn.now, ..Timing::default() }, "");
+                }
+            }
+            if let Some(rest) = rest {
+                self.left.insert(entity_type, rest);
+                self.next_at = turn.uptime + PAGE_PERIOD.as_millis() as u64;
+            }
+        }
+        Ok(self.next_type(turn).map(|_| turn.time_of(self.next_at)))
+    }
+
+    /// Returns the first type that is left, of those that this node runs. It may start the others later.
+    fn next_type(&self, turn: &Turn<'_>) -> Option<u32> {
+        self.left.keys().copied().find(|entity_type| (turn.flows)(*entity_type).is_some())
+    }
+}
