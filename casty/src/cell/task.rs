@@ -535,13 +535,13 @@ impl CellTask {
     async fn handle_failure(&mut self, cause: Cause, access: Access, failure: &Failure) -> Result<(), BoxError> {
         tracing::error!(actor = %label(&self.instance.name()), entity = %label(self.id()), panic = %line(&failure.reason), "a handler failed");
         drop(self.scope.take());
-        self.ledger().discard();
         match self.asker {
             // The guard stays open, and the runner tries again.
             Asker::Runner | Asker::FlowCall => {
-                self.refuse(cause, Reply::Refused(Refusal::HandlerFailed(line(&failure.reason).to_string())));
+                self.fall_back(cause, Reply::Refused(Refusal::HandlerFailed(line(&failure.reason).to_string())));
             }
             Asker::Plain | Asker::Keyed => {
+                self.ledger().discard();
                 // With a record, a router that repeats the request gets the same answer.
                 let has_record = access == Access::Write && cause != Cause::Timer;
                 let write = has_record.then(|| self.recorder().next_write(None));
@@ -559,8 +559,20 @@ impl CellTask {
             tracing::warn!(actor = %label(&self.instance.name()), entity = %label(self.id()), refusal = %line(&refusal), "discarded the changes of a handler");
         }
         drop(self.scope.take());
-        self.refuse(cause, refusal.to_reply());
+        self.fall_back(cause, refusal.to_reply());
         self.restart().await
+    }
+
+    /// Refuses the request of a discarded handler. If it has brought the answer to a flow, that answer is stored instead.
+    fn fall_back(&mut self, cause: Cause, refusal: Reply) {
+        let Some(act) = self.ledger().take_fallback() else { return self.refuse(cause, refusal) };
+        let now = self.shared.env.now();
+        self.ledger().discard();
+        let fate = self.ledger().act(act, now);
+        match self.recorder().write_act(fate) {
+            Ok(write) => self.report(cause, Some(write), Reply::Value(Vec::new()), Vec::new()),
+            Err(why) => self.refuse(cause, why.to_reply()),
+        }
     }
 
     /// Passes the effects of a handler or a hook to the region.
@@ -597,6 +609,13 @@ impl CellTask {
             self.records.check_readable()?;
         }
         let mut verdict = self.judge(&guard);
+        // `on_start` may fail, and the answer to a flow must be stored all the same.
+        if self.phase == Phase::New
+            && let Ok(Verdict::Run(opening)) = &mut verdict
+            && let Some(act) = opening.take_fallback()
+        {
+            verdict = Ok(Verdict::Act(act));
+        }
         // `on_start` may store state. It has waited, so that a late duplicate does not bring a deleted entity back.
         if self.phase == Phase::New
             && let Ok(Verdict::Run(opening)) = &verdict
@@ -612,15 +631,19 @@ impl CellTask {
         self.current = None;
         self.asker = if matches!(*guard, Guard::Key(_)) { Asker::Keyed } else { Asker::Runner };
         let reply = match verdict {
-            Ok(Verdict::Run(opening)) => match self.queue_handler(request, lineage, opening) {
+            Ok(Verdict::Run(mut opening)) => match self.queue_handler(request, lineage, &opening) {
                 Ok(()) => {
+                    self.asker = self.ledger().open(opening);
                     // The loop runs the handler next. That poll has a large stack, if the message needs one.
                     if self.shared.deep.get() {
                         tokio::task::yield_now().await;
                     }
                     return Ok(());
                 }
-                Err(why) => Reply::Refused(why),
+                Err(why) => match opening.take_fallback() {
+                    Some(act) => return self.act(cause, act).await,
+                    None => Reply::Refused(why),
+                },
             },
             Ok(Verdict::Act(act)) => return self.act(cause, act).await,
             Ok(Verdict::Rewrite) => return self.rewrite(cause),
@@ -638,12 +661,9 @@ impl CellTask {
     }
 
     /// Makes the message of a guard that holds the next one.
-    fn queue_handler(&mut self, request: RequestId, lineage: Lineage, opening: Opening) -> Result<(), Refusal> {
+    fn queue_handler(&mut self, request: RequestId, lineage: Lineage, opening: &Opening) -> Result<(), Refusal> {
         match self.instance.push(request, lineage, opening.tag, &opening.body) {
-            Ok(()) => {
-                self.asker = self.ledger().open(opening);
-                Ok(())
-            }
+            Ok(()) => Ok(()),
             Err(Undelivered::Malformed(error)) => Err(Refusal::to_decode(Payload::Message, &error)),
             Err(Undelivered::Panicked(panic)) => Err(Refusal::DecoderPanicked(panic)),
             Err(other) => unreachable!("only a mailbox refuses a message as {other:?}"),

@@ -5,6 +5,7 @@ use std::time::SystemTime;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::flows::Resumed;
 use super::{Called, Consumed, Replay, StoredMessage, StoredPost, Trigger};
 use super::{Fate, FollowUp, KeyGuard, Ledger, Operation, PostGuard, Refusal, ReminderGuard};
 use crate::codec::{DecodeError, decode, tag};
@@ -144,6 +145,11 @@ impl Opening {
     pub(crate) fn continues_deleted_run(&self) -> bool {
         matches!(&self.trigger, Trigger::Flow(firing) if firing.is_deleted())
     }
+
+    /// Returns the change that can take the place of the handler. There is one if the handler continues a run with an answer.
+    pub(crate) fn take_fallback(&mut self) -> Option<Act> {
+        if let Trigger::Flow(firing) = &mut self.trigger { firing.fallback.take() } else { None }
+    }
 }
 
 /// The kind of caller that waits for the result of a request.
@@ -173,7 +179,7 @@ pub(super) enum Effect {
     /// Answers a call whose handler is not to run.
     Withdraw(Consumed, Box<Called>),
     /// Ends a stopped run whose function the program lacks.
-    GiveUp(Box<Replay>),
+    GiveUp(Box<Resumed>),
     Nothing,
 }
 
@@ -228,7 +234,7 @@ impl Ledger {
             Effect::Post(post) => self.post(post.address(), post.message, now),
             Effect::TakeAnswer(answer) => self.take_answer(&answer, now),
             Effect::Withdraw(consumed, called) => self.answer_withdrawal(consumed, called, now),
-            Effect::GiveUp(replay) => replay.give_up(self),
+            Effect::GiveUp(run) => Replay::new(*run, now).give_up(self),
             Effect::Nothing => Ok(()),
             Effect::Delete => return Fate::Deleted,
         };

@@ -449,7 +449,9 @@ impl Ledger {
         let committed = || table.row(self.group.entity_type(), self.id(), space, name.as_bytes());
         Ok(match change {
             None => committed()?,
-            Some(Change::Put { due, content }) => Some(Seen { number: None, due, failures: 0, content }),
+            Some(Change::Put { due, content }) => {
+                Some(Seen { number: None, due, failures: 0, is_suspect: false, content })
+            }
             Some(Change::Amended(content)) => committed()?.map(|row| Seen { content, ..row }),
             Some(Change::Removed) => None,
         })

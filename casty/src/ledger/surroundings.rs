@@ -82,6 +82,12 @@ pub(crate) trait Rows: Send + Sync {
 
     /// Takes the future that completes the firing of a reminder. It starts when the current handler is committed.
     fn complete_later(&self, entity_type: u32, id: &EntityId, name: &str, number: Number, future: Completing);
+
+    /// Takes the future of the step that the current handler opens. It starts only if the row of the run is committed with this content.
+    fn offer(&self, entity_type: u32, id: &EntityId, name: &str, content: Bytes, future: Completing);
+
+    /// Returns whether no reminder may fire.
+    fn holds_reminders(&self) -> bool;
 }
 
 /// A row, as its cell sees it.
@@ -91,6 +97,8 @@ pub(crate) struct Seen {
     pub(crate) due: u64,
     /// How many attempts have failed.
     pub(crate) failures: u16,
+    /// Whether an attempt may have crashed a node.
+    pub(crate) is_suspect: bool,
     pub(crate) content: Bytes,
 }
 

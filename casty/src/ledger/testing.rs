@@ -118,7 +118,13 @@ impl GroupView for Group {
 impl Rows for Table {
     fn row(&self, _: u32, _: &EntityId, space: Space, name: &[u8]) -> Result<Option<Seen>, Refusal> {
         let row = self.0.lock().rows.get(&(space, Bytes::copy_from_slice(name))).cloned();
-        Ok(row.map(|(number, due, content)| Seen { number: Some(number), due, failures: 0, content }))
+        Ok(row.map(|(number, due, content)| Seen {
+            number: Some(number),
+            due,
+            failures: 0,
+            is_suspect: false,
+            content,
+        }))
     }
 
     fn scan(&self, _: u32, _: &EntityId, space: Space, prefix: &[u8], scan: &mut RangeScan) -> Result<(), Refusal> {
@@ -162,6 +168,14 @@ impl Rows for Table {
 
     fn complete_later(&self, _: u32, _: &EntityId, _: &str, _: Number, future: Completing) {
         self.0.lock().left_open = Some(future);
+    }
+
+    fn offer(&self, _: u32, _: &EntityId, _: &str, _: Bytes, future: Completing) {
+        self.0.lock().left_open = Some(future);
+    }
+
+    fn holds_reminders(&self) -> bool {
+        false
     }
 }
 

@@ -195,6 +195,18 @@ async fn a_panic_undoes_its_firing_and_posts_no_undo() {
 }
 
 #[tokio::test]
+async fn the_value_of_a_step_is_stored_also_if_the_steps_behind_it_fail() {
+    for failing in [Do::Stumble, Do::Keep(70_000)] {
+        let stage = Stage::playing([Do::Run, take("till", 1), Do::Run, failing]).await;
+        assert!(stage.cluster.try_advance(HOUR).await.is_err());
+        let report = stage.cluster.node().monitor().entity("player", "ann").await.unwrap();
+        assert_eq!(report.flows[0].steps.iter().map(|step| step.state).collect::<Vec<_>>(), ["ended"; 3]);
+        assert_eq!(stage.notes().await, [""; 0]);
+        assert_eq!(stage.world.attempts.lock().len(), 2);
+    }
+}
+
+#[tokio::test]
 async fn a_run_has_256_steps_and_is_stuck_beyond_its_limits() {
     let stage = Stage::playing(vec![Do::Read(100); 256]).await;
     assert_eq!(stage.notes().await, ["Ok(25600)"]);

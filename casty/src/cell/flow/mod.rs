@@ -20,7 +20,7 @@ use crate::actor::reminders::Addressee;
 use crate::actor::{Actor, Ctx, ReplyCodec, WireMessage, WireReply};
 use crate::base::{EntityId, label, line};
 use crate::codec::{EncodeError, Format, Shape, Use, buffer, decode};
-use crate::ledger::{Attempt, Kind, Replay, StepName, StoredMessage, Turn, When};
+use crate::ledger::{Attempt, Kind, Refusal, Replay, StepName, StoredMessage, Turn, When};
 
 /// The first argument of a `#[message(flow)]` function. Its methods are the steps of the flow.
 ///
@@ -69,7 +69,8 @@ impl<A: Actor> Flow<'_, A> {
 
     /// Calls another system, at least once. The step returns the `Ok` value of the future that `call` creates.
     ///
-    /// The future starts after all earlier steps are committed, and the entity handles other messages meanwhile. After an `Err`, a panic
+    /// `call` should only create the future. That starts after all earlier steps are committed, and the entity handles other messages meanwhile.
+    /// After an `Err`, a panic
     /// or a crash, `call` runs again with the same [`key`](Attempt::key): after a second at first, and at last every ten minutes.
     /// [`stuck`](crate::cluster::Entities::stuck) lists the flow when the step has failed for a minute. To give up, return an `Ok` value that says so.
     ///
@@ -88,7 +89,7 @@ impl<A: Actor> Flow<'_, A> {
         {
             let future = call(self.actor, attempt).map(move |result| match result {
                 Ok(value) => Ok(encode_value(format, &value)),
-                Err(error) => Err(line(&error).to_string()),
+                Err(error) => Err(Refusal::other(line(&error))),
             });
             self.replay.leave_open(format, future.boxed());
         }

@@ -25,11 +25,16 @@ use crate::base::{EntityId, NodeKey, ReusableTimeout, disk_wait, label, line, sp
 use crate::entity::external::SaveError;
 use crate::entity::protocol::{Announcement, Leading, Outcome, RouterMessage, append};
 use crate::entity::runner::{Course, Runner, RunnerParts};
-use crate::entity::table::{BatchOutcome, RowName, SharedState, encode_end_sessions, encode_expire, encode_split};
+use crate::entity::table::{
+    BatchOutcome, RowName, SharedState, Step, encode_end_sessions, encode_expire, encode_split,
+};
 use crate::entity::{Router, scan};
 use crate::ledger::Space;
 use crate::net::wire::Kind;
 use crate::raft::{LeaderId, Leadership, ProposeError, Proposed, Refusal};
+
+/// How long the removal of a handled post waits for a log entry that it can share.
+const REMOVAL_DELAY_MAX: Duration = Duration::from_millis(10);
 
 /// How many times the region yields to other tasks before it begins a proposal or a read index, so that more results share it. That takes
 /// microseconds on an idle node, and gives larger batches on a busy one.
@@ -206,6 +211,8 @@ impl Task {
 
     fn start_runner(&self, leader: LeaderId) -> Option<Runner> {
         let (region, epoch) = (self.region.clone(), self.epoch);
+        // In a test cluster, time passes only when the test says so.
+        let has_own_time = self.parts.system.env().turns().is_none();
         let started = Runner::start(RunnerParts {
             group: self.parts.group.clone(),
             table: self.parts.state.clone(),
@@ -215,7 +222,10 @@ impl Task {
             opening: (leader.term, epoch),
             holds_reminders: self.parts.holds_reminders,
             course: self.course,
-            commit: Arc::new(move |steps| region.input(epoch, Input::Steps(steps))),
+            commit: Arc::new(move |steps| {
+                let may_wait = has_own_time && steps.iter().all(Step::removes_post);
+                region.input(epoch, if may_wait { Input::Removals(steps) } else { Input::Steps(steps) });
+            }),
             transport: self.parts.transport.clone(),
         });
         if let Some(error) = started.as_ref().err().filter(|error| error.kind() != ErrorKind::Unsupported) {
@@ -410,6 +420,9 @@ impl Task {
                 }
                 Input::Confirmed(leads)
             });
+        }
+        if let Some(batch) = self.ready.removals_after.take() {
+            self.region.input_after(self.epoch, sleep(REMOVAL_DELAY_MAX).map(move |()| Input::RemovalsDue(batch)));
         }
         if let Some(to) = self.ready.hand_over.take() {
             self.hand_over(to);

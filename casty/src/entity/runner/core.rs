@@ -3,6 +3,7 @@
 use std::io;
 use std::sync::Arc;
 
+use bytes::Bytes;
 use parking_lot::Mutex;
 
 use super::drops::Drops;
@@ -51,6 +52,8 @@ pub(super) enum Input {
     Answered(RowName, Number, Result<(), Setback>),
     /// The handler of a reminder has called `complete_later`.
     LeftOpen(RowName, Number, Completing),
+    /// A handler opens a `run` step with this future. It gives the row of its run this content, unless it is undone.
+    Offered(RowName, Bytes, Completing),
     Completed(RowName, Number, Result<StoredMessage, Failed>),
     /// The node may have learned of other groups.
     Groups(Vec<GroupId>),
@@ -175,6 +178,7 @@ impl Core {
             }
             Input::Answered(row, number, answer) => self.reminders.answered(&row, number, answer, turn)?,
             Input::LeftOpen(row, number, future) => self.reminders.left_open(&row, number, future),
+            Input::Offered(row, content, future) => self.reminders.offered(row, content, future),
             Input::Completed(row, number, result) => self.reminders.completed(&row, number, result, turn)?,
             Input::Groups(groups) => self.posts.set_groups(groups),
             Input::NewLeader(group) => self.posts.hurry(Some(group)),

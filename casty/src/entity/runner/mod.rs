@@ -80,6 +80,7 @@ pub(super) struct Shared {
     types: EntityTypes,
     outbox: Arc<Mutex<Outbox>>,
     crowding: Arc<Crowding>,
+    holds_reminders: bool,
     /// The entity types that had reminders when the runner started.
     reminded: OnceLock<Vec<u32>>,
     events: mpsc::UnboundedSender<Event>,
@@ -94,6 +95,7 @@ impl Runner {
             types: parts.types.clone(),
             outbox: Arc::new(Mutex::new(Outbox::new(parts.router.settings.outbox_posts))),
             crowding: parts.crowding.clone(),
+            holds_reminders: parts.holds_reminders,
             reminded: OnceLock::new(),
             events,
         });
@@ -143,6 +145,7 @@ impl Rows for Shared {
             number: Some(row.number),
             due: row.timing.due,
             failures: row.timing.failed,
+            is_suspect: row.timing.lost > 0,
             content: row.content,
         }))
     }
@@ -215,6 +218,15 @@ impl Rows for Shared {
     fn complete_later(&self, entity_type: u32, id: &EntityId, name: &str, number: Number, future: Completing) {
         let row = RowName { space: Space::Reminders, entity_type, entity: id.clone(), name: name.to_owned().into() };
         self.send(Event::Input(Input::LeftOpen(row, number, future)));
+    }
+
+    fn offer(&self, entity_type: u32, id: &EntityId, name: &str, content: Bytes, future: Completing) {
+        let row = RowName { space: Space::Reminders, entity_type, entity: id.clone(), name: name.to_owned().into() };
+        self.send(Event::Input(Input::Offered(row, content, future)));
+    }
+
+    fn holds_reminders(&self) -> bool {
+        self.holds_reminders
     }
 }
 

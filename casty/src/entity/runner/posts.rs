@@ -551,7 +551,8 @@ impl Posts {
             let range = PostRange { source: Source { family: self.family, bucket }, after, number };
             let guard = PostGuard { range, behind, message };
             behind = Some(number);
-            let is_forced = queue.forced.is_some_and(|last| number <= last);
+            // The replay behind an answer may have crashed a node, so the next attempt only stores the answer.
+            let is_forced = queue.forced.is_some_and(|last| number <= last) || post.is_answer && post.timing.lost > 0;
             let (tag, body) = if post.claim.is_follow_up || is_forced {
                 (FOLLOW_UP, encode(&(guard, FollowUp { chain: post.claim.chain, is_forced })))
             } else {

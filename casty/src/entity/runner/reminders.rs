@@ -3,6 +3,7 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::io;
 
+use bytes::Bytes;
 use futures_util::future::AbortHandle;
 
 use super::agenda::{Agenda, Due};
@@ -39,6 +40,8 @@ pub(super) struct Reminders {
     asked: Places,
     /// The firings that wait for room, by the [uptime](Turn::uptime) of their next attempt.
     waiting: BTreeSet<(u64, Vec<u8>)>,
+    /// The futures of steps that have just been opened, each with the content of its row. Such a firing needs no handler.
+    offers: StableMap<RowName, (Bytes, Completing)>,
     /// The runs whose next attempt is no ordinary one, while they keep failing.
     exceptions: StableMap<RowName, Exception>,
     sweep: Sweep,
@@ -117,6 +120,7 @@ impl Reminders {
             freed: Vec::new(),
             asked: Places::new(asked_max),
             waiting: BTreeSet::new(),
+            offers: StableMap::default(),
             exceptions: StableMap::default(),
             sweep: Sweep::default(),
             review: Review::default(),
@@ -292,6 +296,19 @@ impl Reminders {
                 turn.delays.push(turn.now.saturating_sub(timing.due));
             }
             let number = stored.number;
+            // With another content, the handler was undone, or the run was stopped since. The entity then decides again.
+            if let Some((content, future)) = self.offers.remove(&row)
+                && content == stored.content
+            {
+                self.open.take(row.entity_type, 1);
+                let phase = start(&row, number, future, turn);
+                self.firings.insert(row.clone(), Firing { number, phase, unmarked: None, result: None });
+                // The entity is not busy, so its other reminders wait in the agenda again.
+                for due in waiting {
+                    self.lane(row.entity_type).agenda.add(&due.row, due.timing);
+                }
+                break;
+            }
             let mut firing = Firing { number, phase: Phase::Asked(None), unmarked: None, result: None };
             // An earlier leader may have tried what was due when the runner started.
             if timing.lost > 0 || timing.due + turn.uptime <= turn.now {
@@ -312,8 +329,9 @@ impl Reminders {
 
     /// Takes the commit of a change that gives a row this timing, or removes it.
     pub(super) fn changed(&mut self, row: &RowName, timing: Option<Timing>, turn: &mut Turn<'_>) -> io::Result<()> {
-        if let Some(timing) = timing {
-            self.lane(row.entity_type).agenda.add(row, timing);
+        match timing {
+            Some(timing) => self.lane(row.entity_type).agenda.add(row, timing),
+            None => drop(self.offers.remove(row)),
         }
         if let Some(exception) = self.exceptions.get_mut(row) {
             match (exception, timing.filter(|timing| timing.failed > 0)) {
@@ -364,6 +382,15 @@ impl Reminders {
         }
     }
 
+    /// Takes the future of a step whose opening is not committed yet.
+    pub(super) fn offered(&mut self, row: RowName, content: Bytes, future: Completing) {
+        self.lane(row.entity_type).has_called = true;
+        // Without its offer, a run that waits for a place takes no memory. It asks its entity for the future later.
+        if self.offers.len() < FIRINGS_MAX || self.offers.contains_key(&row) {
+            self.offers.insert(row, (content, future));
+        }
+    }
+
     /// Takes the answer to a request.
     pub(super) fn answered(
         &mut self,
@@ -397,11 +424,7 @@ impl Reminders {
             firing.unmarked = None;
         };
         match (answer, future) {
-            (Ok(()), Some(future)) => {
-                let (handle, cancel) = AbortHandle::new_pair();
-                firing.phase = Phase::Running { _future: Cancel(handle) };
-                turn.completions.push(Completion { row: row.clone(), number, future, cancel });
-            }
+            (Ok(()), Some(future)) => firing.phase = start(row, number, future, turn),
             (Ok(()), None) => fail(Failed::answered("its handler has not ended it".into())),
             (Err(Setback::Failed(failure)), _) => fail(failure),
             (Err(Setback::NoRoom), _) => {
@@ -458,6 +481,13 @@ impl Reminders {
             self.lane(row.entity_type).agenda.add(row, stored.timing);
         }
     }
+}
+
+/// Has the future of a firing started, and returns the phase in which it runs.
+fn start(row: &RowName, number: Number, future: Completing, turn: &mut Turn<'_>) -> Phase {
+    let (handle, cancel) = AbortHandle::new_pair();
+    turn.completions.push(Completion { row: row.clone(), number, future, cancel });
+    Phase::Running { _future: Cancel(handle) }
 }
 
 fn ask(opening: (u64, u64), row: &RowName, firing: &Firing, turn: &mut Turn<'_>) {

@@ -424,6 +424,18 @@ fn a_retry_that_was_planned_under_a_wrong_clock_has_a_cap() {
 }
 
 #[test]
+fn an_offered_future_starts_without_a_request_and_only_if_its_row_is_committed() {
+    for is_committed in [true, false] {
+        let (mut test, row) = (Test::new(), name(1, "a", "r"));
+        let content = pack(&reminder(if is_committed { test.now } else { 0 }));
+        test.turn([Input::Offered(row.clone(), content, std::future::pending().boxed())]);
+        assert!(test.calls.is_empty());
+        test.remind(&row, test.now);
+        assert_eq!((test.calls.len(), test.requests.len()), if is_committed { (1, 0) } else { (0, 1) });
+    }
+}
+
+#[test]
 fn a_run_that_names_no_time_continues_after_a_clock_that_was_ahead() {
     for has_moved in [false, true] {
         let mut test = Test::new();

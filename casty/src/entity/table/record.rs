@@ -20,7 +20,7 @@ use crate::base::{BUCKETS, NodeKey, RequestId, SessionId};
 use crate::codec::fields::needs_level;
 use crate::codec::plain::{Cursor, put_bytes, put_number};
 use crate::codec::{DecodeError, EncodeError, at_once, decode, decode_prefix, encode_into};
-use crate::ledger::Operation;
+use crate::ledger::{Operation, Space};
 
 /// The result of one handler: the change of its entity, and the answer to the request that caused it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -91,6 +91,10 @@ pub(crate) fn encode_batch_header(out: &mut Vec<u8>) {
 }
 
 impl Step {
+    pub(crate) fn removes_post(&self) -> bool {
+        matches!(self, Self::Move(Move { row, to: None, .. }) if row.space == Space::Posts)
+    }
+
     /// Appends the step to the encoded steps of a batch.
     pub(crate) fn add_to(&self, steps: &mut Vec<u8>) {
         // A step has only numbers, texts and bytes.

@@ -1,8 +1,10 @@
 //! Flows: the verdict on the firing of a run, how runs are stored, woken and stopped, and their calls and answers.
 //!
 //! A call takes this way. [`Replay::call`] opens the step, and posts the message with its [`Caller`]. The target's handler runs, and
-//! [`Ledger::answer_call`] posts its reply back. [`Ledger::take_answer`] stores that value, and makes the run due. Its next firing
-//! [replays](replay) the function past the step. That makes three records. After the commit of each, `entity/runner` sends the next request.
+//! [`Ledger::answer_call`] posts its reply back. [`Ledger::judge_answer`] adds that value to the run, and [replays](replay) the function up
+//! to the next step that waits. So a call takes two records. After the commit of each, `entity/runner` delivers its post.
+//!
+//! If that replay cannot be recorded, [`Ledger::take_answer`] only stores the value, and makes the run due.
 
 mod ahead;
 mod call;
@@ -18,13 +20,16 @@ use bytes::Bytes;
 pub(crate) use self::ahead::Ahead;
 pub(crate) use self::call::{Answer, Caller, StepAddress};
 pub use self::replay::Attempt;
+pub(super) use self::replay::Resumed;
+use self::replay::STEP_VALUE_BYTES_MAX;
 pub(crate) use self::replay::{Polled, Replay, Turn};
-use self::replay::{Resumed, STEP_VALUE_BYTES_MAX};
 pub(crate) use self::run::{Entry, Kind, OpenStep, RunRow, StepName, Stop, page_name};
-use super::guard::Effect;
+use super::guard::{Act, Effect};
 use super::posts::{Called, Consumed};
 use super::refusal::FlowFault;
-use super::{Action, Address, Completing, FlowOf, InvocationId, Ledger, Number, Opening, Operation, Payload, Refusal};
+use super::{
+    Action, Address, Completing, Draft, FlowOf, InvocationId, Ledger, Number, Opening, Operation, Payload, Refusal,
+};
 use super::{ReminderGuard, Seen, Space, StoredMessage, StoredReminder, Trigger, Verdict, When, millis, posts, unpack};
 use crate::base::{Level, label};
 
@@ -55,16 +60,15 @@ pub(super) struct FlowFiring {
     before: Standing,
     /// The handler takes it.
     resumed: Option<Resumed>,
+    /// Only stores the answer that has caused this firing. The cell takes it if the firing fails, so no answer is lost or blocks its queue.
+    pub(super) fallback: Option<Act>,
 }
 
 /// Which firing of its run a firing is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Resume {
     First,
-    /// A later one, of which this many attempts have failed.
-    Again {
-        failures: u16,
-    },
+    Again,
 }
 
 /// How far a run has come.
@@ -80,6 +84,11 @@ impl FlowFiring {
     /// Returns whether the entity was deleted before this firing.
     pub(super) fn is_deleted(&self) -> bool {
         self.before.stop == Some(Stop::Deleted)
+    }
+
+    /// Returns whether a post has brought the answer that has caused this firing.
+    pub(super) fn handles_post(&self) -> bool {
+        self.fallback.as_ref().is_some_and(|act| act.closing.is_some())
     }
 }
 
@@ -106,30 +115,29 @@ impl Ledger {
         Ok(true)
     }
 
-    /// Judges the firing that begins a run.
+    /// Judges the firing that begins a run. `failures` is the number of its attempts that have failed.
     pub(super) fn begin_run(
         &self,
         guard: &ReminderGuard,
         run: RunRow,
         message: StoredMessage,
-        now: SystemTime,
+        failures: u16,
     ) -> Result<Verdict, Refusal> {
         self.allow_flows()?;
+        let flow = self.flow_of(&message)?;
+        // The closures of the first firing must see that the reminder has become a run. The firing then stores the row itself.
+        let closing = Operation::put(Space::Reminders, &guard.name, run.began, run.pack());
         let transcript = run.tail.clone();
-        self.resume(guard, run, transcript, message, Resume::First, now)
+        let resumed =
+            Resumed { name: guard.name.clone(), number: guard.number, failures, row: run, message, transcript };
+        Ok(Verdict::Run(opening(flow, resumed, Resume::First, Some(closing), None)))
     }
 
-    /// Judges a firing of a run that has begun. `failures` is the number of its attempts that have failed.
-    pub(super) fn judge_run(
-        &self,
-        guard: &ReminderGuard,
-        run: RunRow,
-        failures: u16,
-        now: SystemTime,
-    ) -> Result<Verdict, Refusal> {
+    /// Judges a firing of a run that has begun.
+    pub(super) fn judge_run(&self, guard: &ReminderGuard, run: RunRow, seen: &Seen) -> Result<Verdict, Refusal> {
         if let Some(result) = &guard.result {
             // The future of a `run` step has ended. Storing its value replaces the row, and so closes the guard.
-            return Ok(Verdict::act(None, Effect::TakeAnswer(result.clone())));
+            return Ok(self.judge_answer(None, result, seen.is_suspect));
         }
         let Some(transcript) = self.transcript(&guard.name, &run)? else {
             // An operator has discarded the run while a handler stored its row again.
@@ -143,46 +151,68 @@ impl Ledger {
             return Err(FlowFault::AwaitsAnswer { step: open.name().to_string() }.into());
         }
         let message = run.message(&transcript).ok_or(FlowFault::MalformedTranscript)?;
-        self.resume(guard, run, transcript, message, Resume::Again { failures }, now)
+        let flow = self.flow_of(&message);
+        let needs_no_function = run.stops_in_open_step() || run.open.is_none() && run.may_give_up(&transcript);
+        let name = guard.name.clone();
+        let resumed = Resumed { name, number: guard.number, failures: seen.failures, row: run, message, transcript };
+        match flow {
+            Ok(flow) => Ok(Verdict::Run(opening(flow, resumed, Resume::Again, None, None))),
+            // The transcript has the undos.
+            Err(_) if needs_no_function => Ok(Verdict::act(None, Effect::GiveUp(Box::new(resumed)))),
+            Err(why) => Err(why),
+        }
     }
 
-    fn resume(
+    /// Judges the answer to a step. Its record also continues the run, unless `only_stores` is set, or anything is unusual.
+    pub(super) fn judge_answer(
         &self,
-        guard: &ReminderGuard,
-        row: RunRow,
-        transcript: Bytes,
-        message: StoredMessage,
-        resume: Resume,
-        now: SystemTime,
-    ) -> Result<Verdict, Refusal> {
-        let (closing, failures) = match resume {
-            // The closures of the first firing must see that the reminder has become a run. The firing then stores the row itself.
-            Resume::First => (Some(Operation::put(Space::Reminders, &guard.name, row.began, row.pack())), 0),
-            Resume::Again { failures } => (None, failures),
-        };
-        let flow = self.flow_of(&message);
-        let before = Standing { id: row.id, steps: row.steps, waits_for: row.waits_for(), stop: row.stop };
-        let resumed = Resumed { name: guard.name.clone(), number: guard.number, failures, row, message, transcript };
-        let Resumed { row, message, transcript, .. } = &resumed;
-        let flow = match flow {
-            Ok(flow) => flow,
-            // The transcript has the undos, so a stopped run ends without its function.
-            Err(_) if row.stops_in_open_step() || row.open.is_none() && row.may_give_up(transcript) => {
-                return Ok(Verdict::act(None, Effect::GiveUp(Box::new(Replay::new(resumed, now)))));
-            }
-            Err(why) => return Err(why),
-        };
-        let body = message.body.clone();
-        let firing = FlowFiring {
-            name: guard.name.clone(),
-            step_id: row.id,
-            began: row.began,
-            flow: flow.name,
-            resume,
-            before,
-            resumed: Some(resumed),
-        };
-        Ok(Verdict::Run(Opening { tag: flow.tag, body, closing, trigger: Trigger::Flow(Box::new(firing)) }))
+        closing: Option<Operation>,
+        answer: &StoredMessage,
+        only_stores: bool,
+    ) -> Verdict {
+        let fallback = Act { closing: closing.clone(), effect: Effect::TakeAnswer(answer.clone()) };
+        if only_stores {
+            return Verdict::Act(fallback);
+        }
+        match self.resumed_by(answer) {
+            Ok(Some((flow, resumed))) => Verdict::Run(opening(flow, resumed, Resume::Again, closing, Some(fallback))),
+            // The next firing meets the same error, and the runner then shows it.
+            Ok(None) | Err(_) => Verdict::Act(fallback),
+        }
+    }
+
+    /// Returns the run that waits for an answer, with that answer in its transcript, if the run may continue now.
+    fn resumed_by(&self, answer: &StoredMessage) -> Result<Option<(&'static FlowOf, Resumed)>, Refusal> {
+        let (Answer { step, is_err }, value) = answer.answer().map_err(Refusal::other)?;
+        let Some((mut row, open)) = self.run_at(&step)? else { return Ok(None) };
+        if row.stop.is_some() || answer.is_unmade() || self.rows()?.holds_reminders() {
+            return Ok(None);
+        }
+        let Some(transcript) = self.transcript(&step.name, &row)? else { return Ok(None) };
+        let entry = Entry { step: open.name(), is_err, schema: answer.schema.as_bytes(), value };
+        let mut transcript = Vec::from(transcript);
+        entry.add_to(&mut transcript);
+        row.add(&entry);
+        let transcript = Bytes::from(transcript);
+        let message = row.message(&transcript).ok_or(FlowFault::MalformedTranscript)?;
+        let flow = self.flow_of(&message)?;
+        // Only a firing of an open `run` step needs the number of its row.
+        Ok(Some((flow, Resumed { name: step.name, number: Number::default(), failures: 0, row, message, transcript })))
+    }
+
+    /// Returns the run that waits in this step, and takes the step out of it.
+    fn run_at(&self, step: &StepAddress) -> Result<Option<(RunRow, OpenStep)>, Refusal> {
+        let Some(mut run) = self.run(&step.name)? else { return Ok(None) };
+        if run.id != step.run || run.steps != step.place {
+            // An operator has discarded the run that has called, and a later one has its name. Or the step has its value already.
+            return Ok(None);
+        }
+        Ok(run.open.take().map(|open| (run, open)))
+    }
+
+    /// Returns the change that takes the place of the running handler, if that has failed.
+    pub(crate) fn take_fallback(&mut self) -> Option<Act> {
+        self.flow_firing_mut()?.fallback.take()
     }
 
     /// Returns the flow that continues the runs of this message.
@@ -244,9 +274,18 @@ impl Ledger {
     /// Stores the run whose handler runs, until it is due again.
     fn suspend_run(&mut self, name: &str, run: RunRow, due: u64) {
         let draft = self.draft();
-        draft.closing = None;
+        draft.drop_closing_row();
         draft.own.waits = run.waits_for() == Some(Kind::Until);
         draft.own.operations.extend(run.store(name, due));
+    }
+
+    /// Stores a run that has opened a `run` step, and passes the future of that step to the runner.
+    fn offer_step(&mut self, name: &str, run: RunRow, due: u64, future: Completing) -> Result<(), Refusal> {
+        self.suspend_run(name, run, due);
+        if let Some(Operation::Put { content, .. }) = self.draft().own.operations.last().cloned() {
+            self.rows()?.offer(self.group.entity_type(), self.id(), name, content, future);
+        }
+        Ok(())
     }
 
     /// Passes the future of an open `run` step to the runner. The row stays as it is.
@@ -258,7 +297,7 @@ impl Ledger {
     /// Ends the run whose handler runs. The table removes the pages of its transcript.
     fn end_run(&mut self, name: &str, next: Option<&StoredReminder>, event: RunEvent) {
         let draft = self.draft();
-        draft.closing = None;
+        draft.drop_closing_row();
         draft.own.end = Some(event);
         self.follow_run(name, next);
     }
@@ -326,12 +365,7 @@ impl Ledger {
     /// Stores the value of an answer, and makes its run due.
     pub(super) fn take_answer(&mut self, message: &StoredMessage, now: SystemTime) -> Result<(), Refusal> {
         let (Answer { step, is_err }, value) = message.answer().map_err(Refusal::other)?;
-        let Some(mut run) = self.run(&step.name)? else { return Ok(()) };
-        if run.id != step.run || run.steps != step.place {
-            // An operator has discarded the run that has called, and a later one has its name. Or the step has its value already.
-            return Ok(());
-        }
-        let Some(open) = run.open.take() else { return Ok(()) };
+        let Some((mut run, open)) = self.run_at(&step)? else { return Ok(()) };
         if message.is_unmade() {
             // The function would post the call again. An answer must not wait for room, so the next firing posts the undos.
             run.open = Some(StepName::new(Kind::Undo, "").opened(millis(now), 0));
@@ -429,6 +463,36 @@ impl Ledger {
     }
 }
 
+impl Draft {
+    /// Drops the row with which a run has begun, because its firing stores or ends the run. A post stays handled.
+    fn drop_closing_row(&mut self) {
+        self.closing.take_if(|closing| closing.row().is_some());
+    }
+}
+
+/// Returns the opening for a firing of a run.
+fn opening(
+    flow: &'static FlowOf,
+    resumed: Resumed,
+    resume: Resume,
+    closing: Option<Operation>,
+    fallback: Option<Act>,
+) -> Opening {
+    let row = &resumed.row;
+    let body = resumed.message.body.clone();
+    let firing = FlowFiring {
+        name: resumed.name.clone(),
+        step_id: row.id,
+        began: row.began,
+        flow: flow.name,
+        resume,
+        before: Standing { id: row.id, steps: row.steps, waits_for: row.waits_for(), stop: row.stop },
+        resumed: Some(resumed),
+        fallback,
+    };
+    Opening { tag: flow.tag, body, closing, trigger: Trigger::Flow(Box::new(firing)) }
+}
+
 impl Seen {
     /// Decodes the row of a reminder, if it is a run.
     pub(super) fn run(&self) -> Result<Option<RunRow>, Refusal> {
@@ -464,6 +528,9 @@ pub(super) fn check(trigger: Option<&Trigger>, operations: &[Operation]) {
         Some(Trigger::Flow(firing)) => {
             let before = firing.before;
             let after = stored(&firing.name);
+            let is_changed =
+                operations.iter().any(|operation| operation.is_on(Space::Reminders, firing.name.as_bytes()));
+            assert!(is_changed || firing.fallback.is_none(), "an answer is dropped");
             if let Some(after) = &after {
                 assert_eq!(after.id, before.id, "a firing stores another run");
                 assert!(after.steps >= before.steps && after.stop >= before.stop, "a run goes back");

@@ -43,11 +43,11 @@ pub struct Attempt {
     pub failures: u32,
 }
 
-/// The end of an attempt: its encoded value, or the text of its error.
-pub(crate) type Attempted = Result<Result<Vec<u8>, EncodeError>, String>;
+/// The end of an attempt: its encoded value, or the error of its future.
+pub(crate) type Attempted = Result<Result<Vec<u8>, EncodeError>, Refusal>;
 
 /// A run whose reminder has fired.
-pub(super) struct Resumed {
+pub(in crate::ledger) struct Resumed {
     /// The name of its reminder.
     pub(super) name: String,
     /// The number of its row.
@@ -84,6 +84,8 @@ enum Halt {
     Waits(u64),
     /// The step is an open `run`, and this is its future.
     Runs(Completing),
+    /// The same, if this firing has opened the step.
+    Offers(Completing),
     Stops,
     /// The firing is undone for this reason.
     Fails(FlowFault),
@@ -111,7 +113,7 @@ pub(crate) enum Turn {
 }
 
 impl Replay {
-    pub(super) fn new(run: Resumed, now: SystemTime) -> Self {
+    pub(in crate::ledger) fn new(run: Resumed, now: SystemTime) -> Self {
         // The transcript has the undos, so a run that stops in its open step ends also if it no longer fits its function.
         let halt = run.row.stops_in_open_step().then_some(Halt::Stops);
         Self { run, now, passed: 0, passed_bytes: 0, present: None, is_calling: false, halt }
@@ -307,11 +309,14 @@ impl Replay {
         }
     }
 
-    /// Opens a `run`, or returns its attempt if it is open. So the earlier steps are committed before another system acts.
+    /// Returns the attempt of a `run`, and opens that step unless it is open. Its future starts after the commit of this firing.
     pub(crate) fn attempt(&mut self, step: StepName<'_>) -> Option<Attempt> {
         if self.run.row.open.is_none() {
             self.open(step, millis(self.now));
-            return None;
+            if self.run.failures > 0 {
+                // The closure of this step may be what fails. The steps before it are then committed without it.
+                return None;
+            }
         }
         Some(Attempt { key: self.id(step.name), failures: self.run.failures.into() })
     }
@@ -323,9 +328,10 @@ impl Replay {
         let completing = future.map(move |attempted| match attempted.map(checked_value) {
             Ok(Ok(value)) => Ok(StoredMessage::answering(&answer, format.schema(), &value)),
             Ok(Err(cause)) => Err(FlowFault::Unstorable { step, cause }.into()),
-            Err(cause) => Err(FlowFault::StepFailed { step, cause }.into()),
+            Err(cause) => Err(FlowFault::StepFailed { step, cause: cause.into() }.into()),
         });
-        self.halt = Some(Halt::Runs(completing.boxed()));
+        let has_opened = self.halt.is_some();
+        self.halt = Some(if has_opened { Halt::Offers(completing.boxed()) } else { Halt::Runs(completing.boxed()) });
     }
 
     /// Opens a call. A run whose call is open [does not fire](Ledger::judge_run), so no call is posted twice.
@@ -389,6 +395,10 @@ impl Replay {
             }
             (Some(Halt::Runs(future)), Polled::Suspended) => {
                 ledger.run_step(&self.run.name, self.run.number, future)?;
+                Ok(None)
+            }
+            (Some(Halt::Offers(future)), Polled::Suspended) => {
+                ledger.offer_step(&self.run.name, self.run.row, millis(self.now), future)?;
                 Ok(None)
             }
             (Some(Halt::Stops), Polled::Suspended) => self.give_up(ledger).map(|()| None),

@@ -3,8 +3,8 @@ use futures_util::FutureExt;
 use self::Event::*;
 use super::*;
 use crate::codec::decode;
-use crate::ledger::Fate;
 use crate::ledger::testing::{Input, ORDER, PAY, RING, Stage, address, format, message, post_guard, seconds};
+use crate::ledger::{Chain, Fate, FollowUp, Guard};
 
 /// A step of the flow's function.
 #[derive(Clone, Copy, Debug)]
@@ -27,8 +27,12 @@ enum Event {
     Begin,
     /// Fires the run. The result is its record.
     Fire,
-    /// The oldest call is handled by its target, and its answer is delivered.
+    /// The oldest call is handled by its target, and its answer is delivered to be only stored.
     Reply,
+    /// The same, but the answer also continues the run.
+    ReplyAndReplay,
+    /// The future of the open step ends, and its value continues the run.
+    Complete,
     /// The runner withdraws the oldest call, and a late copy of it arrives. The answer is delivered.
     Withdraw,
     /// An operator discards the run.
@@ -64,11 +68,12 @@ impl Play {
                 stage.ledger.begin_flow(message(ORDER, 0), stage.now).unwrap();
                 stage.take(Input::Record)
             }
-            Fire => match stage.take(Input::Fire("order")) {
-                verdict if verdict == "Order for Runner" => self.replay(),
-                verdict => verdict,
-            },
-            Reply => {
+            Fire | Complete => {
+                let verdict =
+                    stage.take(if matches!(event, Fire) { Input::Fire("order") } else { Input::Complete("order") });
+                self.replay(verdict)
+            }
+            Reply | ReplyAndReplay => {
                 let call = stage.group.table.0.lock().posts.pop_front().unwrap();
                 let mut target = Stage::new();
                 assert_eq!(target.judge(post_guard(1, call.message)), "Pay for FlowCall");
@@ -76,7 +81,11 @@ impl Play {
                 target.play(&[(Input::RecordUndone, "handled 1, post answer to ann"), (Input::Commit, "")]);
                 let answer = target.group.table.0.lock().posts.pop_front().unwrap();
                 self.delivered += 1;
-                stage.judge(post_guard(self.delivered, answer.message))
+                let follow_up =
+                    FollowUp { chain: Chain::begun_by(0, &answer.message), is_forced: matches!(event, Reply) };
+                let Guard::Post(guard, _) = post_guard(self.delivered, answer.message) else { unreachable!() };
+                let verdict = stage.judge(Guard::Post(guard, Some(follow_up)));
+                self.replay(verdict)
             }
             Withdraw => {
                 let call = stage.group.table.0.lock().posts.pop_front().unwrap().message;
@@ -101,8 +110,11 @@ impl Play {
         }
     }
 
-    /// Makes the steps of the function as `Flow` does, and records the firing.
-    fn replay(&mut self) -> String {
+    /// Makes the steps of the function as `Flow` does, and records the firing, if the verdict has a handler.
+    fn replay(&mut self, verdict: String) -> String {
+        if verdict != "Order for Runner" {
+            return verdict;
+        }
         let ledger = &mut self.stage.ledger;
         let mut replay = ledger.take_replay(self.stage.now).unwrap();
         let mut polled = if replay.has_halted() { Polled::Suspended } else { Polled::Returned };
@@ -224,20 +236,25 @@ fn an_err_undoes_the_calls_in_their_reverse_order() {
 }
 
 #[test]
-fn another_system_is_called_only_after_the_earlier_steps_are_committed() {
-    let play = play(&[Step::With, Step::Run], &[(Begin, "put order@0"), (Fire, "run order@0")]);
-    assert!(play.stage.group.table.0.lock().left_open.is_none());
-    self::play(
-        &[Step::With, Step::Run],
+fn the_record_of_an_answer_opens_the_next_step() {
+    play(
+        &[Step::With, Step::Run, Step::Run, Step::Call("bob"), Step::Call("cy")],
         &[
             (Begin, "put order@0"),
             (Fire, "run order@0"),
-            (Fire, ""),
-            (Other(Input::Complete("order")), "run order@0"),
+            (Complete, "run order@0"),
             (Other(Input::Repeat), "Done"),
-            (Fire, "remove order"),
+            (Complete, CALLS_BOB),
+            (ReplyAndReplay, "handled 1, run order@60, post call Pay to cy"),
+            (Other(Input::Repeat), "Done"),
+            (ReplyAndReplay, "handled 2, remove order"),
         ],
     );
+}
+
+#[test]
+fn a_firing_of_an_open_run_step_makes_its_future_again_and_changes_no_row() {
+    play(&[Step::Run], &[(Begin, "put order@0"), (Fire, "run order@0"), (Fire, ""), (Complete, "remove order")]);
 }
 
 #[test]

@@ -96,7 +96,7 @@ impl Ledger {
         }
         let closing = Some(Operation::Handled(*range));
         if message.is_answer() {
-            return Ok(Verdict::act(closing, Effect::TakeAnswer(message.clone())));
+            return Ok(self.judge_answer(closing, message, follow_up.is_some_and(|it| it.is_forced)));
         }
         // Another cluster can give a post the same number, and hardly the same message too.
         let parts: [&[u8]; 5] =
@@ -189,7 +189,10 @@ pub(super) fn check(trigger: Option<&Trigger>, own: &Own, operations: &[Operatio
     match trigger {
         Some(Trigger::Post(..)) => assert_eq!(handled, 1, "a post would be handled again"),
         Some(Trigger::Answer(_)) | None => assert!(handled <= 1, "a record handles several posts"),
-        Some(Trigger::Key(..) | Trigger::Firing(_) | Trigger::Flow(_)) => assert_eq!(handled, 0, "a post is dropped"),
+        Some(Trigger::Flow(firing)) => {
+            assert_eq!(handled, usize::from(firing.handles_post()), "a post is dropped or stays")
+        }
+        Some(Trigger::Key(..) | Trigger::Firing(_)) => assert_eq!(handled, 0, "a post is dropped"),
     }
     assert_eq!(made_by(operations).count(), own.claims.len(), "the outbox would count other posts than it has");
     let answers = made_by(operations).filter(|post| post.message.is_answer()).count();

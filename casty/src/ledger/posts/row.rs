@@ -113,6 +113,6 @@ pub(crate) struct PostGuard {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct FollowUp {
     pub(crate) chain: Chain,
-    /// Whether an operator lets the handler exceed the limit on fan-outs.
+    /// Whether an operator lets the handler exceed the limit on fan-outs. For the answer to a flow: whether it is only stored.
     pub(crate) is_forced: bool,
 }

@@ -34,7 +34,7 @@ pub(crate) enum FlowFault {
     NoStep { step: String, flow: String, cause: StepFault },
     /// The future of a `run` has returned an `Err`.
     #[error("the step {step} has failed: {cause}")]
-    StepFailed { step: String, cause: String },
+    StepFailed { step: String, cause: StepFault },
     #[error(
         "the step {step} has succeeded, but its value cannot be stored: {cause}; it is made again only after a deploy, a restart or a retry"
     )]

@@ -252,7 +252,7 @@ impl Ledger {
             _ => return Ok(Verdict::Closed(Closed::Done)),
         };
         if let Some(run) = row.run()? {
-            return self.judge_run(guard, run, row.failures, now);
+            return self.judge_run(guard, run, &row);
         }
         let (reminder, open) = row.reminder()?;
         // The runner and this cell may each have a clock that is off by the tolerance.
@@ -282,7 +282,7 @@ impl Ledger {
         let id = self.id_of(&parts);
         if !is_result && FlowOf::has(self.handlers.flows, message.tag()) {
             let run = RunRow::begin(id, &reminder, &message, setting, self.group.level());
-            return self.begin_run(guard, run, message, now);
+            return self.begin_run(guard, run, message, row.failures);
         }
         let tag = self.handlers.tag_of(&message)?;
         let firing = Firing { id, name: name.clone(), number: *number, reminder, is_open, is_result };

@@ -25,6 +25,9 @@ const HEADERS_BYTES_MAX: usize = 64 << 10;
 /// The largest buffer that is prepared for a batch, in bytes.
 const SPARE_BYTES: usize = 64 << 10;
 
+/// More steps than this are worth a log entry of their own.
+const DEFERRED_STEPS: usize = 32;
+
 // A batch fits into one log entry, even if its last record begins just below the limit.
 const _: () = assert!(BATCH_BYTES_MAX + RECORD_BYTES_MAX < COMMAND_BYTES_MAX);
 const _: () = assert!(SNAPSHOT_BYTES_MAX + HEADERS_BYTES_MAX <= COMMAND_BYTES_MAX);
@@ -45,6 +48,8 @@ pub(super) struct Log {
     spare: Vec<Completion>,
     /// The number of the last row that was put.
     number: Number,
+    /// Steps that join the next batch. Their order among the others does not matter, and neither does their loss.
+    deferred: Vec<Step>,
 }
 
 /// The records of one log entry.
@@ -118,6 +123,30 @@ impl Log {
         self.begun
     }
 
+    /// Lets steps wait for the next batch. If they are the first ones, this returns the number for [`end_deferral`](Self::end_deferral).
+    pub(super) fn defer(&mut self, steps: Vec<Step>) -> Option<u64> {
+        let are_first = self.deferred.is_empty();
+        self.deferred.extend(steps);
+        if self.has_next() || self.deferred.len() > DEFERRED_STEPS {
+            self.push_deferred();
+            return None;
+        }
+        are_first.then_some(self.begun)
+    }
+
+    /// Gives the deferred steps a batch, unless one has begun after the batch with this number.
+    pub(super) fn end_deferral(&mut self, batch: u64) {
+        if self.begun == batch {
+            self.push_deferred();
+        }
+    }
+
+    pub(super) fn push_deferred(&mut self) {
+        for step in std::mem::take(&mut self.deferred) {
+            self.push_step(&step);
+        }
+    }
+
     fn new_batch(&mut self) -> Batch {
         let (bytes, completions) = (Vec::with_capacity(self.usual_bytes), std::mem::take(&mut self.spare));
         let mut batch = Batch { number: self.begun + 1, bytes, steps: Vec::new(), command: None, completions };
@@ -145,6 +174,9 @@ impl Log {
 
     /// Returns the batch to propose next.
     pub(super) fn next(&mut self) -> Option<Batch> {
+        if self.has_next() && !self.deferred.is_empty() {
+            self.push_deferred();
+        }
         self.batches.pop_front().inspect(|batch| self.usual_bytes = (batch.bytes.len() * 5 / 4).min(SPARE_BYTES))
     }
 
@@ -221,5 +253,35 @@ impl Batch {
             .zip(self.completions)
             .filter(|(position, _)| outcome.has_applied(*position))
             .filter_map(|(_, it)| it.sends)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn step() -> Step {
+        Step::Complete { entity_type: 1, indexes: Vec::new() }
+    }
+
+    fn steps_of_next(log: &mut Log) -> Option<usize> {
+        let mut one = Vec::new();
+        step().add_to(&mut one);
+        log.next().map(|batch| batch.steps.len() / one.len())
+    }
+
+    #[test]
+    fn deferred_steps_join_the_next_batch_or_get_one_when_their_time_has_passed() {
+        let mut log = Log::default();
+        let first = log.defer(vec![step()]).unwrap();
+        assert_eq!((log.defer(vec![step()]), steps_of_next(&mut log)), (None, None));
+        log.push_step(&step());
+        assert_eq!(steps_of_next(&mut log), Some(3));
+
+        let second = log.defer(vec![step()]).unwrap();
+        log.end_deferral(first);
+        assert_eq!(steps_of_next(&mut log), None, "that was the time of earlier steps");
+        log.end_deferral(second);
+        assert_eq!(steps_of_next(&mut log), Some(1));
     }
 }

@@ -146,9 +146,13 @@ impl OpenRegion {
                     None => {}
                 }
             }
-            Input::Cell(..) | Input::Steps(_) if self.held.is_some() => self.held.get_or_insert_default().push(input),
+            Input::Cell(..) | Input::Steps(_) | Input::Removals(_) | Input::RemovalsDue(_) if self.held.is_some() => {
+                self.held.get_or_insert_default().push(input);
+            }
             Input::Cell(key, report, charge) => self.report(now, key, report, charge, ready),
             Input::Steps(steps) => steps.into_iter().for_each(|step| _ = self.log.push_step(&step)),
+            Input::Removals(steps) => ready.removals_after = self.log.defer(steps).or(ready.removals_after),
+            Input::RemovalsDue(batch) => self.log.end_deferral(batch),
             Input::Loaded(starting, loaded) => self.loaded(now, &starting, loaded, ready),
             Input::Committed(batch) => {
                 let mut completions = self.log.commit(batch);
@@ -579,6 +583,8 @@ impl OpenRegion {
             self.sessions.report_held_thread(request, &mut ready.answers);
         }
         self.starts.leaving = Some(leaving);
+        // The next leader would deliver these posts again.
+        self.log.push_deferred();
         self.cells.finish_those_with_on_stop();
     }
 

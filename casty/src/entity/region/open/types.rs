@@ -105,6 +105,10 @@ pub(crate) enum Input {
     Cell(CellKey, Report, Option<Charge>),
     /// The runner changes these rows.
     Steps(Vec<crate::entity::table::Step>),
+    /// The runner removes these posts. They wait for a batch that is made anyway.
+    Removals(Vec<crate::entity::table::Step>),
+    /// The removals have waited long enough, unless a batch after the one with this number has taken them.
+    RemovalsDue(u64),
     Loaded(Box<Starting>, Loaded),
     Committed(Batch),
     Saved(CellKey, Result<(), SaveError>),
@@ -144,6 +148,8 @@ pub(crate) struct Ready {
     #[expect(clippy::vec_box, reason = "each returns in an `Input`, which stays small")]
     pub(crate) loads: Vec<Box<Starting>>,
     pub(crate) saves: Vec<Save>,
+    /// Set when removals begin to wait. It returns as [`Input::RemovalsDue`].
+    pub(crate) removals_after: Option<u64>,
     /// Each with its encoded query.
     pub(crate) scans: Vec<(RequestId, Vec<u8>)>,
     /// The sends that may leave, each with the cell that waits for that.
