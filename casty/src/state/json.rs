@@ -21,6 +21,9 @@ const UNMEASURED_BYTES: usize = 16 << 10;
 /// The most JSON that is decoded to find out which `null`s a tool has added to one value.
 const TRIED_BYTES_MAX: usize = 64 << 20;
 
+/// The first words of serde's own errors that quote the wrong part. Its errors have no kinds.
+const QUOTING: [&str; 4] = ["invalid type", "invalid value", "invalid length", "unknown variant"];
+
 /// Why JSON is no value of a type.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct JsonError {
@@ -34,6 +37,8 @@ pub(crate) struct JsonError {
 pub(crate) enum Mistake {
     /// The part is the placeholder of a hidden one, and its type is no text.
     Placeholder,
+    /// An object has a member that its type lacks.
+    UnknownMember,
     /// The text quotes at most the part that is wrong.
     InOnePart,
     /// A `Deserialize` has written the text, which may quote any part of its value.
@@ -45,9 +50,21 @@ impl JsonError {
         Self { path: String::new(), text: why.to_string(), mistake: Mistake::InOnePart }
     }
 
-    /// Returns the error without any text that could quote another part than the wrong one.
+    pub(crate) fn unknown_member(path: &str) -> Self {
+        Self { mistake: Mistake::UnknownMember, ..Self::new(format_args!("its type has no member `{path}`")) }
+    }
+
+    /// Returns the error without any text that could quote a part of the value.
     pub(crate) fn discreet(self) -> Self {
-        if self.mistake == Mistake::Custom { Self { text: "its type refuses it".to_owned(), ..self } } else { self }
+        let text = match QUOTING.iter().find(|start| self.text.starts_with(**start)) {
+            _ if self.mistake == Mistake::Custom => "its type refuses it".to_owned(),
+            Some(start) => match self.text.rsplit_once(", expected ") {
+                Some((_, expected)) => format!("{start}, expected {expected}"),
+                None => (*start).to_owned(),
+            },
+            None => return self,
+        };
+        Self { text, ..self }
     }
 }
 
@@ -85,6 +102,25 @@ pub(crate) fn read<T: DeserializeOwned>(
     is_self_describing: bool,
     bytes_max: usize,
 ) -> Result<T, JsonError> {
+    read_from(Origin::AnyTool, json, is_self_describing, bytes_max)
+}
+
+/// Who has written JSON.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Origin {
+    /// It may have passed through a tool for tables, whose changes are undone.
+    AnyTool,
+    /// Most of it is from a stored value, so it is taken as it is.
+    Node,
+}
+
+/// Works like [`read`], for JSON of a known origin.
+pub(crate) fn read_from<T: DeserializeOwned>(
+    origin: Origin,
+    json: &str,
+    is_self_describing: bool,
+    bytes_max: usize,
+) -> Result<T, JsonError> {
     let mut value = None;
     let mut decode = |input: Input<'_>| {
         value = Some(match input {
@@ -96,7 +132,7 @@ pub(crate) fn read<T: DeserializeOwned>(
         });
         Ok(())
     };
-    read_with(json, Limit { shape: Shape::of::<T>, is_self_describing, bytes_max }, &mut decode)?;
+    read_with(origin, json, Limit { shape: Shape::of::<T>, is_self_describing, bytes_max }, &mut decode)?;
     value.ok_or_else(|| JsonError::new("it has no value"))
 }
 
@@ -113,6 +149,7 @@ struct Limit {
 
 /// The part of [`read`] that is the same for all types.
 fn read_with(
+    origin: Origin,
     json: &str,
     limit: Limit,
     decode: &mut dyn FnMut(Input<'_>) -> Result<(), JsonError>,
@@ -129,7 +166,7 @@ fn read_with(
         }
     }
     let Err(error) = decode(Input::Json(json)) else { return Ok(()) };
-    if decode_from_table(json, decode) { Ok(()) } else { Err(error) }
+    if origin == Origin::AnyTool && decode_from_table(json, decode) { Ok(()) } else { Err(error) }
 }
 
 /// Tools for tables write integers as floats, and give all objects of a column the same members, with `null` in the others. This returns
@@ -168,17 +205,15 @@ fn decode_json<T: DeserializeOwned>(json: &str) -> Result<T, JsonError> {
     let mut deserializer = serde_json::Deserializer::from_str(json);
     let value = serde_path_to_error::deserialize(serde_ignored::Deserializer::new(&mut deserializer, &mut note));
     let value = value.map_err(at_its_path)?;
-    unknown.map_or(Ok(value), |path| Err(JsonError::new(format_args!("its type has no member `{path}`"))))
+    unknown.map_or(Ok(value), |path| Err(JsonError::unknown_member(&path)))
 }
 
 fn at_its_path(error: serde_path_to_error::Error<serde_json::Error>) -> JsonError {
     let path = if error.path().iter().len() == 0 { String::new() } else { error.path().to_string() };
     let text = without_place(error.inner());
-    // serde's errors have no kinds, so its own ones are known only by their first words.
-    let of_serde = ["invalid type", "invalid value", "invalid length", "missing field", "unknown variant"];
     let mistake = if text.starts_with(&format!("invalid type: string {}", Value::placeholder())) {
         Mistake::Placeholder
-    } else if of_serde.iter().any(|start| text.starts_with(start)) {
+    } else if text.starts_with("missing field") || QUOTING.iter().any(|start| text.starts_with(start)) {
         Mistake::InOnePart
     } else {
         Mistake::Custom
@@ -320,6 +355,12 @@ mod tests {
         Card { limit: Option<u16> },
     }
 
+    #[derive(Deserialize)]
+    struct Account {
+        payments: Vec<Payment>,
+        limits: BTreeMap<String, Option<u8>>,
+    }
+
     fn payments(json: &str) -> Result<Vec<Payment>, String> {
         read(json, false, 1 << 20).map_err(|error| error.to_string())
     }
@@ -340,9 +381,9 @@ mod tests {
         assert!(payments(r#"[{"Cash":7.5}]"#).is_err() && payments(r#"[{"Cash":9007199254740992.0}]"#).is_err());
         let limits = read::<BTreeMap<String, Option<u8>>>(r#"{"a":null,"b":1.0}"#, false, 100).unwrap();
         assert_eq!(limits.len(), 2, "a `null` that the type takes stays");
-        let both = r#"[[{"Cash":7,"Card":null}],{"limits":{"a":null}}]"#;
-        let (_, maps): (Vec<Payment>, BTreeMap<String, BTreeMap<String, Option<u8>>>) = read(both, false, 100).unwrap();
-        assert_eq!(maps["limits"].len(), 1, "also beside one that it does not take");
+        let both = r#"{"payments":[{"Cash":7,"Card":null}],"limits":{"a":null}}"#;
+        let account: Account = read(both, false, 100).unwrap();
+        assert_eq!((account.payments.len(), account.limits.len()), (1, 1), "also beside one that it does not take");
     }
 
     #[test]

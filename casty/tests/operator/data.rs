@@ -92,11 +92,13 @@ fn entries_without_the_line_of_their_entity_get_a_warning_and_are_refused_behind
 }
 
 #[test]
-fn a_pipe_writes_no_part_of_a_large_entity_before_all_its_lines_are_checked() {
+fn a_pipe_writes_a_large_entity_only_if_all_its_lines_are_checked_and_change_it() {
     let lines = [entities(0..1), (0..6).map(|key| entry(0, key, 1 << 20)).collect()].concat();
-    for (len, code, writes) in [(6, 0, 2), (7, 1, 0)] {
+    for (len, changed, code, writes) in [(6, &["f"][..], 0, 2), (7, &["f"], 1, 0), (6, &[], 0, 0)] {
         let part = |fields, entries| {
-            let tally = json!({ "fields": fields, "entries": { "m": entries }, "keys": {} });
+            let diff = json!({ "type": "a", "id": "0", "before": "stored", "fields": changed, "maps": {}, "values": [], "unlisted": 0 });
+            let compared = json!({ "line": 1, "diff": diff, "maps": {}, "map_bytes_max": 0 });
+            let tally = json!({ "fields": fields, "entries": { "m": entries }, "keys": {}, "compared": compared });
             ok(json!({ "entities": 1, "entries": entries, "changed": 0, "tally": tally }))
         };
         let mock = Mock::new([part(json!([{ "name": "m", "line": 1, "len": len }]), 4), part(json!([]), 2)]);

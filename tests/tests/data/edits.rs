@@ -21,7 +21,10 @@ async fn paths_change_parts_of_fields_and_entries_and_remove_entries() {
     assert_eq!(shop.ann.get_profile().await, Ok(profile));
     assert_eq!(shop.ann.all_cards().await, Ok(vec![card("Ann", 1_111), card("Rob", 2_222), card("Cy", 3_333)]));
     assert_eq!(shop.ann.all_lines().await, Ok(vec![(1, 5), (7, 1)]));
-    assert!(shop.refusal(&repair).await.starts_with("its condition does not hold: `profile.cents` is 75 now"));
+    let repeated = shop.import(&repair).await;
+    assert!(repeated.error.is_none() && repeated.written[0].changed.is_empty(), "{repeated:?}");
+    let other = repair.replace("Rob", "Robert");
+    assert!(shop.refusal(&other).await.starts_with("its condition does not hold: `profile.cents` is 75 now"));
 
     let remove = line(r#""remove":["profile.limits[\"a.b\"]","lines[0]"],"if":{"profile.limits[\"a.b\"]":2}"#);
     assert_eq!(shop.import(&remove).await.written[0].changed, ["profile".to_owned()].into());
@@ -48,6 +51,13 @@ async fn a_path_that_names_nothing_or_too_much_is_refused() {
         (r#""remove":["cards[0]"]"#, "set a list as a whole"),
         (r#""remove":["profile.cents"]"#, "missing field `cents`"),
         (r#""set":{"number":1},"if":{"profile.cnets":100}"#, "`profile.cnets` has no value"),
+        (r#""set":{"number":1},"if":{"profile.cnets":null}"#, "has no member `cnets`"),
+        (r#""set":{"number":1},"if":{"tags.a":null}"#, "has no such part"),
+        (r#""set":{"number":1},"if":{"seats[[1,1]]":null}"#, "a step is a name or a number"),
+        (r#""remove":["seats[[1,1]]"]"#, "a step is a name or a number"),
+        (r#""set":{"cards[\"00\"].holder":"x"}"#, "has no such part"),
+        (r#""set":{"profile.limits.day":null}"#, "invalid type"),
+        (r#""set":{"vault.new":{"holder":"\u0068idden","pin":"\u0068idden"}}"#, "use `casty put-back`"),
         (r#""set":{"number":1},"if":{"lines[0]":null}"#, "`lines[0]` is 100 now"),
         (r#""set":{"number":1},"if":{"profile.email":"x"}"#, r#"`profile.email` is "hidden" now"#),
     ] {

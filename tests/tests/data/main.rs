@@ -14,5 +14,6 @@ mod library;
 mod maps;
 mod repairs;
 mod rows;
+mod shapes;
 mod versions;
 mod wallet;

@@ -67,10 +67,10 @@ fn of_variant(variant: Option<&'static str>, content: Value) -> Built {
     Ok(Value::Object(vec![(Value::Text(name.into()), content)]))
 }
 
-/// Returns whether a collection with this type name has no order. serde writes it like a `Vec`.
+/// Returns whether the elements of a collection with this type name have no lasting position. serde writes it like a `Vec`.
 fn is_unordered(type_name: &str) -> bool {
     let outer = type_name.split('<').next().unwrap_or_default();
-    outer.ends_with("HashSet") || outer.ends_with("BinaryHeap")
+    outer.ends_with("HashSet") || outer.ends_with("BTreeSet") || outer.ends_with("BinaryHeap")
 }
 
 macro_rules! literals {

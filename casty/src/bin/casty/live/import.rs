@@ -1,6 +1,6 @@
 //! `casty import` sends the lines of a file to a node, in parts.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read, Seek, Write};
 use std::path::PathBuf;
@@ -72,6 +72,10 @@ struct Imported {
     /// Only the dry run of a partial part has this.
     #[serde(skip_serializing)]
     tally: Option<ImportTally>,
+    /// The parts of large entities that have their values already, by their first lines, with their numbers of entities and entries. A
+    /// node sees only one part, and would empty the maps of such an entity and fill them again.
+    #[serde(skip)]
+    unchanged: BTreeMap<u64, [u64; 2]>,
 }
 
 impl Imported {
@@ -209,7 +213,7 @@ fn import_file(admin: &Admin, options: &Options) -> Result<Imported, Failure> {
         confirm(format_args!("{}Import {}?", checked.diff(ASKED_ENTITIES), checked.lines()))?;
     }
     file.rewind().map_err(unreadable)?;
-    Pass::new(admin, Mode::Write).send(&mut file, Some(metadata.len()))
+    Pass { checked, ..Pass::new(admin, Mode::Write) }.send(&mut file, Some(metadata.len()))
 }
 
 /// Checks and imports the lines of an input that can be read only once.
@@ -244,6 +248,8 @@ struct Pass<'a> {
     has_changed_entity: bool,
     /// The tally of the checked parts of a large entity.
     tally: ImportTally,
+    /// These parts, as [`Imported::unchanged`] has them.
+    tallied: BTreeMap<u64, [u64; 2]>,
     /// The checked parts that wait for the end of their entity, each with the size of its text.
     held: Vec<(Part, usize)>,
     /// The texts of these parts.
@@ -261,6 +267,7 @@ impl<'a> Pass<'a> {
             is_writing: false,
             has_changed_entity: false,
             tally: ImportTally::default(),
+            tallied: BTreeMap::new(),
             held: Vec::new(),
             held_text: SpooledTempFile::new(HELD_IN_MEMORY),
         }
@@ -317,13 +324,17 @@ impl<'a> Pass<'a> {
         let refused = |error: ImportError| Exit::Refused.because(error);
         if let Some(tally) = checked.tally.take() {
             self.tally.add(tally).map_err(refused)?;
+            self.tallied.insert(part.first_line, [checked.entities, checked.entries]);
         }
         if !part.continues {
             let tally = std::mem::take(&mut self.tally);
             tally.finish().map_err(refused)?;
+            let parts = std::mem::take(&mut self.tallied);
             if let Some(diff) = tally.diff() {
                 checked.overwritten.get_or_insert_default().add(&diff);
                 checked.diffs.get_or_insert_default().push(diff);
+            } else {
+                self.checked.unchanged.extend(parts);
             }
         }
         self.checked.add(checked);
@@ -359,7 +370,10 @@ impl<'a> Pass<'a> {
 
     fn write(&mut self, part: &Part) -> Result<(), Failure> {
         self.is_writing = true;
-        let mut written = self.post(part, part.first_line, &part.text, false)?;
+        let mut written = match self.checked.unchanged.remove(&part.first_line) {
+            Some([entities, entries]) => Imported { entities, entries, ..Imported::default() },
+            None => self.post(part, part.first_line, &part.text, false)?,
+        };
         self.is_writing = false;
         // An entity counts once, however many of its parts have changed it.
         let is_counted = part.is_continued && self.has_changed_entity;

@@ -35,6 +35,12 @@ const AMENDMENTS_MAX: usize = 100;
 /// The most entities that an import writes at a time.
 const IMPORTED_AT_ONCE_MAX: usize = 256;
 
+/// The most bytes of new values that wait for the check of the other lines. A short line can change a large field.
+const CHECKED_BYTES_MAX: usize = 64 << 20;
+
+/// The further entities are compared again when they are written, this many at a time.
+const COMPARED_AGAIN_AT_ONCE: usize = 8;
+
 /// How long a write is repeated that was not applied.
 const REPEAT_FOR: Duration = Duration::from_secs(2);
 
@@ -53,6 +59,7 @@ struct Import {
     first_line: u64,
     /// Comparing a large entity takes much memory, so only two are compared at a time.
     comparing: Semaphore,
+    comparing_again: Semaphore,
 }
 
 /// Runs code of the user's types, which may take long, or wait for the entries of a map.
@@ -115,6 +122,14 @@ impl Import {
         };
         let _turn = self.comparing.acquire().await;
         run_blocking(&self.env, resolve).await.unwrap_or_else(|| Err(wrong(PANICKED)))
+    }
+
+    async fn compare_and_write(&self, planned: Arc<Planned>) -> (Option<ImportedEntity>, Option<ImportError>) {
+        let _turn = self.comparing_again.acquire().await;
+        match self.resolve(&planned).await {
+            Ok(resolved) => self.write(planned, resolved).await,
+            Err(error) => (None, Some(error)),
+        }
     }
 
     /// Makes the writes of an entity in their order, until one fails.
@@ -238,8 +253,17 @@ impl Repairs {
         }
         let entity_types = self.monitoring.entity_types().clone();
         let level = self.core.level();
-        let import =
-            &Import { types, inspectors, env, entity_types, level, mode, first_line, comparing: Semaphore::new(2) };
+        let import = &Import {
+            types,
+            inspectors,
+            env,
+            entity_types,
+            level,
+            mode,
+            first_line,
+            comparing: Semaphore::new(2),
+            comparing_again: Semaphore::new(COMPARED_AGAIN_AT_ONCE),
+        };
         let resolving = entities.into_iter().map(Arc::new).map(|planned| {
             async move {
                 let resolved = import.resolve(&planned).await;
@@ -249,11 +273,16 @@ impl Repairs {
         });
         let mut resolving = stream::iter(resolving.collect::<Vec<_>>()).buffered(READ_AHEAD_MAX);
         let mut writes = Vec::new();
+        let mut waiting_bytes = 0;
         let mut room = DIFF_VALUES_MAX;
         while let Some((planned, resolved)) = resolving.next().await {
             match resolved {
                 Ok(resolved) if mode == Mode::DryRun => import.report(&planned, resolved, &mut room, &mut report),
-                Ok(resolved) => writes.push(import.write(planned, resolved).boxed()),
+                Ok(resolved) if waiting_bytes + resolved.bytes() <= CHECKED_BYTES_MAX => {
+                    waiting_bytes += resolved.bytes();
+                    writes.push(import.write(planned, resolved).boxed());
+                }
+                Ok(_) => writes.push(import.compare_and_write(planned).boxed()),
                 Err(error) => {
                     report.fail(error);
                     return Ok(report);

@@ -12,7 +12,7 @@ use crate::codec::decode_stored;
 use crate::codec::described::SelfDescribing;
 use crate::ledger::{EFFECT_BYTES_MAX, MAP_VALUE_BYTES_MAX, SORT_KEY_BYTES_MAX};
 use crate::state::declared::has_push;
-use crate::state::json::{self, JsonError};
+use crate::state::json::{self, JsonError, Origin};
 use crate::state::map::{Map, MapField, encode_entry, value_in};
 use crate::state::visit::VisitFields;
 use crate::state::{self, Layout, Persistent, RawMap, SortKey, Value, bytes_of, key_of, masked};
@@ -39,8 +39,9 @@ pub(super) struct MapType {
 pub(super) struct ValueType {
     encode: fn(&str, &Self) -> Result<Vec<u8>, JsonError>,
     value: fn(&[u8], bool) -> Result<Value, Opaque>,
-    is_self_describing: bool,
+    pub(super) is_self_describing: bool,
     bytes_max: usize,
+    origin: Origin,
 }
 
 /// Bytes that give no [`Value`], because they cannot be decoded or have too many parts.
@@ -63,6 +64,11 @@ impl ValueType {
         Ok(bytes)
     }
 
+    /// Returns the same type for JSON that no tool has touched.
+    pub(super) fn strict(self) -> Self {
+        Self { origin: Origin::Node, ..self }
+    }
+
     pub(super) fn value(&self, bytes: &[u8]) -> Result<Value, Opaque> {
         (self.value)(bytes, self.is_self_describing)
     }
@@ -79,12 +85,12 @@ pub(super) fn is_same(one: &Value, other: &Value) -> bool {
 }
 
 fn encode_field<T: Serialize + DeserializeOwned>(json: &str, of: &ValueType) -> Result<Vec<u8>, JsonError> {
-    let value: T = json::read(json, of.is_self_describing, of.bytes_max)?;
+    let value: T = json::read_from(of.origin, json, of.is_self_describing, of.bytes_max)?;
     stored(&value, of.is_self_describing).map_err(JsonError::new)
 }
 
 fn encode_value<V: Serialize + DeserializeOwned>(json: &str, of: &ValueType) -> Result<Vec<u8>, JsonError> {
-    let value: V = json::read(json, false, of.bytes_max)?;
+    let value: V = json::read_from(of.origin, json, false, of.bytes_max)?;
     Ok(value_in(&encode_entry(&value).map_err(JsonError::new)?).to_vec())
 }
 
@@ -136,7 +142,13 @@ impl<A: Persistent> VisitFields<A> for Parts {
         _: fn(&A) -> &T,
     ) {
         let bytes_max = state_bytes_max(A::LAYOUT);
-        let value = ValueType { encode: encode_field::<T>, value: value_of::<T>, is_self_describing, bytes_max };
+        let value = ValueType {
+            encode: encode_field::<T>,
+            value: value_of::<T>,
+            is_self_describing,
+            bytes_max,
+            origin: Origin::AnyTool,
+        };
         self.0.push(Part { name, value, map: None });
     }
 
@@ -150,6 +162,7 @@ impl<A: Persistent> VisitFields<A> for Parts {
             value: value_of::<V>,
             is_self_describing: false,
             bytes_max: MAP_VALUE_BYTES_MAX,
+            origin: Origin::AnyTool,
         };
         let key =
             ValueType { encode: encode_key::<K>, value: value_of_key::<K>, bytes_max: SORT_KEY_BYTES_MAX, ..value };

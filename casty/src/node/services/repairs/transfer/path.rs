@@ -62,8 +62,27 @@ pub(super) fn child<'a>(value: &'a mut Value, step: &Value) -> Option<&'a mut Va
     match value {
         Value::Object(members) => members.iter_mut().find(|(key, _)| key.name() == Some(name)).map(|(_, part)| part),
         // The elements of a set have no position.
-        Value::List(parts) => parts.get_mut(name.parse::<usize>().ok()?),
+        Value::List(parts) => parts.get_mut(position(name)?),
         _ => None,
+    }
+}
+
+/// Reads a position in a list. It has only one spelling, so that [`overlap`] sees two paths to one element.
+fn position(name: &str) -> Option<usize> {
+    name.parse().ok().filter(|position: &usize| position.to_string() == name)
+}
+
+/// Takes the part that some steps name out of a value. The other elements of a list keep their positions.
+pub(super) fn clear(value: &mut Value, steps: &[Value]) {
+    let Some((last, way)) = steps.split_last() else { return *value = Value::Null };
+    match way.iter().try_fold(value, child) {
+        Some(Value::Object(members)) => members.retain(|(key, _)| key.name().is_none() || key.name() != last.name()),
+        Some(list) => {
+            if let Some(element) = child(list, last) {
+                *element = Value::Null;
+            }
+        }
+        None => {}
     }
 }
 

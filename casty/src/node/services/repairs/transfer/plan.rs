@@ -8,7 +8,7 @@ use super::parts::{MapType, Part};
 use super::path::Path;
 use super::slot::{Action, Edit, Slot, has_placeholder};
 use super::upgrade::upgrade;
-use super::values::PLACEHOLDER;
+use super::values::{PLACEHOLDER, may_have_placeholder};
 use super::{ImportError, ImportReport, ImportTally, JsonLines};
 use crate::base::{EntityId, StableMap, label, line, list};
 use crate::ledger::{EFFECT_BYTES_MAX, OWNER_ID_BYTES_MAX};
@@ -192,7 +192,8 @@ impl Adding<'_> {
                 self.empty(position, part, map, &member.json)?;
             } else {
                 self.planned.tally.add_field(self.number, part.name, None)?;
-                self.add(position, None, part.name, Vec::new(), Action::Set(member.json.into_owned()))?;
+                let action = Action::of_export(member.json.into_owned(), member.place == Place::Hidden);
+                self.add(position, None, part.name, Vec::new(), action)?;
             }
         }
         // A misspelt name is also a missing one, and this error says more. In a table, a line has the fields of other types too.
@@ -269,13 +270,17 @@ impl Adding<'_> {
         };
         let key = self.key(map, &key).map_err(|why| self.wrong(format!("`key` is wrong: {why}")))?;
         self.planned.tally.add_entry(self.number, &name, &key)?;
-        let action = if is_masked && value == PLACEHOLDER { Action::Keep } else { Action::Set(value.into_owned()) };
+        let action = if is_masked && value == PLACEHOLDER {
+            Action::Keep
+        } else {
+            Action::of_export(value.into_owned(), is_masked)
+        };
         self.add(position, Some(key), if is_masked { "hidden" } else { "value" }, Vec::new(), action)
     }
 
     fn key(&self, map: &MapType, json: &str) -> Result<Vec<u8>, String> {
         let key = map.key.encode(json);
-        let is_masked = |key: &Vec<u8>| json.contains(PLACEHOLDER) && has_placeholder(json, key, &map.key);
+        let is_masked = |key: &Vec<u8>| may_have_placeholder(json) && has_placeholder(json, key, &map.key);
         if key.as_ref().map_or_else(|error| error.mistake == Mistake::Placeholder, is_masked) {
             return Err("it has hidden parts; use `casty put-back`, or remove the lines of this map and move it from `maps` to `hidden`".to_owned());
         }

@@ -55,6 +55,20 @@ pub(super) struct Resolved {
     pub(super) maps: Vec<(&'static str, MapTally)>,
 }
 
+impl Resolved {
+    /// Returns the size of the new values.
+    pub(super) fn bytes(&self) -> usize {
+        let mut bytes = 0;
+        for (_, put) in &self.writes {
+            if let Put::Change(replacement) | Put::Amend(replacement, _) = put {
+                bytes += replacement.fields.iter().map(|(_, value)| value.len()).sum::<usize>();
+                bytes += replacement.entries.iter().map(|(.., entry)| entry.len()).sum::<usize>();
+            }
+        }
+        bytes
+    }
+}
+
 impl Planned {
     /// Returns whether the lines have all fields and maps, and so can create the entity.
     pub(super) fn is_complete(&self) -> bool {
@@ -116,6 +130,10 @@ struct Resolver<'a> {
     amended_entry: Option<u64>,
     /// Whether the entity needs a write although the diff is empty.
     must_write: bool,
+    /// The first condition that does not hold.
+    unmet: Option<ImportError>,
+    /// The bytes of the fields that keep their values.
+    kept_bytes: usize,
     /// The bytes that the maps have at least after the import.
     map_bytes: u64,
     /// `None` if no number of the lines can be a rounded one.
@@ -151,6 +169,8 @@ impl<'a> Resolver<'a> {
             amendment: Amendment::default(),
             amended_entry: None,
             must_write: false,
+            unmet: None,
+            kept_bytes: 0,
             map_bytes: 0,
             numbers: may_be_rounded.then(digits::Replaced::default),
             resolved: Resolved { writes: Vec::new(), diff, rewritten: BTreeSet::new(), maps: Vec::new() },
@@ -170,15 +190,22 @@ impl<'a> Resolver<'a> {
         }
     }
 
-    fn apply(&self, part: &Part, slot: &Slot, old: Option<&[u8]>) -> Result<Option<Bytes>, ImportError> {
+    fn apply(&mut self, part: &Part, slot: &Slot, old: Option<&[u8]>) -> Result<Option<Bytes>, ImportError> {
         if slot.needs_stored() && self.resolved.diff.before == Before::Unreadable {
             let cause = "it needs the stored values, which the program cannot read; replace the whole state, or use `casty put-back`";
             return Err(ImportError::wrong(slot.line, cause));
         }
-        slot.apply(old, &part.value, self.of.shown.contains(part.name))
+        let is_shown = self.of.shown.contains(part.name);
+        if let Err(error) = slot.check(old, &part.value, is_shown) {
+            self.unmet.get_or_insert(error);
+        }
+        slot.apply(old, &part.value, is_shown).map_err(|error| self.unmet.take().unwrap_or(error))
     }
 
     fn field(&mut self, part: &Part, slot: &Slot, old: Option<&[u8]>) -> Result<(), ImportError> {
+        if !slot.changes() {
+            self.kept_bytes += old.map_or(0, <[u8]>::len);
+        }
         if !slot.changes() && !slot.needs_stored() {
             return Ok(());
         }
@@ -225,6 +252,7 @@ impl<'a> Resolver<'a> {
         }
         let mut diff = MapDiff::default();
         let mut tally = MapTally::default();
+        let mut replaced_bytes = 0;
         let mut entries = StoredEntries::new(stored, wanted);
         for (key, slot) in &wanted.entries {
             let entry = entries.get(key);
@@ -242,6 +270,9 @@ impl<'a> Resolver<'a> {
             if slot.needs_stored() {
                 self.amendment.entries.push((map.position, key.clone(), entry.as_deref().map(Amendment::hash)));
                 self.amended_entry.get_or_insert(slot.line);
+            }
+            if slot.changes() {
+                replaced_bytes += entry.as_ref().map_or(0, |entry| key.len() + entry.len()) as u64;
             }
             match new {
                 _ if !slot.changes() => {}
@@ -267,6 +298,10 @@ impl<'a> Resolver<'a> {
             }
         }
         self.map_bytes += tally.bytes;
+        // In a later part of a large entity, the stored entries are those that the first part removes.
+        if wanted.emptied.is_none() && !self.of.is_in_parts && tally.bytes > replaced_bytes {
+            self.map_bytes += header.bytes.saturating_sub(replaced_bytes);
+        }
         if diff != MapDiff::default() {
             self.resolved.diff.maps.insert(part.name.to_owned(), diff);
         } else if header.len <= tally.matched || wanted.emptied.is_none() {
@@ -365,6 +400,10 @@ impl<'a> Resolver<'a> {
 
     fn finish(mut self) -> Result<Resolved, ImportError> {
         let first_line = self.planned.line;
+        if let Some(error) = self.unmet {
+            // The entity has the new values, as it has when an import is repeated.
+            return if self.resolved.diff.is_empty() { Ok(self.resolved) } else { Err(error) };
+        }
         if let Some((number, line)) = self.numbers.as_ref().and_then(digits::Replaced::rounded) {
             let cause = format!(
                 "its number {number} is the stored one after a tool has rounded it; use a tool that keeps all digits, such as jq 1.7, or \
@@ -373,7 +412,7 @@ impl<'a> Resolver<'a> {
             return Err(ImportError::wrong(line, cause));
         }
         let bytes = self.fields.iter().map(|(name, value)| name.len() + value.len()).sum::<usize>();
-        let bytes = self.planned.id.as_str().len() + bytes;
+        let bytes = self.planned.id.as_str().len() + bytes + self.kept_bytes;
         let bytes_max = state_bytes_max(self.of.layout);
         if bytes > bytes_max {
             let cause = format!("its state and its id take {bytes} bytes, and the limit is {bytes_max}");

@@ -7,10 +7,10 @@ use bytes::Bytes;
 use super::ImportError;
 use super::line::LINE_MEMBERS_MAX;
 use super::parts::{ValueType, is_same};
-use super::path::{child, overlap};
-use super::values::PLACEHOLDER;
+use super::path::{child, clear, overlap};
+use super::values::{VALUE_BYTES, may_have_placeholder};
 use crate::base::{label, line};
-use crate::state::json::{self, Mistake};
+use crate::state::json::{self, JsonError, Mistake};
 use crate::state::{VALUE_PARTS_MAX, Value};
 
 /// The wishes of all lines for one field or entry.
@@ -37,11 +37,19 @@ pub(super) struct Edit {
 pub(super) enum Action {
     /// Sets this JSON. Its placeholders get the stored values.
     Set(String),
+    /// The same for JSON from `hidden`. Its placeholders stand for stored values, even if the type no longer hides these.
+    Unmask(String),
     /// The export has no part of the value.
     Keep,
     Remove,
     /// The stored value has to be this JSON.
     Require(String),
+}
+
+impl Action {
+    pub(super) fn of_export(json: String, is_masked: bool) -> Self {
+        if is_masked && may_have_placeholder(&json) { Self::Unmask(json) } else { Self::Set(json) }
+    }
 }
 
 impl Edit {
@@ -72,14 +80,23 @@ impl Slot {
             && edit.steps.is_empty()
         {
             match of.encode(json) {
-                Ok(bytes) if !json.contains(PLACEHOLDER) || !has_placeholder(json, &bytes, of) => {
+                Ok(bytes) if !may_have_placeholder(json) || !has_placeholder(json, &bytes, of) => {
+                    if of.is_self_describing
+                        && json::bytes_in(VALUE_BYTES, json).is_none()
+                        && let (Ok(given), Ok(taken)) = (json::parse(json), of.value(&bytes))
+                    {
+                        check_members(&given, &taken).map_err(|error| edit.wrong(error))?;
+                    }
                     self.value = Some(bytes.into());
                     return Ok(());
                 }
                 // A hidden number is no text, so its type refuses the placeholder.
-                Err(error) if !json.contains(PLACEHOLDER) => return Err(edit.wrong(error)),
+                Err(error) if !may_have_placeholder(json) => return Err(edit.wrong(error)),
                 Ok(_) | Err(_) => {}
             }
+        }
+        if edit.steps.iter().any(|step| step.name().is_none()) {
+            return Err(edit.wrong("inside a value, a step is a name or a number; set the value as a whole"));
         }
         if self.edits.len() == LINE_MEMBERS_MAX {
             return Err(edit.wrong(format_args!("the lines have more than {LINE_MEMBERS_MAX} paths into one value")));
@@ -107,27 +124,33 @@ impl Slot {
         self.value.is_some() || self.edits.iter().any(|edit| edit.changes() && edit.steps.is_empty())
     }
 
-    /// Returns the value after the lines. An entry that does not exist has none. `is_shown` allows errors to quote the stored value.
+    /// Fails unless all conditions hold. `is_shown` allows errors to quote the stored value.
+    pub(super) fn check(&self, old: Option<&[u8]>, of: &ValueType, is_shown: bool) -> Result<(), ImportError> {
+        for edit in &self.edits {
+            if let Action::Require(json) = &edit.action {
+                require(edit, json, old, of, is_shown)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns the value after the lines. An entry that does not exist has none.
     pub(super) fn apply(
         &self,
         old: Option<&[u8]>,
         of: &ValueType,
         is_shown: bool,
     ) -> Result<Option<Bytes>, ImportError> {
-        for edit in &self.edits {
-            if let Action::Require(json) = &edit.action {
-                require(edit, json, old, of, is_shown)?;
-            }
-        }
         let edits: Vec<_> = self.edits.iter().filter(|edit| edit.changes()).collect();
         let Some(first) = edits.first() else { return Ok(self.value.clone().or(old.map(Bytes::copy_from_slice))) };
         match (&first.action, old) {
             (Action::Remove, _) if first.steps.is_empty() => Ok(None),
             (Action::Keep, Some(old)) => Ok(Some(Bytes::copy_from_slice(old))),
-            (_, Some(old)) => Ok(Some(edited(&edits, old, of)?.into())),
+            (_, Some(old)) => Ok(Some(edited(&edits, old, of, is_shown)?.into())),
             (_, None) if !first.steps.is_empty() => Err(first.wrong("the entry does not exist")),
             (action, None) => {
-                let error = if let Action::Set(json) = action { of.encode(json).err() } else { None };
+                let error =
+                    if let Action::Set(json) | Action::Unmask(json) = action { of.encode(json).err() } else { None };
                 Err(match error {
                     Some(error) if error.mistake != Mistake::Placeholder => first.wrong(error),
                     _ => first.wrong("it has hidden parts, and no stored value has them; use `casty put-back`"),
@@ -167,9 +190,12 @@ fn require(edit: &Edit, json: &str, old: Option<&[u8]>, of: &ValueType, is_shown
                 action: Action::Set(json.to_owned()),
                 ..*edit
             };
-            edited(&[&set], old, of).is_ok_and(|wanted| of.is_same(old, &wanted))
+            edited(&[&set], old, of, false).is_ok_and(|wanted| of.is_same(old, &wanted))
         }
-        Some(_) => json == "null" && !edit.steps.is_empty(),
+        Some(_) => match &stored {
+            Some(Ok(stored)) if json == "null" => check_missing(edit, stored.clone(), of).map(|()| true)?,
+            _ => false,
+        },
         None => json == "null",
     };
     if holds {
@@ -187,6 +213,54 @@ fn require(edit: &Edit, json: &str, old: Option<&[u8]>, of: &ValueType, is_shown
     ))
 }
 
+/// Fails if a path that has led to no part is not that of a missing member or element.
+fn check_missing(edit: &Edit, mut value: Value, of: &ValueType) -> Result<(), ImportError> {
+    let found =
+        (0..edit.steps.len()).take_while(|&count| edit.steps[..=count].iter().try_fold(&mut value, child).is_some());
+    let found = found.count();
+    match edit.steps[..found].iter().try_fold(&mut value, child) {
+        Some(Value::Null | Value::List(_)) => return Ok(()),
+        Some(Value::Object(members)) if members.iter().all(|(key, _)| key.name().is_some()) => {
+            let name = edit.steps.get(found).and_then(Value::name).unwrap_or_default();
+            members.push((Value::Text(name.into()), Value::Null));
+        }
+        _ => return Err(edit.wrong(NO_PART)),
+    }
+    // Only the type knows whether the object is a map, or a struct whose member is misspelt.
+    match of.strict().encode(&value.revealed().to_string()) {
+        Err(error) if error.mistake == Mistake::UnknownMember => Err(edit.wrong(error)),
+        Ok(_) | Err(_) => Ok(()),
+    }
+}
+
+/// Fails if a type has dropped a member that has a value. serde does not report that inside a tagged enum or a flattened struct.
+fn check_members(given: &Value, taken: &Value) -> Result<(), JsonError> {
+    match (given, taken) {
+        (Value::Object(given), Value::Object(taken)) if taken.iter().all(|(key, _)| key.name().is_some()) => {
+            let taken: BTreeMap<_, _> = taken.iter().map(|(key, part)| (key.name(), part)).collect();
+            for (key, part) in given {
+                match (key.name(), taken.get(&key.name())) {
+                    (_, Some(taken)) => check_members(part, taken)?,
+                    // A type may leave out an empty value when it is written.
+                    (Some(name), None)
+                        if !["null", "[]", "{}", "0", "false", r#""""#].contains(&&*part.to_string()) =>
+                    {
+                        return Err(JsonError::unknown_member(name));
+                    }
+                    (_, None) => {}
+                }
+            }
+            Ok(())
+        }
+        (Value::List(given), Value::List(taken)) => {
+            given.iter().zip(taken).try_for_each(|(one, other)| check_members(one, other))
+        }
+        _ => Ok(()),
+    }
+}
+
+const NO_PART: &str = "the stored value has no such part; a hidden part and a set are changed only as a whole";
+
 fn too_large() -> String {
     format!(
         "the stored value is unreadable, or has more than {VALUE_PARTS_MAX} parts; replace it as a whole, or use `casty put-back`"
@@ -194,7 +268,7 @@ fn too_large() -> String {
 }
 
 /// Returns a stored value after edits that change it.
-fn edited(edits: &[&Edit], old: &[u8], of: &ValueType) -> Result<Vec<u8>, ImportError> {
+fn edited(edits: &[&Edit], old: &[u8], of: &ValueType, is_shown: bool) -> Result<Vec<u8>, ImportError> {
     let first = edits[0];
     let stored = of.value(old).map_err(|_| first.wrong(too_large()))?;
     let mut value = stored.clone();
@@ -204,6 +278,7 @@ fn edited(edits: &[&Edit], old: &[u8], of: &ValueType) -> Result<Vec<u8>, Import
     if value == stored {
         return Ok(old.to_vec());
     }
+    let of = if first.steps.is_empty() { *of } else { of.strict() };
     let encode = |value: &Value| of.encode(&value.revealed().to_string());
     // The parts that the edits do not name pass through JSON too.
     if !encode(&stored).is_ok_and(|again| of.value(&again).is_ok_and(|again| is_same(&stored, &again))) {
@@ -213,20 +288,50 @@ fn edited(edits: &[&Edit], old: &[u8], of: &ValueType) -> Result<Vec<u8>, Import
                 single parts with `set`, or use `casty put-back`";
     let bytes = encode(&value).map_err(|error| match error.mistake {
         Mistake::Placeholder => first.wrong(lost),
-        _ if value.has_hidden_parts() => first.wrong(error.discreet()),
+        _ if !is_shown || value.has_hidden_parts() => first.wrong(error.discreet()),
         _ => first.wrong(error),
     })?;
     let new = of.value(&bytes).map_err(|_| first.wrong(too_large()))?;
-    if new.stored_placeholders() > stored.stored_placeholders() || fill(&mut value, &new) > 0 {
+    check_members(&value, &new).map_err(|error| first.wrong(error))?;
+    if !keeps_hidden(&value, &new) {
+        return Err(first.wrong("it would move a hidden part to a place that is shown; write the real value there"));
+    }
+    let shows_placeholder = matches!(first.action, Action::Unmask(_))
+        && new.count(Value::is_placeholder) > stored.count(Value::is_placeholder);
+    if shows_placeholder || new.stored_placeholders() > stored.stored_placeholders() || fill(&mut value, &new) > 0 {
         return Err(first.wrong(lost));
     }
+    let [before, after] = [stored, new].map(|mut value| {
+        for edit in edits {
+            clear(&mut value, &edit.steps);
+        }
+        value
+    });
+    if !is_same(&before, &after) {
+        return Err(
+            first.wrong("its type would also change parts that the line does not name; set the value as a whole")
+        );
+    }
     Ok(bytes)
+}
+
+/// Returns whether each hidden part of an edited value is also hidden in the value that its type has made of it.
+fn keeps_hidden(edited: &Value, new: &Value) -> bool {
+    let mut balance = BTreeMap::<Value, i64>::new();
+    for (value, weight) in [(edited, 1), (new, -1)] {
+        value.walk(&mut |part| {
+            if matches!(part, Value::Hidden(_)) {
+                *balance.entry(part.sorted()).or_default() += weight;
+            }
+        });
+    }
+    balance.values().all(|count| *count <= 0)
 }
 
 /// Applies one edit to a value.
 fn apply(edit: &Edit, value: &mut Value) -> Result<(), String> {
     let given = match &edit.action {
-        Action::Set(json) => Some(json::parse(json).map_err(|error| error.to_string())?),
+        Action::Set(json) | Action::Unmask(json) => Some(json::parse(json).map_err(|error| error.to_string())?),
         Action::Remove => None,
         Action::Keep | Action::Require(_) => return Ok(()),
     };
@@ -234,8 +339,7 @@ fn apply(edit: &Edit, value: &mut Value) -> Result<(), String> {
         set(value, given.unwrap_or(Value::Null));
         return Ok(());
     };
-    let missing = "the stored value has no such part; a hidden part and a set are changed only as a whole";
-    let parent = way.iter().try_fold(value, child).ok_or(missing)?;
+    let parent = way.iter().try_fold(value, child).ok_or(NO_PART)?;
     let Some(given) = given else {
         // A repetition of the line would remove the next element of a list.
         let Value::Object(members) = parent else {
@@ -250,14 +354,14 @@ fn apply(edit: &Edit, value: &mut Value) -> Result<(), String> {
     }
     match (parent, last.name()) {
         (Value::Object(members), Some(name)) => members.push((Value::Text(name.into()), given)),
-        _ => return Err(missing.to_owned()),
+        _ => return Err(NO_PART.to_owned()),
     }
     Ok(())
 }
 
 fn set(stored: &mut Value, mut given: Value) {
-    // The stored value is exact also where its JSON is not.
-    if given.sorted() != looks(stored) {
+    // The export of a value with hidden parts can lack more than these, such as a NaN. The stored value is exact.
+    if !stored.has_hidden_parts() || given.sorted() != looks(stored) {
         fill(&mut given, stored);
         *stored = given;
     }

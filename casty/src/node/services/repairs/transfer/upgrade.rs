@@ -7,7 +7,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::line::{Body, Entry, Line, Member, Place, Whole};
-use super::values::{KEY_BYTES, PLACEHOLDER, VALUE_BYTES, stored};
+use super::values::{KEY_BYTES, VALUE_BYTES, may_have_placeholder, stored};
 use super::{ImportError, JsonLines};
 use crate::base::label;
 use crate::ledger::MAP_VALUE_BYTES_MAX;
@@ -120,7 +120,7 @@ fn migrate(of: &JsonLines, whole: &mut Whole<'_>) -> Result<(), String> {
 
 /// Returns whether JSON has the text that stands for a hidden part.
 fn has_placeholder(json: &str) -> bool {
-    json.contains(PLACEHOLDER) && json::parse(json).map_or(true, |value| value.count(Value::is_placeholder) > 0)
+    may_have_placeholder(json) && json::parse(json).map_or(true, |value| value.count(Value::is_placeholder) > 0)
 }
 
 /// Returns whether these bytes of a field, or of a value in a map, have hidden parts.

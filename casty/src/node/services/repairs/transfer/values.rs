@@ -16,6 +16,11 @@ pub(super) const KEY_BYTES: &str = "$key";
 /// The JSON that stands for a hidden part.
 pub(super) const PLACEHOLDER: &str = r#""hidden""#;
 
+/// Returns `false` if JSON certainly lacks the text of the placeholder. Its letters may be escaped.
+pub(super) fn may_have_placeholder(json: &str) -> bool {
+    json.contains(PLACEHOLDER) || json.contains(r"\u006")
+}
+
 /// The JSON of a value.
 pub(super) enum Json {
     Exact(String),
