@@ -1,8 +1,13 @@
 //! No file makes an import lose data silently.
 
+#[path = "../../fixtures/3e5f8880/export.rs"]
+#[expect(dead_code, reason = "its `main` has written the fixtures")]
+mod fixture;
+
 use casty::monitor::JsonLines;
 use casty::testkit::TestCluster;
 
+use self::fixture::*;
 use crate::library::*;
 use crate::repairs::{export, import};
 
@@ -91,4 +96,28 @@ async fn push_repeats_no_key_after_the_import_of_an_earlier_export() {
     assert_eq!(import(&cluster, &kind, &lines.concat()).await.error, None);
     cluster.restart().await;
     assert_eq!((ann.lines().await, ann.book(0..1, End::Well).await), (Ok(12), Ok(17)));
+}
+
+#[tokio::test]
+async fn the_lines_of_each_level_are_read_and_written_as_in_their_fixture() {
+    let fixtures = [
+        (2, include_str!("../../fixtures/3e5f8880/export.jsonl")),
+        (3, include_str!("../../fixtures/level-3/export.jsonl")),
+    ];
+    for (level, fixture) in fixtures {
+        let kind = JsonLines::of::<Gauge>("gauge");
+        let cluster = TestCluster::start().configure(move |config| config.level_max(level)).await;
+        let gauges = cluster.entities::<Gauge>("gauge").await;
+        gauges.entity("a").install(level == 3).await.unwrap();
+        let text = export(&cluster, &kind).await;
+        // Release 0.1.2 also has the highest key of a map without `push`.
+        assert_eq!(
+            text,
+            fixture.replace(r#""highest":{"secs_since_epoch":60,"nanos_since_epoch":0}"#, ""),
+            "level {level}"
+        );
+        let copy = |text: &str| text.replace(r#""id":"a""#, r#""id":"b""#);
+        assert_eq!(import(&cluster, &kind, &copy(fixture)).await.error, None);
+        assert_eq!(export(&cluster, &kind).await, text.clone() + &copy(&text), "level {level}");
+    }
 }
