@@ -13,6 +13,7 @@ use super::disk::Disk;
 use super::held::in_step;
 use super::net::{HostNet, Network};
 use super::scenario::Configure;
+use super::trace::Trace;
 use crate::actor::Provided;
 use crate::base::{Level, stable_hash_parts};
 use crate::client::{Client, ClientConfig, ConnectError};
@@ -34,6 +35,7 @@ pub(super) struct Setup {
     /// The configuration of external clients that run on this machine.
     pub(super) client: ClientConfig,
     pub(super) network: Arc<Network>,
+    pub(super) trace: Arc<Trace>,
     pub(super) seed: u64,
     /// Whether nodes have disks.
     pub(super) durable: bool,
@@ -365,7 +367,8 @@ impl Host {
         // Dropping the runtime drops the tasks that hold the node, and with them the node.
         incarnation.process.node.lock().take();
         drop(std::mem::take(&mut *incarnation.process.programs.lock()));
-        drop(incarnation.runtime);
+        // A killed process logs nothing. Its tasks are dropped in the order of their numbers, which differ between two runs of a seed.
+        self.setup.trace.muted(|| drop(incarnation.runtime));
         self.disk.may_lack_writes()
     }
 

@@ -28,6 +28,7 @@ struct Inner {
     lines: VecDeque<Line>,
     /// A path that differs between two runs of a seed.
     hidden: Option<String>,
+    is_muted: bool,
 }
 
 /// One event of a run as text.
@@ -65,6 +66,13 @@ impl Trace {
         self.inner.lock().hidden = Some(folder);
     }
 
+    /// Runs `work`, and drops the lines that it logs.
+    pub(super) fn muted(&self, work: impl FnOnce()) {
+        self.inner.lock().is_muted = true;
+        work();
+        self.inner.lock().is_muted = false;
+    }
+
     /// Adds an event to the fingerprint, without a line of text.
     pub(super) fn event(&self, parts: &[&[u8]]) {
         self.inner.lock().absorb(self.clock.now(), parts);
@@ -73,6 +81,9 @@ impl Trace {
     /// Adds an event to the fingerprint and a line to the trace.
     pub(super) fn record(&self, mut text: String) {
         let (at, mut inner) = (self.clock.now(), self.inner.lock());
+        if inner.is_muted {
+            return;
+        }
         if let Some(folder) = &inner.hidden {
             text = text.replace(folder, "temporary");
         }

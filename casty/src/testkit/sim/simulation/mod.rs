@@ -150,7 +150,10 @@ impl Simulation {
             }
             let (client, network, durable) = (client.clone(), network.clone(), sim.durable);
             let (configure, setups) = (scenario.configure.clone(), scenario.setups.len());
-            Host::new(number, Setup { config, configure, setups, client, network, seed, durable, upgrades })
+            Host::new(
+                number,
+                Setup { config, configure, setups, client, network, trace: trace.clone(), seed, durable, upgrades },
+            )
         };
         let mut hosts: Vec<_> = (0..all).map(host).collect();
         if sim.faults.kinds.contains(&FaultKind::ClockDifference) {
