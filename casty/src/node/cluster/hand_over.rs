@@ -63,12 +63,19 @@ impl HandOver {
         if self.core.readiness().why_ended().is_some() {
             return;
         }
-        let deadline = Instant::now() + self.replicas.transfer_max() + SUCCESSION_MAX;
-        let groups = self.core.host().groups();
-        join_all(groups.iter().map(|group| timeout_at(deadline, self.hand_over_group(group)))).await;
+        let mut groups = self.core.host().groups();
+        self.hand_over_all(&groups).await;
         if !self.admission.record.outlives_process() {
+            groups.retain(|group| group.leadership().borrow().ours.is_none());
             self.give_up_replicas().await;
+            // A successor returns its group if it has not heard yet that this node stops.
+            self.hand_over_all(&groups).await;
         }
+    }
+
+    async fn hand_over_all(&self, groups: &[Arc<Group>]) {
+        let deadline = Instant::now() + self.replicas.transfer_max() + SUCCESSION_MAX;
+        join_all(groups.iter().map(|group| timeout_at(deadline, self.hand_over_group(group)))).await;
     }
 
     /// Waits for the calls and the handlers that run in the groups which this node still leads. They may need its actors.
