@@ -170,6 +170,7 @@ interface Entity {
 }
 
 interface Run {
+  /** The id of the run, or the name of the reminder of a `#[message(flow)]`. */
   name: string;
   flow: string;
   version: number;
@@ -180,7 +181,7 @@ interface Run {
 }
 
 interface Step {
-  kind: 'call' | 'run' | 'with' | 'until' | 'sleep';
+  kind: 'call' | 'attempt' | 'run' | 'with' | 'until' | 'sleep';
   name: string;
   target_type: string | null;
   target_id: string | null;
@@ -193,7 +194,7 @@ interface FlowCount {
   type: string;
   flow: string;
   version: number;
-  kind: Step['kind'] | 'planned' | 'due' | 'other';
+  kind: Step['kind'] | 'planned' | 'due' | 'other' | 'queued' | 'undoing';
   step: string | null;
   runs: number;
   stuck: number;
@@ -206,12 +207,96 @@ interface FlowList {
   errors: string[];
 }
 
+type RunState = 'queued' | 'open' | 'undoing' | 'succeeded' | 'failed' | 'cancelled';
+
+interface RunName {
+  type: string;
+  id: string;
+  /** 32 hex digits, or the name of the reminder of a `#[message(flow)]`. */
+  run: string;
+}
+
+interface RunSummary extends RunName {
+  flow: string;
+  version: number;
+  state: RunState;
+  /** The open step or undo, or the last step of an ended run. */
+  step: string | null;
+  began_ms: number;
+  ended_ms: number | null;
+  has_cancel: boolean;
+  /** Whether a step without an undo may have taken effect. */
+  is_bound: boolean;
+  is_stuck: boolean;
+  /** How many steps of an ended run may have taken effect, and are not undone. */
+  left: number;
+}
+
+interface RunList {
+  runs: RunSummary[];
+  has_more: boolean;
+}
+
+interface RunDetails extends RunName {
+  flow: string;
+  version: number;
+  state: RunState;
+  began_ms: number;
+  ended_ms: number | null;
+  deadline_ms: number | null;
+  cancel: {
+    cause: 'program' | 'operator' | 'deadline' | 'deleted' | 'refused';
+    reason: string | null;
+    is_forced: boolean;
+    /** Whether the run is bound and goes on. */
+    waits: boolean;
+  } | null;
+  /** The number of the first step without an undo that may have taken effect. */
+  bound_by: number | null;
+  /** Why the run is stuck. */
+  stuck: string | null;
+  /** Names the undo that fails, or the `then` function if no undo is under way. */
+  skip: number | null;
+  steps: StepDetails[];
+  read_ms: number;
+}
+
+interface StepDetails {
+  /** The first step has 1. */
+  number: number;
+  kind: Step['kind'];
+  name: string;
+  target_type: string | null;
+  target_id: string | null;
+  state: Step['state'] | 'in doubt' | 'cut';
+  began_ms: number | null;
+  ended_ms: number | null;
+  /** The end of an open wait, or the next try of an attempt. */
+  deadline_ms: number | null;
+  failures: number;
+  error: string | null;
+  undo: {
+    state: 'held' | 'pending' | 'under way' | 'done' | 'skipped' | 'lacking';
+    ended_ms: number | null;
+    failures: number;
+    error: string | null;
+  } | null;
+}
+
+interface CancelledRuns {
+  /** The runs after the cancel. */
+  done: RunDetails[];
+  errors: string[];
+}
+
 interface Stuck {
   key: string;
   type: string;
   id: string;
   kind: 'reminder' | 'post' | 'flow';
   name: string | null;
+  /** The id of the run of a `#[flow]`, which cannot be discarded. */
+  run: string | null;
   target_type: string | null;
   target_id: string | null;
   posts: number | null;

@@ -7,6 +7,7 @@ import './overview.test.js';
 import './charts.test.js';
 import './entities.test.js';
 import './flows.test.js';
+import './runs.test.js';
 import './stuck.test.js';
 import './layout.test.js';
 import './shop.test.js';

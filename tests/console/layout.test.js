@@ -5,7 +5,7 @@ import assert from 'node:assert/strict';
 import { DESKTOP, PHONE, fits, isAccessible, sees } from './browser.js';
 import { liveTab, open, withMock } from './fixture.js';
 import { problem } from './mock.js';
-import { manyStuck, report, runs, withFailingCalls } from './reports.js';
+import { manyStuck, report, runId, runs, withFailingCalls } from './reports.js';
 
 const { page } = liveTab;
 
@@ -55,6 +55,16 @@ withMock('each screen is accessible and fits, light and dark, also on a phone', 
   await sees(page, 'main', 'until approval');
   await check();
 
+  await page.goto(`${mock.url}#/runs`);
+  await sees(page, 'main', '2 steps not undone');
+  await check();
+
+  await page.goto(`${mock.url}#/run?type=account&id=acme-042&run=${runId(4)}`);
+  await sees(page, 'main', 'This run is stuck.');
+  await check();
+  await page.getByRole('button', { name: 'Skip undo…' }).click();
+  await check();
+
   mock.stuck.stuck.push(...manyStuck(30));
   await page.goto(`${mock.url}#/stuck`);
   mock.faults.cluster = problem(503, 'cannot report');
@@ -73,6 +83,9 @@ withMock("users' text stays text, and long names fit", async (mock) => {
   mock.stuck.stuck[0].content = { bank: 'account' };
   mock.stuck = spoil(mock.stuck);
   mock.flows = spoil(mock.flows);
+  mock.runs[4].cancel = { cause: 'refused', reason: 'bank', is_forced: false, waits: false };
+  mock.runs[4].stuck = 'bank';
+  mock.runs = spoil(mock.runs);
   mock.top = spoil(mock.top);
   mock.ids = spoil(mock.ids);
   mock.fields = { [text]: JSON.stringify(markup), map: `{${quoted}:[${quoted}]}` };
@@ -101,6 +114,16 @@ withMock("users' text stays text, and long names fit", async (mock) => {
   await showsText('.types', '.top .list');
   await page.goto(`${mock.url}#/flows`);
   await showsText('.stuck h2', '.stuck small');
+  await page.goto(`${mock.url}#/runs?${new URLSearchParams({ type: text })}`);
+  await page.getByRole('button', { name: 'Cancel 4 runs…' }).click();
+  await showsText('.stuck h2', '.stuck a code', '.stuck small', 'dialog li');
+  /** @param {RunName} name */
+  const openRun = ({ type, id, run }) => page.goto(`${mock.url}#/run?${new URLSearchParams({ type, id, run })}`);
+  await openRun(mock.runs[0]);
+  await page.getByRole('button', { name: 'Cancel by force…' }).click();
+  await showsText('h1', '.facts', '.list code', 'dialog p', 'dialog li');
+  await openRun(mock.runs[4]);
+  await showsText('.notice.degraded', '.notice.unknown', '.cause');
   await page.goto(`${mock.url}#/stuck`);
   await page.locator('.stuck').getByRole('button', { name: 'Discard…' }).first().click();
   await showsText('.stuck h2', '.cause', '.stuck .content', 'dialog h2', 'dialog .content');

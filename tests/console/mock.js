@@ -20,6 +20,7 @@ const ROLES = ['view', 'inspect', 'operate', 'export', 'repair'];
 const NEEDS = {
   cluster: 'view', chart: 'view',
   top: 'inspect', entities: 'inspect', entity: 'inspect', flows: 'inspect', stuck: 'inspect', retry: 'operate', discard: 'operate',
+  runs: 'inspect', run: 'inspect', 'cancel-runs': 'operate', 'skip-undo': 'operate',
 };
 /** @type {Record<string, string>} */
 const TYPES = { html: 'text/html', js: 'text/javascript', css: 'text/css' };
@@ -41,6 +42,7 @@ export class Mock {
   /** @type {Sample[] | null} Replaces the samples that follow from the report. */ samples = null;
   /** @type {Partial<Entity>} */ entity = {};
   /** @type {FlowList} */ flows = { flows: reports.flows(), errors: [] };
+  runs = reports.runDetails();
   /** @type {{ stuck: Stuck[], errors: string[] }} */ stuck = { stuck: reports.stuck(), errors: [] };
   /** @type {Record<string, Answer | Promise<Answer | undefined> | undefined>} Replaces or delays the answers of a path. */ faults = {};
   /** @type {string | null} The role of a caller without a token, as with a program's own login. */ login = null;
@@ -80,11 +82,15 @@ export class Mock {
     if (ROLES.indexOf(role) < ROLES.indexOf(NEEDS[path])) return problem(403, `cannot answer: the role ${role} is too low`);
     if (body && request.headers['content-type'] !== 'application/json') return problem(415, 'cannot read the body');
     const fault = await this.faults[path];
-    return fault ?? (body ? this.#repair(path, JSON.parse(body).keys) : this.#call(path, role, Object.fromEntries(searchParams)));
+    if (fault) return fault;
+    if (path === 'cancel-runs') return this.#cancel(JSON.parse(body));
+    if (path === 'skip-undo') return this.#skip(JSON.parse(body));
+    if (path === 'runs') return this.#listRuns(Object.fromEntries(searchParams));
+    return body ? this.#repair(path, JSON.parse(body).keys) : this.#call(path, role, Object.fromEntries(searchParams));
   }
 
   /** @param {string} path @param {string} role @param {Record<string, string>} input @returns {Answer} */
-  #call(path, role, { type, id, prefix = '', after, limit, key, cause, node, after_ms: afterMs }) {
+  #call(path, role, { type, id, run, prefix = '', after, limit, key, cause, node, after_ms: afterMs }) {
     if (path === 'cluster') return json({ ...this.report, role });
     if (path === 'chart') {
       const samples = (this.samples ?? reports.samples(this.report, node)).filter((sample) => sample.time_ms > Number(afterMs ?? 0));
@@ -92,6 +98,10 @@ export class Mock {
     }
     if (path === 'top') return json(this.top);
     if (path === 'flows') return json(this.flows);
+    if (path === 'run') {
+      const found = this.#find({ type, id, run });
+      return found ? json(found) : problem(404, 'cannot find the run; it may have ended, and is no longer kept');
+    }
     if (path === 'stuck') return this.#listStuck(key, cause);
     if (path === 'entities') {
       const rest = this.ids.slice(this.ids.indexOf(after) + 1).filter((id) => id.startsWith(prefix));
@@ -106,6 +116,41 @@ export class Mock {
       return [200, 'application/json', reports.entity(this.fields, { type, id, stuck, stuck_incoming: incoming, ...this.entity })];
     }
     return problem(405, 'cannot use this method');
+  }
+
+  /** @param {RunName} name */
+  #find = ({ type, id, run }) => this.runs.find((it) => it.type === type && it.id === id && it.run === run);
+
+  /** @param {Record<string, string>} input @returns {Answer} */
+  #listRuns({ type, flow, step, state, limit = '50', after_type, after_id, after_run }) {
+    const after = this.#find({ type: after_type, id: after_id, run: after_run });
+    /** @param {string | undefined} given @param {string | null} name */
+    const isNamed = (given, name) => given === undefined || given === name || name?.endsWith(`.${given}`);
+    const rest = this.runs.slice(after ? this.runs.indexOf(after) + 1 : 0).map(reports.summary).filter((it) =>
+      it.type === (type ?? it.type) && isNamed(flow, it.flow) && isNamed(step, it.step) && (state ?? it.state).split(',').includes(it.state));
+    return json({ runs: rest.slice(0, Number(limit)), has_more: rest.length > Number(limit) });
+  }
+
+  /** @param {{ runs: RunName[], force: boolean }} body @returns {Answer} */
+  #cancel({ runs, force }) {
+    if (!runs.length || runs.length > 200) return problem(400, 'cannot read the body: it needs 1 to 200 `runs`');
+    const done = runs.flatMap((name) => this.#find(name) ?? []).filter((run) => run.state === 'queued' || run.state === 'open');
+    for (const run of done) {
+      run.cancel = { cause: 'operator', reason: null, is_forced: force, waits: run.bound_by !== null && !force };
+      if (run.state === 'queued') Object.assign(run, { state: 'cancelled', ended_ms: run.read_ms });
+      else if (!run.cancel.waits && run.run.length === 32) run.state = 'undoing';
+    }
+    return json({ done, errors: Array(runs.length - done.length).fill('cannot cancel the run: its outcome is fixed already') }, 202);
+  }
+
+  /** @param {RunName & { skip: number }} body @returns {Answer} */
+  #skip(body) {
+    const run = this.#find(body);
+    if (run?.skip !== body.skip) return problem(409, 'cannot skip an undo: the run has come further');
+    const before = json(run, 202);
+    for (const { undo } of run.steps) if (undo?.state === 'under way') undo.state = 'skipped';
+    run.skip = run.stuck = null;
+    return before;
   }
 
   /** @param {string} [key] @param {string} [cause] @returns {Answer} */

@@ -174,12 +174,12 @@ export const top = () => ({
 /** @returns {Stuck[]} */
 export const stuck = () => [
   {
-    key: '9f3a61c07be2', type: 'account', id: 'acme-042', kind: 'post', name: null, target_type: 'payout', target_id: 'po-1187',
+    key: '9f3a61c07be2', type: 'account', id: 'acme-042', kind: 'post', name: null, run: null, target_type: 'payout', target_id: 'po-1187',
     posts: 3, message: 'bank.Submit', since_ms: START_MS - 300_000, failures: 14, reason: 'the handler of bank.Submit panicked',
     cause: 'c0ffee01', content: { cents: 12_900, iban: 'hidden' },
   },
   {
-    key: '07c1d2e94ab0', type: 'account', id: 'acme-007', kind: 'reminder', name: 'release-hold', target_type: null, target_id: null,
+    key: '07c1d2e94ab0', type: 'account', id: 'acme-007', kind: 'reminder', name: 'release-hold', run: null, target_type: null, target_id: null,
     posts: null, message: null, since_ms: START_MS - 45_000, failures: 5, reason: 'this program has no handler for bank.Release',
     cause: 'c0ffee02',
   },
@@ -205,6 +205,62 @@ export const runs = () => [{
     { kind: 'until', name: 'approval', target_type: null, target_id: null, state: 'open', since_ms: START_MS - 8000, deadline_ms: START_MS + 600_000 },
   ],
 }];
+
+/** Returns the id of a run. @param {number} number */
+export const runId = (number) => `019bc1f4a2c07d3e5b86${number.toString(16).padStart(12, '0')}`;
+
+/** @param {number} number @param {StepDetails['kind']} kind @param {string} name @param {Partial<StepDetails>} [rest] @returns {StepDetails} */
+export const step = (number, kind, name, rest) => ({
+  number, kind, name, target_type: kind === 'call' ? 'payout' : null, target_id: kind === 'call' ? 'po-1187' : null, state: 'ended',
+  began_ms: START_MS - 300_000 + number * 10_000, ended_ms: START_MS - 298_000 + number * 10_000, deadline_ms: null,
+  failures: 0, error: null, undo: null, ...rest,
+});
+
+/** @param {NonNullable<StepDetails['undo']>['state']} state */
+const undo = (state, rest = {}) => ({ undo: { state, ended_ms: null, failures: 0, error: null, ...rest } });
+
+/** @param {number} number @param {RunState} state @param {Partial<RunDetails>} [rest] @returns {RunDetails} */
+export const run = (number, state, rest) => ({
+  type: 'account', id: 'acme-042', run: runId(number), flow: 'bank.Travel', version: 1, state, began_ms: START_MS - 300_000, ended_ms: null,
+  deadline_ms: null, cancel: null, bound_by: null, stuck: null, skip: null, steps: [], read_ms: START_MS, ...rest,
+});
+
+/** Returns runs that are of the older form, open, bound, queued, undoing and cancelled, in this order. @returns {RunDetails[]} */
+export function runDetails() {
+  const open = /** @type {const} */ ({ state: 'open', ended_ms: null, deadline_ms: START_MS + 600_000 });
+  const cancel = /** @type {const} */ ({ cause: 'operator', reason: null, is_forced: false, waits: false });
+  const book = (/** @type {Parameters<typeof undo>[0]} */ state) => step(1, 'call', 'bank.Book', undo(state));
+  return [
+    run(0, 'open', {
+      id: 'acme-007', run: 'pay_out', flow: 'bank.PayOut', version: 2,
+      steps: [step(1, 'call', 'bank.Reserve', { began_ms: null, ended_ms: null }), step(2, 'until', 'approval', open)],
+    }),
+    run(1, 'open', {
+      deadline_ms: START_MS + 7_200_000,
+      steps: [book('held'), step(2, 'attempt', 'hold', { ...open, deadline_ms: START_MS + 8000, failures: 2, error: 'the bank is busy' })],
+    }),
+    run(2, 'open', { bound_by: 2, steps: [book('held'), step(2, 'attempt', 'charge'), step(3, 'call', 'bank.Mail'), step(4, 'until', 'approval', open)] }),
+    run(3, 'queued'),
+    run(4, 'undoing', {
+      cancel: { ...cancel, cause: 'deadline' }, stuck: 'the undo of hold keeps failing', skip: 2,
+      steps: [
+        book('pending'), step(2, 'attempt', 'hold', { state: 'in doubt', ...undo('under way', { failures: 9, error: 'the bank refuses the void' }) }),
+        step(3, 'call', 'bank.Seat', undo('done', { ended_ms: START_MS - 200_000 })), step(4, 'until', 'approval', { state: 'cut' }),
+      ],
+    }),
+    run(5, 'cancelled', {
+      ended_ms: START_MS - 60_000, cancel: { ...cancel, is_forced: true }, bound_by: 2,
+      steps: [book('skipped'), step(2, 'attempt', 'charge', undo('lacking'))],
+    }),
+  ];
+}
+
+/** @param {RunDetails} details @returns {RunSummary} */
+export const summary = ({ type, id, run, flow, version, state, began_ms, ended_ms, cancel, bound_by, stuck, steps }) => ({
+  type, id, run, flow, version, state, step: steps.at(-1)?.name ?? null, began_ms, ended_ms,
+  has_cancel: cancel !== null, is_bound: bound_by !== null, is_stuck: stuck !== null,
+  left: ended_ms === null ? 0 : steps.filter((it) => it.undo?.state === 'skipped' || it.undo?.state === 'lacking').length,
+});
 
 /** The fields of an account as JSON text, since JavaScript's numbers cannot hold all of them. `null` is hidden. */
 export const fields = () => /** @type {Record<string, string | null>} */ ({

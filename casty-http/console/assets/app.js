@@ -1,7 +1,7 @@
 // Starts the page, and draws it after each change.
 
 import { render } from './lit-html.js';
-import { route, takeToken } from './route.js';
+import { route, runsQuery, takeToken } from './route.js';
 import { page, title } from './shell.js';
 import { changed, changes, signIn, state } from './store.js';
 
@@ -24,11 +24,11 @@ let place = '';
 
 function navigate() {
   const secret = takeToken();
-  const { screen, type, id, cause, key } = route();
+  const { screen, type, id, cause, key, run } = route();
   const left = place;
-  place = JSON.stringify([screen, type, id, cause, key]);
+  place = JSON.stringify([screen, type, id, cause, key, run, runsQuery()]);
   if (left !== place) state.opened.clear();
-  state.discarding = state.pointedMs = null;
+  state.question = state.pointedMs = null;
   if (secret) signIn(secret);
   else changed();
   if (left && left !== place) scrollTo(0, 0);

@@ -3,18 +3,47 @@
 import { clock, duration, number, sentence, unqualified } from './format.js';
 import { html, nothing } from './lit-html.js';
 import { empty, entityLink, failure, firstOf, head, notice, roleTooLow } from './parts.js';
+import { runLink, runsLink } from './route.js';
 import { flows, hasRole } from './store.js';
 
 /** @type {Record<string, string>} */
-const PLACES = { planned: 'Not begun', due: 'Between steps', other: 'Other steps' };
+const PLACES = { planned: 'Not begun', due: 'Between steps', other: 'Other steps', queued: 'Queued', undoing: 'Undoing' };
+
+/** @type {Record<RunState, Status>} */
+const TONES = { queued: 'unknown', open: 'unknown', undoing: 'degraded', succeeded: 'ok', failed: 'unavailable', cancelled: 'unknown' };
 
 /** @param {string} kind @param {string | null} name */
 const step = (kind, name) => PLACES[kind] ?? html`${kind} <code title=${name}>${kind === 'call' ? unqualified(name ?? '') : name}</code>`;
 
+/** @param {StepDetails} of */
+export const numberedStep = (of) => html`<b>${of.number}.</b> ${step(of.kind, of.name)}`;
+
+/** Whether a run is one of a `#[message(flow)]`, which has the name of its reminder instead of an id. @param {string} run */
+export const isOlderForm = (run) => !/^[0-9a-f]{32}$/.test(run);
+
+/** @param {{ flow: string, version: number }} of */
+export const flowName = ({ flow, version }) =>
+  html`<span title=${flow}>${unqualified(flow)}</span> <span class="dim">version ${version}</span>`;
+
+/** @param {RunName} name */
+export const runLabel = ({ run }) => html`<code>${run}</code>`;
+
+/** @param {RunState} state */
+export const runState = (state) => html`<span class="pill ${TONES[state]}">${state}</span>`;
+
+/** @param {FlowCount} count */
+function countLink({ type, flow, version, kind, step: name, runs: count }) {
+  const text = `${number(count)} ${count === 1 ? 'run' : 'runs'}`;
+  // A planned run is only a reminder, so no list has it.
+  if (kind === 'planned') return text;
+  const link = runsLink({ type, flow, step: name, state: kind === 'queued' || kind === 'undoing' ? kind : 'open' });
+  return html`<a href=${link} data-key="${link} ${version} ${kind}">${text}</a>`;
+}
+
 /** @param {Cluster} report */
 export const flowCounts = (report) => html`
   <div class="title"><h1>Flows</h1>
-    ${hasRole('inspect') ? html`<button class="button" @click=${() => flows.refresh()}>Count again</button>` : nothing}</div>
+    ${hasRole('inspect') ? html`<a class="button" href="#/runs">List all runs</a> <button class="button" @click=${() => flows.refresh()}>Count again</button>` : nothing}</div>
   <p class="lede">The runs of each flow, by the step at which they wait. Keep an old version until it has no run.</p>
   ${hasRole('inspect') ? list(report.time_ms) : roleTooLow('flows')}`;
 
@@ -30,20 +59,7 @@ function list(now) {
       shown.length
         ? html`
       <section class="card stuck">
-        <ul class="list">${shown.map(
-          ({ type, flow, version, kind, step: name, runs, stuck, earliest_id: id, earliest_ms: time }) => html`
-          <li>
-            <div>
-              <h2><span title=${flow}>${unqualified(flow)}</span> <span class="dim">version ${version}</span></h2>
-              <p>${step(kind, name)}</p>
-              <small>Earliest: ${entityLink(type, id)},
-                ${time > now ? `in ${duration(time - now)}` : `since ${clock(time, now)}`}</small>
-            </div>
-            <p class="age"><b>${number(runs)} ${runs === 1 ? 'run' : 'runs'}</b>
-              ${stuck ? html`<small><a href="#/stuck">${number(stuck)} stuck</a></small>` : nothing}</p>
-          </li>`,
-        )}
-        </ul>${more}
+        <ul class="list">${shown.map((count) => row(count, now))}</ul>${more}
       </section>`
         : error || value.errors.length
           ? nothing
@@ -51,8 +67,24 @@ function list(now) {
     }`;
 }
 
+/** @param {FlowCount} count @param {number} now */
+function row(count, now) {
+  const { stuck, earliest_ms: time } = count;
+  return html`
+    <li>
+      <div>
+        <h2>${flowName(count)}</h2>
+        <p>${step(count.kind, count.step)}</p>
+        <small>Earliest: ${entityLink(count.type, count.earliest_id)},
+          ${time > now ? `in ${duration(time - now)}` : `since ${clock(time, now)}`}</small>
+      </div>
+      <p class="age"><b>${countLink(count)}</b>
+        ${stuck ? html`<small><a href="#/stuck">${number(stuck)} stuck</a></small>` : nothing}</p>
+    </li>`;
+}
+
 /** @param {Entity} read */
-export function runs({ flows: all, read_ms: now }) {
+export function runs({ type, id, flows: all, read_ms: now }) {
   const [shown, more] = firstOf(all, 3, 'flows');
   /** @param {Step} of */
   const state = ({ state: word, since_ms: since, deadline_ms: deadline }) =>
@@ -60,7 +92,7 @@ export function runs({ flows: all, read_ms: now }) {
   return html`${shown.map(
     (run) => html`
     <section class="card">
-      ${head(run.name, `${run.is_stopped ? 'Stopped flow' : 'Flow'}, version ${run.version}, since ${clock(run.began_ms, now)}`)}
+      ${head(isOlderForm(run.name) ? run.name : unqualified(run.flow), `${run.is_stopped ? 'Stopped flow' : 'Flow'}, version ${run.version}, since ${clock(run.began_ms, now)}`)}
       <ul class="list">
         ${run.steps.length > 8 ? html`<li class="dim">${run.steps.length - 8} earlier steps</li>` : nothing}
         ${run.steps.slice(-8).map(
@@ -69,6 +101,7 @@ export function runs({ flows: all, read_ms: now }) {
             <span class="end">${state(it)}</span></li>`,
         )}
       </ul>
+      <a class="more" href=${runLink({ type, id, run: run.name })} data-key="run ${run.name}">Show the run</a>
     </section>`,
   )}${more}`;
 }

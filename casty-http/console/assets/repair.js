@@ -1,11 +1,12 @@
 // Retries and discards stuck work. A request names its items by their keys, so it never takes work that became stuck later.
 
 import { Problem, request } from './admin.js';
+import { affected, ask } from './dialog.js';
 import { number, plural, sentence } from './format.js';
 import { stuckList } from './json.js';
 import { html, nothing } from './lit-html.js';
-import { query } from './route.js';
-import { changed, entity, hasRole, state, stuck, toast } from './store.js';
+import { query, runLink } from './route.js';
+import { changed, entity, hasRole, stuck, toast } from './store.js';
 
 /** The most keys that `Admin` takes in one request. */
 const KEYS_MAX = 1000;
@@ -22,12 +23,19 @@ export const content = ({ content: text }) =>
 
 /** The buttons for one item, or for several with one cause. @param {Stuck[]} items @param {string} name Identifies the buttons. */
 export function actions(items, name) {
-  if (!hasRole('operate')) return nothing;
   const isBulk = items.length > 1;
+  const [{ type, id, run }] = items;
+  const link =
+    run && !isBulk ? html`<a class="button" href=${runLink({ type, id, run })} data-key="run ${name}">Show the run</a>` : nothing;
+  if (!hasRole('operate')) return link;
+  // The run of a `#[flow]` cannot be discarded. Its page cancels it.
+  const discardable = items.filter((item) => !item.run);
+  const discard = html`
+    <button class="button" data-key="discard ${name}" @click=${() => confirmDiscard(discardable, `discard ${name}`)}>
+      ${isBulk ? `Discard ${number(Math.min(discardable.length, KEYS_MAX))}…` : 'Discard…'}</button>`;
   return html`
     <div class="actions">
-      <button class="button" data-key="discard ${name}" @click=${() => confirmDiscard(items, `discard ${name}`)}>
-        ${isBulk ? `Discard ${number(Math.min(items.length, KEYS_MAX))}…` : 'Discard…'}</button>
+      ${discardable.length ? discard : link}
       <button class="button ${isBulk ? 'primary' : ''}" data-key="retry ${name}" @click=${() => act('retry', items)}>
         ${isBulk ? `Retry all ${number(items.length)}` : 'Retry now'}</button>
     </div>`;
@@ -61,47 +69,27 @@ async function act(action, items) {
 /** Opens the dialog, and then adds the messages that the items lack. @param {Stuck[]} all @param {string} opener */
 async function confirmDiscard(all, opener) {
   const items = all.slice(0, KEYS_MAX).map((item) => ({ ...item }));
-  changed({ discarding: { items, rest: all.length - items.length, opener } });
-  document.querySelector('dialog')?.showModal();
+  const rest = all.length - items.length;
+  const [{ key, cause, kind, message }] = items;
+  const line = (/** @type {Stuck} */ item) => html`
+    ${item.type}/<bdi>${item.id}</bdi> ${item.target_type ? html`to ${item.target_type}/<bdi>${item.target_id}</bdi>` : html`<code>${item.name}</code>`}
+    ${content(item)}`;
+  ask({
+    opener,
+    title: html`Discard ${items.length > 1 ? `these ${plural(items.length, kind)}` : `this ${kind}`}${message && html` <code>${message}</code>`}?`,
+    text: () => html`
+      ${affected('The work to discard', items.map(line))}
+      ${rest ? html`<p>These are the oldest ones. Repeat the discard for the other ${number(rest)}.</p>` : nothing}
+      <p>${DISCARDS[kind]} An attempt that is under way may still succeed. <b>You cannot undo this.</b></p>`,
+    no: 'Cancel',
+    yes: 'Discard',
+    act: () => act('discard', items),
+  });
   if (items.every((item) => item.content !== undefined || !item.message)) return;
-  const [{ key, cause }] = items;
   const answer = await request(`stuck${query(items.length > 1 ? { cause } : { key })}`, {}).catch(() => null);
   // The dialog names each item without its message too.
   if (answer === null) return;
   const contents = new Map(stuckList(answer).stuck.map((item) => [item.key, item.content]));
   for (const item of items) item.content ??= contents.get(item.key);
   changed();
-}
-
-/** The dialog keeps the items for which it was opened, also if the list changes behind it. */
-export function discardDialog() {
-  if (!state.discarding) return nothing;
-  const { items, rest, opener } = state.discarding;
-  const [{ kind, message }] = items;
-  const close = () => document.querySelector('dialog')?.close();
-  const closed = () => {
-    changed({ discarding: null });
-    const element = document.querySelector(`[data-key="${CSS.escape(opener)}"]`) ?? document.querySelector('main');
-    /** @type {HTMLElement} */ (element).focus();
-  };
-  const discard = () => {
-    close();
-    act('discard', items);
-  };
-  return html`
-    <dialog class="card" aria-labelledby="question" @close=${closed}>
-      <h2 id="question">Discard ${items.length > 1 ? `these ${plural(items.length, kind)}` : `this ${kind}`}${message && html` <code>${message}</code>`}?</h2>
-      <ul class="dropped" tabindex="0" aria-label="The work to discard">${items.map(
-        (item) => html`
-        <li>${item.type}/<bdi>${item.id}</bdi> ${item.target_type ? html`to ${item.target_type}/<bdi>${item.target_id}</bdi>` : html`<code>${item.name}</code>`}
-          ${content(item)}</li>`,
-      )}
-      </ul>
-      ${rest ? html`<p>These are the oldest ones. Repeat the discard for the other ${number(rest)}.</p>` : nothing}
-      <p>${DISCARDS[kind]} An attempt that is under way may still succeed. <b>You cannot undo this.</b></p>
-      <div class="actions">
-        <button class="button" autofocus @click=${close}>Cancel</button>
-        <button class="button danger" @click=${discard}>Discard</button>
-      </div>
-    </dialog>`;
 }

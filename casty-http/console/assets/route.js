@@ -18,11 +18,24 @@ export const stuckLink = (entries) => `#/stuck${query(entries)}`;
 /** @param {string} id */
 export const nodeLink = (id) => `#/node${query({ id })}`;
 
+/** @param {Query} entries */
+export const runsLink = (entries) => `#/runs${query(entries)}`;
+
+/** @param {RunName} name */
+export const runLink = ({ type, id, run }) => `#/run${query({ type, id, run })}`;
+
+/** Returns the filters and the page of the list of runs. They have the same names in the address and in the request. */
+export function runsQuery() {
+  const { params } = route();
+  const pick = (/** @type {string[]} */ ...names) => Object.fromEntries(names.map((name) => [name, params.get(name)]));
+  return { filter: pick('type', 'flow', 'step', 'state'), after: pick('after_type', 'after_id', 'after_run') };
+}
+
 export function route() {
-  const [, screen = 'overview', rest] = /^#\/(node|entities|flows|stuck)(\?.*)?$/.exec(location.hash) ?? [];
+  const [, screen = 'overview', rest] = /^#\/(node|entities|flows|runs|run|stuck)(\?.*)?$/.exec(location.hash) ?? [];
   const params = new URLSearchParams(rest);
   const [type, id, prefix, after, cause, key] = ['type', 'id', 'prefix', 'after', 'cause', 'key'].map((name) => params.get(name));
-  return { screen, type, id, prefix, after, cause, key };
+  return { screen, type, id, prefix, after, cause, key, run: params.get('run'), params };
 }
 
 /** Returns the token of a link `#token=…`, and removes it from the address. */

@@ -1,6 +1,7 @@
 // The frame around the screens: the header, the sign-in form and notices.
 
 import { token } from './admin.js';
+import { dialog } from './dialog.js';
 import { entities } from './entities.js';
 import { flowCounts } from './flows.js';
 import { clock, number, sentence } from './format.js';
@@ -8,8 +9,9 @@ import { html, nothing } from './lit-html.js';
 import { nodeView } from './node.js';
 import { overview } from './overview.js';
 import { STATUSES, failure, icon, notice, onSubmit, pill } from './parts.js';
-import { discardDialog } from './repair.js';
 import { entitiesLink, route } from './route.js';
+import { runView } from './run.js';
+import { runList } from './runs.js';
 import { cluster, hasRole, signIn, signOut, state, stuck } from './store.js';
 import { stuckWork } from './stuck.js';
 
@@ -19,6 +21,8 @@ const SCREENS = {
   node: { name: 'Node', view: nodeView },
   entities: { name: 'Entities', link: '#/entities', view: entities },
   flows: { name: 'Flows', link: '#/flows', view: flowCounts },
+  runs: { name: 'Runs', view: runList },
+  run: { name: 'Run', view: runView },
   stuck: { name: 'Stuck work', link: '#/stuck', view: stuckWork },
 };
 
@@ -42,7 +46,7 @@ export function page() {
     <main class="wrap ${state.isOld ? 'old' : ''}" tabindex="-1">
       <div class="outage" role="alert">${state.isOld ? outage(report) : nothing}</div>
       ${SCREENS[route().screen].view(report)}
-      ${discardDialog()}
+      ${dialog()}
       <p class="toast" role="status">${state.toast}</p>
     </main>`;
 }

@@ -4,8 +4,9 @@ import { token } from './admin.js';
 import { wantedAfter, withReport, withSamples } from './history.js';
 import { shownFields, stuckList } from './json.js';
 import { Poll } from './poll.js';
-import { query, route } from './route.js';
+import { query, route, runsQuery } from './route.js';
 /** @import { Problem } from './admin.js' */
+/** @import { Question } from './dialog.js' */
 /** @import { Json } from './json.js' */
 
 const OLD_AFTER_MS = 3000;
@@ -21,7 +22,7 @@ const initial = () => ({
   /** @type {string | null} */ selectedNode: null,
   /** @type {number | null} The minutes that the reader has chosen for the charts. */ minutes: null,
   /** @type {number | null} The time at which the reader points in a chart. */ pointedMs: null,
-  /** @type {{ items: Stuck[], rest: number, opener: string } | null} */ discarding: null,
+  /** @type {Question | null} */ question: null,
   /** @type {Map<string, number>} How many entries the reader has opened of a list or a value. */ opened: new Map(),
 });
 
@@ -63,6 +64,12 @@ export const top = new Poll({ parse: (text) => JSON.parse(text), done, everyMs: 
 /** @type {Poll<FlowList>} */
 export const flows = new Poll({ parse: (text) => JSON.parse(text), done, timeoutMs: 60_000 });
 
+/** @type {Poll<RunList>} */
+export const runs = new Poll({ parse: (text) => JSON.parse(text), done, timeoutMs: 60_000 });
+
+/** @type {Poll<RunDetails>} */
+export const run = new Poll({ parse: (text) => JSON.parse(text), done, everyMs: 3000 });
+
 /** @type {Poll<StuckList>} */
 export const stuck = new Poll({ parse: stuckList, done, everyMs: 5000 });
 
@@ -93,6 +100,9 @@ export function changed(change) {
   ids.watch(type === null ? null : `entities${query({ type, prefix, after, limit: '15' })}`);
   entity.watch(type === null || id === null ? null : `entity${query({ type, id })}`);
   flows.watch(screen === 'flows' && hasRole('inspect') ? 'flows' : null);
+  const { filter, after: page } = runsQuery();
+  runs.watch(screen === 'runs' && hasRole('inspect') ? `runs${query({ ...filter, ...page, limit: '50' })}` : null);
+  run.watch(screen === 'run' && hasRole('inspect') ? `run${query({ type: route().type, id, run: route().run })}` : null);
   // An entity without state has no report, but posts to it can be stuck.
   if (entity.error?.status === 404) stuck.watch('stuck');
   else stuck.watch(screen === 'stuck' && hasRole('inspect') ? `stuck${query({ cause, key })}` : null);

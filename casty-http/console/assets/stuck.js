@@ -47,7 +47,7 @@ function list(now, isFiltered) {
         isFiltered,
       ),
     )}${more}
-    ${isClear ? (isFiltered ? gone : empty('ok', 'Nothing is stuck', 'No post or reminder keeps failing.')) : nothing}`;
+    ${isClear ? (isFiltered ? gone : empty('ok', 'Nothing is stuck', 'No post, reminder or flow keeps failing.')) : nothing}`;
 }
 
 /** @param {Stuck[]} items The oldest first. @param {number} count @param {number} now @param {boolean} isFiltered */
@@ -103,7 +103,7 @@ export function stuckNotices(items, isIncoming, now) {
   const [shown, more] = firstOf(items, 3, isIncoming ? 'posts that fail here' : 'stuck items');
   /** @param {Stuck} item */
   function subject(item) {
-    if (item.kind !== 'post') return html`The ${item.kind} <code>${item.name}</code> is stuck.`;
+    if (item.kind !== 'post') return html`The ${item.run ? 'run' : item.kind} <code>${item.name}</code> is stuck.`;
     const end = isIncoming
       ? html`from ${entityLink(item.type, item.id, `owner ${item.key}`)} fails here`
       : html`to ${targetLink(item)} is stuck`;

@@ -1,0 +1,90 @@
+// A page of the runs of flows, and its filters.
+
+import { cancelAll } from './cancel.js';
+import { flowName, runLabel, runState } from './flows.js';
+import { clock, plural, unqualified } from './format.js';
+import { html, nothing } from './lit-html.js';
+import { empty, entityLink, failure, icon, onSubmit, roleTooLow } from './parts.js';
+import { runLink, runsLink, runsQuery } from './route.js';
+import { hasRole, runs } from './store.js';
+
+const STATES = ['', 'queued,open,undoing', 'queued', 'open', 'undoing', 'succeeded', 'failed', 'cancelled'];
+
+/** @param {Cluster} report */
+export const runList = (report) => html`
+  <a class="back" href="#/flows">${icon('back')}Flows</a>
+  <div class="title"><h1>Runs</h1>
+    ${hasRole('inspect') ? html`<button class="button" @click=${() => runs.refresh()}>Read again</button>` : nothing}
+    ${runs.value && cancelAll(runs.value)}</div>
+  ${hasRole('inspect') ? [filters(), list(report.time_ms)] : roleTooLow('runs')}`;
+
+function filters() {
+  const { filter } = runsQuery();
+  const state = filter.state ?? '';
+  /** @param {string} label @param {string} name */
+  const field = (label, name) =>
+    html`<label>${label} <input name=${name} value=${filter[name] ?? ''} autocomplete="off" spellcheck="false"></label>`;
+  return html`
+    <form class="filters" @submit=${onSubmit((_, form) => apply(form))}>
+      ${field('Entity type', 'type')}${field('Flow', 'flow')}${field('Step', 'step')}
+      <label>State <select name="state">${[...new Set([...STATES, state])].map(
+        (value) => html`<option value=${value} ?selected=${value === state}>${value.replaceAll(',', ', ') || 'any'}</option>`,
+      )}</select></label>
+      <button class="button">Filter</button>
+    </form>`;
+}
+
+/** @param {HTMLFormElement} form */
+function apply(form) {
+  const entries = [...new FormData(form)].map(([name, value]) => [name, value || null]);
+  const link = runsLink(Object.fromEntries(entries));
+  const { filter, after } = runsQuery();
+  if (link === runsLink({ ...filter, ...after })) runs.refresh();
+  else location.hash = link;
+  // An edited field ignores its attribute until it is reset, so it would not follow the address.
+  form.reset();
+}
+
+/** @param {number} now */
+function list(now) {
+  const { value, error } = runs;
+  if (!value) return failure('The list is missing.', error) ?? html`<p class="hint">Loading…</p>`;
+  const { filter, after } = runsQuery();
+  const isFirst = after.after_run === null;
+  const last = value.runs.at(-1);
+  const next = value.has_more && last && runsLink({ ...filter, after_type: last.type, after_id: last.id, after_run: last.run });
+  return html`
+    ${failure('This list is old.', error)}
+    ${
+      last
+        ? html`<section class="card stuck"><ul class="list">${value.runs.map((run) => row(run, now))}</ul></section>`
+        : empty('search', isFirst ? 'No run matches' : 'No more runs', 'An ended run is listed as long as its flow keeps it.')
+    }
+    <p class="pages">
+      ${isFirst ? nothing : html`<a class="back" href=${runsLink(filter)} data-key="first">${icon('back')}First page</a>`}
+      ${next ? html`<a class="back" href=${next} data-key="next">Next page${icon('next')}</a>` : nothing}
+    </p>`;
+}
+
+/** @param {RunSummary} run @param {number} now */
+function row(run, now) {
+  const { step, ended_ms: ended } = run;
+  const link = runLink(run);
+  const notes = [
+    run.is_stuck && 'stuck',
+    run.state === 'open' && run.is_bound && 'bound',
+    run.state === 'open' && run.has_cancel && 'cancel requested',
+    run.left && `${plural(run.left, 'step')} not undone`,
+  ].filter(Boolean);
+  return html`
+    <li>
+      <div>
+        <h2>${flowName(run)}</h2>
+        <p><a href=${link} data-key=${link}>${runLabel(run)}</a> of ${entityLink(run.type, run.id, `owner ${link}`)}</p>
+        <small>Began ${clock(run.began_ms, now)}${ended === null ? '' : `, ended ${clock(ended, now)}`}${
+          step === null ? nothing : html`, ${ended === null ? 'at' : 'last step'} <code title=${step}>${unqualified(step)}</code>`
+        }</small>
+      </div>
+      <div class="age">${runState(run.state)}<small class=${run.is_stuck || run.left ? 'error' : ''}>${notes.join(', ')}</small></div>
+    </li>`;
+}
