@@ -12,7 +12,7 @@ pub(crate) const SELF_DESCRIBING: &str = "self_describing";
 pub(crate) const UNDO_ON_ERR: &str = "undo_on_err";
 pub(crate) const RETRY_ON_ERR: &str = "retry_on_err";
 
-/// The names of the arguments of a flow's `#[message]`.
+/// The names of the arguments of a flow's `#[message]`. The first one is also an attribute.
 pub(crate) const FLOW: &str = "flow";
 pub(crate) const THEN: &str = "then";
 
@@ -121,7 +121,7 @@ pub(crate) fn take_derives(args: &mut TokenStream) -> Vec<Attribute> {
     derives
 }
 
-fn is_comma(token: &TokenTree) -> bool {
+pub(crate) fn is_comma(token: &TokenTree) -> bool {
     matches!(token, TokenTree::Punct(punct) if punct.as_char() == ',')
 }
 

@@ -191,6 +191,33 @@ pub fn handler(_args: TokenStream, item: TokenStream) -> TokenStream {
     fallback::with_errors(error, item.into()).into()
 }
 
+/// Marks a flow inside an `#[actor]` block: an `async` function of an entity that continues after any failure. `#[actor]` reads this
+/// attribute and removes it, so it needs no import. Anywhere else it is a compile error.
+///
+/// ```ignore
+/// #[flow(then = Self::ended, deadline = "12h")]
+/// async fn travel(flow: &mut Run<'_, Self>, hotel: EntityRef<Hotel>) -> Result<u64, Refused> {
+///     let room = flow.call(&hotel, Book).undo_with(|room| Unbook { room }).await?;
+///     // …
+/// }
+/// ```
+///
+/// The arguments after the first one form a message, as with `#[message]`. Each message begins a run, and replies with its `RunId`.
+///
+/// | Argument | Meaning | Default |
+/// | --- | --- | --- |
+/// | `then = Self::ended` | A `fn(&mut self, Outcome<R>)` that gets the outcome after the undos. It may also take `ctx: &mut Ctx<Self>`. | none |
+/// | `at_once = 4` | How many runs of one entity are open at a time. The others wait for their turn. | 1 |
+/// | `deadline = "12h"` | A run is cancelled this long after it has got its turn. | none |
+/// | `keep = "7d"` | How long an ended run is kept, from `"1m"` to `"30d"`. | `"24h"` |
+/// | `name`, `version`, `derive(…)`, `self_describing` | As in `#[message]`. | |
+#[proc_macro_attribute]
+pub fn flow(_args: TokenStream, item: TokenStream) -> TokenStream {
+    let message = "`#[flow]` marks a method of an actor: put `#[actor]` on the `impl` block around it";
+    let error = syn::Error::new(proc_macro2::Span::call_site(), message);
+    fallback::with_errors(error, item.into()).into()
+}
+
 /// Selects the persistent fields of a struct: the fields that are replicated, stored, and restored on another node.
 ///
 /// `#[persistent]` selects all fields, `#[persistent(balance, limit)]` selects the named fields, and

@@ -70,7 +70,7 @@ pub use cluster::{Durability, Entities, EntityTypeError, NodeConfig, StartEntiti
 #[doc(hidden)]
 pub use compat::{front::*, sharding};
 
-pub use casty_macros::{actor, handler, message, persistent};
+pub use casty_macros::{actor, flow, handler, message, persistent};
 
 /// Makes a field of your own serde type describe itself: `#[serde(with = "casty::self_describing")]`.
 ///

@@ -148,7 +148,7 @@ groups:
         for: 30m
         labels: { severity: warning }
         annotations:
-          summary: "Stuck reminders and queues of posts: {{ $value }}."
+          summary: "Stuck reminders, flows and queues of posts: {{ $value }}."
           action: "`casty stuck` shows the reason."
           runbook: docs/runbooks/stuck-work.md
 

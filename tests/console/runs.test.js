@@ -186,6 +186,12 @@ withMock('a skip names the undo that its dialog has shown', async (mock) => {
   await tick(3);
   await confirm('Skip then', 'ends without its then function');
   await toasts('The skip of the then function is requested.');
+  await settled();
+
+  Object.assign(mock.runs[4], { state: 'open', skip: 5 });
+  await tick(3);
+  await confirm('Skip answer', 'so it is not undone');
+  await toasts('The skip of the answer is requested.');
 });
 
 withMock('only the role operate gets the actions, and the role view reads no run', async (mock) => {

@@ -46,7 +46,7 @@ export function runActions(read) {
   return [
     mayBeCancelled(read) && !read.cancel ? cancelButton(read) : nothing,
     mayForce ? forceButton(read) : nothing,
-    read.skip === null ? nothing : skipButton(read),
+    read.skip === null ? nothing : read.state === 'open' ? skipAnswerButton(read) : skipButton(read),
   ];
 }
 
@@ -89,6 +89,15 @@ function skipButton(read) {
     } ${FINAL}</p>`;
   const act = () => skip(read, step ? `the undo of step ${step.number}` : 'the then function');
   return step ? button('Skip undo', 'Skip this undo?', text, act) : button('Skip then', 'Skip the then function?', text, act);
+}
+
+/** An open run can only skip the answer to its last step, which is a call. @param {RunDetails} read */
+function skipAnswerButton(read) {
+  const text = () => html`
+    <p>${named(read)}</p>
+    ${affected('The effect that may stay', read.steps.slice(-1).map(effect))}
+    <p>Nobody knows whether this call was made, so it is not undone. The run goes on with the undos of earlier steps. ${FINAL}</p>`;
+  return button('Skip answer', 'Stop waiting for this answer?', text, () => skip(read, 'the answer'));
 }
 
 /** @param {RunName} of @returns {RunName} */

@@ -7,6 +7,7 @@ mod download;
 mod json;
 mod output;
 mod routes;
+mod runs;
 mod state;
 mod stuck;
 

@@ -23,7 +23,7 @@ use super::data::{Change, Export};
 use super::output::streamed;
 use super::state::Entity;
 use super::stuck::{self, Repair};
-use super::{Shared, download};
+use super::{Shared, download, runs};
 use crate::body::{JSON_LINES, invalid, json_response, parse_json, parse_query, read_json, read_lines};
 use crate::console::{ASSETS, PAGE};
 use crate::problem::{Kind, Problem};
@@ -50,6 +50,10 @@ enum Route {
     Ids,
     Entity,
     Flows,
+    Runs,
+    Run,
+    CancelRuns,
+    SkipUndo,
     Stuck,
     Retry,
     Discard,
@@ -79,6 +83,10 @@ impl Route {
             "/api/v1/entities" => (Self::Ids, Some(Role::Inspect)),
             "/api/v1/entity" => (Self::Entity, Some(Role::Inspect)),
             "/api/v1/flows" => (Self::Flows, Some(Role::Inspect)),
+            "/api/v1/runs" => (Self::Runs, Some(Role::Inspect)),
+            "/api/v1/run" => (Self::Run, Some(Role::Inspect)),
+            "/api/v1/cancel-runs" => (Self::CancelRuns, Some(Role::Operate)),
+            "/api/v1/skip-undo" => (Self::SkipUndo, Some(Role::Operate)),
             "/api/v1/stuck" => (Self::Stuck, Some(Role::Inspect)),
             "/api/v1/retry" => (Self::Retry, Some(Role::Operate)),
             "/api/v1/discard" => (Self::Discard, Some(Role::Operate)),
@@ -239,6 +247,16 @@ impl Shared {
                 .await?
             }
             Route::Flows => ok(&monitor.flows().await?),
+            Route::Runs => ok(&monitor.runs(&query::<runs::Filter>(&head)?.into_query()?).await?),
+            Route::Run => ok(&monitor.run(&query::<runs::OfRun>(&head)?.into_name()).await?),
+            Route::CancelRuns => {
+                let cancel = parse_json::<runs::Cancel>(&body)?.run(monitor.clone(), name());
+                answer(StatusCode::ACCEPTED, &to_the_end(permit, cancel).await?)
+            }
+            Route::SkipUndo => {
+                let skip = parse_json::<runs::Skip>(&body)?.run(monitor.clone(), name());
+                answer(StatusCode::ACCEPTED, &to_the_end(permit, skip).await?)
+            }
             Route::Stuck => ok(&stuck::list(monitor, &config, query(&head)?).await?),
             Route::Retry | Route::Discard => {
                 let discards = matches!(route, Route::Discard);

@@ -153,6 +153,9 @@ impl Repair {
         // Nothing is dropped whose message could be recorded and is not.
         let content = content_of(&self.monitor, &self.config, stuck).await?;
         let discarded = self.monitor.discard_listed(stuck).await;
+        if let Err(refusal @ MonitorError::Refused(_)) = discarded {
+            return Err(refusal);
+        }
         let is_certain = discarded.is_ok();
         let target = stuck.target_type.as_ref().zip(stuck.target_id.as_ref()).map(|(of, id)| format!("{of}/{id}"));
         tracing::warn!(

@@ -154,7 +154,7 @@ async fn stuck_work_is_listed_retried_and_discarded() {
     let report = desk.get("cluster").await.json();
     assert_eq!(
         (&report["stuck"], &report["health"]["findings"][0]["text"]),
-        (&json!(2), &json!("2 reminders or posts are stuck."))
+        (&json!(2), &json!("2 reminders, posts or flows are stuck."))
     );
     let entity = desk.get(ANN).await.json();
     assert!(entity["stuck"][1]["reason"].as_str().unwrap().contains("the audit is broken"), "{entity}");

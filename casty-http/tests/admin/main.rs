@@ -13,4 +13,5 @@ mod entities;
 mod health;
 #[path = "../api/log.rs"]
 mod log;
+mod runs;
 mod stuck;

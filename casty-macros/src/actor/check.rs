@@ -5,7 +5,8 @@ use std::collections::HashMap;
 use syn::{GenericParam, Ident};
 
 use super::bounds;
-use super::handler::mentions;
+use super::flow::AT_ONCE_MAX;
+use super::handler::{Handler, mentions};
 use super::model::Model;
 use crate::errors::Errors;
 
@@ -103,6 +104,25 @@ pub(crate) fn check(model: &mut Model, errors: &mut Errors) {
         }
         true
     });
+    check_open_runs(model, errors);
+    if model.handlers.iter().any(|handler| handler.run().is_some_and(|flow| flow.then.is_some())) {
+        model.handlers.extend(errors.take(Handler::of_ends(&model.block.self_ty)));
+    }
+}
+
+/// Reports flows that have too many open runs together.
+fn check_open_runs(model: &Model, errors: &mut Errors) {
+    let mut open = 0;
+    for handler in &model.handlers {
+        // A flow with one run at a time adds too little to matter.
+        open += handler.run().and_then(|flow| flow.rules.as_ref()).map_or(0, |rules| u32::from(rules.at_once) - 1);
+        if open >= u32::from(AT_ONCE_MAX) {
+            let message = format!(
+                "the `at_once` of an actor's flows add up to more than {AT_ONCE_MAX}: lower them, and use more entities"
+            );
+            return errors.add(&handler.ident, message);
+        }
+    }
 }
 
 fn is_reserved(name: &Ident) -> bool {

@@ -11,6 +11,7 @@ use super::flow::Flow;
 use super::model::last_ident;
 use super::namespace;
 use super::own_message::OwnMessage;
+use crate::path::Casty;
 use crate::{attr, self_type};
 
 /// A method that handles a message.
@@ -25,6 +26,8 @@ pub(crate) struct Handler {
     pub(crate) own: Option<OwnMessage>,
     /// Set if the method is a flow. The other fields then describe the handler that begins or continues it.
     pub(crate) flow: Option<Flow>,
+    /// Whether this is the [handler of ends](Self::of_ends).
+    pub(crate) ends_runs: bool,
     /// The type of the reply.
     pub(crate) reply: TokenStream,
     /// Whether the reply is a `ReplyStream`, or a `Result` with one.
@@ -91,6 +94,8 @@ impl Handler {
             None => {
                 let message = if sig.inputs.first().is_some_and(|first| mentions(&quote!(#first), "Flow")) {
                     "a handler that takes a `Flow` needs `#[message(flow)]`"
+                } else if sig.inputs.first().is_some_and(|first| mentions(&quote!(#first), "Run")) {
+                    "a method that takes a `Run` is a flow: write `#[flow]` instead of this attribute"
                 } else {
                     "a handler must be a method: take `&self` to read or `&mut self` to write"
                 };
@@ -129,6 +134,7 @@ impl Handler {
             message,
             own,
             flow: None,
+            ends_runs: false,
             streams: mentions(&reply, "ReplyStream"),
             deferred,
             reply,
@@ -145,12 +151,34 @@ impl Handler {
     }
 
     /// Parses a flow whose signature is checked.
-    pub(crate) fn of_flow(method: &ImplItemFn, message: &Attribute, actor: &Type, flow: Flow) -> syn::Result<Self> {
+    pub(crate) fn of_flow(method: &ImplItemFn, message: &Attribute, actor: &Type, mut flow: Flow) -> syn::Result<Self> {
         let mut handler = method.clone();
         handler.sig.inputs[0] = syn::parse_quote!(&mut self);
         handler.sig.asyncness = None;
         handler.sig.output = syn::parse_quote!(-> bool);
-        Ok(Self { flow: Some(flow), ..Self::parse(&handler, Some(message), actor)? })
+        let mut handler = Self::parse(&handler, Some(message), actor)?;
+        if flow.rules.is_some() {
+            let casty = Casty;
+            let message = &handler.message;
+            handler.reply = quote!(#casty::RunId<#message>);
+            if let ReturnType::Type(_, ty) = &method.sig.output {
+                check_owned(ty, "an outcome")?;
+                flow.returns = self_type::resolve(ty, actor);
+            }
+        }
+        Ok(Self { flow: Some(flow), ..handler })
+    }
+
+    /// Returns the handler that passes the outcome of a run to `then`. It has no method, and only casty sends its message.
+    pub(crate) fn of_ends(actor: &Type) -> syn::Result<Self> {
+        let casty = Casty;
+        let method = syn::parse_quote!(fn __casty_end_run(&mut self, _: #casty::EndRun) {});
+        Ok(Self { ends_runs: true, ..Self::parse(&method, None, actor)? })
+    }
+
+    /// Returns the flow, if the method is a `#[flow]`.
+    pub(crate) fn run(&self) -> Option<&Flow> {
+        self.flow.as_ref().filter(|flow| flow.rules.is_some())
     }
 
     /// Returns whether the message is one of these type parameters.

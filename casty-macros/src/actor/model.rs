@@ -5,7 +5,7 @@ use quote::ToTokens;
 use syn::{Attribute, FnArg, Ident, ImplItem, ImplItemFn, ItemImpl, ReturnType, Type};
 
 use super::construct;
-use super::flow::Flow;
+use super::flow::{Flow, Rules};
 use super::handler::Handler;
 use super::hooks::{Hook, HookKind};
 use crate::attr::{self, Args};
@@ -49,9 +49,11 @@ impl Model {
         for item in &mut block.items {
             let ImplItem::Fn(method) = item else { continue };
             let hook = HookKind::of(&method.sig.ident);
+            let rules = Rules::take(method, errors);
             let undo_on_err = attr::take_flag_of_method(&mut method.attrs, attr::UNDO_ON_ERR);
             let retry_on_err = attr::take_flag_of_method(&mut method.attrs, attr::RETRY_ON_ERR);
             let is_flow = attr::take_flag_of_method(&mut method.attrs, attr::FLOW);
+            let is_flow = is_flow.or(rules.as_ref().map(|_| method.sig.ident.span()));
             let then = is_flow.and_then(|_| attr::take_value_of_method(&mut method.attrs, attr::THEN));
             let role = take_role(method, hook, errors);
             if !matches!(role, Role::Plain) {
@@ -62,7 +64,7 @@ impl Model {
                     let parsed = match (is_flow, message.as_deref()) {
                         (None, message) => Handler::parse(method, message, &actor),
                         (Some(_), Some(message)) => {
-                            let flow = Flow::parse(method, then, errors);
+                            let flow = Flow::parse(method, then, rules, errors);
                             Handler::of_flow(method, message, &actor, flow)
                         }
                         (Some(at), None) => Err(syn::Error::new(

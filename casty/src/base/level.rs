@@ -94,6 +94,9 @@ impl Level {
     /// The level from which a run that begins has the names of its steps in their keys.
     pub(crate) const NAMED_STEP_KEYS: u16 = 3;
 
+    /// The level from which a table may have the runs of a `#[flow]`, and an operator may list and cancel runs of both forms.
+    pub(crate) const RUNS: u16 = 3;
+
     /// Returns the level with this number.
     pub(crate) fn of(number: u16) -> Self {
         let release = RELEASES.get(usize::from(number)).copied().unwrap_or(THIS);

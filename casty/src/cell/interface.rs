@@ -179,7 +179,7 @@ pub(crate) struct Handled {
     pub(crate) write: Option<Write>,
     pub(crate) reply: Reply,
     pub(crate) sends: Vec<Held>,
-    /// Whether the request has a guard. Its answer then waits for a majority, whatever the type has set.
+    /// Whether the request has a guard, or begins a run. Its answer then waits for a majority, whatever the type has set.
     pub(crate) is_guarded: bool,
 }
 
@@ -216,7 +216,7 @@ pub(crate) enum Reply {
     Failed,
     /// The handler did not run, or its effects were discarded, for this reason.
     Refused(Refusal),
-    /// Its effects were discarded, because the outbox has no room for its posts.
+    /// Its effects were discarded, because the outbox has no room for its posts, or a queue has none for its run.
     Full,
     /// The handler has run for an earlier request with the same key, and its reply cannot be given, for this reason.
     Unknown(String),

@@ -511,7 +511,7 @@ impl Unrecorded {
     /// Returns the reply to a request that has changed nothing for this reason.
     pub(super) fn to_reply(&self) -> Reply {
         match self {
-            Self::OutboxFull => Reply::Full,
+            Self::OutboxFull | Self::Refused(Refusal::QueueFull { .. }) => Reply::Full,
             Self::Refused(why) => Reply::Refused(why.clone()),
             Self::Failed(_) | Self::Retried(_) | Self::Broken(_) => Reply::Refused(Refusal::other(self)),
         }

@@ -27,7 +27,7 @@ use crate::actor::scope::{self, Held};
 use crate::actor::{Access, ActorSystem, ByteTarget, DeadReason, Failure, Measured};
 use crate::base::{BoxError, Callers, EntityId, Lineage, RequestId, ReusableTimeout, deadline, label, line};
 use crate::codec::encode;
-use crate::ledger::{Act, Asker, Closed, Fate, Guard, Handlers, Ledger, Opening, Owner, Payload, Refusal};
+use crate::ledger::{Act, Asker, Closed, Fate, Guard, Handlers, Ledger, Opening, Operation, Owner, Payload, Refusal};
 use crate::ledger::{Amended, Amendment, Replaced, Replacement, Unreplaced, Verdict};
 use crate::state::Layout;
 
@@ -438,15 +438,19 @@ impl CellTask {
         ended: std::thread::Result<()>,
     ) -> Result<Then, Unrecorded> {
         let (reply, has_value) = self.shared.take_reply();
-        let is_undone = self.instance.take_undo();
+        let mut is_undone = self.instance.take_undo();
         let error = self.ledger().take_err();
-        let is_err = error.is_some();
+        if error.is_some() && self.ledger().handles_undo() {
+            // The flow makes its undo again, so this try must have no effect.
+            is_undone = true;
+            self.instance.existence().is_deleted = false;
+        }
         // A flow gets the error of its call, like a caller who asks.
-        if let Some(error) = error
+        if let Some(error) = &error
             && self.asker != Asker::FlowCall
         {
             if error.retries {
-                return Err(Unrecorded::Retried(error.text));
+                return Err(Unrecorded::Retried(error.text.clone()));
             }
             self.host.dropped_error(message, self.id(), &error.text);
         }
@@ -462,7 +466,7 @@ impl CellTask {
         let reply = match reply {
             Some(SinkReply::Value(reply)) if self.asker == Asker::FlowCall => {
                 let now = self.shared.env.now();
-                self.ledger().answer_call(&reply, is_err, now)?;
+                self.ledger().answer_call(&reply, error.as_ref().map(|error| &*error.text), now)?;
                 Vec::new()
             }
             // A runner drops the reply, so it need not be one that can be sent.
@@ -555,7 +559,8 @@ impl CellTask {
     /// Handles changes that cannot be stored: discards them, and restarts the actor from its last record.
     async fn handle_refusal(&mut self, cause: Cause, refusal: Unrecorded) -> Result<(), BoxError> {
         // The runner logs its own failures. A rush would log each of its calls, whose callers get the error.
-        if !matches!(refusal, Unrecorded::Retried(_) | Unrecorded::OutboxFull) || cause == Cause::Timer {
+        let is_rush = matches!(refusal, Unrecorded::OutboxFull | Unrecorded::Refused(Refusal::QueueFull { .. }));
+        if !is_rush && !matches!(refusal, Unrecorded::Retried(_)) || cause == Cause::Timer {
             tracing::warn!(actor = %label(&self.instance.name()), entity = %label(self.id()), refusal = %line(&refusal), "discarded the changes of a handler");
         }
         drop(self.scope.take());
@@ -580,7 +585,10 @@ impl CellTask {
         if !sends.is_empty() {
             self.sends += 1;
         }
-        let is_guarded = std::mem::replace(&mut self.asker, Asker::Plain) != Asker::Plain;
+        let has_guard = std::mem::replace(&mut self.asker, Asker::Plain) != Asker::Plain;
+        // The caller may ask for the outcome at once, and only a committed run is found.
+        let is_guarded =
+            has_guard || write.as_ref().is_some_and(|write| write.operations.iter().any(Operation::is_of_queue));
         self.host.report(Report::Handled(Handled { cause, write, reply, sends, is_guarded }));
     }
 

@@ -114,7 +114,8 @@ impl Contract {
 
 impl ActorContract {
     fn of(actor: &Registration) -> Self {
-        let messages = actor.messages.iter().map(|message| {
+        // No program sends the message that ends a run.
+        let messages = actor.messages.iter().filter(|message| message.tag != crate::ledger::END_RUN).map(|message| {
             let shapes = [(message.shape)(), (message.reply)()];
             let [message_summary, reply_summary] = shapes.each_ref().map(ToString::to_string);
             let fingerprint = stable_hash_parts(&[message_summary.as_bytes(), reply_summary.as_bytes()]);

@@ -3,14 +3,18 @@
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
+use futures_util::stream::BoxStream;
 
 use super::api::listing::{Ids, ScanError, Scanner};
 use super::api::stuck::{Stuck, stuck_with_count};
 use super::orders::{ACTIVITY, Activity};
 use super::scan::{Found, Wanted};
-use super::table::{Committed, MapEnds, RunCounts, SeenRun, Sizes, StuckCount, StuckRow};
+use super::table::{Committed, MapEnds, RunCounts, RunFilter, RunLine, RunView, SeenRun, Sizes, StuckCount, StuckRow};
 use super::{Declaration, EntityTypes, ExternalStore, Router};
+use crate::actor::AskFailure;
 use crate::base::{EntityId, GroupId, Level, Span, label};
+use crate::codec::encode;
+use crate::ledger::{PUT, Put, RunKey, Steer};
 use crate::storage::EntityKey;
 
 pub(crate) struct Inspector {
@@ -77,6 +81,30 @@ impl Inspector {
             Found::Runs(runs) => Ok(runs),
             other => Err(self.scanner.error(self.group_of(id), other)),
         }
+    }
+
+    /// Returns one run of an entity, by its id or the name of its reminder.
+    pub(crate) async fn run(&self, id: &EntityId, run: &str) -> Result<Option<RunView>, ScanError> {
+        match self.scanner.ask_about(id, Wanted::Run(id.clone(), RunKey::name_of_shown(run))).await {
+            Found::Run(run) => Ok(run),
+            other => Err(self.scanner.error(self.group_of(id), other)),
+        }
+    }
+
+    /// Lists runs, from the one after this entity's run on.
+    pub(crate) fn list_runs(
+        &self,
+        filter: RunFilter,
+        after: Option<(&EntityId, &str)>,
+    ) -> BoxStream<'static, Result<RunLine, ScanError>> {
+        let span = after.map(|(id, run)| self.scanner.span_after(id, run)).unwrap_or_default();
+        self.scanner.clone().run_lines(filter, span)
+    }
+
+    /// Passes an operator's order to a run of an entity. It needs no readable state.
+    pub(crate) async fn steer(&self, id: &EntityId, steer: Steer) -> Result<(), AskFailure> {
+        // An order has only numbers and texts.
+        self.scanner.path(id).write(PUT, encode(&Put::Steer(steer)).unwrap_or_default()).await.map(drop)
     }
 
     /// Counts the runs of all entities. It asks for one page at a time, because a group may have millions.
@@ -150,7 +178,7 @@ mod transfer {
             let body = encode(put).map_err(|error| AskFailure::Unavailable { reason: error.to_string() })?;
             let reply = self.scanner.path(id).write(PUT, body).await?;
             let amended = match put {
-                Put::Delete => Ok(Some(Ok(Vec::new()))),
+                Put::Delete | Put::Steer(_) => Ok(Some(Ok(Vec::new()))),
                 Put::Change(_) => decode(&reply).map(Some),
                 Put::Amend(..) => decode(&reply),
             };

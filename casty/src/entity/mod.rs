@@ -45,6 +45,7 @@ pub use api::handle::{Entities, EntityRef};
 pub use api::keyed::Key;
 pub use api::listing::{Ids, ScanError};
 pub use api::look_up::{Entry, LookUp, ReplyLookUp};
+pub use api::runs::{ListedRun, OutcomeError, Runs};
 pub use api::stuck::{Stuck, StuckKind};
 pub use api::subscribe::Subscription;
 pub(crate) use builds::Build;

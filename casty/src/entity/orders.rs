@@ -6,9 +6,11 @@ use serde::{Deserialize, Serialize};
 use super::protocol::{Call, RegionMessage};
 use super::scan::{is_scan, reveals_state};
 use crate::codec::{DecodeError, decode, tag};
-use crate::ledger::{Guard, Number, Space};
+use crate::ledger::{Guard, Number, RunKey, Space};
 
 pub(super) const WATCH: u32 = tag("casty.watch");
+/// A [`Watch`], followed by the key of the run whose end it waits for. Level 3.
+pub(super) const WATCH_RUN: u32 = tag("casty.watch-run");
 pub(super) const ACTIVITY: u32 = tag("casty.activity");
 pub(super) const REPAIR: u32 = tag("casty.repair");
 
@@ -50,7 +52,7 @@ pub(crate) struct Activity {
 
 pub(super) enum Order {
     Activity,
-    Watch(Watch),
+    Watch(Watch, Option<RunKey>),
     Repair(Repair),
 }
 
@@ -59,7 +61,8 @@ impl Order {
     pub(super) fn decode(tag: u32, body: &[u8]) -> Option<Result<Self, DecodeError>> {
         match tag {
             ACTIVITY => Some(Ok(Self::Activity)),
-            WATCH => Some(decode(body).map(Self::Watch)),
+            WATCH => Some(decode(body).map(|watch| Self::Watch(watch, None))),
+            WATCH_RUN => Some(decode(body).map(|(watch, run)| Self::Watch(watch, Some(run)))),
             REPAIR => Some(decode(body).map(Self::Repair)),
             _ => None,
         }

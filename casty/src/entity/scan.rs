@@ -12,11 +12,15 @@ use super::table::{
     Committed, EntryPage, IdPage, IdRange, IndexPage, IndexRange, MapEnds, RowName, RunCounts, SeenRun, SharedState,
     Sizes, StuckCount, StuckRow,
 };
+use super::table::{RunFilter, RunPage, RunProgress, RunView};
 use super::types::TypeStatus;
 use super::{EntityTypes, SLOTS};
-use crate::base::{BoxError, Direction, GroupId, SessionId, Span, label, line};
-use crate::codec::{decode, encode};
-use crate::ledger::{Number, StoredMessage, millis};
+use crate::base::{BoxError, Direction, EntityId, GroupId, SessionId, Span, label, line};
+use crate::codec::{decode, encode, tag};
+use crate::ledger::{Number, RunKey, StoredMessage, millis};
+
+/// The tag of a scan.
+pub(super) const SCAN: u32 = tag("casty.scan");
 
 /// The body of a scan.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -54,6 +58,11 @@ pub(crate) enum Wanted {
         span: Span,
         direction: Direction,
     },
+    /// This and the next questions belong to level 3.
+    Progress(EntityId, RunKey),
+    RunList(RunFilter, Span),
+    /// The run of an entity whose row has this name. Only nodes may ask for this.
+    Run(EntityId, String),
 }
 
 /// The reply to a scan.
@@ -79,6 +88,9 @@ pub(crate) enum Found {
     Sizes(Sizes, Option<Vec<u8>>),
     Message(Option<StoredMessage>),
     Entries(EntryPage),
+    Progress(RunProgress),
+    RunList(RunPage),
+    Run(Option<RunView>),
 }
 
 /// Returns the shard in the session of scans of a family.
@@ -94,9 +106,11 @@ pub(super) fn is_scan(session: SessionId) -> bool {
 pub(super) fn reveals_state(query: &[u8]) -> bool {
     decode(query).is_ok_and(|Query { wanted, .. }| match wanted {
         Wanted::Exists(_) | Wanted::Ids(_) | Wanted::Stuck | Wanted::StuckCount | Wanted::Index(_) => false,
+        Wanted::Progress(..) | Wanted::RunList(..) => false,
         Wanted::Entity(_)
         | Wanted::MapEnds(_)
         | Wanted::Runs(_)
+        | Wanted::Run(..)
         | Wanted::RunCounts(_)
         | Wanted::Sizes(_)
         | Wanted::Message(..)
@@ -143,6 +157,11 @@ fn find(
         (None, Wanted::Entity(id)) => Found::Entity(table.look(entity_type, &id)?),
         (None, Wanted::MapEnds(id)) => Found::MapEnds(table.map_ends(entity_type, &id)?),
         (None, Wanted::Runs(id)) => Found::Runs(table.runs(entity_type, &id)?),
+        (None, Wanted::Progress(id, run)) => Found::Progress(table.run_progress(entity_type, id, run)?),
+        (None, Wanted::RunList(filter, span)) => {
+            Found::RunList(table.list_runs(entity_type, &filter, span, millis(now))?)
+        }
+        (None, Wanted::Run(id, name)) => Found::Run(table.run(entity_type, id, name, millis(now))?),
         (None, Wanted::Sizes(from)) => {
             let (sizes, next) = table.sizes(entity_type, from)?;
             Found::Sizes(sizes, next)

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::flows::Resumed;
-use super::{Called, Consumed, Replay, StoredMessage, StoredPost, Trigger};
+use super::{Called, Cancel, CancelCause, Consumed, Replay, RunKey, Steer, StoredMessage, StoredPost, Trigger};
 use super::{Fate, FollowUp, KeyGuard, Ledger, Operation, PostGuard, Refusal, ReminderGuard};
 use crate::codec::{DecodeError, decode, tag};
 
@@ -19,6 +19,8 @@ pub(crate) const FOLLOW_UP: u32 = tag("casty.follow-up");
 pub(crate) const REWRITE: u32 = tag("casty.rewrite");
 /// Level 2.
 pub(crate) const PUT: u32 = tag("casty.put");
+/// Level 3.
+pub(crate) const CANCEL: u32 = tag("casty.cancel");
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Guard {
@@ -29,6 +31,8 @@ pub(crate) enum Guard {
     Rewrite,
     /// An operator's change of the state. It has no handler, and a repetition changes nothing more.
     Put(Put),
+    /// A program cancels a run. This has no handler either, and a repetition changes nothing more.
+    Cancel(RunKey),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -37,6 +41,8 @@ pub(crate) enum Put {
     Change(Replacement),
     /// From [level 3](crate::base::Level::AMENDMENTS) on. Its reply is [`Amended`].
     Amend(Replacement, Amendment),
+    /// From [level 3](crate::base::Level::RUNS) on. It changes a run, and not the state.
+    Steer(Steer),
 }
 
 /// New values of an entity's fields and entries.
@@ -84,7 +90,7 @@ impl Guard {
     /// Returns whether requests with this tag have a guard.
     #[inline]
     pub(crate) fn has_tag(tag: u32) -> bool {
-        tag == KEYED || Self::is_of_runner(tag)
+        tag == KEYED || tag == CANCEL || Self::is_of_runner(tag)
     }
 
     /// Returns whether requests with this tag fire a reminder, deliver a post, build an index or repair a state. Only nodes may send them.
@@ -101,6 +107,7 @@ impl Guard {
             POST => decode(body).map(|guard| Self::Post(guard, None)),
             REWRITE => Ok(Self::Rewrite),
             PUT => decode(body).map(Self::Put),
+            CANCEL => decode(body).map(Self::Cancel),
             _ => decode(body).map(|(guard, follow_up)| Self::Post(guard, Some(follow_up))),
         }
     }
@@ -176,8 +183,12 @@ pub(super) enum Effect {
     Delete,
     /// Stores the value of a flow's step.
     TakeAnswer(StoredMessage),
-    /// Answers a call whose handler is not to run.
-    Withdraw(Consumed, Box<Called>),
+    /// Answers a call whose handler is not to run, with the text of its refusal.
+    Withdraw(Consumed, Box<Called>, Bytes),
+    /// Carries out the plan of the run of a `#[flow]`.
+    Advance(Box<Resumed>),
+    Cancel(RunKey),
+    Steer(Steer),
     /// Ends a stopped run whose function the program lacks.
     GiveUp(Box<Resumed>),
     Nothing,
@@ -195,7 +206,9 @@ impl Ledger {
         match guard {
             Guard::Key(guard) => self.judge_key(guard),
             Guard::Reminder(guard) => self.judge_reminder(guard, now()),
-            Guard::Post(guard, follow_up) => self.judge_post(guard, *follow_up),
+            Guard::Post(guard, follow_up) => self.judge_post(guard, *follow_up, now),
+            Guard::Cancel(run) => Ok(Verdict::act(None, Effect::Cancel(*run))),
+            Guard::Put(Put::Steer(steer)) => Ok(Verdict::act(None, Effect::Steer(steer.clone()))),
             Guard::Rewrite => Ok(Verdict::Rewrite),
             Guard::Put(Put::Delete) => Ok(Verdict::act(None, Effect::Delete)),
             Guard::Put(Put::Change(replacement)) => Ok(Verdict::Replace(replacement.clone(), None)),
@@ -233,7 +246,10 @@ impl Ledger {
         let acted = match effect {
             Effect::Post(post) => self.post(post.address(), post.message, now),
             Effect::TakeAnswer(answer) => self.take_answer(&answer, now),
-            Effect::Withdraw(consumed, called) => self.answer_withdrawal(consumed, called, now),
+            Effect::Withdraw(consumed, called, cause) => self.answer_withdrawal(consumed, called, &cause, now),
+            Effect::Advance(run) => self.advance_alone(*run, now),
+            Effect::Cancel(run) => self.cancel_run(run, &Cancel::by(CancelCause::Program), now),
+            Effect::Steer(steer) => self.steer(steer, now),
             Effect::GiveUp(run) => Replay::new(*run, now).give_up(self),
             Effect::Nothing => Ok(()),
             Effect::Delete => return Fate::Deleted,

@@ -19,6 +19,10 @@ impl InvocationId {
         Self(half(b"high") & !0xf000 | 0x8000, half(b"low") >> 2 | 1 << 63)
     }
 
+    pub(super) fn to_bytes(self) -> [u8; 16] {
+        (u128::from(self.0) << 64 | u128::from(self.1)).to_le_bytes()
+    }
+
     /// Returns the id of the step at this place, in the run of a flow that has this id.
     pub(crate) fn of_step(self, place: u16) -> Self {
         Self::of(&[b"step", &self.0.to_le_bytes(), &self.1.to_le_bytes(), &place.to_le_bytes()])

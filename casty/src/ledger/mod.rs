@@ -40,16 +40,18 @@ use std::time::SystemTime;
 use parking_lot::Mutex;
 
 pub(crate) use self::data::{Data, EFFECT_BYTES_MAX};
-pub use self::flows::Attempt;
 use self::flows::FlowFiring;
 pub(crate) use self::flows::{Ahead, Caller, Entry, Kind, OpenStep, Polled, Replay, RunEvent, RunRow, StepAddress};
-pub(crate) use self::flows::{StepName, Stop, Turn, page_name};
-#[cfg(any(feature = "export", feature = "sim"))]
+pub use self::flows::{Attempt, CancelCause, Cancelled, GaveUp, LeftStep, Outcome, Retry, RunState};
+pub(crate) use self::flows::{
+    Attempted, Cancel, History, Returned, RunKey, Steer, StepEnd, StepRecord, Undo, UndoState,
+};
+pub(crate) use self::flows::{StepName, Stop, Turn, page_name, reminder_name};
 pub(crate) use self::guard::Put;
 pub(crate) use self::guard::{
     Act, Amended, Amendment, Asker, Closed, Guard, Opening, Replaced, Replacement, Unreplaced, Verdict,
 };
-pub(crate) use self::guard::{FOLLOW_UP, KEYED, POST, PUT, REMINDER, REWRITE};
+pub(crate) use self::guard::{CANCEL, FOLLOW_UP, KEYED, POST, PUT, REMINDER, REWRITE};
 pub(crate) use self::indexes::Indexed;
 pub use self::invocation::InvocationId;
 pub(crate) use self::keys::KeyGuard;
@@ -62,8 +64,8 @@ use self::overlay::{Change, Overlay};
 pub(crate) use self::posts::Chain;
 pub(crate) use self::posts::{Address, Claim, FollowUp, Maker, PostGuard, PostRange, Source, StoredPost};
 use self::posts::{Called, Consumed};
-pub(crate) use self::program::Handlers;
-pub use self::program::{FlowOf, MessageOf};
+pub(crate) use self::program::{END_RUN, END_RUN_NAME, Handlers};
+pub use self::program::{FlowOf, MessageOf, RunRules};
 pub use self::refusal::Payload;
 pub(crate) use self::refusal::{NoTable, Refusal, Rule};
 #[cfg(feature = "cron")]
@@ -76,7 +78,9 @@ pub(crate) use self::surroundings::{Completing, GroupView, Owner, Rows, Seen};
 pub(crate) use self::time::{CLOCK_TOLERANCE, millis, time_of};
 // The samples of the formats need these.
 #[cfg(feature = "sim")]
-pub(crate) use self::{flows::Answer, keys::StoredReply, maps::entry_name};
+pub(crate) use self::flows::{Answer, samples};
+#[cfg(feature = "sim")]
+pub(crate) use self::{keys::StoredReply, maps::entry_name};
 use crate::base::{EntityId, Level, RequestId, ThreadRng};
 
 /// The longest id of an entity that has reminders, keys, posts, maps or indexes, or that gets posts, in bytes.
@@ -138,8 +142,12 @@ struct Own {
     error: Option<HandlerErr>,
     /// Whether its run waits for a condition afterwards.
     waits: bool,
-    /// How its run has ended.
+    /// How its run of a `#[message(flow)]` has ended.
     end: Option<RunEvent>,
+    /// The runs of a `#[flow]` that it has begun and ended, each with the wire name of its flow.
+    events: Vec<(&'static str, RunEvent)>,
+    /// The cancel that the closure of a step has made of its own run.
+    cancels_own_run: Option<Cancel>,
     /// The operations that wake other runs, once these are known. The record has them only if it changes the state.
     wakes: Option<Vec<Operation>>,
 }
@@ -337,7 +345,7 @@ impl Ledger {
         if are_checks_on() {
             self.check(&own, &operations);
         }
-        self.count_run(own.end);
+        self.count_runs(&own);
         if !own.claims.is_empty()
             && let Ok(rows) = self.rows()
         {

@@ -15,7 +15,7 @@ const IDLE_ROW_BYTES: usize = 2 << 10;
 
 /// The spaces whose rows a cell reads before their commit. It never reads a post again, reads a page only in a later firing, and
 /// remembers its indexed values and its dropped maps itself.
-const SPACES: [Space; 3] = [Space::Reminders, Space::Keys, Space::Entries];
+const SPACES: [Space; 4] = [Space::Reminders, Space::Keys, Space::Entries, Space::Queued];
 
 #[derive(Default)]
 pub(super) struct Overlay {

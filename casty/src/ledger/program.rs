@@ -1,7 +1,11 @@
 //! The messages and the flows that a program has for an entity type.
 
 use super::{Payload, Refusal, StoredMessage};
-use crate::codec::{DecodeError, Format, Shape};
+use crate::codec::{DecodeError, Format, Shape, tag};
+
+/// The wire name and the tag of the message whose handler passes the outcome of a run to `then`. Only the ledger sends it.
+pub(crate) const END_RUN_NAME: &str = "casty.end-run";
+pub(crate) const END_RUN: u32 = tag(END_RUN_NAME);
 
 /// A message that an actor handles.
 #[derive(Clone, Copy, Debug)]
@@ -25,19 +29,46 @@ pub struct FlowOf {
     pub(crate) tag: u32,
     /// The wire name of its message.
     pub(crate) name: &'static str,
+    pub(crate) version: u32,
+    /// The tag of that name without a version.
+    pub(crate) family: u32,
+    /// Only a `#[flow]` has these.
+    pub(crate) rules: Option<RunRules>,
     /// The name of its method.
     pub(crate) method: &'static str,
     /// Its steps and undos in the order of its source, such as `call Hold`.
     pub(crate) steps: &'static [&'static str],
 }
 
+/// The arguments of a `#[flow]`. Times are in milliseconds.
+#[derive(Clone, Copy, Debug)]
+pub struct RunRules {
+    /// How many runs of one entity are open at a time.
+    pub at_once: u16,
+    /// How long after its turn a run is cancelled.
+    pub deadline: Option<u64>,
+    /// How long an ended run is kept.
+    pub keep: u64,
+    /// Whether a function gets the outcome.
+    pub has_then: bool,
+}
+
 impl FlowOf {
-    /// Returns whether one of these flows has the message with this tag.
-    pub(crate) const fn has(flows: &[Self], tag: u32) -> bool {
+    /// Returns whether one of these flows is a `#[message(flow)]` whose message has this tag.
+    pub(crate) const fn has_released(flows: &[Self], tag: u32) -> bool {
         match flows {
-            [first, others @ ..] => first.tag == tag || Self::has(others, tag),
+            [first, others @ ..] => first.tag == tag && first.rules.is_none() || Self::has_released(others, tag),
             [] => false,
         }
+    }
+
+    pub(crate) fn find(flows: &[Self], tag: u32) -> Option<&Self> {
+        flows.iter().find(|flow| flow.tag == tag)
+    }
+
+    /// Returns the newest version of a `#[flow]`.
+    pub(super) fn newest(flows: &[Self], family: u32) -> Option<&Self> {
+        flows.iter().filter(|flow| flow.family == family && flow.rules.is_some()).max_by_key(|flow| flow.version)
     }
 }
 

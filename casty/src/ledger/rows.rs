@@ -21,6 +21,10 @@ pub(crate) enum Space {
     Indexed,
     /// The pages of the transcripts of flows. Each name is a [`page_name`](super::page_name). They are removed together with their run.
     Steps,
+    /// The runs of a `#[flow]` that wait for their turn, and their queues. This and the next space belong to level 3.
+    Queued,
+    /// The [histories](super::History) of ended runs.
+    Ended,
 }
 
 /// Tells a row from all earlier ones of its name. The numbers of a group only grow, in the order of its log.
@@ -101,6 +105,11 @@ impl Operation {
         }
     }
 
+    /// Returns whether this changes the queue of a `#[flow]`, as each record does that begins a run.
+    pub(crate) fn is_of_queue(&self) -> bool {
+        matches!(self, Self::Put { space: Space::Queued, .. })
+    }
+
     /// Returns whether this changes the row with this name.
     pub(super) fn is_on(&self, space: Space, name: &[u8]) -> bool {
         self.row().is_some_and(|row| row.0 == space && row.1 == name)
@@ -120,6 +129,9 @@ const EXTENDED: u8 = 1;
 
 /// The first byte of a [`RunRow`].
 pub(super) const RUNNING: u8 = 2;
+
+/// The first byte of a run that is [watched](RunRow::watched). Level 3.
+pub(super) const WATCHED: u8 = 3;
 
 /// Encodes the content of a row.
 pub(crate) fn pack(content: &impl Serialize) -> Bytes {
@@ -156,7 +168,9 @@ pub(crate) fn unpack_with<T: DeserializeOwned, E: DeserializeOwned>(
 fn unpack_first<T: DeserializeOwned>(content: &[u8]) -> Result<(T, Option<&[u8]>), DecodeError> {
     match content.split_first() {
         Some((&PLAIN, rest)) => Ok((decode(rest)?, None)),
-        Some((&(EXTENDED | RUNNING), rest)) => decode_prefix(rest).map(|(value, length)| (value, rest.get(length..))),
+        Some((&(EXTENDED | RUNNING | WATCHED), rest)) => {
+            decode_prefix(rest).map(|(value, length)| (value, rest.get(length..)))
+        }
         _ => Err(DecodeError::Malformed { of: "a row", bytes: content.len(), why: "its format is unknown".to_owned() }),
     }
 }

@@ -6,6 +6,7 @@ use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use futures_util::FutureExt;
+use futures_util::future::Shared;
 use parking_lot::Mutex;
 
 use super::*;
@@ -13,19 +14,29 @@ use crate::base::{NodeKey, RangeScan, SessionId};
 use crate::codec::{Format, Shape, tag};
 use crate::state::key_of;
 
-/// The messages of the actor. Each has a `u8`, and replies with one. The last one is a flow.
+/// The messages of the actor. Each has a `u8`, and replies with one.
 pub(super) const RING: &str = "Ring";
 pub(super) const PAY: &str = "Pay";
+/// A `#[message(flow)]`.
 pub(super) const ORDER: &str = "Order";
+/// A `#[flow]` with a `then`, a deadline of 1,000 s, and one turn. It is kept for a minute.
+pub(super) const TRIP: &str = "Trip";
 
 const fn handler(name: &'static str) -> MessageOf {
     MessageOf { tag: tag(name), name, version: 1, shape: Shape::of_written::<u8>, reply: Shape::of_written::<u8> }
 }
 
+const fn flow(name: &'static str, method: &'static str, rules: Option<RunRules>) -> FlowOf {
+    FlowOf { tag: tag(name), name, version: 1, family: tag(name), rules, method, steps: &[] }
+}
+
 static HANDLERS: Handlers = Handlers {
     actor: "Shop",
-    messages: &[handler(RING), handler(PAY), handler(ORDER)],
-    flows: &[FlowOf { tag: tag(ORDER), name: ORDER, method: "order_2", steps: &[] }],
+    messages: &[handler(RING), handler(PAY), handler(ORDER), handler(TRIP), handler(END_RUN_NAME)],
+    flows: &[
+        flow(ORDER, "order_2", None),
+        flow(TRIP, "trip", Some(RunRules { at_once: 1, deadline: Some(1_000_000), keep: 60_000, has_then: true })),
+    ],
 };
 
 pub(super) const SOURCE: Source = Source { family: 1, bucket: 2 };
@@ -56,7 +67,7 @@ pub(super) struct Group {
 pub(crate) struct Table(pub(super) Mutex<Committed>);
 
 /// The committed state, as the table and the runner of the group have it.
-#[derive(Default)]
+#[derive(Clone, Default)]
 pub(super) struct Committed {
     pub(super) rows: BTreeMap<(Space, Bytes), (Number, u64, Bytes)>,
     pub(super) posts: VecDeque<StoredPost>,
@@ -65,7 +76,7 @@ pub(super) struct Committed {
     pub(super) level: u16,
     pub(super) is_outbox_full: bool,
     pub(super) last_maker: Option<Maker>,
-    pub(super) left_open: Option<Completing>,
+    pub(super) left_open: Option<Shared<Completing>>,
 }
 
 impl Committed {
@@ -167,11 +178,11 @@ impl Rows for Table {
     fn add_posts(&self, _: &[Claim]) {}
 
     fn complete_later(&self, _: u32, _: &EntityId, _: &str, _: Number, future: Completing) {
-        self.0.lock().left_open = Some(future);
+        self.0.lock().left_open = Some(future.shared());
     }
 
     fn offer(&self, _: u32, _: &EntityId, _: &str, _: Bytes, future: Completing) {
-        self.0.lock().left_open = Some(future);
+        self.0.lock().left_open = Some(future.shared());
     }
 
     fn holds_reminders(&self) -> bool {
@@ -327,7 +338,7 @@ impl Stage {
         String::new()
     }
 
-    fn firing(&self, name: &str) -> ReminderGuard {
+    pub(super) fn firing(&self, name: &str) -> ReminderGuard {
         let row = self.group.table.row(0, &self.group.id, Space::Reminders, name.as_bytes()).unwrap().unwrap();
         ReminderGuard { opening: (1, 1), name: name.to_owned(), number: row.number.unwrap(), result: None }
     }
@@ -385,7 +396,8 @@ pub(crate) fn post_guard(count: u64, message: StoredMessage) -> Guard {
 }
 
 fn describe(operation: &Operation) -> String {
-    let text = |name: &[u8]| name.escape_ascii().to_string();
+    // The runs that begin at the time 0 have the numbers from 1 on.
+    let text = |name: &[u8]| RunKey::of_name(name).map_or(name.escape_ascii().to_string(), |key| format!("#{}", key.1));
     match operation {
         Operation::Put { space: Space::Posts, content, .. } => {
             let StoredPost { message, entity, .. } = unpack(content).unwrap();
@@ -396,6 +408,17 @@ fn describe(operation: &Operation) -> String {
         }
         Operation::Put { space: Space::Reminders | Space::Keys, name, due, .. } => {
             format!("put {}@{}", text(name), due / 1_000)
+        }
+        Operation::Put { space: Space::Queued, name, .. } if RunKey::of_name(name).is_some() => {
+            format!("queued {}", text(name))
+        }
+        Operation::Put { space: Space::Queued, .. } => "queue".to_owned(),
+        Operation::Remove { space: Space::Queued, name } if RunKey::of_name(name).is_some() => {
+            format!("dequeued {}", text(name))
+        }
+        Operation::Remove { space: Space::Queued, .. } => "no queue".to_owned(),
+        Operation::Put { space: Space::Ended, name, content, .. } => {
+            format!("{} {}", unpack::<History>(content).unwrap().state, text(name))
         }
         Operation::Put { space: Space::Dropped, name, .. } => format!("drop map {}", key_of::<u64>(name).unwrap()),
         Operation::Put { space: Space::Entries, name, .. } => format!("set {}", describe_entry(name)),

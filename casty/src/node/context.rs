@@ -14,7 +14,7 @@ use crate::actor::registration::Outbound;
 use crate::actor::remote::{ClusterTopicError, NoEntity};
 use crate::actor::{Actor, ActorSystem, ByteTarget, Ctx, Env, FromId, Registered, Rejected, WireMessage};
 use crate::base::EntityId;
-use crate::cell::Flow;
+use crate::cell::{Flow, Run};
 use crate::entity::{Entities, EntityRef, Router};
 use crate::state::Persistent;
 
@@ -97,6 +97,13 @@ impl<A: Actor> Flow<'_, A> {
     /// Returns a reference to an entity, as [`Ctx::entity`] does. This is no step.
     pub fn entity<B: Registered>(&self, entity_type: &str, id: impl Into<EntityId>) -> EntityRef<B> {
         self.ctx().entity(entity_type, id)
+    }
+}
+
+impl<A: Actor> Run<'_, A> {
+    /// Returns a reference to an entity, as [`Ctx::entity`] does. This is no step.
+    pub fn entity<B: Registered>(&self, entity_type: &str, id: impl Into<EntityId>) -> EntityRef<B> {
+        self.0.entity(entity_type, id)
     }
 }
 

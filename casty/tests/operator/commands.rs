@@ -10,7 +10,7 @@ use super::Folder;
 use super::mock::{Mock, Ran, TOKEN, ok, problem, report, response, with};
 
 /// A text that would clear the screen, start a false line, and reverse the rest.
-const HOSTILE: &str = "a\u{1b}[2J\u{9b}\r\nb\u{202e}";
+pub(super) const HOSTILE: &str = "a\u{1b}[2J\u{9b}\r\nb\u{202e}";
 
 fn with_status(status: &str) -> Value {
     with(report(3), [("/health/status", json!(status))])

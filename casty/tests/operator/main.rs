@@ -9,6 +9,7 @@ mod data;
 mod keys;
 mod mock;
 mod recover;
+mod runs;
 mod sections;
 mod sim;
 mod spellings;

@@ -25,6 +25,7 @@ const SAFE: &[&str] = &[
     "handlers",
     "index",
     "is_certain",
+    "is_forced",
     "items",
     "kind",
     "known",

@@ -4,6 +4,7 @@
 
 mod clusters;
 mod edits;
+mod runs;
 mod stage;
 mod steps;
 mod stopping;

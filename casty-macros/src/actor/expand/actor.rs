@@ -5,7 +5,7 @@ use quote::{ToTokens, quote, quote_spanned};
 
 use super::{Names, handles};
 use crate::actor::deferred::Deferred;
-use crate::actor::flow::Flow;
+use crate::actor::flow::{Flow, Rules};
 use crate::actor::handler::Handler;
 use crate::actor::hooks::{Hook, HookKind};
 use crate::actor::model::Model;
@@ -73,9 +73,17 @@ pub(super) fn actor(model: &Model, names: &Names<'_>) -> TokenStream {
 fn flows(model: &Model) -> Option<TokenStream> {
     let casty = Casty;
     let flows = model.handlers.iter().filter_map(|Handler { flow, message, ident, .. }| {
-        let steps = &flow.as_ref()?.steps;
+        let Flow { steps, rules, then, .. } = flow.as_ref()?;
+        let rules = rules.as_ref().map(|Rules { at_once, deadline, keep }| {
+            let has_then = then.is_some();
+            let deadline = match deadline {
+                Some(millis) => quote!(::core::option::Option::Some(#millis)),
+                None => quote!(::core::option::Option::None),
+            };
+            quote!(.rules(#casty::RunRules { at_once: #at_once, deadline: #deadline, keep: #keep, has_then: #has_then }))
+        });
         let method = syn::ext::IdentExt::unraw(ident).to_string();
-        Some(quote!(#casty::FlowOf::new::<#message>(&[#(#steps),*]).method(#method)))
+        Some(quote!(#casty::FlowOf::new::<#message>(&[#(#steps),*]).method(#method) #rules))
     });
     let flows: Vec<_> = flows.collect();
     (!flows.is_empty()).then(|| quote!(const __FLOWS: &'static [#casty::FlowOf] = &[#(#flows),*];))
@@ -86,7 +94,8 @@ fn flows(model: &Model) -> Option<TokenStream> {
 fn dispatch(model: &Model, names: &Names<'_>) -> TokenStream {
     let (casty, msg, at) = (Casty, &names.msg, names.at);
     let arm = |handler: &Handler| {
-        let (Handler { variant, cfgs, .. }, reply) = (handler, call(handler));
+        let (Handler { variant, cfgs, .. }, reply) =
+            (handler, if handler.ends_runs { end_runs(model) } else { call(handler) });
         let (reply_type, retries) = (&handler.reply, handler.retries_on_err);
         let error = if handler.is_result {
             quote!(<#reply_type as #casty::IntoOutcome>::error(&reply))
@@ -199,6 +208,14 @@ fn dispatch(model: &Model, names: &Names<'_>) -> TokenStream {
     }
 }
 
+/// Returns the body of the handler that passes the outcome of a run to the `then` of its flow.
+fn end_runs(model: &Model) -> TokenStream {
+    let casty = Casty;
+    let with_then = model.handlers.iter().filter(|handler| handler.run().is_some_and(|flow| flow.then.is_some()));
+    let messages = with_then.map(|handler| &handler.message);
+    quote!({ #(#casty::end_run::<Self, #messages>(self, ctx);)* })
+}
+
 /// Returns the call of a handler.
 ///
 /// If the future of the handler is not `Send`, the compiler reports this once, at the name of the handler. The wrapper is `Send`
@@ -213,6 +230,10 @@ fn call(handler: &Handler) -> TokenStream {
         let at_output = Casty.at(*output);
         let function = quote_spanned!(*output=> Self::#ident(#flow, #(#args),*));
         let poll = quote_spanned!(*output=> #at_output::poll_flow(#function));
+        if handler.run().is_some() {
+            let message = &handler.message;
+            return quote!(#casty::handle_run::<Self, #message>(#receiver, ctx, msg, |#flow, msg| #poll));
+        }
         // Inside a closure, `then` does not decide the type of the result, so a mismatch is reported at `then`.
         let then = match then {
             Some(then) => quote!(|actor, result, ctx| #casty::Then::call(actor, result, ctx, #then)),

@@ -16,7 +16,7 @@ pub(super) fn handle(model: &Model, names: &Names<'_>) -> TokenStream {
     let (casty, actor, handle) = (Casty, names.actor, &names.handle);
     let (impl_generics, ty_generics, where_clause) = names.handle_generics.split_for_impl();
     let predicates = where_clause.map(|clause| clause.predicates.iter()).into_iter().flatten();
-    let methods = model.handlers.iter().map(|handler| method(handler, names));
+    let methods = model.handlers.iter().filter(|handler| !handler.ends_runs).map(|handler| method(handler, names));
     let phantom = model.is_generic().then(|| quote!(, ::core::marker::PhantomData<fn() -> #actor>));
     let no_phantom = model.is_generic().then(|| quote!(, ::core::marker::PhantomData));
     let doc = format!(

@@ -5,6 +5,7 @@ use quote::quote;
 
 use super::Names;
 use crate::actor::deferred::Deferred;
+use crate::actor::flow::Flow;
 use crate::actor::handler::Handler;
 use crate::actor::model::Model;
 use crate::actor::own_message::OwnMessage;
@@ -13,9 +14,11 @@ use crate::path::Casty;
 /// Returns `impl Handles<Deposit> for Account`, and so on.
 pub(super) fn handles(model: &Model, names: &Names<'_>) -> TokenStream {
     let impls = model.handlers.iter().map(|handler| one(handler, model, names));
+    let flows = model.handlers.iter().filter_map(|handler| flow(handler, names));
     let guard = guard(model, names);
     quote! {
         #(#impls)*
+        #(#flows)*
         #guard
     }
 }
@@ -90,6 +93,31 @@ fn one(handler: &Handler, model: &Model, names: &Names<'_>) -> TokenStream {
             }
         }
     }
+}
+
+/// Returns `impl HandlesFlow`, if the handler is a `#[flow]`.
+fn flow(handler: &Handler, names: &Names<'_>) -> Option<TokenStream> {
+    let (casty, actor) = (Casty, names.actor);
+    let (impl_generics, _, where_clause) = names.sendable.split_for_impl();
+    let Flow { then, returns, .. } = handler.run()?;
+    let message = &handler.message;
+    let then = then.as_ref().map(|then| {
+        quote! {
+            const __HAS_THEN: bool = true;
+
+            fn __then(&mut self, outcome: #casty::Outcome<#returns>, ctx: &mut #casty::Ctx<Self>) {
+                #casty::Then::call(self, outcome, ctx, #then)
+            }
+        }
+    });
+    Some(quote! {
+        #[automatically_derived]
+        impl #impl_generics #casty::HandlesFlow<#message> for #actor #where_clause {
+            type Output = #returns;
+
+            #then
+        }
+    })
 }
 
 /// Returns an `impl Handles` for a message that cannot be created.

@@ -8,30 +8,55 @@ use syn::{
     Expr, ExprAwait, ExprForLoop, ExprLit, ExprMethodCall, Ident, ImplItemFn, Item, Lit, Macro, PatIdent, Token,
 };
 
-use super::USE_WITH;
 use super::captures::changed_by;
+use super::{Form, USE_WITH};
 use crate::path::Casty;
 
-/// The methods of `Flow` that make a step.
-const STEPS: &[&str] = &["call", "run", "with", "until", "sleep"];
+impl Form {
+    /// Returns the methods of the handle that make a step.
+    fn steps(self) -> [&'static str; 5] {
+        ["call", self.outside_step(), "with", "until", "sleep"]
+    }
+
+    /// Returns the step that calls another system.
+    fn outside_step(self) -> &'static str {
+        match self {
+            Self::Released => "run",
+            Self::Run => "attempt",
+        }
+    }
+
+    /// Returns the methods of a step that name its undo.
+    fn undos(self) -> &'static [&'static str] {
+        match self {
+            Self::Released => &["undo"],
+            Self::Run => &["undo", "undo_with", "undo_nothing"],
+        }
+    }
+
+    fn one_at_a_time(self) -> String {
+        let step = self.outside_step();
+        format!(
+            "to do things at the same time, join their futures inside one `flow.{step}(..)`, or begin several flows"
+        )
+    }
+}
 
 /// The macros of tokio and futures that await their arguments.
 const CONCURRENT: &[&str] = &["join", "try_join", "select", "select_biased"];
 
-const ONE_AT_A_TIME: &str =
-    "to do things at the same time, join their futures inside one `flow.run(..)`, or begin several flows";
-
 /// Turns each `x.await` of the flow itself into the await of a step. Returns the steps, or the first mistake.
-pub(super) fn rewrite(method: &mut ImplItemFn, flow: &Ident) -> syn::Result<Vec<String>> {
-    let mut visitor = Body { flow, steps: Vec::new(), variables: Vec::new(), is_nested: false, mistake: None };
+pub(super) fn rewrite(method: &mut ImplItemFn, flow: &Ident, form: Form) -> syn::Result<Vec<String>> {
+    let mut visitor = Body { flow, form, steps: Vec::new(), variables: Vec::new(), is_nested: false, mistake: None };
     visitor.visit_signature_mut(&mut method.sig);
     visitor.visit_block_mut(&mut method.block);
     visitor.mistake.map_or(Ok(visitor.steps), Err)
 }
 
 struct Body<'a> {
-    /// The name of the `&mut Flow`.
+    /// The name of the `&mut Run` or the `&mut Flow`.
     flow: &'a Ident,
+    form: Form,
     steps: Vec<String>,
     /// The arguments and variables of the flow that are `mut`.
     variables: Vec<Ident>,
@@ -47,8 +72,15 @@ impl Body<'_> {
 
     /// Returns whether this calls a step on the flow.
     fn is_step(&self, call: &ExprMethodCall) -> bool {
-        STEPS.iter().any(|step| call.method == step)
-            && matches!(&*call.receiver, Expr::Path(path) if path.path.is_ident(self.flow))
+        self.form.steps().iter().any(|step| call.method == step) && self.is_on_flow(call)
+    }
+
+    fn is_on_flow(&self, call: &ExprMethodCall) -> bool {
+        matches!(&*call.receiver, Expr::Path(path) if path.path.is_ident(self.flow))
+    }
+
+    fn is_undo(&self, call: &ExprMethodCall) -> bool {
+        self.form.undos().iter().any(|undo| call.method == undo)
     }
 
     /// Lists an expression that the flow awaits, after the steps in its arguments.
@@ -56,12 +88,15 @@ impl Body<'_> {
         match expr {
             Expr::Paren(inner) => self.awaited(&mut inner.expr),
             Expr::Group(inner) => self.awaited(&mut inner.expr),
-            Expr::MethodCall(call) if self.is_step(call) || call.method == "undo" => {
-                if call.method == "undo" {
+            Expr::MethodCall(call) if self.is_step(call) || self.is_undo(call) => {
+                if self.is_undo(call) {
                     self.awaited(&mut call.receiver);
                 }
                 for arg in &mut call.args {
-                    if let Some(variable) = changed_by(arg, &self.variables) {
+                    // The closures of a `Run` are `Fn`, so the compiler finds each such change.
+                    if self.form == Form::Released
+                        && let Some(variable) = changed_by(arg, &self.variables)
+                    {
                         let message = format!(
                             "a replay skips the closure of a step, so this change of `{variable}` would be lost: return the value from \
                              the closure, or make it a `move` closure if only it needs the change"
@@ -71,7 +106,10 @@ impl Body<'_> {
                     self.visit_expr_mut(arg);
                 }
                 let named_by = call.args.get(usize::from(call.method == "call"));
-                self.steps.push(format!("{} {}", call.method, named_by.map_or_else(|| "?".to_owned(), name_of)));
+                self.steps.push(match call.method.to_string().strip_prefix("undo_") {
+                    Some(how) => format!("undo {how}"),
+                    None => format!("{} {}", call.method, named_by.map_or_else(|| "?".to_owned(), name_of)),
+                });
             }
             other => {
                 self.visit_expr_mut(other);
@@ -97,9 +135,14 @@ impl VisitMut for Body<'_> {
             }
             Expr::MethodCall(call) if self.is_step(call) => {
                 let message = format!(
-                    "a flow makes one step at a time: await this step at once, in the body of the flow; {ONE_AT_A_TIME}"
+                    "a flow makes one step at a time: await this step at once, in the body of the flow; {}",
+                    self.form.one_at_a_time()
                 );
                 self.report(&call.method, message);
+            }
+            Expr::MethodCall(call) if self.form == Form::Run && call.method == "run" && self.is_on_flow(call) => {
+                let message = "a `#[flow]` calls another system with a policy: `flow.attempt(\"name\", Retry::times(5), |attempt| future)`";
+                self.report(&call.method, message.to_owned());
             }
             _ => visit_mut::visit_expr_mut(self, expr),
         }
@@ -143,7 +186,7 @@ impl VisitMut for Body<'_> {
             return;
         }
         if mac.path.segments.last().is_some_and(|last| CONCURRENT.iter().any(|name| last.ident == name)) {
-            return self.report(&mac.path, format!("a flow makes one step at a time: {ONE_AT_A_TIME}"));
+            return self.report(&mac.path, format!("a flow makes one step at a time: {}", self.form.one_at_a_time()));
         }
         match mac.parse_body_with(Punctuated::<Expr, Token![,]>::parse_terminated) {
             Ok(mut args) => {
@@ -201,7 +244,7 @@ mod tests {
     use super::*;
 
     fn steps(body: Block) -> Result<Vec<String>, String> {
-        rewrite(&mut parse_quote!(async fn flow(mut left: u8) #body), &parse_quote!(flow))
+        rewrite(&mut parse_quote!(async fn flow(mut left: u8) #body), &parse_quote!(flow), Form::Released)
             .map_err(|error| error.to_string())
     }
 
@@ -229,7 +272,7 @@ mod tests {
                 println!("{}", third.await);
             }
         );
-        rewrite(&mut body, &parse_quote!(flow)).unwrap();
+        rewrite(&mut body, &parse_quote!(flow), Form::Released).unwrap();
         let text = body.to_token_stream().to_string().replace(' ', "");
         assert!(
             text.contains("await_step(first(") && text.contains("{second.await}") && text.contains("await_step(third)")

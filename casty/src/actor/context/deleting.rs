@@ -26,7 +26,7 @@ impl<A: Actor> Ctx<A> {
     ///
     /// The reply and the sends of the handler leave as usual. Its reminders, timers, futures and subscriptions to topics end, and `on_stop` does not run.
     /// The next message meets an actor from `new`, and `on_start` runs before it. [The guide](crate::guide::entities#deleting-and-listing)
-    /// says where bytes remain. Its flows [stop](crate::guide::flows#stopping), and post their undos.
+    /// says where bytes remain. The runs of its flows are [cancelled](crate::guide::flows#cancelling).
     ///
     /// A `&self` handler or `on_start` that calls this fails as if it had panicked. While a cluster is upgraded from casty 0.1.0, the
     /// handler is undone, and its caller gets [`Unavailable`](crate::AskError::Unavailable). An actor that is no entity

@@ -73,7 +73,7 @@ impl<A: Actor> Ctx<A> {
     /// setting applies, and so does one that is due when `on_start` runs. So `on_start` can set reminders each time. In an entity without
     /// state, they are stored with the first write that stores state.
     ///
-    /// The message of a [flow](crate::guide::flows) begins a run under this name. A new setting [stops](crate::guide::flows#stopping) that run.
+    /// The message of a [flow](crate::guide::flows) begins a run. That of a `#[message(flow)]` has this name, and a new setting stops it.
     ///
     /// If the reminder cannot be stored, the handler is undone, and its caller gets an error. A `&self` handler that calls this fails as if
     /// it had panicked. An actor that is no entity gets a timer. [The guide](crate::guide::durable#reminders) has examples and limits.
@@ -82,7 +82,7 @@ impl<A: Actor> Ctx<A> {
         A: Handles<M>,
     {
         let message = StoredMessage::of::<M>(msg.into());
-        if FlowOf::has(A::__FLOWS, M::TAG)
+        if FlowOf::has_released(A::__FLOWS, M::TAG)
             && let Some(ledger) = self.ledger()
         {
             ledger.attempt(|ledger| ledger.allow_flows());
@@ -104,7 +104,7 @@ impl<A: Actor> Ctx<A> {
 
     /// Removes a reminder, and cancels the future of its [`complete_later`](Self::complete_later). Returns whether it was set.
     ///
-    /// If the reminder has begun a flow, that flow [stops](crate::guide::flows#stopping) at its next wait, and posts its undos. The name
+    /// If the reminder has begun a `#[message(flow)]`, that flow stops at its next wait, and posts its undos. The name
     /// of a flow's method also stands for the reminder that its message has set.
     ///
     /// If the disk of the node has failed, this may return `false` for a reminder that is set. The handler is then undone.

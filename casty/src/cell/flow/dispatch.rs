@@ -1,23 +1,76 @@
-//! Handles the message of a flow. Generated code calls this.
+//! Handles the message of a flow, which generated code passes here, and lets other handlers begin and cancel runs.
 
 use std::future::Future;
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 use std::time::SystemTime;
 
-use super::Flow;
-use crate::actor::{Actor, Ctx, WireMessage};
-use crate::ledger::{FlowOf, Ledger, Polled, Refusal, StoredMessage};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::{Flow, Run, RunId, encode_value};
+use crate::actor::{Actor, Ctx, Handles, Message, SentTo, WireMessage};
+use crate::codec::{DecodeError, EncodeError, Format, Shape, decode, tag};
+use crate::ledger::{Cancel, CancelCause, END_RUN, END_RUN_NAME, FlowOf, History, Ledger, Outcome, Polled, Refusal};
+use crate::ledger::{Returned, RunKey, RunRules, StoredMessage};
 
 impl FlowOf {
     /// Describes the flow of the message `M`.
     pub const fn new<M: WireMessage>(steps: &'static [&'static str]) -> Self {
-        Self { tag: M::TAG, name: M::NAME, method: "", steps }
+        Self { tag: M::TAG, name: M::NAME, version: M::VERSION, family: tag(M::NAME), rules: None, method: "", steps }
     }
 
     /// Adds the name of the flow's method.
     pub const fn method(self, method: &'static str) -> Self {
         Self { method, ..self }
+    }
+
+    /// Makes it a `#[flow]`.
+    pub const fn rules(self, rules: RunRules) -> Self {
+        Self { rules: Some(rules), ..self }
+    }
+}
+
+/// An actor that has a [`#[flow]`](crate::flow) whose message is `M`. Only that attribute implements this trait.
+#[diagnostic::on_unimplemented(
+    message = "`{M}` is not the message of a `#[flow]` of `{Self}`",
+    label = "this message begins no run",
+    note = "only the runs of `#[flow] async fn name(flow: &mut Run<'_, Self>, ..)` have ids and outcomes"
+)]
+pub trait HandlesFlow<M>: Handles<M> {
+    /// The return type of the flow.
+    type Output: Serialize + DeserializeOwned;
+
+    /// Whether the flow has a `then`.
+    #[doc(hidden)]
+    const __HAS_THEN: bool = false;
+
+    /// Calls that function.
+    #[doc(hidden)]
+    fn __then(&mut self, _outcome: Outcome<Self::Output>, _ctx: &mut Ctx<Self>) {}
+}
+
+/// The message whose handler passes the outcome of a run to `then`. With it, a run also ends if the version of its own message is gone.
+#[derive(Debug)]
+pub struct EndRun;
+
+impl Message for EndRun {}
+
+impl WireMessage for EndRun {
+    const NAME: &'static str = END_RUN_NAME;
+    const VERSION: u32 = 1;
+    const TAG: u32 = END_RUN;
+
+    fn shape() -> Shape {
+        Shape::of_written::<()>()
+    }
+
+    fn encode(&self, _: &mut Vec<u8>) -> Result<(), EncodeError> {
+        Ok(())
+    }
+
+    fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
+        decode(bytes).map(|()| Self)
     }
 }
 
@@ -86,7 +139,7 @@ pub fn handle_flow<A: Actor, M: WireMessage, R>(
 ) -> bool {
     check_entity(ctx.ledger().is_some(), A::NAME);
     let now = ctx.now();
-    let Some(mut replay) = ctx.flow_ledger().take_replay(now) else {
+    let Some(mut replay) = ctx.flow_ledger().take_replay(M::TAG, now) else {
         return begin(ctx.flow_ledger(), StoredMessage::of(msg), now);
     };
     let polled = if replay.has_halted() {
@@ -112,6 +165,116 @@ pub fn handle_flow<A: Actor, M: WireMessage, R>(
         ctx.stop();
     }
     true
+}
+
+/// Continues a run of a `#[flow]` if one has fired, and otherwise begins one.
+pub fn handle_run<A: HandlesFlow<M>, M: WireMessage>(
+    actor: &mut A,
+    ctx: &mut Ctx<A>,
+    msg: M,
+    poll: impl FnOnce(&mut Run<'_, A>, M) -> Poll<(bool, A::Output)>,
+) -> RunId<M> {
+    check_entity(ctx.ledger().is_some(), A::NAME);
+    let now = ctx.now();
+    let Some(mut replay) = ctx.flow_ledger().take_replay(M::TAG, now) else {
+        return RunId::new(begin_run(ctx.flow_ledger(), StoredMessage::of(msg), now));
+    };
+    let run = RunId::new(replay.key());
+    // A stored value may have references to entities.
+    let _inside = ctx.env().enter();
+    let mut returned = None;
+    if !replay.has_halted()
+        && let Poll::Ready((is_err, value)) = poll(&mut Run(Flow { actor, ctx, replay: &mut replay }), msg)
+    {
+        let format = Format::of(Shape::of_written::<A::Output>);
+        returned = Some(Returned { is_err, format, value: encode_value(format, &value) });
+    }
+    let ended = replay.finish_run(ctx.flow_ledger(), returned);
+    call_then::<A, M>(actor, ended, ctx);
+    run
+}
+
+/// Ends a run of the flow of `M`, if that is why the actor has got an [`EndRun`].
+pub fn end_run<A: HandlesFlow<M>, M: WireMessage>(actor: &mut A, ctx: &mut Ctx<A>) {
+    let now = ctx.now();
+    if let Some(replay) = ctx.ledger().and_then(|ledger| ledger.take_replay(M::TAG, now)) {
+        let _inside = ctx.env().enter();
+        let ended = replay.finish_run(ctx.flow_ledger(), None);
+        call_then::<A, M>(actor, ended, ctx);
+    }
+}
+
+fn call_then<A: HandlesFlow<M>, M>(actor: &mut A, ended: Option<History>, ctx: &mut Ctx<A>) {
+    if A::__HAS_THEN
+        && let Some(ended) = ended
+        && let Some(outcome) = ctx.flow_ledger().attempt(|_| outcome_of(&ended).map_err(Refusal::other))
+    {
+        actor.__then(outcome, ctx);
+    }
+}
+
+/// Decodes the outcome of an ended run.
+pub(crate) fn outcome_of<R: Serialize + DeserializeOwned>(ended: &History) -> Result<Outcome<R>, DecodeError> {
+    match ended.outcome(Format::of(Shape::of_written::<R>))? {
+        Ok(value) => decode(value).map(Ok),
+        Err(cancelled) => Ok(Err(cancelled)),
+    }
+}
+
+impl<A: Actor> Ctx<A> {
+    /// Begins a run of one of this entity's [`#[flow]`](crate::flow)s, and returns its id. The run is stored with the changes of the current
+    /// handler, and makes its first step after their commit.
+    ///
+    /// If the run cannot be stored, the handler is undone, and its caller gets an error. A `&self` handler that calls this fails as if it
+    /// had panicked. `on_start` cannot begin or cancel a run, because it runs whenever the entity is loaded.
+    ///
+    /// # Panics
+    ///
+    /// Panics if the actor is no entity.
+    pub fn begin<M: WireMessage>(&mut self, msg: impl SentTo<A, Message = M>) -> RunId<M>
+    where
+        A: HandlesFlow<M>,
+    {
+        check_entity(self.ledger().is_some(), A::NAME);
+        let now = self.now();
+        RunId::new(begin_run(self.flow_ledger(), StoredMessage::of::<M>(msg.into()), now))
+    }
+
+    /// [Cancels](crate::guide::flows#cancelling) a run of this entity. That is a request, and only the outcome says whether it has come in
+    /// time. It is stored like [`begin`](Self::begin), and does nothing if the run has ended.
+    pub fn cancel_run<M>(&mut self, run: RunId<M>)
+    where
+        A: HandlesFlow<M>,
+    {
+        let now = self.now();
+        if let Some(ledger) = self.ledger() {
+            cancel_run(ledger, run.key, now);
+        }
+    }
+
+    /// [Cancels](Self::cancel_run) all queued and open runs that the flow of `M` has in this entity, in all its versions.
+    pub fn cancel_flow<M: WireMessage>(&mut self)
+    where
+        A: HandlesFlow<M>,
+    {
+        let now = self.now();
+        if let Some(ledger) = self.ledger() {
+            cancel_flow(ledger, M::NAME, now);
+        }
+    }
+}
+
+/// Returns the key of the new run. After a refusal, the handler is undone, and so nobody gets the key.
+fn begin_run(ledger: &mut Ledger, message: Result<StoredMessage, Refusal>, now: SystemTime) -> RunKey {
+    ledger.attempt(|ledger| ledger.begin_run(&message?, now)).unwrap_or_default()
+}
+
+fn cancel_run(ledger: &mut Ledger, run: RunKey, now: SystemTime) {
+    ledger.attempt(|ledger| ledger.cancel_run(run, &Cancel::by(CancelCause::Program), now));
+}
+
+fn cancel_flow(ledger: &mut Ledger, flow: &str, now: SystemTime) {
+    ledger.attempt(|ledger| ledger.cancel_flow(tag(flow), now));
 }
 
 fn check_entity(is_entity: bool, actor: &str) {

@@ -1,9 +1,11 @@
 //! Flows: `async` functions of an entity that continue after any failure.
 //!
-//! A flow is a reminder that stays open until its function returns. Each firing calls the function again, and polls it once. Steps that
+//! The run of a flow has a row that fires like a reminder until its function returns. Each firing calls the function again, and polls it once. Steps that
 //! have ended return their stored values, and the first other step [opens](Replay). So no future lives between two firings.
 
 mod dispatch;
+mod id;
+mod run;
 mod steps;
 
 use std::fmt;
@@ -11,24 +13,28 @@ use std::future::Future;
 use std::sync::Arc;
 
 use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-pub use self::dispatch::{FlowOutput, Then, handle_flow, poll_flow};
+pub(crate) use self::dispatch::outcome_of;
+pub use self::dispatch::{EndRun, FlowOutput, HandlesFlow, Then, end_run, handle_flow, handle_run, poll_flow};
+pub use self::id::{ParseRunIdError, RunId};
+pub use self::run::{AttemptStep, AttemptUndo, CallStep, Run};
 pub use self::steps::{Call, IntoStep, Step, await_step, in_order};
 use crate::actor::reminders::Addressee;
 use crate::actor::{Actor, Ctx, ReplyCodec, WireMessage, WireReply};
 use crate::base::{EntityId, label, line};
 use crate::codec::{EncodeError, Format, Shape, Use, buffer, decode};
-use crate::ledger::{Attempt, Kind, Refusal, Replay, StepName, StoredMessage, Turn, When};
+use crate::ledger::{Attempt, Attempted, Kind, Refusal, Replay, StepName, StoredMessage, Turn, When};
 
-/// The first argument of a `#[message(flow)]` function. Its methods are the steps of the flow.
+/// The first argument of a `#[message(flow)]` function. Its methods are the steps of the flow. Write new flows with `#[flow]` and [`Run`].
 ///
 /// The result of each step is stored. The function runs again from its start whenever the flow continues, and the steps that have ended
 /// return their stored values at once. So the code between the steps must depend only on the arguments and on these values. Read the
 /// state, the time and random numbers inside a step.
 ///
-/// The name of a step tells it from the others, and may repeat in a loop. [The guide](crate::guide::flows) has examples and limits.
+/// The name of a step tells it from the others, and may repeat in a loop. `docs/upgrading.md` in the repository has the rules of this form.
 pub struct Flow<'a, A: Actor> {
     actor: &'a mut A,
     ctx: &'a mut Ctx<A>,
@@ -87,11 +93,7 @@ impl<A: Actor> Flow<'_, A> {
         if self.replay.turn(step) == Turn::Due
             && let Some(attempt) = self.replay.attempt(step)
         {
-            let future = call(self.actor, attempt).map(move |result| match result {
-                Ok(value) => Ok(encode_value(format, &value)),
-                Err(error) => Err(Refusal::other(line(&error))),
-            });
-            self.replay.leave_open(format, future.boxed());
+            self.replay.leave_open(format, encoded(format, call(self.actor, attempt)));
         }
         Step::new(self.replay.value(format, decode))
     }
@@ -144,6 +146,18 @@ impl<A: Actor> fmt::Debug for Flow<'_, A> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Flow").field("id", &format_args!("{}", label(&self.id()))).finish_non_exhaustive()
     }
+}
+
+/// Returns a future that encodes the value or the error of this one.
+fn encoded<T: Serialize, E: fmt::Display>(
+    format: &'static Format,
+    future: impl Future<Output = Result<T, E>> + Send + 'static,
+) -> BoxFuture<'static, Attempted> {
+    let encode = move |result| match result {
+        Ok(value) => Ok(encode_value(format, &value)),
+        Err(error) => Err(Refusal::other(line(&error))),
+    };
+    future.map(encode).boxed()
 }
 
 fn encode_value<T: Serialize>(format: &Format, value: &T) -> Result<Vec<u8>, EncodeError> {

@@ -9,7 +9,7 @@ use std::task::{Context, Poll};
 use crate::actor::{Handles, SentTo, WireMessage};
 use crate::ledger::{FlowOf, Replay, StoredMessage};
 
-/// A step of a [`Flow`](super::Flow). Await it at once.
+/// A step of a [`Run`](super::Run) or a [`Flow`](super::Flow). Await it at once.
 ///
 /// It is no `Future`, because only the body of a flow may await it. It borrows its flow, so a flow makes one step at a time.
 #[must_use = "a flow must await each of its steps"]
@@ -22,8 +22,8 @@ pub struct Step<'f, T> {
 /// The step of a flow that calls an entity `B`, whose handler returns an `R`. Await it at once, with or without an [undo](Self::undo).
 #[must_use = "a flow must await each of its steps"]
 pub struct Call<'f, B, R> {
-    replay: &'f mut Replay,
-    reply: Option<R>,
+    pub(super) replay: &'f mut Replay,
+    pub(super) reply: Option<R>,
     target: PhantomData<fn() -> B>,
 }
 
@@ -49,12 +49,12 @@ impl<'f, B, R> Call<'f, B, R> {
     {
         const {
             assert!(
-                !FlowOf::has(B::__FLOWS, M::TAG),
+                !FlowOf::has_released(B::__FLOWS, M::TAG),
                 "an undo cannot be the message of a flow, which is dropped while that flow runs: send a message whose handler begins the \
                  flow with `ctx.remind`, under a name of its own"
             );
         }
-        if self.replay.is_calling() {
+        if self.replay.is_opening() {
             self.replay.keep_undo(StoredMessage::of::<M>(msg.into()));
         }
         Step::new(self.reply)
@@ -77,7 +77,8 @@ impl<B, R> fmt::Debug for Call<'_, B, R> {
 #[diagnostic::on_unimplemented(
     message = "a flow can await only its own steps, because it runs again from its start whenever it continues",
     label = "this is no step of the flow",
-    note = "use `flow.call(&entity, message)` for an entity, `flow.sleep(\"name\", when)` for a pause, and `flow.run(\"name\", |_, attempt| future)` for any other future"
+    note = "use `flow.call(&entity, message)` for an entity, `flow.sleep(\"name\", when)` for a pause, and `flow.attempt(\"name\", retry, |attempt| future)` for any other future (`flow.run` in a `#[message(flow)]`)",
+    note = "a helper can be a plain `fn` that returns one step"
 )]
 pub trait IntoStep {
     /// The value of the step.

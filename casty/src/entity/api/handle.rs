@@ -117,7 +117,7 @@ impl<A: Registered> Entities<A> {
         stuck(self.scanner())
     }
 
-    fn path(&self, id: EntityId) -> EntityPath {
+    pub(super) fn path(&self, id: EntityId) -> EntityPath {
         EntityPath::new(self.router.clone(), &self.name, self.shards, id)
     }
 
@@ -163,7 +163,7 @@ impl<A: Registered> Entities<A> {
         LookUp::new(self.scanner(), index.of())
     }
 
-    fn scanner(&self) -> Scanner {
+    pub(super) fn scanner(&self) -> Scanner {
         Scanner::new(self.router.clone(), self.name.clone(), self.shards)
     }
 

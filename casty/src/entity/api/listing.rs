@@ -19,9 +19,9 @@ use crate::base::{BUCKETS, Direction, EntityId, GroupId, label};
 use crate::codec::tag;
 use crate::entity::Router;
 use crate::entity::builds::Build;
-use crate::entity::scan::{Found, Query, Wanted, shard_for};
+use crate::entity::scan::{Found, Query, SCAN, Wanted, shard_for};
 use crate::entity::shard::{group_of, id_in, slot_of};
-use crate::entity::table::{IdPage, IdRange, IndexPage, IndexRange};
+use crate::entity::table::{IdPage, IdRange, IndexPage, IndexRange, RunPage};
 use crate::ledger::Refusal;
 
 /// The number of ids or entries that each group is asked for first. Many callers want only a few.
@@ -132,6 +132,8 @@ pub(in crate::entity) struct Scanner {
     pub(in crate::entity) shards: u32,
     /// Whether its questions about one entity pass the calls that wait for this entity.
     pub(in crate::entity) is_urgent: bool,
+    /// If set, a listing needs only the group of this entity.
+    pub(super) only: Option<EntityId>,
 }
 
 /// The buckets from the first one of a group up to `end`. The group may have given some of them to children.
@@ -191,7 +193,7 @@ impl Merge {
 
 impl Scanner {
     pub(in crate::entity) fn new(router: Arc<Router>, name: Arc<str>, shards: u32) -> Self {
-        Self { router, name, shards, is_urgent: false }
+        Self { router, name, shards, is_urgent: false, only: None }
     }
 
     pub(in crate::entity) fn exists(self, id: EntityId) -> BoxFuture<'static, Result<bool, ScanError>> {
@@ -262,6 +264,11 @@ impl Scanner {
                 let next = rest.map(|span| Wanted::Index(IndexRange { span, limit, ..*range }));
                 Ok(Source { part, keys: keys.into_iter(), count, next })
             }
+            (Found::RunList(RunPage { runs, rest }), Wanted::RunList(filter, _)) => {
+                let keys: Vec<_> = runs.iter().map(super::runs::sort_key).collect();
+                let next = rest.map(|rest| Wanted::RunList(filter.clone(), rest));
+                Ok(Source { part, count: keys.len(), keys: keys.into_iter(), next })
+            }
             (other, _) => Err(self.error(part.group, other)),
         };
         answers.into_iter().map(source).collect()
@@ -283,14 +290,19 @@ impl Scanner {
     /// Returns the groups that may have entities of the type, as far as this node knows them.
     pub(in crate::entity) fn parts(&self) -> Vec<Part> {
         let family = |shard| group_of(slot_of(&self.name, shard), self.router.families().unwrap_or(1));
-        let families: BTreeSet<_> = (0..self.shards).map(family).collect();
+        let only = self.only.as_ref().map(|id| self.path(id).home);
+        let families: BTreeSet<_> = match only {
+            Some(home) => [home.family].into(),
+            None => (0..self.shards).map(family).collect(),
+        };
         let parts = |family| {
             let known: Vec<_> =
                 self.router.groups_of(family).iter().map(|it| Part { group: it.group, end: it.buckets.end }).collect();
             // Without a cluster, the request fails.
             if known.is_empty() { vec![Part { group: family, end: BUCKETS }] } else { known }
         };
-        families.into_iter().flat_map(parts).collect()
+        let is_needed = |part: &Part| only.is_none_or(|home| (part.group.first()..part.end).contains(&home.bucket));
+        families.into_iter().flat_map(parts).filter(is_needed).collect()
     }
 
     /// Asks the group of a part, and the groups that have been split off it.
@@ -319,7 +331,7 @@ impl Scanner {
 
     /// Returns the answer of a group, and the bucket after the last one that it covers.
     async fn ask(&self, path: &EntityPath, wanted: Wanted) -> (Found, u8) {
-        let why = match path.order(tag("casty.scan"), &Query { shards: self.shards, wanted }).await {
+        let why = match path.order(SCAN, &Query { shards: self.shards, wanted }).await {
             Ok(answer) => return answer,
             // A node of 0.1.0 takes the shard of a scan for a sign that the type has changed.
             Err(AskFailure::Unavailable { reason })

@@ -1,4 +1,4 @@
-//! The handles that a program calls: references to entities, their keys and posts, look-ups, listings, subscriptions and stuck work.
+//! The handles that a program calls: references to entities, their keys and posts, look-ups, listings, runs, subscriptions and stuck work.
 //!
 //! They turn each call into a request for the [router](super::router), or for the ledger of the calling entity.
 
@@ -9,5 +9,6 @@ pub(super) mod keyed;
 pub(super) mod listing;
 pub(super) mod look_up;
 mod post;
+pub(super) mod runs;
 pub(super) mod stuck;
 pub(super) mod subscribe;

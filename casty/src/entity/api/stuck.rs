@@ -12,7 +12,7 @@ use crate::base::{EntityId, label, line, stable_hash_parts};
 use crate::entity::orders::{REPAIR, Repair};
 use crate::entity::scan::{Found, Wanted};
 use crate::entity::table::{OF_RUN, StuckCount, StuckRow};
-use crate::ledger::{StoredMessage, time_of};
+use crate::ledger::{RunKey, StoredMessage, time_of};
 
 /// A reminder, a post or a flow that has failed or is late, as [`Entities::stuck`](crate::entity::Entities::stuck) lists it. `Display` gives one line.
 ///
@@ -44,10 +44,10 @@ pub enum StuckKind {
         /// The number of posts that wait, including this one.
         posts: u32,
     },
-    /// The run of a flow. [Discarding](Stuck::discard) it posts no undo.
+    /// The run of a flow.
     #[non_exhaustive]
     Flow {
-        /// The name of its reminder.
+        /// The [id](crate::durable::RunId) of the run, or the name of the reminder of a `#[message(flow)]`.
         name: String,
     },
 }
@@ -95,7 +95,7 @@ async fn stuck_in(of: Scanner, part: Part, can_count: bool) -> Result<(Vec<Stuck
 
 impl Stuck {
     pub(in crate::entity) fn new(of: Scanner, row: StuckRow) -> Self {
-        let name = || String::from_utf8_lossy(&row.row.name).into_owned();
+        let name = || RunKey::shown(&row.row.name);
         let is_flow = row.message.as_deref().is_some_and(|message| message.starts_with(OF_RUN));
         let kind = match row.target.clone() {
             Some((entity_type, entity, posts)) => StuckKind::Post { entity_type, entity, posts },
@@ -185,7 +185,13 @@ impl Stuck {
     }
 
     /// Removes it for good, so that the next post of its queue can follow. A reminder that repeats ends too. A new setting
-    /// that waits behind its open firing applies. An attempt that is under way may still succeed. A flow ends **without its undos**. It fails like [`retry`](Self::retry).
+    /// that waits behind its open firing applies. An attempt that is under way may still succeed. The run of a `#[message(flow)]` ends
+    /// **without its undos**.
+    ///
+    /// # Errors
+    ///
+    /// Fails like [`retry`](Self::retry). The run of a `#[flow]`, its calls and their answers are [`Invalid`](AskError::Invalid): cancel that run
+    /// instead.
     pub async fn discard(&self) -> Result<(), AskError> {
         self.repair(true).await
     }
@@ -208,6 +214,9 @@ impl fmt::Display for Stuck {
         write!(f, "{}/{}: ", label(&self.of.name), label(self.entity()))?;
         match &self.kind {
             StuckKind::Reminder { name } => write!(f, "the reminder `{}`", label(name))?,
+            StuckKind::Flow { name } if RunKey::of_name(&self.row.row.name).is_some() => {
+                write!(f, "the run {name} of the flow `{}`", label(&self.message().unwrap_or_default()))?
+            }
             StuckKind::Flow { name } => write!(f, "the flow `{}`", label(name))?,
             StuckKind::Post { entity_type, entity, posts } => {
                 write!(f, "post 1 of {posts} to {}/{}", label(entity_type), label(entity))?

@@ -2,7 +2,7 @@
 //!
 //! The streams of one process with the same entity and message share a feed. In each round, the feed has the region [note](Watch) it, and
 //! then reads. So a later record finds the note, and the read has seen all earlier ones. A note holds no place in a window, and does not
-//! keep its entity in memory.
+//! keep its entity in memory. The feed of a run works alike: only the end of the run finds its note, and its read is a scan.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -25,7 +25,9 @@ use crate::base::{EntityId, StableMap, spawn_boxed};
 use crate::codec::{buffer, stack};
 use crate::entity::Router;
 use crate::entity::meters::feeds_gauge;
-use crate::entity::orders::{WATCH, Watch};
+use crate::entity::orders::{WATCH, WATCH_RUN, Watch};
+use crate::entity::scan::SCAN;
+use crate::ledger::RunKey;
 
 /// The shortest time from one round of a feed to the next.
 const ROUND_PERIOD_MIN: Duration = Duration::from_millis(10);
@@ -56,7 +58,7 @@ impl<A: Handles<M, Reply: WireReply>, M: WireMessage> Subscription<A, M> {
             )
         };
         let router = path.router.clone();
-        let answers = answers(path, M::TAG, encode_read(msg));
+        let answers = answers(path, encode_read(msg).map(|body| Question::Message(M::TAG, body.into())));
         Self { answers, router, decode: const { reply_decoder::<M, A::Reply>() }, message: PhantomData }
     }
 }
@@ -116,8 +118,16 @@ impl<A: Handles<M>, M> fmt::Debug for Subscription<A, M> {
 #[derive(Default)]
 pub(in crate::entity) struct Feeds(Mutex<Registry>);
 
-/// The entity type, the id, the tag and the message of a feed.
-type Read = (u32, EntityId, u32, Bytes);
+/// The entity type, the id and the question of a feed.
+type Read = (u32, EntityId, Question);
+
+#[derive(Clone, PartialEq, Eq, Hash)]
+pub(super) enum Question {
+    /// The tag and the body of a message for a `&self` handler.
+    Message(u32, Bytes),
+    /// A run, and the encoded scan that asks how far it has come.
+    Run(RunKey, Bytes),
+}
 
 #[derive(Default)]
 struct Registry {
@@ -160,9 +170,9 @@ struct Reader {
 }
 
 /// Returns the answers of a subscription. This is not generic, so that it is compiled with casty.
-fn answers(path: EntityPath, tag: u32, body: Result<Vec<u8>, AskFailure>) -> BoxStream<'static, Answer> {
-    match body {
-        Ok(body) => stream::once(async move { stream::unfold(Reader::join(path, tag, body.into()), Reader::next) })
+pub(super) fn answers(path: EntityPath, question: Result<Question, AskFailure>) -> BoxStream<'static, Answer> {
+    match question {
+        Ok(question) => stream::once(async move { stream::unfold(Reader::join(path, question), Reader::next) })
             .flatten()
             .fuse()
             .boxed(),
@@ -171,8 +181,9 @@ fn answers(path: EntityPath, tag: u32, body: Result<Vec<u8>, AskFailure>) -> Box
 }
 
 impl Reader {
-    fn join(path: EntityPath, tag: u32, body: Bytes) -> Self {
-        let (router, read) = (path.router.clone(), (path.entity_type, path.id.clone(), tag, body));
+    fn join(path: EntityPath, question: Question) -> Self {
+        let router = path.router.clone();
+        let read = (path.entity_type, path.id.clone(), question);
         let Registry { by_read, by_number, numbered } = &mut *router.feeds.0.lock();
         let start = || {
             let last = watch::Sender::new((0, Err(AskFailure::Stopped)));
@@ -235,7 +246,7 @@ impl Feed {
         self.last.send_modify(|_| {});
     }
 
-    async fn rounds(&self, path: &EntityPath, (_, _, tag, body): &Read, feed: u64) {
+    async fn rounds(&self, path: &EntityPath, (_, _, question): &Read, feed: u64) {
         let (router, region, mut demand) = (&path.router, path.of_region(), self.demand.subscribe());
         let (mut leaders, mut contact, mut noted, mut look_at) = (router.watch_leaders(), None, 0, Instant::now());
         while demand.wait_for(|demand| demand.wanted > demand.begun).await.map(drop).is_ok() {
@@ -252,7 +263,11 @@ impl Feed {
                 () = sleep_until(look_at) => {}
             }
             contact = router.contact_at(path.home);
-            let is_unchanged = region.order::<bool>(WATCH, &Watch { feed, last: noted, next: noted + 1 }).await;
+            let watch = Watch { feed, last: noted, next: noted + 1 };
+            let is_unchanged = match question {
+                Question::Message(..) => region.order::<bool>(WATCH, &watch).await,
+                Question::Run(run, _) => region.order::<bool>(WATCH_RUN, &(watch, *run)).await,
+            };
             // After an error, the region may make the note after the read. Then that note must not count.
             noted += is_unchanged.as_ref().map_or(2, |is_unchanged| u64::from(!is_unchanged));
             let renewal = router.env().idle_period(RENEWAL_PERIOD);
@@ -264,19 +279,26 @@ impl Feed {
                     round = Some(demand.begun);
                 }
             });
-            let mut pause = ROUND_PERIOD_MIN;
+            // A run ends only once, so its feed cannot be woken too often.
+            let mut pause = matches!(question, Question::Message(..)).then_some(ROUND_PERIOD_MIN);
             if let Some(round) = round {
-                let answer = path.read(*tag, body.to_vec()).await.map(Bytes::from);
+                let answer = match question {
+                    Question::Message(tag, body) => path.read(*tag, body.to_vec()),
+                    Question::Run(_, scan) => region.read(SCAN, scan.to_vec()),
+                };
+                let answer = answer.await.map(Bytes::from);
                 if answer.is_err() {
                     // A read that panics restarts its entity, and that can be a change.
-                    (noted, look_at, pause) = (noted + 1, Instant::now(), POLL_PERIOD);
+                    (noted, look_at, pause) = (noted + 1, Instant::now(), Some(POLL_PERIOD));
                 }
                 self.last.send_modify(|last| *last = (round, answer));
             }
             if router.is_closed() {
                 return;
             }
-            sleep(pause).await;
+            if let Some(pause) = pause {
+                sleep(pause).await;
+            }
         }
     }
 }

@@ -93,6 +93,10 @@ impl Surroundings for OnNode {
         self.types().newer_rows().add(self.region.group(), starting.entity_type, version, &starting.id);
     }
 
+    fn belongs_to_run(&self, row: &RowName) -> bool {
+        self.parts.state.belongs_to_run(row).unwrap_or(true)
+    }
+
     fn time_of_retry(&self, row: &RowName) -> Option<u64> {
         if self.region.level.load(Ordering::Relaxed) < Level::OPERATIONS {
             return None;

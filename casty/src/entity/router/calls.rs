@@ -80,7 +80,7 @@ impl CountedCall {
         let message = match request.tag {
             _ if request.shard >= SLOTS => return None,
             KEYED => KeyGuard::tag_in(&request.body)?,
-            tag if Guard::is_of_runner(tag) => return None,
+            tag if Guard::has_tag(tag) => return None,
             tag => tag,
         };
         Some(Self { entity_type: request.entity_type, message, began: request.deadline - request.timeout })

@@ -7,7 +7,8 @@ use bytes::Bytes;
 use parking_lot::Mutex;
 
 use super::drops::Drops;
-use super::keys::Keys;
+use super::ended::{ENDED_BYTES_MAX, Ended};
+use super::expiry::Expiry;
 use super::outbox::Outbox;
 use super::posts::Posts;
 use super::reminders::Reminders;
@@ -15,7 +16,7 @@ use super::turn::{Failed, Setback, Turn};
 use crate::base::{GroupId, line};
 use crate::entity::table::{EntityRow, Move, RowName, rows_prefix};
 use crate::ledger::Completing;
-use crate::ledger::{Number, Space, StoredMessage};
+use crate::ledger::{Kind, Number, RunRow, Space, StoredMessage};
 
 /// Reminders may take `1 / REMINDER_SHARE` of the window of their group.
 const REMINDER_SHARE: usize = 4;
@@ -46,13 +47,13 @@ pub(super) enum Input {
     /// A committed handler has removed a row.
     Removed(RowName),
     /// A committed handler has changed a run that keeps its time, for example to stop it in a call.
-    Amended(RowName),
+    Amended(RowName, Bytes),
     /// A move is committed. It may have had no effect.
     Moved(Move),
     Answered(RowName, Number, Result<(), Setback>),
     /// The handler of a reminder has called `complete_later`.
     LeftOpen(RowName, Number, Completing),
-    /// A handler opens a `run` step with this future. It gives the row of its run this content, unless it is undone.
+    /// A handler opens a step with this future. It gives the row of its run this content, unless it is undone.
     Offered(RowName, Bytes, Completing),
     Completed(RowName, Number, Result<StoredMessage, Failed>),
     /// The node may have learned of other groups.
@@ -85,7 +86,8 @@ pub(super) struct Allowed<'a> {
 pub(super) struct Core {
     reminders: Reminders,
     posts: Posts,
-    keys: Keys,
+    keys: Expiry,
+    ended: Ended,
     drops: Drops,
     outbox: Arc<Mutex<Outbox>>,
     course: Course,
@@ -117,7 +119,8 @@ impl Core {
         Ok(Self {
             reminders,
             posts,
-            keys: Keys::new(),
+            keys: Expiry::new(Space::Keys),
+            ended: Ended::new(ENDED_BYTES_MAX),
             drops: Drops::new(turn.table)?,
             outbox,
             course: Course::Running,
@@ -153,19 +156,35 @@ impl Core {
     pub(super) fn handle(&mut self, input: Input, turn: &mut Turn<'_>) -> io::Result<()> {
         match input {
             Input::Put(name, row) => match name.space {
-                Space::Reminders => self.reminders.changed(&name, Some(row.timing), turn)?,
+                Space::Reminders => {
+                    self.reminders.changed(&name, Some(row.timing), turn)?;
+                    if let Some(run) = RunRow::watched(&row.content) {
+                        self.watch(&name, &run, turn);
+                        // The run has counted a failure of its step, which has failed for a minute by now.
+                        if row.timing.failed > 0 && run.waits_for() != Some(Kind::Call) {
+                            turn.keeps_failing(name, &run, row.why);
+                        }
+                    }
+                }
+                Space::Ended => self.ended.added(&name, &row),
                 Space::Keys => self.keys.agenda.add(&name, row.timing),
                 // The outbox has counted it since its handler ended.
                 Space::Posts => _ = self.posts.add(name, &row, false, turn)?,
                 Space::Dropped => self.drops.dropped(),
-                Space::Entries | Space::Indexed | Space::Steps => {}
+                Space::Entries | Space::Indexed | Space::Steps | Space::Queued => {}
             },
             Input::Removed(name) => self.reminders.changed(&name, None, turn)?,
-            Input::Amended(name) => self.posts.hurry_refused(&name),
+            Input::Amended(name, content) => {
+                self.posts.hurry_refused(&name);
+                if let Some(run) = RunRow::watched(&content) {
+                    self.watch(&name, &run, turn);
+                }
+            }
             Input::Moved(step) => match step.row.space {
                 Space::Reminders => self.reminders.moved(&step, turn)?,
                 Space::Keys => self.keys.removed(),
-                Space::Steps => {}
+                Space::Ended => self.ended.expiry.removed(),
+                Space::Steps | Space::Queued => {}
                 Space::Entries | Space::Dropped | Space::Indexed => self.drops.removed(step.row.space),
                 Space::Posts => {
                     if let Some(claim) = self.posts.moved(&step, turn)? {
@@ -197,6 +216,16 @@ impl Core {
         Ok(())
     }
 
+    /// Passes the cancel of a run on to its open step.
+    fn watch(&mut self, name: &RowName, run: &RunRow, turn: &Turn<'_>) {
+        if run.withdraws() {
+            self.posts.withdraw(name);
+        }
+        if let Some(time) = run.cut_at() {
+            self.reminders.cut(name, time, turn);
+        }
+    }
+
     /// Begins what is due. Returns the time of the cluster at which more is due without an input.
     pub(super) fn run(&mut self, allowed: Allowed<'_>, turn: &mut Turn<'_>) -> io::Result<Option<u64>> {
         if self.course == Course::Stopped {
@@ -208,6 +237,7 @@ impl Core {
             self.posts.run(allowed.has_leader, turn)?;
             next.extend(self.drops.run(turn)?.then_some(turn.now + 1));
             next.extend(self.keys.next_time());
+            next.extend(self.ended.run(turn)?);
             next.extend(self.posts.next_time(turn));
         }
         if allowed.reminders {

@@ -9,8 +9,7 @@ use super::turn::Turn;
 use crate::base::meters::{Counter, Gauge, Histogram, describe_counter, describe_gauge, describe_seconds};
 use crate::base::{GroupId, label, line};
 use crate::entity::EntityTypes;
-use crate::ledger::RunEvent;
-use crate::ledger::Space;
+use crate::ledger::{RunEvent, RunKey, Space};
 
 const ATTEMPTS: &str = "casty_runner_attempts_total";
 const FAILURES: &str = "casty_runner_failures_total";
@@ -118,6 +117,7 @@ impl RunnerMeters {
             let entity_type = types.name(row.entity_type).unwrap_or_default();
             let what = match row.space {
                 Space::Posts => "a post".to_owned(),
+                _ if RunKey::of_name(&row.name).is_some() => format!("the run {}", RunKey::shown(&row.name)),
                 _ => format!("the reminder `{}`", String::from_utf8_lossy(&row.name)),
             };
             tracing::warn!(

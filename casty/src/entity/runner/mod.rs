@@ -1,15 +1,16 @@
-//! Fires the reminders of a group, delivers its posts, removes its expired keys and dropped maps, and builds its indexes.
+//! Fires the reminders of a group, delivers its posts, removes its expired keys, ended runs and dropped maps, and builds its indexes.
 //!
 //! A runner lives while its region is open. It reads only committed rows, and sends ordinary requests, each with a
 //! [guard](crate::ledger::Guard). So it may repeat whatever it is in doubt about, and needs no state that outlives it.
 //!
-//! Its [task](task) passes inputs to the [core](core), whose parts are [`reminders`], [`posts`] and [`keys`]. These have no clock and no I/O
+//! Its [task](task) passes inputs to the [core](core), whose parts are [`reminders`], [`posts`], [`expiry`] and [`ended`]. These have no clock and no I/O
 //! besides reading the table, and list their requests and moves in a [`Turn`](turn::Turn).
 
 mod agenda;
 mod core;
 mod drops;
-mod keys;
+mod ended;
+mod expiry;
 mod meters;
 mod outbox;
 mod pass;

@@ -4,21 +4,21 @@
 //! them are answered. Entity types take turns in the lane to a group, and so do the targets of a type. A target that does not answer soon
 //! has no more than one place.
 //!
-//! Flows have two exceptions. The answer to a call passes a post that keeps failing, and a call that can never succeed is withdrawn once its
-//! run is stopped.
+//! Flows have two exceptions. The answer to a call passes a post that keeps failing. A call is withdrawn if its run is cancelled, or if it
+//! can never succeed and its run may give up. That withdrawal passes each post that is delayed.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 
 use super::places::Places;
 use super::turn::{Failed, Outlook, POST_WAITS, Request, Setback, Target, Turn, answered_failure};
-use crate::base::{EntityId, GroupId, Home, Level, StableMap};
+use crate::base::{EntityId, GroupId, Home, Level, StableMap, stable_hash_parts};
 use crate::codec::{encode, tag};
 use crate::entity::shard::home_of;
 use crate::entity::table::{EntityRow, Move, RowName, SharedState, Timing};
 use crate::ledger::{
-    Claim, FOLLOW_UP, FollowUp, Number, POST, PostGuard, PostRange, RunRow, Source, Space, StoredMessage, StoredPost,
-    unpack, unpack_with,
+    Claim, FOLLOW_UP, FollowUp, Number, POST, PostGuard, PostRange, RunKey, RunRow, Source, Space, StoredMessage,
+    StoredPost, unpack, unpack_with,
 };
 
 /// The most posts of a group that are under way to one entity.
@@ -55,6 +55,8 @@ pub(super) struct Posts {
     awaited: StableMap<Number, QueueId>,
     /// The posts whose last attempt was refused for good.
     refused: BTreeSet<Number>,
+    /// The last call of each run, by the [hash](run_hash) of the run.
+    calls: StableMap<u64, Number>,
 }
 
 struct Post {
@@ -74,6 +76,18 @@ struct Post {
     is_inherited: bool,
     /// Whether it is the answer to the call of a flow.
     is_answer: bool,
+    /// If it is a call: the hash of its run.
+    run: Option<u64>,
+    withdrawal: Withdrawal,
+}
+
+/// Whether the run of a call has asked to withdraw it. The row of that run decides again when the post flies.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Withdrawal {
+    No,
+    /// The post waits for no delay.
+    Wanted,
+    Tried,
 }
 
 struct Queue {
@@ -152,6 +166,7 @@ impl Posts {
             delayed: BTreeSet::new(),
             awaited: StableMap::default(),
             refused: BTreeSet::new(),
+            calls: StableMap::default(),
         }
     }
 
@@ -187,6 +202,10 @@ impl Posts {
         let home = home_of(&post.entity_type, post.shard, post.entity.as_str(), self.families);
         let claim = Claim::of(&post, chain, content.len());
         let is_answer = post.message.is_answer();
+        let message = post.message;
+        let caller = message.caller().ok().and_then(|(caller, _)| caller);
+        let run =
+            caller.map(|caller| RowName { space: Space::Reminders, name: caller.step.name.into(), ..row.clone() });
         let target = Target { home, entity_type: tag(&post.entity_type), shard: post.shard, entity: post.entity };
         let sender = (row.entity_type, row.entity.clone());
         let queue = *self.ids.entry((sender.0, sender.1.clone(), target.clone())).or_insert(number);
@@ -204,7 +223,10 @@ impl Posts {
             ready_at,
             is_inherited,
             is_answer,
+            run: run.as_ref().map(run_hash),
+            withdrawal: Withdrawal::No,
         };
+        self.calls.extend(post.run.map(|run| (run, number)));
         self.posts.insert(number, post);
         let new = || Queue { sender, target, posts: VecDeque::new(), forced: None, phase: Phase::Ready };
         let posts = &mut self.queues.entry(queue).or_insert_with(new).posts;
@@ -218,34 +240,54 @@ impl Posts {
         if queue == number {
             self.schedule(queue);
         }
+        // An earlier leader has seen the cancel of such a call.
+        if is_inherited
+            && let Some(run) = run
+            && withdrawal(&run, &message, None, turn.table)?.is_some()
+        {
+            self.withdraw(&run);
+        }
         Ok(claim)
     }
 
-    /// Gives an answer a queue of its own, in place of this one. No later post joins it.
-    fn pass(&mut self, id: QueueId, answer: Number) {
-        let (Some(queue), Some(post)) = (self.queues.get(&id), self.posts.get_mut(&answer)) else { return };
-        debug_assert_ne!(id, answer, "the first post of a queue passes another one");
-        post.queue = answer;
-        let sender = queue.sender.clone();
-        let target = queue.target.clone();
-        self.queues.insert(answer, Queue { sender, target, posts: [answer].into(), forced: None, phase: Phase::Ready });
-        self.schedule(answer);
+    /// Has the call of the run with this row withdrawn, unless it is answered before.
+    pub(super) fn withdraw(&mut self, run: &RowName) {
+        let Some(post) = self.calls.get(&run_hash(run)).and_then(|number| self.posts.get_mut(number)) else { return };
+        post.withdrawal = Withdrawal::Wanted;
+        let id = post.queue;
+        // Any other queue is scheduled again after its next flight.
+        if let Some(&Queue { phase: Phase::Delayed(due), .. }) = self.queues.get(&id) {
+            self.delayed.remove(&(due, id));
+            self.schedule(id);
+        }
     }
 
-    /// Lets the answers in a queue without a flight pass its first post.
-    fn pass_first(&mut self, id: QueueId) {
+    /// Gives a post a queue of its own, in place of this one. No later post joins it.
+    fn pass(&mut self, id: QueueId, number: Number) {
+        let (Some(queue), Some(post)) = (self.queues.get(&id), self.posts.get_mut(&number)) else { return };
+        debug_assert_ne!(id, number, "the first post of a queue passes another one");
+        post.queue = number;
+        let sender = queue.sender.clone();
+        let target = queue.target.clone();
+        self.queues.insert(number, Queue { sender, target, posts: [number].into(), forced: None, phase: Phase::Ready });
+        self.schedule(number);
+    }
+
+    /// Lets the withdrawals in a delayed queue pass its first post, and the answers too if that post keeps failing.
+    fn pass_first(&mut self, id: QueueId, with_answers: bool) {
         let Some(queue) = self.queues.get_mut(&id) else { return };
         let first = queue.posts.front().copied();
-        let mut answers = Vec::new();
+        let may_pass = |post: &Post| post.is_answer && with_answers || post.withdrawal == Withdrawal::Wanted;
+        let mut passing = Vec::new();
         queue.posts.retain(|number| {
-            let passes = Some(*number) != first && self.posts.get(number).is_some_and(|post| post.is_answer);
+            let passes = Some(*number) != first && self.posts.get(number).is_some_and(may_pass);
             if passes {
-                answers.push(*number);
+                passing.push(*number);
             }
             !passes
         });
-        for answer in answers {
-            self.pass(id, answer);
+        for number in passing {
+            self.pass(id, number);
         }
     }
 
@@ -259,6 +301,9 @@ impl Posts {
                 if let Some(post) = self.posts.remove(number) {
                     self.order.remove(&(post.row.bucket(), group_of(&self.groups, post.home), *number));
                     self.refused.remove(number);
+                    if let Some(run) = post.run.filter(|run| self.calls.get(run) == Some(number)) {
+                        self.calls.remove(&run);
+                    }
                     removed = Some(post.claim);
                 }
             }
@@ -409,11 +454,11 @@ impl Posts {
         let Some(queue) = self.queues.get_mut(&id) else { return };
         while queue.posts.pop_front_if(|number| !self.posts.contains_key(number)).is_some() {}
         match queue.posts.front().and_then(|number| self.posts.get(number)) {
-            Some(first) if first.is_delayed() => {
+            Some(first) if first.is_delayed() && first.withdrawal != Withdrawal::Wanted => {
                 queue.phase = Phase::Delayed(first.ready_at);
                 self.delayed.insert((first.ready_at, id));
-                if first.is_passed() {
-                    self.pass_first(id);
+                if first.is_passed() || !self.calls.is_empty() {
+                    self.pass_first(id, first.is_passed());
                 }
             }
             Some(_) => self.make_ready(id),
@@ -531,16 +576,20 @@ impl Posts {
         let mut behind = None;
         let mut unanswered = 0;
         for &number in flight {
-            let Some(post) = self.posts.get(&number) else { continue };
+            let Some(post) = self.posts.get_mut(&number) else { continue };
             let Some(stored) = turn.table.entity_row(&post.row)? else {
                 // It was discarded a moment ago.
                 queue.posts.retain(|it| *it != number);
                 continue;
             };
             let StoredPost { mut message, .. } = unpack(&stored.content).map_err(io::Error::other)?;
-            if self.refused.contains(&number)
+            if post.withdrawal == Withdrawal::Wanted {
+                post.withdrawal = Withdrawal::Tried;
+            }
+            let refusal = self.refused.contains(&number).then_some(&*stored.why);
+            if (refusal.is_some() || post.withdrawal == Withdrawal::Tried)
                 && turn.level >= Level::WITHDRAWALS
-                && let Some(withdrawal) = withdrawal(&post.row, &message, turn.table)?
+                && let Some(withdrawal) = withdrawal(&post.row, &message, refusal, turn.table)?
             {
                 message = withdrawal;
             }
@@ -592,15 +641,29 @@ impl Lane {
     }
 }
 
-/// Returns the message that takes the place of a post, if that is the call of a run which may give up.
-fn withdrawal(post: &RowName, message: &StoredMessage, table: &SharedState) -> io::Result<Option<StoredMessage>> {
+/// Returns the hash of the run that has this row. If two runs have the same one, the cancel of the earlier one waits for its call.
+fn run_hash(run: &RowName) -> u64 {
+    stable_hash_parts(&[&run.entity_type.to_le_bytes(), run.entity.as_str().as_bytes(), &run.name])
+}
+
+/// Returns the message that takes the place of a post, if that is a call which its run withdraws. `refusal` says why its target has refused
+/// it for good.
+fn withdrawal(
+    post: &RowName,
+    message: &StoredMessage,
+    refusal: Option<&str>,
+    table: &SharedState,
+) -> io::Result<Option<StoredMessage>> {
     let Ok((Some(caller), _)) = message.caller() else { return Ok(None) };
     let name = RowName { space: Space::Reminders, name: caller.step.name.clone().into(), ..post.clone() };
-    let Some(row) = table.entity_row(&name)? else { return Ok(None) };
-    let Ok(Some(run)) = RunRow::of(&row.content) else { return Ok(None) };
-    let may_give_up = table.transcript(&name, &run)?.is_some_and(|transcript| run.may_give_up(&transcript));
-    // An operator may have discarded the run that has called.
-    Ok((run.id == caller.step.run && may_give_up).then(|| StoredMessage::withdrawing(&caller)))
+    let run = table.entity_row(&name)?.and_then(|row| RunRow::of(&row.content).ok()?);
+    let withdraws = match run.filter(|run| run.id == caller.step.run && run.place() == caller.step.place) {
+        Some(run) if run.withdraws() => true,
+        Some(run) => refusal.is_some() && table.transcript(&name, &run)?.is_some_and(|it| run.may_give_up(&it)),
+        // An operator has skipped the answer to this call. The calls of a `#[message(flow)]` outlive the discard of their run.
+        None => RunKey::of_name(&name.name).is_some(),
+    };
+    Ok(withdraws.then(|| StoredMessage::withdrawing(&caller, refusal.unwrap_or_default())))
 }
 
 /// Returns the group of an entity among these, which are sorted by family and first bucket.

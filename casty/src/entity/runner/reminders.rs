@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 use std::io;
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::AbortHandle;
@@ -23,6 +24,9 @@ const FIRINGS_MAX: usize = 8_192;
 /// The most rows that a turn takes from the agendas.
 const TURN_ROWS: usize = 1_024;
 
+/// How long an attempt that is under way may continue after the cancel of its run. With its answer, the step is not in doubt.
+const CUT_AFTER: Duration = Duration::from_secs(10);
+
 pub(super) struct Reminders {
     /// The term and the epoch of the region.
     opening: (u64, u64),
@@ -40,6 +44,8 @@ pub(super) struct Reminders {
     asked: Places,
     /// The firings that wait for room, by the [uptime](Turn::uptime) of their next attempt.
     waiting: BTreeSet<(u64, Vec<u8>)>,
+    /// The firings whose futures are dropped unless they end before, by the uptime of that.
+    cuts: BTreeSet<(u64, Vec<u8>)>,
     /// The futures of steps that have just been opened, each with the content of its row. Such a firing needs no handler.
     offers: StableMap<RowName, (Bytes, Completing)>,
     /// The runs whose next attempt is no ordinary one, while they keep failing.
@@ -71,6 +77,8 @@ struct Firing {
     unmarked: Option<Timing>,
     /// The message of the future, once that has ended.
     result: Option<StoredMessage>,
+    /// The uptime under which it is in [`Reminders::cuts`].
+    cut_at: Option<u64>,
 }
 
 enum Phase {
@@ -120,6 +128,7 @@ impl Reminders {
             freed: Vec::new(),
             asked: Places::new(asked_max),
             waiting: BTreeSet::new(),
+            cuts: BTreeSet::new(),
             offers: StableMap::default(),
             exceptions: StableMap::default(),
             sweep: Sweep::default(),
@@ -172,6 +181,7 @@ impl Reminders {
     /// Begins the firings that are due. Returns the time at which more is due.
     pub(super) fn run(&mut self, is_winding_down: bool, turn: &mut Turn<'_>) -> io::Result<Option<u64>> {
         self.end_waits(turn)?;
+        self.make_cuts(turn)?;
         // While the region waits for calls, the types that make none continue.
         let waits_for_calls = is_winding_down && self.firings.values().any(Firing::is_calling);
         let may_fire = |lane: &Lane| !is_winding_down || waits_for_calls && !lane.has_called;
@@ -202,7 +212,8 @@ impl Reminders {
         }
         let lanes = self.lanes.iter().filter(|(entity_type, lane)| self.has_room(**entity_type) && may_fire(lane));
         let due = lanes.filter_map(|(_, lane)| lane.agenda.next_time()).min();
-        let waited = self.waiting.first().map(|(until, _)| turn.time_of(*until));
+        let waited =
+            self.waiting.first().into_iter().chain(self.cuts.first()).map(|(until, _)| turn.time_of(*until)).min();
         if self.sweep.watch_time(turn) {
             self.review.begin(self.turns.iter().copied());
         }
@@ -247,6 +258,47 @@ impl Reminders {
         Ok(())
     }
 
+    /// Drops the future of an attempt soon after the time at which its run is cancelled.
+    pub(super) fn cut(&mut self, row: &RowName, time: u64, turn: &Turn<'_>) {
+        let Some(Firing { phase: Phase::Running { .. }, cut_at, .. }) = self.firings.get_mut(row) else { return };
+        let at = turn.uptime + time.saturating_sub(turn.now) + CUT_AFTER.as_millis() as u64;
+        if cut_at.is_none_or(|earlier| at < earlier) {
+            if let Some(later) = cut_at.replace(at) {
+                self.cuts.remove(&(later, row.key()));
+            }
+            self.cuts.insert((at, row.key()));
+        }
+    }
+
+    /// Ends the firings whose futures have had their time. Their rows fire again, and their runs then begin with the undos.
+    fn make_cuts(&mut self, turn: &mut Turn<'_>) -> io::Result<()> {
+        while self.cuts.first().is_some_and(|(at, _)| *at <= turn.uptime)
+            && let Some((_, key)) = self.cuts.pop_first()
+        {
+            if let Some(row) = RowName::of_key(Space::Reminders, &key)
+                && let Some(Firing { phase: Phase::Running { .. }, .. }) = self.firings.get(&row)
+            {
+                self.end(&row, turn.table.entity_row(&row)?.as_ref());
+            }
+        }
+        Ok(())
+    }
+
+    /// Starts the future of a firing whose row is `stored`, unless its run has been cancelled since the future was made.
+    fn start(&mut self, row: &RowName, stored: &EntityRow, future: Completing, turn: &mut Turn<'_>) {
+        let cut_at = RunRow::watched(&stored.content).and_then(|run| run.cut_at());
+        if cut_at.is_some_and(|time| time <= turn.now) {
+            return self.end(row, Some(stored));
+        }
+        let Some(firing) = self.firings.get_mut(row) else { return };
+        let (handle, cancel) = AbortHandle::new_pair();
+        turn.completions.push(Completion { row: row.clone(), number: stored.number, future, cancel });
+        firing.phase = Phase::Running { _future: Cancel(handle) };
+        if let Some(time) = cut_at {
+            self.cut(row, time, turn);
+        }
+    }
+
     /// Takes the reminders of one entity that are due at the same time. They fire in the order in which they were set.
     fn queue(&mut self, mut due: Vec<Due>, turn: &mut Turn<'_>) -> io::Result<()> {
         let Some(first) = due.first() else { return Ok(()) };
@@ -278,10 +330,14 @@ impl Reminders {
             let Due { row, timing } = due;
             // A review has made the row due. Or it was delayed or retried, and the time of the cluster has gone back.
             if let Some(planned) = StoredReminder::planned_in(&stored.content).filter(|planned| *planned > turn.now) {
-                match Ahead::of(&stored.content, (turn.flows)(row.entity_type)) {
+                let untried = EntityRow::put(row.space, stored.number, planned, stored.content.clone());
+                // Only an operator's retry takes the failures away that a run has counted itself.
+                let is_retried = untried.timing.failed > 0 && timing.failed == 0;
+                match Ahead::of(&stored.content, (turn.flows)(row.entity_type), turn.now) {
                     Ahead::Fires => {}
+                    Ahead::Waits if is_retried => {}
                     Ahead::Waits => {
-                        turn.shift(row, stored.number, Timing { due: planned, ..Timing::default() }, "");
+                        turn.shift(row, stored.number, untried.timing, &untried.why);
                         continue;
                     }
                     Ahead::Fails(why) => {
@@ -301,15 +357,16 @@ impl Reminders {
                 && content == stored.content
             {
                 self.open.take(row.entity_type, 1);
-                let phase = start(&row, number, future, turn);
-                self.firings.insert(row.clone(), Firing { number, phase, unmarked: None, result: None });
+                let firing = Firing { number, phase: Phase::Asked(None), unmarked: None, result: None, cut_at: None };
+                self.firings.insert(row.clone(), firing);
+                self.start(&row, &stored, future, turn);
                 // The entity is not busy, so its other reminders wait in the agenda again.
                 for due in waiting {
                     self.lane(row.entity_type).agenda.add(&due.row, due.timing);
                 }
                 break;
             }
-            let mut firing = Firing { number, phase: Phase::Asked(None), unmarked: None, result: None };
+            let mut firing = Firing { number, phase: Phase::Asked(None), unmarked: None, result: None, cut_at: None };
             // An earlier leader may have tried what was due when the runner started.
             if timing.lost > 0 || timing.due + turn.uptime <= turn.now {
                 turn.mark(row.clone(), stored.number, timing);
@@ -424,7 +481,7 @@ impl Reminders {
             firing.unmarked = None;
         };
         match (answer, future) {
-            (Ok(()), Some(future)) => firing.phase = start(row, number, future, turn),
+            (Ok(()), Some(future)) => self.start(row, &stored, future, turn),
             (Ok(()), None) => fail(Failed::answered("its handler has not ended it".into())),
             (Err(Setback::Failed(failure)), _) => fail(failure),
             (Err(Setback::NoRoom), _) => {
@@ -475,19 +532,14 @@ impl Reminders {
 
     /// Removes a firing. Its row, which is now `stored`, may have come due meanwhile.
     fn end(&mut self, row: &RowName, stored: Option<&EntityRow>) {
-        self.firings.remove(row);
+        if let Some(Firing { cut_at: Some(at), .. }) = self.firings.remove(row) {
+            self.cuts.remove(&(at, row.key()));
+        }
         self.open.give_back(row.entity_type, 1);
         if let Some(stored) = stored {
             self.lane(row.entity_type).agenda.add(row, stored.timing);
         }
     }
-}
-
-/// Has the future of a firing started, and returns the phase in which it runs.
-fn start(row: &RowName, number: Number, future: Completing, turn: &mut Turn<'_>) -> Phase {
-    let (handle, cancel) = AbortHandle::new_pair();
-    turn.completions.push(Completion { row: row.clone(), number, future, cancel });
-    Phase::Running { _future: Cancel(handle) }
 }
 
 fn ask(opening: (u64, u64), row: &RowName, firing: &Firing, turn: &mut Turn<'_>) {
@@ -520,7 +572,10 @@ fn delay(
         turn.delay(row.clone(), stored.number, timing, failure.why);
         return timing;
     }
+    let mut latest = u64::MAX;
     if let Ok(Some(run)) = RunRow::of(&stored.content) {
+        // Its deadline ends a run also while that is stuck.
+        latest = run.course().and_then(|course| course.deadline).filter(|time| *time > turn.now).unwrap_or(latest);
         let is_patient =
             run.open.as_ref().is_some_and(|open| open.kind == Kind::Run) && failure.outlook != Outlook::Final;
         let failures = if is_patient { STUCK_FAILURES } else { 1 };
@@ -528,5 +583,5 @@ fn delay(
             turn.stuck_runs.push((row.entity_type, run.flow().0.to_owned()));
         }
     }
-    turn.fail(row.clone(), stored.number, stored.timing, failure)
+    turn.fail_until(row.clone(), stored.number, stored.timing, failure, latest)
 }

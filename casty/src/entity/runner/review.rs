@@ -11,13 +11,13 @@ use super::sweep::{PAGE_PERIOD, TOLERANCE};
 use super::turn::Turn;
 use crate::base::Span;
 use crate::entity::table::Timing;
-use crate::ledger::Ahead;
+use crate::ledger::{Ahead, Space};
 
 /// How many rows a page has.
 const PAGE_ROWS: usize = 1_024;
 
 /// The same while the disk is slow, because reminders and posts wait for the end of the turn.
-const SLOW_PAGE_ROWS: usize = 64;
+pub(super) const SLOW_PAGE_ROWS: usize = 64;
 
 #[derive(Default)]
 pub(super) struct Review {
@@ -41,12 +41,12 @@ impl Review {
         {
             let flows = (turn.flows)(entity_type);
             let rows_max = if turn.table.reads_slowly() { SLOW_PAGE_ROWS } else { PAGE_ROWS };
-            let (rows, rest) = turn.table.reminder_page(entity_type, span, rows_max)?;
+            let (rows, rest) = turn.table.rows_of_type(Space::Reminders, entity_type, span, rows_max)?;
             for (name, row) in rows {
                 // The sweep brings back the rows that have failed.
                 let is_later = row.timing.due > turn.now + TOLERANCE.as_millis() as u64;
                 let is_untried = row.timing.failed == 0 && row.timing.lost == 0;
-                if is_later && is_untried && Ahead::of(&row.content, flows) != Ahead::Waits {
+                if is_later && is_untried && Ahead::of(&row.content, flows, turn.now) != Ahead::Waits {
                     turn.shift(name, row.number, Timing { due: turn.now, ..Timing::default() }, "");
                 }
             }

@@ -24,7 +24,7 @@ use crate::entity::open_sends::OpenSends;
 use crate::entity::protocol::Leading;
 use crate::entity::router::{NewRequest, Router, Submit};
 use crate::entity::shard::shard_of;
-use crate::entity::table::{Command, EntityRow, RowName, Step, Timing, decode_command};
+use crate::entity::table::{Command, EntityRow, RowName, Step, decode_command};
 use crate::ledger::{Number, Operation, RunRow, Space, millis};
 use crate::raft::LeaderId;
 
@@ -206,7 +206,7 @@ impl Task {
                 Step::Complete { .. } => continue,
             };
             // The runner has nothing to do for these rows, and they are the most frequent ones.
-            if matches!(operation.row(), Some((Space::Entries | Space::Indexed | Space::Steps, ..))) {
+            if matches!(operation.row(), Some((Space::Entries | Space::Indexed | Space::Steps | Space::Queued, ..))) {
                 continue;
             }
             let Some(record) = record else { continue };
@@ -214,12 +214,11 @@ impl Task {
                 |space, name| RowName { space, entity_type: record.entity_type, entity: record.entity.into(), name };
             let input = match operation {
                 Operation::Put { space, name, number, due, content } => {
-                    let timing = Timing { due, ..Timing::default() };
-                    Input::Put(row(space, name), EntityRow { number, timing, why: String::new(), content })
+                    Input::Put(row(space, name), EntityRow::put(space, number, due, content))
                 }
                 Operation::Remove { space, name } => Input::Removed(row(space, name)),
                 Operation::Amend { name, content } if RunRow::is_in(&content) => {
-                    Input::Amended(row(Space::Reminders, name))
+                    Input::Amended(row(Space::Reminders, name), content)
                 }
                 Operation::Handled(_) | Operation::Amend { .. } => continue,
             };

@@ -7,7 +7,7 @@ use futures_util::future::AbortRegistration;
 use crate::actor::AskFailure;
 use crate::base::{EntityId, Home, Level, stable_hash_parts};
 use crate::entity::table::{Move, RowName, SharedState, Timing};
-use crate::ledger::{Completing, FlowOf, Number};
+use crate::ledger::{Completing, FlowOf, Number, RunRow};
 
 /// The delay after a failed attempt. It doubles with each further one.
 const FAILURE_DELAY_MIN: Duration = Duration::from_secs(1);
@@ -74,7 +74,7 @@ pub(super) struct Request {
     pub(super) is_suspect: bool,
 }
 
-/// The future of a `complete_later`, or of a flow's `run`, that starts now.
+/// The future of a `complete_later`, or of a flow's step, that starts now.
 pub(super) struct Completion {
     pub(super) row: RowName,
     pub(super) number: Number,
@@ -198,11 +198,31 @@ impl<'a> Turn<'a> {
         self.shift(row, number, before, if has_failed { "an earlier attempt has failed" } else { "" });
     }
 
+    /// Notes a failure that a run has counted itself, of a step that is stuck.
+    pub(super) fn keeps_failing(&mut self, row: RowName, run: &RunRow, why: String) {
+        if run.has_just_got_stuck() {
+            self.stuck_runs.push((row.entity_type, run.flow().0.to_owned()));
+        }
+        self.failures.push((row, why));
+    }
+
     /// Delays a row after an attempt, and returns its new timing.
     pub(super) fn fail(&mut self, row: RowName, number: Number, before: Timing, failure: Failed) -> Timing {
+        self.fail_until(row, number, before, failure, u64::MAX)
+    }
+
+    /// Works like [`fail`](Self::fail), for a row that has something else to do at the time `latest`.
+    pub(super) fn fail_until(
+        &mut self,
+        row: RowName,
+        number: Number,
+        before: Timing,
+        failure: Failed,
+        latest: u64,
+    ) -> Timing {
         let Failed { why, outlook } = failure;
         let failed = before.failed.saturating_add(1);
-        let due = self.now + failure_delay(failed);
+        let due = latest.min(self.now + failure_delay(failed));
         let timing = if outlook == Outlook::Lost {
             // The attempt may have crashed a node, so the row keeps the delay of its mark, if it has one.
             Timing { due: due.max(before.due), failed, lost: before.lost.max(1) }

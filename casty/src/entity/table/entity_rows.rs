@@ -5,7 +5,7 @@
 //! P 's' space due failed lost type id ff name bucket   →  nothing
 //! ```
 //!
-//! The second row orders reminders and keys by their time. Posts have none, because a leader holds their order in memory. The last
+//! The second row orders reminders, keys and ended runs by their time. Posts have none, because a leader holds their order in memory. The last
 //! byte of each key is the bucket of its entity, by which a split divides the rows.
 
 use std::io;
@@ -86,6 +86,8 @@ const fn letter(space: Space) -> u8 {
         Space::Dropped => b'd',
         Space::Indexed => b'j',
         Space::Steps => b'f',
+        Space::Queued => b'q',
+        Space::Ended => b'z',
     }
 }
 
@@ -118,7 +120,7 @@ impl RowName {
     pub(crate) fn order_key(&self, Timing { due, failed, lost }: Timing) -> Option<Vec<u8>> {
         let parts: [&[u8]; 5] =
             [&ORDERED, &[ORDER, letter(self.space)], &due.to_be_bytes(), &failed.to_be_bytes(), &lost.to_be_bytes()];
-        matches!(self.space, Space::Reminders | Space::Keys).then(|| self.after(&parts))
+        matches!(self.space, Space::Reminders | Space::Keys | Space::Ended).then(|| self.after(&parts))
     }
 
     fn after(&self, prefix: &[&[u8]]) -> Vec<u8> {
@@ -180,6 +182,13 @@ pub(super) fn malformed() -> io::Error {
 }
 
 impl EntityRow {
+    /// Returns the row that a record puts. A run whose step keeps failing counts these failures itself, and its row shows them.
+    pub(crate) fn put(space: Space, number: Number, due: u64, content: Bytes) -> Self {
+        let run = if space == Space::Reminders { RunRow::watched(&content) } else { None };
+        let (failed, why) = run.and_then(|run| run.trouble()).unwrap_or_default();
+        Self { number, timing: Timing { due, failed, lost: 0 }, why, content }
+    }
+
     /// Returns the row of the setting that has waited behind a discarded firing, if there is one.
     fn after_discard(Number { term, count }: Number, content: &[u8]) -> Option<Self> {
         let (_, open) = unpack_with::<StoredReminder, OpenFiring>(content).ok()?;
@@ -248,12 +257,8 @@ impl GroupState {
             Operation::Remove { space: space @ (Space::Entries | Space::Indexed), name } => {
                 self.rows.write(&[Change::Delete(&name_of(space, name).key())])
             }
-            Operation::Put { space, name, number, due, content } => {
-                let (timing, why) = (Timing { due: *due, ..Timing::default() }, String::new());
-                self.replace(&name_of(space, name), |_| {
-                    Edit::Put(EntityRow { number: *number, timing, why, content: content.clone() })
-                })
-            }
+            Operation::Put { space, name, number, due, content } => self
+                .replace(&name_of(space, name), |_| Edit::Put(EntityRow::put(*space, *number, *due, content.clone()))),
             Operation::Remove { space, name } => self.replace(&name_of(space, name), |_| Edit::Remove),
             Operation::Amend { name, content } => self.replace(&name_of(&Space::Reminders, name), |old| {
                 old.map_or(Edit::Keep, |old| Edit::Put(EntityRow { content: content.clone(), ..old }))
@@ -316,10 +321,10 @@ impl GroupState {
         Ok(())
     }
 
-    /// Fails unless each reminder and each key has its order row, and there are no other order rows.
+    /// Fails unless each reminder, each key and each ended run has its order row, and there are no other order rows.
     #[cfg(any(test, feature = "sim-core"))]
     pub(crate) fn check_order(rows: &crate::storage::RowBatch) -> Result<(), String> {
-        for space in [Space::Reminders, Space::Keys] {
+        for space in [Space::Reminders, Space::Keys, Space::Ended] {
             let with = |prefix: Vec<u8>| rows.iter().filter(move |(key, _)| key.starts_with(&prefix));
             let order_of = |(key, value)| {
                 RowName::of_key(space, key)?.order_key(EntityRow::decode(&Bytes::copy_from_slice(value))?.timing)

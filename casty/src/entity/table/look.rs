@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::{Row, RowName, SharedState, rows_prefix};
 use crate::base::BoxError;
 use crate::base::{Direction, RangeScan, Span};
-use crate::ledger::{Space, StoredReminder, map_name, unpack};
+use crate::ledger::{RunKey, Space, StoredReminder, map_name, unpack};
 use crate::state::{Changes, SHOWN_ENTRIES, StoredEntries, maps_in};
 
 /// The most bytes of state and events that are read for an operator.
@@ -115,7 +115,9 @@ impl SharedState {
         let mut reminders = Vec::new();
         self.visit_keys(&rows_prefix(Space::Reminders, Some((entity_type, Some(id)))), &mut |key| {
             let name = RowName::of_key(Space::Reminders, key).ok_or(io::ErrorKind::InvalidData)?;
-            if let Some(row) = self.entity_row(&name)? {
+            if RunKey::of_name(&name.name).is_none()
+                && let Some(row) = self.entity_row(&name)?
+            {
                 let StoredReminder { when, planned, .. } = unpack(&row.content).map_err(io::Error::other)?;
                 reminders.push((String::from_utf8_lossy(&name.name).into_owned(), planned, when.repeats()));
             }

@@ -16,6 +16,7 @@ mod maps;
 mod record;
 mod replay;
 mod row;
+mod run_lists;
 mod runs;
 mod sizes;
 mod snapshot;
@@ -41,6 +42,7 @@ pub(crate) use record::{
 pub(crate) use replay::Replay;
 use row::describe_row;
 pub(crate) use row::{Row, RowInfo};
+pub(crate) use run_lists::{RunFilter, RunLine, RunPage, RunProgress, RunView};
 pub(crate) use runs::{Place, RunCount, RunCounts, SeenRun};
 pub(crate) use sizes::Sizes;
 pub(crate) use split::Child;

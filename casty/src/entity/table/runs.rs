@@ -10,7 +10,7 @@ use super::entity_rows::malformed;
 use super::{EntityRow, RowName, SharedState, rows_prefix};
 use crate::base::{Direction, EntityId, RangeScan, Span};
 use crate::ledger::FlowOf;
-use crate::ledger::{Action, Entry, Kind, OpenStep, RunRow, Space, StoredReminder, unpack};
+use crate::ledger::{Action, Entry, Kind, OpenStep, RunKey, RunRow, Space, StoredReminder, unpack};
 use crate::state::MAP_PAGE_BYTES_MAX;
 
 /// How many rows a page of counts covers, at least and unless it is the last one.
@@ -25,13 +25,13 @@ const PLACES_MAX: usize = 1_000;
 /// The most steps that are listed of all runs of an entity. Further runs have only their open step.
 const LISTED_STEPS_MAX: usize = 2_048;
 
-/// Reminders in the order of their keys, and the span of the keys that follow.
-type ReminderPage = (Vec<(RowName, EntityRow)>, Option<Span>);
+/// Rows in the order of their keys, and the span of the keys that follow.
+type RowPage = (Vec<(RowName, EntityRow)>, Option<Span>);
 
 /// A run of one entity.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct SeenRun {
-    /// The name of its reminder.
+    /// Its id, or the name of its reminder.
     pub(crate) name: String,
     pub(crate) flow: String,
     pub(crate) version: u32,
@@ -54,6 +54,9 @@ pub(crate) enum Place {
     At(Kind, String),
     /// At steps for which the count has no room.
     Elsewhere,
+    /// They wait for their turn. This and the next place belong to level 3.
+    Queued,
+    Undoing,
 }
 
 /// The runs at one place.
@@ -85,7 +88,7 @@ impl RunCounts {
 }
 
 impl SharedState {
-    /// Counts the runs in a span of the reminders of a type. Also returns the rest of the span. The reminders of `flows` count too.
+    /// Counts the queued and open runs of a type in a span of keys. Also returns the rest of the span. The reminders of `flows` count too.
     pub(crate) fn count_runs(
         &self,
         entity_type: u32,
@@ -94,12 +97,18 @@ impl SharedState {
     ) -> io::Result<(RunCounts, Option<Span>)> {
         let mut counts = RunCounts::default();
         let mut rest = Some(span);
+        let first_open = rows_prefix(Space::Reminders, None);
         for _ in 0..COUNT_PAGE_ROWS / READ_ROWS {
             let Some(span) = rest else { break };
+            // The keys of queued runs precede those of reminders.
+            let space = if span.from < first_open { Space::Queued } else { Space::Reminders };
             let rows;
-            (rows, rest) = self.reminder_page(entity_type, span, READ_ROWS)?;
+            (rows, rest) = self.rows_of_type(space, entity_type, span, READ_ROWS)?;
+            if space == Space::Queued && rest.is_none() {
+                rest = Some(Span { from: first_open.clone(), until: None });
+            }
             for (name, row) in rows {
-                if let Some((key, began)) = place_of(&row.content, flows)? {
+                if let Some((key, began)) = place_of(space, &row.content, flows)? {
                     counts.add(
                         key,
                         RunCount { runs: 1, stuck: (row.timing.failed > 0).into(), earliest: (began, name.entity) },
@@ -110,15 +119,26 @@ impl SharedState {
         Ok((counts, rest))
     }
 
-    /// Returns the first reminders of a type in a span of keys. This may read a disk.
-    pub(crate) fn reminder_page(&self, entity_type: u32, span: Span, rows_max: usize) -> io::Result<ReminderPage> {
-        let of_type = Span::prefixed(rows_prefix(Space::Reminders, Some((entity_type, None))));
-        let mut scan = RangeScan::new(span.and(of_type), Direction::Up, rows_max, MAP_PAGE_BYTES_MAX);
+    /// Returns the first rows that the entities of a type have in a space and in a span of keys. This may read a disk.
+    pub(crate) fn rows_of_type(
+        &self,
+        space: Space,
+        entity_type: u32,
+        span: Span,
+        rows_max: usize,
+    ) -> io::Result<RowPage> {
+        self.rows_in(space, span.and(Span::prefixed(rows_prefix(space, Some((entity_type, None))))), rows_max)
+    }
+
+    /// Returns the first rows of a space in a span of keys. This may read a disk.
+    pub(crate) fn rows_in(&self, space: Space, span: Span, rows_max: usize) -> io::Result<RowPage> {
+        let span = span.and(Span::prefixed(rows_prefix(space, None)));
+        let mut scan = RangeScan::new(span, Direction::Up, rows_max, MAP_PAGE_BYTES_MAX);
         self.read(|rows| rows.range(&mut scan))?;
         let page = scan.finish();
         let mut rows = Vec::with_capacity(page.rows.len());
         for (key, value) in &page.rows {
-            let name = RowName::of_key(Space::Reminders, key).ok_or_else(malformed)?;
+            let name = RowName::of_key(space, key).ok_or_else(malformed)?;
             rows.push((name, EntityRow::decode(value).ok_or_else(malformed)?));
         }
         Ok((rows, page.rest))
@@ -149,11 +169,11 @@ impl SharedState {
             }
             let (flow, version) = run.flow();
             runs.push(SeenRun {
-                name: String::from_utf8_lossy(&name.name).into_owned(),
+                name: RunKey::shown(&name.name),
                 flow: flow.to_owned(),
                 version,
                 began: run.began,
-                is_stopped: run.stop.is_some(),
+                is_stopped: run.cancel().is_some(),
                 count: run.steps,
                 ended,
                 open: run.open,
@@ -167,15 +187,26 @@ impl SharedState {
 /// The flow and the place of a run, and its time.
 type Placed = ((String, u32, Place), u64);
 
-/// Returns the place of a reminder, if it belongs to a flow.
-fn place_of(content: &[u8], flows: &[FlowOf]) -> io::Result<Option<Placed>> {
+/// Returns the place of a row, if it belongs to a flow.
+fn place_of(space: Space, content: &[u8], flows: &[FlowOf]) -> io::Result<Option<Placed>> {
     if let Some(mut run) = RunRow::of(content).map_err(io::Error::other)? {
-        let place = run.open.take().map_or(Place::Due, |open| Place::At(open.kind, open.name));
+        let place = match run.open.take() {
+            _ if space == Space::Queued => Place::Queued,
+            _ if run.undoing().is_some() => Place::Undoing,
+            Some(open) => Place::At(open.kind, open.name),
+            None => Place::Due,
+        };
         let (flow, version) = run.flow();
         return Ok(Some(((flow.to_owned(), version, place), run.began)));
     }
+    if space == Space::Queued {
+        // This row has the ends of a queue.
+        return Ok(None);
+    }
     Ok(match unpack(content).map_err(io::Error::other)? {
-        StoredReminder { action: Action::Handle(message), planned, .. } if FlowOf::has(flows, message.tag()) => {
+        StoredReminder { action: Action::Handle(message), planned, .. }
+            if FlowOf::find(flows, message.tag()).is_some() =>
+        {
             Some(((message.name, message.version, Place::Planned), planned))
         }
         _ => None,
@@ -190,8 +221,11 @@ impl super::GroupState {
         let keys = rows.iter().filter(|(key, _)| key.starts_with(&prefix));
         for page in keys.filter_map(|(key, _)| RowName::of_key(Space::Steps, key)) {
             let name = page.name.slice(..page.name.len().saturating_sub(3));
-            let owner = RowName { space: Space::Reminders, name: name.clone(), ..page.clone() };
-            let row = EntityRow::read(&*self.rows, &owner.key()).map_err(|error| error.to_string())?;
+            let read = |space| {
+                let owner = RowName { space, name: name.clone(), ..page.clone() };
+                EntityRow::read(&*self.rows, &owner.key()).map_err(|error| error.to_string())
+            };
+            let row = read(Space::Reminders)?.or(read(Space::Queued)?);
             let pages = row.and_then(|row| RunRow::of(&row.content).ok()?).map_or(0, |run| run.pages);
             if !(0..pages).any(|number| crate::ledger::page_name(&name, number) == page.name) {
                 return Err(format!("a page of a flow of `{}` belongs to no run", page.entity));

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{EntityRow, RowName, SharedState, Timing, due_of, order_prefix, rows_prefix};
 use crate::base::{EntityId, StableMap};
-use crate::ledger::{Action, Kind, Number, RunRow, Space, StoredMessage, StoredPost, StoredReminder, unpack};
+use crate::ledger::{Action, Kind, Number, RunKey, RunRow, Space, StoredMessage, StoredPost, StoredReminder, unpack};
 
 /// The most reminders, and the most posts, that a group lists.
 const STUCK_ROWS_MAX: usize = 256;
@@ -68,12 +68,20 @@ impl StuckCount {
     }
 }
 
+impl EntityRow {
+    /// Returns whether [`SharedState::stuck`] lists this reminder or run.
+    pub(super) fn is_stuck(&self, now: u64) -> bool {
+        let may_be_excused = self.timing.failed < STUCK_FAILURES && self.timing.lost <= 1;
+        is_stuck(self.timing, now) && !(may_be_excused && is_excused(self, now))
+    }
+}
+
 /// One lost attempt is normal after a failover.
 fn is_stuck(Timing { due, failed, lost }: Timing, now: u64) -> bool {
     failed > 0 || lost > 1 || due.saturating_add(STUCK_AFTER.as_millis() as u64) < now
 }
 
-/// Returns whether a row that [`is_stuck`] by its timing is a run at a `run` step which has not failed for a minute. Another system may
+/// Returns whether a row that [`is_stuck`] by its timing is a run at an `attempt` or a `run` step which has not failed for a minute. Another system may
 /// take long, and may fail now and then.
 fn is_excused(row: &EntityRow, now: u64) -> bool {
     let Ok(Some(RunRow { open: Some(open), .. })) = RunRow::of(&row.content) else { return false };
@@ -84,7 +92,12 @@ fn is_excused(row: &EntityRow, now: u64) -> bool {
         1 => is_long_ago(row.timing.due),
         _ => is_long_ago(open.since),
     };
-    open.kind == Kind::Run && !has_failed_for_long
+    match open.kind {
+        Kind::Run => !has_failed_for_long,
+        // Its row has failures only after a minute of them, and each attempt has a timeout.
+        Kind::Attempt => row.timing.failed == 0,
+        _ => false,
+    }
 }
 
 impl SharedState {
@@ -155,6 +168,21 @@ impl SharedState {
         Ok((message.body.len() <= SHOWN_MESSAGE_BYTES_MAX).then_some(message))
     }
 
+    /// Returns whether a row is the run of a `#[flow]`, or one of its calls or answers. Without that row, the run could never end.
+    pub(crate) fn belongs_to_run(&self, name: &RowName) -> io::Result<bool> {
+        if name.space != Space::Posts {
+            return Ok(RunKey::of_name(&name.name).is_some());
+        }
+        let Some(row) = self.entity_row(name)? else { return Ok(false) };
+        let Ok(StoredPost { message, .. }) = unpack(&row.content) else { return Ok(false) };
+        let step = if message.is_answer() {
+            message.answer().ok().map(|(answer, _)| answer.step)
+        } else {
+            message.caller().ok().and_then(|(caller, _)| Some(caller?.step))
+        };
+        Ok(step.is_some_and(|step| RunKey::of_name(step.name.as_bytes()).is_some()))
+    }
+
     fn stuck_reminders(&self, entity_type: u32, now: u64, excused_max: usize) -> io::Result<Vec<StuckRow>> {
         let mut stuck = Vec::new();
         self.visit_stuck(entity_type, now, excused_max, &mut |row, timing| {
@@ -163,9 +191,10 @@ impl SharedState {
             {
                 let StoredReminder { planned, action, .. } = unpack(&content).map_err(io::Error::other)?;
                 let run = RunRow::of(&content).map_err(io::Error::other)?;
-                let since = run.as_ref().and_then(|run| run.open.as_ref().filter(|open| open.kind == Kind::Call));
-                // The row of a call is due only when the call is already late.
-                let since = since.map_or(planned, |call| call.since);
+                let open = run.as_ref().and_then(|run| run.open.as_ref());
+                // The row of a call is due only when the call is already late, and that of an attempt at its next try.
+                let open = open.filter(|open| matches!(open.kind, Kind::Call | Kind::Attempt | Kind::Undo));
+                let since = open.map_or(planned, |open| open.since);
                 let message = match action {
                     Action::Handle(message) if run.is_some() => Some([OF_RUN, &message.name].concat()),
                     Action::Handle(message) | Action::Post(StoredPost { message, .. }) => Some(message.name),

@@ -16,7 +16,7 @@ pub(crate) enum Ahead {
 
 impl Ahead {
     /// Judges the content of a row. `flows` are those of its entity type, if this node runs the type.
-    pub(crate) fn of(content: &[u8], flows: Option<&[FlowOf]>) -> Self {
+    pub(crate) fn of(content: &[u8], flows: Option<&[FlowOf]>, now: u64) -> Self {
         let Ok(Some(run)) = RunRow::of(content) else {
             let begins_now =
                 unpack(content).is_ok_and(|it: StoredReminder| it.begins_run_now(flows.unwrap_or_default()));
@@ -24,8 +24,12 @@ impl Ahead {
         };
         let (flow, version) = run.flow();
         match flows {
-            _ if !run.awaits_deadline() => Self::Fires,
-            Some(flows) if !FlowOf::has(flows, tag_of_version(flow, version)) => Self::Fails(no_flow(flow, version)),
+            _ if !run.awaits_its_time(now) => Self::Fires,
+            // Undos are stored, or their firing says what they lack.
+            _ if run.undoing().is_some() => Self::Waits,
+            Some(flows) if FlowOf::find(flows, tag_of_version(flow, version)).is_none() => {
+                Self::Fails(no_flow(flow, version))
+            }
             Some(_) | None => Self::Waits,
         }
     }

@@ -1,9 +1,10 @@
-//! The calls of flows, and the answers to their steps. All are stored messages with reserved names. A withdrawal and its answer belong to
-//! level 3, and the others to level 2.
+//! The calls of flows, and the answers to their steps. All are stored messages with reserved names. A call and its answer belong to
+//! level 2, and the others to level 3.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::runs::shortened;
 use crate::base::EntityId;
 use crate::codec::{DecodeError, decode_prefix, encode_into};
 use crate::ledger::{InvocationId, StoredMessage};
@@ -11,22 +12,28 @@ use crate::ledger::{InvocationId, StoredMessage};
 /// Precedes the wire name in a call. No wire name has a space.
 const CALL: &str = "casty.call ";
 
+/// Precedes the wire name in the undo of a `#[flow]`, which is a call too.
+const UNDO: &str = "casty.undo ";
+
+/// The name of an answer that has a [`Failure`] before its value.
+const FAILED: &str = "casty.failed ";
+
 /// The name of an answer.
 const ANSWER: &str = "casty.answer ";
 
-/// The name of the message that a runner delivers in place of a call. Its body is the [`Caller`].
+/// The name of the message that a runner delivers in place of a call. Its body is the [`Caller`], and the text of a refusal.
 const WITHDRAWAL: &str = "casty.withdrawal ";
 
-/// The name of the answer to a withdrawal. The handler of the call has not run, and never will.
+/// The name of the answer to a withdrawal. The handler of the call has not run, and never will. Its value is that text.
 const UNMADE: &str = "casty.unmade ";
 
 /// The step for which an answer is meant.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StepAddress {
-    /// The name of the run's reminder.
+    /// The name of the run's row.
     pub(crate) name: String,
     pub(crate) run: InvocationId,
-    /// The number of steps before this one.
+    /// The number of steps before this one, or the [place](super::RunRow::place) of an undo.
     pub(crate) place: u16,
 }
 
@@ -46,7 +53,32 @@ pub(crate) struct Answer {
     pub(crate) is_err: bool,
 }
 
+/// Why a call, an attempt or an undo of a `#[flow]` has not succeeded.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Failure {
+    pub(crate) error: String,
+    /// The milliseconds after which an attempt is made again.
+    pub(crate) retry_in: Option<u64>,
+}
+
+impl Failure {
+    pub(crate) fn new(error: &str, retry_in: Option<u64>) -> Self {
+        Self { error: shortened(error).to_owned(), retry_in }
+    }
+}
+
 impl StoredMessage {
+    /// Turns the message into the undo of a `#[flow]`.
+    pub(crate) fn undone_by(self, caller: &Caller) -> Self {
+        Self { name: [UNDO, &self.name].concat(), body: joined(caller, &self.body), ..self }
+    }
+
+    /// Returns the answer to a step that has not succeeded. A call that its handler has refused has a value.
+    pub(crate) fn failing(step: StepAddress, failure: &Failure, schema: &str, value: &[u8]) -> Self {
+        let body = joined(&(Answer { step, is_err: true }, failure), value);
+        Self { name: FAILED.to_owned(), version: 1, schema: schema.to_owned(), body }
+    }
+
     /// Turns the message into a call, whose reply is posted back.
     pub(crate) fn called_by(self, caller: &Caller) -> Self {
         Self { name: [CALL, &self.name].concat(), body: joined(caller, &self.body), ..self }
@@ -58,22 +90,27 @@ impl StoredMessage {
     }
 
     /// Returns the message that takes the place of this caller's call.
-    pub(crate) fn withdrawing(caller: &Caller) -> Self {
-        Self { name: WITHDRAWAL.to_owned(), version: 1, schema: String::new(), body: joined(caller, &[]) }
+    pub(crate) fn withdrawing(caller: &Caller, refusal: &str) -> Self {
+        let body = joined(caller, shortened(refusal).as_bytes());
+        Self { name: WITHDRAWAL.to_owned(), version: 1, schema: String::new(), body }
     }
 
     /// Returns the answer to a withdrawal.
-    pub(crate) fn unmade(step: StepAddress) -> Self {
-        Self { name: UNMADE.to_owned(), ..Self::answering(&Answer { step, is_err: true }, "", &[]) }
+    pub(crate) fn unmade(step: StepAddress, refusal: &[u8]) -> Self {
+        Self { name: UNMADE.to_owned(), ..Self::answering(&Answer { step, is_err: true }, "", refusal) }
     }
 
     /// Returns the wire name that the user's program knows.
     pub(crate) fn wire_name(&self) -> &str {
-        self.name.strip_prefix(CALL).unwrap_or(&self.name).trim_end()
+        self.name.strip_prefix(CALL).or_else(|| self.name.strip_prefix(UNDO)).unwrap_or(&self.name).trim_end()
     }
 
     pub(crate) fn is_answer(&self) -> bool {
-        self.name == ANSWER || self.is_unmade()
+        self.name == ANSWER || self.name == FAILED || self.is_unmade()
+    }
+
+    pub(crate) fn is_undo(&self) -> bool {
+        self.name.starts_with(UNDO)
     }
 
     pub(super) fn is_unmade(&self) -> bool {
@@ -86,7 +123,7 @@ impl StoredMessage {
 
     /// Returns the caller if this is a call or a withdrawal, and the body for the handler.
     pub(crate) fn caller(&self) -> Result<(Option<Caller>, Bytes), DecodeError> {
-        if !self.name.starts_with(CALL) && !self.is_withdrawal() {
+        if !self.name.starts_with(CALL) && !self.is_undo() && !self.is_withdrawal() {
             return Ok((None, self.body.clone()));
         }
         let (caller, length) = decode_prefix(&self.body)?;
@@ -95,8 +132,20 @@ impl StoredMessage {
 
     /// Returns the parts of [an answer](Self::is_answer). The second one is the value.
     pub(crate) fn answer(&self) -> Result<(Answer, &[u8]), DecodeError> {
+        if self.name == FAILED {
+            let ((answer, _), length) = decode_prefix::<(Answer, Failure)>(&self.body)?;
+            return Ok((answer, &self.body[length..]));
+        }
         let (answer, length) = decode_prefix(&self.body)?;
         Ok((answer, &self.body[length..]))
+    }
+
+    /// Returns the failure in an answer, if it has one.
+    pub(crate) fn failure(&self) -> Result<Option<Failure>, DecodeError> {
+        if self.name != FAILED {
+            return Ok(None);
+        }
+        decode_prefix::<(Answer, Failure)>(&self.body).map(|((_, failure), _)| Some(failure))
     }
 }
 

@@ -1,4 +1,6 @@
-//! Flows: the verdict on the firing of a run, how runs are stored, woken and stopped, and their calls and answers.
+//! Flows: the verdict on the firing of a run, how runs are stored and woken, and their calls and answers.
+//!
+//! The files of this folder are the engine of both forms. [`runs`] has the rules of `#[flow]`, and [`released`] those of `#[message(flow)]`.
 //!
 //! A call takes this way. [`Replay::call`] opens the step, and posts the message with its [`Caller`]. The target's handler runs, and
 //! [`Ledger::answer_call`] posts its reply back. [`Ledger::judge_answer`] adds that value to the run, and [replays](replay) the function up
@@ -8,8 +10,10 @@
 
 mod ahead;
 mod call;
+mod released;
 mod replay;
 mod run;
+mod runs;
 #[cfg(test)]
 mod tests;
 
@@ -18,20 +22,23 @@ use std::time::SystemTime;
 use bytes::Bytes;
 
 pub(crate) use self::ahead::Ahead;
-pub(crate) use self::call::{Answer, Caller, StepAddress};
+pub(crate) use self::call::{Answer, Caller, Failure, StepAddress};
+pub(crate) use self::released::reminder_name;
 pub use self::replay::Attempt;
 pub(super) use self::replay::Resumed;
 use self::replay::STEP_VALUE_BYTES_MAX;
-pub(crate) use self::replay::{Polled, Replay, Turn};
-pub(crate) use self::run::{Entry, Kind, OpenStep, RunRow, StepName, Stop, page_name};
+pub(crate) use self::replay::{Attempted, Polled, Replay, Returned, Turn};
+pub(crate) use self::run::{Entry, Form, Kind, OpenStep, RunRow, StepName, Stop, page_name};
+#[cfg(feature = "sim")]
+pub(crate) use self::runs::samples;
+pub(crate) use self::runs::{Cancel, History, RunKey, Steer, StepEnd, StepRecord, Undo, UndoState};
+pub use self::runs::{CancelCause, Cancelled, GaveUp, LeftStep, Outcome, Retry, RunState};
 use super::guard::{Act, Effect};
 use super::posts::{Called, Consumed};
 use super::refusal::FlowFault;
-use super::{
-    Action, Address, Completing, Draft, FlowOf, InvocationId, Ledger, Number, Opening, Operation, Payload, Refusal,
-};
-use super::{ReminderGuard, Seen, Space, StoredMessage, StoredReminder, Trigger, Verdict, When, millis, posts, unpack};
-use crate::base::{Level, label};
+use super::{Address, Completing, Draft, FlowOf, InvocationId, Ledger, Number, Opening, Operation, Payload, Refusal};
+use super::{ReminderGuard, Seen, Space, StoredMessage, Trigger, Verdict, millis, posts};
+use crate::base::label;
 
 /// An event in the life of a run, which the metrics count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -47,14 +54,14 @@ pub(crate) enum RunEvent {
 
 /// The firing of a flow whose handler runs.
 pub(super) struct FlowFiring {
-    /// The name of its reminder.
+    /// The name of its row.
     name: String,
     /// The id of the step whose closure runs.
     pub(super) step_id: InvocationId,
     /// The time for which the run was planned.
     pub(super) began: u64,
-    /// The wire name of the flow.
-    flow: &'static str,
+    /// The flow whose function or `then` the handler calls. A firing without a handler has none.
+    flow: Option<&'static FlowOf>,
     resume: Resume,
     /// The run as it was before this firing.
     before: Standing,
@@ -81,6 +88,20 @@ struct Standing {
 }
 
 impl FlowFiring {
+    fn new(run: &Resumed) -> Self {
+        let row = &run.row;
+        Self {
+            name: run.name.clone(),
+            step_id: row.id,
+            began: row.began,
+            flow: None,
+            resume: Resume::Again,
+            before: Standing { id: row.id, steps: row.steps, waits_for: row.waits_for(), stop: row.stop },
+            resumed: None,
+            fallback: None,
+        }
+    }
+
     /// Returns whether the entity was deleted before this firing.
     pub(super) fn is_deleted(&self) -> bool {
         self.before.stop == Some(Stop::Deleted)
@@ -93,74 +114,32 @@ impl FlowFiring {
 }
 
 impl Ledger {
-    /// Fails unless the entity may store flows.
-    pub(crate) fn allow_flows(&self) -> Result<(), Refusal> {
-        self.table()?;
-        if self.group.level() < Level::FLOWS {
-            return Err(FlowFault::BelowLevel.into());
-        }
-        Ok(())
-    }
-
-    /// Sets the reminder that begins a run with this message, unless it is set. Returns whether a run begins.
-    pub(crate) fn begin_flow(&mut self, message: StoredMessage, now: SystemTime) -> Result<bool, Refusal> {
-        self.allow_flows()?;
-        let name = reminder_name(&message.name);
-        if self.is_set(&name)? {
-            // So the log shows a post that is dropped, and a flow does not undo a call that has begun nothing.
-            self.note_err(false, &|| format!("the flow has not begun, because its reminder `{name}` is set"));
-            return Ok(false);
-        }
-        self.remind(&name, When::now(), Action::Handle(message), now)?;
-        Ok(true)
-    }
-
-    /// Judges the firing that begins a run. `failures` is the number of its attempts that have failed.
-    pub(super) fn begin_run(
+    /// Judges a firing of a run that has begun.
+    pub(super) fn judge_run(
         &self,
         guard: &ReminderGuard,
         run: RunRow,
-        message: StoredMessage,
-        failures: u16,
+        seen: &Seen,
+        now: SystemTime,
     ) -> Result<Verdict, Refusal> {
-        self.allow_flows()?;
-        let flow = self.flow_of(&message)?;
-        // The closures of the first firing must see that the reminder has become a run. The firing then stores the row itself.
-        let closing = Operation::put(Space::Reminders, &guard.name, run.began, run.pack());
-        let transcript = run.tail.clone();
-        let resumed =
-            Resumed { name: guard.name.clone(), number: guard.number, failures, row: run, message, transcript };
-        Ok(Verdict::Run(opening(flow, resumed, Resume::First, Some(closing), None)))
-    }
-
-    /// Judges a firing of a run that has begun.
-    pub(super) fn judge_run(&self, guard: &ReminderGuard, run: RunRow, seen: &Seen) -> Result<Verdict, Refusal> {
         if let Some(result) = &guard.result {
-            // The future of a `run` step has ended. Storing its value replaces the row, and so closes the guard.
-            return Ok(self.judge_answer(None, result, seen.is_suspect));
+            // The future of a step has ended. Storing its result replaces the row, and so closes the guard.
+            return Ok(self.judge_answer(None, result, seen.is_suspect, now));
         }
         let Some(transcript) = self.transcript(&guard.name, &run)? else {
+            if run.course().is_some() {
+                return Err(FlowFault::MalformedTranscript.into());
+            }
             // An operator has discarded the run while a handler stored its row again.
             let closing = Operation::replace(&guard.name, run.next.as_ref());
             return Ok(Verdict::act(Some(closing), Effect::Nothing));
         };
-        if let Some(open) = &run.open
-            && open.kind == Kind::Call
-        {
-            // Only an answer ends a call. The function would post it again, so the run just counts as stuck.
-            return Err(FlowFault::AwaitsAnswer { step: open.name().to_string() }.into());
-        }
         let message = run.message(&transcript).ok_or(FlowFault::MalformedTranscript)?;
-        let flow = self.flow_of(&message);
-        let needs_no_function = run.stops_in_open_step() || run.open.is_none() && run.may_give_up(&transcript);
-        let name = guard.name.clone();
-        let resumed = Resumed { name, number: guard.number, failures: seen.failures, row: run, message, transcript };
-        match flow {
-            Ok(flow) => Ok(Verdict::Run(opening(flow, resumed, Resume::Again, None, None))),
-            // The transcript has the undos.
-            Err(_) if needs_no_function => Ok(Verdict::act(None, Effect::GiveUp(Box::new(resumed)))),
-            Err(why) => Err(why),
-        }
+        // The table counts the failures of a step that is stuck among those of its row.
+        let failures = seen.failures.saturating_sub(run.trouble().map_or(0, |(failures, _)| failures));
+        let run =
+            Resumed { number: guard.number, failures, ..Resumed::new(guard.name.clone(), run, message, transcript) };
+        if run.row.course().is_some() { self.judge_course(run, now) } else { self.judge_released(run) }
     }
 
     /// Judges the answer to a step. Its record also continues the run, unless `only_stores` is set, or anything is unusual.
@@ -169,12 +148,13 @@ impl Ledger {
         closing: Option<Operation>,
         answer: &StoredMessage,
         only_stores: bool,
+        now: SystemTime,
     ) -> Verdict {
         let fallback = Act { closing: closing.clone(), effect: Effect::TakeAnswer(answer.clone()) };
         if only_stores {
             return Verdict::Act(fallback);
         }
-        match self.resumed_by(answer) {
+        match self.resumed_by(answer, millis(now)) {
             Ok(Some((flow, resumed))) => Verdict::Run(opening(flow, resumed, Resume::Again, closing, Some(fallback))),
             // The next firing meets the same error, and the runner then shows it.
             Ok(None) | Err(_) => Verdict::Act(fallback),
@@ -182,32 +162,32 @@ impl Ledger {
     }
 
     /// Returns the run that waits for an answer, with that answer in its transcript, if the run may continue now.
-    fn resumed_by(&self, answer: &StoredMessage) -> Result<Option<(&'static FlowOf, Resumed)>, Refusal> {
-        let (Answer { step, is_err }, value) = answer.answer().map_err(Refusal::other)?;
-        let Some((mut row, open)) = self.run_at(&step)? else { return Ok(None) };
-        if row.stop.is_some() || answer.is_unmade() || self.rows()?.holds_reminders() {
+    fn resumed_by(&self, answer: &StoredMessage, now: u64) -> Result<Option<(&'static FlowOf, Resumed)>, Refusal> {
+        let Some((step, row)) = self.answered_run(answer, now)? else { return Ok(None) };
+        if row.stop.is_some() || row.open.is_some() || self.rows()?.holds_reminders() {
             return Ok(None);
         }
         let Some(transcript) = self.transcript(&step.name, &row)? else { return Ok(None) };
-        let entry = Entry { step: open.name(), is_err, schema: answer.schema.as_bytes(), value };
-        let mut transcript = Vec::from(transcript);
-        entry.add_to(&mut transcript);
-        row.add(&entry);
-        let transcript = Bytes::from(transcript);
         let message = row.message(&transcript).ok_or(FlowFault::MalformedTranscript)?;
-        let flow = self.flow_of(&message)?;
-        // Only a firing of an open `run` step needs the number of its row.
-        Ok(Some((flow, Resumed { name: step.name, number: Number::default(), failures: 0, row, message, transcript })))
+        // Only a firing of an open step with a future needs the number of its row.
+        let mut run = Resumed::new(step.name, row, message, transcript);
+        if run.row.course().is_some() {
+            run.plan = run.settle(now)?;
+        }
+        Ok(Some((self.flow_of(&run)?, run)))
     }
 
-    /// Returns the run that waits in this step, and takes the step out of it.
-    fn run_at(&self, step: &StepAddress) -> Result<Option<(RunRow, OpenStep)>, Refusal> {
+    /// Returns the step that waits for an answer, and its run after it has taken that answer.
+    fn answered_run(&self, answer: &StoredMessage, now: u64) -> Result<Option<(StepAddress, RunRow)>, Refusal> {
+        let (Answer { step, .. }, _) = answer.answer().map_err(Refusal::other)?;
         let Some(mut run) = self.run(&step.name)? else { return Ok(None) };
-        if run.id != step.run || run.steps != step.place {
+        if run.id != step.run || run.place() != step.place || run.open.is_none() {
             // An operator has discarded the run that has called, and a later one has its name. Or the step has its value already.
             return Ok(None);
         }
-        Ok(run.open.take().map(|open| (run, open)))
+        let taken = if run.course().is_some() { run.take_result(answer, now) } else { run.take_value(answer, now) };
+        taken.map_err(Refusal::other)?;
+        Ok(Some((step, run)))
     }
 
     /// Returns the change that takes the place of the running handler, if that has failed.
@@ -215,21 +195,11 @@ impl Ledger {
         self.flow_firing_mut()?.fallback.take()
     }
 
-    /// Returns the flow that continues the runs of this message.
-    fn flow_of(&self, message: &StoredMessage) -> Result<&'static FlowOf, Refusal> {
-        let tag = self.handlers.tag_of(message)?;
-        let flow = self.handlers.flows.iter().find(|flow| flow.tag == tag);
-        flow.ok_or_else(|| no_flow(&message.name, message.version))
-    }
-
-    /// Returns the name of the reminder that a message of the flow with this method has set, if that name is another one.
-    pub(super) fn reminder_of_method(&self, method: &str) -> Result<Option<String>, Refusal> {
-        let Some(flow) = self.handlers.flows.iter().find(|flow| flow.method == method) else { return Ok(None) };
-        let name = reminder_name(flow.name);
-        let Some(row) = self.row(Space::Reminders, &name)? else { return Ok(None) };
-        // Another flow, or a handler, may have set a reminder with the same name.
-        let StoredReminder { action, .. } = unpack(&row.content).map_err(Refusal::other)?;
-        Ok(matches!(action, Action::Handle(message) if message.name == flow.name).then_some(name))
+    /// Returns the flow that continues a run. Nothing converts a run to the other form.
+    fn flow_of(&self, run: &Resumed) -> Result<&'static FlowOf, Refusal> {
+        let flow = FlowOf::find(self.handlers.flows, self.handlers.tag_of(&run.message)?);
+        let flow = flow.filter(|flow| flow.rules.is_some() == run.row.course().is_some());
+        flow.ok_or_else(|| no_flow(&run.message.name, run.message.version))
     }
 
     pub(super) fn flow_firing(&self) -> Option<&FlowFiring> {
@@ -246,9 +216,16 @@ impl Ledger {
         self.flow_firing().is_some_and(FlowFiring::is_deleted)
     }
 
-    /// Returns the replay of the run that the handler has to continue, if the reminder of a flow has fired.
-    pub(crate) fn take_replay(&mut self, now: SystemTime) -> Option<Replay> {
-        Some(Replay::new(self.flow_firing_mut()?.resumed.take()?, now))
+    /// Returns the replay of the run that the handler has to continue, if a run of the flow with this tag has fired.
+    pub(crate) fn take_replay(&mut self, tag: u32, now: SystemTime) -> Option<Replay> {
+        let firing = self.flow_firing_mut().filter(|firing| firing.flow.is_some_and(|flow| flow.tag == tag))?;
+        Some(Replay::new(firing.resumed.take()?, now))
+    }
+
+    /// Makes the next record of the run of a `#[flow]` without a handler.
+    pub(super) fn advance_alone(&mut self, run: Resumed, now: SystemTime) -> Result<(), Refusal> {
+        self.draft().trigger = Some(Trigger::Flow(Box::new(FlowFiring::new(&run))));
+        self.advance(run, now).map(drop)
     }
 
     /// Sets the id that the closure of a step sees.
@@ -258,7 +235,7 @@ impl Ledger {
         }
     }
 
-    /// Returns the run that has the reminder with this name.
+    /// Returns the open run whose row has this name.
     pub(super) fn run(&self, name: &str) -> Result<Option<RunRow>, Refusal> {
         self.row(Space::Reminders, name)?.map_or(Ok(None), |row| row.run())
     }
@@ -294,53 +271,54 @@ impl Ledger {
         Ok(())
     }
 
-    /// Ends the run whose handler runs. The table removes the pages of its transcript.
-    fn end_run(&mut self, name: &str, next: Option<&StoredReminder>, event: RunEvent) {
-        let draft = self.draft();
-        draft.drop_closing_row();
-        draft.own.end = Some(event);
-        self.follow_run(name, next);
-    }
-
-    /// Sets or removes the reminder of a run that has ended.
-    fn follow_run(&mut self, name: &str, next: Option<&StoredReminder>) {
-        self.draft().own.operations.push(Operation::replace(name, next));
-    }
-
-    /// Returns whether `on_start` has to run again, because the run that has just ended has kept it from setting a reminder.
-    pub(crate) fn take_restart(&mut self) -> bool {
-        self.fires_deleted_run() && self.draft().own.end.is_some() && std::mem::take(&mut self.lacks_setting)
-    }
-
-    /// Counts the begin and the end of the run whose firing is recorded.
-    pub(super) fn count_run(&self, end: Option<RunEvent>) {
-        let Some(firing) = self.flow_firing() else { return };
-        if firing.resume == Resume::First {
-            self.group.count_run(firing.flow, RunEvent::Begun);
+    /// Counts the runs that the next record begins and ends.
+    pub(super) fn count_runs(&self, own: &super::Own) {
+        for (flow, event) in &own.events {
+            self.group.count_run(flow, *event);
         }
-        if let Some(end) = end {
-            self.group.count_run(firing.flow, end);
+        let Some(FlowFiring { flow: Some(flow), resume, .. }) = self.flow_firing() else { return };
+        if *resume == Resume::First {
+            self.group.count_run(flow.name, RunEvent::Begun);
+        }
+        if let Some(end) = own.end {
+            self.group.count_run(flow.name, end);
         }
     }
 
-    /// Posts the call of a step.
-    fn call(&mut self, to: Address, message: StoredMessage, step: StepAddress, now: SystemTime) -> Result<(), Refusal> {
+    /// Returns the address to which the answer to a step of this entity goes.
+    fn caller(&self, step: StepAddress) -> Result<Caller, Refusal> {
         let entity_type = self.rows()?.name_of(self.group.entity_type());
         let entity_type = entity_type.ok_or_else(|| Refusal::other("this node does not know the entity type"))?;
-        let caller = Caller { entity_type, entity: self.id().clone(), step };
-        self.post(to, message.called_by(&caller), now)
+        Ok(Caller { entity_type, entity: self.id().clone(), step })
     }
 
-    /// Has the record of the running handler post its reply to the flow that has called it.
-    pub(crate) fn answer_call(&mut self, reply: &[u8], is_err: bool, now: SystemTime) -> Result<(), Refusal> {
+    /// Returns whether the running handler is the undo of a `#[flow]`. Its `Err` takes its changes back, and it is made again.
+    pub(crate) fn handles_undo(&self) -> bool {
+        matches!(self.trigger(), Some(Trigger::Post(_, Some(called))) if called.is_undo)
+    }
+
+    /// Has the record of the running handler post its reply to the flow that has called it. `error` is the text of an `Err`.
+    pub(crate) fn answer_call(&mut self, reply: &[u8], error: Option<&str>, now: SystemTime) -> Result<(), Refusal> {
         let Some(Trigger::Post(_, Some(called))) = self.trigger() else {
             debug_assert!(false, "no flow has called the handler");
             return Ok(());
         };
-        Refusal::check_size(Payload::Reply, reply.len(), STEP_VALUE_BYTES_MAX)?;
-        let schema = self.handlers.schema_of_reply(called.tag, reply)?;
+        // Nobody reads the reply to an undo, so it need not be one that can be stored.
+        let (schema, value) = if called.is_undo {
+            ("", &[][..])
+        } else {
+            Refusal::check_size(Payload::Reply, reply.len(), STEP_VALUE_BYTES_MAX)?;
+            (self.handlers.schema_of_reply(called.tag, reply)?, reply)
+        };
         let step = called.caller.step.clone();
-        self.post_answer(StoredMessage::answering(&Answer { step, is_err }, schema, reply), now)
+        let answer = match error {
+            // Only the run of a `#[flow]` keeps the text.
+            Some(error) if RunKey::of_name(step.name.as_bytes()).is_some() => {
+                StoredMessage::failing(step, &Failure::new(error, None), schema, value)
+            }
+            _ => StoredMessage::answering(&Answer { step, is_err: error.is_some() }, schema, value),
+        };
+        self.post_answer(answer, now)
     }
 
     /// Has the next record tell the flow that has called that its call is not made.
@@ -348,11 +326,12 @@ impl Ledger {
         &mut self,
         consumed: Consumed,
         called: Box<Called>,
+        cause: &[u8],
         now: SystemTime,
     ) -> Result<(), Refusal> {
         let step = called.caller.step.clone();
         self.draft().trigger = Some(Trigger::Post(consumed, Some(called)));
-        self.post_answer(StoredMessage::unmade(step), now)
+        self.post_answer(StoredMessage::unmade(step, cause), now)
     }
 
     fn post_answer(&mut self, message: StoredMessage, now: SystemTime) -> Result<(), Refusal> {
@@ -362,76 +341,16 @@ impl Ledger {
         Ok(())
     }
 
-    /// Stores the value of an answer, and makes its run due.
-    pub(super) fn take_answer(&mut self, message: &StoredMessage, now: SystemTime) -> Result<(), Refusal> {
-        let (Answer { step, is_err }, value) = message.answer().map_err(Refusal::other)?;
-        let Some((mut run, open)) = self.run_at(&step)? else { return Ok(()) };
-        if message.is_unmade() {
-            // The function would post the call again. An answer must not wait for room, so the next firing posts the undos.
-            run.open = Some(StepName::new(Kind::Undo, "").opened(millis(now), 0));
-            self.draft().own.operations.extend(run.store(&step.name, millis(now)));
-            return Ok(());
-        }
-        run.add(&Entry { step: open.name(), is_err, schema: message.schema.as_bytes(), value });
+    /// Stores an answer, and makes its run due.
+    pub(super) fn take_answer(&mut self, answer: &StoredMessage, now: SystemTime) -> Result<(), Refusal> {
+        let now = millis(now);
+        let Some((step, run)) = self.answered_run(answer, now)? else { return Ok(()) };
+        let due = if run.course().is_some() { run.due(now) } else { now };
+        let has_ended_step = run.steps > step.place && run.undoing().is_none();
         let draft = self.draft();
-        draft.own.operations.extend(run.store(&step.name, millis(now)));
-        draft.trigger = Some(Trigger::Answer(step));
-        Ok(())
-    }
-
-    /// Marks a run as stopped, and sets the reminder that follows it.
-    pub(super) fn stop_run(
-        &mut self,
-        name: &str,
-        mut run: RunRow,
-        stop: Stop,
-        next: Option<StoredReminder>,
-        now: SystemTime,
-    ) {
-        let was_ending = run.stops_in_open_step();
-        run.stop = run.stop.max(Some(stop));
-        run.next = next;
-        let is_firing = self.flow_firing().is_some_and(|firing| firing.name == name);
-        // A run between two steps may have failed for long, and may give up now.
-        if !was_ending && run.stops_in_open_step() || run.open.is_none() && !is_firing {
-            // The run has to fire now, to post its undos.
-            self.draft().own.operations.extend(run.store(name, millis(now)));
-        } else {
-            // The row keeps its number, so the future of an open step continues.
-            self.push(Operation::amend(name, run.pack()));
-        }
-    }
-
-    /// Sets a reminder whose name a run has. The setting applies when the run has ended.
-    pub(super) fn set_behind_run(
-        &mut self,
-        name: &str,
-        mut run: RunRow,
-        when: When,
-        action: Action,
-        now: SystemTime,
-    ) -> Result<(), Refusal> {
-        let (has_time, has_action) = match (&run.next, &action) {
-            (Some(next), _) => (next.when == when, next.action == action),
-            (None, _) if run.stop.is_some() => (false, false),
-            (None, Action::Handle(message)) => (run.reminder.when == when, run.fingerprint == message.fingerprint()),
-            (None, _) => (run.reminder.when == when, false),
-        };
-        let keeps_time = has_time && (when.repeats() || self.is_starting);
-        let planned = match &run.next {
-            _ if keeps_time && has_action => None,
-            _ if !keeps_time => Some(when.first(now)?),
-            Some(next) => Some(next.planned),
-            None => when.next(run.began, millis(now))?,
-        };
-        let Some(planned) = planned else { return Ok(()) };
-        let next = Some(StoredReminder { planned, when, action });
-        if self.is_starting {
-            // Each firing of the run may load the entity, so `on_start` must not stop it.
-            run.next = next;
-            self.push(Operation::amend(name, run.pack()));
-        } else {
-            self.stop_run(name, run, Stop::Forgotten, next, now);
+        draft.own.operations.extend(run.store(&step.name, due));
+        if has_ended_step {
+            draft.trigger = Some(Trigger::Answer(step));
         }
         Ok(())
     }
@@ -452,10 +371,9 @@ impl Ledger {
             }
             let Some(row) = self.row_in(&*table, Space::Reminders, &name)? else { continue };
             let Some(run) = row.run()? else { continue };
-            let due = run.reminder.planned;
             // A run that is due before its deadline has been woken already.
-            let waits = run.open.as_ref().is_some_and(|open| open.kind == Kind::Until && due == open.deadline);
-            if waits && due > now {
+            let waits = run.waits_for() == Some(Kind::Until) && run.awaits_its_time(now);
+            if waits && run.reminder.planned > now {
                 wakes.extend(run.store(&name, now));
             }
         }
@@ -478,18 +396,9 @@ fn opening(
     closing: Option<Operation>,
     fallback: Option<Act>,
 ) -> Opening {
-    let row = &resumed.row;
     let body = resumed.message.body.clone();
-    let firing = FlowFiring {
-        name: resumed.name.clone(),
-        step_id: row.id,
-        began: row.began,
-        flow: flow.name,
-        resume,
-        before: Standing { id: row.id, steps: row.steps, waits_for: row.waits_for(), stop: row.stop },
-        resumed: Some(resumed),
-        fallback,
-    };
+    let firing = FlowFiring { flow: Some(flow), resume, fallback, ..FlowFiring::new(&resumed) };
+    let firing = FlowFiring { resumed: Some(resumed), ..firing };
     Opening { tag: flow.tag, body, closing, trigger: Trigger::Flow(Box::new(firing)) }
 }
 
@@ -502,19 +411,6 @@ impl Seen {
 
 fn no_flow(flow: &str, version: u32) -> Refusal {
     FlowFault::NoFlow { flow: label(&flow).to_string(), version }.into()
-}
-
-/// Returns the last part of a wire name in the form of a method: `top_up` for `shop::TopUp`. So all versions of a flow have one name.
-fn reminder_name(wire_name: &str) -> String {
-    let last = wire_name.rsplit([':', '.']).next().unwrap_or(wire_name);
-    let mut name = String::with_capacity(last.len() + 4);
-    for letter in last.chars() {
-        if letter.is_uppercase() && !name.is_empty() && !name.ends_with('_') {
-            name.push('_');
-        }
-        name.extend(letter.to_lowercase());
-    }
-    name
 }
 
 /// Panics unless a record moves its run only forward, posts a call only when it opens the step, and gives an answer only to that step.
@@ -537,7 +433,7 @@ pub(super) fn check(trigger: Option<&Trigger>, operations: &[Operation]) {
             }
             if let Some(Caller { step, .. }) = calls.next() {
                 assert_ne!(before.waits_for, Some(Kind::Call), "an open call is posted again");
-                let open = after.map(|after| (after.id, after.steps, after.waits_for()));
+                let open = after.map(|after| (after.id, after.place(), after.waits_for()));
                 assert_eq!(open, Some((step.run, step.place, Some(Kind::Call))), "no step waits for a call");
             }
         }
@@ -548,4 +444,5 @@ pub(super) fn check(trigger: Option<&Trigger>, operations: &[Operation]) {
         _ => {}
     }
     assert!(calls.next().is_none(), "a call is posted without a step of its own");
+    runs::check_runs(operations);
 }

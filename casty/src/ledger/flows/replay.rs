@@ -3,19 +3,20 @@
 //! This is not generic, so it is compiled once, with casty.
 
 use std::fmt::Display;
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 
-use super::{Answer, Entry, Kind, RunEvent, RunRow, StepAddress, StepName, Stop};
+use super::runs::{At, Ending, Order, Plan, STUCK_AFTER};
+use super::{Answer, Cancel, CancelCause, Entry, Failure, GaveUp, History, Kind, Retry, RunKey, RunRow, StepAddress};
+use super::{StepEnd, StepName, Stop, Undo};
 use crate::base::{label, line};
 use crate::codec::plain::Cursor;
-use crate::codec::{DecodeError, EncodeError, Format};
+use crate::codec::{DecodeError, EncodeError, Format, decode};
 use crate::ledger::refusal::{FlowFault, StepFault};
-use crate::ledger::{Action, Address, Completing, Fate, InvocationId, Ledger, Number, Refusal};
-use crate::ledger::{StoredMessage, StoredReminder, When, millis};
+use crate::ledger::{Address, Completing, Fate, InvocationId, Ledger, Number, Refusal, StoredMessage, When, millis};
 
 /// The most steps of one run.
 const STEPS_MAX: u16 = 256;
@@ -29,26 +30,30 @@ pub(super) const STEP_VALUE_BYTES_MAX: usize = 64 << 10;
 /// The longest name of a step that is no call, in bytes.
 const STEP_NAME_BYTES_MAX: usize = 128;
 
-/// A call counts as stuck when it has been open for this long.
-const CALL_STUCK_AFTER: Duration = Duration::from_secs(60);
-
-/// One attempt of a [`run`](crate::durable::Flow::run) step.
+/// One try of an [`attempt`](crate::durable::Run::attempt) or a [`run`](crate::durable::Flow::run) step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Attempt {
     /// The same in all attempts of this step, and different in each other step and run. Give it to the other system as its idempotency
     /// key.
     pub key: InvocationId,
-    /// How many earlier attempts have failed. An operator's [retry](crate::durable::Stuck::retry) sets it back to 0.
+    /// How many earlier attempts have failed. In a `run` step, an operator's [retry](crate::durable::Stuck::retry) sets it back to 0.
     pub failures: u32,
 }
 
 /// The end of an attempt: its encoded value, or the error of its future.
 pub(crate) type Attempted = Result<Result<Vec<u8>, EncodeError>, Refusal>;
 
-/// A run whose reminder has fired.
+/// The encoded value that the function of a `#[flow]` has returned.
+pub(crate) struct Returned {
+    pub(crate) is_err: bool,
+    pub(crate) format: &'static Format,
+    pub(crate) value: Result<Vec<u8>, EncodeError>,
+}
+
+/// A run that gets its next record.
 pub(in crate::ledger) struct Resumed {
-    /// The name of its reminder.
+    /// The name of its row.
     pub(super) name: String,
     /// The number of its row.
     pub(super) number: Number,
@@ -57,36 +62,49 @@ pub(in crate::ledger) struct Resumed {
     pub(super) row: RunRow,
     pub(super) message: StoredMessage,
     pub(super) transcript: Bytes,
+    /// The run of a `#[message(flow)]` always continues.
+    pub(super) plan: Plan,
+}
+
+impl Resumed {
+    pub(super) fn new(name: String, row: RunRow, message: StoredMessage, transcript: Bytes) -> Self {
+        Self { name, number: Number::default(), failures: 0, row, message, transcript, plan: Plan::Continue }
+    }
+
+    /// Changes the row, and adds its new entries to the transcript.
+    pub(super) fn change(&mut self, change: impl FnOnce(&mut RunRow)) {
+        let before = self.row.tail.len();
+        change(&mut self.row);
+        let mut transcript = Vec::from(std::mem::take(&mut self.transcript));
+        transcript.extend_from_slice(&self.row.tail[before..]);
+        self.transcript = transcript.into();
+    }
 }
 
 pub(crate) struct Replay {
-    run: Resumed,
-    now: SystemTime,
+    pub(super) run: Resumed,
+    pub(super) now: SystemTime,
     /// The number of steps that the function has passed, and where the last one ends in the transcript.
     passed: u16,
     passed_bytes: usize,
     /// Where the step before the present one ends, if the present one has ended.
     present: Option<usize>,
-    /// Whether the present step is a call that this firing posts.
-    is_calling: bool,
+    /// Whether this firing opens the present step.
+    is_opening: bool,
     halt: Option<Halt>,
 }
 
-/// A run that has ended, and whose result goes to `then`.
-pub(crate) struct Ended {
-    /// If the run was told to stop: the name of its reminder, and the setting that replaces it.
-    stopped: Option<(String, Option<StoredReminder>)>,
-}
-
 /// Why the function does not get past a step.
-enum Halt {
+pub(super) enum Halt {
     /// The step is open, and the run is due at this time.
     Waits(u64),
-    /// The step is an open `run`, and this is its future.
+    /// The step is open, and this is its future.
     Runs(Completing),
     /// The same, if this firing has opened the step.
     Offers(Completing),
     Stops,
+    /// The [plan](Resumed::plan) needs the function no more.
+    Planned,
     /// The firing is undone for this reason.
     Fails(FlowFault),
     /// The present call cannot be posted. The firing fails too, unless the run [may give up](RunRow::may_give_up).
@@ -114,9 +132,18 @@ pub(crate) enum Turn {
 
 impl Replay {
     pub(in crate::ledger) fn new(run: Resumed, now: SystemTime) -> Self {
-        // The transcript has the undos, so a run that stops in its open step ends also if it no longer fits its function.
-        let halt = run.row.stops_in_open_step().then_some(Halt::Stops);
-        Self { run, now, passed: 0, passed_bytes: 0, present: None, is_calling: false, halt }
+        let halt = match run.plan {
+            // The transcript has the undos, so a run that stops in its open step ends also if it no longer fits its function.
+            Plan::Continue if run.row.course().is_none() && run.row.stops_in_open_step() => Some(Halt::Stops),
+            Plan::Continue | Plan::FindUndo(_) => None,
+            Plan::PostUndo(..) | Plan::Store | Plan::End => Some(Halt::Planned),
+        };
+        Self { run, now, passed: 0, passed_bytes: 0, present: None, is_opening: false, halt }
+    }
+
+    /// Returns the key of the run of a `#[flow]`.
+    pub(crate) fn key(&self) -> RunKey {
+        self.run.row.course().map(|course| course.key).unwrap_or_default()
     }
 
     pub(crate) fn has_halted(&self) -> bool {
@@ -126,7 +153,8 @@ impl Replay {
     /// Takes the next step of the function.
     pub(crate) fn turn(&mut self, step: StepName<'_>) -> Turn {
         self.present = None;
-        self.is_calling = false;
+        self.is_opening = false;
+        self.check_undo_is_ahead();
         if self.halt.is_some() {
             return Turn::Nothing;
         }
@@ -141,15 +169,29 @@ impl Replay {
             self.pass(self.run.transcript.len() - rest.0.len());
             return Turn::Nothing;
         }
-        if self.run.row.stops_at(step.kind) {
+        let row = &self.run.row;
+        let is_released = row.course().is_none();
+        let stops = if is_released { row.stops_at(step.kind) } else { row.order(At::Before(step.kind)) == Order::Undo };
+        if stops {
             self.halt = Some(Halt::Stops);
-        } else if self.run.row.open.is_none()
+        } else if row.open.is_none()
             && let Err(why) = self.check_room(step)
         {
-            // The run cannot reach a step at which it may stop, so only this lets it post its undos.
-            self.halt = Some(if self.run.row.stop.is_some() { Halt::Stops } else { self.failure(step, why) });
+            // Such a run cannot reach a step at which it may stop, so only this lets it post its undos.
+            self.halt = Some(if is_released && row.stop.is_some() { Halt::Stops } else { self.failure(step, why) });
         }
         if self.halt.is_none() { Turn::Due } else { Turn::Nothing }
+    }
+
+    /// Halts if the function has passed the step whose undo this firing has to make, and has not named that undo.
+    fn check_undo_is_ahead(&mut self) {
+        if let Plan::FindUndo(place) = self.run.plan
+            && self.passed > place
+            && self.halt.is_none()
+        {
+            let version = self.run.message.version;
+            self.halt = Some(Halt::Fails(FlowFault::NoUndo { flow: self.flow(), version, number: place + 1 }));
+        }
     }
 
     /// Passes the step whose entry ends here.
@@ -229,6 +271,11 @@ impl Replay {
         self.halt = entry.map(|entry| self.failure(entry.step, Refusal::other(error).into()));
     }
 
+    /// Returns the error of the present step, if that is an attempt which has ended without a value.
+    pub(crate) fn gave_up(&self) -> Option<GaveUp> {
+        decode(self.entry_at(self.present?).filter(|entry| entry.is_err)?.value).ok()
+    }
+
     /// Returns whether the condition of the present wait has held, if the wait has ended.
     pub(crate) fn waited(&self) -> Option<bool> {
         Some(self.entry_at(self.present?)?.value == [1])
@@ -237,24 +284,23 @@ impl Replay {
     /// Ends the step that is due.
     fn record(&mut self, step: StepName<'_>, schema: &str, value: &[u8]) {
         let entry = Entry { step, is_err: false, schema: schema.as_bytes(), value };
-        self.run.row.add(&entry);
-        let mut transcript = Vec::from(std::mem::take(&mut self.run.transcript));
-        entry.add_to(&mut transcript);
-        self.run.transcript = transcript.into();
+        self.run.change(|row| row.end_step(&entry, StepEnd::Succeeded, millis(self.now)));
         self.pass(self.run.transcript.len());
     }
 
     fn open(&mut self, step: StepName<'_>, deadline: u64) {
         self.run.row.open = Some(step.opened(millis(self.now), deadline));
+        self.run.row.set_undo(Undo::None);
+        self.is_opening = true;
         self.halt = Some(Halt::Waits(deadline));
     }
 
     fn address(&self) -> StepAddress {
-        StepAddress { name: self.run.name.clone(), run: self.run.row.id, place: self.passed }
+        StepAddress { name: self.run.name.clone(), run: self.run.row.id, place: self.run.row.place() }
     }
 
     /// Returns the id of the step that is due. It is the same in each attempt.
-    fn id(&self, name: &[u8]) -> InvocationId {
+    pub(super) fn id(&self, name: &[u8]) -> InvocationId {
         if Entry::has_named_keys(&self.run.transcript) {
             self.run.row.id.of_named_step(self.passed, name)
         } else {
@@ -276,8 +322,13 @@ impl Replay {
         value: Result<Vec<u8>, EncodeError>,
         fate: Fate,
     ) {
-        // The closure may have removed or replaced the reminder of its own run.
-        if let Some(Some(RunRow { next, stop, .. })) = ledger.attempt(|ledger| ledger.run(&self.run.name)) {
+        // The closure may have cancelled or stopped its own run.
+        if self.run.row.course().is_some() {
+            let deleted = (fate == Fate::Deleted).then(|| Cancel::by(CancelCause::Deleted));
+            for cancel in ledger.draft().own.cancels_own_run.take().into_iter().chain(deleted) {
+                self.run.row.take_cancel(&cancel);
+            }
+        } else if let Some(Some(RunRow { next, stop, .. })) = ledger.attempt(|ledger| ledger.run(&self.run.name)) {
             self.run.row.next = next;
             self.run.row.stop = stop;
         }
@@ -309,7 +360,7 @@ impl Replay {
         }
     }
 
-    /// Returns the attempt of a `run`, and opens that step unless it is open. Its future starts after the commit of this firing.
+    /// Returns the next try of an `attempt` or a `run`, and opens that step unless it is open. Its future starts after the commit of this firing.
     pub(crate) fn attempt(&mut self, step: StepName<'_>) -> Option<Attempt> {
         if self.run.row.open.is_none() {
             self.open(step, millis(self.now));
@@ -318,10 +369,11 @@ impl Replay {
                 return None;
             }
         }
-        Some(Attempt { key: self.id(step.name), failures: self.run.failures.into() })
+        let failures = self.run.row.course().map_or(self.run.failures.into(), |course| course.tries.failures);
+        Some(Attempt { key: self.id(step.name), failures })
     }
 
-    /// Takes the future of an attempt.
+    /// Takes the future of a `run` step. The runner repeats it after an error.
     pub(crate) fn leave_open(&mut self, format: &'static Format, future: BoxFuture<'static, Attempted>) {
         let answer = Answer { step: self.address(), is_err: false };
         let step = self.run.row.open.as_ref().map(|open| open.name().to_string()).unwrap_or_default();
@@ -330,8 +382,30 @@ impl Replay {
             Ok(Err(cause)) => Err(FlowFault::Unstorable { step, cause }.into()),
             Err(cause) => Err(FlowFault::StepFailed { step, cause: cause.into() }.into()),
         });
-        let has_opened = self.halt.is_some();
-        self.halt = Some(if has_opened { Halt::Offers(completing.boxed()) } else { Halt::Runs(completing.boxed()) });
+        self.halt_with(completing.boxed());
+    }
+
+    /// Takes the future of an `attempt`, or of its undo. Each of its results is an answer, so the run counts its failures itself.
+    pub(crate) fn try_once(&mut self, format: &'static Format, retry: Retry, future: BoxFuture<'static, Attempted>) {
+        let step = self.address();
+        let failures = self.run.row.course().map_or(0, |course| course.tries.failures);
+        let retry_in = retry.delay_after(failures.saturating_add(1));
+        let completing = future.map(move |attempted| {
+            let failure = match attempted.map(checked_value) {
+                Ok(Ok(value)) => {
+                    return Ok(StoredMessage::answering(&Answer { step, is_err: false }, format.schema(), &value));
+                }
+                // The other system would give the same answer again, and each call may cost money.
+                Ok(Err(cause)) => Failure::new(&StepFault::Unstorable(Box::new(cause)).to_string(), None),
+                Err(error) => Failure::new(&error.to_string(), retry_in),
+            };
+            Ok(StoredMessage::failing(step, &failure, "", &[]))
+        });
+        self.halt_with(completing.boxed());
+    }
+
+    fn halt_with(&mut self, future: Completing) {
+        self.halt = Some(if self.is_opening { Halt::Offers(future) } else { Halt::Runs(future) });
     }
 
     /// Opens a call. A run whose call is open [does not fire](Ledger::judge_run), so no call is posted twice.
@@ -341,25 +415,36 @@ impl Replay {
         step: StepName<'_>,
         post: Result<(Address, StoredMessage), Refusal>,
     ) {
-        match post.and_then(|(to, message)| ledger.call(to, message, self.address(), self.now)) {
-            Ok(()) => {
-                debug_assert!(self.run.row.open.is_none(), "a call is posted again");
-                self.open(step, millis(self.now + CALL_STUCK_AFTER));
-                self.is_calling = true;
+        debug_assert!(self.run.row.open.is_none(), "a call is posted again");
+        let caller = ledger.caller(self.address());
+        match post.and_then(|(to, message)| ledger.post(to, message.called_by(&caller?), self.now)) {
+            Ok(()) => self.open(step, millis(self.now + STUCK_AFTER)),
+            Err(why) => {
+                self.run.row.open = Some(step.opened(millis(self.now), 0));
+                self.halt = Some(Halt::Unposted(self.no_step(step, why.into())));
             }
-            Err(why) => self.halt = Some(Halt::Unposted(self.no_step(step, why.into()))),
         }
     }
 
-    pub(crate) fn is_calling(&self) -> bool {
-        self.is_calling
+    pub(crate) fn is_opening(&self) -> bool {
+        self.is_opening
+    }
+
+    /// Sets how the present step is taken back, if this firing opens it. A later program does not change that.
+    pub(crate) fn declare_undo(&mut self, undo: Undo) {
+        if self.is_opening {
+            self.run.row.set_undo(undo);
+        }
     }
 
     /// Stores the undo of the call that this firing posts. So the undo fits its call also after the function has changed.
     pub(crate) fn keep_undo(&mut self, undo: Result<StoredMessage, Refusal>) {
         let checked = undo.map_err(StepFault::from).and_then(|undo| check_size(&undo.body).map(|()| undo));
         match checked {
-            Ok(undo) => self.run.row.add_undo(&undo),
+            Ok(undo) => {
+                self.run.change(|row| row.add_undo(&undo));
+                self.declare_undo(Undo::Message);
+            }
             // A call must not be made if its undo could not be posted.
             Err(why) => {
                 let call = self.run.row.open.as_ref();
@@ -368,12 +453,44 @@ impl Replay {
         }
     }
 
-    /// Adds the effects of the firing to its record. Returns the run if it has ended, and `then` has to get its result.
-    pub(crate) fn finish(self, ledger: &mut Ledger, polled: Polled) -> Option<Ended> {
-        ledger.attempt(|ledger| self.try_finish(ledger, polled)).flatten()
+    /// Returns the present step, if this firing has to make the undo that its closure returns.
+    fn step_to_undo(&self) -> Option<StepName<'_>> {
+        let is_wanted = self.halt.is_none() && self.run.plan == Plan::FindUndo(self.passed.checked_sub(1)?);
+        Some(self.entry_at(self.present.filter(|_| is_wanted)?)?.step)
     }
 
-    fn try_finish(mut self, ledger: &mut Ledger, polled: Polled) -> Result<Option<Ended>, Refusal> {
+    pub(crate) fn wants_undo(&self) -> bool {
+        self.step_to_undo().is_some()
+    }
+
+    /// Takes the message that the closure of the present call has made to undo it.
+    pub(crate) fn post_undo(&mut self, undo: Result<StoredMessage, Refusal>) {
+        let Some(call) = self.step_to_undo() else { return };
+        match undo {
+            Ok(undo) => {
+                self.run.plan = Plan::PostUndo(call.address(), undo);
+                self.halt = Some(Halt::Planned);
+            }
+            Err(why) => self.halt = Some(self.failure(call, StepFault::Undo(Box::new(why.into())))),
+        }
+    }
+
+    /// Returns the next try of the undo of the present attempt, and the key of that attempt. Opens the undo unless it is open.
+    pub(crate) fn attempt_undo(&mut self) -> Option<(Attempt, InvocationId)> {
+        let now = millis(self.now);
+        let open = self.step_to_undo()?.opened(now, now);
+        let step_key = self.run.row.id.of_named_step(self.passed - 1, open.name.as_bytes());
+        self.is_opening = self.run.row.open.is_none();
+        if self.is_opening {
+            self.run.row.open = Some(open);
+        }
+        let failures = self.run.row.course()?.tries.failures;
+        Some((Attempt { key: step_key.of_named_step(0, b"undo"), failures }, step_key))
+    }
+
+    /// Returns why the function has not returned, or fails if the poll shows a mistake.
+    pub(super) fn halt_after(&mut self, polled: Polled) -> Result<Option<Halt>, FlowFault> {
+        self.check_undo_is_ahead();
         if self.halt.is_none() && polled != Polled::Suspended {
             // The function has returned, so the run must have no further step.
             let ended = self.entry_at(self.passed_bytes).map(|entry| entry.step);
@@ -381,77 +498,75 @@ impl Replay {
             self.halt = left.map(|left| self.differs(left, "the end of the function"));
         }
         match (self.halt.take(), polled) {
-            (Some(Halt::Unposted(_)), Polled::Suspended) if self.run.row.may_give_up(&self.run.transcript) => {
-                if self.run.row.open.is_some() {
-                    // Only its undo was refused, so the call is the last post of this firing.
-                    ledger.drop_last_post();
-                }
-                self.give_up(ledger).map(|()| None)
-            }
-            (Some(Halt::Fails(why) | Halt::Unposted(why)), _) => Err(why.into()),
-            (Some(Halt::Waits(due)), Polled::Suspended) => {
-                ledger.suspend_run(&self.run.name, self.run.row, due);
-                Ok(None)
-            }
-            (Some(Halt::Runs(future)), Polled::Suspended) => {
-                ledger.run_step(&self.run.name, self.run.number, future)?;
-                Ok(None)
-            }
-            (Some(Halt::Offers(future)), Polled::Suspended) => {
-                ledger.offer_step(&self.run.name, self.run.row, millis(self.now), future)?;
-                Ok(None)
-            }
-            (Some(Halt::Stops), Polled::Suspended) => self.give_up(ledger).map(|()| None),
-            (None, Polled::Returned) => self.end(ledger, RunEvent::Ended),
-            (None, Polled::Failed) => self.end(ledger, RunEvent::Undone),
+            (Some(Halt::Fails(why)), _) => Err(why),
+            (Some(halt), Polled::Suspended) => Ok(Some(halt)),
+            (None, Polled::Returned | Polled::Failed) => Ok(None),
             // A macro can hide these mistakes from the compiler's check.
-            (None, Polled::Suspended) => Err(FlowFault::AwaitsNoStep { flow: self.flow() }.into()),
-            (Some(_), Polled::Returned | Polled::Failed) => Err(FlowFault::StepNotAwaited { flow: self.flow() }.into()),
+            (None, Polled::Suspended) => Err(FlowFault::AwaitsNoStep { flow: self.flow() }),
+            (Some(_), Polled::Returned | Polled::Failed) => Err(FlowFault::StepNotAwaited { flow: self.flow() }),
         }
     }
 
-    /// Ends a stopped run with its undos. It has no result.
-    pub(in crate::ledger) fn give_up(self, ledger: &mut Ledger) -> Result<(), Refusal> {
-        self.end(ledger, RunEvent::Undone).map(drop)
-    }
-
-    /// Ends the run. Returns nothing if its entity was deleted after the run has begun.
-    fn end(self, ledger: &mut Ledger, event: RunEvent) -> Result<Option<Ended>, Refusal> {
-        if event == RunEvent::Undone {
-            let undos = Entry::undos(&self.run.transcript).map_err(FlowFault::UnreadableUndo)?;
-            for (call, message) in undos.into_iter().rev() {
-                ledger.post(call.address(), message, self.now)?;
+    /// Adds the effects of a firing that has halted in an open step to its record.
+    pub(super) fn suspend(self, ledger: &mut Ledger, halt: Halt) -> Result<(), Refusal> {
+        let Resumed { name, number, row, .. } = self.run;
+        match halt {
+            Halt::Waits(due) => {
+                // The deadline of the run may come first.
+                let due = due.min(row.wake_time().unwrap_or(due));
+                ledger.suspend_run(&name, row, due);
+                Ok(())
             }
+            Halt::Runs(future) => ledger.run_step(&name, number, future),
+            Halt::Offers(future) => ledger.offer_step(&name, row, millis(self.now), future),
+            Halt::Fails(why) | Halt::Unposted(why) => Err(why.into()),
+            Halt::Stops | Halt::Planned => unreachable!("each form ends its runs itself"),
         }
-        // `then` has the id of a step without a name.
-        ledger.enter_step(self.id(&[]));
-        let Resumed { name, row, message, .. } = self.run;
-        let when = row.reminder.when;
-        let next = match row.next {
-            None if row.stop.is_none() => {
-                let planned = when.next(row.began, millis(self.now))?;
-                planned.map(|planned| StoredReminder { planned, when, action: Action::Handle(message) })
-            }
-            next => next,
-        };
-        ledger.end_run(&name, next.as_ref(), event);
-        Ok(match row.stop {
-            None => Some(Ended { stopped: None }),
-            Some(Stop::Forgotten) => Some(Ended { stopped: Some((name, next)) }),
-            Some(Stop::Deleted) => None,
-        })
     }
-}
 
-impl Ended {
-    /// Keeps `then` from setting the reminder of a stopped run again. That would continue a chain of runs which was meant to stop, or drop
-    /// the setting that has replaced it.
-    pub(crate) fn after_then(self, ledger: &mut Ledger, fate: Fate) {
-        if let Some((name, next)) = self.stopped
-            && fate == Fate::Stays
-        {
-            ledger.follow_run(&name, next.as_ref());
+    /// Drops the post of a call that is [not made](Halt::Unposted).
+    pub(super) fn take_call_back(&self, ledger: &mut Ledger) {
+        if self.is_opening {
+            // Only its undo was refused, so the call is the last post of this firing.
+            ledger.drop_last_post();
         }
+    }
+
+    /// Adds the effects of a firing of a `#[flow]` to its record. Returns the run if it has ended, and `then` has to get its outcome.
+    pub(crate) fn finish_run(self, ledger: &mut Ledger, returned: Option<Returned>) -> Option<History> {
+        ledger.attempt(|ledger| self.try_finish_run(ledger, returned)).flatten()
+    }
+
+    fn try_finish_run(mut self, ledger: &mut Ledger, returned: Option<Returned>) -> Result<Option<History>, Refusal> {
+        let now = millis(self.now);
+        let polled = if returned.is_some() { Polled::Returned } else { Polled::Suspended };
+        match (self.halt_after(polled)?, returned) {
+            (Some(Halt::Planned), _) => return ledger.advance(self.run, self.now),
+            (Some(Halt::Stops), _) => self.run.change(|row| {
+                row.cut_step(now);
+                row.begin_undoing(Ending::Cancelled);
+            }),
+            (Some(Halt::Unposted(FlowFault::NoStep { cause, .. })), _)
+                if cause.is_final() && self.run.row.may_give_up(&self.run.transcript) =>
+            {
+                self.take_call_back(ledger);
+                self.run.change(|row| row.refuse_call(&cause.to_string(), now));
+            }
+            (Some(halt), _) => return self.suspend(ledger, halt).map(|()| None),
+            (None, Some(Returned { is_err, format, value })) => {
+                let value = checked_value(value).map_err(|cause| FlowFault::NoResult { flow: self.flow(), cause })?;
+                let step = StepName::new(Kind::Result, "");
+                self.run.change(|row| {
+                    row.add(&Entry { step, is_err, schema: format.schema().as_bytes(), value: &value });
+                    row.begin_undoing(if is_err { Ending::Failed } else { Ending::Succeeded });
+                });
+            }
+            (None, None) => unreachable!("a function that has not returned has halted"),
+        }
+        let plan = self.run.settle(now)?;
+        // An undo or `then` may be what has failed. The outcome is then committed first, and an operator can skip them.
+        self.run.plan = if self.run.failures > 0 { Plan::Store } else { plan };
+        ledger.advance(self.run, self.now)
     }
 }
 

@@ -1,16 +1,18 @@
-//! The rows of a flow that has begun. They belong to level 2, except for [named keys](NAMED_KEYS) and an open [`Kind::Undo`].
+//! The rows of a flow that has begun. They belong to level 2, except for [named keys](NAMED_KEYS), an open [`Kind::Undo`], and
+//! each [form](Form) but the first.
 //!
-//! A run takes the row of its reminder. Its *transcript* is a sequence of [entries](Entry): the message, and then each step that has ended.
+//! An open run has a row among the reminders. Its *transcript* is a sequence of [entries](Entry): the message, and then each step that has ended.
 //! The undo of a call precedes that call. The row has the end of the transcript. Earlier parts are *pages* in [`Space::Steps`], so no step logs
 //! the whole transcript again.
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::runs::Course;
 use crate::base::{EntityId, Level, label};
 use crate::codec::plain::{Cursor, put_bytes};
-use crate::codec::{DecodeError, decode, encode_into};
-use crate::ledger::rows::RUNNING;
+use crate::codec::{DecodeError, decode, decode_prefix, encode_into};
+use crate::ledger::rows::{RUNNING, WATCHED};
 use crate::ledger::{Action, Address, InvocationId, Operation, Space, StoredMessage, StoredReminder};
 
 /// The end of a transcript becomes a page when it has more bytes than this.
@@ -41,7 +43,23 @@ pub(crate) struct RunRow {
     pub(crate) pages: u16,
     pub(crate) tail: Bytes,
     pub(crate) open: Option<OpenStep>,
+    /// The run of a `#[flow]` has only [`Stop::Deleted`].
     pub(crate) stop: Option<Stop>,
+    /// It follows the other fields, unless it is the default.
+    #[serde(skip)]
+    pub(crate) form: Form,
+}
+
+/// The rules that a run follows.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Form {
+    /// Those of `#[message(flow)]`.
+    #[default]
+    Released,
+    /// The same, after an operator has forced the run to stop.
+    Forced,
+    /// Those of `#[flow]`.
+    Run(Box<Course>),
 }
 
 /// Why a run has to end early. The later cause stops it at more steps.
@@ -61,8 +79,17 @@ pub(crate) enum Kind {
     With,
     Until,
     Sleep,
-    /// Its value is the [`StoredMessage`] that takes the next call back. As the open step, it says that only the undos are left.
+    /// Its value is the [`StoredMessage`] that takes the next call back. As the open step of a `#[message(flow)]`, it says that only the
+    /// undos are left. In a `#[flow]`, it is the call of an undo that has failed, and waits for its next time.
     Undo,
+    /// This and the next kinds belong to `#[flow]`.
+    Attempt,
+    /// Follows each step, with its times and its failures.
+    Note,
+    /// The same for an undo that has ended.
+    Undone,
+    /// The value that the function has returned.
+    Result,
 }
 
 /// Tells a step from others.
@@ -83,7 +110,7 @@ pub(crate) struct OpenStep {
     pub(crate) target: (String, EntityId),
     /// When it was opened, in [milliseconds](crate::ledger::millis).
     pub(crate) since: u64,
-    /// When a wait ends, or a call counts as stuck.
+    /// When a wait ends, a call counts as stuck, or an attempt is made.
     pub(crate) deadline: u64,
 }
 
@@ -98,10 +125,22 @@ pub(crate) struct Entry<'a> {
 }
 
 impl Kind {
-    const ALL: [Self; 7] = [Self::Message, Self::Call, Self::Run, Self::With, Self::Until, Self::Sleep, Self::Undo];
+    const ALL: [Self; 11] = [
+        Self::Message,
+        Self::Call,
+        Self::Run,
+        Self::With,
+        Self::Until,
+        Self::Sleep,
+        Self::Undo,
+        Self::Attempt,
+        Self::Note,
+        Self::Undone,
+        Self::Result,
+    ];
 
     pub(crate) fn is_step(self) -> bool {
-        !matches!(self, Self::Message | Self::Undo)
+        matches!(self, Self::Call | Self::Run | Self::With | Self::Until | Self::Sleep | Self::Attempt)
     }
 
     /// Returns the name of the method that makes such a step.
@@ -113,7 +152,10 @@ impl Kind {
             Self::With => "with",
             Self::Until => "until",
             Self::Sleep => "sleep",
-            Self::Undo => "undo",
+            Self::Undo | Self::Undone => "undo",
+            Self::Attempt => "attempt",
+            Self::Note => "note",
+            Self::Result => "result",
         }
     }
 }
@@ -192,33 +234,6 @@ impl<'a> Entry<'a> {
     pub(super) fn has_named_keys(transcript: &'a [u8]) -> bool {
         Self::all(transcript).next().is_some_and(|message| message.step.name == NAMED_KEYS.as_bytes())
     }
-
-    /// Returns whether the last step of a transcript that has taken effect cannot be undone. It may be the one that decides the flow,
-    /// such as the deposit of a transfer. The undos of the earlier calls would then create money.
-    fn is_decided(transcript: &'a [u8]) -> bool {
-        let mut is_decided = false;
-        let mut has_undo = false;
-        for entry in Self::all(transcript) {
-            match entry.step.kind {
-                Kind::Call if !entry.is_err => is_decided = !has_undo,
-                Kind::Run => is_decided = true,
-                // A stop would have ended the run at this wait, so the flow allows its undos here.
-                Kind::Until | Kind::Sleep => is_decided = false,
-                Kind::Message | Kind::Call | Kind::With | Kind::Undo => {}
-            }
-            has_undo = entry.step.kind == Kind::Undo;
-        }
-        is_decided
-    }
-
-    /// Returns each call of a transcript that has succeeded and has an undo, with that undo.
-    pub(crate) fn undos(transcript: &'a [u8]) -> Result<Vec<(StepName<'a>, StoredMessage)>, DecodeError> {
-        let pairs = Self::all(transcript).zip(Self::all(transcript).skip(1));
-        pairs
-            .filter(|(undo, call)| undo.step.kind == Kind::Undo && !call.is_err)
-            .map(|(undo, call)| Ok((call.step, decode(undo.value)?)))
-            .collect()
-    }
 }
 
 impl RunRow {
@@ -247,6 +262,7 @@ impl RunRow {
             tail: Bytes::new(),
             open: None,
             stop: None,
+            form: Form::Released,
         };
         // Two releases must never send two keys for one step, so a run keeps the kind of keys with which it has begun.
         let step = StepName::new(Kind::Message, if level >= Level::NAMED_STEP_KEYS { NAMED_KEYS } else { "" });
@@ -256,19 +272,35 @@ impl RunRow {
 
     /// Returns whether the content of a reminder's row is a run.
     pub(crate) fn is_in(content: &[u8]) -> bool {
-        content.first() == Some(&RUNNING)
+        matches!(content.first(), Some(&(RUNNING | WATCHED)))
     }
 
     /// Decodes the content of a reminder's row, if it is a run.
     pub(crate) fn of(content: &[u8]) -> Result<Option<Self>, DecodeError> {
-        content.strip_prefix(&[RUNNING]).map(decode).transpose()
+        let Some((&(RUNNING | WATCHED), body)) = content.split_first() else { return Ok(None) };
+        let (run, length) = decode_prefix(body)?;
+        let form = match &body[length..] {
+            [] => Form::Released,
+            rest => decode(rest)?,
+        };
+        Ok(Some(Self { form, ..run }))
+    }
+
+    /// Decodes a content only if it is a run that is [stuck](Self::trouble), [withdraws](Self::withdraws) its call, or may
+    /// [cut](Self::cut_at) its attempt. The table and the runner need nothing of any other run.
+    pub(crate) fn watched(content: &[u8]) -> Option<Self> {
+        if content.first() == Some(&WATCHED) { Self::of(content).ok().flatten() } else { None }
     }
 
     pub(crate) fn pack(&self) -> Bytes {
+        let is_watched = self.withdraws() || self.cut_at().is_some() || self.trouble().is_some();
         let mut out = Vec::with_capacity(256 + self.tail.len());
-        out.push(RUNNING);
+        out.push(if is_watched { WATCHED } else { RUNNING });
         // A run has only numbers, texts and bytes.
         let _ = encode_into(self, &mut out);
+        if self.form != Form::Released {
+            let _ = encode_into(&self.form, &mut out);
+        }
         out.into()
     }
 
@@ -311,14 +343,19 @@ impl RunRow {
 
     /// Returns the operations that store the run under this name, and make it due at a time.
     pub(crate) fn store(mut self, name: &str, due: u64) -> impl Iterator<Item = Operation> + use<> {
-        let mut page = None;
-        if self.tail.len() > TAIL_BYTES {
-            let content = std::mem::take(&mut self.tail);
-            page = Some(Operation::set(Space::Steps, page_name(name.as_bytes(), self.pages), Some(content)));
-            self.pages += 1;
-        }
+        let page = self.take_page(name);
         self.reminder.planned = due;
         page.into_iter().chain([Operation::put(Space::Reminders, name, due, self.pack())])
+    }
+
+    /// Returns the operation that moves the end of the transcript into a page, if that end is long.
+    pub(super) fn take_page(&mut self, name: &str) -> Option<Operation> {
+        if self.tail.len() <= TAIL_BYTES {
+            return None;
+        }
+        let name = page_name(name.as_bytes(), self.pages);
+        self.pages += 1;
+        Some(Operation::set(Space::Steps, name, Some(std::mem::take(&mut self.tail))))
     }
 
     /// Returns the whole transcript. `read` returns the page with a name. If it is missing, an operator has discarded the run.
@@ -339,43 +376,38 @@ impl RunRow {
         Ok(Some(transcript.into()))
     }
 
-    /// Returns whether only the run is left of its reminder.
-    pub(crate) fn is_forgotten(&self) -> bool {
-        self.stop.is_some() && self.next.is_none()
-    }
-
     /// Returns the kind of the step for which the run waits.
-    pub(super) fn waits_for(&self) -> Option<Kind> {
+    pub(crate) fn waits_for(&self) -> Option<Kind> {
         self.open.as_ref().map(|open| open.kind)
     }
 
-    /// Returns whether the run ends in the step for which it waits.
-    pub(super) fn stops_in_open_step(&self) -> bool {
-        self.waits_for().is_some_and(|kind| self.stops_at(kind))
+    /// Returns whether the entity was deleted after the run has begun.
+    pub(crate) fn is_deleted(&self) -> bool {
+        self.stop == Some(Stop::Deleted)
     }
 
-    /// Returns whether the run ends with its undos if it cannot continue up to a step at which it [stops](Self::stops_at).
+    /// Returns whether a call that its target refuses for good is withdrawn.
     pub(crate) fn may_give_up(&self, transcript: &[u8]) -> bool {
-        self.stop.is_some() && !Entry::is_decided(transcript)
-    }
-
-    /// Returns whether the run is planned for the deadline of its open step. Otherwise its time only says when it could continue.
-    pub(super) fn awaits_deadline(&self) -> bool {
-        self.open.as_ref().is_some_and(|open| {
-            matches!(open.kind, Kind::Until | Kind::Sleep | Kind::Call) && open.deadline == self.reminder.planned
-        })
-    }
-
-    /// Returns whether the run ends at a step of this kind, instead of making it.
-    pub(crate) fn stops_at(&self, kind: Kind) -> bool {
-        match kind {
-            // The reply decides whether a call has to be undone, and the calls after it complete the change.
-            Kind::Message | Kind::Call => false,
-            Kind::Undo => true,
-            // Another system may have acted, and only `with` can book that.
-            Kind::Run | Kind::With => self.stop == Some(Stop::Deleted),
-            Kind::Until | Kind::Sleep => self.stop.is_some(),
+        match self.course() {
+            Some(course) => course.bound_by.is_none() && course.undoing.is_none(),
+            None => self.may_stop_early(transcript),
         }
+    }
+
+    /// Returns the time of the open step, or the deadline of the run if that comes first.
+    pub(super) fn wake_time(&self) -> Option<u64> {
+        let of_step = self.open.as_ref()?.deadline;
+        Some(self.course().and_then(|course| course.deadline).map_or(of_step, |of_run| of_run.min(of_step)))
+    }
+
+    /// Returns whether the run is planned for the time of its open step. Otherwise its time only says when it could continue.
+    pub(super) fn awaits_its_time(&self, now: u64) -> bool {
+        let has_time = match self.waits_for() {
+            Some(Kind::Until | Kind::Sleep | Kind::Call) => true,
+            Some(Kind::Attempt | Kind::Undo) => self.awaits_retry(now),
+            _ => false,
+        };
+        has_time && self.wake_time() == Some(self.reminder.planned)
     }
 }
 

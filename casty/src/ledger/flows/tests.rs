@@ -2,9 +2,9 @@ use futures_util::FutureExt;
 
 use self::Event::*;
 use super::*;
-use crate::codec::decode;
+use crate::codec::{decode, tag};
 use crate::ledger::testing::{Input, ORDER, PAY, RING, Stage, address, format, message, post_guard, seconds};
-use crate::ledger::{Chain, Fate, FollowUp, Guard};
+use crate::ledger::{Chain, Fate, FollowUp, Guard, When};
 
 /// A step of the flow's function.
 #[derive(Clone, Copy, Debug)]
@@ -77,7 +77,7 @@ impl Play {
                 let call = stage.group.table.0.lock().posts.pop_front().unwrap();
                 let mut target = Stage::new();
                 assert_eq!(target.judge(post_guard(1, call.message)), "Pay for FlowCall");
-                target.ledger.answer_call(&[1], false, target.now).unwrap();
+                target.ledger.answer_call(&[1], None, target.now).unwrap();
                 target.play(&[(Input::RecordUndone, "handled 1, post answer to ann"), (Input::Commit, "")]);
                 let answer = target.group.table.0.lock().posts.pop_front().unwrap();
                 self.delivered += 1;
@@ -89,7 +89,7 @@ impl Play {
             }
             Withdraw => {
                 let call = stage.group.table.0.lock().posts.pop_front().unwrap().message;
-                let withdrawal = StoredMessage::withdrawing(&call.caller().unwrap().0.unwrap());
+                let withdrawal = StoredMessage::withdrawing(&call.caller().unwrap().0.unwrap(), "");
                 let mut target = Stage::new();
                 assert_eq!(target.judge(post_guard(1, withdrawal)), "handled 1, post unmade to ann");
                 assert_eq!(target.judge(post_guard(1, call)), "Done");
@@ -116,7 +116,7 @@ impl Play {
             return verdict;
         }
         let ledger = &mut self.stage.ledger;
-        let mut replay = ledger.take_replay(self.stage.now).unwrap();
+        let mut replay = ledger.take_replay(tag(ORDER), self.stage.now).unwrap();
         let mut polled = if replay.has_halted() { Polled::Suspended } else { Polled::Returned };
         for step in self.function {
             if polled == Polled::Returned {
@@ -349,7 +349,7 @@ fn only_a_run_that_begins_at_level_3_has_the_names_of_its_steps_in_their_keys() 
         ];
         let mut stage = play(&[Step::Run], &script).stage;
         let released = stage.ledger.run("order").unwrap().unwrap().id.of_step(0);
-        let mut replay = stage.ledger.take_replay(stage.now).unwrap();
+        let mut replay = stage.ledger.take_replay(tag(ORDER), stage.now).unwrap();
         (["capture", "release"].map(|name| replay.attempt(StepName::new(Kind::Run, name)).unwrap().key), released)
     };
     let (earlier, released) = keys(2);

@@ -52,6 +52,8 @@ pub(super) struct Called {
     pub(super) caller: Caller,
     /// The tag of the message.
     pub(super) tag: u32,
+    /// Whether the message is the undo of a `#[flow]`.
+    pub(super) is_undo: bool,
 }
 
 impl Ledger {
@@ -83,7 +85,12 @@ impl Ledger {
         Ok(StoredPost { entity_type, shard, entity, since, message })
     }
 
-    pub(super) fn judge_post(&self, guard: &PostGuard, follow_up: Option<FollowUp>) -> Result<Verdict, Refusal> {
+    pub(super) fn judge_post(
+        &self,
+        guard: &PostGuard,
+        follow_up: Option<FollowUp>,
+        now: &dyn Fn() -> SystemTime,
+    ) -> Result<Verdict, Refusal> {
         let PostGuard { range, behind, message } = guard;
         let source = range.source;
         if self.has_handled(source, range.number)? {
@@ -96,7 +103,7 @@ impl Ledger {
         }
         let closing = Some(Operation::Handled(*range));
         if message.is_answer() {
-            return Ok(self.judge_answer(closing, message, follow_up.is_some_and(|it| it.is_forced)));
+            return Ok(self.judge_answer(closing, message, follow_up.is_some_and(|it| it.is_forced), now()));
         }
         // Another cluster can give a post the same number, and hardly the same message too.
         let parts: [&[u8]; 5] =
@@ -109,11 +116,11 @@ impl Ledger {
             && let Some(caller) = caller
         {
             // This closes the guard of the call, so a late copy of that does nothing.
-            let called = Box::new(Called { caller, tag: message.tag() });
-            return Ok(Verdict::act(closing, Effect::Withdraw(consumed, called)));
+            let called = Box::new(Called { caller, tag: message.tag(), is_undo: false });
+            return Ok(Verdict::act(closing, Effect::Withdraw(consumed, called, body)));
         }
         let tag = self.handlers.tag_of(message)?;
-        let called = caller.map(|caller| Box::new(Called { caller, tag }));
+        let called = caller.map(|caller| Box::new(Called { caller, tag, is_undo: message.is_undo() }));
         Ok(Verdict::Run(Opening { tag, body, closing, trigger: Trigger::Post(consumed, called) }))
     }
 

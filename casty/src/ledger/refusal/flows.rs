@@ -15,6 +15,29 @@ pub(crate) enum FlowFault {
          run too"
     )]
     AwaitsAnswer { step: String },
+    #[error(
+        "cannot use a run of a `#[flow]`: the cluster has not risen to the level of casty 0.1.3; upgrade all nodes, and see \
+         `NodeConfig::level_after` and `level_max`"
+    )]
+    RunsBelowLevel,
+    #[error(
+        "cannot begin or cancel a run in `on_start`, which runs whenever the entity is loaded; do it in a handler, or set a reminder with \
+         the message of the flow"
+    )]
+    InStart,
+    #[error("cannot set a reminder: its name has the form of a run's id; choose a name without the character NUL")]
+    NameOfRun,
+    #[error(
+        "it waits for the answer to {step}; look for a stuck post between the two entities, and if there is none, cancel the run and skip that answer"
+    )]
+    AwaitsTarget { step: String },
+    #[error(
+        "the flow `{flow}` of version {version} has changed: step {number} has lost its `undo_with`; deploy the earlier function \
+         again, or pass that undo with `casty runs skip`"
+    )]
+    NoUndo { flow: String, version: u32, number: u16 },
+    #[error("cannot store the value that the flow `{flow}` has returned: {cause}")]
+    NoResult { flow: String, cause: StepFault },
     #[error("the stored steps of the flow are malformed")]
     MalformedTranscript,
     #[error("`{flow}` of version {version} is no flow in this program; deploy one that has the flow")]
@@ -39,7 +62,7 @@ pub(crate) enum FlowFault {
         "the step {step} has succeeded, but its value cannot be stored: {cause}; it is made again only after a deploy, a restart or a retry"
     )]
     Unstorable { step: String, cause: StepFault },
-    #[error("the flow `{flow}` awaits a future that is no step; put it into `flow.run`")]
+    #[error("the flow `{flow}` awaits a future that is no step; put it into `flow.attempt` or `flow.run`")]
     AwaitsNoStep { flow: String },
     #[error("the flow `{flow}` has not awaited one of its steps; add `.await`")]
     StepNotAwaited { flow: String },
@@ -58,13 +81,31 @@ pub(crate) enum StepFault {
     NameTooLong { max: usize },
     #[error("the value takes {bytes} bytes, and {max} are allowed")]
     ValueTooLarge { bytes: usize, max: usize },
+    #[error("it has succeeded, but its value cannot be stored: {0}")]
+    Unstorable(Box<Self>),
     #[error("its undo is refused: {0}")]
     Undo(Box<Self>),
     #[error(transparent)]
     Refused(#[from] Refusal),
 }
 
-const END_IT: &str = "`forget` ends it with its undos; let `then` continue such work in a new run";
+const END_IT: &str = "a cancel or `forget` ends it with its undos; let `then` continue such work in a new run";
+
+impl StepFault {
+    /// Returns whether the step would be refused in any state of its entity and its cluster.
+    pub(crate) fn is_final(&self) -> bool {
+        match self {
+            Self::ValueTooLarge { .. } | Self::Unstorable(_) => true,
+            Self::Undo(cause) => cause.is_final(),
+            Self::Refused(why) => matches!(
+                why,
+                Refusal::TooLarge { .. } | Refusal::TooDeep { .. } | Refusal::Unsupported(_) | Refusal::Invalid(_)
+            ),
+            // These are limits of a run, and a deploy may raise them.
+            Self::TooManySteps { .. } | Self::RunTooLarge { .. } | Self::NameTooLong { .. } => false,
+        }
+    }
+}
 
 impl Refusal {
     /// Returns whether another system has answered a step, and would only give the same useless answer again.

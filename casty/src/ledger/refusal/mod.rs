@@ -63,6 +63,8 @@ pub(crate) enum Refusal {
     HandlerErred(String),
     #[error("cannot set a reminder: the entity has {max}; spread them over more entities")]
     TooManyReminders { max: usize },
+    #[error("cannot begin a run: {max} runs of its flow wait in the entity; spread them over more entities")]
+    QueueFull { max: u32 },
     #[cfg(not(feature = "cron"))]
     #[error("the program lacks the feature `cron` of casty")]
     NoCron,
@@ -119,6 +121,11 @@ pub(crate) enum Rule {
     TargetInDatabase { entity_type: Box<str> },
     #[error("a client may not make this request; make it on a node")]
     OnlyForNodes,
+    #[error(
+        "cannot discard it: it belongs to the run of a `#[flow]`, whose undos would be lost; use `casty runs cancel`, or `casty runs skip` \
+         for an undo"
+    )]
+    DiscardOfRun,
 }
 
 /// A stored message that the program cannot handle.

@@ -67,6 +67,7 @@ fn candidates(sentence: &str, parts: &Parts<'_>) -> impl Iterator<Item = Refusal
         Rule::Posts { max: first },
         Rule::Period { millis: first, min_seconds: second },
         Rule::CronHasEnded,
+        Rule::DiscardOfRun,
         Rule::Keep { max_days: first },
         Rule::CompleteLaterWithoutFiring,
         Rule::CompleteLaterTwice,

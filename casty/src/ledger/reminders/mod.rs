@@ -15,9 +15,10 @@ pub use self::cron::CronError;
 pub(crate) use self::row::{Action, OpenFiring, ReminderGuard, StoredReminder};
 pub use self::when::When;
 use super::guard::Effect;
+use super::refusal::FlowFault;
 use super::{Address, CLOCK_TOLERANCE, Closed, Completing, FlowOf, InvocationId, Ledger, Number, Opening, Operation};
+use super::{CancelCause, RunKey, Verdict, millis, pack, pack_with, unpack_with};
 use super::{Own, Payload, Refusal, Rows, Rule, RunRow, Seen, Space, Stop, StoredMessage, StoredPost, Trigger};
-use super::{Verdict, millis, pack, pack_with, unpack_with};
 use crate::base::{Level, Span};
 
 /// The most reminders of one entity.
@@ -81,7 +82,7 @@ impl Ledger {
         // An entity that cannot have rows has none.
         let Ok(table) = self.table() else { return Ok(Vec::new()) };
         let mut reminders = Vec::new();
-        for name in self.names(&*table)? {
+        for name in self.names(&*table)?.into_iter().filter(|name| !is_of_run(name)) {
             let Some(row) = self.row_in(&*table, Space::Reminders, &name)? else { continue };
             if row.run()?.is_some_and(|run| run.is_forgotten()) {
                 continue;
@@ -111,6 +112,9 @@ impl Ledger {
     /// Sets a reminder.
     pub(crate) fn remind(&mut self, name: &str, when: When, action: Action, now: SystemTime) -> Result<(), Refusal> {
         Refusal::check_size(Payload::ReminderName, name.len(), REMINDER_NAME_BYTES_MAX)?;
+        if is_of_run(name) {
+            return Err(FlowFault::NameOfRun.into());
+        }
         if let Action::Handle(message) | Action::Post(StoredPost { message, .. }) = &action {
             Refusal::check_size(Payload::StoredMessage, message.body.len(), REMINDER_BYTES_MAX)?;
         }
@@ -120,7 +124,7 @@ impl Ledger {
                 None => self.set_again(name, &row, when, action, now),
             };
         }
-        if self.names(&*self.rows()?)?.len() >= REMINDERS_MAX {
+        if self.names(&*self.rows()?)?.iter().filter(|name| !is_of_run(name)).count() >= REMINDERS_MAX {
             return Err(Refusal::TooManyReminders { max: REMINDERS_MAX });
         }
         let planned = when.first(now)?;
@@ -182,6 +186,9 @@ impl Ledger {
 
     /// Removes a reminder, or that of the flow whose method has this name. Returns whether it was set.
     pub(crate) fn forget(&mut self, name: &str, now: SystemTime) -> Result<bool, Refusal> {
+        if is_of_run(name) {
+            return Ok(false);
+        }
         let row = self.row(Space::Reminders, name)?;
         if row.is_none()
             && let Some(name) = self.reminder_of_method(name)?
@@ -206,13 +213,18 @@ impl Ledger {
     pub(super) fn forget_all(&mut self, now: SystemTime) -> Result<(), Refusal> {
         // An entity that cannot have rows has none.
         let Ok(table) = self.table() else { return Ok(()) };
+        let mut runs = Vec::new();
         for name in self.names(&*table)? {
+            if let Some(key) = RunKey::of_name(name.as_bytes()) {
+                runs.push(key);
+                continue;
+            }
             match self.row_in(&*table, Space::Reminders, &name)?.map_or(Ok(None), |row| row.run())? {
                 Some(run) => self.stop_run(&name, run, Stop::Deleted, None, now),
                 None => self.push(Operation::forget(name)),
             }
         }
-        Ok(())
+        self.cancel_all(runs, CancelCause::Deleted, millis(now))
     }
 
     /// Leaves the running reminder open until a future has ended.
@@ -252,7 +264,7 @@ impl Ledger {
             _ => return Ok(Verdict::Closed(Closed::Done)),
         };
         if let Some(run) = row.run()? {
-            return self.judge_run(guard, run, &row);
+            return self.judge_run(guard, run, &row, now);
         }
         let (reminder, open) = row.reminder()?;
         // The runner and this cell may each have a clock that is off by the tolerance.
@@ -280,9 +292,15 @@ impl Ledger {
         let parts: [&[u8]; 5] =
             [b"firing", name.as_bytes(), &number.to_bytes(), &reminder.planned.to_le_bytes(), &[is_result.into()]];
         let id = self.id_of(&parts);
-        if !is_result && FlowOf::has(self.handlers.flows, message.tag()) {
-            let run = RunRow::begin(id, &reminder, &message, setting, self.group.level());
-            return self.begin_run(guard, run, message, row.failures);
+        if let Some(flow) = FlowOf::find(self.handlers.flows, message.tag()).filter(|_| !is_result) {
+            if flow.rules.is_none() {
+                let run = RunRow::begin(id, &reminder, &message, setting, self.group.level());
+                return self.begin_released(guard, run, message, row.failures);
+            }
+            // Otherwise the runs of a slow flow would pile up.
+            if reminder.when.repeats() && self.has_runs(flow.family)? {
+                return Ok(Verdict::act(closing, Effect::Nothing));
+            }
         }
         let tag = self.handlers.tag_of(&message)?;
         let firing = Firing { id, name: name.clone(), number: *number, reminder, is_open, is_result };
@@ -319,6 +337,11 @@ impl Ledger {
             draft.deferred.clear();
         }
     }
+}
+
+/// Returns whether a row among the reminders is the run of a `#[flow]`. Handlers do not see such a row as a reminder.
+fn is_of_run(name: &str) -> bool {
+    RunKey::of_name(name.as_bytes()).is_some()
 }
 
 impl Seen {

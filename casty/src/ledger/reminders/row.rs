@@ -23,7 +23,8 @@ impl StoredReminder {
 
     /// Returns whether the reminder begins a run of one of these flows, and names no time.
     pub(in crate::ledger) fn begins_run_now(&self, flows: &[FlowOf]) -> bool {
-        self.when == When::now() && matches!(&self.action, Action::Handle(message) if FlowOf::has(flows, message.tag()))
+        self.when == When::now()
+            && matches!(&self.action, Action::Handle(message) if FlowOf::has_released(flows, message.tag()))
     }
 }
 

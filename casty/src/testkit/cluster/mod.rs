@@ -137,7 +137,8 @@ impl TestCluster {
     }
 
     /// Waits until no work is left: all posts and sends are handled, and all reminders that are due have ended, with their
-    /// [`complete_later`](crate::Ctx::complete_later) calls. Flows run up to their next `until` or `sleep`. It does not wait for later reminders, for timers, or for other futures.
+    /// [`complete_later`](crate::Ctx::complete_later) calls. Flows run up to their next `until` or `sleep`, or to the delay
+    /// after a failed attempt or undo. It does not wait for later reminders, for timers, or for other futures.
     ///
     /// Time passes only while this work sleeps or waits for its next attempt, and for one hour at most.
     ///

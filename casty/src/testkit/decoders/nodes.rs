@@ -18,7 +18,7 @@ use crate::entity::scan::{Found, Query, Wanted};
 use crate::entity::table::{Committed, IdPage, IdRange, RowName, StuckRow, Timing};
 use crate::entity::table::{EntryPage, Sizes, StuckCount};
 use crate::entity::table::{IndexPage, IndexRange, MapEnds};
-use crate::entity::table::{Place, RunCount, RunCounts, SeenRun};
+use crate::entity::table::{Place, RunCount, RunCounts, RunFilter, RunLine, RunPage, RunProgress, RunView, SeenRun};
 use crate::entity::{ActorOutline, AnnouncedProgram, Outline};
 use crate::entity::{
     Announcement, Call, Declaration, Leading, Outcome, RegionMessage, Request, RouterMessage, TypeNeeds,
@@ -30,7 +30,7 @@ use crate::ledger::{
     Operation, PostGuard, PostRange, ReminderGuard, RunRow, Source, Space, StepAddress, StepName, Stop, StoredMessage,
     StoredPost, StoredReminder, StoredReply, When,
 };
-use crate::ledger::{Amendment, Put, Replacement};
+use crate::ledger::{Amendment, History, Put, Replacement, RunState, Steer, samples};
 use crate::net::{Member, Role};
 use crate::node::{
     Applied, Charter, Command, ControlMessage, Expected, Founder, MachineMessage, Poll, RecoveryAnswer, ReplicaReport,
@@ -98,14 +98,24 @@ pub fn guard(bytes: &[u8]) -> bool {
         Some((12, body)) => {
             // An operator's request reads the journal of a run.
             if let Ok(run) = decode::<RunRow>(body) {
-                drop((run.message(&run.tail), Entry::undos(&run.tail)));
+                drop((run.message(&run.tail), History::of(&run, &run.tail, RunState::Open)));
             }
             check::<RunRow>(body)
         }
+        Some((17, body)) => {
+            let decode = |body: &[u8]| RunRow::of(body).ok().flatten().filter(|run| run.course().is_some());
+            if let Some(run) = decode(body) {
+                drop((run.trouble(), run.cut_at(), History::of(&run, &run.tail, run.state())));
+            }
+            // The first byte only says what the table may skip, so two contents can have one value.
+            check_round_trip(body, decode, |run| run.pack().to_vec())
+        }
+        Some((18, body)) => check::<History>(body),
+        Some((19, body)) => check_body(body, samples::queue_again, Vec::clone),
         Some((14, body)) => check::<Put>(body),
         Some((13, body)) => {
             if let Ok(message) = decode::<StoredMessage>(body) {
-                drop((message.caller(), message.answer()));
+                drop((message.caller(), message.answer(), message.failure()));
             }
             check::<StoredMessage>(body)
         }
@@ -213,6 +223,13 @@ pub(super) fn messages() -> Vec<Vec<u8>> {
 
 pub(super) fn queries() -> Vec<Vec<u8>> {
     let range = IdRange { prefix: "a".to_owned(), from: b"al\0".to_vec(), limit: 300 };
+    let filter = RunFilter {
+        entity: Some("alice".into()),
+        flow: Some("shop.Checkout".to_owned()),
+        step: Some("hold".to_owned()),
+        states: vec![RunState::Queued, RunState::Cancelled],
+        has_short_names: true,
+    };
     [
         Wanted::Exists("alice".to_owned()),
         Wanted::Ids(range),
@@ -235,6 +252,9 @@ pub(super) fn queries() -> Vec<Vec<u8>> {
             Number { term: 4, count: 300 },
         ),
         Wanted::Entries { id: "alice".to_owned(), map: 300, span: span(), direction: Direction::Up },
+        Wanted::Progress("alice".into(), samples::KEY),
+        Wanted::RunList(filter, span()),
+        Wanted::Run("alice".into(), "name".to_owned()),
     ]
     .map(|wanted| encoded(&Query { shards: 7, wanted }))
     .into()
@@ -285,8 +305,15 @@ pub(super) fn guards() -> Vec<Vec<u8>> {
             },
         )),
         encoded(&(13_u8, message.clone().called_by(&caller))),
-        encoded(&(13_u8, StoredMessage::withdrawing(&caller))),
-        encoded(&(13_u8, StoredMessage::unmade(step.clone()))),
+        encoded(&(13_u8, StoredMessage::withdrawing(&caller, ""))),
+        encoded(&(13_u8, message.clone().undone_by(&caller))),
+        encoded(&(13_u8, samples::failed())),
+        encoded(&(14_u8, Put::Steer(Steer::Cancel { name: name.clone(), began: 1 << 40, is_forced: true }))),
+        encoded(&(14_u8, Put::Steer(Steer::Skip { name: name.clone(), number: 300 }))),
+        [&[17], &*samples::undoing(run_row()).pack()].concat(),
+        encoded(&(18_u8, samples::history(run_row()))),
+        [vec![19], samples::queue()].concat(),
+        encoded(&(13_u8, StoredMessage::unmade(step.clone(), &[]))),
         encoded(&(13_u8, StoredMessage::answering(&Answer { step, is_err: true }, "u8", &[7]))),
         encoded(&(
             8_u8,
@@ -345,6 +372,29 @@ fn findings_of_flows() -> [Found; 2] {
     [Found::Runs(vec![run]), Found::RunCounts(counts, Some(span()))]
 }
 
+fn findings_of_runs() -> [Found; 3] {
+    let history = samples::history(run_row());
+    let line = RunLine {
+        entity: "alice".into(),
+        run: samples::KEY.to_string(),
+        flow: "shop.Checkout".to_owned(),
+        version: 2,
+        state: RunState::Undoing,
+        step: Some("hold".to_owned()),
+        began: 1 << 40,
+        ended: Some(1 << 41),
+        has_cancel: true,
+        is_bound: false,
+        is_stuck: true,
+        left: 300,
+    };
+    [
+        Found::Progress(RunProgress::Ended(history.clone())),
+        Found::RunList(RunPage { runs: vec![line], rest: Some(span()) }),
+        Found::Run(Some(RunView { history, stuck: Some("why".to_owned()), has_failed: true })),
+    ]
+}
+
 fn findings_of_operators() -> [Found; 3] {
     let body = Bytes::from_static(b"body");
     let sizes = Sizes { entities: 300, bytes: 1 << 40, largest: vec![((2, "alice".into()), 300)] };
@@ -376,6 +426,7 @@ pub(super) fn findings() -> Vec<Vec<u8>> {
         .chain([&Found::Building(Build { done: 300, obstacle: Some("why".to_owned()), has_failed: true })])
         .chain([&Found::MapEnds(MapEnds::default())])
         .chain(&findings_of_flows())
+        .chain(&findings_of_runs())
         .chain(&findings_of_operators())
         .map(encoded)
         .collect()

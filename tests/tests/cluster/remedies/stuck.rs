@@ -51,7 +51,7 @@ async fn with_stuck_invoices(level: u16, is_valid: bool) -> Cluster {
 #[tokio::test(start_paused = true)]
 async fn all_stuck_work_is_counted_until_its_cause_is_removed() {
     let cluster = with_stuck_invoices(2, true).await;
-    let note = finding(cluster.node(0), Status::Ok, "300 reminders or posts are stuck").await;
+    let note = finding(cluster.node(0), Status::Ok, "300 reminders, posts or flows are stuck").await;
     assert!(note.text.starts_with("300"), "{note:?}");
     let list = cluster.node(0).monitor().stuck().await.unwrap();
     assert_eq!((list.stuck.len(), list.count, list.is_cut), (256, INVOICES, false));
@@ -62,6 +62,6 @@ async fn all_stuck_work_is_counted_until_its_cause_is_removed() {
 #[tokio::test(start_paused = true)]
 async fn a_count_that_is_cut_says_so() {
     let cluster = with_stuck_invoices(1, false).await;
-    finding(cluster.node(0), Status::Ok, "At least 256 reminders or posts are stuck").await;
+    finding(cluster.node(0), Status::Ok, "At least 256 reminders, posts or flows are stuck").await;
     assert!(cluster.node(0).monitor().cluster().await.stuck_is_cut);
 }

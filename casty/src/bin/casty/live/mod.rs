@@ -13,6 +13,7 @@ mod parts;
 mod progress;
 mod repair;
 mod report;
+mod runs;
 mod status;
 mod stuck;
 mod traffic;
@@ -50,6 +51,9 @@ pub(crate) enum Command {
     /// Count the runs of flows, by version and open step
     #[command(after_help = EXIT_CODES)]
     Flows(flows::Options),
+    /// List, show or cancel the runs of flows, or skip an undo
+    #[command(after_help = EXIT_CODES)]
+    Runs(runs::Options),
     /// List, retry or discard reminders, posts and flows that keep failing
     #[command(after_help = EXIT_CODES)]
     Stuck(stuck::Options),
@@ -89,6 +93,7 @@ pub(crate) fn run(command: &Command) -> Result<Exit, Failure> {
         Command::Entities(options) => entities::list(options),
         Command::Entity(options) => entities::show(options),
         Command::Flows(options) => flows::list(options),
+        Command::Runs(options) => runs::run(options),
         Command::Stuck(options) => stuck::run(options),
         Command::Export(options) => export::run(options),
         Command::Import(options) => import::run(options),

@@ -40,7 +40,7 @@ enum Action {
         #[arg(long, conflicts_with = "keys")]
         all: bool,
     },
-    /// Delete stuck reminders, posts or flows. They are never handled, and a flow posts no undo
+    /// Delete stuck reminders, posts or flows. They are never handled, and a flow posts no undo. `casty runs cancel` ends a flow with its undos
     Discard {
         /// The keys that `casty stuck` shows
         #[arg(value_name = "KEY")]
@@ -68,6 +68,9 @@ pub(super) struct Stuck {
     id: Text,
     kind: Text,
     name: Option<Text>,
+    /// Earlier releases do not send this.
+    #[serde(default)]
+    run: Option<Text>,
     target_type: Option<Text>,
     target_id: Option<Text>,
     posts: Option<u64>,
@@ -94,6 +97,7 @@ impl Stuck {
     pub(super) fn describe(&self, now_ms: u64) -> String {
         let Self { key, r#type, id, kind, reason, .. } = self;
         let what = or_empty(self.name.as_ref().or(self.message.as_ref()).map(|what| format!(" {what}")));
+        let what = self.run.as_ref().map_or(what, |run| format!(" {}, run {run}", or_empty(self.message.as_ref())));
         let target =
             self.target_type.as_ref().map(|target| format!(" to {target} {}", or_empty(self.target_id.as_ref())));
         let behind = self.posts.filter(|posts| *posts > 1).map(|posts| format!(", and {} more behind it", posts - 1));
@@ -167,13 +171,16 @@ fn list(admin: &Admin, cause: Option<&str>) -> Result<Exit, Failure> {
 
 /// Returns the lines about the effects of a discard that reach beyond its message.
 fn discard_warnings(stuck: &[Stuck]) -> String {
-    let has = |kind| stuck.iter().any(|stuck| stuck.kind.0 == kind);
+    let has = |kind| stuck.iter().any(|stuck| stuck.kind.0 == kind && stuck.run.is_none());
     let mut text = String::new();
     if has("reminder") {
         text += "A discarded reminder that repeats never fires again, until the program sets it again.\n";
     }
     if has("flow") {
         text += "A flow that is discarded posts no undo, so the calls that it has made stand.\n";
+    }
+    if stuck.iter().any(|stuck| stuck.run.is_some()) {
+        text += "A run with an id cannot be discarded. `casty runs show`, `cancel` and `skip` take its TYPE ID RUN.\n";
     }
     text
 }

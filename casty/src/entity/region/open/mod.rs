@@ -56,8 +56,7 @@ use crate::entity::protocol::Outcome;
 use crate::entity::scan::is_scan;
 use crate::entity::table::{Move, RowName, Timing};
 use crate::entity::types::TypeStatus;
-use crate::ledger::Number;
-use crate::ledger::Refusal;
+use crate::ledger::{Number, Refusal, Rule};
 use crate::raft::LeaderId;
 
 /// A region in one epoch. All of its state ends with it.
@@ -159,6 +158,7 @@ impl OpenRegion {
                 completions.drain(..).for_each(|completion| self.complete(now, completion, ready));
                 self.log.reuse(completions);
                 self.reads.committed(self.log.committed());
+                self.notes.committed(self.log.committed(), &mut ready.answers);
             }
             Input::Saved(key, Ok(())) => self.external.saved(key).into_iter().for_each(|it| self.reads.push(it, 0, 0)),
             Input::Saved(key, Err(why)) => self.stop_unsaved(now, key, &why, ready),
@@ -325,9 +325,12 @@ impl OpenRegion {
             Some(Ok(Order::Activity)) => {
                 activity::of(now, session.entity_type, &request.entity, &mut self.cells, &self.sessions)
             }
-            Some(Ok(Order::Watch(watch))) => {
-                let (entity, peer) = ((session.entity_type, &request.entity), self.sessions.peer(*session));
-                match self.notes.watch(now, entity, session.origin, peer, watch) {
+            Some(Ok(Order::Watch(watch, run))) => {
+                let subject = match run {
+                    Some(run) => notes::Subject::of_run(session.entity_type, &request.entity, run.name().as_bytes()),
+                    None => notes::Subject::of_entity(session.entity_type, &request.entity),
+                };
+                match self.notes.watch(now, subject, session.origin, self.sessions.peer(*session), watch) {
                     // A deposed leader would not learn of changes.
                     Some(true) => return self.confirm(id, reasons::flag(true), 0),
                     Some(false) => reasons::flag(false),
@@ -338,12 +341,17 @@ impl OpenRegion {
                 let entity = request.entity.clone();
                 let row =
                     RowName { space: repair.space(), entity_type: session.entity_type, entity, name: repair.name };
-                if let Some(due) = self.starts.node.time_of_retry(&row) {
+                if repair.discards && self.starts.node.belongs_to_run(&row) {
+                    Outcome::Refused(Rule::DiscardOfRun.into())
+                } else if let Some(due) = self.starts.node.time_of_retry(&row) {
                     let to = (!repair.discards).then(|| (Timing { due, ..Timing::default() }, String::new()));
                     let batch = self.log.push_move(Move { row, number: repair.number, to });
                     return self.confirm(id, reasons::flag(true), batch);
+                } else {
+                    Outcome::Refused(Refusal::other(
+                        "this node does not know yet that the cluster has reminders and posts",
+                    ))
                 }
-                Outcome::Refused(Refusal::other("this node does not know yet that the cluster has reminders and posts"))
             }
         };
         self.sessions.finish(id, outcome, &mut ready.answers);

@@ -1,5 +1,6 @@
-//! The [subscriptions](crate::entity::subscribe) that wait for the next record of an entity.
+//! The [subscriptions](crate::entity::subscribe) that wait for the next record of an entity, and the callers that wait for the end of a run.
 
+use std::collections::VecDeque;
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -17,9 +18,11 @@ const NOTE_LIFETIME: Duration = Duration::from_secs(30);
 
 #[derive(Default)]
 pub(super) struct Notes {
-    /// By the hash of the entity, and then by origin and feed. If two entities have the same hash, their feeds read once too often.
-    notes: StableMap<u64, StableMap<(NodeKey, u64), Note>>,
+    /// By their subject, and then by origin and feed.
+    notes: StableMap<Subject, StableMap<(NodeKey, u64), Note>>,
     count: usize,
+    /// The runs that uncommitted records end, each with the number of its batch.
+    ending: VecDeque<(u64, Subject)>,
 }
 
 struct Note {
@@ -28,8 +31,19 @@ struct Note {
     until: Instant,
 }
 
-fn hash_of(entity_type: u32, entity: &EntityId) -> u64 {
-    stable_hash_parts(&[&entity_type.to_le_bytes(), entity.as_str().as_bytes()])
+/// The hash of an entity or of a run. If two have the same hash, their feeds read once too often.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(super) struct Subject(u64);
+
+impl Subject {
+    pub(super) fn of_entity(entity_type: u32, entity: &EntityId) -> Self {
+        Self(stable_hash_parts(&[&entity_type.to_le_bytes(), entity.as_str().as_bytes()]))
+    }
+
+    /// Returns the subject of the run whose row has this name.
+    pub(super) fn of_run(entity_type: u32, entity: &EntityId, name: &[u8]) -> Self {
+        Self(stable_hash_parts(&[&entity_type.to_le_bytes(), entity.as_str().as_bytes(), name]))
+    }
 }
 
 impl Notes {
@@ -37,29 +51,45 @@ impl Notes {
     pub(super) fn watch(
         &mut self,
         now: Instant,
-        entity: (u32, &EntityId),
+        subject: Subject,
         origin: NodeKey,
         peer: NodeKey,
         watch: Watch,
     ) -> Option<bool> {
-        let (entity, key) = (hash_of(entity.0, entity.1), (origin, watch.feed));
-        let known = self.notes.get(&entity).and_then(|notes| notes.get(&key)).map(|note| note.round);
+        let key = (origin, watch.feed);
+        let known = self.notes.get(&subject).and_then(|notes| notes.get(&key)).map(|note| note.round);
         if known.is_none() && self.count == NOTES_MAX {
             return None;
         }
         self.count += usize::from(known.is_none());
         let round = known.filter(|round| *round == watch.last).unwrap_or(watch.next);
-        self.notes.entry(entity).or_default().insert(key, Note { round, peer, until: now + NOTE_LIFETIME });
+        self.notes.entry(subject).or_default().insert(key, Note { round, peer, until: now + NOTE_LIFETIME });
         Some(known == Some(watch.last))
     }
 
     /// Notifies the feeds of an entity, and removes their notes.
     #[inline]
     pub(super) fn changed(&mut self, entity_type: u32, entity: &EntityId, out: &mut Outbox) {
-        if self.count == 0 {
-            return;
+        if self.count > 0 {
+            self.notify(Subject::of_entity(entity_type, entity), out);
         }
-        for ((_, feed), note) in self.notes.remove(&hash_of(entity_type, entity)).into_iter().flatten() {
+    }
+
+    /// Notes that a record in this batch ends a run. A feed may ask for that run until the commit.
+    pub(super) fn ends_in(&mut self, batch: u64, run: Subject) {
+        self.ending.push_back((batch, run));
+    }
+
+    /// Notifies the feeds of the runs that have ended, because the batches up to this one are committed.
+    #[inline]
+    pub(super) fn committed(&mut self, committed: u64, out: &mut Outbox) {
+        while let Some((_, run)) = self.ending.pop_front_if(|(batch, _)| *batch <= committed) {
+            self.notify(run, out);
+        }
+    }
+
+    fn notify(&mut self, subject: Subject, out: &mut Outbox) {
+        for ((_, feed), note) in self.notes.remove(&subject).into_iter().flatten() {
             self.count -= 1;
             out.entry(note.peer).or_default().push(RouterMessage::Changed { feed });
         }

@@ -7,7 +7,7 @@ use tokio::time::Instant;
 use super::cell::Cell;
 use super::external::External;
 use super::log::Log;
-use super::notes::Notes;
+use super::notes::{Notes, Subject};
 use super::reads::Reads;
 use super::sessions::Sessions;
 use super::{Answer, CellKey, Change, Completion, Outbox, reasons};
@@ -16,6 +16,7 @@ use crate::cell::{Cause, Handled, Reply, Write};
 use crate::entity::open_sends::OpenSends;
 use crate::entity::protocol::Outcome;
 use crate::entity::region::replies::Charge;
+use crate::ledger::{Operation, Space};
 
 /// A running entity, and the parts of its region that take its results.
 pub(super) struct Results<'a> {
@@ -132,7 +133,16 @@ impl Results<'_> {
         if is_external {
             return self.external.push(Some(&change), completion);
         }
+        let mut ended = Vec::new();
+        for operation in &write.operations {
+            if let Operation::Put { space: Space::Ended, name, .. } = operation {
+                ended.push(Subject::of_run(self.entity_type, self.entity, name));
+            }
+        }
         let batch = self.log.push(&change, write.operations, completion)?;
+        for run in ended {
+            self.notes.ends_in(batch, run);
+        }
         // Later reads of the entity wait for this batch.
         self.cell.recorded_in(batch);
         Ok(())

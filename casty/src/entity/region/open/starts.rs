@@ -180,7 +180,7 @@ impl Starts {
                 let entity = accepted.request.entity.clone();
                 self.node.message_of(&RowName { space: Space::Reminders, entity_type, entity, name: guard.name.into() })
             }
-            Ok(Some(Guard::Reminder(_) | Guard::Rewrite | Guard::Put(_))) | Err(_) => None,
+            Ok(Some(Guard::Reminder(_) | Guard::Rewrite | Guard::Put(_) | Guard::Cancel(_))) | Err(_) => None,
         };
         let Some(tag) = tag.filter(|tag| self.node.types().programs().lacks_handler(entity_type, *tag)) else {
             return false;

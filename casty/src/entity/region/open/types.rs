@@ -83,6 +83,9 @@ pub(crate) trait Surroundings: Send {
     /// Returns a time of the cluster at which a row is due by any clock that may fire it, if the log may have moves.
     fn time_of_retry(&self, row: &RowName) -> Option<u64>;
 
+    /// Returns whether the run of a `#[flow]` may need a row to end.
+    fn belongs_to_run(&self, row: &RowName) -> bool;
+
     /// Starts a cell for these requests. If the row has a newer version, its `back_to` must include that of this program.
     fn start(&self, starting: &Starting, row: Row, requests: Requests) -> Result<Started, BoxError>;
 }

@@ -62,7 +62,7 @@ pub struct EntityReport {
     pub reminders: Vec<ReminderReport>,
     /// The runs of its flows, by name.
     pub flows: Vec<RunReport>,
-    /// Its stuck reminders and posts, from the last count.
+    /// Its stuck reminders, posts and flows, from the last count.
     pub stuck: Vec<StuckReport>,
     /// The stuck posts of other entities to this one, from the last count.
     pub stuck_incoming: Vec<StuckReport>,

@@ -325,7 +325,7 @@ impl Survey<'_> {
         let notes = [
             (stuck.count > 0).then(|| {
                 let bound = if stuck.is_cut { "At least " } else { "" };
-                let subject = form(stuck.count, "reminder or post is", "reminders or posts are");
+                let subject = form(stuck.count, "reminder, post or flow is", "reminders, posts or flows are");
                 note(format!("{bound}{} {subject} stuck.", stuck.count), "`casty stuck` shows the causes.")
             }),
             self.finding(Ok, &filling, ["has a disk that is over 90 % full", "have disks that are over 90 % full"], FREE_SPACE),

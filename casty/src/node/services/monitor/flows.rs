@@ -30,7 +30,7 @@ pub struct FlowCount {
     /// The version of that message.
     pub version: u32,
     /// The [kind](StepReport::kind) of their open step. It is `"planned"` before their reminders have fired, `"due"` between two steps,
-    /// and `"other"` for all steps after the first thousand of a type.
+    /// `"queued"` and `"undoing"` in these [states](crate::durable::RunState), and `"other"` for all steps after the first thousand of a type.
     pub kind: &'static str,
     /// The [name](StepReport::name) of their open step.
     pub step: Option<String>,
@@ -48,7 +48,7 @@ pub struct FlowCount {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct RunReport {
-    /// The name of its reminder.
+    /// Its [id](crate::durable::RunId), or the name of the reminder of a `#[message(flow)]`.
     pub name: String,
     /// The wire name of the flow's message.
     pub flow: String,
@@ -56,7 +56,7 @@ pub struct RunReport {
     pub version: u32,
     /// The time for which it was planned.
     pub began_ms: u64,
-    /// Whether it ends at its next wait, because its reminder was removed or replaced.
+    /// Whether it is cancelled or stopped.
     pub is_stopped: bool,
     /// The number of its steps that have ended.
     pub steps_ended: u32,
@@ -68,7 +68,7 @@ pub struct RunReport {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct StepReport {
-    /// `"call"`, `"run"`, `"with"`, `"until"` or `"sleep"`.
+    /// `"call"`, `"attempt"`, `"run"`, `"with"`, `"until"` or `"sleep"`.
     pub kind: &'static str,
     /// Its name. That of a call is the wire name of its message.
     pub name: String,
@@ -76,7 +76,7 @@ pub struct StepReport {
     pub target_type: Option<String>,
     /// The id of a call's target.
     pub target_id: Option<EntityId>,
-    /// `"open"`, `"ended"`, or `"refused"` for a call whose handler has returned an `Err`.
+    /// `"open"`, `"ended"`, or `"refused"` for a step without success. [`Monitor::run`](super::Monitor::run) says more.
     pub state: &'static str,
     /// When it was opened, if it is open.
     pub since_ms: Option<u64>,
@@ -119,6 +119,8 @@ impl Monitoring {
                     Place::Due => ("due", None),
                     Place::At(kind, name) => (kind.name(), Some(name)),
                     Place::Elsewhere => ("other", None),
+                    Place::Queued => ("queued", None),
+                    Place::Undoing => ("undoing", None),
                 };
                 let entity_type = entity_type.clone();
                 list.flows.push(FlowCount {

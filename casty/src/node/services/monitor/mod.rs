@@ -18,6 +18,7 @@ mod program;
 pub(crate) mod query;
 mod recount;
 mod report;
+pub(crate) mod runs;
 mod secrets;
 pub(crate) mod stuck;
 mod survey;

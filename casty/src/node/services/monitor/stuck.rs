@@ -17,18 +17,18 @@ use crate::base::{EntityId, Level, StableMap, label, line, stable_hash_parts};
 use crate::codec::stack;
 use crate::entity::table::{StuckCount, StuckRow};
 use crate::entity::{Inspector, Stuck, StuckKind};
-use crate::ledger::{StoredMessage, millis};
+use crate::ledger::{RunKey, StoredMessage, millis};
 use crate::state::{ShowFields, masked};
 
 /// The stuck work of all entity types.
 #[derive(Clone, Debug, Serialize)]
 #[non_exhaustive]
 pub struct StuckList {
-    /// The stuck reminders and posts, the oldest first.
+    /// The stuck reminders, posts and flows, the oldest first.
     pub stuck: Vec<StuckReport>,
     /// The same, grouped by cause, the most frequent one first.
     pub causes: Vec<StuckCause>,
-    /// The number of all stuck reminders and posts. It is above the length of the list if a group has more than it lists.
+    /// The number of all stuck reminders, posts and flows. It is above the length of the list if a group has more than it lists.
     pub count: usize,
     /// Whether there may be even more than `count`.
     pub is_cut: bool,
@@ -51,6 +51,8 @@ pub struct StuckReport {
     pub kind: &'static str,
     /// The name of a reminder, or of a flow's run.
     pub name: Option<String>,
+    /// The id of the run of a `#[flow]`. Such a run cannot be discarded, but [cancelled](super::Monitor::cancel_run).
+    pub run: Option<String>,
     /// The type of a post's target.
     pub target_type: Option<String>,
     /// The id of a post's target.
@@ -144,6 +146,7 @@ impl StuckReport {
             id: stuck.entity().clone(),
             kind,
             name,
+            run: RunKey::of_name(&stuck.row().row.name).map(|run| run.to_string()),
             target_type,
             target_id,
             posts,
@@ -238,7 +241,7 @@ impl Monitoring {
 }
 
 impl Monitor {
-    /// Lists the stuck reminders and posts of all entity types, like [`Entities::stuck`](crate::cluster::Entities::stuck).
+    /// Lists the stuck reminders, posts and flows of all entity types, like [`Entities::stuck`](crate::cluster::Entities::stuck).
     pub fn stuck(&self) -> BoxFuture<'_, Result<StuckList, MonitorError>> {
         async move {
             let (stuck, StuckCount { count, is_cut }, errors) = self.admitted()?.list_stuck().await;

@@ -1,10 +1,11 @@
-//! Carries out what an operator orders: exports and imports, repairs of stuck work, and removals of nodes and state machines.
+//! Carries out what an operator orders: exports and imports, repairs of stuck work, cancels of runs, and removals of nodes and state machines.
 //!
 //! The [monitor](super::monitor) only reads. This service asks it whether an order fits the state of the cluster, and then changes the
 //! cluster. Programs reach both through a [`Monitor`](super::monitor::Monitor), whose methods in [`orders`] delegate to this service.
 
 mod orders;
 mod removal;
+mod runs;
 #[cfg(feature = "export")]
 pub(crate) mod transfer;
 
@@ -12,6 +13,7 @@ use std::sync::Arc;
 
 use super::monitor::stuck::StuckReport;
 use super::monitor::{MonitorError, Monitoring};
+use crate::actor::AskError;
 use crate::base::line;
 use crate::node::cluster::proposals::Proposals;
 use crate::node::core::Core;
@@ -43,6 +45,9 @@ impl Repairs {
         };
         // Even a repair that has failed may be applied.
         self.monitoring.outdate_stuck();
-        repaired.map_err(|error| MonitorError::Unavailable(format!("cannot change the stuck work: {}", line(&error))))
+        repaired.map_err(|error| match error {
+            AskError::Invalid { reason } => MonitorError::Refused(reason),
+            error => MonitorError::Unavailable(format!("cannot change the stuck work: {}", line(&error))),
+        })
     }
 }

@@ -8,6 +8,7 @@ use futures_util::future::BoxFuture;
 use super::Remedy;
 #[cfg(feature = "export")]
 use super::transfer::{Export, ImportReport, JsonLines, Mode};
+use crate::node::services::monitor::runs::{RunDetails, RunName};
 use crate::node::services::monitor::stuck::StuckReport;
 use crate::node::services::monitor::{Monitor, MonitorError};
 
@@ -30,6 +31,34 @@ impl Monitor {
     /// Works like [`discard`](Self::discard), without listing all stuck work again.
     pub fn discard_listed<'a>(&'a self, stuck: &'a StuckReport) -> BoxFuture<'a, Result<(), MonitorError>> {
         async move { self.repairs()?.repair_stuck(stuck, Remedy::Discard).await }.boxed()
+    }
+
+    /// [Cancels](crate::guide::flows#cancelling) a run, and returns it as it is after that request. A run that is
+    /// [bound](RunDetails::bound_by) goes on. The run of a `#[message(flow)]` is stopped as by [`forget`](crate::Ctx::forget).
+    ///
+    /// # Errors
+    ///
+    /// Fails like [`run`](Self::run), and with [`MonitorError::Refused`] if the outcome of the run is fixed. It is safe to repeat.
+    pub fn cancel_run<'a>(&'a self, run: &'a RunName) -> BoxFuture<'a, Result<RunDetails, MonitorError>> {
+        async move { self.repairs()?.cancel_run(run, false).await }.boxed()
+    }
+
+    /// Works like [`cancel_run`](Self::cancel_run), and also ends a run that is bound. **The effects of its steps without an undo stay,**
+    /// and those of the others are taken back.
+    pub fn force_cancel<'a>(&'a self, run: &'a RunName) -> BoxFuture<'a, Result<RunDetails, MonitorError>> {
+        async move { self.repairs()?.cancel_run(run, true).await }.boxed()
+    }
+
+    /// Passes the undo, or the `then`, that keeps a run from ending. `skip` is the [number](RunDetails::skip) from a report of the run, so
+    /// no other undo is passed. **The effect of that step stays,** unless a try of its undo succeeds meanwhile. Returns the run as it was.
+    ///
+    /// It also ends the wait of a cancelled run for a call that gets no answer. That call is then in doubt, and is not undone.
+    ///
+    /// # Errors
+    ///
+    /// Fails like [`run`](Self::run), and with [`MonitorError::Refused`] if the run is not at this undo, or the undo has not failed.
+    pub fn skip_undo<'a>(&'a self, run: &'a RunName, skip: u16) -> BoxFuture<'a, Result<RunDetails, MonitorError>> {
+        async move { self.repairs()?.skip_undo(run, skip).await }.boxed()
     }
 
     /// Asks the program of a node to [leave](crate::cluster::Node::leave) the cluster, and returns when it has agreed. Only a program that waits in

@@ -123,6 +123,10 @@ impl Surroundings for Node {
 
     fn meets_newer(&self, _: &Starting, _: u32) {}
 
+    fn belongs_to_run(&self, _: &RowName) -> bool {
+        false
+    }
+
     fn time_of_retry(&self, _: &RowName) -> Option<u64> {
         Some(0)
     }

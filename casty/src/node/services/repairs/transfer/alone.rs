@@ -17,7 +17,7 @@ impl JsonLines {
             let Resolved { writes, .. } = planned.resolve(self, &Found::Missing, setting)?;
             let replacements = writes.into_iter().filter_map(|(_, write)| match write {
                 Put::Change(replacement) | Put::Amend(replacement, _) => Some(replacement),
-                Put::Delete => None,
+                Put::Delete | Put::Steer(_) => None,
             });
             Ok((planned.id.clone(), replacements.collect()))
         };

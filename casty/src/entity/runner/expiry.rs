@@ -1,23 +1,23 @@
-//! Removes the keys that have expired.
+//! Removes the keys, or the ended runs, that have expired.
 
 use std::io;
 
 use super::agenda::Agenda;
 use super::turn::Turn;
-use crate::entity::table::Move;
-use crate::ledger::Space;
+use crate::entity::table::{Move, RowName};
+use crate::ledger::{Number, Space};
 
 /// The most removals that are not committed yet, and the most rows that a turn reads.
 const REMOVALS_MAX: usize = 1_024;
 
-pub(super) struct Keys {
+pub(super) struct Expiry {
     pub(super) agenda: Agenda,
     removing: usize,
 }
 
-impl Keys {
-    pub(super) fn new() -> Self {
-        Self { agenda: Agenda::new(Space::Keys), removing: 0 }
+impl Expiry {
+    pub(super) fn new(space: Space) -> Self {
+        Self { agenda: Agenda::new(space), removing: 0 }
     }
 
     /// Takes the commit of a removal.
@@ -37,10 +37,19 @@ impl Keys {
         for _ in self.removing..REMOVALS_MAX {
             let Some(due) = self.agenda.pop(turn.now, turn.table)? else { break };
             if let Some(row) = due.read(turn.table)? {
-                self.removing += 1;
-                turn.moves.push(Move { row: due.row, number: row.number, to: None });
+                self.remove(due.row, row.number, turn);
             }
         }
         Ok(())
+    }
+
+    /// Returns how many more removals may wait for their commit.
+    pub(super) fn room(&self) -> usize {
+        REMOVALS_MAX.saturating_sub(self.removing)
+    }
+
+    pub(super) fn remove(&mut self, row: RowName, number: Number, turn: &mut Turn<'_>) {
+        self.removing += 1;
+        turn.moves.push(Move { row, number, to: None });
     }
 }

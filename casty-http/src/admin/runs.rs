@@ -1,0 +1,165 @@
+//! Lists and shows the runs of flows, cancels them, and skips their undos.
+
+use std::sync::Arc;
+
+use casty::durable::RunState;
+use casty::monitor::{Monitor, MonitorError, RunDetails, RunName, RunQuery};
+use casty::text::label;
+use futures_util::{FutureExt, StreamExt, stream};
+use serde::de::IntoDeserializer;
+use serde::de::value::Error as ValueError;
+use serde::{Deserialize, Serialize};
+
+use crate::body::invalid;
+use crate::problem::Problem;
+
+/// The most runs in one page.
+const LISTED_RUNS_MAX: usize = 1_000;
+
+/// The most runs that one request cancels.
+const CANCELLED_RUNS_MAX: usize = 200;
+
+/// How many of them are cancelled at a time.
+const AT_ONCE: usize = 16;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Filter {
+    r#type: Option<String>,
+    id: Option<String>,
+    flow: Option<String>,
+    step: Option<String>,
+    /// A list with commas.
+    state: Option<String>,
+    limit: Option<usize>,
+    after_type: Option<String>,
+    after_id: Option<String>,
+    after_run: Option<String>,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct OfRun {
+    r#type: String,
+    id: String,
+    run: String,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Cancel {
+    runs: Vec<OfRun>,
+    #[serde(default)]
+    force: bool,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Skip {
+    r#type: String,
+    id: String,
+    run: String,
+    skip: u16,
+}
+
+/// The runs that a cancel has reached, and why it has not reached the others.
+#[derive(Default, Serialize)]
+pub(super) struct Cancelled {
+    done: Vec<RunDetails>,
+    errors: Vec<String>,
+}
+
+impl Filter {
+    pub(super) fn into_query(self) -> Result<RunQuery, Problem> {
+        let wrong = |why: &str| invalid("the query", why, "correct it");
+        let mut query = RunQuery::default();
+        query.limit = self.limit.unwrap_or(query.limit);
+        if !(1..=LISTED_RUNS_MAX).contains(&query.limit) {
+            return Err(wrong(&format!("`limit` is not between 1 and {LISTED_RUNS_MAX}")));
+        }
+        if self.id.is_some() && self.r#type.is_none() {
+            return Err(wrong("`id` needs `type`"));
+        }
+        for state in self.state.iter().flat_map(|states| states.split(',')) {
+            let state = RunState::deserialize(IntoDeserializer::<ValueError>::into_deserializer(state));
+            query.states.push(state.map_err(|_| {
+                wrong("a `state` is `queued`, `open`, `undoing`, `succeeded`, `failed` or `cancelled`")
+            })?);
+        }
+        query.after = match (self.after_type, self.after_id, self.after_run) {
+            (Some(entity_type), Some(id), Some(run)) => Some(RunName::new(entity_type, id, run)),
+            (None, None, None) => None,
+            _ => return Err(wrong("`after_type`, `after_id` and `after_run` come together")),
+        };
+        query.entity_type = self.r#type;
+        query.id = self.id.map(Into::into);
+        query.flow = self.flow;
+        query.step = self.step;
+        Ok(query)
+    }
+}
+
+impl OfRun {
+    pub(super) fn into_name(self) -> RunName {
+        RunName::new(self.r#type, self.id, self.run)
+    }
+}
+
+impl Cancel {
+    pub(super) async fn run(self, monitor: Monitor, operator: Arc<str>) -> Result<Cancelled, Problem> {
+        let Self { runs, force } = self;
+        if !(1..=CANCELLED_RUNS_MAX).contains(&runs.len()) {
+            return Err(invalid("the body", format_args!("it needs 1 to {CANCELLED_RUNS_MAX} `runs`"), "correct it"));
+        }
+        let names: Vec<_> = runs.into_iter().map(OfRun::into_name).collect();
+        let cancel = |name| cancel(&monitor, name, force, &operator).boxed();
+        let mut cancels = stream::iter(names.iter().map(cancel).collect::<Vec<_>>()).buffered(AT_ONCE);
+        let mut cancelled = Cancelled::default();
+        while let Some(result) = cancels.next().await {
+            match result {
+                Ok(run) => cancelled.done.push(run),
+                Err(error) => cancelled.errors.push(error.to_string()),
+            }
+        }
+        Ok(cancelled)
+    }
+}
+
+async fn cancel(
+    monitor: &Monitor,
+    name: &RunName,
+    is_forced: bool,
+    operator: &str,
+) -> Result<RunDetails, MonitorError> {
+    let cancelled = if is_forced { monitor.force_cancel(name).await } else { monitor.cancel_run(name).await };
+    if matches!(cancelled, Ok(_) | Err(MonitorError::Unknown(_))) {
+        tracing::warn!(
+            operator = %label(&operator),
+            entity_type = %label(&name.entity_type),
+            entity = %label(&name.id),
+            run = %label(&name.run),
+            is_forced,
+            is_certain = cancelled.is_ok(),
+            "an operator has cancelled a run"
+        );
+    }
+    cancelled
+}
+
+impl Skip {
+    pub(super) async fn run(self, monitor: Monitor, operator: Arc<str>) -> Result<RunDetails, Problem> {
+        let name = RunName::new(self.r#type, self.id, self.run);
+        let skipped = monitor.skip_undo(&name, self.skip).await;
+        if matches!(skipped, Ok(_) | Err(MonitorError::Unknown(_))) {
+            tracing::warn!(
+                operator = %label(&operator),
+                entity_type = %label(&name.entity_type),
+                entity = %label(&name.id),
+                run = %label(&name.run),
+                is_certain = skipped.is_ok(),
+                "an operator has skipped an undo of a run"
+            );
+        }
+        Ok(skipped?)
+    }
+}

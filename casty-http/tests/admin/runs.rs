@@ -1,0 +1,69 @@
+//! The runs of flows, their cancels and their skips.
+
+use std::time::Duration;
+
+use casty::durable::{Run, When};
+use casty::prelude::*;
+use serde_json::json;
+
+use crate::bank::{alone, config};
+use crate::log::Log;
+
+#[persistent]
+struct Hotel {
+    rooms: u32,
+}
+
+#[actor(name = "admin.Hotel", messages = "hotels")]
+impl Hotel {
+    fn new(_: EntityId) -> Self {
+        Self { rooms: 0 }
+    }
+
+    #[flow]
+    async fn stay(flow: &mut Run<'_, Self>, guest: String) {
+        let hotel = flow.entity::<Self>("hotel", flow.id());
+        flow.call(&hotel, Reserve { guest }).undo(Release).await;
+        flow.sleep("night", When::after(Duration::MAX)).await;
+    }
+
+    #[message]
+    fn reserve(&mut self, guest: String) -> String {
+        self.rooms += 1;
+        guest
+    }
+
+    #[message]
+    fn release(&mut self) -> Result<(), String> {
+        Err("the desk is closed".to_owned())
+    }
+}
+
+#[tokio::test]
+async fn an_operator_finds_a_run_cancels_it_and_skips_its_undo_and_sees_no_value() {
+    let log = Log::get();
+    let (node, _, desk) = alone(config(1)).await;
+    let hotels = node.entities::<Hotel>("hotel").start().await.unwrap();
+    let run = hotels.entity("ritz").stay("a secret guest".to_owned()).await.unwrap();
+    let list = desk.until("runs?flow=stay&step=night&state=open,queued", |list| list["runs"][0]["id"] == "ritz").await;
+    assert_eq!(list["runs"][0]["run"], run.to_string());
+
+    let mut name = json!({ "type": "hotel", "id": "ritz", "run": run });
+    let runs = json!([name, { "type": "hotel", "id": "savoy", "run": run }]);
+    let answer = desk.post("cancel-runs", json!({ "runs": runs })).await.json();
+    assert_eq!(
+        (&answer["done"][0]["cancel"]["cause"], answer["errors"].as_array().unwrap().len()),
+        (&json!("operator"), 1)
+    );
+
+    let details = desk.until(&format!("run?type=hotel&id=ritz&run={run}"), |run| !run["skip"].is_null()).await;
+    assert_eq!(details["steps"][0]["undo"]["error"], "the desk is closed");
+    assert!(!details.to_string().contains("secret"));
+    name["skip"] = details["skip"].clone();
+    assert_eq!(desk.post("skip-undo", name).await.status, 202);
+    assert_eq!(hotels.outcome("ritz", run).await.unwrap().unwrap_err().left.len(), 1);
+    assert_eq!(desk.get("runs?state=cancelled").await.json()["runs"][0]["left"], 1);
+    for act in ["has cancelled a run", "has skipped an undo"] {
+        assert!(log.text().lines().any(|line| line.contains(act) && line.contains("operator=repairer")), "{act}");
+    }
+}

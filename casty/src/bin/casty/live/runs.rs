@@ -1,0 +1,454 @@
+//! `casty runs` lists, shows and cancels the runs of flows, and skips their undos.
+
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use clap::{Args, Subcommand};
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+use serde_json::value::RawValue;
+
+use super::admin::{Access, Admin, Answer};
+use super::flows::relative;
+use crate::output::{Exit, Failure, Text, confirm, count, need_terminal, note, or_empty, span, table};
+
+/// How many runs one request lists, and how many it cancels.
+const PAGE_RUNS: usize = 1_000;
+const CANCELS_AT_ONCE: usize = 200;
+
+/// How many runs a question or a result names.
+const NAMED_RUNS: usize = 20;
+
+#[derive(Args, Clone, Debug)]
+pub(crate) struct Options {
+    #[command(subcommand)]
+    action: Option<Action>,
+    #[command(flatten)]
+    filter: Filter,
+    /// The most runs to list
+    #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..))]
+    limit: u32,
+    #[command(flatten)]
+    access: Access,
+}
+
+#[derive(Args, Clone, Debug, Default, PartialEq, Eq)]
+struct Filter {
+    /// Take only the runs of this entity type
+    #[arg(long = "type", id = "of_type", value_name = "TYPE", global = true)]
+    entity_type: Option<String>,
+    /// Take only the runs of this entity
+    #[arg(long = "id", id = "of_id", value_name = "ID", global = true, requires = "of_type")]
+    id: Option<String>,
+    /// Take only the runs of this flow: the name of its method or of its message
+    #[arg(long, global = true)]
+    flow: Option<String>,
+    /// Take only the runs at this step
+    #[arg(long, global = true)]
+    step: Option<String>,
+    /// Take only the runs in these states
+    #[arg(long, alias = "outcome", global = true, value_delimiter = ',',
+        value_parser = ["queued", "open", "undoing", "succeeded", "failed", "cancelled"])]
+    state: Vec<String>,
+}
+
+#[derive(Subcommand, Clone, Debug)]
+enum Action {
+    /// Show the steps and the undos of a run
+    Show(Target),
+    /// Cancel one run, or all that the filters name. Each run makes its undos
+    Cancel {
+        /// The type and the id of an entity, and its run
+        #[arg(value_names = ["TYPE", "ID", "RUN"], num_args = 3)]
+        target: Vec<String>,
+        /// Also end runs after a step without an undo. The effects of such steps stay
+        #[arg(long)]
+        force: bool,
+        /// Do not ask
+        #[arg(long, short)]
+        yes: bool,
+    },
+    /// Pass the undo or the unanswered call that keeps a run from ending. The effect of its step stays
+    Skip {
+        #[command(flatten)]
+        target: Target,
+        /// Do not ask
+        #[arg(long, short)]
+        yes: bool,
+    },
+}
+
+#[derive(Args, Clone, Debug)]
+struct Target {
+    /// The name of the entity type
+    #[arg(value_name = "TYPE")]
+    name: String,
+    /// The id of the entity
+    #[arg(value_name = "ID")]
+    entity: String,
+    /// The run, as `casty runs` shows it
+    run: String,
+}
+
+#[derive(Deserialize, Serialize)]
+struct List {
+    runs: Vec<Box<RawValue>>,
+    has_more: bool,
+}
+
+#[derive(Deserialize)]
+struct Summary {
+    r#type: Text,
+    id: Text,
+    run: Text,
+    flow: Text,
+    state: Text,
+    step: Option<Text>,
+    began_ms: u64,
+    has_cancel: bool,
+    is_bound: bool,
+    is_stuck: bool,
+    left: u64,
+}
+
+#[derive(Deserialize)]
+struct Run {
+    r#type: Text,
+    id: Text,
+    run: Text,
+    flow: Text,
+    version: u64,
+    state: Text,
+    began_ms: u64,
+    ended_ms: Option<u64>,
+    deadline_ms: Option<u64>,
+    cancel: Option<Cancel>,
+    bound_by: Option<u64>,
+    stuck: Option<Text>,
+    skip: Option<u64>,
+    steps: Vec<Step>,
+    read_ms: u64,
+}
+
+#[derive(Deserialize)]
+struct Cancel {
+    cause: Text,
+    reason: Option<Text>,
+    is_forced: bool,
+    waits: bool,
+}
+
+#[derive(Deserialize)]
+struct Step {
+    number: u64,
+    kind: Text,
+    name: Text,
+    target_type: Option<Text>,
+    target_id: Option<Text>,
+    state: Text,
+    began_ms: Option<u64>,
+    ended_ms: Option<u64>,
+    deadline_ms: Option<u64>,
+    failures: u64,
+    error: Option<Text>,
+    undo: Option<Undo>,
+}
+
+#[derive(Deserialize)]
+struct Undo {
+    state: Text,
+    failures: u64,
+    error: Option<Text>,
+}
+
+#[derive(Default, Deserialize, Serialize)]
+struct Cancelled {
+    done: Vec<Box<RawValue>>,
+    errors: Vec<String>,
+}
+
+pub(super) fn run(options: &Options) -> Result<Exit, Failure> {
+    let Options { action, filter, limit, access } = options;
+    let has_filter = *filter != Filter::default();
+    let admin = access.admin()?;
+    match action {
+        None => list(&admin, filter, *limit as usize),
+        Some(Action::Cancel { target, force, yes }) => match (&target[..], has_filter) {
+            ([name, entity, run], false) => cancel_one(
+                &admin,
+                &Target { name: name.clone(), entity: entity.clone(), run: run.clone() },
+                *force,
+                *yes,
+            ),
+            ([], true) => cancel_all(&admin, filter, *force, *yes),
+            _ => Err(Exit::Usage
+                .because("cannot tell which runs are meant; give `TYPE ID RUN`, or filters such as `--flow`")),
+        },
+        Some(_) if has_filter => Err(Exit::Usage.because("cannot use filters for one run; give only `TYPE ID RUN`")),
+        Some(Action::Show(target)) => {
+            let answer = read(&admin, target)?;
+            admin.print(&answer.json, answer.value.describe())?;
+            Ok(Exit::Ok)
+        }
+        Some(Action::Skip { target, yes }) => skip(&admin, target, *yes),
+    }
+}
+
+fn read(admin: &Admin, Target { name, entity, run }: &Target) -> Result<Answer<Run>, Failure> {
+    admin.with_progress(|| admin.get("run", &[("type", name), ("id", entity), ("run", run)]))
+}
+
+/// Reads the first runs of a filter, a page at a time. Each has its JSON.
+fn listed(admin: &Admin, filter: &Filter, limit: usize) -> Result<(Vec<Summary>, List), Failure> {
+    let states = filter.state.join(",");
+    let states = (!states.is_empty()).then_some(states);
+    let given = [
+        ("type", &filter.entity_type),
+        ("id", &filter.id),
+        ("flow", &filter.flow),
+        ("step", &filter.step),
+        ("state", &states),
+    ];
+    let progress = admin.progress();
+    let mut runs = Vec::<Summary>::new();
+    let mut all = List { runs: Vec::new(), has_more: true };
+    while all.has_more && runs.len() < limit {
+        let wanted = (limit - runs.len()).min(PAGE_RUNS).to_string();
+        let mut query: Vec<_> = given.iter().filter_map(|(name, value)| Some((*name, value.as_deref()?))).collect();
+        query.push(("limit", &wanted));
+        if let Some(last) = runs.last() {
+            query.extend([("after_type", &*last.r#type.0), ("after_id", &*last.id.0), ("after_run", &*last.run.0)]);
+        }
+        let page = admin.get::<List>("runs", &query)?.value;
+        for run in &page.runs {
+            runs.push(serde_json::from_str(run.get()).map_err(|error| admin.strange(error))?);
+        }
+        all.has_more = page.has_more && !page.runs.is_empty();
+        all.runs.extend(page.runs);
+        progress.set(count(runs.len() as u64, "run"));
+    }
+    Ok((runs, all))
+}
+
+fn list(admin: &Admin, filter: &Filter, limit: usize) -> Result<Exit, Failure> {
+    let (runs, all) = listed(admin, filter, limit)?;
+    let mut text = if runs.is_empty() { "No run matches.\n".to_owned() } else { table_of(&runs) };
+    if all.has_more {
+        text += &format!("\nThese are the first {}. Add a filter, or raise `--limit`.\n", runs.len());
+    }
+    admin.print(&serde_json::to_string(&all).unwrap_or_default(), text)?;
+    Ok(Exit::Ok)
+}
+
+fn table_of(runs: &[Summary]) -> String {
+    let now_ms = SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |time| time.as_millis() as u64);
+    let row = |run: &Summary| {
+        let is_open = run.state.0 == "open";
+        let notes = [
+            run.is_stuck.then(|| "stuck".to_owned()),
+            (is_open && run.is_bound).then(|| "bound".to_owned()),
+            (is_open && run.has_cancel).then(|| "has a cancel".to_owned()),
+            (run.left > 0).then(|| format!("{} left", count(run.left, "effect"))),
+        ];
+        [
+            run.r#type.to_string(),
+            run.id.to_string(),
+            run.run.to_string(),
+            run.flow.to_string(),
+            run.state.to_string(),
+            or_empty(run.step.as_ref()),
+            relative(run.began_ms, now_ms),
+            notes.into_iter().flatten().collect::<Vec<_>>().join(", "),
+        ]
+    };
+    table(["TYPE", "ID", "RUN", "FLOW", "STATE", "STEP", "BEGUN", "NOTES"], runs.iter().map(row))
+}
+
+fn failures(failures: u64, error: Option<&Text>) -> String {
+    or_empty(error.map(|error| format!(", {}: {error}", count(failures, "failure"))))
+}
+
+impl Step {
+    fn title(&self) -> String {
+        let target =
+            self.target_type.as_ref().map(|target| format!(" to {target} {}", or_empty(self.target_id.as_ref())));
+        format!("{} {}{}", self.kind, self.name, or_empty(target))
+    }
+
+    fn describe(&self, now_ms: u64) -> String {
+        let time = self.began_ms.map(|began| match self.ended_ms {
+            Some(ended) => format!(" after {}", span(ended.saturating_sub(began))),
+            None => format!(" for {}", span(now_ms.saturating_sub(began))),
+        });
+        let next = if self.kind.0 == "attempt" { "next try" } else { "ends" };
+        let deadline = self.deadline_ms.map(|deadline| format!(", {next} {}", relative(deadline, now_ms)));
+        let failed = failures(self.failures, self.error.as_ref());
+        let mut text = format!(
+            "{:4}  {}: {}{}{}{failed}\n",
+            self.number,
+            self.title(),
+            self.state,
+            or_empty(time),
+            or_empty(deadline)
+        );
+        if let Some(Undo { state, failures: count, error }) = &self.undo {
+            let left = if matches!(&*state.0, "skipped" | "lacking") { ", so the effect is left" } else { "" };
+            text += &format!("      undo: {state}{left}{}\n", failures(*count, error.as_ref()));
+        }
+        text
+    }
+}
+
+impl Run {
+    fn name(&self) -> String {
+        format!("{} {} {}", self.r#type, self.id, self.run)
+    }
+
+    fn describe(&self) -> String {
+        let Self { flow, version, state, read_ms: now_ms, .. } = self;
+        let ended = self.ended_ms.map(|ended| format!(", ended {}", relative(ended, *now_ms)));
+        let deadline = self.deadline_ms.map(|deadline| format!(", deadline {}", relative(deadline, *now_ms)));
+        let began = relative(self.began_ms, *now_ms);
+        let mut text = format!(
+            "{}\n{flow}, version {version}: {state}, begun {began}{}{}\n",
+            self.name(),
+            or_empty(ended),
+            or_empty(deadline)
+        );
+        text.extend(self.steps.iter().map(|step| step.describe(*now_ms)));
+        if let Some(Cancel { cause, reason, is_forced, .. }) = &self.cancel {
+            let reason = or_empty(reason.as_ref().map(|reason| format!(": {reason}")));
+            text += &format!("Cancel: {cause}{}{reason}\n", if *is_forced { ", forced" } else { "" });
+        }
+        if let Some(step) = self.bound_by.filter(|_| state.0 == "open") {
+            text += &format!("Step {step} has no undo, so only a cancel with `--force` ends this run early.\n");
+        }
+        if let Some(why) = &self.stuck {
+            text += &format!("Stuck: {why}\n");
+        }
+        text
+    }
+}
+
+/// Returns what the cancel of runs does, as the end of a question.
+fn warning(is_forced: bool) -> &'static str {
+    if is_forced {
+        "The undos change other entities and systems. The effects of steps without an undo stay."
+    } else {
+        "The undos change other entities and systems. A run that is bound by a step without an undo goes on."
+    }
+}
+
+fn cancel_one(admin: &Admin, target: &Target, is_forced: bool, is_sure: bool) -> Result<Exit, Failure> {
+    if !is_sure {
+        need_terminal()?;
+        confirm(format_args!("{}\n{}\nCancel this run?", read(admin, target)?.value.describe(), warning(is_forced)))?;
+    }
+    cancel(admin, &[vec![json!({ "type": target.name, "id": target.entity, "run": target.run })]], is_forced)
+}
+
+/// Cancels only the runs that were listed before the question.
+fn cancel_all(admin: &Admin, filter: &Filter, is_forced: bool, is_sure: bool) -> Result<Exit, Failure> {
+    let mut filter = filter.clone();
+    if filter.state.iter().any(|state| state != "queued" && state != "open") {
+        return Err(
+            Exit::Usage.because("cannot cancel a run whose outcome is fixed; give only the states `queued` and `open`")
+        );
+    }
+    if filter.state.is_empty() {
+        filter.state = vec!["queued".to_owned(), "open".to_owned()];
+    }
+    if !is_sure {
+        need_terminal()?;
+    }
+    let (runs, _) = listed(admin, &filter, usize::MAX)?;
+    if runs.is_empty() {
+        return Err(Exit::Refused.because("cannot find a queued or an open run that matches; nothing was changed"));
+    }
+    if !is_sure {
+        let first = table_of(&runs[..runs.len().min(NAMED_RUNS)]);
+        confirm(format_args!("{first}\n{}\nCancel {}?", warning(is_forced), count(runs.len() as u64, "run")))?;
+    }
+    // An open run gives its turn to a queued one, which could make a step before its own cancel.
+    let in_state = |state: &str| {
+        let runs = runs.iter().filter(|run| run.state.0 == state);
+        runs.map(|run| json!({ "type": run.r#type.0, "id": run.id.0, "run": run.run.0 })).collect()
+    };
+    cancel(admin, &[in_state("queued"), in_state("open")], is_forced)
+}
+
+/// Cancels one list of runs after the other.
+fn cancel(admin: &Admin, lists: &[Vec<serde_json::Value>], is_forced: bool) -> Result<Exit, Failure> {
+    let progress = admin.progress();
+    let total: usize = lists.iter().map(Vec::len).sum();
+    let mut all = Cancelled::default();
+    for part in lists.iter().flat_map(|runs| runs.chunks(CANCELS_AT_ONCE)) {
+        match admin.post::<Cancelled>("cancel-runs", &json!({ "runs": part, "force": is_forced })) {
+            Ok(Answer { value: Cancelled { done, errors }, .. }) => {
+                all.done.extend(done);
+                all.errors.extend(errors);
+            }
+            Err(failure) if all.done.is_empty() => return Err(failure),
+            // The output must still say what was cancelled so far.
+            Err(failure) => {
+                all.errors.push(failure.text);
+                break;
+            }
+        }
+        progress.set(format!("{} of {total}", all.done.len()));
+    }
+    drop(progress);
+    let done: Vec<Run> = all.done.iter().filter_map(|run| serde_json::from_str(run.get()).ok()).collect();
+    let bound: Vec<_> = done.iter().filter(|run| run.cancel.as_ref().is_some_and(|cancel| cancel.waits)).collect();
+    let mut text = String::new();
+    for run in bound.iter().take(NAMED_RUNS) {
+        text += &format!("{} goes on, because its step {} has no undo.\n", run.name(), or_empty(run.bound_by));
+    }
+    if !bound.is_empty() {
+        text += &format!(
+            "The cancel waits in {}. `--force` ends such a run, and leaves that effect.\n",
+            count(bound.len() as u64, "run")
+        );
+    }
+    if done.len() > bound.len() {
+        let runs = count((done.len() - bound.len()) as u64, "run");
+        text += &format!("The cancel has reached {runs}. `casty runs` shows the outcome after the undos.\n");
+    }
+    admin.print(&serde_json::to_string(&all).unwrap_or_default(), text)?;
+    for error in &all.errors {
+        note(Text(error.clone()));
+    }
+    Ok(if all.errors.is_empty() && bound.is_empty() { Exit::Ok } else { Exit::Refused })
+}
+
+fn skip(admin: &Admin, target: &Target, is_sure: bool) -> Result<Exit, Failure> {
+    if !is_sure {
+        need_terminal()?;
+    }
+    let run = read(admin, target)?.value;
+    let Some(skip) = run.skip else {
+        return Err(Exit::Refused.because(format_args!(
+            "cannot skip an undo: none of this run has failed, and its state is `{}`",
+            run.state
+        )));
+    };
+    let is_due =
+        |step: &&Step| step.undo.as_ref().is_some_and(|undo| matches!(&*undo.state.0, "under way" | "pending"));
+    let (what, effect) = match run.steps.iter().rfind(|step| step.state.0 == "open" || is_due(step)) {
+        Some(step) if step.state.0 == "open" => (
+            format!("the answer to step {}, {}", step.number, step.title()),
+            "That call may have taken effect, and is not undone.",
+        ),
+        Some(step) => (
+            format!("the undo of step {}, {}", step.number, step.title()),
+            "The effect of that step stays, unless a last try succeeds.",
+        ),
+        None => ("the `then` of the flow".to_owned(), "The entity does not learn the outcome."),
+    };
+    if !is_sure {
+        confirm(format_args!("{}\n{effect}\nSkip {what}?", run.describe()))?;
+    }
+    let body = json!({ "type": target.name, "id": target.entity, "run": target.run, "skip": skip });
+    let answer = admin.with_progress(|| admin.post::<Run>("skip-undo", &body))?;
+    admin.print(&answer.json, format!("The run skips {what}. {effect}\n"))?;
+    Ok(Exit::Ok)
+}

@@ -1,0 +1,163 @@
+//! Decides what the next record of an open run does, and makes the records that need no function: those of undos, and the last one.
+
+use std::time::SystemTime;
+
+use super::course::Ending;
+use super::history::past_steps;
+use super::{At, History, Order, RunState, STUCK_AFTER, StepEnd, Undo};
+use crate::codec::decode;
+use crate::ledger::flows::{Kind, OpenStep, Resume, Resumed, RunEvent, StepAddress, no_flow, opening};
+use crate::ledger::guard::Effect;
+use crate::ledger::refusal::FlowFault;
+use crate::ledger::{Address, END_RUN, FlowOf, Ledger, Opening, Operation, Refusal, Space, StoredMessage, Verdict};
+use crate::ledger::{millis, pack};
+
+/// What the next record of a run does.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(in crate::ledger) enum Plan {
+    /// The function continues.
+    #[default]
+    Continue,
+    /// The function is replayed up to the step at this place, whose `undo_with` makes the next undo.
+    FindUndo(u16),
+    PostUndo(Address, StoredMessage),
+    /// It only stores the run.
+    Store,
+    End,
+}
+
+impl Resumed {
+    /// Applies the deadline, the cancel and the skip of the run of a `#[flow]`, and returns what it does next.
+    pub(in crate::ledger) fn settle(&mut self, now: u64) -> Result<Plan, FlowFault> {
+        let is_late = self.row.pass_deadline(now);
+        match (self.row.order(At::of(&self.row)), At::of(&self.row)) {
+            (_, At::Undoing) => {}
+            (Order::Undo | Order::Cut, _) => self.change(|row| {
+                row.cut_step(now);
+                row.begin_undoing(Ending::Cancelled);
+            }),
+            // The deadline has made the run due, so the time of its step may not have come.
+            (_, At::In(Kind::Call | Kind::Attempt)) if is_late => return Ok(Plan::Store),
+            (_, At::In(Kind::Call)) => return Err(self.awaits_answer()),
+            (Order::GoOn | Order::Withdraw, _) => return Ok(Plan::Continue),
+        }
+        self.next_undo(now)
+    }
+
+    fn next_undo(&mut self, now: u64) -> Result<Plan, FlowFault> {
+        if self.row.waits_for() == Some(Kind::Call) {
+            return Err(self.awaits_answer());
+        }
+        let transcript = self.transcript.clone();
+        for (place, step) in past_steps(&transcript).into_iter().enumerate().rev() {
+            let undoing = self.row.course_mut().and_then(|course| course.undoing.as_mut());
+            let (Some(undoing), Some(note)) = (undoing, &step.note) else { return Err(FlowFault::MalformedTranscript) };
+            let has_undo = matches!(note.undo, Undo::Message | Undo::Function);
+            if place >= undoing.below.into() || !has_undo || !undoing.ending.undoes(note.end) {
+                continue;
+            }
+            undoing.below = note.place + 1;
+            if undoing.skips {
+                self.change(|row| row.end_undo(StepEnd::Cut, now));
+                continue;
+            }
+            return Ok(match step.undo {
+                Some(undo) => {
+                    Plan::PostUndo(step.entry.step.address(), decode(undo).map_err(FlowFault::UnreadableUndo)?)
+                }
+                None => Plan::FindUndo(note.place),
+            });
+        }
+        Ok(Plan::End)
+    }
+
+    fn awaits_answer(&self) -> FlowFault {
+        let step = self.row.open.as_ref().map(|open| open.name().to_string()).unwrap_or_default();
+        FlowFault::AwaitsTarget { step }
+    }
+
+    /// Returns whether the end of the run calls `then`, if its flow has one.
+    fn calls_then(&self) -> bool {
+        !self.row.is_deleted() && !self.row.undoing().is_some_and(|undoing| undoing.skips)
+    }
+}
+
+impl Ledger {
+    /// Judges a firing of the run of a `#[flow]`. Only the function and `then` need a handler, so all else works without the program.
+    pub(in crate::ledger) fn judge_course(&self, mut run: Resumed, now: SystemTime) -> Result<Verdict, Refusal> {
+        let before = run.row.clone();
+        run.plan = run.settle(millis(now))?;
+        let flow = self.flow_of(&run);
+        // An operator can skip only the undo that the row shows. So the progress is stored first if the next record may fail.
+        if run.row.undoing().is_some() && run.row != before && (run.failures > 0 || flow.is_err()) {
+            run.plan = Plan::Store;
+        }
+        match run.plan {
+            Plan::Continue | Plan::FindUndo(_) => Ok(Verdict::Run(opening(flow?, run, Resume::Again, None, None))),
+            Plan::End if run.calls_then() => match self.flow_with_then(&run) {
+                // The message of the run is not needed, and its version may be gone.
+                Some(flow) => {
+                    let opening = opening(flow, run, Resume::Again, None, None);
+                    Ok(Verdict::Run(Opening { tag: END_RUN, body: bytes::Bytes::new(), ..opening }))
+                }
+                // The program that had the flow may have had a `then`.
+                None if self.newest_flow(&run).is_none() && run.row.course().is_some_and(|course| course.has_then) => {
+                    Err(no_flow(&run.message.name, run.message.version))
+                }
+                None => Ok(Verdict::act(None, Effect::Advance(Box::new(run)))),
+            },
+            Plan::PostUndo(..) | Plan::Store | Plan::End => Ok(Verdict::act(None, Effect::Advance(Box::new(run)))),
+        }
+    }
+
+    fn newest_flow(&self, run: &Resumed) -> Option<&'static FlowOf> {
+        FlowOf::newest(self.handlers.flows, run.row.course()?.key.flow())
+    }
+
+    /// Returns the version of the flow whose `then` gets the outcome: that of the run, or else the newest one.
+    fn flow_with_then(&self, run: &Resumed) -> Option<&'static FlowOf> {
+        let own = FlowOf::find(self.handlers.flows, run.message.tag()).filter(|flow| flow.rules.is_some());
+        own.or_else(|| self.newest_flow(run)).filter(|flow| flow.rules.is_some_and(|rules| rules.has_then))
+    }
+
+    /// Carries out the plan of a run. Returns its history if it has ended, and `then` has to get its outcome.
+    pub(in crate::ledger) fn advance(&mut self, mut run: Resumed, now: SystemTime) -> Result<Option<History>, Refusal> {
+        match std::mem::take(&mut run.plan) {
+            Plan::End => return self.end_course(run, millis(now)),
+            Plan::PostUndo(to, undo) => {
+                let Address { entity_type, entity } = to.clone();
+                run.row.open = Some(OpenStep {
+                    kind: Kind::Call,
+                    name: undo.name.clone(),
+                    target: (entity_type, entity),
+                    since: run.row.open.as_ref().map_or(millis(now), |failed| failed.since),
+                    deadline: millis(now + STUCK_AFTER),
+                });
+                let step = StepAddress { name: run.name.clone(), run: run.row.id, place: run.row.place() };
+                self.post(to, undo.undone_by(&self.caller(step)?), now)?;
+            }
+            // The function has been polled in this record already, so the next firing replays it.
+            Plan::Continue | Plan::FindUndo(_) | Plan::Store => {}
+        }
+        let due = run.row.due(millis(now));
+        self.suspend_run(&run.name, run.row, due);
+        Ok(None)
+    }
+
+    fn end_course(&mut self, run: Resumed, now: u64) -> Result<Option<History>, Refusal> {
+        let course = run.row.course().ok_or(FlowFault::MalformedTranscript)?;
+        let history = History::of_ended(&run.row, &run.transcript, now);
+        // The runs of one second expire together, in one log entry.
+        let expiry = (now + course.keep + 1).next_multiple_of(1_000);
+        // A scan reads the spaces in the order in which a run passes them. It misses no run if the new row comes first.
+        self.push(Operation::put(Space::Ended, &run.name, expiry, pack(&history)));
+        self.push(Operation::forget(&run.name));
+        self.leave_queue(course, now)?;
+        if let Some(flow) = self.newest_flow(&run) {
+            let event = if history.state == RunState::Succeeded { RunEvent::Ended } else { RunEvent::Undone };
+            self.draft().own.events.push((flow.name, event));
+        }
+        self.enter_step(run.row.id.of_named_step(run.row.steps, &[]));
+        Ok(run.calls_then().then_some(history))
+    }
+}

@@ -1,0 +1,228 @@
+//! The turns of the runs of one flow in one entity.
+//!
+//! A queued run has the row that it will have when it is open, in [`Space::Queued`]. A large message is a page from the start, so giving
+//! a turn moves only a small row. While a flow has runs, one more row in that space has its [`Queue`].
+
+use std::time::SystemTime;
+
+use serde::{Deserialize, Serialize};
+
+use super::{Cancel, CancelCause, Course, RunKey};
+use crate::base::{Direction, RangeScan, Span, stable_hash};
+use crate::ledger::flows::replay::STEP_VALUE_BYTES_MAX;
+use crate::ledger::flows::{Form, RunEvent, RunRow, no_flow};
+use crate::ledger::{Action, FlowOf, Ledger, Operation, Payload, Refusal, Space, StoredMessage, StoredReminder, When};
+use crate::ledger::{RunRules, millis, pack, unpack};
+
+/// The most runs of one flow that wait for their turn in one entity.
+const QUEUED_RUNS_MAX: u32 = 65_536;
+
+/// The most runs that one record takes out of a queue. More turns than one are free only after a deploy has raised `at_once`.
+const OPENED_RUNS: usize = 16;
+
+/// The number of runs that end at a time if a whole queue is cancelled. Each of them opens the next one.
+const LEAVING_RUNS: usize = 8;
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Queue {
+    /// The number of open runs, and of those among them that have a turn.
+    open: u32,
+    turns: u32,
+    queued: u32,
+    /// The run that has begun last.
+    last: RunKey,
+    /// No run up to this one is queued.
+    passed: RunKey,
+    /// The queued runs up to these are cancelled by the program, and by a delete. So one write cancels them all.
+    cancelled: RunKey,
+    deleted: RunKey,
+}
+
+impl Queue {
+    pub(super) fn new(flow: u32) -> Self {
+        let none = RunKey::of_queue(flow);
+        Self { last: none, passed: none, cancelled: none, deleted: none, ..Self::default() }
+    }
+
+    fn is_cancelled(&self, key: RunKey) -> bool {
+        key <= self.cancelled.max(self.deleted)
+    }
+}
+
+impl Ledger {
+    /// Begins a run of a `#[flow]` with this message. It is open at once if a turn is free.
+    pub(crate) fn begin_run(&mut self, message: &StoredMessage, now: SystemTime) -> Result<RunKey, Refusal> {
+        self.allow_runs()?;
+        Refusal::check_size(Payload::StoredMessage, message.body.len(), STEP_VALUE_BYTES_MAX)?;
+        let flow = FlowOf::find(self.handlers.flows, message.tag());
+        let Some((flow, rules)) = flow.and_then(|flow| Some((flow, flow.rules?))) else {
+            return Err(no_flow(&message.name, message.version));
+        };
+        let mut queue = self.queue(flow.family)?;
+        if queue.queued >= QUEUED_RUNS_MAX {
+            return Err(Refusal::QueueFull { max: QUEUED_RUNS_MAX });
+        }
+        let now = millis(now);
+        let key = queue.last.next(now, stable_hash(&self.invocation_id().to_bytes()) as u32);
+        queue.last = key;
+        let name = key.name();
+        let reminder = StoredReminder { planned: now, when: When::now(), action: Action::Delete };
+        let mut run =
+            RunRow::begin(self.id_of(&[b"run", name.as_bytes()]), &reminder, message, None, self.group.level());
+        let RunRules { keep, deadline, has_then, .. } = rules;
+        run.form = Form::Run(Box::new(Course { key, has_then, keep, deadline, ..Course::default() }));
+        if queue.queued == 0 && queue.turns < self.turns_of(flow.family) {
+            queue.passed = key;
+            self.open_run(&mut queue, run, true, now);
+        } else {
+            queue.queued += 1;
+            let page = run.take_page(&name);
+            self.draft().own.operations.extend(page);
+            self.push(Operation::put(Space::Queued, &name, 0, run.pack()));
+            // A deploy may have raised `at_once`.
+            self.give_turns(&mut queue, 0, now)?;
+        }
+        self.store_queue(&queue);
+        self.draft().own.events.push((flow.name, RunEvent::Begun));
+        Ok(key)
+    }
+
+    /// Returns whether the flow with this [tag](RunKey::flow) has a queued or an open run.
+    pub(in crate::ledger) fn has_runs(&self, flow: u32) -> Result<bool, Refusal> {
+        Ok(self.queue(flow)?.open > 0)
+    }
+
+    /// Counts the end of an open run, and gives its turn on.
+    pub(super) fn leave_queue(&mut self, course: &Course, now: u64) -> Result<(), Refusal> {
+        let mut queue = self.queue(course.key.flow())?;
+        queue.open = queue.open.saturating_sub(1);
+        queue.turns = queue.turns.saturating_sub(course.has_turn.into());
+        self.give_turns(&mut queue, usize::from(!course.has_turn), now)?;
+        self.store_queue(&queue);
+        Ok(())
+    }
+
+    /// Opens a queued run without a turn, so that it ends as cancelled.
+    pub(super) fn cancel_queued(&mut self, key: RunKey, cancel: &Cancel, now: u64) -> Result<(), Refusal> {
+        let Some(mut run) = self.queued_run(key)? else { return Ok(()) };
+        let mut queue = self.queue(key.flow())?;
+        run.take_cancel(cancel);
+        self.dequeue(&mut queue, key, run, false, now);
+        self.store_queue(&queue);
+        Ok(())
+    }
+
+    /// Cancels all queued runs of a flow. They need not wait for an open run that is bound.
+    pub(super) fn cancel_queue(&mut self, flow: u32, cause: &CancelCause, now: u64) -> Result<(), Refusal> {
+        let mut queue = self.queue(flow)?;
+        if queue.queued == 0 {
+            return Ok(());
+        }
+        if *cause == CancelCause::Deleted {
+            queue.deleted = queue.last;
+        } else {
+            queue.cancelled = queue.last;
+        }
+        let leaving = (queue.open - queue.turns) as usize;
+        self.give_turns(&mut queue, LEAVING_RUNS.saturating_sub(leaving), now)?;
+        self.store_queue(&queue);
+        Ok(())
+    }
+
+    /// Opens the first queued runs while turns are free. Up to `leaving` of them need no turn if they are cancelled.
+    fn give_turns(&mut self, queue: &mut Queue, mut leaving: usize, now: u64) -> Result<(), Refusal> {
+        let turns = self.turns_of(queue.last.flow());
+        for _ in 0..OPENED_RUNS {
+            let may_leave = leaving > 0 && queue.passed < queue.cancelled.max(queue.deleted);
+            if queue.queued == 0 || queue.turns >= turns && !may_leave {
+                break;
+            }
+            let Some((key, run)) = self.first_queued(queue.passed)? else {
+                // Without this, the flow would never be free of runs.
+                queue.queued = 0;
+                break;
+            };
+            let leaves = leaving > 0 && queue.is_cancelled(key);
+            if !leaves && queue.turns >= turns {
+                break;
+            }
+            leaving -= usize::from(leaves);
+            queue.passed = key;
+            self.dequeue(queue, key, run, !leaves, now);
+        }
+        Ok(())
+    }
+
+    fn dequeue(&mut self, queue: &mut Queue, key: RunKey, mut run: RunRow, has_turn: bool, now: u64) {
+        if key <= queue.cancelled {
+            run.take_cancel(&Cancel::by(CancelCause::Program));
+        }
+        if key <= queue.deleted {
+            run.take_cancel(&Cancel::by(CancelCause::Deleted));
+        }
+        queue.queued = queue.queued.saturating_sub(1);
+        // A scan reads the spaces in the order in which a run passes them. It misses no run if the new row comes first.
+        self.open_run(queue, run, has_turn, now);
+        self.push(Operation::set(Space::Queued, key.name().into(), None));
+    }
+
+    fn open_run(&mut self, queue: &mut Queue, mut run: RunRow, has_turn: bool, now: u64) {
+        let Some(course) = run.course_mut() else { return };
+        course.has_turn = has_turn;
+        course.deadline = course.deadline.map(|time| now.saturating_add(time));
+        queue.open += 1;
+        queue.turns += u32::from(has_turn);
+        let name = course.key.name();
+        self.draft().own.operations.extend(run.store(&name, now));
+    }
+
+    /// Returns the first queued run of a flow after this key.
+    fn first_queued(&self, mut after: RunKey) -> Result<Option<(RunKey, RunRow)>, Refusal> {
+        let table = self.rows()?;
+        loop {
+            let span = Span::beyond(after.name().as_bytes(), Direction::Up);
+            let mut scan = RangeScan::new(span.clone(), Direction::Up, 1, usize::MAX);
+            table.scan(self.group.entity_type(), self.id(), Space::Queued, &[], &mut scan)?;
+            let mut firsts: Vec<_> = scan.finish().rows.into_iter().map(|(name, _)| name).collect();
+            if let Some(overlay) = &self.overlay {
+                firsts.extend(overlay.lock().range(Space::Queued, &span).next().map(|(name, _)| name.to_vec()));
+            }
+            let drafted = self.drafted().filter_map(Operation::row).filter(|(space, ..)| *space == Space::Queued);
+            firsts.extend(drafted.filter(|(_, name, _)| span.contains(name)).map(|(_, name, _)| name.to_vec()));
+            let first = firsts.iter().min().and_then(|name| RunKey::of_name(name));
+            let Some(key) = first.filter(|key| key.flow() == after.flow()) else { return Ok(None) };
+            match self.queued_run(key)? {
+                Some(run) => return Ok(Some((key, run))),
+                // A record that is not committed has cancelled it.
+                None => after = key,
+            }
+        }
+    }
+
+    fn queued_run(&self, key: RunKey) -> Result<Option<RunRow>, Refusal> {
+        if key == RunKey::of_queue(key.flow()) {
+            return Ok(None);
+        }
+        self.row(Space::Queued, &key.name())?.map_or(Ok(None), |row| row.run())
+    }
+
+    /// Returns the `at_once` of the newest version of a flow.
+    fn turns_of(&self, flow: u32) -> u32 {
+        FlowOf::newest(self.handlers.flows, flow).and_then(|flow| flow.rules).map_or(1, |rules| rules.at_once.into())
+    }
+
+    fn queue(&self, flow: u32) -> Result<Queue, Refusal> {
+        match self.row(Space::Queued, &RunKey::of_queue(flow).name())? {
+            Some(row) => unpack(&row.content).map_err(Refusal::other),
+            None => Ok(Queue::new(flow)),
+        }
+    }
+
+    fn store_queue(&mut self, queue: &Queue) {
+        debug_assert!(queue.open > 0 || queue.queued == 0, "queued runs wait for no open one");
+        let name = RunKey::of_queue(queue.last.flow()).name();
+        // A handler may begin many runs, and only the last content of this row counts.
+        self.draft().own.operations.retain(|operation| !operation.is_on(Space::Queued, name.as_bytes()));
+        self.push(Operation::set(Space::Queued, name.into(), (queue.open > 0).then(|| pack(queue))));
+    }
+}

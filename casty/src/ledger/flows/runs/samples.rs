@@ -1,0 +1,48 @@
+//! Stored values of runs, for the tests that pin their formats and feed their decoders.
+
+use super::course::Ending;
+use super::queue::Queue;
+use super::{Cancel, CancelCause, Course, History, RunKey, StepEnd, Undo};
+use crate::codec::{decode, encode};
+use crate::ledger::flows::{Entry, Failure, Form, Kind, RunRow, StepAddress, StepName};
+use crate::ledger::{InvocationId, StoredMessage};
+
+pub(crate) const KEY: RunKey = RunKey(300, 1 << 56, 7);
+
+/// Turns a run into one of a `#[flow]`, which is cancelled, has made one undo, and has failed at the next one.
+pub(crate) fn undoing(released: RunRow) -> RunRow {
+    let course = Course { key: KEY, has_turn: true, keep: 60_000, deadline: Some(1 << 41), ..Course::default() };
+    let mut run = RunRow { form: Form::Run(Box::new(course)), open: None, ..released };
+    let step = StepName::new(Kind::Attempt, "hold");
+    for end in [StepEnd::Succeeded, StepEnd::InDoubt] {
+        run.open = Some(step.opened(1 << 40, 1 << 40));
+        run.set_undo(Undo::Function);
+        run.end_step(&Entry { step, is_err: false, schema: b"u8", value: &[7] }, end, 1 << 40);
+    }
+    run.take_cancel(&Cancel { cause: CancelCause::Refused("why".to_owned()), is_forced: true });
+    run.begin_undoing(Ending::Cancelled);
+    run.end_undo(StepEnd::Succeeded, 1 << 40);
+    run.open = Some(step.opened(1 << 40, 1 << 40));
+    // This answer is well formed.
+    let _ = run.take_result(&failed(), 1 << 40);
+    run
+}
+
+pub(crate) fn failed() -> StoredMessage {
+    let step = StepAddress { name: KEY.name(), run: InvocationId::of(&[]), place: 300 };
+    StoredMessage::failing(step, &Failure::new("why", Some(1_000)), "u8", &[7])
+}
+
+pub(crate) fn history(released: RunRow) -> History {
+    let run = undoing(released);
+    History { result: Some(("u8".to_owned(), vec![7].into())), ..History::of_ended(&run, &run.tail, 1 << 41) }
+}
+
+pub(crate) fn queue() -> Vec<u8> {
+    encode(&Queue::new(300)).unwrap_or_default()
+}
+
+/// Decodes the row of a queue, and encodes it again.
+pub(crate) fn queue_again(bytes: &[u8]) -> Option<Vec<u8>> {
+    encode(&decode::<Queue>(bytes).ok()?).ok()
+}

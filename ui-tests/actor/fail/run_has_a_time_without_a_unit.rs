@@ -1,0 +1,21 @@
+use casty::durable::Run;
+use casty::prelude::*;
+
+#[persistent]
+struct Order {
+    is_paid: bool,
+}
+
+#[actor]
+impl Order {
+    fn new(_: EntityId) -> Self {
+        Self { is_paid: false }
+    }
+
+    #[flow(deadline = 12)]
+    async fn checkout(flow: &mut Run<'_, Self>) {
+        flow.with("pay", |order, _| order.is_paid = true).await;
+    }
+}
+
+fn main() {}
