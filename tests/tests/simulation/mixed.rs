@@ -130,10 +130,8 @@ fn maps_and_indexes_stay_right_under_all_faults_and_deploys() {
 
 #[test]
 fn flows_stand_whole_or_not_at_all_under_all_faults_a_restore_and_a_rollback() {
-    let faults = Faults::with_disks().without(FaultKind::ClockDifference);
-    let sim = || Sim::mixed_durable().faults(faults.clone());
-    sim().restore().run(0..repetitions(1, 40), |scenario| scenario.flows(false));
-    sim().lasting(Duration::from_secs(12)).run(0..repetitions(1, 40), |scenario| scenario.flows(true));
+    Sim::mixed_durable().restore().run(0..repetitions(1, 40), |scenario| scenario.flows(false));
+    Sim::mixed_durable().lasting(Duration::from_secs(12)).run(0..repetitions(1, 40), |scenario| scenario.flows(true));
 }
 
 #[test]

@@ -6,7 +6,7 @@ use std::sync::mpsc::channel;
 use std::time::{Duration, Instant};
 use std::{io, iter, thread};
 
-use casty::testkit::sim::{Failure, FaultKind, Faults, Passed, Scenario, Sim};
+use casty::testkit::sim::{Failure, Faults, Passed, Scenario, Sim};
 use clap::{Args, ValueEnum};
 use indicatif::{ProgressBar, ProgressStyle};
 
@@ -216,8 +216,6 @@ impl Options {
             }
             Kind::Flows => {
                 let deploys = !seed.is_multiple_of(2);
-                let faults = if self.durable { Faults::with_disks() } else { Faults::all() };
-                let sim = sim.faults(faults.without(FaultKind::ClockDifference));
                 let sim = if deploys { sim.lasting(Duration::from_secs(self.lasting.saturating_mul(2))) } else { sim };
                 let sim = if seed.is_multiple_of(6) { sim.restore() } else { sim };
                 sim.run_one(seed, |scenario| scenario.flows(deploys))

@@ -11,7 +11,7 @@ use super::scenario::Check;
 use super::{Client, FaultKind, Faults, Scenario, Sim};
 use crate::base::{BoxError, stable_hash};
 use crate::testkit::invariants::{judge, judge_despite_losses, judge_without_failures, rewind};
-use crate::testkit::workload::{self, Books, Clerks, Diaries, Objects, Pace, Runs, Rush, Shelves, Tellers};
+use crate::testkit::workload::{self, Agents, Books, Clerks, Diaries, Objects, Pace, Runs, Rush, Shelves, Tellers};
 
 /// The range of timeouts for asks to entities in an external store, in milliseconds. The longest ones exceed the time for which
 /// a node retries a store that fails.
@@ -90,7 +90,8 @@ impl Scenario {
     /// Adds flows that move money among three entities, while clients stop and replace them, and delete their owners. Each transfer must
     /// stand whole or not at all. With `deploys`, an edited flow is rolled out and back, which needs about 20 seconds of faults.
     ///
-    /// Leave out [`FaultKind::ClockDifference`]: after the time has gone back by an hour, a run waits for that hour.
+    /// It also adds the runs of a `#[flow]`, which hold a card in another system while clients await and cancel them. Each outcome must say
+    /// what has really happened. After [lost writes](FaultKind::LostWrites), an operator must be able to end all these runs.
     pub fn flows(&mut self, deploys: bool) {
         self.deploys(Tellers::programs().into_iter().take(if deploys { 3 } else { 1 }));
         let [of_nodes, of_clients, of_check] = std::array::repeat(Tellers::default());
@@ -102,6 +103,10 @@ impl Scenario {
         self.finally("each flow ends, and stands whole or not at all", move |client| {
             of_check.clone().check(client).map_ok(drop)
         });
+        let [of_nodes, of_clients, of_check] = std::array::repeat(Agents::default());
+        self.configure(move |_, config| of_nodes.configure(config));
+        self.client(move |client| of_clients.clone().run(client));
+        self.finally("each run ends, and its outcome is true", move |client| of_check.clone().check(client));
     }
 
     fn idle_callers(&mut self) {

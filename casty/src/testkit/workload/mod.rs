@@ -4,9 +4,10 @@
 //! clock, the random numbers and the signal to stop. The clients write to shared [`Books`], and the checks of
 //! [`invariants`](super::invariants) use [`Books::recording`].
 //!
-//! [`MapsAndFlows`] adds maps, indexes, flows and rollouts to real processes. The clerks, the diaries, the idle callers and the rush only run in
+//! [`MapsAndFlows`] adds maps, indexes, flows and rollouts to real processes. The agents, the clerks, the diaries, the idle callers and the rush only run in
 //! simulations, because their checks have to know whether anything has failed.
 
+mod agents;
 mod asking;
 mod baskets;
 mod books;
@@ -29,6 +30,7 @@ mod surroundings;
 mod tellers;
 mod witness;
 
+pub(super) use agents::Agents;
 pub use books::{Books, Notes, Recording};
 pub(super) use clerks::Clerks;
 pub use client::run;

@@ -45,6 +45,7 @@ impl Tellers {
     /// Calls tellers through the node of the client, until the faults and the last rollout have ended.
     pub(in crate::testkit) async fn run(self, mut client: impl Witness) {
         let Ok((tellers, _)) = start(client.node()).await else { return };
+        self.0.0.lock().skips_pauses = client.clocks_differ();
         let mut count = 0;
         while client.goes_on() {
             count += 1;
@@ -92,7 +93,8 @@ impl Tellers {
         for id in IDS {
             desks.insert(EntityId::from(id), tellers.ask(id, Close).await?);
         }
-        let left = client.node().monitor().flows().await?;
+        let mut left = client.node().monitor().flows().await?;
+        left.flows.retain(|count| count.entity_type == TELLERS);
         if !left.flows.is_empty() || !left.errors.is_empty() {
             return Err(format!("runs are left: {left:?}").into());
         }

@@ -18,6 +18,11 @@ pub(in crate::testkit) trait Witness: Surroundings + Sync {
 
     /// Returns whether the cluster was restored from a backup.
     fn is_restored(&self) -> bool;
+
+    /// Returns whether the time of the cluster may jump.
+    fn clocks_differ(&self) -> bool {
+        false
+    }
 }
 
 impl Witness for Client {
@@ -39,5 +44,9 @@ impl Witness for Client {
 
     fn is_restored(&self) -> bool {
         self.restore().is_some()
+    }
+
+    fn clocks_differ(&self) -> bool {
+        Self::clocks_differ(self)
     }
 }

@@ -1,6 +1,7 @@
 //! The entities that the workload calls. Each request has a number, and its reply returns the same number.
 
 mod account;
+pub(super) mod agent;
 pub(super) mod basket;
 mod clerk;
 mod counter;

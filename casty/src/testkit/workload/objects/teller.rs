@@ -22,7 +22,7 @@ pub(in crate::testkit::workload) const PURSES: &str = "purses";
 const SHARED: &str = "shared";
 
 /// Returns a number below `limit` that depends only on a transfer and a purpose.
-fn choice(transfer: u64, purpose: &str, limit: u64) -> u64 {
+pub(super) fn choice(transfer: u64, purpose: &str, limit: u64) -> u64 {
     stable_hash_parts(&[&transfer.to_le_bytes(), purpose.as_bytes()]) % limit
 }
 
@@ -40,6 +40,8 @@ pub(in crate::testkit::workload) struct Seen {
     /// The keys with which each transfer has called, and the id of its teller.
     pub(in crate::testkit::workload) keys: BTreeMap<u64, (EntityId, BTreeSet<InvocationId>)>,
     pub(in crate::testkit::workload) faults: Vec<String>,
+    /// Whether the time of the cluster may go back by an hour, for which a `sleep` would wait.
+    pub(in crate::testkit::workload) skips_pauses: bool,
 }
 
 impl Outside {
@@ -71,14 +73,14 @@ impl Purse {
 
     /// Replies with the transfer. Some replies are so long that the journal gets a page.
     #[message(undo_on_err)]
-    fn change(&mut self, transfer: u64, amount: i64, is_refused: bool) -> Result<(u64, String), ()> {
+    pub(super) fn change(&mut self, transfer: u64, amount: i64, is_refused: bool) -> Result<(u64, String), ()> {
         self.balance += amount;
         self.moves.entry(transfer).or_default().0 += 1;
         if is_refused { Err(()) } else { Ok((transfer, ".".repeat(700 * choice(transfer, "length", 2) as usize))) }
     }
 
     #[message]
-    fn take_back(&mut self, transfer: u64, amount: i64) {
+    pub(super) fn take_back(&mut self, transfer: u64, amount: i64) {
         self.balance -= amount;
         self.moves.entry(transfer).or_default().1 += 1;
     }
@@ -172,7 +174,8 @@ macro_rules! teller {
                     let given =
                         flow.call(&to, change(amount - 1, "to")).undo(TakeBack { transfer, amount: amount - 1 }).await;
                     given.map_err(|()| transfer)?;
-                    flow.sleep("pause", When::after(Duration::from_millis(choice(transfer, "pause", 100)))).await;
+                    let pause = if outside.0.lock().skips_pauses { 0 } else { choice(transfer, "pause", 100) };
+                    flow.sleep("pause", When::after(Duration::from_millis(pause))).await;
                     let teller = flow.id();
                     let notified =
                         flow.run("notify", |_, attempt| outside.clone().notify(teller, transfer, attempt)).await;
