@@ -4,7 +4,7 @@ use std::io::{Write, stderr};
 use std::thread;
 use std::time::Duration;
 
-use casty::testkit::sim::{FaultKind, Faults, Scenario, Sim};
+use casty::testkit::sim::{Faults, Scenario, Sim};
 use casty_tests::thorough::repetitions;
 
 /// How many seeds begin between two lines of progress.
