@@ -91,6 +91,15 @@ impl Silent {
     }
 
     fn ended(&mut self, _: Result<(), ()>) {}
+
+    /// The same as a `#[flow]`.
+    #[flow]
+    async fn hike(flow: &mut casty::durable::Run<'_, Self>) -> Result<(), ()> {
+        let id = flow.id();
+        let result = if id.as_str() == "stuck" { Err("no answer") } else { Ok(()) };
+        flow.attempt("step", casty::durable::Retry::forever(), |_| std::future::ready(result)).await.map_err(drop)?;
+        if id.as_str() == "undone" { Err(()) } else { Ok(()) }
+    }
 }
 
 /// Runs a test with a recorder of its own.
@@ -117,23 +126,28 @@ fn a_node_with_a_monitor_counts_stuck_work() {
     });
 }
 
-#[test]
-fn runs_of_flows_are_counted() {
-    recorded(|snapshotter| async move {
-        let node = node(config(1, 1)).await;
-        ready(&node).await;
-        let silents = node.entities::<Silent>("silent").start().await.unwrap();
-        for id in ["first", "second", "undone", "stuck"] {
-            silents.entity(id).walk().await.unwrap();
+#[tokio::test]
+async fn runs_of_flows_are_counted_and_as_stuck_only_after_a_minute() {
+    let recorder = DebuggingRecorder::new();
+    let snapshotter = recorder.snapshotter();
+    // A test cluster has only this thread.
+    let _recording = metrics::set_default_local_recorder(&recorder);
+    let cluster = casty::testkit::TestCluster::start().await;
+    let silents = cluster.entities::<Silent>("silent").await;
+    for id in ["first", "second", "undone", "stuck"] {
+        silents.entity(id).walk().await.unwrap();
+        silents.entity(id).hike().await.unwrap();
+    }
+    let mut values = Values::default();
+    for stuck in [None, Some(1.0), Some(1.0)] {
+        cluster.try_advance(std::time::Duration::from_secs(50)).await.unwrap_err();
+        values.add(&snapshotter);
+        for flow in ["Walk", "Hike"] {
+            let count = |event| values.get(&format!("casty_flow_runs_total silent {}::{flow} {event}", module_path!()));
+            assert_eq!(["begun", "ended", "undone"].map(count), [4.0, 2.0, 1.0].map(Some), "{flow}");
+            assert_eq!(count("stuck").filter(|count| *count > 0.0), stuck, "{flow}");
         }
-        let mut values = Values::default();
-        eventually(DEADLINE, "the runs are counted", || {
-            values.add(&snapshotter);
-            let count = |event| values.get(&format!("casty_flow_runs_total silent {}::Walk {event}", module_path!()));
-            ["begun", "ended", "undone", "stuck"].map(count) == [4.0, 2.0, 1.0, 1.0].map(Some)
-        })
-        .await;
-    });
+    }
 }
 
 #[test]
