@@ -6,7 +6,9 @@ struct Order {
     is_paid: bool,
 }
 
-async fn pay(_flow: &mut Run<'_, Order>) {}
+async fn pay(flow: &mut Run<'_, Order>) {
+    flow.with("pay", |order, _| order.is_paid = true).await;
+}
 
 #[actor]
 impl Order {

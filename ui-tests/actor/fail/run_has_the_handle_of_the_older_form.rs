@@ -1,4 +1,3 @@
-use casty::durable::Flow;
 use casty::prelude::*;
 
 #[persistent]
@@ -13,7 +12,7 @@ impl Order {
     }
 
     #[flow]
-    async fn checkout(flow: &mut Flow<'_, Self>) {
+    async fn checkout(flow: &mut casty::durable::Flow<'_, Self>) {
         flow.with("pay", |order, _| order.is_paid = true).await;
     }
 }

@@ -235,48 +235,38 @@ impl<T> IntoStep for AttemptStep<'_, T> {
     }
 }
 
-/// No type has this trait. It gives the `.await` of a step outside of its flow an error that shows the right form.
-#[diagnostic::on_unimplemented(
-    message = "only the body of a flow can await a step",
-    label = "this step is awaited outside of that body",
-    note = "a helper is a plain `fn` that returns one step: `fn hold<'f>(flow: &'f mut Run<'_, Trip>) -> Step<'f, u64>`, awaited as `hold(flow).await`",
-    note = "to share several steps, write them in the body of each flow, or await one helper for each of them"
-)]
-pub trait AwaitedInFlow {}
+/// Fails the build of a program that awaits a step outside of the body of its flow.
+///
+/// The steps implement `IntoFuture` only for the sake of errors. Without that, the compiler would advise an `async` helper to remove its
+/// `.await`. With it, the only error is the one at the flow that awaits the helper, which shows the right form.
+fn awaited_elsewhere<T>() -> Pending<T> {
+    const { panic!("only the body of a flow can await a step: a helper is a plain `fn` that returns one step") }
+}
 
-impl<T> IntoFuture for Step<'_, T>
-where
-    Self: AwaitedInFlow,
-{
+impl<T> IntoFuture for Step<'_, T> {
     type Output = T;
     type IntoFuture = Pending<T>;
 
     fn into_future(self) -> Pending<T> {
-        std::future::pending()
+        awaited_elsewhere()
     }
 }
 
-impl<B: Handles<M>, M> IntoFuture for CallStep<'_, B, M>
-where
-    Self: AwaitedInFlow,
-{
+impl<B: Handles<M>, M> IntoFuture for CallStep<'_, B, M> {
     type Output = B::Reply;
     type IntoFuture = Pending<B::Reply>;
 
     fn into_future(self) -> Self::IntoFuture {
-        std::future::pending()
+        awaited_elsewhere()
     }
 }
 
-impl<T> IntoFuture for AttemptStep<'_, T>
-where
-    Self: AwaitedInFlow,
-{
+impl<T> IntoFuture for AttemptStep<'_, T> {
     type Output = Result<T, GaveUp>;
     type IntoFuture = Pending<Self::Output>;
 
     fn into_future(self) -> Self::IntoFuture {
-        std::future::pending()
+        awaited_elsewhere()
     }
 }
 

@@ -78,7 +78,7 @@ impl<B, R> fmt::Debug for Call<'_, B, R> {
     message = "a flow can await only its own steps, because it runs again from its start whenever it continues",
     label = "this is no step of the flow",
     note = "use `flow.call(&entity, message)` for an entity, `flow.sleep(\"name\", when)` for a pause, and `flow.attempt(\"name\", retry, |attempt| future)` for any other future (`flow.run` in a `#[message(flow)]`)",
-    note = "a helper can be a plain `fn` that returns one step"
+    note = "a helper is a plain `fn` that returns one step: `fn hold<'f>(flow: &'f mut Run<'_, Trip>) -> Step<'f, u64>`, awaited as `hold(flow).await`"
 )]
 pub trait IntoStep {
     /// The value of the step.
