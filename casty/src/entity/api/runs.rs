@@ -157,6 +157,9 @@ pub struct ListedRun<M> {
     pub began: SystemTime,
     /// When it has ended.
     pub ended: Option<SystemTime>,
+    /// The number of steps that an ended run has [left](crate::durable::LeftStep). A success has some only if an operator has skipped the
+    /// undo of an attempt that gave up.
+    pub left: usize,
 }
 
 /// The stream of [`Entities::runs`]. Set its filters before the first run is read. It ends after an error.
@@ -212,10 +215,18 @@ impl<M> Stream for Runs<M> {
         let lines = lines.get_or_insert_with(|| of.clone().run_lines(filter.clone(), Span::default()));
         loop {
             let Some(line) = std::task::ready!(lines.poll_next_unpin(cx)) else { return Poll::Ready(None) };
-            let RunLine { entity, run, state, step, began, ended, .. } = line?;
+            let RunLine { entity, run, state, step, began, ended, left, .. } = line?;
             // An earlier version of the flow may be a `#[message(flow)]`, whose runs have no ids.
             if let Ok(id) = run.parse() {
-                let run = ListedRun { entity, id, state, step, began: time_of(began), ended: ended.map(time_of) };
+                let run = ListedRun {
+                    entity,
+                    id,
+                    state,
+                    step,
+                    began: time_of(began),
+                    ended: ended.map(time_of),
+                    left: left.into(),
+                };
                 return Poll::Ready(Some(Ok(run)));
             }
         }
@@ -265,7 +276,8 @@ impl<M> fmt::Debug for ListedRun<M> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let mut fields = f.debug_struct("ListedRun");
         fields.field("entity", &self.entity).field("id", &self.id).field("state", &self.state);
-        fields.field("step", &self.step).field("began", &self.began).field("ended", &self.ended).finish()
+        fields.field("step", &self.step).field("began", &self.began).field("ended", &self.ended);
+        fields.field("left", &self.left).finish()
     }
 }
 

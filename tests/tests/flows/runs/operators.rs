@@ -46,6 +46,18 @@ async fn a_skip_passes_one_undo_that_fails_and_no_other() {
 }
 
 #[tokio::test]
+async fn a_skip_turns_an_err_into_a_cancel_that_names_what_is_left() {
+    let shop = Shop::open().await;
+    let run = shop.begin([debit("a", 1), debit("stingy", 2), Do::Fail]).await;
+    let skip = shop.details(run).await.skip.unwrap();
+    shop.cluster.node().monitor().skip_undo(&name(run), skip).await.unwrap();
+    let Cancelled { cause, left, .. } = shop.cancelled(run).await;
+    assert_eq!((cause, left.len()), (CancelCause::Operator, 1));
+    assert_eq!(shop.notes().await, ["Err(Operator)"]);
+    assert_eq!(shop.orders.runs::<Checkout>().all().await.unwrap()[0].left, 1);
+}
+
+#[tokio::test]
 async fn a_then_that_panics_keeps_its_run_undoing_until_it_is_skipped() {
     let shop = Shop::open().await;
     let monitor = shop.cluster.node().monitor();

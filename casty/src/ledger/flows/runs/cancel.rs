@@ -19,7 +19,7 @@ use crate::ledger::{Ledger, Operation, Refusal, Seen, Space, millis};
 pub enum CancelCause {
     /// The program has cancelled it.
     Program,
-    /// An operator has cancelled it.
+    /// An operator has cancelled it, or has skipped an undo after its flow has returned an `Err`.
     Operator,
     /// The `deadline` of its flow has passed.
     Deadline,

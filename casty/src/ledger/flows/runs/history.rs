@@ -67,7 +67,7 @@ pub enum RunState {
     Undoing,
     /// Its flow has returned no `Err`.
     Succeeded,
-    /// Its flow has returned an `Err`.
+    /// Its flow has returned an `Err`, and all its undos are made.
     Failed,
     /// It was [cancelled](Cancelled).
     Cancelled,
@@ -276,7 +276,14 @@ impl History {
         };
         let result = Entry::all(transcript).find(|entry| entry.step.kind == Kind::Result);
         let result = result.map(|it| (String::from_utf8_lossy(it.schema).into_owned(), transcript.slice_ref(it.value)));
-        Self { ended: Some(now), skippable: None, result, ..Self::of(run, transcript, state) }
+        let history = Self { ended: Some(now), skippable: None, result, ..Self::of(run, transcript, state) };
+        let is_skipped = |step: &StepRecord| step.undo.as_ref().is_some_and(|undo| undo.state == UndoState::Skipped);
+        if state == RunState::Failed && history.steps.iter().any(is_skipped) {
+            // An `Err` tells the program that all undos are made. Only a cancel can name what is left.
+            let cancel = Some(Cancel::by(CancelCause::Operator));
+            return Self { state: RunState::Cancelled, cancel, result: None, ..history };
+        }
+        history
     }
 
     /// Reads only the time of the end from the content of a row.

@@ -316,8 +316,10 @@ impl Search<'_> {
     }
 
     fn check_outcome(&self, facts: &Facts, history: &History) {
+        let is_skipped = |step: &StepRecord| step.undo.as_ref().is_some_and(|undo| undo.state == UndoState::Skipped);
         assert!(facts.thens == 1 || facts.is_deleted, "`then` is not called once");
-        let is_cancelled = history.state == RunState::Cancelled;
+        assert!(history.state != RunState::Failed || !history.steps.iter().any(is_skipped), "an `Err` hides a skip");
+        let is_cancelled = history.state == RunState::Cancelled && facts.skipped.is_empty();
         assert!(!is_cancelled || facts.is_cancelled, "a run is cancelled without a cancel");
         let is_whole = !is_cancelled || facts.is_forced || facts.is_deleted || !self.is_bound(facts);
         assert!(is_whole, "a cancel leaves half a change");
