@@ -4,7 +4,7 @@ use super::{RunRow, no_flow};
 use crate::codec::tag_of_version;
 use crate::ledger::{FlowOf, Refusal, StoredReminder, unpack};
 
-/// What a runner does with a reminder before its planned time.
+/// The verdict on a reminder before its planned time.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum Ahead {
     Waits,

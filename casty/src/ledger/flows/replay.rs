@@ -456,7 +456,10 @@ impl Replay {
     /// Returns the present step, if this firing has to make the undo that its closure returns.
     fn step_to_undo(&self) -> Option<StepName<'_>> {
         let is_wanted = self.halt.is_none() && self.run.plan == Plan::FindUndo(self.passed.checked_sub(1)?);
-        Some(self.entry_at(self.present.filter(|_| is_wanted)?)?.step)
+        if !is_wanted {
+            return None;
+        }
+        Some(self.entry_at(self.present?)?.step)
     }
 
     pub(crate) fn wants_undo(&self) -> bool {

@@ -68,7 +68,7 @@ pub(in crate::ledger) enum At {
     Undoing,
 }
 
-/// What a run does about its cancel.
+/// The next move of a run that may have a cancel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::ledger) enum Order {
     /// It has no cancel, is bound, or has its outcome already.
@@ -176,7 +176,7 @@ impl RunRow {
             return Some(0);
         }
         let after_deadline = order(at, Marks { is_cancelled: true, ..self.marks() });
-        self.course()?.deadline.filter(|_| after_deadline == Order::Cut)
+        if after_deadline == Order::Cut { self.course()?.deadline } else { None }
     }
 }
 

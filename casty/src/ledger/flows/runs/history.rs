@@ -1,4 +1,4 @@
-//! What a run has done. An operator reads it from an open run, and it is all that remains of an ended one.
+//! The history of a run. An operator reads it from an open run, and it is all that remains of an ended one.
 
 use std::fmt;
 
@@ -183,7 +183,7 @@ impl StepRecord {
         let PastStep { entry, undo, note, undone } = past;
         let Some(Note { place, since, until, failures, error, end, undo }) = note else {
             let end = if entry.is_err { StepEnd::Refused } else { StepEnd::Succeeded };
-            let undo = undo.filter(|_| !entry.is_err).map(|_| UndoRecord::new(UndoState::Held));
+            let undo = (undo.is_some() && !entry.is_err).then(|| UndoRecord::new(UndoState::Held));
             return Self { step: entry.step.opened(0, 0), end: Some(end), failures: 0, error: String::new(), undo };
         };
         let undo = match (undone, run.undoing()) {

@@ -12,7 +12,7 @@ use crate::ledger::refusal::FlowFault;
 use crate::ledger::{Address, END_RUN, FlowOf, Ledger, Opening, Operation, Refusal, Space, StoredMessage, Verdict};
 use crate::ledger::{millis, pack};
 
-/// What the next record of a run does.
+/// The task of the next record of a run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(in crate::ledger) enum Plan {
     /// The function continues.
