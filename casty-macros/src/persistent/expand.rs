@@ -48,8 +48,9 @@ pub(crate) fn persistent(model: &Model, fields: &[Field<'_>]) -> TokenStream {
         let ty = field.ty;
         if let Some(map) = field.map {
             let default = default_of(field).unwrap_or_else(|| quote!(::core::default::Default::default));
-            let conversions =
-                data::conversions(field, map).map(|(from, convert)| quote!(visit.conversion(#name, #from, #convert);));
+            let conversions = data::conversions(field, map).map(|(from, convert)| {
+                quote!(<#ty as #casty::MapField>::visit_conversion::<Self, _>(#name, #from, #convert, visit);)
+            });
             return quote! {
                 <#ty as #casty::MapField>::visit::<Self>(#name, |actor| &actor.#member, visit);
                 let default: fn() -> #ty = #default;

@@ -23,7 +23,7 @@ pub(crate) const SHOWN_ENTRIES: usize = 10;
 )]
 pub trait MapField: Default {
     /// The type of the values.
-    type Value: InMap;
+    type Value;
     /// Describes the keys.
     const KEY: fn() -> String;
     /// Returns the shape of the values.
@@ -43,6 +43,14 @@ pub trait MapField: Default {
 
     /// Passes the field to `visit` with the types of its keys and values.
     fn visit<A>(name: &'static str, get: fn(&A) -> &Self, visit: &mut impl VisitFields<A>);
+
+    /// Passes the function to `visit` that converts the values of the version `from`.
+    fn visit_conversion<A, O: DeserializeOwned>(
+        name: &'static str,
+        from: u32,
+        convert: fn(O) -> Self::Value,
+        visit: &mut impl VisitFields<A>,
+    );
 }
 
 /// The type of a key or a value.
@@ -100,6 +108,15 @@ where
 
     fn visit<A>(name: &'static str, get: fn(&A) -> &Self, visit: &mut impl VisitFields<A>) {
         visit.map(name, get);
+    }
+
+    fn visit_conversion<A, O: DeserializeOwned>(
+        name: &'static str,
+        from: u32,
+        convert: fn(O) -> V,
+        visit: &mut impl VisitFields<A>,
+    ) {
+        visit.conversion(name, from, convert);
     }
 }
 
