@@ -197,9 +197,10 @@ impl Recorder<'_> {
     /// Returns a record that has the state in the version of this program, and all indexed values.
     pub(super) fn rewrite(&mut self) -> Result<Write, Unrecorded> {
         if self.records.has_state() {
+            let events = EmittedEvents::default();
             // A migration may have changed what a run waits for.
-            let wakes = self.seal(&[], Fate::Stays)?;
-            let change = self.next_change_with_data(EmittedEvents::default(), self.limits(wakes), Stores::Rewritten)?;
+            let operations = self.seal(&[], Fate::Stays)? + self.seal_wakes(&events)?;
+            let change = self.next_change_with_data(events, self.limits(operations), Stores::Rewritten)?;
             return Ok(self.next_write(change));
         }
         // Release 0.1.2 could delete an entity and leave its indexed values.
@@ -227,7 +228,10 @@ impl Recorder<'_> {
         }
         // Recording the state cannot be undone, so all that may fail comes first.
         let fate = self.instance.existence().fate();
-        let operations = self.seal(reply, fate)?;
+        let mut operations = self.seal(reply, fate)?;
+        if fate == Fate::Stays {
+            operations += self.seal_wakes(&events)?;
+        }
         let limits = self.limits(reply.len() + operations);
         // A large reply can exceed the limit even if the state has not changed.
         limits.check(0)?;
@@ -294,6 +298,20 @@ impl Recorder<'_> {
     #[inline]
     fn seal(&mut self, reply: &[u8], fate: Fate) -> Result<usize, Unrecorded> {
         Ok(self.instance.ledger().seal(reply, fate, &|| self.shared.env.now())?)
+    }
+
+    /// Adds the operations that wake waiting runs to a record that may change the state, and returns their size.
+    #[inline]
+    fn seal_wakes(&mut self, events: &EmittedEvents) -> Result<usize, Unrecorded> {
+        if !self.instance.ledger().may_have_waiters() {
+            return Ok(0);
+        }
+        // Finding the waiting runs reads all open ones. After a change, each of them fires once, and most leave the state as it is.
+        let state = &self.records.state;
+        if state.is_stored() && !state.is_changed(events, |saver| self.instance.save(saver)) {
+            return Ok(0);
+        }
+        Ok(self.instance.ledger().seal_wakes(self.shared.env.now())?)
     }
 
     /// Returns the limits of a record whose reply and operations take these bytes.

@@ -291,7 +291,7 @@ impl Ledger {
     /// Completes the operations of the next record, which has this reply. Returns their size.
     #[inline]
     pub(crate) fn seal(&mut self, reply: &[u8], fate: Fate, now: &dyn Fn() -> SystemTime) -> Result<usize, Unsealed> {
-        if self.draft.is_none() && fate == Fate::Stays && !self.may_have_waiters {
+        if self.draft.is_none() && fate == Fate::Stays {
             return Ok(0);
         }
         self.seal_draft(reply, fate, now)
@@ -308,11 +308,23 @@ impl Ledger {
             Fate::Stays => self.seal_open_firing()?,
             Fate::Deleted => self.forget_all(now())?,
         }
-        if self.may_have_waiters {
-            self.draft().own.wakes = Some(self.wakes(millis(now()))?);
-        }
-        let wakes = self.draft.iter().flat_map(|draft| draft.own.wakes.iter().flatten());
-        Ok(self.drafted().chain(wakes).map(Operation::bytes).sum())
+        // These belong to an earlier handler that has needed no record.
+        self.draft().own.wakes = None;
+        Ok(self.drafted().map(Operation::bytes).sum())
+    }
+
+    /// Returns whether a record that changes the state needs [`seal_wakes`](Self::seal_wakes).
+    #[inline]
+    pub(crate) fn may_have_waiters(&self) -> bool {
+        self.may_have_waiters
+    }
+
+    /// Has the sealed record wake the runs that wait for a condition, if it changes the state. Returns the size of these operations.
+    pub(crate) fn seal_wakes(&mut self, now: SystemTime) -> Result<usize, Unsealed> {
+        let wakes = self.wakes(millis(now))?;
+        let bytes = wakes.iter().map(Operation::bytes).sum();
+        self.draft().own.wakes = Some(wakes);
+        Ok(bytes)
     }
 
     /// Takes the operations of the next record, with those that `data` has prepared. Later reads see them.

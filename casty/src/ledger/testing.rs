@@ -367,6 +367,9 @@ impl Stage {
             self.ledger.discard();
             return format!("{why:?}");
         }
+        if changes_state && fate == Fate::Stays && self.ledger.may_have_waiters() {
+            self.ledger.seal_wakes(self.now).unwrap();
+        }
         self.version += 1;
         let record = RecordFacts { version: self.version, exists: changes_state && fate == Fate::Stays, changes_state };
         let operations = self.ledger.take(record, self.data.as_mut());
