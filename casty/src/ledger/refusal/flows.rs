@@ -28,9 +28,15 @@ pub(crate) enum FlowFault {
     #[error("cannot set a reminder: its name has the form of a run's id; choose a name without the character NUL")]
     NameOfRun,
     #[error(
-        "it waits for the answer to {step}; look for a stuck post between the two entities, and if there is none, cancel the run and skip that answer"
+        "it waits for the answer to {step}; a stuck post between the two entities holds back all later ones, also those of other runs; \
+         if `casty stuck` lists none, cancel the run and skip that answer"
     )]
     AwaitsTarget { step: String },
+    #[error(
+        "it waits for the answer to its undo {step}; a stuck post between the two entities holds back all later ones, also those of \
+         other runs; if `casty stuck` lists none, skip that undo"
+    )]
+    AwaitsUndo { step: String },
     #[error(
         "the flow `{flow}` of version {version} has changed: step {number} has lost its `undo_with`; deploy the earlier function \
          again, or pass that undo with `casty runs skip`"

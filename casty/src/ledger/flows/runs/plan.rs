@@ -73,7 +73,7 @@ impl Resumed {
 
     fn awaits_answer(&self) -> FlowFault {
         let step = self.row.open.as_ref().map(|open| open.name().to_string()).unwrap_or_default();
-        FlowFault::AwaitsTarget { step }
+        if self.row.undoing().is_some() { FlowFault::AwaitsUndo { step } } else { FlowFault::AwaitsTarget { step } }
     }
 
     /// Returns whether the end of the run calls `then`, if its flow has one.
