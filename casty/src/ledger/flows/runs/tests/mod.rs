@@ -50,6 +50,7 @@ struct Firing {
     /// The operations of its record.
     record: String,
     changes_state: bool,
+    returns_err: bool,
     calls_then: bool,
     /// The place of the step whose future it has made, and whether that is the future of the undo.
     future: Option<(usize, bool)>,
@@ -92,6 +93,7 @@ impl Play {
                 let mut steps = self.function.iter().enumerate();
                 let left = steps.find_map(|(place, step)| make(place, *step, ends, &mut replay, ledger, &mut firing));
                 let is_err = left == Some(Left::WithErr);
+                firing.returns_err = is_err;
                 returned =
                     (left != Some(Left::Waiting)).then(|| Returned { is_err, format: format(), value: Ok(vec![1]) });
             }

@@ -61,6 +61,8 @@ struct Facts {
     is_cancelled: bool,
     is_forced: bool,
     is_deleted: bool,
+    /// Whether the function has returned an `Err`.
+    has_failed: bool,
     thens: u8,
     /// The failures and the acts that may still happen.
     failures: u8,
@@ -292,6 +294,7 @@ impl Search<'_> {
         let facts = &mut world.facts;
         assert!(!(facts.is_deleted && (firing.changes_state || firing.calls_then)), "a deleted entity is written");
         facts.thens += u8::from(firing.calls_then);
+        facts.has_failed |= firing.returns_err;
         let begins_work = firing.future.is_some_and(|(_, is_undo)| !is_undo) || firing.record.contains("post call");
         assert!(!(begins_work && self.must_stop(facts)), "work begins after a cancel");
         let Some((place, is_undo)) = firing.future else { return };
@@ -319,7 +322,8 @@ impl Search<'_> {
         let is_skipped = |step: &StepRecord| step.undo.as_ref().is_some_and(|undo| undo.state == UndoState::Skipped);
         assert!(facts.thens == 1 || facts.is_deleted, "`then` is not called once");
         assert!(history.state != RunState::Failed || !history.steps.iter().any(is_skipped), "an `Err` hides a skip");
-        let is_cancelled = history.state == RunState::Cancelled && facts.skipped.is_empty();
+        // A skip turns the outcome of a flow that has returned an `Err` into a cancel.
+        let is_cancelled = history.state == RunState::Cancelled && (facts.skipped.is_empty() || !facts.has_failed);
         assert!(!is_cancelled || facts.is_cancelled, "a run is cancelled without a cancel");
         let is_whole = !is_cancelled || facts.is_forced || facts.is_deleted || !self.is_bound(facts);
         assert!(is_whole, "a cancel leaves half a change");
