@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
-use casty::durable::{Flow, When};
+use casty::durable::{Run, When};
 use casty::prelude::*;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
@@ -38,8 +38,8 @@ impl Walker {
     }
 
     /// Makes the `earlier` calls, and after a pause the measured ones.
-    #[message(flow)]
-    async fn walk(flow: &mut Flow<'_, Self>, to: EntityId, earlier: usize) {
+    #[flow]
+    async fn walk(flow: &mut Run<'_, Self>, to: EntityId, earlier: usize) {
         let to = flow.entity::<Self>("walker", to);
         for (pause, calls) in (1..).zip([earlier, CALLS]) {
             for _ in 0..calls {
@@ -61,8 +61,8 @@ impl Walker {
         self.total
     }
 
-    #[message(flow)]
-    async fn doze(flow: &mut Flow<'_, Self>) {
+    #[flow]
+    async fn doze(flow: &mut Run<'_, Self>) {
         flow.with("arrive", |_, _| ARRIVED.add_permits(1)).await;
         flow.sleep("night", When::after(Duration::from_secs(86_400))).await;
     }
