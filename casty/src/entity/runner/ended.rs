@@ -75,7 +75,10 @@ impl Ended {
             self.pass = self.read_page(pass, turn)?;
         }
         // Without room, the commit of a removal begins the next turn.
-        let page_at = self.pass.as_ref().filter(|_| self.expiry.room() > 0).map(|pass| turn.time_of(pass.next_at));
+        let page_at = match &self.pass {
+            Some(pass) if self.expiry.room() > 0 => Some(turn.time_of(pass.next_at)),
+            _ => None,
+        };
         Ok(self.expiry.next_time().into_iter().chain(page_at).min())
     }
 

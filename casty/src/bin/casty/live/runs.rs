@@ -319,7 +319,9 @@ impl Run {
             let reason = or_empty(reason.as_ref().map(|reason| format!(": {reason}")));
             text += &format!("Cancel: {cause}{}{reason}\n", if *is_forced { ", forced" } else { "" });
         }
-        if let Some(step) = self.bound_by.filter(|_| state.0 == "open") {
+        if let Some(step) = self.bound_by
+            && state.0 == "open"
+        {
             text += &format!("Step {step} has no undo, so only a cancel with `--force` ends this run early.\n");
         }
         if let Some(why) = &self.stuck {

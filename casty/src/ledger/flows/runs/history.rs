@@ -252,6 +252,8 @@ impl History {
             steps.push(StepRecord { step: open, end: None, failures: tries.failures, error: tries.error, undo: None });
         }
         let (flow, version) = run.flow();
+        // The deadline of a queued run is no time yet.
+        let deadline = if state == RunState::Queued { None } else { course.and_then(|course| course.deadline) };
         Self {
             ended: None,
             began: run.began,
@@ -260,7 +262,7 @@ impl History {
             state,
             cancel: run.cancel(),
             bound_by: course.and_then(|course| course.bound_by),
-            deadline: course.and_then(|course| course.deadline).filter(|_| state != RunState::Queued),
+            deadline,
             skippable: run.skippable(),
             steps,
             result: None,

@@ -272,7 +272,7 @@ impl RunDetails {
             cancel: cancel.map(|cancel| CancelReport::of(cancel, bound_by.is_some() && state == RunState::Open)),
             bound_by: bound_by.map(|place| u32::from(place) + 1),
             stuck: stuck.map(|why| unless_empty(why).unwrap_or_else(|| "it is late".to_owned())),
-            skip: skippable.filter(|_| may_skip),
+            skip: if may_skip { skippable } else { None },
             steps: (1..).zip(steps).map(|(number, step)| StepDetails::of(number, step)).collect(),
             read_ms,
         }
