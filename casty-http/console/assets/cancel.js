@@ -91,8 +91,12 @@ function skipButton(read) {
   return step ? button('Skip undo', 'Skip this undo?', text, act) : button('Skip then', 'Skip the then function?', text, act);
 }
 
-/** An open run can only skip the answer to its last step, which is a call. @param {RunDetails} read */
+/** An open run skips the answer to its last step, or all undos if it needs its deleted entity. @param {RunDetails} read */
 function skipAnswerButton(read) {
+  if (read.cancel?.waits) {
+    const all = () => html`<p>${named(read)}</p><p>The run makes no further step and no undo, so all its effects stay. ${FINAL}</p>`;
+    return button('Skip all undos', 'End this run without its undos?', all, () => skip(read, 'all undos'));
+  }
   const text = () => html`
     <p>${named(read)}</p>
     ${affected('The effect that may stay', read.steps.slice(-1).map(effect))}

@@ -42,7 +42,7 @@ impl<A: Actor> Run<'_, A> {
     /// Reads or changes the entity, like a handler. The change counts once, and the step returns the value of `change`.
     ///
     /// It needs no commit of its own: it is stored together with the next step that waits, or with the end of the run. It has no undo, so
-    /// let `then` take back what a cancelled run has changed. If the entity has been deleted, the run is cancelled here by force.
+    /// let `then` take back what a cancelled run has changed. If the entity has been deleted, a bound run is stuck here.
     pub fn with<T>(&mut self, name: &str, change: impl Fn(&mut A, &mut Ctx<A>) -> T) -> Step<'_, T>
     where
         T: Serialize + DeserializeOwned,
@@ -53,7 +53,7 @@ impl<A: Actor> Run<'_, A> {
     /// Waits until `condition` holds, or until the first time of `deadline`. The step returns whether the condition holds.
     ///
     /// The condition is checked now, and shortly after each change of the persistent fields, except in `on_stop`. It may miss a state that
-    /// lasts only for a moment. The run takes no memory while it waits. If the entity has been deleted, the run is cancelled here by force.
+    /// lasts only for a moment. The run takes no memory while it waits. If the entity has been deleted, a bound run is stuck here.
     pub fn until(&mut self, name: &str, deadline: When, condition: impl Fn(&A) -> bool) -> Step<'_, bool> {
         self.0.until(name, deadline, condition)
     }
@@ -135,6 +135,10 @@ impl<'f, B: Handles<M>, M> CallStep<'f, B, M> {
     {
         if self.replay.is_opening() {
             self.replay.keep_undo(StoredMessage::of::<U>(msg.into()));
+        } else if self.replay.wants_undo() {
+            // An earlier program has made the call with `undo_with`.
+            self.replay.post_undo(StoredMessage::of::<U>(msg.into()));
+            return Step::new(None);
         }
         Step::new(self.reply)
     }

@@ -157,8 +157,8 @@ pub struct ListedRun<M> {
     pub began: SystemTime,
     /// When it has ended.
     pub ended: Option<SystemTime>,
-    /// The number of steps that an ended run has [left](crate::durable::LeftStep). A success has some only if an operator has skipped the
-    /// undo of an attempt that gave up.
+    /// The number of steps that an ended run has [left](crate::durable::LeftStep). A success has some only if an attempt gave up,
+    /// and has no undo or a skipped one.
     pub left: usize,
 }
 

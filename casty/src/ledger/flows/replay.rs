@@ -84,6 +84,8 @@ impl Resumed {
 pub(crate) struct Replay {
     pub(super) run: Resumed,
     pub(super) now: SystemTime,
+    /// The number of steps that had ended before this firing.
+    stored_steps: u16,
     /// The number of steps that the function has passed, and where the last one ends in the transcript.
     passed: u16,
     passed_bytes: usize,
@@ -138,7 +140,16 @@ impl Replay {
             Plan::Continue | Plan::FindUndo(_) => None,
             Plan::PostUndo(..) | Plan::Store | Plan::End => Some(Halt::Planned),
         };
-        Self { run, now, passed: 0, passed_bytes: 0, present: None, is_opening: false, halt }
+        Self {
+            stored_steps: run.row.steps,
+            run,
+            now,
+            passed: 0,
+            passed_bytes: 0,
+            present: None,
+            is_opening: false,
+            halt,
+        }
     }
 
     /// Returns the key of the run of a `#[flow]`.
@@ -171,9 +182,14 @@ impl Replay {
         }
         let row = &self.run.row;
         let is_released = row.course().is_none();
-        let stops = if is_released { row.stops_at(step.kind) } else { row.order(At::Before(step.kind)) == Order::Undo };
-        if stops {
+        let order = row.order(At::Before(step.kind));
+        if order == Order::Undo || is_released && row.stops_at(step.kind) {
             self.halt = Some(Halt::Stops);
+        } else if order == Order::Stay && row.steps > self.stored_steps {
+            // An operator has to see the steps that this firing has ended, so they are committed first.
+            self.halt = Some(Halt::Waits(millis(self.now)));
+        } else if order == Order::Stay {
+            self.halt = Some(Halt::Fails(FlowFault::NoEntity));
         } else if row.open.is_none()
             && let Err(why) = self.check_room(step)
         {

@@ -38,10 +38,19 @@ pub(crate) enum FlowFault {
     )]
     AwaitsUndo { step: String },
     #[error(
+        "its entity was deleted after a step without an undo, and its next step needs that entity; look at its steps, and end it with \
+         its undos by `casty runs cancel --force`, or without them by `casty runs skip`"
+    )]
+    NoEntity,
+    #[error(
         "the flow `{flow}` of version {version} has changed: step {number} has lost its `undo_with`; deploy the earlier function \
          again, or pass that undo with `casty runs skip`"
     )]
     NoUndo { flow: String, version: u32, number: u16 },
+    #[error(
+        "the run has made its undos, and this program lacks the flow `{flow}` with its `then`; deploy one that has it, or skip `then`"
+    )]
+    NoThen { flow: String },
     #[error("cannot store the value that the flow `{flow}` has returned: {cause}")]
     NoResult { flow: String, cause: StepFault },
     #[error("the stored steps of the flow are malformed")]

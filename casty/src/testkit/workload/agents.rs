@@ -123,7 +123,14 @@ impl Agents {
         for (trip, Trip { agent, .. }) in trips.iter().filter(|(_, it)| it.run.is_none()) {
             self.begin(agents, *trip, agent).await?;
         }
-        if let Some(run) = under_way(agents).await?.first() {
+        let left = under_way(agents).await?;
+        for run in left.iter().filter(|run| run.id.as_str() == "passing") {
+            // A bound run cannot book its trip in a deleted agent.
+            if client.node().monitor().run(run).await?.stuck.is_some_and(|why| why.contains("its entity was deleted")) {
+                client.node().monitor().force_cancel(run).await?;
+            }
+        }
+        if let Some(run) = left.first() {
             return Err(format!("a run is left: {:?}", client.node().monitor().run(run).await).into());
         }
         let mut moves = BTreeMap::<u64, Vec<_>>::new();

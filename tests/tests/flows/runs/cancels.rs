@@ -109,10 +109,41 @@ async fn the_deadline_cancels_a_run_that_waits_and_one_that_is_stuck() {
 #[tokio::test]
 async fn a_delete_cancels_open_and_queued_runs_and_the_entity_stays_away() {
     let shop = Shop::open().await;
-    let open = shop.begin([debit("a", 1), settle("a", 2), Do::Sleep(MINUTE), note("written")]).await;
+    let open = shop.begin([debit("a", 1), Do::Sleep(MINUTE), note("written")]).await;
     let queued = shop.begin([settle("a", 3)]).await;
     shop.ann.erase().await.unwrap();
     assert_eq!(shop.cancelled(queued).await.cause, CancelCause::Deleted);
+    assert_eq!(shop.cancelled(open).await.cause, CancelCause::Deleted);
+    assert_eq!(shop.bank("a").await, ["debit 1", "refund 1"]);
+    assert!(!shop.orders.exists("ann").await.unwrap());
+}
+
+/// Deletes an order whose run is bound, and has this step left.
+async fn orphan(shop: &Shop, last: Do) -> RunId<Checkout> {
+    let run = shop.begin([debit("a", 1), settle("a", 2), Do::Sleep(MINUTE), last]).await;
+    shop.ann.erase().await.unwrap();
+    shop.pass(HOUR).await;
+    assert!(shop.details(run).await.stuck.unwrap().contains("its entity was deleted"));
+    assert_eq!(shop.bank("a").await, ["debit 1", "debit 2"]);
+    run
+}
+
+#[tokio::test]
+async fn a_bound_run_that_needs_its_deleted_entity_can_end_without_its_undos() {
+    for last in [note("written"), Do::Until] {
+        let shop = Shop::open().await;
+        let run = orphan(&shop, last).await;
+        shop.cluster.node().monitor().skip_undo(&name(run), shop.details(run).await.skip.unwrap()).await.unwrap();
+        assert_eq!(shop.cancelled(run).await.left.len(), 2);
+        assert_eq!(shop.bank("a").await, ["debit 1", "debit 2"]);
+    }
+}
+
+#[tokio::test]
+async fn a_bound_run_that_needs_its_deleted_entity_makes_its_undos_only_by_force() {
+    let shop = Shop::open().await;
+    let open = orphan(&shop, note("written")).await;
+    shop.cluster.node().monitor().force_cancel(&name(open)).await.unwrap();
     let cancelled = shop.cancelled(open).await;
     assert_eq!(cancelled.left[0].target, Some(("bank".to_owned(), "a".into())));
     let text = "the run was cancelled at the step `nap`: its entity was deleted; not undone: `runs.bank::Debit`";

@@ -436,6 +436,10 @@ fn skip(admin: &Admin, target: &Target, is_sure: bool) -> Result<Exit, Failure> 
     let is_due =
         |step: &&Step| step.undo.as_ref().is_some_and(|undo| matches!(&*undo.state.0, "under way" | "pending"));
     let (what, effect) = match run.steps.iter().rfind(|step| step.state.0 == "open" || is_due(step)) {
+        // Only a run that needs its deleted entity can skip while its cancel waits.
+        _ if run.cancel.as_ref().is_some_and(|cancel| cancel.waits) => {
+            ("its further steps and all its undos".to_owned(), "The effects of all its steps stay.")
+        }
         Some(step) if step.state.0 == "open" => (
             format!("the answer to step {}, {}", step.number, step.title()),
             "That call may have taken effect, and is not undone.",

@@ -7,7 +7,7 @@ use std::time::SystemTime;
 
 use serde::{Deserialize, Serialize};
 
-use super::{Course, RunKey};
+use super::{Course, Ending, RunKey};
 use crate::base::line;
 use crate::ledger::flows::{Form, Kind, RunRow, Stop};
 use crate::ledger::refusal::FlowFault;
@@ -79,6 +79,8 @@ pub(in crate::ledger) enum Order {
     Cut,
     /// It begins with its undos.
     Undo,
+    /// It is bound, and cannot go on without its entity. Its undos could create money, and its end could lose some, so it is stuck.
+    Stay,
 }
 
 /// The facts of a run that decide about its cancel.
@@ -95,8 +97,11 @@ pub(super) struct Marks {
 pub(super) fn order(at: At, Marks { is_cancelled, is_forced, is_deleted, is_bound }: Marks) -> Order {
     // These steps need the state, and the run of a deleted entity must neither read nor write a later one.
     let needs_state = matches!(at, At::Before(Kind::With | Kind::Until) | At::In(Kind::Until));
-    if !is_cancelled || is_bound && !is_forced && !(is_deleted && needs_state) {
+    if !is_cancelled {
         return Order::GoOn;
+    }
+    if is_bound && !is_forced {
+        return if is_deleted && needs_state { Order::Stay } else { Order::GoOn };
     }
     match at {
         At::Undoing => Order::GoOn,
@@ -163,10 +168,18 @@ impl RunRow {
             && (is_skipping || self.form == Form::Forced || self.order(At::of(self)) == Order::Withdraw)
     }
 
-    /// Returns the number of the undo, the `then` or the withdrawn call that an operator could pass. No later one has this number.
+    /// Returns whether the run [stays](Order::Stay) in its wait, or would stay at a `with`.
+    fn may_stay(&self) -> bool {
+        let at = if At::of(self) == At::Between { At::Before(Kind::With) } else { At::of(self) };
+        self.order(at) == Order::Stay
+    }
+
+    /// Returns the number of the undo, the `then`, the withdrawn call or the step without an entity that an operator could pass. No later
+    /// one has this number.
     pub(crate) fn skippable(&self) -> Option<u16> {
         let withdraws = self.course().is_some() && self.withdraws();
-        (withdraws || self.undoing().is_some()).then(|| self.place().wrapping_mul(2) | u16::from(withdraws))
+        let is_in_step = withdraws || self.may_stay();
+        (is_in_step || self.undoing().is_some()).then(|| self.place().wrapping_mul(2) | u16::from(is_in_step))
     }
 
     /// Returns the time from which the open attempt must not begin again, and has to end soon.
@@ -246,7 +259,7 @@ impl Ledger {
         let may_be_under_way = seen.due <= now || seen.is_suspect;
         match run.order(At::of(&run)) {
             Order::Cut if !may_be_under_way => self.draft().own.operations.extend(run.store(name, now)),
-            Order::Undo => self.draft().own.operations.extend(run.store(name, now)),
+            Order::Undo | Order::Stay => self.draft().own.operations.extend(run.store(name, now)),
             // The row keeps its number and its time, so the future of an attempt continues.
             Order::GoOn | Order::Withdraw | Order::Cut => self.push(Operation::amend(name, run.pack())),
         }
@@ -269,6 +282,9 @@ impl Ledger {
         if run.withdraws() {
             // Not even the withdrawal is answered. A group that has lost committed entries may have lost the call or its answer.
             run.abandon_call(now);
+        } else if run.may_stay() {
+            run.cut_step(now);
+            run.begin_undoing(Ending::Abandoned);
         } else if let Some(Course { undoing: Some(undoing), .. }) = run.course_mut() {
             undoing.skips = true;
         }

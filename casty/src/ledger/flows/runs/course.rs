@@ -78,6 +78,8 @@ pub(crate) enum Ending {
     Succeeded,
     Failed,
     Cancelled,
+    /// It is cancelled too, and an operator has skipped all its undos.
+    Abandoned,
 }
 
 /// How a step has ended.
@@ -278,7 +280,7 @@ impl RunRow {
     /// Returns when the run of a `#[flow]` fires next, if nothing wakes it.
     pub(in crate::ledger) fn due(&self, now: u64) -> u64 {
         let is_skipping = self.undoing().is_some_and(|undoing| undoing.skips) && self.waits_for() != Some(Kind::Call);
-        if is_skipping || matches!(self.order(At::of(self)), Order::Undo | Order::Cut) {
+        if is_skipping || matches!(self.order(At::of(self)), Order::Undo | Order::Cut | Order::Stay) {
             return now;
         }
         self.wake_time().unwrap_or(now)

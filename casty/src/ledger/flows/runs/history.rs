@@ -22,7 +22,7 @@ pub struct Cancelled {
     pub cause: CancelCause,
     /// The name of the last step that it has begun. That of a call is the wire name of its message.
     pub step: Option<String>,
-    /// The steps that may have taken effect, and are not undone. There are some only after a forced cancel, a delete, or a skip.
+    /// The steps that may have taken effect, and are not undone. There are some only after a forced cancel or a skip.
     pub left: Vec<LeftStep>,
 }
 
@@ -274,7 +274,7 @@ impl History {
         let state = match run.undoing().map(|undoing| undoing.ending) {
             Some(Ending::Succeeded) => RunState::Succeeded,
             Some(Ending::Failed) => RunState::Failed,
-            Some(Ending::Cancelled) | None => RunState::Cancelled,
+            Some(Ending::Cancelled | Ending::Abandoned) | None => RunState::Cancelled,
         };
         let result = Entry::all(transcript).find(|entry| entry.step.kind == Kind::Result);
         let result = result.map(|it| (String::from_utf8_lossy(it.schema).into_owned(), transcript.slice_ref(it.value)));

@@ -5,8 +5,9 @@ use std::time::SystemTime;
 use super::course::Ending;
 use super::history::past_steps;
 use super::{At, History, Order, RunState, STUCK_AFTER, StepEnd, Undo};
+use crate::base::label;
 use crate::codec::decode;
-use crate::ledger::flows::{Kind, OpenStep, Resume, Resumed, RunEvent, StepAddress, no_flow, opening};
+use crate::ledger::flows::{Kind, OpenStep, Resume, Resumed, RunEvent, StepAddress, opening};
 use crate::ledger::guard::Effect;
 use crate::ledger::refusal::FlowFault;
 use crate::ledger::{Address, END_RUN, FlowOf, Ledger, Opening, Operation, Refusal, Space, StoredMessage, Verdict};
@@ -36,6 +37,7 @@ impl Resumed {
                 row.cut_step(now);
                 row.begin_undoing(Ending::Cancelled);
             }),
+            (Order::Stay, _) => return Err(FlowFault::NoEntity),
             // The deadline has made the run due, so the time of its step may not have come.
             (_, At::In(Kind::Call | Kind::Attempt)) if is_late => return Ok(Plan::Store),
             (_, At::In(Kind::Call)) => return Err(self.awaits_answer()),
@@ -57,7 +59,7 @@ impl Resumed {
                 continue;
             }
             undoing.below = note.place + 1;
-            if undoing.skips {
+            if undoing.skips || undoing.ending == Ending::Abandoned {
                 self.change(|row| row.end_undo(StepEnd::Cut, now));
                 continue;
             }
@@ -102,7 +104,7 @@ impl Ledger {
                 }
                 // The program that had the flow may have had a `then`.
                 None if self.newest_flow(&run).is_none() && run.row.course().is_some_and(|course| course.has_then) => {
-                    Err(no_flow(&run.message.name, run.message.version))
+                    Err(FlowFault::NoThen { flow: label(&run.message.name).to_string() }.into())
                 }
                 None => Ok(Verdict::act(None, Effect::Advance(Box::new(run)))),
             },

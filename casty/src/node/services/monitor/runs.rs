@@ -128,7 +128,7 @@ pub struct RunDetails {
     /// Why it is stuck.
     pub stuck: Option<String>,
     /// Names the present undo for [`Monitor::skip_undo`], if that has failed. Without an undo that is under way, it names `then`. In an
-    /// open run, it names the call whose withdrawal has got no answer.
+    /// open run, it names the call whose withdrawal has got no answer, or all undos if a bound run needs its deleted entity.
     pub skip: Option<u16>,
     /// Its steps, the open one last.
     pub steps: Vec<StepDetails>,

@@ -8,7 +8,7 @@ use crate::ledger::{ReminderGuard, millis};
 
 #[test]
 fn a_cancel_has_one_order_at_each_point_of_a_run() {
-    use Order::{Cut, GoOn, Undo, Withdraw};
+    use Order::{Cut, GoOn, Stay, Undo, Withdraw};
 
     let cancelled = Marks { is_cancelled: true, ..Marks::default() };
     let bound = Marks { is_bound: true, ..cancelled };
@@ -25,9 +25,9 @@ fn a_cancel_has_one_order_at_each_point_of_a_run() {
         (At::Before(Kind::Call), [GoOn, Undo, GoOn, Undo, Undo, GoOn]),
         (At::Before(Kind::Attempt), [GoOn, Undo, GoOn, Undo, Undo, GoOn]),
         (At::Before(Kind::Sleep), [GoOn, Undo, GoOn, Undo, Undo, GoOn]),
-        (At::Before(Kind::With), [GoOn, Undo, GoOn, Undo, Undo, Undo]),
-        (At::Before(Kind::Until), [GoOn, Undo, GoOn, Undo, Undo, Undo]),
-        (At::In(Kind::Until), [GoOn, Undo, GoOn, Undo, Undo, Undo]),
+        (At::Before(Kind::With), [GoOn, Undo, GoOn, Undo, Undo, Stay]),
+        (At::Before(Kind::Until), [GoOn, Undo, GoOn, Undo, Undo, Stay]),
+        (At::In(Kind::Until), [GoOn, Undo, GoOn, Undo, Undo, Stay]),
         (At::In(Kind::Sleep), [GoOn, Undo, GoOn, Undo, Undo, GoOn]),
         (At::In(Kind::Call), [GoOn, Withdraw, GoOn, Withdraw, Withdraw, GoOn]),
         (At::In(Kind::Attempt), [GoOn, Cut, GoOn, Cut, Cut, GoOn]),

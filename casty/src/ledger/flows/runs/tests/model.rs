@@ -100,6 +100,8 @@ enum Event {
     Force,
     Delete,
     Skip,
+    /// An operator skips all undos of a run that needs its deleted entity.
+    Abandon,
 }
 
 struct Search<'a> {
@@ -130,6 +132,13 @@ impl Search<'_> {
 
     fn must_stop(&self, facts: &Facts) -> bool {
         facts.is_forced || facts.is_cancelled && !self.is_bound(facts)
+    }
+
+    /// Returns whether the run is bound, and has come to a step that its entity would have to make.
+    fn needs_deleted_entity(&self, facts: &Facts, run: &RunRow) -> bool {
+        let next = self.play.function.get(usize::from(run.steps));
+        let is_bound = run.undoing().is_none() && !self.must_stop(facts);
+        facts.is_deleted && is_bound && matches!(next, Some(Step::With | Step::Until))
     }
 
     /// Returns the step of the oldest post and whether that is an undo, unless it is an answer.
@@ -173,6 +182,7 @@ impl Search<'_> {
                 }
                 certain.extend(run.withdraws().then_some(Event::Withdraw));
             }
+            (None, None) if self.needs_deleted_entity(facts, &run) => possible.push(Event::Abandon),
             (None, None) if is_due => with_future(Event::Fire),
             (None, None) if is_hopeless || run.undoing().is_none() && flaw == Some(Flaw::Broken) => {}
             (None, None) => certain.push(Event::Wait),
@@ -253,6 +263,11 @@ impl Search<'_> {
                     self.play.cancel(self.key, event == Event::Force);
                 }
             }
+            Event::Abandon => {
+                facts.is_forced = true;
+                facts.skipped.extend(0..self.flaws.len());
+                self.play.skip(self.key);
+            }
             Event::Skip => {
                 facts.skipped.insert(usize::from(before.as_ref().unwrap().undoing().unwrap().below - 1));
                 self.play.skip(self.key);
@@ -325,7 +340,7 @@ impl Search<'_> {
         // A skip turns the outcome of a flow that has returned an `Err` into a cancel.
         let is_cancelled = history.state == RunState::Cancelled && (facts.skipped.is_empty() || !facts.has_failed);
         assert!(!is_cancelled || facts.is_cancelled, "a run is cancelled without a cancel");
-        let is_whole = !is_cancelled || facts.is_forced || facts.is_deleted || !self.is_bound(facts);
+        let is_whole = !is_cancelled || facts.is_forced || !self.is_bound(facts);
         assert!(is_whole, "a cancel leaves half a change");
         for (place, step) in
             history.steps.iter().enumerate().filter(|(place, _)| self.undo_of(*place) != Undo::Needless)
@@ -346,13 +361,10 @@ impl Search<'_> {
             Some(undoing) => {
                 assert_eq!(self.flaws[usize::from(undoing.below) - 1], Flaw::BadUndo, "an undo is never made")
             }
+            None if self.needs_deleted_entity(facts, run) => {}
             None => {
                 assert_eq!(self.flaws.get(usize::from(run.steps)), Some(&Flaw::Broken), "a run does not end");
                 assert!(!self.must_stop(facts), "a cancel has no effect");
-                assert!(
-                    !(facts.is_deleted && run.waits_for() == Some(Kind::Until)),
-                    "a run waits for a deleted entity"
-                );
             }
         }
     }
