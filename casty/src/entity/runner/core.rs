@@ -157,7 +157,7 @@ impl Core {
         match input {
             Input::Put(name, row) => match name.space {
                 Space::Reminders => {
-                    self.reminders.changed(&name, Some(row.timing), turn)?;
+                    self.reminders.put(&name, &row, turn)?;
                     if let Some(run) = RunRow::watched(&row.content) {
                         self.watch(&name, &run, turn);
                         // The run has counted a failure of its step, which has failed for a minute by now.

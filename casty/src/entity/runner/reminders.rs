@@ -384,6 +384,12 @@ impl Reminders {
         Ok(())
     }
 
+    /// Takes the commit of a row.
+    pub(super) fn put(&mut self, name: &RowName, row: &EntityRow, turn: &mut Turn<'_>) -> io::Result<()> {
+        self.review.committed(name, row, turn);
+        self.changed(name, Some(row.timing), turn)
+    }
+
     /// Takes the commit of a change that gives a row this timing, or removes it.
     pub(super) fn changed(&mut self, row: &RowName, timing: Option<Timing>, turn: &mut Turn<'_>) -> io::Result<()> {
         match timing {

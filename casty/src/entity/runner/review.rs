@@ -2,7 +2,7 @@
 //! this program cannot continue. A review makes them due, and [`Ahead`] then decides again.
 //!
 //! Only its content tells such a row from the others. So a review reads all reminders of a type, a page at a time: when the runner starts,
-//! and whenever the time goes back.
+//! and whenever the time goes back. A record that was under way then may come after its page, so such a row is judged at its commit.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -10,7 +10,7 @@ use std::io;
 use super::sweep::{PAGE_PERIOD, TOLERANCE};
 use super::turn::Turn;
 use crate::base::Span;
-use crate::entity::table::Timing;
+use crate::entity::table::{EntityRow, RowName, Timing};
 use crate::ledger::{Ahead, Space};
 
 /// How many rows a page has.
@@ -25,6 +25,8 @@ pub(super) struct Review {
     left: BTreeMap<u32, Span>,
     /// The uptime at which the next page is read.
     next_at: u64,
+    /// The latest time at which the runner has seemed to have started.
+    started_at: u64,
 }
 
 impl Review {
@@ -33,22 +35,24 @@ impl Review {
         self.left = types.map(|entity_type| (entity_type, Span::default())).collect();
     }
 
+    /// Takes the commit of a row. No row is decoded here unless the time has gone back.
+    pub(super) fn committed(&self, name: &RowName, row: &EntityRow, turn: &mut Turn<'_>) {
+        if self.started_at + turn.uptime > turn.now + TOLERANCE.as_millis() as u64 {
+            judge(name, row, turn);
+        }
+    }
+
     /// Reads a page if one is due. Returns the time of the next one.
     pub(super) fn run(&mut self, turn: &mut Turn<'_>) -> io::Result<Option<u64>> {
+        self.started_at = self.started_at.max(turn.now.saturating_sub(turn.uptime));
         if self.next_at <= turn.uptime
             && let Some(entity_type) = self.next_type(turn)
             && let Some(span) = self.left.remove(&entity_type)
         {
-            let flows = (turn.flows)(entity_type);
             let rows_max = if turn.table.reads_slowly() { SLOW_PAGE_ROWS } else { PAGE_ROWS };
             let (rows, rest) = turn.table.rows_of_type(Space::Reminders, entity_type, span, rows_max)?;
             for (name, row) in rows {
-                // The sweep brings back the rows that have failed.
-                let is_later = row.timing.due > turn.now + TOLERANCE.as_millis() as u64;
-                let is_untried = row.timing.failed == 0 && row.timing.lost == 0;
-                if is_later && is_untried && Ahead::of(&row.content, flows, turn.now) != Ahead::Waits {
-                    turn.shift(name, row.number, Timing { due: turn.now, ..Timing::default() }, "");
-                }
+                judge(&name, &row, turn);
             }
             if let Some(rest) = rest {
                 self.left.insert(entity_type, rest);
@@ -61,5 +65,15 @@ impl Review {
     /// Returns the first type that is left, of those that this node runs. It may start the others later.
     fn next_type(&self, turn: &Turn<'_>) -> Option<u32> {
         self.left.keys().copied().find(|entity_type| (turn.flows)(*entity_type).is_some())
+    }
+}
+
+/// Makes a row due if it must not wait for its time.
+fn judge(name: &RowName, row: &EntityRow, turn: &mut Turn<'_>) {
+    let is_later = row.timing.due > turn.now + TOLERANCE.as_millis() as u64;
+    // The sweep brings back the rows that have failed.
+    let is_untried = row.timing.failed == 0 && row.timing.lost == 0;
+    if is_later && is_untried && Ahead::of(&row.content, (turn.flows)(name.entity_type), turn.now) != Ahead::Waits {
+        turn.shift(name.clone(), row.number, Timing { due: turn.now, ..Timing::default() }, "");
     }
 }

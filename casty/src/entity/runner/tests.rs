@@ -465,6 +465,20 @@ fn a_run_that_names_no_time_continues_after_a_clock_that_was_ahead() {
 }
 
 #[test]
+fn a_run_continues_if_its_record_was_under_way_when_the_clock_was_set_back() {
+    let mut test = Test::new();
+    test.now += HOUR;
+    test.wait(1);
+    test.now -= HOUR;
+    test.wait(1);
+    let due = test.run("due", 1, Kind::Run, test.now + HOUR);
+    test.run("asleep", 1, Kind::Sleep, test.now + HOUR);
+    test.commit();
+    test.commit();
+    assert!(test.requests.iter().map(|request| &request.row).eq([&due]));
+}
+
+#[test]
 fn a_new_leader_fails_the_waiting_runs_of_a_missing_version_without_asking_their_entities() {
     let mut test = Test::new();
     let rows = [1, 2].map(|version| test.run(&version.to_string(), version, Kind::Sleep, 500 * HOUR));
