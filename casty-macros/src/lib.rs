@@ -208,6 +208,7 @@ pub fn handler(_args: TokenStream, item: TokenStream) -> TokenStream {
 /// | --- | --- | --- |
 /// | `then = Self::ended` | A `fn(&mut self, Outcome<R>)` that gets the outcome after the undos. It may also take `ctx: &mut Ctx<Self>`. | none |
 /// | `at_once = 4` | How many runs of one entity are open at a time. The others wait for their turn. | 1 |
+/// | `rate = "10/s"` | How many runs of one entity begin in a second, a minute (`m`), an hour (`h`) or a day (`d`), at even intervals. | no limit |
 /// | `deadline = "12h"` | A run is cancelled this long after it has got its turn. | none |
 /// | `keep = "7d"` | How long an ended run is kept, from `"1m"` to `"30d"`. | `"24h"` |
 /// | `name`, `version`, `derive(…)`, `self_describing` | As in `#[message]`. | |

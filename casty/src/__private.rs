@@ -26,9 +26,10 @@ pub use crate::actor::{
 pub use crate::base::{BoxError, EntityId};
 pub use crate::cell::{EndRun, HandlesFlow, Run, RunId, end_run, handle_run};
 pub use crate::cell::{Flow, FlowOutput, IntoStep, Then, await_step, handle_flow, in_order, poll_flow};
+pub use crate::cell::{FlowInput, OtherSlot, Slot, StoredSlot, describe_flow};
 pub use crate::codec::described::SelfDescribing;
 pub use crate::codec::{DecodeError, EncodeError, Shape, decode, encode_into, tag_of_version};
-pub use crate::ledger::{FlowOf, Outcome, RunRules};
+pub use crate::ledger::{FlowOf, Outcome, RunRules, StepTypes};
 pub use crate::self_describing;
 pub use crate::state::declared::{Declared, MapOf};
 pub use crate::state::index::{Index, IndexOf, IndexValues};

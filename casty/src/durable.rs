@@ -2,7 +2,10 @@
 //! listings. The guides to [durable work](crate::guide::durable) and to [flows](crate::guide::flows) show how to use them.
 
 pub use crate::actor::reminders::Reminder;
-pub use crate::cell::{AttemptStep, AttemptUndo, Call, CallStep, Flow, HandlesFlow, ParseRunIdError, Run, RunId, Step};
+pub use crate::cell::{
+    AttemptStep, AttemptUndo, Call, CallStep, ChildStep, FanOutStep, Flow, HandlesFlow, ParseRunIdError, Run, RunId,
+    Step,
+};
 #[cfg(feature = "cluster")]
 pub use crate::entity::{Ids, Key, ListedRun, OutcomeError, Runs, ScanError, Stuck, StuckKind, Subscription};
 #[cfg(feature = "cron")]

@@ -10,8 +10,9 @@ pub use crate::node::services::monitor::entities::{
     EntityReport, LiveEntity, ReminderReport, RunningHandler, StoredField,
 };
 pub use crate::node::services::monitor::flows::{FlowCount, FlowList, RunReport, StepReport};
+pub use crate::node::services::monitor::outcomes::{OutcomeCount, OutcomeList};
 pub use crate::node::services::monitor::runs::{
-    CancelReport, RunDetails, RunList, RunName, RunQuery, RunSummary, StepDetails, UndoDetails,
+    CancelReport, ItemCounts, ItemDetails, RunDetails, RunList, RunName, RunQuery, RunSummary, StepDetails, UndoDetails,
 };
 pub use crate::node::services::monitor::stuck::{StuckCause, StuckList, StuckMessage, StuckReport};
 pub use crate::node::services::monitor::top::{BusyEntity, LargeEntity, OverloadedEntity, TopReport, TypeSize};

@@ -5,7 +5,7 @@ use quote::ToTokens;
 use syn::{Attribute, FnArg, Ident, ImplItem, ImplItemFn, ItemImpl, ReturnType, Type};
 
 use super::construct;
-use super::flow::{Flow, Rules};
+use super::flow::{Flow, Rules, take_input};
 use super::handler::Handler;
 use super::hooks::{Hook, HookKind};
 use crate::attr::{self, Args};
@@ -61,10 +61,13 @@ impl Model {
             }
             match role {
                 Role::Handler { message } => {
+                    // The steps of a `#[flow]` whose types its function reports.
+                    let mut typed = None;
                     let parsed = match (is_flow, message.as_deref()) {
                         (None, message) => Handler::parse(method, message, &actor),
                         (Some(_), Some(message)) => {
                             let flow = Flow::parse(method, then, rules, errors);
+                            typed = flow.rules.is_some().then(|| flow.steps.typed.clone());
                             Handler::of_flow(method, message, &actor, flow)
                         }
                         (Some(at), None) => Err(syn::Error::new(
@@ -99,6 +102,9 @@ impl Model {
                         if let FnArg::Typed(input) = input {
                             attr::take(&mut input.attrs, attr::SELF_DESCRIBING);
                         }
+                    }
+                    if let Some(typed) = typed {
+                        take_input(method, &typed);
                     }
                 }
                 Role::Hook(kind) => hooks.extend(errors.take(Hook::parse(kind, method))),

@@ -29,11 +29,12 @@ mod tests;
 
 pub use self::compat::{CellSpec, Effect, EntityCell, Journal, What};
 pub use self::entity_type::{EntityType, Of};
-pub(crate) use self::flow::outcome_of;
 pub use self::flow::{
     AttemptStep, AttemptUndo, CallStep, EndRun, HandlesFlow, ParseRunIdError, Run, RunId, end_run, handle_run,
 };
 pub use self::flow::{Call, Flow, FlowOutput, IntoStep, Step, Then, await_step, handle_flow, in_order, poll_flow};
+pub use self::flow::{ChildStep, FanOutStep, FlowInput, OtherSlot, Slot, StoredSlot, describe_flow};
+pub(crate) use self::flow::{Children, Targets, outcome_of};
 pub(crate) use self::gate::HandlerGate;
 pub(crate) use self::interface::{Cause, CellHandle, CellParts, Delivery, HOOK_SHARD, Handled, Host};
 pub use self::interface::{HandlerOutcome, Undelivered};

@@ -3,7 +3,6 @@
 use std::fmt;
 
 use super::{ActorContract, Contract, MessageContract};
-use crate::base::line;
 use crate::codec::Fit;
 use crate::state::{Reader, Schemas};
 
@@ -34,7 +33,7 @@ impl Contract {
             let mut add = |what: String, breaks| changes.push(ContractChange { actor: name.clone(), what, breaks });
             match later.actors.get(name) {
                 None => add("was removed".to_owned(), true),
-                Some(now) => before.changes_to(now, [self.has_schemas, later.has_schemas], &mut add),
+                Some(now) => before.changes_to(now, later, [self.has_schemas, later.has_schemas], &mut add),
             }
         }
         let new = later.actors.keys().filter(|name| !self.actors.contains_key(*name));
@@ -58,32 +57,16 @@ impl MessageContract {
             _ => self.fingerprint == later.fingerprint,
         }
     }
-
-    /// Returns how the flow of this message has changed, and whether its runs would get stuck.
-    fn change_of_flow(&self, later: &Self) -> Option<(String, bool)> {
-        let advice = "give the new function another version, and keep this one until it has no runs";
-        let (before, now) = match (&self.steps, &later.steps) {
-            (before, now) if before == now => return None,
-            (Some(before), Some(now)) => (before, now),
-            (Some(_), None) => return Some((format!("is no longer a flow: {advice}"), true)),
-            (None, _) => {
-                return Some(("is now a flow: give the flow another version, and keep this handler".to_owned(), true));
-            }
-        };
-        // A replay does not compare the undos.
-        let [before, now] =
-            [before, now].map(|steps| steps.iter().filter(|step| !step.starts_with("undo ")).collect::<Vec<_>>());
-        let Some(place) = (0..before.len().max(now.len())).find(|place| before.get(*place) != now.get(*place)) else {
-            return Some(("has other undos; the calls that were made keep theirs".to_owned(), false));
-        };
-        let [was, is] = [before, now]
-            .map(|steps| steps.get(place).map_or("the end".to_owned(), |step| format!("`{}`", line(step))));
-        Some((format!("has other steps: step {} was {was} and is {is}: {advice}", place + 1), true))
-    }
 }
 
 impl ActorContract {
-    fn changes_to(&self, later: &Self, have_schemas: [bool; 2], add: &mut impl FnMut(String, bool)) {
+    fn changes_to(
+        &self,
+        later: &Self,
+        program: &Contract,
+        have_schemas: [bool; 2],
+        add: &mut impl FnMut(String, bool),
+    ) {
         for (key @ (name, version), before) in &self.messages {
             match later.messages.get(key) {
                 None => add(format!("no longer handles `{name}` of version {version}"), true),
@@ -99,7 +82,8 @@ impl ActorContract {
                     add(what, true);
                 }
             }
-            if let Some((what, breaks)) = later.messages.get(key).and_then(|now| before.change_of_flow(now)) {
+            for change in later.messages.get(key).into_iter().flat_map(|now| before.changes_of_flow(now, program)) {
+                let (what, breaks) = change.describe();
                 add(format!("`{name}` of version {version} {what}"), breaks);
             }
         }

@@ -19,6 +19,7 @@
 
 mod changes;
 mod error;
+mod flows;
 mod parse;
 mod text;
 mod verdicts;
@@ -30,6 +31,7 @@ use std::path::Path;
 
 pub use self::changes::ContractChange;
 pub use self::error::ContractError;
+use self::flows::StepContract;
 pub use self::verdicts::{DeployVerdict, Reversibility};
 use crate::actor::registration::{Registration, Registry};
 use crate::base::{CollectTree, stable_hash_parts};
@@ -42,7 +44,7 @@ const WRITE: (&str, &str) = ("CASTY_CONTRACT", "write");
 /// The messages, replies and state of a program.
 ///
 /// Its text has one line for each message, each field and each step of a flow. The first two have the schema of the type, and the
-/// fingerprint that earlier releases compare. Two contracts are equal if there is no [change](Self::changes_to) between them.
+/// fingerprint that earlier releases compare. A step of a `#[flow]` has the schema of its value. Two contracts are equal if there is no [change](Self::changes_to) between them.
 #[derive(Clone, Debug)]
 pub struct Contract {
     /// Whether the lines have schemas. In a file of an earlier release, they have the summaries behind the fingerprints.
@@ -62,8 +64,8 @@ struct MessageContract {
     fingerprint: u64,
     message_shape: String,
     reply_shape: String,
-    /// If the handler is a flow: its steps and undos, such as `call Hold`.
-    steps: Option<Vec<String>>,
+    /// If the handler is a flow: its steps and undos.
+    steps: Option<Vec<StepContract>>,
 }
 
 impl PartialEq for Contract {
@@ -122,7 +124,7 @@ impl ActorContract {
             let [message_shape, reply_shape] = shapes.map(|shape| shape.schema().to_string());
             let flows = actor.entity.or(actor.stateless).map_or(&[][..], |entity| entity.flows());
             let flow = flows.iter().find(|flow| flow.tag == message.tag);
-            let steps = flow.map(|flow| flow.steps.iter().copied().map(str::to_owned).collect());
+            let steps = flow.map(StepContract::all_of);
             (
                 (message.name.to_owned(), message.version),
                 MessageContract { fingerprint, message_shape, reply_shape, steps },

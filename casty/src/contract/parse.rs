@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::str::FromStr;
 
 use super::text::FORMAT;
-use super::{ActorContract, Contract, ContractError, MessageContract};
+use super::{ActorContract, Contract, ContractError, MessageContract, StepContract};
 use crate::state::{Reader, StateShape};
 
 impl FromStr for Contract {
@@ -44,7 +44,7 @@ impl FromStr for Contract {
 impl ActorContract {
     /// Parses a line of an actor. Returns `None` if the line is invalid.
     fn line(&mut self, kind: &str, rest: &str, flow: &mut Option<(String, u32)>) -> Option<()> {
-        if kind != "step" {
+        if kind != "step" && kind != "value" {
             *flow = None;
         }
         match kind {
@@ -53,7 +53,14 @@ impl ActorContract {
                 let key = flow.insert((name.to_owned(), version.parse().ok()?));
                 self.messages.get_mut(key)?.steps = Some(Vec::new());
             }
-            "step" => self.messages.get_mut(flow.as_ref()?)?.steps.as_mut()?.push(rest.to_owned()),
+            "step" | "value" => {
+                let steps = self.messages.get_mut(flow.as_ref()?)?.steps.as_mut()?;
+                if kind == "step" {
+                    steps.push(StepContract { text: rest.to_owned(), value: None });
+                } else {
+                    steps.last_mut()?.value = Some(rest.to_owned());
+                }
+            }
             "message" => {
                 let (name, rest) = rest.split_once(' ')?;
                 let (version, rest) = rest.split_once(' ')?;

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::{Contract, MessageContract};
+use super::{Contract, MessageContract, StepContract};
 use crate::base::line;
 use crate::state::{Reader, StateSchema};
 
@@ -26,8 +26,11 @@ impl fmt::Display for Contract {
                 writeln!(f, "  message {name} {version} {fingerprint:016x} {message_shape} -> {reply_shape}")?;
                 if let Some(steps) = steps {
                     writeln!(f, "    flow {name} {version}")?;
-                    for step in steps {
-                        writeln!(f, "      step {step}")?;
+                    for StepContract { text, value } in steps {
+                        writeln!(f, "      step {text}")?;
+                        if let Some(value) = value {
+                            writeln!(f, "        value {value}")?;
+                        }
                     }
                 }
             }

@@ -3,6 +3,7 @@
 use std::fmt;
 
 use super::changes::is_undo;
+use super::flows::StepChange;
 use super::{ActorContract, Contract};
 use crate::base::list;
 use crate::codec::Fit;
@@ -59,7 +60,7 @@ impl Contract {
         let removed = self.actors.keys().filter(|name| !later.actors.contains_key(*name));
         for name in later.actors.keys().chain(removed) {
             let edits = match (self.actors.get(name), later.actors.get(name)) {
-                (Some(before), Some(now)) => before.verdicts_to(now, [self.has_schemas, later.has_schemas]),
+                (Some(before), Some(now)) => before.verdicts_to(now, later, [self.has_schemas, later.has_schemas]),
                 (None, _) => vec![(Reversibility::Reversible, format!("it is new. {ENTITIES_WAIT}"))],
                 (_, None) => {
                     let reason = "it was removed. Stop using it first, and remove it when it has no entities and no stored messages.";
@@ -77,7 +78,7 @@ impl Contract {
 const ENTITIES_WAIT: &str = "After a rollback, its entities and the posts to them wait.";
 
 impl ActorContract {
-    fn verdicts_to(&self, later: &Self, have_schemas: [bool; 2]) -> Vec<(Reversibility, String)> {
+    fn verdicts_to(&self, later: &Self, program: &Contract, have_schemas: [bool; 2]) -> Vec<(Reversibility, String)> {
         let mut verdicts = Vec::new();
         match (&self.state, &later.state) {
             (Some(before), Some(now)) => verdicts.extend(verdict_on_state(before, now, have_schemas == [true, true])),
@@ -110,6 +111,9 @@ impl ActorContract {
                     format!("`{name}` has other optional fields, and a program drops those that it lacks. Set a field only while all programs have it."),
                 )),
             });
+            for change in self.messages.get(key).into_iter().flat_map(|before| before.changes_of_flow(now, program)) {
+                verdicts.extend(verdict_on_step(name, &change));
+            }
         }
         for ((name, version), before) in self.messages.iter().filter(|(key, _)| !later.messages.contains_key(*key)) {
             let when =
@@ -121,6 +125,28 @@ impl ActorContract {
         }
         verdicts
     }
+}
+
+fn verdict_on_step(flow: &str, change: &StepChange) -> Option<(Reversibility, String)> {
+    Some(match change {
+        StepChange::Added(step) => (
+            Reversibility::Reversible,
+            format!("`{flow}` has the added step {step}. After a rollback, the runs in that step or in its undo wait."),
+        ),
+        StepChange::Removed(step) => (
+            Reversibility::Reversible,
+            format!(
+                "`{flow}` has lost the added step {step}. `casty runs --against` shows the runs that still need it."
+            ),
+        ),
+        StepChange::Unguarded(step) => (
+            Reversibility::TwoDeploys,
+            format!(
+                "`{flow}` makes the step {step} without `added`. Deploy this when all runs have ended that are older than that step."
+            ),
+        ),
+        StepChange::Breaks(_) | StepChange::Harmless => return None,
+    })
 }
 
 /// Returns the verdict on a new version of a state, if a node would start with it.

@@ -1,5 +1,6 @@
-//! Warns of the types of an actor that casty cannot fully check, or whose values it may have to refuse.
+//! Warns of the types of an actor that casty cannot fully check, or whose values it may have to refuse. Refuses those that a flow cannot replay.
 
+use super::EntityTypeError;
 use crate::actor::registration::Registration;
 use crate::base::{label, line};
 use crate::cell::EntityType;
@@ -22,4 +23,26 @@ pub(crate) fn warn_of_types(entity_type: &str, actor: &Registration) {
             tracing::warn!(entity_type = %label(&entity_type), name = %label(&name), parts = %line(&unknown), "parts of a stored type are unknown, so an edit of them is not noticed; raise the version of the state with each edit");
         }
     }
+}
+
+/// Fails if a `#[flow]` has a hash table in an argument or in the value of a step. Its replays would see the entries in other orders.
+pub(crate) fn check_flows(entity_type: &str, actor: &Registration) -> Result<(), EntityTypeError> {
+    let flows = actor.entity.or(actor.stateless).map_or(&[][..], EntityType::flows);
+    for flow in flows.iter().filter(|flow| flow.rules.is_some()) {
+        let message = actor.messages.iter().filter(|message| message.tag == flow.tag);
+        let arguments = message.map(|message| ("its arguments".to_owned(), Format::of(message.shape)));
+        let values =
+            flow.formats().into_iter().map(|(step, format)| (format!("the step `{}`", flow.steps[step]), format));
+        for (part, format) in arguments.chain(values) {
+            if let Some(place) = format.hash_table() {
+                let place = format!("{place} of {part}");
+                return Err(EntityTypeError::HashTable {
+                    name: entity_type.to_owned(),
+                    flow: flow.method.to_owned(),
+                    place,
+                });
+            }
+        }
+    }
+    Ok(())
 }

@@ -45,6 +45,21 @@ pub enum EntityTypeError {
         /// The field that does not match, and the versions.
         why: StateMismatch,
     },
+    /// A `#[flow]` has a hash table in an argument, or in the value of a step.
+    #[error(
+        "cannot start the entity type `{name}`: the flow `{flow}` has a hash table in {place}, whose order would differ in each replay; use \
+         a `BTreeMap` or a `BTreeSet`",
+        name = label(.name), place = line(.place)
+    )]
+    #[non_exhaustive]
+    HashTable {
+        /// The name of the entity type.
+        name: String,
+        /// The method of the flow.
+        flow: String,
+        /// The field and the step that have the table.
+        place: String,
+    },
     /// The name has the same tag as the name of another entity type.
     #[error(
         "cannot start the entity type `{name}`: its name has the same wire tag as `{other}`; rename one of them",

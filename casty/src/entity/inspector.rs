@@ -107,12 +107,22 @@ impl Inspector {
         self.scanner.path(id).write(PUT, encode(&Put::Steer(steer)).unwrap_or_default()).await.map(drop)
     }
 
-    /// Counts the runs of all entities. It asks for one page at a time, because a group may have millions.
+    /// Counts the queued and open runs of all entities.
     pub(crate) async fn count_runs(&self) -> Result<RunCounts, ScanError> {
+        self.count(Wanted::RunCounts).await
+    }
+
+    /// Counts their ended runs.
+    pub(crate) async fn count_outcomes(&self) -> Result<RunCounts, ScanError> {
+        self.count(Wanted::OutcomeCounts).await
+    }
+
+    /// Asks for one page at a time, because a group may have millions of runs.
+    async fn count(&self, page: fn(Span) -> Wanted) -> Result<RunCounts, ScanError> {
         let mut all = RunCounts::default();
         let mut open: Vec<_> = self.scanner.parts().into_iter().map(|part| (part, Span::default())).collect();
         while let Some((part, span)) = open.pop() {
-            for (part, found) in self.scanner.ask_all(part, Wanted::RunCounts(span)).await {
+            for (part, found) in self.scanner.ask_all(part, page(span)).await {
                 let Found::RunCounts(counts, rest) = found else { return Err(self.scanner.error(part.group, found)) };
                 for (key, count) in counts.0 {
                     all.add(key, count);

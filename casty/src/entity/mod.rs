@@ -50,7 +50,7 @@ pub use api::stuck::{Stuck, StuckKind};
 pub use api::subscribe::Subscription;
 pub(crate) use builds::Build;
 pub(crate) use crowding::Crowding;
-pub(crate) use doubts::warn_of_types;
+pub(crate) use doubts::{check_flows, warn_of_types};
 pub(crate) use entities::RouterRoutes;
 pub use error::EntityTypeError;
 pub(crate) use external::ExternalStore;

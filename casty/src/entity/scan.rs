@@ -63,6 +63,8 @@ pub(crate) enum Wanted {
     RunList(RunFilter, Span),
     /// The run of an entity whose row has this name. Only nodes may ask for this.
     Run(EntityId, String),
+    /// The numbers of ended runs in a span of the table. Only nodes may ask for this.
+    OutcomeCounts(Span),
 }
 
 /// The reply to a scan.
@@ -112,6 +114,7 @@ pub(super) fn reveals_state(query: &[u8]) -> bool {
         | Wanted::Runs(_)
         | Wanted::Run(..)
         | Wanted::RunCounts(_)
+        | Wanted::OutcomeCounts(_)
         | Wanted::Sizes(_)
         | Wanted::Message(..)
         | Wanted::Entries { .. } => true,
@@ -173,6 +176,10 @@ fn find(
         (None, Wanted::RunCounts(span)) => {
             let flows = types.flows(entity_type).unwrap_or_default();
             let (counts, rest) = table.count_runs(entity_type, flows, span)?;
+            Found::RunCounts(counts, rest)
+        }
+        (None, Wanted::OutcomeCounts(span)) => {
+            let (counts, rest) = table.count_outcomes(entity_type, span, millis(now))?;
             Found::RunCounts(counts, rest)
         }
         (None, Wanted::Index(range)) => match table.look_up(entity_type, &range)? {

@@ -6,7 +6,9 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::flows::Resumed;
-use super::{Called, Cancel, CancelCause, Consumed, Replay, RunKey, Steer, StoredMessage, StoredPost, Trigger};
+use super::{
+    Called, Cancel, CancelCause, Consumed, Replay, RunKey, Steer, StepAddress, StoredMessage, StoredPost, Trigger,
+};
 use super::{Fate, FollowUp, KeyGuard, Ledger, Operation, PostGuard, Refusal, ReminderGuard};
 use crate::codec::{DecodeError, decode, tag};
 
@@ -188,6 +190,8 @@ pub(super) enum Effect {
     /// Carries out the plan of the run of a `#[flow]`.
     Advance(Box<Resumed>),
     Cancel(RunKey),
+    /// Cancels the child for which this step waits.
+    CancelChild(StepAddress),
     Steer(Steer),
     /// Ends a stopped run whose function the program lacks.
     GiveUp(Box<Resumed>),
@@ -221,7 +225,7 @@ impl Ledger {
     /// Prepares for the `on_start` that has to run before the handler of an opening.
     pub(crate) fn start_before(&mut self, opening: &Opening) {
         // A post cannot be handled before `on_start` is, so the posts of that hook continue its chain.
-        if let Trigger::Post(consumed, _) = &opening.trigger {
+        if let Trigger::Post(consumed, _) | Trigger::Child(consumed, _) = &opening.trigger {
             self.draft().trigger = Some(Trigger::Post(*consumed, None));
         }
     }
@@ -232,6 +236,8 @@ impl Ledger {
             Trigger::Key(..) => Asker::Keyed,
             Trigger::Post(_, Some(_)) => Asker::FlowCall,
             Trigger::Post(_, None) | Trigger::Firing(_) | Trigger::Flow(_) | Trigger::Answer(_) => Asker::Runner,
+            // The last record of the run answers its parent.
+            Trigger::Child(..) => Asker::Runner,
         };
         let draft = self.draft();
         debug_assert!(draft.trigger.is_none() && draft.closing.is_none(), "an earlier guard is still open");
@@ -249,8 +255,9 @@ impl Ledger {
             Effect::Withdraw(consumed, called, cause) => self.answer_withdrawal(consumed, called, &cause, now),
             Effect::Advance(run) => self.advance_alone(*run, now),
             Effect::Cancel(run) => self.cancel_run(run, &Cancel::by(CancelCause::Program), now),
+            Effect::CancelChild(step) => self.cancel_child(&step, now),
             Effect::Steer(steer) => self.steer(steer, now),
-            Effect::GiveUp(run) => Replay::new(*run, now).give_up(self),
+            Effect::GiveUp(run) => Replay::new(*run, &[], self.group.level(), now).give_up(self),
             Effect::Nothing => Ok(()),
             Effect::Delete => return Fate::Deleted,
         };

@@ -44,7 +44,7 @@ use self::flows::FlowFiring;
 pub(crate) use self::flows::{Ahead, Caller, Entry, Kind, OpenStep, Polled, Replay, RunEvent, RunRow, StepAddress};
 pub use self::flows::{Attempt, CancelCause, Cancelled, GaveUp, LeftStep, Outcome, Retry, RunState};
 pub(crate) use self::flows::{
-    Attempted, Cancel, History, Returned, RunKey, Steer, StepEnd, StepRecord, Undo, UndoState,
+    Attempted, Batch, Cancel, History, ItemState, Items, Returned, RunKey, Steer, StepEnd, StepRecord, Undo, UndoState,
 };
 pub(crate) use self::flows::{StepName, Stop, Turn, page_name, reminder_name};
 pub(crate) use self::guard::Put;
@@ -64,8 +64,9 @@ use self::overlay::{Change, Overlay};
 pub(crate) use self::posts::Chain;
 pub(crate) use self::posts::{Address, Claim, FollowUp, Maker, PostGuard, PostRange, Source, StoredPost};
 use self::posts::{Called, Consumed};
+pub(crate) use self::program::listed_step;
 pub(crate) use self::program::{END_RUN, END_RUN_NAME, Handlers};
-pub use self::program::{FlowOf, MessageOf, RunRules};
+pub use self::program::{FlowOf, MessageOf, RunRules, StepTypes};
 pub use self::refusal::Payload;
 pub(crate) use self::refusal::{NoTable, Refusal, Rule};
 #[cfg(feature = "cron")]
@@ -121,6 +122,8 @@ enum Trigger {
     Key(InvocationId, KeyGuard),
     Firing(Box<Firing>),
     Post(Consumed, Option<Box<Called>>),
+    /// A post whose handler begins a run. This step waits for its outcome.
+    Child(Consumed, Box<Caller>),
     Flow(Box<FlowFiring>),
     /// The value of this step has arrived. No handler runs.
     Answer(StepAddress),
@@ -217,6 +220,7 @@ impl Ledger {
         match self.trigger() {
             // A post that starts the entity is the trigger of `on_start` only for its posts.
             Some(Trigger::Post(consumed, _)) if !self.is_starting => consumed.id,
+            Some(Trigger::Child(consumed, _)) => consumed.id,
             Some(Trigger::Key(id, _)) => *id,
             Some(Trigger::Firing(firing)) => firing.id,
             Some(Trigger::Flow(firing)) => firing.step_id,

@@ -38,13 +38,20 @@ pub struct FlowOf {
     pub(crate) method: &'static str,
     /// Its steps and undos in the order of its source, such as `call Hold`.
     pub(crate) steps: &'static [&'static str],
+    /// Finds the types of their values. Only a `#[flow]` can.
+    pub(crate) types: fn(&mut StepTypes),
 }
+
+/// The types of the values of a flow's steps. Each has its position among the [steps](FlowOf::steps), unless it cannot be stored.
+pub type StepTypes = Vec<(usize, Option<fn() -> Shape>)>;
 
 /// The arguments of a `#[flow]`. Times are in milliseconds.
 #[derive(Clone, Copy, Debug)]
 pub struct RunRules {
     /// How many runs of one entity are open at a time.
     pub at_once: u16,
+    /// How long after the beginning of a run the next one may begin.
+    pub interval: Option<u64>,
     /// How long after its turn a run is cancelled.
     pub deadline: Option<u64>,
     /// How long an ended run is kept.
@@ -62,6 +69,26 @@ impl FlowOf {
         }
     }
 
+    /// Returns whether one of these flows is a `#[flow]` whose message has this tag.
+    pub(crate) const fn has_run(flows: &[Self], tag: u32) -> bool {
+        match flows {
+            [first, others @ ..] => first.tag == tag && first.rules.is_some() || Self::has_run(others, tag),
+            [] => false,
+        }
+    }
+
+    /// Returns the position and the format of each step whose type is known.
+    pub(crate) fn formats(&self) -> Vec<(usize, &'static Format)> {
+        let mut types = StepTypes::new();
+        (self.types)(&mut types);
+        types.into_iter().filter_map(|(position, shape)| Some((position, Format::of(shape?)))).collect()
+    }
+
+    /// Returns whether the function may make a step of this kind and name. Its source does not show each name.
+    pub(super) fn may_make(&self, kind: &str, name: &str) -> bool {
+        self.steps.iter().any(|step| listed_step(step, kind, name).is_some())
+    }
+
     pub(crate) fn find(flows: &[Self], tag: u32) -> Option<&Self> {
         flows.iter().find(|flow| flow.tag == tag)
     }
@@ -69,6 +96,17 @@ impl FlowOf {
     /// Returns the newest version of a `#[flow]`.
     pub(super) fn newest(flows: &[Self], family: u32) -> Option<&Self> {
         flows.iter().filter(|flow| flow.family == family && flow.rules.is_some()).max_by_key(|flow| flow.version)
+    }
+}
+
+/// Returns the name with which the source of a flow lists a step, if that may be the step of this kind and name.
+///
+/// Only a name in quotes is certain. Any other is that of a constant, a type or a function, and may stand for each step.
+pub(crate) fn listed_step<'a>(listed: &'a str, kind: &str, name: &str) -> Option<&'a str> {
+    match listed.split_once(' ')? {
+        ("await", _) => Some("?"),
+        (of, listed) if of == kind && (!listed.starts_with('"') || listed == format!("{name:?}")) => Some(listed),
+        _ => None,
     }
 }
 

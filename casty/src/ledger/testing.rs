@@ -27,7 +27,16 @@ const fn handler(name: &'static str) -> MessageOf {
 }
 
 const fn flow(name: &'static str, method: &'static str, rules: Option<RunRules>) -> FlowOf {
-    FlowOf { tag: tag(name), name, version: 1, family: tag(name), rules, method, steps: &[] }
+    FlowOf {
+        tag: tag(name),
+        name,
+        version: 1,
+        family: tag(name),
+        rules,
+        method,
+        steps: &["await steps"],
+        types: |_| (),
+    }
 }
 
 static HANDLERS: Handlers = Handlers {
@@ -35,7 +44,11 @@ static HANDLERS: Handlers = Handlers {
     messages: &[handler(RING), handler(PAY), handler(ORDER), handler(TRIP), handler(END_RUN_NAME)],
     flows: &[
         flow(ORDER, "order_2", None),
-        flow(TRIP, "trip", Some(RunRules { at_once: 1, deadline: Some(1_000_000), keep: 60_000, has_then: true })),
+        flow(
+            TRIP,
+            "trip",
+            Some(RunRules { at_once: 1, interval: None, deadline: Some(1_000_000), keep: 60_000, has_then: true }),
+        ),
     ],
 };
 

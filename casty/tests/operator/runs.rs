@@ -5,6 +5,14 @@ use serde_json::{Value, json};
 use super::commands::HOSTILE;
 use super::mock::{Mock, ok, with};
 
+const CONTRACT: &str = r#"format 2
+
+actor shop.Order
+  message shop::Checkout 1 0000000000000000 Checkout -> unit
+    flow shop::Checkout 1
+      step sleep "pause"
+"#;
+
 fn line(id: &str, state: &str) -> Value {
     json!({
         "type": "order", "id": id, "run": "7f", "flow": "shop::Checkout", "version": 1, "state": state, "step": id,
@@ -17,7 +25,7 @@ fn run(text: &str) -> Value {
     let undo = json!({ "state": "under way", "ended_ms": null, "failures": 3, "error": text });
     json!({
         "type": "order", "id": "ann", "run": "7f", "flow": "shop::Checkout", "version": 1, "state": "undoing",
-        "began_ms": 0, "ended_ms": null, "deadline_ms": null, "bound_by": null, "stuck": null, "skip": 6, "read_ms": 60_000,
+        "began_ms": 0, "ended_ms": null, "deadline_ms": null, "bound_by": null, "stuck": null, "skip": 6, "round": 0, "read_ms": 60_000,
         "cancel": { "cause": "operator", "reason": null, "is_forced": false, "waits": false },
         "steps": [{
             "number": 1, "kind": "call", "name": "shop::Hold", "target_type": "show", "target_id": "opera", "state": "ended",
@@ -78,4 +86,38 @@ fn a_skip_names_the_undo_that_it_has_read() {
     let out = mock.run(&["runs", "skip", "order", "ann", "7f", "--yes"]).out;
     assert!(out.contains("the undo of step 1, call shop::Hold to show opera"), "{out}");
     assert!(mock.requests()[1].contains(r#""skip":6"#), "{:?}", mock.requests());
+}
+
+#[test]
+fn a_fan_out_shows_its_counts_and_names_its_items_as_text() {
+    let named = json!([{ "target_type": "seat", "target_id": HOSTILE, "state": "left" }]);
+    let mut run = run("");
+    run["steps"][0]["items"] =
+        json!({ "total": 9, "succeeded": 7, "refused": 2, "open": 0, "left": 1, "named": named });
+    run["parent"] = json!({ "type": "show", "id": "opera", "run": "8a" });
+    let out = Mock::new([ok(run)]).run(&["runs", "show", "order", "ann", "7f"]).out;
+    assert!(out.contains("9 items: 7 succeeded, 2 refused, 0 open, 1 left\n        left: seat "), "{out}");
+    assert!(out.contains("Parent: show opera 8a") && !out.contains('\u{1b}'), "{out}");
+}
+
+#[test]
+fn a_contract_strands_the_runs_whose_version_or_open_step_it_lacks() {
+    let folder = tempfile::tempdir().unwrap();
+    let contract = folder.path().join("casty.contract");
+    std::fs::write(&contract, CONTRACT).unwrap();
+    let against = |counts: &[(u32, &str)], errors: &[&str]| {
+        let count = |(version, step): &(u32, &str)| {
+            json!({
+                "type": "order", "flow": "shop::Checkout", "version": version, "kind": "sleep", "step": step, "runs": 3, "stuck": 0,
+                "earliest_ms": 0, "earliest_id": "ann",
+            })
+        };
+        let list = json!({ "flows": counts.iter().map(count).collect::<Vec<_>>(), "errors": errors });
+        Mock::new([ok(list)]).run(&["runs", "--against", contract.to_str().unwrap()])
+    };
+    assert_eq!(against(&[(1, "pause")], &[]).code, 0);
+    assert!(against(&[(1, "pause")], &["a group has no leader"]).code > 1);
+    let ran = against(&[(1, "pause"), (1, "gone"), (9, "pause")], &[]);
+    assert!(ran.code == 1 && ran.out.contains("would strand 6 runs"), "{ran:?}");
+    assert!(ran.out.contains("the step sleep gone") && ran.out.contains("this version"), "{ran:?}");
 }

@@ -144,7 +144,7 @@ async fn an_attempt_that_a_restart_has_hurried_is_no_failure() {
 
 #[tokio::test]
 async fn a_value_that_cannot_be_stored_is_fetched_again_only_after_a_retry_or_a_restart() {
-    let stage = Stage::playing([Do::Fetch(100_000)]).await;
+    let stage = Stage::playing([Do::Fetch(2 << 20)]).await;
     let attempts_after_a_day = async || {
         assert!(stage.cluster.try_advance(24 * HOUR).await.is_err());
         stage.world.attempts.lock().len()
@@ -196,7 +196,7 @@ async fn a_panic_undoes_its_firing_and_posts_no_undo() {
 
 #[tokio::test]
 async fn the_value_of_a_step_is_stored_also_if_the_steps_behind_it_fail() {
-    for failing in [Do::Stumble, Do::Keep(70_000)] {
+    for failing in [Do::Stumble, Do::Keep(2 << 20)] {
         let stage = Stage::playing([Do::Run, take("till", 1), Do::Run, failing]).await;
         assert!(stage.cluster.try_advance(HOUR).await.is_err());
         let report = stage.cluster.node().monitor().entity("player", "ann").await.unwrap();
@@ -207,8 +207,29 @@ async fn the_value_of_a_step_is_stored_also_if_the_steps_behind_it_fail() {
 }
 
 #[tokio::test]
-async fn a_run_has_256_steps_and_is_stuck_beyond_its_limits() {
-    let stage = Stage::playing(vec![Do::Read(100); 256]).await;
+async fn a_run_has_4096_steps_and_values_of_a_mebibyte() {
+    let stage =
+        Stage::playing([vec![Do::Keep(1); 4_094], vec![Do::Read(1_000_000), Do::Fetch(1_000_000)]].concat()).await;
+    stage.cluster.advance(10 * SECOND).await;
+    assert_eq!(stage.notes().await, ["Ok(2004094)"]);
+    for (script, cause) in [
+        ([vec![Do::Read(1)], vec![Do::Keep(1); 4_096]].concat(), "has made 4096 steps"),
+        (vec![Do::Read(1_000_000); 10], "more than 8388608 bytes"),
+    ] {
+        assert!(stage.ann.play(script).await.unwrap());
+        assert!(stage.cluster.try_advance(SECOND).await.is_err());
+        let stuck = stage.stuck_flow().await;
+        assert!(stuck.reason().contains(cause), "{stuck}");
+        stuck.discard().await.unwrap();
+        stage.cluster.settle().await;
+    }
+}
+
+#[tokio::test]
+async fn a_run_has_256_steps_below_level_3_and_is_stuck_beyond_its_limits() {
+    let stage = Stage::at_level(2).await;
+    stage.ann.play(vec![Do::Read(100); 256]).await.unwrap();
+    stage.cluster.settle().await;
     assert_eq!(stage.notes().await, ["Ok(25600)"]);
     for (script, cause) in [
         (vec![Do::Read(1); 257], "has made 256 steps"),

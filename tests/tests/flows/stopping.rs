@@ -181,7 +181,7 @@ async fn a_stop_ends_a_chain_whose_then_begins_the_next_run() {
 
 #[tokio::test]
 async fn a_run_at_its_limit_can_be_stopped_with_its_undos() {
-    let stage = Stage::playing([vec![take("till", 1)], vec![Do::Read(1); 256]].concat()).await;
+    let stage = Stage::playing([vec![take("till", 1)], vec![Do::Keep(1); 4_094], vec![Do::Read(1); 2]].concat()).await;
     assert!(stage.stuck_flow().await.reason().contains("`forget` ends it with its undos"));
     stage.ann.cancel().await.unwrap();
     stage.cluster.advance(HOUR).await;

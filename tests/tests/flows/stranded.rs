@@ -6,7 +6,7 @@ use crate::stage::*;
 
 /// A call that is never posted, and one that its target refuses for good.
 fn impossible_calls() -> [Do; 2] {
-    [take(&"b".repeat(1_100), 2), Do::Read(70_000)]
+    [take(&"b".repeat(1_100), 2), Do::Read(2 << 20)]
 }
 
 #[tokio::test]

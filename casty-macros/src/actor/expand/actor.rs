@@ -74,13 +74,21 @@ fn flows(model: &Model) -> Option<TokenStream> {
     let casty = Casty;
     let flows = model.handlers.iter().filter_map(|Handler { flow, message, ident, .. }| {
         let Flow { steps, rules, then, .. } = flow.as_ref()?;
-        let rules = rules.as_ref().map(|Rules { at_once, deadline, keep }| {
+        let steps = &steps.listed;
+        let rules = rules.as_ref().map(|Rules { at_once, interval, deadline, keep }| {
             let has_then = then.is_some();
-            let deadline = match deadline {
+            let [interval, deadline] = [interval, deadline].map(|time| match time {
                 Some(millis) => quote!(::core::option::Option::Some(#millis)),
                 None => quote!(::core::option::Option::None),
-            };
-            quote!(.rules(#casty::RunRules { at_once: #at_once, deadline: #deadline, keep: #keep, has_then: #has_then }))
+            });
+            let rules =
+                quote!(at_once: #at_once, interval: #interval, deadline: #deadline, keep: #keep, has_then: #has_then);
+            let types = quote!({
+                #[allow(deprecated)]
+                let function = Self::#ident(#casty::FlowInput::Describe(types));
+                #casty::describe_flow(function)
+            });
+            quote!(.rules(#casty::RunRules { #rules }, |types| #types))
         });
         let method = syn::ext::IdentExt::unraw(ident).to_string();
         Some(quote!(#casty::FlowOf::new::<#message>(&[#(#steps),*]).method(#method) #rules))
@@ -228,7 +236,11 @@ fn call(handler: &Handler) -> TokenStream {
     if let Some(Flow { then, output, .. }) = &handler.flow {
         let flow = quote!(flow);
         let at_output = Casty.at(*output);
-        let function = quote_spanned!(*output=> Self::#ident(#flow, #(#args),*));
+        let mut input = quote!(#flow, #(#args,)*);
+        if handler.run().is_some() {
+            input = quote!(#casty::FlowInput::Run((#input)));
+        }
+        let function = quote_spanned!(*output=> Self::#ident(#input));
         let poll = quote_spanned!(*output=> #at_output::poll_flow(#function));
         if handler.run().is_some() {
             let message = &handler.message;

@@ -115,6 +115,8 @@ fn flow(handler: &Handler, names: &Names<'_>) -> Option<TokenStream> {
         impl #impl_generics #casty::HandlesFlow<#message> for #actor #where_clause {
             type Output = #returns;
 
+            const __FLOW: &'static str = <#message as #casty::WireMessage>::NAME;
+
             #then
         }
     })

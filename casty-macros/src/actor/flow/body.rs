@@ -5,24 +5,21 @@ use quote::{ToTokens, quote_spanned};
 use syn::punctuated::Punctuated;
 use syn::visit_mut::{self, VisitMut};
 use syn::{
-    Expr, ExprAwait, ExprForLoop, ExprLit, ExprMethodCall, Ident, ImplItemFn, Item, Lit, Macro, PatIdent, Token,
+    Arm, Expr, ExprAwait, ExprForLoop, ExprLit, ExprMethodCall, FieldValue, Ident, ImplItemFn, Item, Lit, Local, Macro,
+    PatIdent, Token,
 };
 
 use super::captures::changed_by;
+use super::types::slot;
 use super::{Form, USE_WITH};
 use crate::path::Casty;
 
 impl Form {
     /// Returns the methods of the handle that make a step.
-    fn steps(self) -> [&'static str; 5] {
-        ["call", self.outside_step(), "with", "until", "sleep"]
-    }
-
-    /// Returns the step that calls another system.
-    fn outside_step(self) -> &'static str {
+    fn steps(self) -> &'static [&'static str] {
         match self {
-            Self::Released => "run",
-            Self::Run => "attempt",
+            Self::Released => &["call", "run", "with", "until", "sleep"],
+            Self::Run => &["call", "attempt", "with", "until", "sleep", "child", "calls", "children", "again"],
         }
     }
 
@@ -34,23 +31,47 @@ impl Form {
         }
     }
 
-    fn one_at_a_time(self) -> String {
-        let step = self.outside_step();
-        format!(
-            "to do things at the same time, join their futures inside one `flow.{step}(..)`, or begin several flows"
-        )
+    fn one_at_a_time(self) -> &'static str {
+        match self {
+            Self::Released => {
+                "to do things at the same time, join their futures inside one `flow.run(..)`, or begin several flows"
+            }
+            Self::Run => {
+                "to do things at the same time, use `flow.calls(..)` or `flow.children(..)`, or join futures inside one `flow.attempt(..)`"
+            }
+        }
     }
 }
 
 /// The macros of tokio and futures that await their arguments.
 const CONCURRENT: &[&str] = &["join", "try_join", "select", "select_biased"];
 
+/// The steps of a flow.
+#[derive(Default)]
+pub(crate) struct Steps {
+    /// Its steps and undos in the order of its source, such as `call Hold`.
+    pub(crate) listed: Vec<String>,
+    /// The positions of those whose type a [slot](super::types::slot) gets.
+    pub(crate) typed: Vec<usize>,
+}
+
 /// Turns each `x.await` of the flow itself into the await of a step. Returns the steps, or the first mistake.
-pub(super) fn rewrite(method: &mut ImplItemFn, flow: &Ident, form: Form) -> syn::Result<Vec<String>> {
-    let mut visitor = Body { flow, form, steps: Vec::new(), variables: Vec::new(), is_nested: false, mistake: None };
+pub(super) fn rewrite(method: &mut ImplItemFn, flow: &Ident, form: Form) -> syn::Result<Steps> {
+    let mut visitor = Body {
+        flow,
+        form,
+        steps: Vec::new(),
+        typed: Vec::new(),
+        added: Vec::new(),
+        variables: Vec::new(),
+        is_nested: false,
+        may_vanish: false,
+        mistake: None,
+    };
     visitor.visit_signature_mut(&mut method.sig);
     visitor.visit_block_mut(&mut method.block);
-    visitor.mistake.map_or(Ok(visitor.steps), Err)
+    visitor.check_added();
+    visitor.mistake.map_or(Ok(Steps { listed: visitor.steps, typed: visitor.typed }), Err)
 }
 
 struct Body<'a> {
@@ -58,10 +79,15 @@ struct Body<'a> {
     flow: &'a Ident,
     form: Form,
     steps: Vec<String>,
+    typed: Vec<usize>,
+    /// The position of each `added` among the steps, and its argument.
+    added: Vec<(usize, Expr)>,
     /// The arguments and variables of the flow that are `mut`.
     variables: Vec<Ident>,
     /// Whether the visitor is inside a closure or an `async` block, whose awaits are their own.
     is_nested: bool,
+    /// Whether a macro or a `cfg` may remove the present code. The compiler could then not infer the type of its step.
+    may_vanish: bool,
     mistake: Option<syn::Error>,
 }
 
@@ -105,7 +131,7 @@ impl Body<'_> {
                     }
                     self.visit_expr_mut(arg);
                 }
-                let named_by = call.args.get(usize::from(call.method == "call"));
+                let named_by = call.args.get(usize::from(call.method == "call" || call.method == "child"));
                 self.steps.push(match call.method.to_string().strip_prefix("undo_") {
                     Some(how) => format!("undo {how}"),
                     None => format!("{} {}", call.method, named_by.map_or_else(|| "?".to_owned(), name_of)),
@@ -117,6 +143,69 @@ impl Body<'_> {
                 self.steps.push(format!("await {}", name_of(other)));
             }
         }
+    }
+
+    /// Returns the position of the step that has just been listed, if its value has a type of the user.
+    fn position_to_type(&self) -> Option<usize> {
+        let position = self.steps.iter().rposition(|step| !step.starts_with("undo "))?;
+        let has_value = !["until ", "sleep ", "again "].iter().any(|kind| self.steps[position].starts_with(kind));
+        (self.form == Form::Run && has_value && !self.may_vanish && !self.typed.contains(&position)).then_some(position)
+    }
+
+    /// Reports an `added` that a replay could not tell from the step of an earlier program.
+    fn check_added(&mut self) {
+        for (position, name) in std::mem::take(&mut self.added) {
+            let given = name_of(&name);
+            let Some(step) = self.steps.get(position + 1).filter(|step| !step.starts_with("added ")) else {
+                return self.report(name, "`added` names the step that follows it, and no step follows".to_owned());
+            };
+            let own = step.split_once(' ').map_or("?", |(_, name)| name);
+            let is_own = |other: &&String| {
+                !other.starts_with("added ")
+                    && !other.starts_with("undo ")
+                    && other.split_once(' ').is_some_and(|(_, name)| name == own)
+            };
+            let is_misspelt = given.trim_matches('"') != own && given.trim_matches('"').eq_ignore_ascii_case(own);
+            if given.starts_with('"') && (own.starts_with('"') && own != given || is_misspelt) {
+                self.report(name, format!("`added` names the step that follows it, which is `{step}`"));
+            } else if own != "?" && self.steps.iter().filter(is_own).count() > 1 {
+                let message = format!(
+                    "an added step needs a name of its own, and this flow has `{step}` twice: rename the new step; a new call needs another \
+                     message, or can be a `calls` with one item"
+                );
+                self.report(name, message);
+            }
+        }
+    }
+
+    /// Returns whether a condition ends with an `added`.
+    fn is_added(&self, condition: &Expr) -> bool {
+        match condition {
+            Expr::MethodCall(call) => self.form == Form::Run && call.method == "added" && self.is_on_flow(call),
+            Expr::Binary(both) => self.is_added(&both.right),
+            _ => false,
+        }
+    }
+
+    /// Reports a step without its own `added` in the `if` of one. The earlier program could not pass it after a rollback.
+    fn check_branch(&mut self, first: usize, condition: &Expr) {
+        let is_bare = |pair: &&[String]| {
+            !pair[0].starts_with("added ") && !pair[1].starts_with("added ") && !pair[1].starts_with("undo ")
+        };
+        if let Some(pair) = self.steps[first..].windows(2).find(is_bare) {
+            let message = format!(
+                "`added` covers one step: put `{}` behind an `added` of its own; to replace a step, give the flow a new version",
+                pair[1]
+            );
+            self.report(condition, message);
+        }
+    }
+
+    fn vanishing(&mut self, may_vanish: bool, visit: impl FnOnce(&mut Self)) {
+        let before = self.may_vanish;
+        self.may_vanish |= may_vanish;
+        visit(self);
+        self.may_vanish = before;
     }
 
     fn nested(&mut self, visit: impl FnOnce(&mut Self)) {
@@ -144,8 +233,32 @@ impl VisitMut for Body<'_> {
                 let message = "a `#[flow]` calls another system with a policy: `flow.attempt(\"name\", Retry::times(5), |attempt| future)`";
                 self.report(&call.method, message.to_owned());
             }
-            _ => visit_mut::visit_expr_mut(self, expr),
+            Expr::MethodCall(call) if self.form == Form::Run && call.method == "added" && self.is_on_flow(call) => {
+                if let Some(name) = call.args.first() {
+                    self.added.push((self.steps.len(), name.clone()));
+                    self.steps.push(format!("added {}", name_of(name)));
+                }
+            }
+            Expr::If(branch) if self.is_added(&branch.cond) => {
+                let condition = branch.cond.clone();
+                let first = self.steps.len();
+                self.vanishing(has_attribute(&*expr), |body| visit_mut::visit_expr_mut(body, expr));
+                self.check_branch(first, &condition);
+            }
+            _ => self.vanishing(has_attribute(&*expr), |body| visit_mut::visit_expr_mut(body, expr)),
         }
+    }
+
+    fn visit_local_mut(&mut self, local: &mut Local) {
+        self.vanishing(!local.attrs.is_empty(), |body| visit_mut::visit_local_mut(body, local));
+    }
+
+    fn visit_arm_mut(&mut self, arm: &mut Arm) {
+        self.vanishing(!arm.attrs.is_empty(), |body| visit_mut::visit_arm_mut(body, arm));
+    }
+
+    fn visit_field_value_mut(&mut self, field: &mut FieldValue) {
+        self.vanishing(!field.attrs.is_empty(), |body| visit_mut::visit_field_value_mut(body, field));
     }
 
     fn visit_expr_await_mut(&mut self, expr: &mut ExprAwait) {
@@ -156,7 +269,13 @@ impl VisitMut for Body<'_> {
         let base = &expr.base;
         let at = expr.await_token.span;
         let casty = Casty.at(at);
-        *expr.base = Expr::Verbatim(quote_spanned!(at=> #casty::await_step(#base)));
+        let mut step = quote_spanned!(at=> #casty::await_step(#base));
+        if let Some(position) = self.position_to_type() {
+            self.typed.push(position);
+            let slot = slot(position);
+            step = quote_spanned!(at=> #casty::Slot::of(&#slot, #step));
+        }
+        *expr.base = Expr::Verbatim(step);
     }
 
     fn visit_expr_for_loop_mut(&mut self, expr: &mut ExprForLoop) {
@@ -191,7 +310,7 @@ impl VisitMut for Body<'_> {
         match mac.parse_body_with(Punctuated::<Expr, Token![,]>::parse_terminated) {
             Ok(mut args) => {
                 for arg in &mut args {
-                    self.visit_expr_mut(arg);
+                    self.vanishing(true, |body| body.visit_expr_mut(arg));
                 }
                 if has_await(mac.tokens.clone()) {
                     mac.tokens = args.into_token_stream();
@@ -204,6 +323,10 @@ impl VisitMut for Body<'_> {
             Err(_) => {}
         }
     }
+}
+
+fn has_attribute(expr: &Expr) -> bool {
+    matches!(expr.to_token_stream().into_iter().next(), Some(TokenTree::Punct(first)) if first.as_char() == '#')
 }
 
 fn has_await(tokens: TokenStream) -> bool {
@@ -245,7 +368,56 @@ mod tests {
 
     fn steps(body: Block) -> Result<Vec<String>, String> {
         rewrite(&mut parse_quote!(async fn flow(mut left: u8) #body), &parse_quote!(flow), Form::Released)
+            .map(|steps| steps.listed)
             .map_err(|error| error.to_string())
+    }
+
+    fn of_run(body: Block) -> Result<Steps, String> {
+        rewrite(&mut parse_quote!(async fn flow() #body), &parse_quote!(flow), Form::Run).map_err(|it| it.to_string())
+    }
+
+    #[test]
+    fn each_value_gets_a_slot_unless_its_step_may_vanish() {
+        let steps = of_run(parse_quote!({
+            flow.child(&to, Pay(flow.with("a", read).await)).undo(Back).await;
+            flow.sleep("b", when).await;
+            #[cfg(test)]
+            flow.with("c", read).await;
+            debug!(flow.with("d", read).await);
+            helper(flow).await;
+        }));
+        let Steps { listed, typed } = steps.unwrap();
+        let typed: Vec<_> = typed.into_iter().map(|position| &*listed[position]).collect();
+        assert_eq!(typed, [r#"with "a""#, "child Pay", "await helper"]);
+    }
+
+    #[test]
+    fn an_added_step_follows_at_once_and_has_a_name_of_its_own() {
+        let error = |first: &str, second: &str| {
+            let body = parse_quote!({
+                if flow.added("new") {
+                    flow.with(#first, read).await;
+                }
+                flow.sleep(#second, when).await;
+            });
+            of_run(body).err().unwrap_or_default()
+        };
+        assert_eq!(error("new", "old"), "");
+        assert!(error("other", "old").contains("names the step that follows"));
+        assert!(error("new", "new").contains("a name of its own"));
+        let misspelt = parse_quote!({
+            if flow.added("hold") {
+                flow.call(&to, Hold).undo(Release).await;
+            }
+        });
+        assert!(of_run(misspelt).err().unwrap().contains("`call Hold`"));
+        let two = parse_quote!({
+            if flow.added("Hold") {
+                flow.call(&to, Hold).undo(Release).await;
+                flow.with("note", change).await;
+            }
+        });
+        assert!(of_run(two).err().unwrap().contains(r#"put `with "note"` behind"#));
     }
 
     #[test]

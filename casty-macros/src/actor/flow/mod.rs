@@ -3,12 +3,15 @@
 mod body;
 mod captures;
 mod rules;
+mod types;
 
 use proc_macro2::{Span, TokenStream};
 use quote::ToTokens;
 use syn::{FnArg, Ident, ImplItemFn, Pat, ReturnType, Type, parse_quote};
 
+pub(crate) use self::body::Steps;
 pub(crate) use self::rules::{AT_ONCE_MAX, Rules};
+pub(crate) use self::types::take_input;
 use super::handler::Arg;
 use super::model::last_ident;
 use crate::errors::Errors;
@@ -18,8 +21,7 @@ use crate::path::Casty;
 pub(crate) struct Flow {
     /// The function that gets its result.
     pub(crate) then: Option<TokenStream>,
-    /// Its steps and undos in the order of its source, such as `call Hold`.
-    pub(crate) steps: Vec<String>,
+    pub(crate) steps: Steps,
     /// The place of its return type, or else of its name.
     pub(crate) output: Span,
     /// Its return type.
@@ -67,7 +69,7 @@ impl Flow {
         let checked = check_signature(method, form, then.is_some()).and_then(|flow| body::rewrite(method, &flow, form));
         let steps = errors.take(checked).unwrap_or_else(|| {
             disarm(method, form);
-            Vec::new()
+            Steps::default()
         });
         Self { then, steps, output, returns, rules }
     }

@@ -21,6 +21,8 @@ const KEEP_MAX: u64 = 30 * DAY;
 /// The arguments of `#[flow]` that no message has. Times are in milliseconds.
 pub(crate) struct Rules {
     pub(crate) at_once: u16,
+    /// The time between the beginnings of two runs.
+    pub(crate) interval: Option<u64>,
     pub(crate) deadline: Option<u64>,
     pub(crate) keep: u64,
 }
@@ -40,17 +42,19 @@ impl Rules {
         method.attrs.push(parse_quote_spanned!(at=> #[message(#args)]));
         let mut value = |name| attr::take_value_of_method(&mut method.attrs, name);
         let at_once = value("at_once").and_then(|value| errors.take(at_once(value)));
+        let interval = value("rate").and_then(|value| errors.take(interval(value)));
         let deadline = value("deadline").and_then(|value| errors.take(time(value)));
         let keep = value("keep").and_then(|value| errors.take(keep(value)));
-        Some(Self { at_once: at_once.unwrap_or(1), deadline, keep: keep.unwrap_or(DAY) })
+        Some(Self { at_once: at_once.unwrap_or(1), interval, deadline, keep: keep.unwrap_or(DAY) })
     }
 }
 
 /// Returns the arguments of the attribute, unless it has an unknown one.
 fn arguments(flow: &Attribute) -> syn::Result<TokenStream> {
-    const KNOWN: [&str; 10] = [
+    const KNOWN: [&str; 11] = [
         "then",
         "at_once",
+        "rate",
         "deadline",
         "keep",
         "name",
@@ -60,8 +64,8 @@ fn arguments(flow: &Attribute) -> syn::Result<TokenStream> {
         "undo_on_err",
         "retry_on_err",
     ];
-    let allowed = "`then = Self::ended`, `at_once = 4`, `deadline = \"12h\"`, `keep = \"7d\"`, and the `name`, `version`, `derive(…)` and \
-                   `self_describing` of its message";
+    let allowed = "`then = Self::ended`, `at_once = 4`, `rate = \"10/s\"`, `deadline = \"12h\"`, `keep = \"7d\"`, and the `name`, `version`, \
+                   `derive(…)` and `self_describing` of its message";
     let args = match &flow.meta {
         Meta::Path(_) => return Ok(TokenStream::new()),
         Meta::List(list) => list.tokens.clone(),
@@ -73,8 +77,8 @@ fn arguments(flow: &Attribute) -> syn::Result<TokenStream> {
     for arg in tokens.split(attr::is_comma) {
         let Some(name) = arg.first() else { continue };
         let position = KNOWN.iter().position(|known| name.to_string() == *known);
-        // The first four need a value.
-        if position.is_none_or(|position| position < 4 && (arg.len() < 3 || arg[1].to_string() != "=")) {
+        // The first five need a value.
+        if position.is_none_or(|position| position < 5 && (arg.len() < 3 || arg[1].to_string() != "=")) {
             return Err(syn::Error::new_spanned(
                 quote!(#(#arg)*),
                 format!("`#[flow]` does not take this argument; it takes {allowed}"),
@@ -88,6 +92,18 @@ fn at_once(value: TokenStream) -> syn::Result<u16> {
     let number = syn::parse2::<LitInt>(value.clone()).and_then(|number| number.base10_parse()).ok();
     let message = format!("`at_once` is a number from 1 to {AT_ONCE_MAX}, such as `at_once = 4`");
     number.filter(|number| (1..=AT_ONCE_MAX).contains(number)).ok_or_else(|| syn::Error::new_spanned(value, message))
+}
+
+/// Returns the interval of a rate, rounded up to a millisecond.
+fn interval(value: TokenStream) -> syn::Result<u64> {
+    let text = syn::parse2::<LitStr>(value.clone()).map(|text| text.value()).unwrap_or_default();
+    let interval = text.split_once('/').and_then(|(runs, per)| {
+        let (_, millis) = UNITS[1..].iter().find(|(unit, _)| *unit == per)?;
+        runs.parse().ok().filter(|runs| (1..=*millis).contains(runs)).map(|runs| millis.div_ceil(runs))
+    });
+    let message = "write a rate as a positive number of runs for one of the units `s`, `m`, `h` and `d`, in quotes: `\"10/s\"` or \
+                   `\"500/h\"`; the highest rate is `\"1000/s\"`";
+    interval.ok_or_else(|| syn::Error::new_spanned(value, message))
 }
 
 fn time(value: TokenStream) -> syn::Result<u64> {
@@ -132,6 +148,13 @@ mod tests {
         assert_eq!((&*rest, errors.len()), ("#[message(version=2,)]", 0));
         let (rules, ..) = take(parse_quote!(#[flow(deadline = "500ms")]));
         assert_eq!((rules.at_once, rules.deadline, rules.keep), (1, Some(500), DAY));
+    }
+
+    #[test]
+    fn a_rate_is_never_exceeded_by_rounding() {
+        let interval = |rate: &str| take(parse_quote!(#[flow(rate = #rate)])).0.interval;
+        assert_eq!(["3/s", "1000/s", "90/m", "1/d"].map(interval), [334, 1, 667, DAY].map(Some));
+        assert_eq!(["0/s", "1001/s", "1/ms", "10", "1.5/s"].map(interval), [None; 5]);
     }
 
     #[test]

@@ -12,12 +12,21 @@ use super::{Flow, Run, RunId, encode_value};
 use crate::actor::{Actor, Ctx, Handles, Message, SentTo, WireMessage};
 use crate::codec::{DecodeError, EncodeError, Format, Shape, decode, tag};
 use crate::ledger::{Cancel, CancelCause, END_RUN, END_RUN_NAME, FlowOf, History, Ledger, Outcome, Polled, Refusal};
-use crate::ledger::{Returned, RunKey, RunRules, StoredMessage};
+use crate::ledger::{Returned, RunKey, RunRules, StepTypes, StoredMessage};
 
 impl FlowOf {
     /// Describes the flow of the message `M`.
     pub const fn new<M: WireMessage>(steps: &'static [&'static str]) -> Self {
-        Self { tag: M::TAG, name: M::NAME, version: M::VERSION, family: tag(M::NAME), rules: None, method: "", steps }
+        Self {
+            tag: M::TAG,
+            name: M::NAME,
+            version: M::VERSION,
+            family: tag(M::NAME),
+            rules: None,
+            method: "",
+            steps,
+            types: no_types,
+        }
     }
 
     /// Adds the name of the flow's method.
@@ -26,10 +35,12 @@ impl FlowOf {
     }
 
     /// Makes it a `#[flow]`.
-    pub const fn rules(self, rules: RunRules) -> Self {
-        Self { rules: Some(rules), ..self }
+    pub const fn rules(self, rules: RunRules, types: fn(&mut StepTypes)) -> Self {
+        Self { rules: Some(rules), types, ..self }
     }
 }
+
+fn no_types(_: &mut StepTypes) {}
 
 /// An actor that has a [`#[flow]`](crate::flow) whose message is `M`. Only that attribute implements this trait.
 #[diagnostic::on_unimplemented(
@@ -40,6 +51,10 @@ impl FlowOf {
 pub trait HandlesFlow<M>: Handles<M> {
     /// The return type of the flow.
     type Output: Serialize + DeserializeOwned;
+
+    /// The wire name of the flow. With it, generic code of users needs no hidden trait as a bound.
+    #[doc(hidden)]
+    const __FLOW: &'static str;
 
     /// Whether the flow has a `then`.
     #[doc(hidden)]
@@ -81,21 +96,39 @@ impl WireMessage for EndRun {
     note = "return `Ok(value)`, or store the value with `flow.with(..)`; an `Err` undoes the calls of the flow"
 )]
 pub trait FlowOutput {
+    /// The value of a success.
+    type Ok;
+
     /// Returns whether the calls of the flow are undone.
     fn undoes(&self) -> bool;
+
+    /// Returns the value of a success.
+    fn into_ok(self) -> Option<Self::Ok>;
 }
 
 #[diagnostic::do_not_recommend]
 impl FlowOutput for () {
+    type Ok = ();
+
     fn undoes(&self) -> bool {
         false
+    }
+
+    fn into_ok(self) -> Option<()> {
+        Some(())
     }
 }
 
 #[diagnostic::do_not_recommend]
 impl<T, E> FlowOutput for Result<T, E> {
+    type Ok = T;
+
     fn undoes(&self) -> bool {
         self.is_err()
+    }
+
+    fn into_ok(self) -> Option<T> {
+        self.ok()
     }
 }
 

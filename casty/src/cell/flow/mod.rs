@@ -4,9 +4,11 @@
 //! have ended return their stored values, and the first other step [opens](Replay). So no future lives between two firings.
 
 mod dispatch;
+mod fan;
 mod id;
 mod run;
 mod steps;
+mod types;
 
 use std::fmt;
 use std::future::Future;
@@ -19,9 +21,12 @@ use serde::de::DeserializeOwned;
 
 pub(crate) use self::dispatch::outcome_of;
 pub use self::dispatch::{EndRun, FlowOutput, HandlesFlow, Then, end_run, handle_flow, handle_run, poll_flow};
+pub use self::fan::{ChildStep, FanOutStep};
+pub(crate) use self::fan::{Children, Targets};
 pub use self::id::{ParseRunIdError, RunId};
 pub use self::run::{AttemptStep, AttemptUndo, CallStep, Run};
 pub use self::steps::{Call, IntoStep, Step, await_step, in_order};
+pub use self::types::{FlowInput, OtherSlot, Slot, StoredSlot, describe_flow};
 use crate::actor::reminders::Addressee;
 use crate::actor::{Actor, Ctx, ReplyCodec, WireMessage, WireReply};
 use crate::base::{EntityId, label, line};

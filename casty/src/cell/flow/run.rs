@@ -11,11 +11,11 @@ use futures_util::future::BoxFuture;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::{Call, Flow, IntoStep, Step, encoded};
+use super::{Call, Flow, HandlesFlow, IntoStep, Step, encoded};
 use crate::actor::{Access, Actor, Ctx, Failure, Handles, SentTo, WireMessage};
 use crate::base::{EntityId, label, line};
 use crate::codec::{Format, Shape, decode};
-use crate::ledger::{Attempt, Attempted, GaveUp, InvocationId, Kind, Refusal, Replay, Retry, StepName};
+use crate::ledger::{Attempt, Attempted, FlowOf, GaveUp, InvocationId, Kind, Refusal, Replay, Retry, StepName};
 use crate::ledger::{StoredMessage, Turn, Undo, When};
 
 /// The first argument of a [`#[flow]`](crate::flow) function. Its methods are the steps of the flow.
@@ -91,6 +91,33 @@ impl<A: Actor> Run<'_, A> {
         };
         AttemptStep { replay, retry, result }
     }
+
+    /// Returns whether this run makes a step that a deploy has [added](crate::guide::flows#changing-a-flow). This is no step itself.
+    ///
+    /// That is so unless the run had passed this place before the deploy. The step with this name has to follow at once, and no other step
+    /// of the flow may have the name. A call or a child has the wire name of its message, or the last part of that.
+    pub fn added(&mut self, name: &str) -> bool {
+        self.0.replay.added(name)
+    }
+
+    /// Ends this round of the run, and calls the flow again with a new message: `return flow.again(Poll { page }).await`.
+    ///
+    /// That drops the stored steps, so a loop can go on without an end. The run keeps its id, its turn, its deadline and its parent, and
+    /// is no longer bound. The message may belong to another version of this flow. A run that still has an undo is stuck here.
+    pub fn again<M: WireMessage>(&mut self, msg: impl SentTo<A, Message = M>) -> Step<'_, A::Output>
+    where
+        A: HandlesFlow<M>,
+    {
+        self.0.replay.again(StoredMessage::of::<M>(msg.into()));
+        Step::new(None)
+    }
+}
+
+/// Encodes the undo of a call to a `B`.
+pub(super) fn undo_of<B: Actor, U: WireMessage>(undo: U) -> Result<StoredMessage, Refusal> {
+    let undo = StoredMessage::of(undo)?;
+    // The message of a flow is answered before that flow has done anything.
+    Ok(if FlowOf::has_run(B::__FLOWS, U::TAG) { undo.into_child() } else { undo })
 }
 
 /// Passes a future to the replay, with the timeout of its policy. This is not generic, so it is compiled once, with casty.
@@ -112,7 +139,7 @@ fn try_once(replay: &mut Replay, format: &'static Format, retry: Retry, future: 
 ///
 /// If the flow returns an `Err` or is cancelled, the undos of its successful calls are made in the reverse order, one at a time. An undo is
 /// a call of the same entity. If its handler returns an `Err` or panics, its changes are taken back, and it is made again until it succeeds
-/// or an operator skips it. A call whose handler has returned an `Err` is not undone.
+/// or an operator skips it. If it is the message of a `#[flow]`, it succeeds only with that run. A call whose handler has returned an `Err` is not undone.
 #[must_use = "a flow must await each of its steps"]
 pub struct CallStep<'f, B: Handles<M>, M> {
     replay: &'f mut Replay,
@@ -134,10 +161,10 @@ impl<'f, B: Handles<M>, M> CallStep<'f, B, M> {
         B: Handles<U>,
     {
         if self.replay.is_opening() {
-            self.replay.keep_undo(StoredMessage::of::<U>(msg.into()));
+            self.replay.keep_undo(undo_of::<B, U>(msg.into()));
         } else if self.replay.wants_undo() {
             // An earlier program has made the call with `undo_with`.
-            self.replay.post_undo(StoredMessage::of::<U>(msg.into()));
+            self.replay.post_undo(undo_of::<B, U>(msg.into()));
             return Step::new(None);
         }
         Step::new(self.reply)
@@ -158,7 +185,7 @@ impl<'f, B: Handles<M>, M> CallStep<'f, B, M> {
             return Step::new(self.reply);
         }
         if let Some(Ok(reply)) = self.reply.map(<B as Handles<M>>::outcome) {
-            self.replay.post_undo(StoredMessage::of::<U>(undo(reply).into()));
+            self.replay.post_undo(undo_of::<B, U>(undo(reply).into()));
         }
         Step::new(None)
     }
@@ -243,7 +270,7 @@ impl<T> IntoStep for AttemptStep<'_, T> {
 ///
 /// The steps implement `IntoFuture` only for the sake of errors. Without that, the compiler would advise an `async` helper to remove its
 /// `.await`. With it, the only error is the one at the flow that awaits the helper, which shows the right form.
-fn awaited_elsewhere<T>() -> Pending<T> {
+pub(super) fn awaited_elsewhere<T>() -> Pending<T> {
     const { panic!("only the body of a flow can await a step: a helper is a plain `fn` that returns one step") }
 }
 

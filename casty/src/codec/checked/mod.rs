@@ -77,6 +77,8 @@ pub(crate) struct Format {
     is_renamed: bool,
     /// The fault of some values of the type, as far as its schema and samples show.
     flaw: Option<String>,
+    /// The place of a hash table in the type.
+    hash_table: Option<String>,
     schema: OnceLock<String>,
 }
 
@@ -123,6 +125,7 @@ impl Format {
             is_suspect: AtomicBool::new(false),
             is_renamed: false,
             flaw: None,
+            hash_table: shape.schema().hash_table(),
             schema: OnceLock::new(),
         };
         let schema = shape.schema();
@@ -157,6 +160,16 @@ impl Format {
     /// Returns whether values that were stored with this schema can be read.
     pub(crate) fn reads(&self, stored: &str) -> bool {
         [Fit::Reads, Fit::Exchanges].iter().any(|fit| fit.holds(stored, self.schema()))
+    }
+
+    /// Returns whether the values that a run has stored with this schema can be read. Their types may have had other names and variants.
+    pub(crate) fn reads_value(&self, stored: &str) -> bool {
+        Fit::holds_for_value(stored, self.schema())
+    }
+
+    /// Returns where the type has a hash table, if it has one.
+    pub(crate) fn hash_table(&self) -> Option<&str> {
+        self.hash_table.as_deref()
     }
 
     /// Returns whether messages that were stored with this schema can be read. Their Rust type may have had another name.

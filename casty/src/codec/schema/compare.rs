@@ -14,6 +14,14 @@ pub(crate) enum Fit {
     Exchanges,
 }
 
+/// The names that two types must share.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Names {
+    All,
+    /// Those of their fields, and of the variants that both have.
+    OfParts,
+}
+
 impl Fit {
     /// Returns whether the types with these texts fit.
     pub(crate) fn holds(self, earlier: &str, later: &str) -> bool {
@@ -37,18 +45,31 @@ impl Fit {
         self.holds_for(&earlier, &later)
     }
 
-    fn holds_for(self, earlier: &Schema, later: &Schema) -> bool {
-        self.reads(later, earlier) && (self == Self::Reads || self.reads(earlier, later))
+    /// Returns whether a value that a run has stored with the `earlier` type can be read with the `later` one.
+    ///
+    /// The names of types do not count, and either enum may have further variants. So only a value that has such a variant fails to decode.
+    pub(crate) fn holds_for_value(earlier: &str, later: &str) -> bool {
+        if earlier == later {
+            return true;
+        }
+        let (Some(earlier), Some(later)) = (Schema::parse(earlier), Schema::parse(later)) else { return false };
+        Self::Reads.reads(&later, &earlier, Names::OfParts)
+            || Self::Exchanges.reads(&later, &earlier, Names::OfParts)
+                && Self::Exchanges.reads(&earlier, &later, Names::OfParts)
     }
 
-    fn reads(self, reader: &Schema, writer: &Schema) -> bool {
+    fn holds_for(self, earlier: &Schema, later: &Schema) -> bool {
+        self.reads(later, earlier, Names::All) && (self == Self::Reads || self.reads(earlier, later, Names::All))
+    }
+
+    fn reads(self, reader: &Schema, writer: &Schema, names: Names) -> bool {
         let (mut open, mut seen) = (vec![(0, 0, false)], StableMap::default());
         while let Some(pair @ (ours, theirs, is_described)) = open.pop() {
             let (ours, theirs) = (&reader.nodes[ours], &writer.nodes[theirs]);
             if seen.insert(pair, ()).is_some() || ours.kind == Kind::Unknown || theirs.kind == Kind::Unknown {
                 continue;
             }
-            let Some(parts) = self.parts(ours, theirs, is_described) else { return false };
+            let Some(parts) = self.parts(ours, theirs, is_described, names) else { return false };
             let is_described = is_described || ours.kind == Kind::Described;
             open.extend(parts.into_iter().map(|(ours, theirs)| (ours, theirs, is_described)));
         }
@@ -56,17 +77,18 @@ impl Fit {
     }
 
     /// Returns the parts that must fit for `reader` to read what `writer` writes, or `None` if it cannot.
-    fn parts(self, reader: &Node, writer: &Node, is_described: bool) -> Option<Vec<(Slot, Slot)>> {
+    fn parts(self, reader: &Node, writer: &Node, is_described: bool, names: Names) -> Option<Vec<(Slot, Slot)>> {
         // A unit struct describes itself like a struct that ignores all fields. A unit variant has no name here.
         let is_empty = |node: &Node| is_described && node.kind == Kind::UnitStruct && !node.name.is_empty();
         let kind = |node: &Node| if is_empty(node) { Kind::Struct } else { node.kind };
         if kind(reader) != kind(writer) || reader.accepts != writer.accepts {
             return None;
         }
+        let may_grow = names == Names::OfParts && reader.kind == Kind::Enum;
         if !is_described || !matches!(kind(reader), Kind::Struct | Kind::Enum) {
             let pairs = reader.parts.iter().zip(&writer.parts);
-            let fits = reader.name == writer.name
-                && reader.parts.len() == writer.parts.len()
+            let fits = (reader.name == writer.name || names == Names::OfParts)
+                && (reader.parts.len() == writer.parts.len() || may_grow)
                 && pairs.clone().all(|(ours, theirs)| ours.names.is_empty() || share_a_name(ours, theirs));
             return fits.then(|| pairs.map(|(ours, theirs)| (ours.slot, theirs.slot)).collect());
         }
@@ -77,6 +99,7 @@ impl Fit {
                 Some(ours) if reader.kind == Kind::Struct && !ours.is_named(&theirs.names[0]) => return None,
                 Some(ours) if ours.is_optional || !theirs.is_optional => pairs.push((ours.slot, theirs.slot)),
                 None if self == Self::Exchanges && (reader.is_open || is_empty(reader)) => {}
+                None if may_grow => {}
                 _ => return None,
             }
         }

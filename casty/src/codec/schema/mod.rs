@@ -42,6 +42,8 @@ pub(super) struct Node {
     pub(super) is_derived: bool,
     /// Whether a struct inside a self-describing value ignores unknown fields.
     pub(super) is_open: bool,
+    /// Whether a collection is a hash table, whose order differs each time that it is decoded. Not part of the text.
+    is_hashed: bool,
 }
 
 /// A field, a variant, or the element of a tuple or a collection.
@@ -94,7 +96,15 @@ pub(super) enum Kind {
 
 impl Node {
     pub(super) const fn new(kind: Kind) -> Self {
-        Self { kind, name: String::new(), parts: Vec::new(), accepts: Some(0), is_derived: false, is_open: false }
+        Self {
+            kind,
+            name: String::new(),
+            parts: Vec::new(),
+            accepts: Some(0),
+            is_derived: false,
+            is_open: false,
+            is_hashed: false,
+        }
     }
 
     /// Returns whether the schema lacks the content of the node. Only a type that accepts any value, such as a JSON value, has no
@@ -130,6 +140,11 @@ impl Schema {
         let mut places: Vec<_> = opaque.map(|slot| self.place(slot)).collect();
         places.dedup();
         places
+    }
+
+    /// Returns the [place](Self::place) of the first hash table in the type.
+    pub(super) fn hash_table(&self) -> Option<String> {
+        self.walk(|_| true).into_iter().find(|slot| self.nodes[*slot].is_hashed).map(|slot| self.place(slot))
     }
 
     /// Returns the slots that can be reached through nodes that `enters` accepts, each before its parts.

@@ -36,6 +36,13 @@ impl Ask {
     pub(super) const fn variant(kind: Kind, length: usize) -> Self {
         Self { kind, name: "", length, names: &[], visitor: ["", ""] }
     }
+
+    /// Returns whether the visitor builds a hash table. Other crates name theirs like the standard library.
+    fn is_hashed(&self) -> bool {
+        let without_arguments = self.visitor[1].split('<').next().unwrap_or_default();
+        matches!(self.kind, Kind::Seq | Kind::Map)
+            && ["HashMap", "HashSet", "DashMap", "DashSet"].iter().any(|name| without_arguments.ends_with(name))
+    }
 }
 
 /// How the deserializer gives a visitor the parts of a value.
@@ -296,7 +303,7 @@ impl Tracer {
             self.replace(same);
             return Ok(same);
         }
-        self.nodes[slot] = Node { name: ask.name.to_owned(), ..Node::new(ask.kind) };
+        self.nodes[slot] = Node { name: ask.name.to_owned(), is_hashed: ask.is_hashed(), ..Node::new(ask.kind) };
         self.progress[slot].ask = Some(*ask);
         self.progress[slot].discriminants = (!ask.names.is_empty() || ask.kind == Kind::Struct).then(Vec::new);
         (0..ask.length).for_each(|_| self.add_part(slot, &[]));

@@ -13,10 +13,10 @@ use futures_util::{FutureExt, Stream, StreamExt, TryStreamExt, future};
 use super::handle::{Entities, EntityPath};
 use super::listing::{ScanError, Scanner};
 use super::subscribe::{Question, answers};
-use crate::actor::{AskError, AskFailure, Registered, WireMessage};
+use crate::actor::{AskError, AskFailure, Registered};
 use crate::base::{Direction, EntityId, Span, label, line};
 use crate::cell::{HandlesFlow, RunId, outcome_of};
-use crate::codec::{decode, encode};
+use crate::codec::{decode, encode, tag};
 use crate::entity::scan::{Found, Query, Wanted};
 use crate::entity::table::{RunFilter, RunLine, RunProgress};
 use crate::ledger::{CANCEL, History, Outcome, RunKey, RunState, time_of};
@@ -27,7 +27,7 @@ use crate::ledger::{CANCEL, History, Outcome, RunKey, RunState, time_of};
 pub enum OutcomeError {
     /// The entity has no such run, or no longer keeps it.
     #[error(
-        "cannot find the run {run} of the entity `{}`: it belongs to another entity, or it has ended and is no longer kept; `keep` of \
+        "cannot find the run {run} of the entity `{}`: it belongs to another entity or flow, or it has ended and is no longer kept; `keep` of \
          `#[flow]` sets that time, and `then` can store an outcome for good",
         label(.entity)
     )]
@@ -71,12 +71,43 @@ impl<A: Registered> Entities<A> {
     where
         A: HandlesFlow<M>,
     {
-        let path = self.path(id.into());
+        // A wait ends only with an outcome or an error.
+        self.read_outcome(id.into(), run, Patience::UntilEnd)
+            .map(|read| read.transpose().unwrap_or_else(|| Err(stopped())))
+    }
+
+    /// Works like [`outcome`](Self::outcome), but returns `None` if the run has not ended yet.
+    ///
+    /// # Errors
+    ///
+    /// Also fails if the group of the entity does not answer.
+    pub fn try_outcome<M, I: Into<EntityId>>(
+        &self,
+        id: I,
+        run: RunId<M>,
+    ) -> impl Future<Output = Result<Option<Outcome<A::Output>>, OutcomeError>> + Send + use<A, M, I>
+    where
+        A: HandlesFlow<M>,
+    {
+        self.read_outcome(id.into(), run, Patience::None)
+    }
+
+    fn read_outcome<M>(
+        &self,
+        id: EntityId,
+        run: RunId<M>,
+        patience: Patience,
+    ) -> impl Future<Output = Result<Option<Outcome<A::Output>>, OutcomeError>> + Send + use<A, M>
+    where
+        A: HandlesFlow<M>,
+    {
+        let path = self.path(id);
         let router = path.router.clone();
-        ended(path, self.shards(), run.key).map(move |ended| {
+        ended(path, self.shards(), (<A as HandlesFlow<M>>::__FLOW, run.key), patience).map(move |ended| {
             // The value may have references to entities.
             let _inside = router.env().enter();
-            outcome_of(&ended?).map_err(|error| OutcomeError::Unreadable { reason: error.to_string() })
+            let outcome = ended?.map(|ended| outcome_of(&ended)).transpose();
+            outcome.map_err(|error| OutcomeError::Unreadable { reason: error.to_string() })
         })
     }
 
@@ -94,23 +125,44 @@ impl<A: Registered> Entities<A> {
     where
         A: HandlesFlow<M>,
     {
-        cancel(self.path(id.into()), run.key)
+        cancel(self.path(id.into()), (<A as HandlesFlow<M>>::__FLOW, run.key))
     }
 
     /// Lists the queued, open and ended runs of the flow of `M`, in all its versions. It starts no entity.
     ///
     /// The runs come in the order of their entities, and then of their ids. Each group reads all its runs for that, a page at a time.
-    pub fn runs<M: WireMessage>(&self) -> Runs<M>
+    pub fn runs<M>(&self) -> Runs<M>
     where
         A: HandlesFlow<M>,
     {
-        let filter = RunFilter { flow: Some(M::NAME.to_owned()), ..RunFilter::default() };
+        let filter = RunFilter { flow: Some(<A as HandlesFlow<M>>::__FLOW.to_owned()), ..RunFilter::default() };
         Runs { of: self.scanner(), filter, lines: None, flow: PhantomData }
     }
 }
 
-fn ended(path: EntityPath, shards: u32, run: RunKey) -> BoxFuture<'static, Result<History, OutcomeError>> {
+/// How long a caller waits for the end of a run.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Patience {
+    None,
+    UntilEnd,
+}
+
+fn stopped() -> OutcomeError {
+    OutcomeError::Unavailable { reason: "this node or client has stopped".to_owned() }
+}
+
+/// Returns the history of a run, if it has ended. The run comes with the wire name of the flow that its caller means.
+fn ended(
+    path: EntityPath,
+    shards: u32,
+    (flow, run): (&str, RunKey),
+    patience: Patience,
+) -> BoxFuture<'static, Result<Option<History>, OutcomeError>> {
     let entity = path.id.clone();
+    // An id may come from a text, and a caller of one flow may have no right to the runs of another one.
+    if run.flow() != tag(flow) {
+        return future::err(OutcomeError::Unknown { entity, run: run.to_string() }).boxed();
+    }
     let scan = encode(&Query { shards, wanted: Wanted::Progress(entity.clone(), run) });
     let question = scan.map(|scan| Question::Run(run, scan.into())).map_err(|error| AskFailure::to_encode(&error));
     let mut answers = answers(path, question);
@@ -119,25 +171,33 @@ fn ended(path: EntityPath, shards: u32, run: RunKey) -> BoxFuture<'static, Resul
         while let Some(answer) = answers.next().await {
             let answer = match answer {
                 Ok(answer) => answer,
-                Err(failure @ (AskFailure::Invalid { .. } | AskFailure::TooLarge { .. })) => {
+                Err(failure)
+                    if patience == Patience::None
+                        || matches!(failure, AskFailure::Invalid { .. } | AskFailure::TooLarge { .. }) =>
+                {
                     return Err(unavailable(AskError::<String>::from(failure).to_string()));
                 }
                 // The group has no leader, or is busy. The feed asks again.
                 Err(_) => continue,
             };
             match decode::<(Found, u8)>(&answer).map_err(|error| unavailable(error.to_string()))?.0 {
+                Found::Progress(RunProgress::UnderWay) if patience == Patience::None => return Ok(None),
                 Found::Progress(RunProgress::UnderWay) => {}
-                Found::Progress(RunProgress::Ended(history)) => return Ok(history),
+                Found::Progress(RunProgress::Ended(history)) => return Ok(Some(*history)),
                 Found::Failed(reason) => return Err(unavailable(reason)),
                 _ => return Err(OutcomeError::Unknown { entity, run: run.to_string() }),
             }
         }
-        Err(unavailable("this node or client has stopped".to_owned()))
+        Err(stopped())
     }
     .boxed()
 }
 
-fn cancel(path: EntityPath, run: RunKey) -> BoxFuture<'static, Result<(), AskError>> {
+fn cancel(path: EntityPath, (flow, run): (&str, RunKey)) -> BoxFuture<'static, Result<(), AskError>> {
+    if run.flow() != tag(flow) {
+        // This flow has no such run.
+        return future::ok(()).boxed();
+    }
     // A key has only numbers.
     async move { Ok(path.write(CANCEL, encode(&run).unwrap_or_default()).await.map(drop)?) }.boxed()
 }
@@ -225,7 +285,7 @@ impl<M> Stream for Runs<M> {
                     step,
                     began: time_of(began),
                     ended: ended.map(time_of),
-                    left: left.into(),
+                    left: left as usize,
                 };
                 return Poll::Ready(Some(Ok(run)));
             }

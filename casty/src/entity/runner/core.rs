@@ -161,7 +161,8 @@ impl Core {
                     if let Some(run) = RunRow::watched(&row.content) {
                         self.watch(&name, &run, turn);
                         // The run has counted a failure of its step, which has failed for a minute by now.
-                        if row.timing.failed > 0 && run.waits_for() != Some(Kind::Call) {
+                        let is_trying = run.waits_for() == Some(Kind::Call) || run.fan().is_some() && !run.rests();
+                        if row.timing.failed > 0 && !is_trying {
                             turn.keeps_failing(name, &run, row.why);
                         }
                     }

@@ -23,6 +23,7 @@ mod task;
 #[cfg(test)]
 mod tests;
 mod turn;
+mod withdrawals;
 
 use std::collections::BTreeSet;
 use std::io;

@@ -12,13 +12,13 @@ use std::io;
 
 use super::places::Places;
 use super::turn::{Failed, Outlook, POST_WAITS, Request, Setback, Target, Turn, answered_failure};
-use crate::base::{EntityId, GroupId, Home, Level, StableMap, stable_hash_parts};
+use super::withdrawals::{Calls, RunHash, run_of, withdrawal};
+use crate::base::{EntityId, GroupId, Home, Level, StableMap};
 use crate::codec::{encode, tag};
 use crate::entity::shard::home_of;
-use crate::entity::table::{EntityRow, Move, RowName, SharedState, Timing};
+use crate::entity::table::{EntityRow, Move, RowName, Timing};
 use crate::ledger::{
-    Claim, FOLLOW_UP, FollowUp, Number, POST, PostGuard, PostRange, RunKey, RunRow, Source, Space, StoredMessage,
-    StoredPost, unpack, unpack_with,
+    Claim, FOLLOW_UP, FollowUp, Number, POST, PostGuard, PostRange, Source, StoredPost, unpack, unpack_with,
 };
 
 /// The most posts of a group that are under way to one entity.
@@ -55,8 +55,7 @@ pub(super) struct Posts {
     awaited: StableMap<Number, QueueId>,
     /// The posts whose last attempt was refused for good.
     refused: BTreeSet<Number>,
-    /// The last call of each run, by the [hash](run_hash) of the run.
-    calls: StableMap<u64, Number>,
+    calls: Calls,
 }
 
 struct Post {
@@ -77,7 +76,7 @@ struct Post {
     /// Whether it is the answer to the call of a flow.
     is_answer: bool,
     /// If it is a call: the hash of its run.
-    run: Option<u64>,
+    run: Option<RunHash>,
     withdrawal: Withdrawal,
 }
 
@@ -166,7 +165,7 @@ impl Posts {
             delayed: BTreeSet::new(),
             awaited: StableMap::default(),
             refused: BTreeSet::new(),
-            calls: StableMap::default(),
+            calls: Calls::default(),
         }
     }
 
@@ -204,8 +203,7 @@ impl Posts {
         let is_answer = post.message.is_answer();
         let message = post.message;
         let caller = message.caller().ok().and_then(|(caller, _)| caller);
-        let run =
-            caller.map(|caller| RowName { space: Space::Reminders, name: caller.step.name.into(), ..row.clone() });
+        let run = caller.map(|caller| run_of(&row, &caller));
         let target = Target { home, entity_type: tag(&post.entity_type), shard: post.shard, entity: post.entity };
         let sender = (row.entity_type, row.entity.clone());
         let queue = *self.ids.entry((sender.0, sender.1.clone(), target.clone())).or_insert(number);
@@ -223,10 +221,12 @@ impl Posts {
             ready_at,
             is_inherited,
             is_answer,
-            run: run.as_ref().map(run_hash),
+            run: run.as_ref().map(RunHash::of),
             withdrawal: Withdrawal::No,
         };
-        self.calls.extend(post.run.map(|run| (run, number)));
+        if let Some(run) = post.run {
+            self.calls.add(run, number);
+        }
         self.posts.insert(number, post);
         let new = || Queue { sender, target, posts: VecDeque::new(), forced: None, phase: Phase::Ready };
         let posts = &mut self.queues.entry(queue).or_insert_with(new).posts;
@@ -245,14 +245,20 @@ impl Posts {
             && let Some(run) = run
             && withdrawal(&run, &message, None, turn.table)?.is_some()
         {
-            self.withdraw(&run);
+            self.withdraw_call(number);
         }
         Ok(claim)
     }
 
-    /// Has the call of the run with this row withdrawn, unless it is answered before.
+    /// Has the calls of the run with this row withdrawn, unless they are answered before.
     pub(super) fn withdraw(&mut self, run: &RowName) {
-        let Some(post) = self.calls.get(&run_hash(run)).and_then(|number| self.posts.get_mut(number)) else { return };
+        for number in self.calls.of(RunHash::of(run)) {
+            self.withdraw_call(number);
+        }
+    }
+
+    fn withdraw_call(&mut self, number: Number) {
+        let Some(post) = self.posts.get_mut(&number) else { return };
         post.withdrawal = Withdrawal::Wanted;
         let id = post.queue;
         // Any other queue is scheduled again after its next flight.
@@ -301,8 +307,8 @@ impl Posts {
                 if let Some(post) = self.posts.remove(number) {
                     self.order.remove(&(post.row.bucket(), group_of(&self.groups, post.home), *number));
                     self.refused.remove(number);
-                    if let Some(run) = post.run.filter(|run| self.calls.get(run) == Some(number)) {
-                        self.calls.remove(&run);
+                    if let Some(run) = post.run {
+                        self.calls.remove(run, *number);
                     }
                     removed = Some(post.claim);
                 }
@@ -641,31 +647,6 @@ impl Lane {
     }
 }
 
-/// Returns the hash of the run that has this row. If two runs have the same one, the cancel of the earlier one waits for its call.
-fn run_hash(run: &RowName) -> u64 {
-    stable_hash_parts(&[&run.entity_type.to_le_bytes(), run.entity.as_str().as_bytes(), &run.name])
-}
-
-/// Returns the message that takes the place of a post, if that is a call which its run withdraws. `refusal` says why its target has refused
-/// it for good.
-fn withdrawal(
-    post: &RowName,
-    message: &StoredMessage,
-    refusal: Option<&str>,
-    table: &SharedState,
-) -> io::Result<Option<StoredMessage>> {
-    let Ok((Some(caller), _)) = message.caller() else { return Ok(None) };
-    let name = RowName { space: Space::Reminders, name: caller.step.name.clone().into(), ..post.clone() };
-    let run = table.entity_row(&name)?.and_then(|row| RunRow::of(&row.content).ok()?);
-    let withdraws = match run.filter(|run| run.id == caller.step.run && run.place() == caller.step.place) {
-        Some(run) if run.withdraws() => true,
-        Some(run) => refusal.is_some() && table.transcript(&name, &run)?.is_some_and(|it| run.may_give_up(&it)),
-        // An operator has skipped the answer to this call. The calls of a `#[message(flow)]` outlive the discard of their run.
-        None => RunKey::of_name(&name.name).is_some(),
-    };
-    Ok(withdraws.then(|| StoredMessage::withdrawing(&caller, refusal.unwrap_or_default())))
-}
-
 /// Returns the group of an entity among these, which are sorted by family and first bucket.
 fn group_of(groups: &[GroupId], home: Home) -> GroupId {
     let before = groups.partition_point(|group| (group.family(), group.first()) <= (home.family, home.bucket));
@@ -677,8 +658,8 @@ mod tests {
     use bytes::Bytes;
 
     use super::*;
-    use crate::entity::table::{GroupState, post_name};
-    use crate::ledger::pack;
+    use crate::entity::table::{GroupState, SharedState, post_name};
+    use crate::ledger::{Space, StoredMessage, pack};
     use crate::storage::MemoryState;
 
     #[test]

@@ -33,8 +33,16 @@ const WINDOW: usize = 64;
 
 /// The only entity type that the node runs. Its message `m` is a flow.
 const WITH_FLOWS: u32 = 77;
-static FLOWS: [FlowOf; 1] =
-    [FlowOf { tag: tag("m"), name: "m", version: 1, family: tag("m"), rules: None, method: "m", steps: &[] }];
+static FLOWS: [FlowOf; 1] = [FlowOf {
+    tag: tag("m"),
+    name: "m",
+    version: 1,
+    family: tag("m"),
+    rules: None,
+    method: "m",
+    steps: &["await step"],
+    types: |_| (),
+}];
 
 struct Test {
     core: Core,

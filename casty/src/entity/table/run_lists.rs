@@ -48,8 +48,8 @@ pub(crate) struct RunLine {
     pub(crate) has_cancel: bool,
     pub(crate) is_bound: bool,
     pub(crate) is_stuck: bool,
-    /// The number of steps that an ended run has [left](crate::ledger::StepRecord::is_left).
-    pub(crate) left: u16,
+    /// The number of effects that an ended run has [left](crate::ledger::StepRecord::left).
+    pub(crate) left: u32,
 }
 
 /// Runs in the order of their entities and their names, and the span that they do not cover.
@@ -75,14 +75,15 @@ pub(crate) enum RunProgress {
     /// It has never begun, or has expired.
     Unknown,
     UnderWay,
-    Ended(History),
+    Ended(Box<History>),
 }
 
 impl RunFilter {
     fn reads(&self, space: Space) -> bool {
         let is_in_space = |state: &RunState| match space {
             Space::Queued => *state == RunState::Queued,
-            Space::Reminders => matches!(state, RunState::Open | RunState::Undoing),
+            // A run that waits for the rate of its flow stands there too.
+            Space::Reminders => !state.has_ended(),
             _ => state.has_ended(),
         };
         self.states.is_empty() || self.states.iter().any(is_in_space)
@@ -103,9 +104,8 @@ impl RunLine {
     fn of(name: RowName, row: &EntityRow, now: u64) -> io::Result<Option<Self>> {
         let run = RunKey::shown(&name.name);
         if name.space == Space::Ended {
-            let History { ended, began, flow, version, state, cancel, bound_by, mut steps, .. } =
+            let History { ended, began, flow, version, state, cancel, bound_by, left, mut steps, .. } =
                 unpack(&row.content).map_err(io::Error::other)?;
-            let left = steps.iter().filter(|step| step.is_left()).count() as u16;
             return Ok(Some(Self {
                 entity: name.entity,
                 run,
@@ -214,7 +214,7 @@ impl SharedState {
             name.space = space;
             match self.entity_row(&name)? {
                 Some(row) if space == Space::Ended => {
-                    progress = RunProgress::Ended(unpack(&row.content).map_err(io::Error::other)?);
+                    progress = RunProgress::Ended(Box::new(unpack(&row.content).map_err(io::Error::other)?));
                 }
                 Some(row) if RunRow::is_in(&row.content) => progress = RunProgress::UnderWay,
                 Some(_) | None => {}

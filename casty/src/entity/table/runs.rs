@@ -9,8 +9,8 @@ use serde::{Deserialize, Serialize};
 use super::entity_rows::malformed;
 use super::{EntityRow, RowName, SharedState, rows_prefix};
 use crate::base::{Direction, EntityId, RangeScan, Span};
-use crate::ledger::FlowOf;
-use crate::ledger::{Action, Entry, Kind, OpenStep, RunKey, RunRow, Space, StoredReminder, unpack};
+use crate::ledger::{Action, Entry, Kind, OpenStep, RunKey, RunRow, RunState, Space, StoredReminder, unpack};
+use crate::ledger::{FlowOf, History};
 use crate::state::MAP_PAGE_BYTES_MAX;
 
 /// How many rows a page of counts covers, at least and unless it is the last one.
@@ -18,6 +18,9 @@ const COUNT_PAGE_ROWS: usize = 16_384;
 
 /// How many rows are read at a time.
 const READ_ROWS: usize = 1_024;
+
+/// The time for which an ended run counts as recent. Each flow keeps its runs that long.
+const RECENT_MS: u64 = 60_000;
 
 /// The most places that a count tells apart. Names of steps may come from data.
 const PLACES_MAX: usize = 1_000;
@@ -57,6 +60,11 @@ pub(crate) enum Place {
     /// They wait for their turn. This and the next place belong to level 3.
     Queued,
     Undoing,
+    /// They have ended in this state, within the [last minute](RECENT_MS) or earlier.
+    Ended {
+        state: RunState,
+        is_recent: bool,
+    },
 }
 
 /// The runs at one place.
@@ -114,6 +122,30 @@ impl SharedState {
                         RunCount { runs: 1, stuck: (row.timing.failed > 0).into(), earliest: (began, name.entity) },
                     );
                 }
+            }
+        }
+        Ok((counts, rest))
+    }
+
+    /// Works like [`count_runs`](Self::count_runs) for the ended runs. Those that have left effects count as stuck.
+    pub(crate) fn count_outcomes(
+        &self,
+        entity_type: u32,
+        span: Span,
+        now: u64,
+    ) -> io::Result<(RunCounts, Option<Span>)> {
+        let mut counts = RunCounts::default();
+        let mut rest = Some(span);
+        for _ in 0..COUNT_PAGE_ROWS / READ_ROWS {
+            let Some(span) = rest else { break };
+            let rows;
+            (rows, rest) = self.rows_of_type(Space::Ended, entity_type, span, READ_ROWS)?;
+            for (name, row) in rows {
+                let History { ended, flow, state, left, .. } = unpack(&row.content).map_err(io::Error::other)?;
+                let ended = ended.unwrap_or(now);
+                // The versions of a flow count together.
+                let key = (flow, 0, Place::Ended { state, is_recent: ended + RECENT_MS > now });
+                counts.add(key, RunCount { runs: 1, stuck: (left > 0).into(), earliest: (ended, name.entity) });
             }
         }
         Ok((counts, rest))
@@ -191,7 +223,7 @@ type Placed = ((String, u32, Place), u64);
 fn place_of(space: Space, content: &[u8], flows: &[FlowOf]) -> io::Result<Option<Placed>> {
     if let Some(mut run) = RunRow::of(content).map_err(io::Error::other)? {
         let place = match run.open.take() {
-            _ if space == Space::Queued => Place::Queued,
+            _ if space == Space::Queued || run.state() == RunState::Queued => Place::Queued,
             _ if run.undoing().is_some() => Place::Undoing,
             Some(open) => Place::At(open.kind, open.name),
             None => Place::Due,
@@ -200,7 +232,7 @@ fn place_of(space: Space, content: &[u8], flows: &[FlowOf]) -> io::Result<Option
         return Ok(Some(((flow.to_owned(), version, place), run.began)));
     }
     if space == Space::Queued {
-        // This row has the ends of a queue.
+        // This row has the ends of a queue, or the key of a child.
         return Ok(None);
     }
     Ok(match unpack(content).map_err(io::Error::other)? {

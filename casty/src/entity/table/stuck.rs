@@ -178,9 +178,10 @@ impl SharedState {
         let step = if message.is_answer() {
             message.answer().ok().map(|(answer, _)| answer.step)
         } else {
-            message.caller().ok().and_then(|(caller, _)| Some(caller?.step))
+            let cancelled = message.cancelled_step().ok().flatten();
+            cancelled.or_else(|| Some(message.caller().ok()?.0?.step))
         };
-        Ok(step.is_some_and(|step| RunKey::of_name(step.name.as_bytes()).is_some()))
+        Ok(step.is_some_and(|step| step.key().is_some()))
     }
 
     fn stuck_reminders(&self, entity_type: u32, now: u64, excused_max: usize) -> io::Result<Vec<StuckRow>> {
@@ -193,7 +194,9 @@ impl SharedState {
                 let run = RunRow::of(&content).map_err(io::Error::other)?;
                 let open = run.as_ref().and_then(|run| run.open.as_ref());
                 // The row of a call is due only when the call is already late, and that of an attempt at its next try.
-                let open = open.filter(|open| matches!(open.kind, Kind::Call | Kind::Attempt | Kind::Undo));
+                let open = open.filter(|open| {
+                    matches!(open.kind, Kind::Call | Kind::Attempt | Kind::Undo) || open.kind.has_items()
+                });
                 let since = open.map_or(planned, |open| open.since);
                 let message = match action {
                     Action::Handle(message) if run.is_some() => Some([OF_RUN, &message.name].concat()),

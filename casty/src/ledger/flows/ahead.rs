@@ -1,7 +1,9 @@
 //! Decides about a reminder whose planned time lies ahead. Only its row is read, so no entity is loaded.
 
 use super::{RunRow, no_flow};
+use crate::base::label;
 use crate::codec::tag_of_version;
+use crate::ledger::refusal::FlowFault;
 use crate::ledger::{FlowOf, Refusal, StoredReminder, unpack};
 
 /// The verdict on a reminder before its planned time.
@@ -27,10 +29,15 @@ impl Ahead {
             _ if !run.awaits_its_time(now) => Self::Fires,
             // Undos are stored, or their firing says what they lack.
             _ if run.undoing().is_some() => Self::Waits,
-            Some(flows) if FlowOf::find(flows, tag_of_version(flow, version)).is_none() => {
-                Self::Fails(no_flow(flow, version))
-            }
-            Some(_) | None => Self::Waits,
+            None => Self::Waits,
+            Some(flows) => match (FlowOf::find(flows, tag_of_version(flow, version)), &run.open) {
+                (None, _) => Self::Fails(no_flow(flow, version)),
+                (Some(function), Some(open)) if !function.may_make(open.kind.name(), &open.name) => {
+                    let step = open.name().to_string();
+                    Self::Fails(FlowFault::NoOpenStep { flow: label(&flow).to_string(), version, step }.into())
+                }
+                (Some(_), _) => Self::Waits,
+            },
         }
     }
 }

@@ -4,7 +4,7 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::runs::shortened;
+use super::runs::{RunKey, shortened};
 use crate::base::EntityId;
 use crate::codec::{DecodeError, decode_prefix, encode_into};
 use crate::ledger::{InvocationId, StoredMessage};
@@ -14,6 +14,12 @@ const CALL: &str = "casty.call ";
 
 /// Precedes the wire name in the undo of a `#[flow]`, which is a call too.
 const UNDO: &str = "casty.undo ";
+
+/// Precedes the wire name in a call whose answer is the outcome of the run that it begins.
+const CHILD: &str = "casty.child ";
+
+/// The name of the message that cancels such a run. Its body is the [`StepAddress`] of that call.
+const CANCEL_CHILD: &str = "casty.cancel-child ";
 
 /// The name of an answer that has a [`Failure`] before its value.
 const FAILED: &str = "casty.failed ";
@@ -30,7 +36,7 @@ const UNMADE: &str = "casty.unmade ";
 /// The step for which an answer is meant.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StepAddress {
-    /// The name of the run's row.
+    /// The name of the run's row. In a fan-out, a slash and the number of the item follow.
     pub(crate) name: String,
     pub(crate) run: InvocationId,
     /// The number of steps before this one, or the [place](super::RunRow::place) of an undo.
@@ -61,6 +67,33 @@ pub(crate) struct Failure {
     pub(crate) retry_in: Option<u64>,
 }
 
+impl StepAddress {
+    /// Returns the name of the run's row.
+    pub(crate) fn row(&self) -> &str {
+        self.parts().map_or(&self.name, |(row, _)| row)
+    }
+
+    pub(super) fn item(&self) -> Option<u16> {
+        self.parts().map(|(_, item)| item)
+    }
+
+    pub(crate) fn of_item(self, item: u16) -> Self {
+        Self { name: format!("{}/{item}", self.name), ..self }
+    }
+
+    fn parts(&self) -> Option<(&str, u16)> {
+        let (row, item) = self.name.rsplit_once('/')?;
+        // The name of a reminder may have a slash too.
+        RunKey::of_name(row.as_bytes())?;
+        Some((row, item.parse().ok()?))
+    }
+
+    /// Returns the key of the run, if that belongs to a `#[flow]`.
+    pub(crate) fn key(&self) -> Option<RunKey> {
+        RunKey::of_name(self.row().as_bytes())
+    }
+}
+
 impl Failure {
     pub(crate) fn new(error: &str, retry_in: Option<u64>) -> Self {
         Self { error: shortened(error).to_owned(), retry_in }
@@ -71,6 +104,33 @@ impl StoredMessage {
     /// Turns the message into the undo of a `#[flow]`.
     pub(crate) fn undone_by(self, caller: &Caller) -> Self {
         Self { name: [UNDO, &self.name].concat(), body: joined(caller, &self.body), ..self }
+    }
+
+    /// Marks the message of a `#[flow]` as one whose outcome its caller awaits.
+    pub(crate) fn into_child(self) -> Self {
+        Self { name: [CHILD, &self.name].concat(), ..self }
+    }
+
+    /// Adds its caller to the message of [a child](Self::into_child).
+    pub(crate) fn awaited_by(self, caller: &Caller) -> Self {
+        Self { body: joined(caller, &self.body), ..self }
+    }
+
+    /// Returns the message that cancels the child for which this step waits.
+    pub(crate) fn cancelling(step: &StepAddress) -> Self {
+        Self { name: CANCEL_CHILD.to_owned(), version: 1, schema: String::new(), body: joined(step, &[]) }
+    }
+
+    /// Returns the step whose child this message [cancels](Self::cancelling).
+    pub(crate) fn cancelled_step(&self) -> Result<Option<StepAddress>, DecodeError> {
+        if self.name != CANCEL_CHILD {
+            return Ok(None);
+        }
+        decode_prefix(&self.body).map(|(step, _)| Some(step))
+    }
+
+    pub(crate) fn is_child(&self) -> bool {
+        self.name.starts_with(CHILD)
     }
 
     /// Returns the answer to a step that has not succeeded. A call that its handler has refused has a value.
@@ -102,7 +162,7 @@ impl StoredMessage {
 
     /// Returns the wire name that the user's program knows.
     pub(crate) fn wire_name(&self) -> &str {
-        self.name.strip_prefix(CALL).or_else(|| self.name.strip_prefix(UNDO)).unwrap_or(&self.name).trim_end()
+        [CALL, UNDO, CHILD].iter().find_map(|prefix| self.name.strip_prefix(prefix)).unwrap_or(&self.name).trim_end()
     }
 
     pub(crate) fn is_answer(&self) -> bool {
@@ -123,7 +183,7 @@ impl StoredMessage {
 
     /// Returns the caller if this is a call or a withdrawal, and the body for the handler.
     pub(crate) fn caller(&self) -> Result<(Option<Caller>, Bytes), DecodeError> {
-        if !self.name.starts_with(CALL) && !self.is_undo() && !self.is_withdrawal() {
+        if !self.name.starts_with(CALL) && !self.is_undo() && !self.is_child() && !self.is_withdrawal() {
             return Ok((None, self.body.clone()));
         }
         let (caller, length) = decode_prefix(&self.body)?;

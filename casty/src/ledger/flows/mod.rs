@@ -10,6 +10,7 @@
 
 mod ahead;
 mod call;
+mod limits;
 mod released;
 mod replay;
 mod run;
@@ -23,22 +24,25 @@ use bytes::Bytes;
 
 pub(crate) use self::ahead::Ahead;
 pub(crate) use self::call::{Answer, Caller, Failure, StepAddress};
+use self::limits::Limits;
 pub(crate) use self::released::reminder_name;
 pub use self::replay::Attempt;
 pub(super) use self::replay::Resumed;
-use self::replay::STEP_VALUE_BYTES_MAX;
 pub(crate) use self::replay::{Attempted, Polled, Replay, Returned, Turn};
 pub(crate) use self::run::{Entry, Form, Kind, OpenStep, RunRow, StepName, Stop, page_name};
 #[cfg(feature = "sim")]
 pub(crate) use self::runs::samples;
-pub(crate) use self::runs::{Cancel, History, RunKey, Steer, StepEnd, StepRecord, Undo, UndoState};
+pub(crate) use self::runs::{
+    Batch, Cancel, History, ItemState, Items, RunKey, Steer, StepEnd, StepRecord, Undo, UndoState,
+};
 pub use self::runs::{CancelCause, Cancelled, GaveUp, LeftStep, Outcome, Retry, RunState};
 use super::guard::{Act, Effect};
 use super::posts::{Called, Consumed};
 use super::refusal::FlowFault;
 use super::{Address, Completing, Draft, FlowOf, InvocationId, Ledger, Number, Opening, Operation, Payload, Refusal};
-use super::{ReminderGuard, Seen, Space, StoredMessage, Trigger, Verdict, millis, posts};
+use super::{MessageOf, ReminderGuard, Seen, Space, StoredMessage, Trigger, Verdict, millis, posts};
 use crate::base::label;
+use crate::codec::Format;
 
 /// An event in the life of a run, which the metrics count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -82,9 +86,17 @@ enum Resume {
 #[derive(Clone, Copy, Debug)]
 struct Standing {
     id: InvocationId,
+    round: u64,
     steps: u16,
     waits_for: Option<Kind>,
     stop: Option<Stop>,
+}
+
+impl Standing {
+    fn of(run: &RunRow) -> Self {
+        let round = run.course().map_or(0, |course| course.round);
+        Self { id: run.id, round, steps: run.steps, waits_for: run.waits_for(), stop: run.stop }
+    }
 }
 
 impl FlowFiring {
@@ -96,7 +108,7 @@ impl FlowFiring {
             began: row.began,
             flow: None,
             resume: Resume::Again,
-            before: Standing { id: row.id, steps: row.steps, waits_for: row.waits_for(), stop: row.stop },
+            before: Standing::of(row),
             resumed: None,
             fallback: None,
         }
@@ -167,10 +179,10 @@ impl Ledger {
         if row.stop.is_some() || row.open.is_some() || self.rows()?.holds_reminders() {
             return Ok(None);
         }
-        let Some(transcript) = self.transcript(&step.name, &row)? else { return Ok(None) };
+        let Some(transcript) = self.transcript(step.row(), &row)? else { return Ok(None) };
         let message = row.message(&transcript).ok_or(FlowFault::MalformedTranscript)?;
         // Only a firing of an open step with a future needs the number of its row.
-        let mut run = Resumed::new(step.name, row, message, transcript);
+        let mut run = Resumed::new(step.row().to_owned(), row, message, transcript);
         if run.row.course().is_some() {
             run.plan = run.settle(now)?;
         }
@@ -180,8 +192,8 @@ impl Ledger {
     /// Returns the step that waits for an answer, and its run after it has taken that answer.
     fn answered_run(&self, answer: &StoredMessage, now: u64) -> Result<Option<(StepAddress, RunRow)>, Refusal> {
         let (Answer { step, .. }, _) = answer.answer().map_err(Refusal::other)?;
-        let Some(mut run) = self.run(&step.name)? else { return Ok(None) };
-        if run.id != step.run || run.place() != step.place || run.open.is_none() {
+        let Some(mut run) = self.run(step.row())? else { return Ok(None) };
+        if !run.awaits(&step) {
             // An operator has discarded the run that has called, and a later one has its name. Or the step has its value already.
             return Ok(None);
         }
@@ -197,7 +209,13 @@ impl Ledger {
 
     /// Returns the flow that continues a run. Nothing converts a run to the other form.
     fn flow_of(&self, run: &Resumed) -> Result<&'static FlowOf, Refusal> {
-        let flow = FlowOf::find(self.handlers.flows, self.handlers.tag_of(&run.message)?);
+        let tag = run.message.tag();
+        // The arguments of a run may change like the values of its steps.
+        let is_readable = |message: &MessageOf| Format::of(message.shape).reads_value(&run.message.schema);
+        if !self.handlers.with_tag(tag).is_some_and(is_readable) {
+            self.handlers.tag_of(&run.message)?;
+        }
+        let flow = FlowOf::find(self.handlers.flows, tag);
         let flow = flow.filter(|flow| flow.rules.is_some() == run.row.course().is_some());
         flow.ok_or_else(|| no_flow(&run.message.name, run.message.version))
     }
@@ -219,7 +237,9 @@ impl Ledger {
     /// Returns the replay of the run that the handler has to continue, if a run of the flow with this tag has fired.
     pub(crate) fn take_replay(&mut self, tag: u32, now: SystemTime) -> Option<Replay> {
         let firing = self.flow_firing_mut().filter(|firing| firing.flow.is_some_and(|flow| flow.tag == tag))?;
-        Some(Replay::new(firing.resumed.take()?, now))
+        let run = firing.resumed.take()?;
+        let listed = firing.flow?.steps;
+        Some(Replay::new(run, listed, self.group.level(), now))
     }
 
     /// Makes the next record of the run of a `#[flow]` without a handler.
@@ -307,13 +327,13 @@ impl Ledger {
         let (schema, value) = if called.is_undo {
             ("", &[][..])
         } else {
-            Refusal::check_size(Payload::Reply, reply.len(), STEP_VALUE_BYTES_MAX)?;
+            Refusal::check_size(Payload::Reply, reply.len(), Limits::at(self.group.level()).value_bytes)?;
             (self.handlers.schema_of_reply(called.tag, reply)?, reply)
         };
         let step = called.caller.step.clone();
         let answer = match error {
             // Only the run of a `#[flow]` keeps the text.
-            Some(error) if RunKey::of_name(step.name.as_bytes()).is_some() => {
+            Some(error) if step.key().is_some() => {
                 StoredMessage::failing(step, &Failure::new(error, None), schema, value)
             }
             _ => StoredMessage::answering(&Answer { step, is_err: error.is_some() }, schema, value),
@@ -343,12 +363,15 @@ impl Ledger {
 
     /// Stores an answer, and makes its run due.
     pub(super) fn take_answer(&mut self, answer: &StoredMessage, now: SystemTime) -> Result<(), Refusal> {
+        let Some((step, mut run)) = self.answered_run(answer, millis(now))? else { return Ok(()) };
+        if run.fan().is_some() {
+            self.refill(step.row(), &mut run, now)?;
+        }
         let now = millis(now);
-        let Some((step, run)) = self.answered_run(answer, now)? else { return Ok(()) };
         let due = if run.course().is_some() { run.due(now) } else { now };
         let has_ended_step = run.steps > step.place && run.undoing().is_none();
         let draft = self.draft();
-        draft.own.operations.extend(run.store(&step.name, due));
+        draft.own.operations.extend(run.store(step.row(), due));
         if has_ended_step {
             draft.trigger = Some(Trigger::Answer(step));
         }
@@ -419,7 +442,9 @@ pub(super) fn check(trigger: Option<&Trigger>, operations: &[Operation]) {
         let last = operations.iter().rfind(|operation| operation.is_on(Space::Reminders, name.as_bytes()));
         RunRow::of(last?.row()?.2?).ok().flatten()
     };
-    let mut calls = posts::made_by(operations).filter_map(|post| post.message.caller().ok()?.0);
+    let calls = posts::made_by(operations).filter_map(|post| post.message.caller().ok()?.0);
+    // Any record of a fan-out may post its items.
+    let mut calls = calls.filter(|call| call.step.item().is_none());
     match trigger {
         Some(Trigger::Flow(firing)) => {
             let before = firing.before;
@@ -427,9 +452,10 @@ pub(super) fn check(trigger: Option<&Trigger>, operations: &[Operation]) {
             let is_changed =
                 operations.iter().any(|operation| operation.is_on(Space::Reminders, firing.name.as_bytes()));
             assert!(is_changed || firing.fallback.is_none(), "an answer is dropped");
-            if let Some(after) = &after {
-                assert_eq!(after.id, before.id, "a firing stores another run");
-                assert!(after.steps >= before.steps && after.stop >= before.stop, "a run goes back");
+            if let Some(after) = after.as_ref().map(Standing::of) {
+                assert_eq!(after.id == before.id, after.round == before.round, "a firing stores another run");
+                let is_further = (after.round, after.steps) >= (before.round, before.steps);
+                assert!(is_further && after.stop >= before.stop, "a run goes back");
             }
             if let Some(Caller { step, .. }) = calls.next() {
                 assert_ne!(before.waits_for, Some(Kind::Call), "an open call is posted again");
@@ -438,7 +464,7 @@ pub(super) fn check(trigger: Option<&Trigger>, operations: &[Operation]) {
             }
         }
         Some(Trigger::Answer(step)) => {
-            let after = stored(&step.name).map(|after| (after.id, after.steps, after.waits_for()));
+            let after = stored(step.row()).map(|after| (after.id, after.steps, after.waits_for()));
             assert_eq!(after, Some((step.run, step.place + 1, None)), "an answer ends another step");
         }
         _ => {}

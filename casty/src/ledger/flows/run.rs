@@ -8,8 +8,9 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::StepAddress;
 use super::runs::Course;
-use crate::base::{EntityId, Level, label};
+use crate::base::{EntityId, Level, label, line};
 use crate::codec::plain::{Cursor, put_bytes};
 use crate::codec::{DecodeError, decode, decode_prefix, encode_into};
 use crate::ledger::rows::{RUNNING, WATCHED};
@@ -90,6 +91,17 @@ pub(crate) enum Kind {
     Undone,
     /// The value that the function has returned.
     Result,
+    /// This and the next two kinds are [fan-outs](super::runs::Fan). The first one has a single item.
+    Child,
+    Calls,
+    Children,
+    /// The target and the message of one item. The items and their replies precede the entry of their step.
+    Item,
+    Reply,
+    /// The items of an undo that an operator has skipped.
+    Left,
+    /// Ends a round. No transcript has it.
+    Again,
 }
 
 /// Tells a step from others.
@@ -98,7 +110,8 @@ pub(crate) struct StepName<'a> {
     pub(crate) kind: Kind,
     /// For a call, this is the wire name of its message.
     pub(crate) name: &'a [u8],
-    /// The entity type and the id of a call's target. Both are empty in other steps.
+    /// The entity type and the id of a call's target. A fan-out has only the second part, which sums its targets up. Both are empty
+    /// in other steps.
     pub(crate) target: (&'a [u8], &'a [u8]),
 }
 
@@ -125,7 +138,7 @@ pub(crate) struct Entry<'a> {
 }
 
 impl Kind {
-    const ALL: [Self; 11] = [
+    const ALL: [Self; 17] = [
         Self::Message,
         Self::Call,
         Self::Run,
@@ -137,10 +150,26 @@ impl Kind {
         Self::Note,
         Self::Undone,
         Self::Result,
+        Self::Child,
+        Self::Calls,
+        Self::Children,
+        Self::Item,
+        Self::Reply,
+        Self::Left,
     ];
 
     pub(crate) fn is_step(self) -> bool {
         matches!(self, Self::Call | Self::Run | Self::With | Self::Until | Self::Sleep | Self::Attempt)
+            || self.has_items()
+    }
+
+    pub(crate) fn has_items(self) -> bool {
+        matches!(self, Self::Child | Self::Calls | Self::Children)
+    }
+
+    /// Returns whether such a step has one target, and the wire name of its message as its name.
+    pub(crate) fn has_target(self) -> bool {
+        matches!(self, Self::Call | Self::Child)
     }
 
     /// Returns the name of the method that makes such a step.
@@ -156,6 +185,11 @@ impl Kind {
             Self::Attempt => "attempt",
             Self::Note => "note",
             Self::Result => "result",
+            Self::Child => "child",
+            Self::Calls => "calls",
+            Self::Children => "children",
+            Self::Item | Self::Reply | Self::Left => "item",
+            Self::Again => "again",
         }
     }
 }
@@ -177,6 +211,12 @@ impl<'a> StepName<'a> {
         OpenStep { kind: self.kind, name, target: (entity_type, entity), since, deadline }
     }
 
+    /// Returns whether a program means this step by a name. That of a call may be the last part of its wire name.
+    pub(super) fn is_named(self, name: &str) -> bool {
+        let last_part = self.name.rsplit(|byte| matches!(byte, b':' | b'.')).next();
+        self.name == name.as_bytes() || self.kind.has_target() && last_part == Some(name.as_bytes())
+    }
+
     /// Returns the target of a call.
     pub(super) fn address(self) -> Address {
         let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
@@ -188,8 +228,10 @@ impl std::fmt::Display for StepName<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         let text = String::from_utf8_lossy;
         write!(f, "`{} {}`", self.kind.name(), label(&text(self.name)))?;
-        if self.kind == Kind::Call {
+        if self.kind.has_target() {
             write!(f, " to {}/{}", label(&text(self.target.0)), label(&text(self.target.1)))?;
+        } else if !self.target.1.is_empty() {
+            write!(f, " to {}", line(&text(self.target.1)))?;
         }
         Ok(())
     }
@@ -350,12 +392,14 @@ impl RunRow {
 
     /// Returns the operation that moves the end of the transcript into a page, if that end is long.
     pub(super) fn take_page(&mut self, name: &str) -> Option<Operation> {
-        if self.tail.len() <= TAIL_BYTES {
-            return None;
-        }
+        (self.tail.len() > TAIL_BYTES).then(|| self.end_page(name))
+    }
+
+    /// Returns the operation that moves the end of the transcript into a page.
+    pub(super) fn end_page(&mut self, name: &str) -> Operation {
         let name = page_name(name.as_bytes(), self.pages);
         self.pages += 1;
-        Some(Operation::set(Space::Steps, name, Some(std::mem::take(&mut self.tail))))
+        Operation::set(Space::Steps, name, Some(std::mem::take(&mut self.tail)))
     }
 
     /// Returns the whole transcript. `read` returns the page with a name. If it is missing, an operator has discarded the run.
@@ -381,6 +425,15 @@ impl RunRow {
         self.open.as_ref().map(|open| open.kind)
     }
 
+    /// Returns whether the run waits for the answer that has this address.
+    pub(crate) fn awaits(&self, step: &StepAddress) -> bool {
+        let is_open = match self.fan() {
+            Some(fan) => step.item().is_some_and(|item| fan.is_open(item)),
+            None => step.item().is_none() && self.open.is_some(),
+        };
+        is_open && self.id == step.run && self.place() == step.place
+    }
+
     /// Returns whether the entity was deleted after the run has begun.
     pub(crate) fn is_deleted(&self) -> bool {
         self.stop == Some(Stop::Deleted)
@@ -396,7 +449,7 @@ impl RunRow {
 
     /// Returns the time of the open step, or the deadline of the run if that comes first.
     pub(super) fn wake_time(&self) -> Option<u64> {
-        let of_step = self.open.as_ref()?.deadline;
+        let of_step = self.open.as_ref().map(|open| open.deadline).or_else(|| Some(self.pause()?.until))?;
         Some(self.course().and_then(|course| course.deadline).map_or(of_step, |of_run| of_run.min(of_step)))
     }
 
@@ -405,7 +458,9 @@ impl RunRow {
         let has_time = match self.waits_for() {
             Some(Kind::Until | Kind::Sleep | Kind::Call) => true,
             Some(Kind::Attempt | Kind::Undo) => self.awaits_retry(now),
-            _ => false,
+            Some(Kind::Child | Kind::Calls | Kind::Children) => !self.rests() || self.awaits_retry(now),
+            Some(_) => false,
+            None => self.pause().is_some_and(|pause| pause.is_plausible(now)),
         };
         has_time && self.wake_time() == Some(self.reminder.planned)
     }

@@ -8,7 +8,9 @@ use std::time::SystemTime;
 
 pub(crate) use self::row::{Address, Chain, Claim, FollowUp, PostGuard, PostRange, Source, StoredPost};
 use super::guard::Effect;
-use super::{Caller, Closed, InvocationId, Ledger, Number, OWNER_ID_BYTES_MAX, Opening, Operation, Own, Payload};
+use super::{
+    Caller, Closed, History, InvocationId, Ledger, Number, OWNER_ID_BYTES_MAX, Opening, Operation, Own, Payload,
+};
 use super::{Refusal, Rule, Space, StoredMessage, Trigger, Unsealed, Verdict, millis, pack_with, unpack};
 use crate::base::Level;
 
@@ -59,13 +61,40 @@ pub(super) struct Called {
 impl Ledger {
     /// Adds a post to the next record.
     pub(crate) fn post(&mut self, to: Address, message: StoredMessage, now: SystemTime) -> Result<(), Refusal> {
-        Refusal::check_size(Payload::StoredMessage, message.body.len(), POST_BYTES_MAX)?;
-        if self.draft().own.posts.len() == POSTS_MAX {
+        let post = self.checked_post(to, message, millis(now))?;
+        if !self.may_post() {
             return Err(Rule::Posts { max: POSTS_MAX as u64 }.into());
         }
-        let post = self.addressed(to, message, millis(now))?;
         self.draft().own.posts.push(post);
         Ok(())
+    }
+
+    /// Returns the row of a post, unless a handler cannot make it.
+    pub(super) fn checked_post(&self, to: Address, message: StoredMessage, now: u64) -> Result<StoredPost, Refusal> {
+        Refusal::check_size(Payload::StoredMessage, message.body.len(), POST_BYTES_MAX)?;
+        self.addressed(to, message, now)
+    }
+
+    /// Returns whether the running handler may make one more post.
+    pub(super) fn may_post(&self) -> bool {
+        self.draft.as_ref().is_none_or(|draft| draft.own.posts.len() < POSTS_MAX)
+    }
+
+    /// Returns about how many bytes the operations and the posts of the next record have so far.
+    pub(super) fn drafted_bytes(&self) -> usize {
+        let posts = self.draft.iter().flat_map(|draft| &draft.own.posts).map(|post| post.message.body.len());
+        self.drafted().map(Operation::bytes).chain(posts).sum()
+    }
+
+    /// Returns whether the outbox has room for the posts of the next record so far.
+    pub(super) fn has_room_for_posts(&self) -> bool {
+        let posts = self.draft.as_ref().map_or(&[][..], |draft| &draft.own.posts);
+        if posts.is_empty() {
+            return true;
+        }
+        let (maker, chain) = self.maker_of(posts);
+        let claim = |post| Claim::of(post, chain, pack_with(post, chain.as_ref()).len());
+        self.rows().is_ok_and(|rows| rows.has_room(&posts.iter().map(claim).collect::<Vec<_>>(), maker))
     }
 
     /// Returns whether the running handler has made a post.
@@ -105,6 +134,9 @@ impl Ledger {
         if message.is_answer() {
             return Ok(self.judge_answer(closing, message, follow_up.is_some_and(|it| it.is_forced), now()));
         }
+        if let Some(step) = message.cancelled_step().map_err(Refusal::other)? {
+            return Ok(Verdict::act(closing, Effect::CancelChild(step)));
+        }
         // Another cluster can give a post the same number, and hardly the same message too.
         let parts: [&[u8]; 5] =
             [b"post", &source.family.to_le_bytes(), &[source.bucket], &range.number.to_bytes(), &message.body];
@@ -120,6 +152,17 @@ impl Ledger {
             return Ok(Verdict::act(closing, Effect::Withdraw(consumed, called, body)));
         }
         let tag = self.handlers.tag_of(message)?;
+        if message.is_child()
+            && let Some(parent) = caller
+        {
+            self.check_child(message)?;
+            return Ok(Verdict::Run(Opening {
+                tag,
+                body,
+                closing,
+                trigger: Trigger::Child(consumed, Box::new(parent)),
+            }));
+        }
         let called = caller.map(|caller| Box::new(Called { caller, tag, is_undo: message.is_undo() }));
         Ok(Verdict::Run(Opening { tag, body, closing, trigger: Trigger::Post(consumed, called) }))
     }
@@ -167,7 +210,7 @@ impl Ledger {
         let consumed = match self.trigger() {
             // An earlier release cannot read a chain, and would not stop new work for it.
             Some(Trigger::Post(..)) if self.group.level() < Level::CHAINS => return (Maker::Reserved, None),
-            Some(Trigger::Post(consumed, _)) => consumed,
+            Some(Trigger::Post(consumed, _) | Trigger::Child(consumed, _)) => consumed,
             _ if self.is_starting => return (Maker::Reserved, None),
             // The caller may handle a post, whose room is freed only after this answer.
             _ if self.owner.is_asked() => return (Maker::Asked, None),
@@ -194,7 +237,7 @@ pub(super) fn made_by(operations: &[Operation]) -> impl Iterator<Item = StoredPo
 pub(super) fn check(trigger: Option<&Trigger>, own: &Own, operations: &[Operation]) {
     let handled = operations.iter().filter(|operation| matches!(operation, Operation::Handled(_))).count();
     match trigger {
-        Some(Trigger::Post(..)) => assert_eq!(handled, 1, "a post would be handled again"),
+        Some(Trigger::Post(..) | Trigger::Child(..)) => assert_eq!(handled, 1, "a post would be handled again"),
         Some(Trigger::Answer(_)) | None => assert!(handled <= 1, "a record handles several posts"),
         Some(Trigger::Flow(firing)) => {
             assert_eq!(handled, usize::from(firing.handles_post()), "a post is dropped or stays")
@@ -204,5 +247,7 @@ pub(super) fn check(trigger: Option<&Trigger>, own: &Own, operations: &[Operatio
     assert_eq!(made_by(operations).count(), own.claims.len(), "the outbox would count other posts than it has");
     let answers = made_by(operations).filter(|post| post.message.is_answer()).count();
     let is_called = matches!(trigger, Some(Trigger::Post(_, Some(_))));
-    assert_eq!(answers, usize::from(is_called), "each call of a flow gets one answer");
+    let ended = operations.iter().filter_map(Operation::row).filter(|(space, ..)| *space == Space::Ended);
+    let children = ended.filter_map(|(.., content)| unpack::<History>(content?).ok()?.parent).count();
+    assert_eq!(answers, usize::from(is_called) + children, "each call and each child of a flow gets one answer");
 }

@@ -43,6 +43,27 @@ pub(crate) enum FlowFault {
     )]
     NoEntity,
     #[error(
+        "it waits for the outcomes of {step}, although its cancel is forced; force the cancel of these children too, or skip their answers"
+    )]
+    AwaitsChildren { step: String },
+    #[error(
+        "it waits for {step}, and so do all runs that have a turn of its flow, while children wait for these turns; if they wait for \
+         each other, cancel one of the runs; otherwise raise `at_once`"
+    )]
+    ChildrenWait { step: String },
+    #[error("the run has no room for the replies to {step}, so no further item begins; only a forced cancel ends it")]
+    RepliesTooLarge { step: String },
+    #[error(
+        "the flow `{flow}` of version {version} no longer has the step {step}, in which the run waits; deploy a function that has it, or \
+         cancel the run"
+    )]
+    NoOpenStep { flow: String, version: u32, step: String },
+    #[error(
+        "the flow `{flow}` makes the step {step} after `added(\"{name}\")`; give `added` the name of the step that follows it, which \
+         for a call is the last part of its message's wire name, and put any other condition before `added`"
+    )]
+    NotAdded { flow: String, name: String, step: String },
+    #[error(
         "the flow `{flow}` of version {version} has changed: step {number} has lost its `undo_with`; deploy the earlier function \
          again, or pass that undo with `casty runs skip`"
     )]
@@ -96,6 +117,28 @@ pub(crate) enum StepFault {
     NameTooLong { max: usize },
     #[error("the value takes {bytes} bytes, and {max} are allowed")]
     ValueTooLarge { bytes: usize, max: usize },
+    #[error("it has {items} items, and {max} are allowed; let each item be a child that has a part of them")]
+    TooManyItems { items: usize, max: usize },
+    #[error("its messages take {bytes} bytes, and {max} are allowed; divide it into several steps")]
+    ItemsTooLarge { bytes: usize, max: usize },
+    #[error("the messages take {bytes} bytes, and {max} are allowed; deploy an `undo_with` that makes smaller ones")]
+    UndosTooLarge { bytes: usize, max: usize },
+    #[error("an added step has the same name, so a replay could take one for the other; rename the added step")]
+    NameOfAdded,
+    #[error("the replies to its fan-out would let the run exceed {max} bytes")]
+    RepliesTooLarge { max: u64 },
+    #[error(
+        "a child of the same flow in the same entity could wait for the turn of its parent; use a loop, or another flow"
+    )]
+    OwnChild,
+    #[error("its message belongs to another flow; pass a message of this flow, or call the other one as a child")]
+    OtherFlow,
+    #[error("the run still has the undo of {step}, which `again` would drop; move the loop or that step into a child")]
+    HoldsUndo { step: String },
+    #[error(
+        "its value has a hash table, whose order differs in each replay, in {place}; use a `BTreeMap` or a `BTreeSet`"
+    )]
+    HashTable { place: String },
     #[error("it has succeeded, but its value cannot be stored: {0}")]
     Unstorable(Box<Self>),
     #[error("its undo is refused: {0}")]
@@ -104,13 +147,15 @@ pub(crate) enum StepFault {
     Refused(#[from] Refusal),
 }
 
-const END_IT: &str = "a cancel or `forget` ends it with its undos; let `then` continue such work in a new run";
+const END_IT: &str =
+    "a cancel or `forget` ends it with its undos, if need be by force; let `again` or `then` continue such work";
 
 impl StepFault {
     /// Returns whether the step would be refused in any state of its entity and its cluster.
     pub(crate) fn is_final(&self) -> bool {
         match self {
-            Self::ValueTooLarge { .. } | Self::Unstorable(_) => true,
+            Self::ValueTooLarge { .. } | Self::Unstorable(_) | Self::OwnChild => true,
+            Self::TooManyItems { .. } | Self::ItemsTooLarge { .. } | Self::RepliesTooLarge { .. } => true,
             Self::Undo(cause) => cause.is_final(),
             Self::Refused(why) => matches!(
                 why,
@@ -118,6 +163,9 @@ impl StepFault {
             ),
             // These are limits of a run, and a deploy may raise them.
             Self::TooManySteps { .. } | Self::RunTooLarge { .. } | Self::NameTooLong { .. } => false,
+            // These are mistakes of the function, and a deploy may mend them.
+            Self::OtherFlow | Self::HoldsUndo { .. } | Self::HashTable { .. } => false,
+            Self::UndosTooLarge { .. } | Self::NameOfAdded => false,
         }
     }
 }

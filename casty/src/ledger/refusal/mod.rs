@@ -63,8 +63,8 @@ pub(crate) enum Refusal {
     HandlerErred(String),
     #[error("cannot set a reminder: the entity has {max}; spread them over more entities")]
     TooManyReminders { max: usize },
-    #[error("cannot begin a run: {max} runs of its flow wait in the entity; spread them over more entities")]
-    QueueFull { max: u32 },
+    #[error("cannot begin a run: {waiting} runs of its flow wait in the entity; spread them over more entities")]
+    QueueFull { waiting: u32 },
     #[cfg(not(feature = "cron"))]
     #[error("the program lacks the feature `cron` of casty")]
     NoCron,

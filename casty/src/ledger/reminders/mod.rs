@@ -224,7 +224,8 @@ impl Ledger {
                 None => self.push(Operation::forget(name)),
             }
         }
-        self.cancel_all(runs, CancelCause::Deleted, millis(now))
+        self.cancel_all(runs, CancelCause::Deleted, millis(now))?;
+        self.forget_paces(millis(now))
     }
 
     /// Leaves the running reminder open until a future has ended.

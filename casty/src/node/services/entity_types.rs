@@ -16,7 +16,7 @@ use crate::entity::EntityTypes;
 use crate::entity::MAP_BYTES_MAX;
 use crate::entity::{
     Acknowledge, Declaration, ENTITY_TYPES_MAX, Entities, EntityOptions, EntityTypeError, Router, SLOTS, TypeNeeds,
-    warn_of_types,
+    check_flows, warn_of_types,
 };
 use crate::node::cluster::meta::{Command, Topology, Verdict};
 use crate::node::cluster::proposals::Proposals;
@@ -213,6 +213,9 @@ impl StartType {
             if declarations.entity_types.is_left_out(actor) {
                 return Ok((declarations.core.router().clone(), declaration.name));
             }
+            if let Some(actor) = declarations.entity_types.actor(actor) {
+                check_flows(&declaration.name, actor)?;
+            }
             let needs = TypeNeeds { entity_type: declaration.tag(), values: needs };
             let needs = declarations.entity_types.needs().start(needs, declarations.core.env().provided());
             for member in declarations.core.links().members() {
@@ -392,6 +395,9 @@ impl Declarations {
         for stored in &declared {
             let refused = |why| EntityTypeError::State { name: stored.name.clone(), actor: stored.actor.clone(), why };
             self.entity_types.extended(stored, true).map_err(refused)?;
+            if let Some(actor) = self.entity_types.actor(&stored.actor) {
+                check_flows(&stored.name, actor)?;
+            }
         }
         for declaration in &declared {
             self.declare(declaration, EntityOptions::default()).await?;

@@ -255,6 +255,7 @@ pub(super) fn queries() -> Vec<Vec<u8>> {
         Wanted::Progress("alice".into(), samples::KEY),
         Wanted::RunList(filter, span()),
         Wanted::Run("alice".into(), "name".to_owned()),
+        Wanted::OutcomeCounts(span()),
     ]
     .map(|wanted| encoded(&Query { shards: 7, wanted }))
     .into()
@@ -311,6 +312,9 @@ pub(super) fn guards() -> Vec<Vec<u8>> {
         encoded(&(14_u8, Put::Steer(Steer::Cancel { name: name.clone(), began: 1 << 40, is_forced: true }))),
         encoded(&(14_u8, Put::Steer(Steer::Skip { name: name.clone(), number: 300 }))),
         [&[17], &*samples::undoing(run_row()).pack()].concat(),
+        [&[17], &*samples::fanning(run_row()).pack()].concat(),
+        encoded(&(13_u8, message.clone().into_child().awaited_by(&caller))),
+        encoded(&(13_u8, StoredMessage::cancelling(&step.clone().of_item(7)))),
         encoded(&(18_u8, samples::history(run_row()))),
         [vec![19], samples::queue()].concat(),
         encoded(&(13_u8, StoredMessage::unmade(step.clone(), &[]))),
@@ -389,7 +393,7 @@ fn findings_of_runs() -> [Found; 3] {
         left: 300,
     };
     [
-        Found::Progress(RunProgress::Ended(history.clone())),
+        Found::Progress(RunProgress::Ended(history.clone().into())),
         Found::RunList(RunPage { runs: vec![line], rest: Some(span()) }),
         Found::Run(Some(RunView { history, stuck: Some("why".to_owned()), has_failed: true })),
     ]

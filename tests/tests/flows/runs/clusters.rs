@@ -135,5 +135,11 @@ async fn runs_go_on_from_the_log_and_the_snapshot_of_the_fixture() {
         assert_eq!(timeout(DEADLINE, trips.outcome(id, queued.id)).await.unwrap(), Ok(Ok(Ok(2_000))));
         let notes = trips.entity(id).notes().await.unwrap();
         assert_eq!(notes, ["book 1", "Ok(Ok(1))", "book 0", "refund 7", "Err(Program)", "book 2000", "Ok(Ok(2000))"]);
+
+        let tour = trips.runs::<fixture::Tour>().of(id).all().await.unwrap()[0].id;
+        trips.cancel(id, tour).await.unwrap();
+        assert_eq!(timeout(DEADLINE, trips.outcome(id, tour)).await.unwrap().unwrap().unwrap_err().left, []);
+        let notes = trips.entity(format!("{id} tour")).notes().await.unwrap();
+        assert_eq!(notes, ["book 1", "Ok(Ok(1))", "book 0", "refund 7", "Err(Parent)", "refund 8"]);
     }
 }

@@ -1,7 +1,12 @@
 //! Deploys and rollbacks that meet the runs of a `#[flow]`.
 
+use std::collections::{HashMap, HashSet};
+
+use casty::cluster::EntityTypeError;
+use casty::contract::Contract;
 use casty::durable::{CancelCause, Flow, OutcomeError};
 use casty::testkit::Program;
+use futures_util::FutureExt;
 
 use super::*;
 
@@ -111,4 +116,192 @@ async fn an_outcome_of_another_type_is_an_error() {
     let tickets = cluster.entities::<second::Ticket>("ticket").await;
     let outcome = tickets.outcome::<second::Sell, _>("ann", run.to_string().parse().unwrap()).await;
     assert!(matches!(outcome, Err(OutcomeError::Unreadable { .. })), "{outcome:?}");
+}
+
+program!(screening {
+    #[flow(at_once = 9)]
+    pub(super) async fn sell(flow: &mut Run<'_, Self>) -> Result<u8, ()> {
+        flow.call(&flow.entity::<Self>("ticket", flow.id()), Book { cents: 5 }).undo(Book { cents: -5 }).await;
+        if flow.added("screen") {
+            flow.attempt("screen", Retry::forever(), |_| sleep(MINUTE / 2).map(Ok::<_, String>)).await.map_err(drop)?;
+        }
+        flow.sleep("hold", When::after(HOUR)).await;
+        Ok(2)
+    }
+});
+
+async fn steps_of<M>(cluster: &TestCluster, id: &str, run: RunId<M>) -> Vec<String> {
+    let details = cluster.node().monitor().run(&RunName::new("ticket", id, run)).await.unwrap();
+    details.steps.into_iter().skip(1).map(|step| step.name).collect()
+}
+
+#[tokio::test]
+async fn a_step_is_added_rolled_back_and_added_again_while_runs_are_under_way() {
+    let (cluster, tickets, ann) = selling().await;
+    cluster.deploy(Program::of::<screening::Ticket>()).await.unwrap();
+    let bob = tickets.entity("bob").sell().await.unwrap();
+    cluster.advance(30 * MINUTE).await;
+    let cy = tickets.entity("cy").sell().await.unwrap();
+    cluster.advance(SECOND).await;
+    assert_eq!(steps_of(&cluster, "cy", cy).await, ["screen"]);
+
+    cluster.deploy(Program::of::<first::Ticket>()).await.unwrap();
+    let dan = tickets.entity("dan").sell().await.unwrap();
+    let stuck = cluster.try_advance(40 * MINUTE).await.unwrap_err();
+    assert!(matches!(stuck.work(), [cy] if cy.reason().contains("no longer has the step")), "{stuck}");
+    assert_eq!(tickets.try_outcome("bob", bob).await, Ok(Some(Ok(Ok(1)))));
+
+    cluster.deploy(Program::of::<screening::Ticket>()).await.unwrap();
+    cluster.advance(2 * HOUR).await;
+    for (id, run, value, steps) in
+        [("ann", ann, 1, &["hold"][..]), ("bob", bob, 1, &["screen", "hold"]), ("cy", cy, 2, &["screen", "hold"])]
+    {
+        assert_eq!(tickets.outcome(id, run).await, Ok(Ok(Ok(value))));
+        assert_eq!(steps_of(&cluster, id, run).await, steps);
+    }
+    assert_eq!(tickets.outcome("dan", dan).await, Ok(Ok(Ok(2))));
+    assert_eq!(steps_of(&cluster, "dan", dan).await, ["hold"]);
+}
+
+/// Defines a program whose flow has these added steps, each of which notes its name. The flow returns their number.
+macro_rules! adding {
+    ($name:ident, $($step:literal),*) => {
+        program!($name {
+            #[flow]
+            pub(super) async fn sell(flow: &mut Run<'_, Self>) -> Result<u8, ()> {
+                let mut made = 0;
+                $(if flow.added($step) {
+                    flow.with($step, |ticket, _| ticket.notes.push($step.to_owned())).await;
+                    made += 1;
+                })*
+                flow.sleep("hold", When::after(HOUR)).await;
+                Ok(made)
+            }
+        });
+    };
+}
+
+adding!(charging, "fee");
+adding!(logging, "log", "fee");
+
+#[tokio::test]
+async fn an_added_step_is_found_behind_one_that_is_rolled_back_and_is_not_made_before_a_later_one() {
+    let [charging, logging] = [Program::of::<charging::Ticket>(), Program::of::<logging::Ticket>()];
+    for (before, after, notes) in [(&logging, &charging, &["log", "fee"][..]), (&charging, &logging, &["fee"])] {
+        let cluster = TestCluster::start().program(before.clone()).await;
+        let tickets = cluster.entities::<charging::Ticket>("ticket").await;
+        let run = tickets.entity("ann").sell().await.unwrap();
+        cluster.settle().await;
+        cluster.deploy(after.clone()).await.unwrap();
+        cluster.advance(2 * HOUR).await;
+        assert_eq!(tickets.try_outcome("ann", run).await, Ok(Some(Ok(Ok(1)))));
+        assert_eq!(tickets.entity("ann").booked().await.unwrap(), notes);
+    }
+}
+
+program!(twins {
+    #[flow]
+    async fn sell(flow: &mut Run<'_, Self>) -> Result<u8, ()> {
+        if flow.added("Book") {
+            flow.call(&flow.entity::<Self>("ticket", flow.id()), Book { cents: 1 }).await;
+        }
+        Self::charge(flow).await;
+        flow.sleep("hold", When::after(HOUR)).await;
+        Ok(2)
+    }
+
+    fn charge<'f>(flow: &'f mut Run<'_, Self>) -> Step<'f, ()> {
+        flow.call(&flow.entity::<Self>("ticket", flow.id()), Book { cents: 5 }).undo(Book { cents: -5 })
+    }
+});
+
+#[tokio::test]
+async fn a_step_with_the_name_of_an_added_one_is_not_made_again() {
+    let (cluster, tickets, _) = selling().await;
+    cluster.deploy(Program::of::<twins::Ticket>()).await.unwrap();
+    let stuck = cluster.try_advance(2 * HOUR).await.unwrap_err();
+    assert!(stuck.to_string().contains("an added step has the same name"), "{stuck}");
+    assert_eq!(tickets.entity("ann").booked().await.unwrap(), ["5"]);
+}
+
+program!(blunt {
+    #[flow]
+    async fn sell(flow: &mut Run<'_, Self>) -> Result<u8, ()> {
+        flow.call(&flow.entity::<Self>("ticket", flow.id()), Book { cents: 5 }).undo(Book { cents: -5 }).await;
+        flow.with("screen", |_, _| ()).await;
+        flow.sleep("hold", When::after(HOUR)).await;
+        Ok(2)
+    }
+});
+
+#[test]
+fn the_contract_allows_a_new_step_only_after_added() {
+    let first = Program::of::<first::Ticket>().contract();
+    let screening = Program::of::<screening::Ticket>().contract();
+    let breaks = |one: &Contract, other: &Contract| one.changes_to(other).iter().any(|change| change.breaks);
+    assert!(!breaks(&first, &screening) && !breaks(&screening, &first));
+    assert!(breaks(&first, &Program::of::<blunt::Ticket>().contract()));
+    let has_screen = |contract: &Contract| contract.may_have_step("runs.ticket::Sell", 1, "attempt", "screen");
+    assert!(has_screen(&screening) && !has_screen(&first));
+}
+
+#[message]
+enum Seating {
+    Standing,
+}
+
+#[message]
+enum Place {
+    Standing,
+    Box,
+}
+
+/// Defines a program whose flow stores this value, and waits.
+macro_rules! storing {
+    ($name:ident, $value:expr) => {
+        program!($name {
+            #[flow]
+            pub(super) async fn sell(flow: &mut Run<'_, Self>) {
+                flow.with("choose", |_, _| $value).await;
+                flow.sleep("hold", When::after(HOUR)).await;
+            }
+        });
+    };
+}
+
+storing!(seated, Seating::Standing);
+storing!(placed, Place::Standing);
+storing!(numbered, 7_u8);
+storing!(hashed, vec![HashMap::from([(1_u8, 2_u8)])]);
+
+#[tokio::test]
+async fn a_renamed_type_with_a_new_variant_strands_no_run_and_another_type_is_a_break() {
+    let [seated, placed] = [Program::of::<seated::Ticket>(), Program::of::<placed::Ticket>()];
+    let breaks = |later: &Program| seated.contract().changes_to(&later.contract()).iter().any(|change| change.breaks);
+    assert!(!breaks(&placed) && breaks(&Program::of::<numbered::Ticket>()));
+    for [before, after] in [[&seated, &placed], [&placed, &seated]] {
+        let cluster = TestCluster::start().program(before.clone()).await;
+        let tickets = cluster.entities::<seated::Ticket>("ticket").await;
+        let run = tickets.entity("ann").sell().await.unwrap();
+        cluster.settle().await;
+        cluster.deploy(after.clone()).await.unwrap();
+        cluster.advance(2 * HOUR).await;
+        assert_eq!(tickets.try_outcome("ann", run).await, Ok(Some(Ok(()))));
+    }
+}
+
+program!(paying {
+    #[flow]
+    async fn sell(flow: &mut Run<'_, Self>, payees: HashSet<String>) {
+        flow.with("count", |_, _| payees.len()).await;
+    }
+});
+
+#[tokio::test]
+async fn a_type_does_not_start_if_a_flow_has_a_hash_table_in_a_value_or_an_argument() {
+    let (cluster, ..) = selling().await;
+    for (program, named) in [(Program::of::<hashed::Ticket>(), "choose"), (Program::of::<paying::Ticket>(), "payees")] {
+        let error = cluster.deploy(program).await.unwrap_err();
+        assert!(matches!(&error, EntityTypeError::HashTable { place, .. } if place.contains(named)), "{error}");
+    }
 }

@@ -4,6 +4,8 @@ mod attempts;
 mod cancels;
 mod clusters;
 mod deploys;
+mod fans;
+mod loops;
 mod operators;
 mod outcomes;
 

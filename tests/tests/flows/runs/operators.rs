@@ -84,6 +84,20 @@ async fn the_call_of_a_run_cannot_be_discarded() {
 }
 
 #[tokio::test]
+async fn the_outcomes_of_each_flow_are_counted_and_so_are_those_of_the_last_minute() {
+    let shop = Shop::open().await;
+    let monitor = shop.cluster.node().monitor();
+    for script in [vec![], vec![], vec![Do::Fail]] {
+        shop.begin(script).await;
+    }
+    shop.pass(MINUTE).await;
+    monitor.force_cancel(&name(shop.begin([settle("a", 1), Do::Until]).await)).await.unwrap();
+    shop.begin([Do::Until]).await;
+    let [count] = &monitor.outcomes().await.unwrap().outcomes[..] else { panic!("one flow has ended runs") };
+    assert_eq!([count.succeeded, count.failed, count.cancelled, count.with_left, count.last_minute], [2, 1, 1, 1, 1]);
+}
+
+#[tokio::test]
 async fn pages_of_runs_have_each_run_once_and_names_may_be_short() {
     let shop = Shop::open().await;
     for id in ["ann", "bob", "cy"] {

@@ -15,22 +15,22 @@ pub(crate) struct Options {
 }
 
 #[derive(Deserialize)]
-struct List {
-    flows: Vec<Count>,
-    errors: Vec<Text>,
+pub(super) struct List {
+    pub(super) flows: Vec<Count>,
+    pub(super) errors: Vec<Text>,
 }
 
 #[derive(Deserialize)]
-struct Count {
-    r#type: Text,
-    flow: Text,
-    version: u64,
-    kind: Text,
-    step: Option<Text>,
-    runs: u64,
+pub(super) struct Count {
+    pub(super) r#type: Text,
+    pub(super) flow: Text,
+    pub(super) version: u32,
+    pub(super) kind: Text,
+    pub(super) step: Option<Text>,
+    pub(super) runs: u64,
     stuck: u64,
     earliest_ms: u64,
-    earliest_id: Text,
+    pub(super) earliest_id: Text,
 }
 
 #[derive(Deserialize)]

@@ -15,6 +15,7 @@ mod repair;
 mod report;
 mod runs;
 mod status;
+mod stranded;
 mod stuck;
 mod traffic;
 

@@ -1,5 +1,6 @@
 //! `casty runs` lists, shows and cancels the runs of flows, and skips their undos.
 
+use std::path::PathBuf;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use clap::{Args, Subcommand};
@@ -27,6 +28,9 @@ pub(crate) struct Options {
     /// The most runs to list
     #[arg(long, default_value_t = 100, value_parser = clap::value_parser!(u32).range(1..))]
     limit: u32,
+    /// Count the runs that the program with this contract could not continue, and exit with 1 if there are any
+    #[arg(long, value_name = "CONTRACT")]
+    against: Option<PathBuf>,
     #[command(flatten)]
     access: Access,
 }
@@ -96,11 +100,11 @@ struct List {
 }
 
 #[derive(Deserialize)]
-struct Summary {
-    r#type: Text,
-    id: Text,
-    run: Text,
-    flow: Text,
+pub(super) struct Summary {
+    pub(super) r#type: Text,
+    pub(super) id: Text,
+    pub(super) run: Text,
+    pub(super) flow: Text,
     state: Text,
     step: Option<Text>,
     began_ms: u64,
@@ -125,8 +129,17 @@ struct Run {
     bound_by: Option<u64>,
     stuck: Option<Text>,
     skip: Option<u64>,
+    parent: Option<Parent>,
+    round: u64,
     steps: Vec<Step>,
     read_ms: u64,
+}
+
+#[derive(Deserialize)]
+struct Parent {
+    r#type: Text,
+    id: Text,
+    run: Text,
 }
 
 #[derive(Deserialize)]
@@ -151,6 +164,24 @@ struct Step {
     failures: u64,
     error: Option<Text>,
     undo: Option<Undo>,
+    items: Option<Items>,
+}
+
+#[derive(Deserialize)]
+struct Items {
+    total: u64,
+    succeeded: u64,
+    refused: u64,
+    open: u64,
+    left: u64,
+    named: Vec<Item>,
+}
+
+#[derive(Deserialize)]
+struct Item {
+    target_type: Text,
+    target_id: Text,
+    state: Text,
 }
 
 #[derive(Deserialize)]
@@ -167,9 +198,17 @@ struct Cancelled {
 }
 
 pub(super) fn run(options: &Options) -> Result<Exit, Failure> {
-    let Options { action, filter, limit, access } = options;
+    let Options { action, filter, limit, against, access } = options;
     let has_filter = *filter != Filter::default();
     let admin = access.admin()?;
+    if let Some(contract) = against {
+        if has_filter || action.is_some() {
+            return Err(
+                Exit::Usage.because("cannot check only some runs; give `--against` without filters and commands")
+            );
+        }
+        return super::stranded::count_runs(&admin, contract);
+    }
     match action {
         None => list(&admin, filter, *limit as usize),
         Some(Action::Cancel { target, force, yes }) => match (&target[..], has_filter) {
@@ -227,6 +266,12 @@ fn listed(admin: &Admin, filter: &Filter, limit: usize) -> Result<(Vec<Summary>,
         progress.set(count(runs.len() as u64, "run"));
     }
     Ok((runs, all))
+}
+
+/// Returns all runs that make their undos.
+pub(super) fn undoing(admin: &Admin) -> Result<Vec<Summary>, Failure> {
+    let filter = Filter { state: vec!["undoing".to_owned()], ..Filter::default() };
+    Ok(listed(admin, &filter, usize::MAX)?.0)
 }
 
 fn list(admin: &Admin, filter: &Filter, limit: usize) -> Result<Exit, Failure> {
@@ -294,6 +339,16 @@ impl Step {
             let left = if matches!(&*state.0, "skipped" | "lacking") { ", so the effect is left" } else { "" };
             text += &format!("      undo: {state}{left}{}\n", failures(*count, error.as_ref()));
         }
+        // The line of a child has its target and its state.
+        if let Some(Items { total, succeeded, refused, open, left, named }) = &self.items
+            && (self.target_type.is_none() || *left > 0)
+        {
+            let total = count(*total, "item");
+            text += &format!("      {total}: {succeeded} succeeded, {refused} refused, {open} open, {left} left\n");
+            for Item { target_type, target_id, state } in named {
+                text += &format!("        {state}: {target_type} {target_id}\n");
+            }
+        }
         text
     }
 }
@@ -314,6 +369,12 @@ impl Run {
             or_empty(ended),
             or_empty(deadline)
         );
+        if let Some(Parent { r#type, id, run }) = &self.parent {
+            text += &format!("Parent: {type} {id} {run}\n");
+        }
+        if self.round > 0 {
+            text += &format!("Round {}\n", self.round + 1);
+        }
         text.extend(self.steps.iter().map(|step| step.describe(*now_ms)));
         if let Some(Cancel { cause, reason, is_forced, .. }) = &self.cancel {
             let reason = or_empty(reason.as_ref().map(|reason| format!(": {reason}")));
@@ -442,7 +503,7 @@ fn skip(admin: &Admin, target: &Target, is_sure: bool) -> Result<Exit, Failure> 
         }
         Some(step) if step.state.0 == "open" => (
             format!("the answer to step {}, {}", step.number, step.title()),
-            "That call may have taken effect, and is not undone.",
+            "What has no answer may have taken effect, and is not undone.",
         ),
         Some(step) => (
             format!("the undo of step {}, {}", step.number, step.title()),

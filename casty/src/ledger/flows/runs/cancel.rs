@@ -1,4 +1,4 @@
-//! The one cancel of programs, operators, deadlines and deletes.
+//! The one cancel of programs, operators, deadlines, parents and deletes.
 //!
 //! A cancel is a mark in the row of its run. [`order`] says what that mark does.
 
@@ -27,6 +27,8 @@ pub enum CancelCause {
     Deleted,
     /// One of its calls can never be made, for this reason.
     Refused(String),
+    /// It is a [child](crate::durable::Run::child) of a run that was cancelled.
+    Parent,
 }
 
 impl fmt::Display for CancelCause {
@@ -36,6 +38,7 @@ impl fmt::Display for CancelCause {
             Self::Operator => f.write_str("an operator has cancelled it"),
             Self::Deadline => f.write_str("its deadline has passed"),
             Self::Deleted => f.write_str("its entity was deleted"),
+            Self::Parent => f.write_str("its parent was cancelled"),
             Self::Refused(why) => write!(f, "a call can never be made: {}", line(why)),
         }
     }
@@ -73,7 +76,7 @@ pub(in crate::ledger) enum At {
 pub(in crate::ledger) enum Order {
     /// It has no cancel, is bound, or has its outcome already.
     GoOn,
-    /// Its call is withdrawn, and it waits for the answer.
+    /// No item begins. Its open calls are withdrawn, its children get the cancel, and it waits for their answers.
     Withdraw,
     /// No attempt begins, and one that is under way gets a short time.
     Cut,
@@ -105,7 +108,7 @@ pub(super) fn order(at: At, Marks { is_cancelled, is_forced, is_deleted, is_boun
     }
     match at {
         At::Undoing => Order::GoOn,
-        At::In(Kind::Call) => Order::Withdraw,
+        At::In(Kind::Call | Kind::Child | Kind::Calls | Kind::Children) => Order::Withdraw,
         At::In(Kind::Attempt) => Order::Cut,
         At::Between | At::Before(_) | At::In(_) => Order::Undo,
     }
@@ -161,10 +164,15 @@ impl RunRow {
         passed.is_some()
     }
 
-    /// Returns whether the runner has to withdraw the open call, whatever its target would answer.
+    /// Returns whether an operator has forced the cancel of a run whose outcome is not fixed.
+    pub(super) fn is_forced(&self) -> bool {
+        self.marks().is_forced && self.undoing().is_none()
+    }
+
+    /// Returns whether the runner has to withdraw the open calls, whatever their targets would answer.
     pub(crate) fn withdraws(&self) -> bool {
         let is_skipping = self.undoing().is_some_and(|undoing| undoing.skips);
-        self.waits_for() == Some(Kind::Call)
+        (self.waits_for() == Some(Kind::Call) || self.fan().is_some())
             && (is_skipping || self.form == Form::Forced || self.order(At::of(self)) == Order::Withdraw)
     }
 
@@ -219,8 +227,13 @@ impl Ledger {
     /// Cancels all runs of the flow with this [tag](RunKey::flow).
     pub(crate) fn cancel_flow(&mut self, flow: u32, now: SystemTime) -> Result<(), Refusal> {
         self.allow_runs()?;
+        self.cancel_all(self.open_runs(flow)?, CancelCause::Program, millis(now))
+    }
+
+    /// Returns the open runs of the flow with this tag, in their order.
+    pub(super) fn open_runs(&self, flow: u32) -> Result<Vec<RunKey>, Refusal> {
         let keys = self.names(&*self.rows()?)?.into_iter().filter_map(|name| RunKey::of_name(name.as_bytes()));
-        self.cancel_all(keys.filter(|key| key.flow() == flow).collect(), CancelCause::Program, millis(now))
+        Ok(keys.filter(|key| key.flow() == flow).collect())
     }
 
     /// Cancels these open runs, which are sorted, and all runs that are queued behind them.
@@ -258,6 +271,11 @@ impl Ledger {
         // The runner delays a row while it makes an attempt that may have crashed a node.
         let may_be_under_way = seen.due <= now || seen.is_suspect;
         match run.order(At::of(&run)) {
+            Order::Withdraw if run.fan().is_some() => {
+                self.watch_items(&mut run, now)?;
+                let due = run.due(now);
+                self.draft().own.operations.extend(run.store(name, due));
+            }
             Order::Cut if !may_be_under_way => self.draft().own.operations.extend(run.store(name, now)),
             Order::Undo | Order::Stay => self.draft().own.operations.extend(run.store(name, now)),
             // The row keeps its number and its time, so the future of an attempt continues.
@@ -288,7 +306,7 @@ impl Ledger {
         } else if let Some(Course { undoing: Some(undoing), .. }) = run.course_mut() {
             undoing.skips = true;
         }
-        if run.withdraws() {
+        if run.withdraws() && !run.has_work() {
             self.push(Operation::amend(name, run.pack()));
         } else {
             self.draft().own.operations.extend(run.store(name, now));

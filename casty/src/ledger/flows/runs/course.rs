@@ -4,11 +4,14 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::{At, Cancel, CancelCause, GaveUp, Order, Retry, RunKey};
+use super::rate::Pause;
+use super::{At, Cancel, CancelCause, Fan, GaveUp, Note, Order, Retry, RunKey};
+use crate::base::Level;
 use crate::base::line;
 use crate::codec::{DecodeError, encode};
 use crate::ledger::flows::call::Failure;
-use crate::ledger::flows::{Entry, Form, Kind, OpenStep, RunRow, StepName};
+use crate::ledger::flows::{Caller, Entry, Form, Kind, OpenStep, RunRow, StepName};
+use crate::ledger::refusal::FlowFault;
 use crate::ledger::{CLOCK_TOLERANCE, StoredMessage};
 
 /// A step or an undo counts as stuck when it has failed for this long, and so does a call without an answer.
@@ -36,6 +39,18 @@ pub(crate) struct Course {
     /// The failures of the open step, or of the present undo.
     pub(crate) tries: Tries,
     pub(crate) undoing: Option<Undoing>,
+    /// The items of the open step or undo, if it has any.
+    pub(crate) fan: Option<Fan>,
+    /// The step of another run that waits for the outcome.
+    pub(crate) parent: Option<Caller>,
+    /// It has its turn, and waits for the rate of its flow.
+    pub(crate) pause: Option<Pause>,
+    /// How often `again` has emptied its transcript.
+    pub(crate) round: u64,
+    /// Whether one of these earlier rounds was bound.
+    pub(crate) was_bound: bool,
+    /// Whether the open step follows an `added`.
+    pub(crate) is_added: bool,
 }
 
 /// How a call or an attempt is taken back.
@@ -92,27 +107,15 @@ pub(crate) enum StepEnd {
     InDoubt,
     /// A wait was cut off, or a call was not made. It has had no effect.
     Cut,
-}
-
-/// The value of a [`Kind::Note`] or a [`Kind::Undone`].
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Note {
-    /// The place of the step.
-    pub(super) place: u16,
-    pub(super) since: u64,
-    pub(super) until: u64,
-    pub(super) failures: u32,
-    pub(super) error: String,
-    /// An undo that is skipped has [`StepEnd::Cut`].
-    pub(super) end: StepEnd,
-    pub(super) undo: Undo,
+    /// A fan-out was cut off after some of its items had succeeded.
+    Partly,
 }
 
 impl Ending {
     /// Returns whether a run with this ending takes back a call or an attempt that has ended so.
     pub(super) fn undoes(self, end: StepEnd) -> bool {
         match end {
-            StepEnd::InDoubt => true,
+            StepEnd::InDoubt | StepEnd::Partly => true,
             StepEnd::Succeeded => self != Self::Succeeded,
             StepEnd::Refused | StepEnd::Cut => false,
         }
@@ -120,7 +123,7 @@ impl Ending {
 }
 
 impl Tries {
-    fn fail(&mut self, error: &str, now: u64) {
+    pub(super) fn fail(&mut self, error: &str, now: u64) {
         // A first failure that lies ahead comes from a clock that was ahead.
         if self.failures == 0 || self.first > now {
             self.first = now;
@@ -158,13 +161,13 @@ impl RunRow {
         self.steps.wrapping_add(self.undoing().map_or(0, |undoing| undoing.below))
     }
 
-    /// Sets the undo of the step that has just been opened. An attempt without one binds its run from now on.
+    /// Sets the undo of the step that has just been opened. An attempt or a fan-out without one binds its run from now on.
     pub(in crate::ledger) fn set_undo(&mut self, undo: Undo) {
         let place = self.steps;
-        let is_attempt = self.waits_for() == Some(Kind::Attempt);
+        let binds_at_once = matches!(self.waits_for(), Some(Kind::Attempt | Kind::Calls | Kind::Children));
         let Some(course) = self.course_mut() else { return };
         course.undo = undo;
-        if is_attempt && undo == Undo::None {
+        if binds_at_once && undo == Undo::None {
             course.bound_by.get_or_insert(place);
         } else if course.bound_by == Some(place) {
             course.bound_by = None;
@@ -178,12 +181,14 @@ impl RunRow {
         self.add(entry);
         let Some(course) = self.course_mut() else { return };
         let declared = std::mem::take(&mut course.undo);
-        let undo = if matches!(entry.step.kind, Kind::Call | Kind::Attempt) { declared } else { Undo::Needless };
+        let is_harmless = matches!(entry.step.kind, Kind::With | Kind::Until | Kind::Sleep);
+        let undo = if is_harmless { Undo::Needless } else { declared };
         if undo == Undo::None && end == StepEnd::Succeeded {
             course.bound_by.get_or_insert(place);
         }
         let Tries { failures, error, .. } = std::mem::take(&mut course.tries);
-        self.add_note(Kind::Note, &Note { place, since, until: now, failures, error, end, undo });
+        let is_added = std::mem::take(&mut course.is_added);
+        self.add_note(Kind::Note, &Note { place, since, until: now, failures, error, end, undo, is_added });
     }
 
     /// Ends the open step without a value.
@@ -202,18 +207,25 @@ impl RunRow {
 
     /// Ends the open call, which can never be made, and cancels the run with this cause.
     pub(in crate::ledger) fn refuse_call(&mut self, cause: &str, now: u64) {
+        self.refuse(cause, now);
+        self.cut_step(now);
+    }
+
+    /// Cancels the run, because its open step cannot be completed. A call that a cancel has withdrawn has no cause.
+    pub(super) fn refuse(&mut self, cause: &str, now: u64) {
         let Some(course) = self.course_mut() else { return };
         if !cause.is_empty() {
             course.tries.fail(cause, now);
         }
         let cause = CancelCause::Refused(shortened(cause).to_owned());
         course.cancel.get_or_insert(Cancel { cause, is_forced: false });
-        self.cut_step(now);
     }
 
     /// Ends the open call or undo without its answer. Nobody knows whether it was made, so a call is not undone.
     pub(super) fn abandon_call(&mut self, now: u64) {
-        if self.undoing().is_some() {
+        if self.fan().is_some() {
+            self.abandon_items(now);
+        } else if self.undoing().is_some() {
             self.end_undo(StepEnd::Cut, now);
         } else if let Some(open) = self.open.clone() {
             self.set_undo(Undo::None);
@@ -229,7 +241,8 @@ impl RunRow {
         undoing.skips = false;
         let place = undoing.below;
         let Tries { failures, error, .. } = std::mem::take(tries);
-        self.add_note(Kind::Undone, &Note { place, since, until: now, failures, error, end, undo: Undo::Needless });
+        let note = Note { place, since, until: now, failures, error, end, undo: Undo::Needless, is_added: false };
+        self.add_note(Kind::Undone, &note);
     }
 
     fn add_note(&mut self, kind: Kind, note: &Note) {
@@ -248,9 +261,31 @@ impl RunRow {
         }
     }
 
+    /// Empties the transcript, and begins it again with this message. The run keeps its key, its turn, its deadline and its parent.
+    pub(super) fn begin_round(&mut self, message: &StoredMessage, has_then: bool) {
+        // The keys of the steps differ from those of all earlier rounds.
+        let id = self.id.of_named_step(self.steps, b"again");
+        let next = Self::begin(id, &self.reminder, message, None, Level::RUNS);
+        *self = Self { began: self.began, stop: self.stop, form: std::mem::take(&mut self.form), ..next };
+        if let Some(course) = self.course_mut() {
+            course.round += 1;
+            course.has_then = has_then;
+            course.was_bound |= course.bound_by.take().is_some();
+        }
+    }
+
+    /// Returns the reason of a run whose open call or undo has had no answer for a minute.
+    pub(super) fn lacks_answer(&self) -> FlowFault {
+        let step = self.open.as_ref().map(|open| open.name().to_string()).unwrap_or_default();
+        if self.undoing().is_some() { FlowFault::AwaitsUndo { step } } else { FlowFault::AwaitsTarget { step } }
+    }
+
     /// Takes the answer to the open step or undo of a `#[flow]`.
     pub(in crate::ledger) fn take_result(&mut self, answer: &StoredMessage, now: u64) -> Result<(), DecodeError> {
-        let (_, value) = answer.answer()?;
+        let (head, value) = answer.answer()?;
+        if let Some(item) = head.step.item() {
+            return self.take_item(item, answer, now);
+        }
         let Some(open) = self.open.clone() else { return Ok(()) };
         let is_undo = self.undoing().is_some();
         let entry = |is_err| Entry { step: open.name(), is_err, schema: answer.schema.as_bytes(), value };
@@ -279,8 +314,9 @@ impl RunRow {
 
     /// Returns when the run of a `#[flow]` fires next, if nothing wakes it.
     pub(in crate::ledger) fn due(&self, now: u64) -> u64 {
-        let is_skipping = self.undoing().is_some_and(|undoing| undoing.skips) && self.waits_for() != Some(Kind::Call);
-        if is_skipping || matches!(self.order(At::of(self)), Order::Undo | Order::Cut | Order::Stay) {
+        let is_skipping = self.undoing().is_some_and(|undoing| undoing.skips) && !self.withdraws();
+        if is_skipping || self.has_work() || matches!(self.order(At::of(self)), Order::Undo | Order::Cut | Order::Stay)
+        {
             return now;
         }
         self.wake_time().unwrap_or(now)

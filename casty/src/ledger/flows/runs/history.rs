@@ -5,36 +5,51 @@ use std::fmt;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::course::{Ending, Note};
-use super::{Cancel, CancelCause, StepEnd, Undo};
+use super::course::Ending;
+use super::fan::Bits;
+use super::past::{PastStep, past_steps};
+use super::{Cancel, CancelCause, Item, ItemEnd, Note, RunKey, StepEnd, Undo};
 use crate::base::{EntityId, label, line};
-use crate::codec::{DecodeError, Format, decode, decode_prefix};
+use crate::codec::{DecodeError, Format, decode_prefix};
+use crate::ledger::Address;
 use crate::ledger::flows::{Entry, Form, Kind, OpenStep, RunRow};
+
+/// How many of its last steps a history has. It also has the earlier ones that are left, or whose undo is under way.
+const KEPT_STEPS_MAX: usize = 256;
+
+/// The most bytes of the names, targets and errors in a history.
+const HISTORY_BYTES_MAX: usize = 512 << 10;
+
+/// How many open items of a fan-out a history names.
+const NAMED_OPEN_ITEMS: usize = 20;
 
 /// How a run has ended: with the value that its flow has returned, or [`Cancelled`].
 pub type Outcome<R> = Result<R, Cancelled>;
 
 /// The outcome of a run that was cancelled in time. Its undos have been made.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Cancelled {
     /// Why it was cancelled.
     pub cause: CancelCause,
     /// The name of the last step that it has begun. That of a call is the wire name of its message.
     pub step: Option<String>,
-    /// The steps that may have taken effect, and are not undone. There are some only after a forced cancel or a skip.
+    /// The steps that may have taken effect, and are not undone. There are some only after a forced cancel or a skip, also in a child.
+    /// Each item of a fan-out counts as a step. If a step without an undo has bound an earlier round, the first one has the name `again`.
     pub left: Vec<LeftStep>,
+    /// The number of further such steps, if `left` would have exceeded 512 KiB.
+    pub more_left: u32,
 }
 
 /// A step that may have taken effect, and is not undone.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct LeftStep {
     /// Its name. That of a call is the wire name of its message.
     pub name: String,
     /// The entity type and the id of a call's target.
     pub target: Option<(String, EntityId)>,
-    /// Whether it has got no answer. Any other step has taken effect.
+    /// Whether it has got no answer, or is a child that has left effects itself. Any other step has taken effect.
     pub is_in_doubt: bool,
 }
 
@@ -45,8 +60,14 @@ impl fmt::Display for Cancelled {
             write!(f, " at the step `{}`", label(step))?;
         }
         write!(f, ": {}", self.cause)?;
-        for (position, step) in self.left.iter().enumerate() {
-            write!(f, "{} `{}`", if position == 0 { "; not undone:" } else { "," }, label(&step.name))?;
+        for (position, steps) in self.left.chunk_by(|one, other| one.name == other.name).enumerate() {
+            write!(f, "{} `{}`", if position == 0 { "; not undone:" } else { "," }, label(&steps[0].name))?;
+            if steps.len() > 1 {
+                write!(f, " ({} times)", steps.len())?;
+            }
+        }
+        if self.more_left > 0 {
+            write!(f, ", and {} more", self.more_left)?;
         }
         Ok(())
     }
@@ -55,11 +76,11 @@ impl fmt::Display for Cancelled {
 impl std::error::Error for Cancelled {}
 
 /// How far a run has come.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 #[non_exhaustive]
 pub enum RunState {
-    /// It waits for its turn.
+    /// It waits for its turn, or for the `rate` of its flow.
     Queued,
     /// It makes its steps.
     Open,
@@ -107,6 +128,16 @@ pub(crate) struct History {
     pub(crate) bound_by: Option<u16>,
     pub(crate) deadline: Option<u64>,
     pub(crate) skippable: Option<u16>,
+    /// Whether its open step or undo waits for children.
+    pub(crate) has_children: bool,
+    /// The entity type, the id and the run that wait for its outcome.
+    pub(crate) parent: Option<(String, EntityId, RunKey)>,
+    pub(crate) round: u64,
+    /// Whether an earlier round has left effects against its outcome. They count as one.
+    pub(crate) has_left_round: bool,
+    /// The number of [effects](StepRecord::left) that all its steps have left.
+    pub(crate) left: u32,
+    /// The steps of its present round, as far as there is room.
     pub(crate) steps: Vec<StepRecord>,
     /// The schema and the bytes of the value that the flow has returned.
     pub(crate) result: Option<(String, Bytes)>,
@@ -115,6 +146,7 @@ pub(crate) struct History {
 /// A step of a run. One of a `#[message(flow)]` has times only while it is open.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct StepRecord {
+    pub(crate) place: u16,
     /// The `deadline` of an ended step is the time of its end.
     pub(crate) step: OpenStep,
     /// `None` while it is open.
@@ -124,11 +156,36 @@ pub(crate) struct StepRecord {
     pub(crate) error: String,
     /// `None` if nothing would have to be taken back.
     pub(crate) undo: Option<UndoRecord>,
+    pub(crate) items: Option<Items>,
+}
+
+/// The items of a fan-out.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Items {
+    pub(crate) total: u16,
+    pub(crate) succeeded: u16,
+    /// The number of those that have an answer, and have not succeeded.
+    pub(crate) refused: u16,
+    /// The number of those that wait for their answer, or for that of their undo.
+    pub(crate) open: u16,
+    pub(crate) left: u16,
+    /// The targets of those that are left or open, as far as there is room.
+    pub(crate) named: Vec<((String, EntityId), ItemState)>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum ItemState {
+    Open,
+    /// It has taken effect, and is not undone.
+    Left,
+    InDoubt,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct UndoRecord {
     pub(crate) state: UndoState,
+    /// Whether only a replay of the function can make it.
+    pub(crate) needs_function: bool,
     /// When it was done or skipped.
     pub(crate) ended: Option<u64>,
     pub(crate) failures: u32,
@@ -148,87 +205,178 @@ pub(crate) enum UndoState {
     Lacking,
 }
 
-/// A step in a transcript.
-pub(super) struct PastStep<'a> {
-    pub(super) entry: Entry<'a>,
-    /// The encoded message that takes it back.
-    pub(super) undo: Option<&'a [u8]>,
-    /// Only the steps of a `#[flow]` have notes.
-    pub(super) note: Option<Note>,
-    undone: Option<Note>,
-}
+impl Items {
+    fn of(items: &[Item<'_>]) -> Self {
+        let count = |has: fn(ItemEnd) -> bool| items.iter().filter(|item| item.end.is_some_and(has)).count() as u16;
+        let succeeded = count(ItemEnd::is_success);
+        Self { total: items.len() as u16, succeeded, refused: count(|end| !end.is_success()), ..Self::default() }
+    }
 
-/// Returns the steps of a transcript that have ended.
-pub(super) fn past_steps(transcript: &[u8]) -> Vec<PastStep<'_>> {
-    let mut steps: Vec<PastStep<'_>> = Vec::new();
-    let mut undo = None;
-    for entry in Entry::all(transcript) {
-        match entry.step.kind {
-            Kind::Undo => undo = Some(entry.value),
-            Kind::Note | Kind::Undone => {
-                let Ok(note) = decode::<Note>(entry.value) else { continue };
-                let Some(step) = steps.get_mut(usize::from(note.place)) else { continue };
-                let place = if entry.step.kind == Kind::Note { &mut step.note } else { &mut step.undone };
-                *place = Some(note);
+    /// Returns the items of an ended step that has this note, and whose undo has this state.
+    fn of_ended(past: &PastStep<'_>, note: &Note, undo: Option<UndoState>) -> Self {
+        let all = Item::all(past.part);
+        let mut items = Self::of(&all);
+        if note.undo == Undo::Needless {
+            return items;
+        }
+        // The undo has items of its own, unless an operator has skipped it before it began.
+        let of_undo = past.undone.as_ref().map_or(&[][..], |(_, part)| part);
+        let skipped = Entry::all(of_undo).find(|entry| entry.step.kind == Kind::Left).map(|it| Bits(it.value.to_vec()));
+        let is_not_undone = undo == Some(UndoState::Lacking) || undo == Some(UndoState::Skipped) && skipped.is_none();
+        for item in &all {
+            match item.end {
+                Some(ItemEnd::InDoubt) => items.name(item, ItemState::InDoubt),
+                Some(end) if end.is_success() && is_not_undone => items.name(item, ItemState::Left),
+                _ => {}
             }
-            kind if kind.is_step() => steps.push(PastStep { entry, undo: undo.take(), note: None, undone: None }),
-            _ => {}
+        }
+        for (number, item) in (0..).zip(Item::all(of_undo)) {
+            if skipped.as_ref().is_some_and(|skipped| skipped.has(number)) {
+                items.name(&item, ItemState::Left);
+            }
+        }
+        items
+    }
+
+    /// Adds the open items of a run, which are in this part of its transcript.
+    fn add_open(&mut self, run: &RunRow, part: &[u8]) {
+        let Some(fan) = run.fan() else { return };
+        self.open = fan.open.len() as u16;
+        let all = Item::all(part);
+        for item in fan.open.iter().take(NAMED_OPEN_ITEMS).filter_map(|item| all.get(usize::from(*item))) {
+            self.name(item, ItemState::Open);
         }
     }
-    steps
+
+    fn name(&mut self, item: &Item<'_>, state: ItemState) {
+        let Address { entity_type, entity } = item.address();
+        self.left += u16::from(state != ItemState::Open);
+        self.named.push(((entity_type, entity), state));
+    }
 }
 
 impl StepRecord {
-    fn of(past: PastStep<'_>, run: &RunRow) -> Self {
-        let PastStep { entry, undo, note, undone } = past;
-        let Some(Note { place, since, until, failures, error, end, undo }) = note else {
+    fn of(place: u16, past: &PastStep<'_>, run: &RunRow) -> Self {
+        let PastStep { entry, undo, note, .. } = past;
+        let Some(note) = note else {
             let end = if entry.is_err { StepEnd::Refused } else { StepEnd::Succeeded };
-            let undo = (undo.is_some() && !entry.is_err).then(|| UndoRecord::new(UndoState::Held));
-            return Self { step: entry.step.opened(0, 0), end: Some(end), failures: 0, error: String::new(), undo };
+            let undo = (undo.is_some() && !entry.is_err).then(|| UndoRecord::new(UndoState::Held, Undo::Message));
+            let step = entry.step.opened(0, 0);
+            return Self { place, step, end: Some(end), failures: 0, error: String::new(), undo, items: None };
         };
-        let undo = match (undone, run.undoing()) {
-            (Some(Note { until, failures, error, end, .. }), _) => {
-                let state = if end == StepEnd::Succeeded { UndoState::Done } else { UndoState::Skipped };
-                Some(UndoRecord { state, ended: Some(until), failures, error })
-            }
-            _ if undo == Undo::Needless => None,
-            (None, None) if undo == Undo::None || !Ending::Cancelled.undoes(end) => None,
-            (None, None) => Some(UndoRecord::new(UndoState::Held)),
-            (None, Some(undoing)) if !undoing.ending.undoes(end) => None,
-            (None, Some(_)) if undo == Undo::None => Some(UndoRecord::new(UndoState::Lacking)),
-            (None, Some(undoing)) if undoing.below == place + 1 => {
-                let tries = run.course().map(|course| course.tries.clone()).unwrap_or_default();
-                Some(UndoRecord {
-                    failures: tries.failures,
-                    error: tries.error,
-                    ..UndoRecord::new(UndoState::UnderWay)
-                })
-            }
-            (None, Some(_)) => Some(UndoRecord::new(UndoState::Pending)),
-        };
-        Self { step: entry.step.opened(since, until), end: Some(end), failures, error, undo }
+        let undo = UndoRecord::of(note, past.undone.as_ref().map(|(undone, _)| undone), run);
+        let items = entry.step.kind.has_items().then(|| Items::of_ended(past, note, undo.as_ref().map(|it| it.state)));
+        let step = entry.step.opened(note.since, note.until);
+        Self { place, step, end: Some(note.end), failures: note.failures, error: note.error.clone(), undo, items }
+    }
+
+    /// Returns the open step of a run, whose entries are this part of its transcript.
+    fn of_open(step: OpenStep, run: &RunRow, part: &[u8]) -> Self {
+        let tries = run.course().map(|course| course.tries.clone()).unwrap_or_default();
+        let (failures, error) =
+            run.fan().map_or((tries.failures, tries.error), |fan| (fan.refusals, fan.error.clone()));
+        let items = run.fan().map(|_| Items::of(&Item::all(part)));
+        Self { place: run.steps, step, end: None, failures, error, undo: None, items }
     }
 
     pub(crate) fn awaits_undo(&self) -> bool {
         self.undo.as_ref().is_some_and(|undo| matches!(undo.state, UndoState::Pending | UndoState::UnderWay))
     }
 
-    /// Returns whether the step may have taken effect against the outcome of its run, and is not undone.
-    pub(crate) fn is_left(&self) -> bool {
-        self.undo.as_ref().is_some_and(|undo| matches!(undo.state, UndoState::Skipped | UndoState::Lacking))
+    /// Returns whether the run waits for this step, or for its undo.
+    fn is_present(&self) -> bool {
+        self.end.is_none() || self.undo.as_ref().is_some_and(|undo| undo.state == UndoState::UnderWay)
+    }
+
+    /// Returns how many effects the step may have had against the outcome of its run, which are not undone.
+    pub(crate) fn left(&self) -> u16 {
+        match (&self.items, &self.undo) {
+            (Some(items), _) => items.left,
+            (None, Some(undo)) => matches!(undo.state, UndoState::Skipped | UndoState::Lacking).into(),
+            (None, None) => 0,
+        }
+    }
+
+    /// Takes the room for this step, and for as many of its named items as fit. Returns whether the step fits.
+    fn fit_into(&mut self, room: &mut usize) -> bool {
+        let mut take = |bytes: usize| room.checked_sub(bytes).map(|left| *room = left).is_some();
+        let of_target = |(entity_type, id): &(String, EntityId)| 8 + entity_type.len() + id.as_str().len();
+        let errors = self.error.len() + self.undo.as_ref().map_or(0, |undo| undo.error.len());
+        let fits = take(48 + self.step.name.len() + of_target(&self.step.target) + errors);
+        if let Some(items) = &mut self.items {
+            // A `LeftStep` repeats the name of the step.
+            items.named.retain(|(target, _)| fits && take(self.step.name.len() + of_target(target)));
+        }
+        fits
+    }
+
+    fn left_steps(&self) -> Vec<LeftStep> {
+        let left = |target, is_in_doubt| LeftStep { name: self.step.name.clone(), target, is_in_doubt };
+        match &self.items {
+            Some(items) => {
+                let named = items.named.iter().filter(|(_, state)| *state != ItemState::Open);
+                named.map(|(target, state)| left(Some(target.clone()), *state == ItemState::InDoubt)).collect()
+            }
+            None if self.left() == 0 => Vec::new(),
+            None => {
+                let target = self.step.kind.has_target().then(|| self.step.target.clone());
+                vec![left(target, self.end == Some(StepEnd::InDoubt))]
+            }
+        }
     }
 }
 
 impl UndoRecord {
-    fn new(state: UndoState) -> Self {
-        Self { state, ended: None, failures: 0, error: String::new() }
+    fn new(state: UndoState, undo: Undo) -> Self {
+        Self { state, needs_function: undo == Undo::Function, ended: None, failures: 0, error: String::new() }
+    }
+
+    /// Returns the undo of the step that has this note, unless nothing would have to be taken back.
+    fn of(note: &Note, undone: Option<&Note>, run: &RunRow) -> Option<Self> {
+        let new = |state| Self::new(state, note.undo);
+        Some(match (undone, run.undoing()) {
+            (Some(Note { until, failures, error, end, .. }), _) => {
+                let state = if *end == StepEnd::Succeeded { UndoState::Done } else { UndoState::Skipped };
+                Self { ended: Some(*until), failures: *failures, error: error.clone(), ..new(state) }
+            }
+            _ if note.undo == Undo::Needless => return None,
+            (None, None) if note.is_undone_by(Ending::Cancelled) => new(UndoState::Held),
+            (None, None) => return None,
+            (None, Some(undoing)) if !undoing.ending.undoes(note.end) => return None,
+            (None, Some(_)) if note.undo == Undo::None => new(UndoState::Lacking),
+            (None, Some(undoing)) if undoing.below == note.place + 1 => {
+                let tries = run.course().map(|course| course.tries.clone()).unwrap_or_default();
+                Self { failures: tries.failures, error: tries.error, ..new(UndoState::UnderWay) }
+            }
+            (None, Some(_)) => new(UndoState::Pending),
+        })
     }
 }
 
+/// Returns the steps for which a history has room. The last step and those that an operator has to know come first.
+fn kept(mut steps: Vec<StepRecord>) -> Vec<StepRecord> {
+    let count = steps.len();
+    let mut room = HISTORY_BYTES_MAX;
+    let mut is_kept = vec![false; count];
+    for (position, step) in steps.iter_mut().enumerate().rev() {
+        if position + 1 == count || step.is_present() || step.left() > 0 {
+            is_kept[position] = step.fit_into(&mut room);
+        }
+    }
+    for (position, step) in steps.iter_mut().enumerate().rev().take(KEPT_STEPS_MAX) {
+        is_kept[position] = is_kept[position] || step.fit_into(&mut room);
+    }
+    steps.into_iter().zip(is_kept).filter_map(|(step, is_kept)| is_kept.then_some(step)).collect()
+}
+
 impl RunRow {
-    /// Returns the state of a run that is not queued and has not ended.
+    /// Returns the state of a run whose row stands among the reminders.
     pub(crate) fn state(&self) -> RunState {
-        if self.undoing().is_some() { RunState::Undoing } else { RunState::Open }
+        match self.undoing() {
+            Some(_) => RunState::Undoing,
+            None if self.pause().is_some() => RunState::Queued,
+            None => RunState::Open,
+        }
     }
 
     /// Returns the cancel of a run of either form.
@@ -246,12 +394,18 @@ impl History {
     /// Returns what a run of either form has done so far.
     pub(crate) fn of(run: &RunRow, transcript: &[u8], state: RunState) -> Self {
         let course = run.course();
-        let mut steps: Vec<_> = past_steps(transcript).into_iter().map(|step| StepRecord::of(step, run)).collect();
+        let (past, open_part) = past_steps(transcript);
+        let mut steps: Vec<_> = (0..).zip(&past).map(|(place, step)| StepRecord::of(place, step, run)).collect();
         if let Some(open) = run.open.clone().filter(|open| run.undoing().is_none() && open.kind.is_step()) {
-            let tries = course.map(|course| course.tries.clone()).unwrap_or_default();
-            steps.push(StepRecord { step: open, end: None, failures: tries.failures, error: tries.error, undo: None });
+            steps.push(StepRecord::of_open(open, run, open_part));
         }
+        if let Some(items) = steps.iter_mut().find(|step| step.is_present()).and_then(|step| step.items.as_mut()) {
+            items.add_open(run, open_part);
+        }
+        let parent = course.and_then(|course| course.parent.as_ref());
         let (flow, version) = run.flow();
+        let has_left_round = course.is_some_and(|course| course.was_bound)
+            && run.undoing().is_some_and(|undoing| undoing.ending != Ending::Succeeded);
         // The deadline of a queued run is no time yet.
         let deadline = if state == RunState::Queued { None } else { course.and_then(|course| course.deadline) };
         Self {
@@ -264,7 +418,13 @@ impl History {
             bound_by: course.and_then(|course| course.bound_by),
             deadline,
             skippable: run.skippable(),
-            steps,
+            has_children: run.has_children(),
+            parent: parent
+                .and_then(|parent| Some((parent.entity_type.clone(), parent.entity.clone(), parent.step.key()?))),
+            round: course.map_or(0, |course| course.round),
+            has_left_round,
+            left: steps.iter().map(|step| u32::from(step.left())).sum::<u32>() + u32::from(has_left_round),
+            steps: kept(steps),
             result: None,
         }
     }
@@ -279,8 +439,14 @@ impl History {
         let result = Entry::all(transcript).find(|entry| entry.step.kind == Kind::Result);
         let result = result.map(|it| (String::from_utf8_lossy(it.schema).into_owned(), transcript.slice_ref(it.value)));
         let history = Self { ended: Some(now), skippable: None, result, ..Self::of(run, transcript, state) };
-        let is_skipped = |step: &StepRecord| step.undo.as_ref().is_some_and(|undo| undo.state == UndoState::Skipped);
-        if state == RunState::Failed && history.steps.iter().any(is_skipped) {
+        let is_skipped = |step: &PastStep<'_>| step.undone.as_ref().is_some_and(|(it, _)| it.end != StepEnd::Succeeded);
+        let has_doubtful_item = |step: &PastStep<'_>| {
+            step.note.as_ref().is_some_and(|note| note.undo != Undo::Needless)
+                && Item::all(step.part).iter().any(|item| item.end == Some(ItemEnd::InDoubt))
+        };
+        if state == RunState::Failed
+            && past_steps(transcript).0.iter().any(|it| is_skipped(it) || has_doubtful_item(it))
+        {
             // An `Err` tells the program that all undos are made. Only a cancel can name what is left.
             let cancel = Some(Cancel::by(CancelCause::Operator));
             return Self { state: RunState::Cancelled, cancel, result: None, ..history };
@@ -296,23 +462,22 @@ impl History {
     /// Returns the outcome of an ended run, with the bytes of its value if this format reads them.
     pub(crate) fn outcome(&self, format: &'static Format) -> Result<Outcome<&[u8]>, DecodeError> {
         let Some((schema, value)) = &self.result else { return Ok(Err(self.cancelled())) };
-        if schema == format.schema() || format.reads(schema) {
+        if schema == format.schema() || format.reads_value(schema) {
             return Ok(Ok(value));
         }
         let why = format!("the flow has returned a `{}`, and now returns a `{}`", line(schema), format.schema());
         Err(DecodeError::Malformed { of: "the outcome of a run", bytes: value.len(), why })
     }
 
-    fn cancelled(&self) -> Cancelled {
-        let left = self.steps.iter().filter(|step| step.is_left()).map(|StepRecord { step, end, .. }| LeftStep {
-            name: step.name.clone(),
-            target: (step.kind == Kind::Call).then(|| step.target.clone()),
-            is_in_doubt: *end == Some(StepEnd::InDoubt),
-        });
+    pub(super) fn cancelled(&self) -> Cancelled {
+        let round =
+            self.has_left_round.then(|| LeftStep { name: "again".to_owned(), target: None, is_in_doubt: false });
+        let left: Vec<_> = round.into_iter().chain(self.steps.iter().flat_map(StepRecord::left_steps)).collect();
         Cancelled {
             cause: self.cancel.as_ref().map_or(CancelCause::Program, |cancel| cancel.cause.clone()),
             step: self.steps.last().map(|last| last.step.name.clone()),
-            left: left.collect(),
+            more_left: self.left.saturating_sub(left.len() as u32),
+            left,
         }
     }
 }

@@ -29,7 +29,7 @@ impl RunKey {
         Self(flow, 0, 0)
     }
 
-    pub(super) fn flow(self) -> u32 {
+    pub(crate) fn flow(self) -> u32 {
         self.0
     }
 

@@ -3,13 +3,20 @@
 //! A run has one row at a time, whose name is its [key](RunKey). It waits for its turn in the [queue], and is then *open*: its row stands
 //! among the reminders, so the runner fires it like one. Each firing [plans](plan) its next step or undo, by the table in [`cancel`]. The
 //! last record replaces the row by the [`History`] of the run, which expires like a key.
+//!
+//! A step with many items is a [`fan`]-out. Its items may be [`children`], whose answers are the outcomes of their own runs.
 
 mod cancel;
+mod children;
 mod course;
+mod fan;
 mod history;
+mod items;
 mod key;
+mod past;
 mod plan;
 mod queue;
+mod rate;
 mod retry;
 #[cfg(feature = "sim")]
 pub(crate) mod samples;
@@ -21,12 +28,17 @@ pub(in crate::ledger) use self::cancel::{At, Order};
 pub(crate) use self::cancel::{Cancel, Steer};
 pub(crate) use self::course::{Course, STUCK_AFTER, StepEnd, Undo};
 pub(in crate::ledger) use self::course::{Ending, shortened};
+pub(crate) use self::fan::Fan;
+pub(in crate::ledger) use self::fan::{Item, ItemEnd};
 pub use self::history::{Cancelled, LeftStep, Outcome, RunState};
-pub(crate) use self::history::{History, StepRecord, UndoState};
+pub(crate) use self::history::{History, ItemState, Items, StepRecord, UndoState};
+pub(crate) use self::items::Batch;
+pub(in crate::ledger) use self::items::ITEM_BYTES_MAX;
 pub(crate) use self::key::RunKey;
+pub(in crate::ledger) use self::past::{Note, step_with_undo};
 pub(in crate::ledger) use self::plan::Plan;
 pub use self::retry::{GaveUp, Retry};
-use super::{RunRow, StepAddress};
+use super::RunRow;
 use crate::ledger::{Operation, Space, posts, unpack};
 
 /// Panics unless a record leaves each run in one place, ends a run only after its undos, and posts no call of a run that has to stop.
@@ -49,8 +61,9 @@ pub(super) fn check_runs(operations: &[Operation]) {
         }
     }
     for caller in posts::made_by(operations).filter_map(|post| post.message.caller().ok()?.0) {
-        let StepAddress { name, .. } = &caller.step;
-        let run = last(Space::Reminders, name.as_bytes()).flatten().and_then(|row| RunRow::of(row).ok().flatten());
+        let row = last(Space::Reminders, caller.step.row().as_bytes()).flatten();
+        let run = row.and_then(|row| RunRow::of(row).ok().flatten());
+        assert!(run.as_ref().is_some_and(|run| run.awaits(&caller.step)), "no step waits for a call");
         assert!(!run.is_some_and(|run| run.withdraws()), "work begins after a cancel");
     }
 }

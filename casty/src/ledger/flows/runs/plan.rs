@@ -3,11 +3,11 @@
 use std::time::SystemTime;
 
 use super::course::Ending;
-use super::history::past_steps;
-use super::{At, History, Order, RunState, STUCK_AFTER, StepEnd, Undo};
+use super::past::{PastStep, past_steps};
+use super::{At, Batch, History, Item, Order, RunState, STUCK_AFTER, StepEnd};
 use crate::base::label;
 use crate::codec::decode;
-use crate::ledger::flows::{Kind, OpenStep, Resume, Resumed, RunEvent, StepAddress, opening};
+use crate::ledger::flows::{Kind, OpenStep, Resume, Resumed, RunEvent, StepAddress, StepName, opening, page_name};
 use crate::ledger::guard::Effect;
 use crate::ledger::refusal::FlowFault;
 use crate::ledger::{Address, END_RUN, FlowOf, Ledger, Opening, Operation, Refusal, Space, StoredMessage, Verdict};
@@ -22,16 +22,47 @@ pub(in crate::ledger) enum Plan {
     /// The function is replayed up to the step at this place, whose `undo_with` makes the next undo.
     FindUndo(u16),
     PostUndo(Address, StoredMessage),
-    /// It only stores the run.
+    /// Stores the items of the open step or of the next undo, and posts the first ones.
+    FanOut(Batch),
+    /// Ends the pause of a run that waits for the rate of its flow.
+    Begin,
+    /// Begins the next round with this message.
+    Again(StoredMessage),
+    /// It only stores the run, and fills the window of its fan-out.
     Store,
     End,
+}
+
+impl Plan {
+    /// Returns the plan that takes a call back with this message.
+    pub(in crate::ledger) fn undo_call(to: Address, undo: StoredMessage) -> Self {
+        // An undo that is a flow has succeeded only with its outcome.
+        if undo.is_child() { Self::FanOut(Batch::of_one(undo, [to].into_iter(), 1)) } else { Self::PostUndo(to, undo) }
+    }
+}
+
+impl PastStep<'_> {
+    /// Returns the plan that takes this step back with its stored message.
+    fn undo_by(&self, undo: StoredMessage) -> Plan {
+        if !self.entry.step.kind.has_items() {
+            return Plan::undo_call(self.entry.step.address(), undo);
+        }
+        let window = decode(self.entry.value).unwrap_or_default();
+        let made = Item::all(self.part).into_iter().rev().filter(|item| item.end.is_some_and(|end| end.is_success()));
+        Plan::FanOut(Batch::of_one(undo, made.map(|item| item.address()), window))
+    }
 }
 
 impl Resumed {
     /// Applies the deadline, the cancel and the skip of the run of a `#[flow]`, and returns what it does next.
     pub(in crate::ledger) fn settle(&mut self, now: u64) -> Result<Plan, FlowFault> {
         let is_late = self.row.pass_deadline(now);
+        if self.row.fan().is_some() {
+            self.change(|row| row.end_round(now));
+        }
         match (self.row.order(At::of(&self.row)), At::of(&self.row)) {
+            (_, At::Undoing) if self.row.lacks_items() => {}
+            _ if self.row.fan().is_some() => return Ok(Plan::Store),
             (_, At::Undoing) => {}
             (Order::Undo | Order::Cut, _) => self.change(|row| {
                 row.cut_step(now);
@@ -40,7 +71,8 @@ impl Resumed {
             (Order::Stay, _) => return Err(FlowFault::NoEntity),
             // The deadline has made the run due, so the time of its step may not have come.
             (_, At::In(Kind::Call | Kind::Attempt)) if is_late => return Ok(Plan::Store),
-            (_, At::In(Kind::Call)) => return Err(self.awaits_answer()),
+            (_, At::In(Kind::Call)) => return Err(self.row.lacks_answer()),
+            _ if self.row.pause().is_some() => return Ok(Plan::Begin),
             (Order::GoOn | Order::Withdraw, _) => return Ok(Plan::Continue),
         }
         self.next_undo(now)
@@ -48,14 +80,13 @@ impl Resumed {
 
     fn next_undo(&mut self, now: u64) -> Result<Plan, FlowFault> {
         if self.row.waits_for() == Some(Kind::Call) {
-            return Err(self.awaits_answer());
+            return Err(self.row.lacks_answer());
         }
         let transcript = self.transcript.clone();
-        for (place, step) in past_steps(&transcript).into_iter().enumerate().rev() {
+        for (place, step) in past_steps(&transcript).0.into_iter().enumerate().rev() {
             let undoing = self.row.course_mut().and_then(|course| course.undoing.as_mut());
             let (Some(undoing), Some(note)) = (undoing, &step.note) else { return Err(FlowFault::MalformedTranscript) };
-            let has_undo = matches!(note.undo, Undo::Message | Undo::Function);
-            if place >= undoing.below.into() || !has_undo || !undoing.ending.undoes(note.end) {
+            if place >= undoing.below.into() || !note.is_undone_by(undoing.ending) {
                 continue;
             }
             undoing.below = note.place + 1;
@@ -63,19 +94,12 @@ impl Resumed {
                 self.change(|row| row.end_undo(StepEnd::Cut, now));
                 continue;
             }
-            return Ok(match step.undo {
-                Some(undo) => {
-                    Plan::PostUndo(step.entry.step.address(), decode(undo).map_err(FlowFault::UnreadableUndo)?)
-                }
-                None => Plan::FindUndo(note.place),
-            });
+            return match step.undo {
+                Some(undo) => Ok(step.undo_by(decode(undo).map_err(FlowFault::UnreadableUndo)?)),
+                None => Ok(Plan::FindUndo(note.place)),
+            };
         }
         Ok(Plan::End)
-    }
-
-    fn awaits_answer(&self) -> FlowFault {
-        let step = self.row.open.as_ref().map(|open| open.name().to_string()).unwrap_or_default();
-        if self.row.undoing().is_some() { FlowFault::AwaitsUndo { step } } else { FlowFault::AwaitsTarget { step } }
     }
 
     /// Returns whether the end of the run calls `then`, if its flow has one.
@@ -89,6 +113,12 @@ impl Ledger {
     pub(in crate::ledger) fn judge_course(&self, mut run: Resumed, now: SystemTime) -> Result<Verdict, Refusal> {
         let before = run.row.clone();
         run.plan = run.settle(millis(now))?;
+        if run.row.fan().is_some() && run.row == before {
+            self.check_items(&run.row, millis(now))?;
+            if let Some(fan) = run.row.fan_mut() {
+                fan.end_rest();
+            }
+        }
         let flow = self.flow_of(&run);
         // An operator can skip only the undo that the row shows. So the progress is stored first if the next record may fail.
         if run.row.undoing().is_some() && run.row != before && (run.failures > 0 || flow.is_err()) {
@@ -108,7 +138,9 @@ impl Ledger {
                 }
                 None => Ok(Verdict::act(None, Effect::Advance(Box::new(run)))),
             },
-            Plan::PostUndo(..) | Plan::Store | Plan::End => Ok(Verdict::act(None, Effect::Advance(Box::new(run)))),
+            Plan::PostUndo(..) | Plan::FanOut(_) | Plan::Begin | Plan::Again(_) | Plan::Store | Plan::End => {
+                Ok(Verdict::act(None, Effect::Advance(Box::new(run))))
+            }
         }
     }
 
@@ -136,10 +168,28 @@ impl Ledger {
                     deadline: millis(now + STUCK_AFTER),
                 });
                 let step = StepAddress { name: run.name.clone(), run: run.row.id, place: run.row.place() };
-                self.post(to, undo.undone_by(&self.caller(step)?), now)?;
+                self.post_checked(to, undo.undone_by(&self.caller(step)?), now)?;
+            }
+            Plan::FanOut(batch) => {
+                if run.row.undoing().is_some() {
+                    run.row.open = Some(StepName::new(batch.kind(), batch.wire_name()).opened(millis(now), 0));
+                }
+                self.store_items(&run.name, &mut run.row, batch)?;
+            }
+            Plan::Begin => self.end_pause(&mut run.row, millis(now))?,
+            Plan::Again(message) => {
+                for page in 0..run.row.pages {
+                    self.push(Operation::set(Space::Steps, page_name(run.name.as_bytes(), page), None));
+                }
+                let rules = FlowOf::find(self.handlers.flows, message.tag()).and_then(|flow| flow.rules);
+                run.row.begin_round(&message, rules.is_some_and(|rules| rules.has_then));
             }
             // The function has been polled in this record already, so the next firing replays it.
             Plan::Continue | Plan::FindUndo(_) | Plan::Store => {}
+        }
+        if run.row.fan().is_some() {
+            self.fill(&run.name, &mut run.row, now)?;
+            self.watch_items(&mut run.row, millis(now))?;
         }
         let due = run.row.due(millis(now));
         self.suspend_run(&run.name, run.row, due);
@@ -155,6 +205,7 @@ impl Ledger {
         self.push(Operation::put(Space::Ended, &run.name, expiry, pack(&history)));
         self.push(Operation::forget(&run.name));
         self.leave_queue(course, now)?;
+        self.answer_parent(course, &history, now)?;
         if let Some(flow) = self.newest_flow(&run) {
             let event = if history.state == RunState::Succeeded { RunEvent::Ended } else { RunEvent::Undone };
             self.draft().own.events.push((flow.name, event));

@@ -1,10 +1,12 @@
 //! Stored values of runs, for the tests that pin their formats and feed their decoders.
 
 use super::course::Ending;
+use super::fan::Fan;
 use super::queue::Queue;
+use super::rate::Pause;
 use super::{Cancel, CancelCause, Course, History, RunKey, StepEnd, Undo};
 use crate::codec::{decode, encode};
-use crate::ledger::flows::{Entry, Failure, Form, Kind, RunRow, StepAddress, StepName};
+use crate::ledger::flows::{Caller, Entry, Failure, Form, Kind, RunRow, StepAddress, StepName};
 use crate::ledger::{InvocationId, StoredMessage};
 
 pub(crate) const KEY: RunKey = RunKey(300, 1 << 56, 7);
@@ -25,6 +27,28 @@ pub(crate) fn undoing(released: RunRow) -> RunRow {
     run.open = Some(step.opened(1 << 40, 1 << 40));
     // This answer is well formed.
     let _ = run.take_result(&failed(), 1 << 40);
+    run
+}
+
+/// Turns a run into a child that has a fan-out of children. One of these has refused, and one is open.
+pub(crate) fn fanning(released: RunRow) -> RunRow {
+    let step = StepAddress { name: KEY.name(), run: InvocationId::of(&[]), place: 300 }.of_item(7);
+    let course = Course {
+        key: KEY,
+        has_turn: true,
+        parent: Some(Caller { entity_type: "shows".to_owned(), entity: "alice".into(), step }),
+        pause: Some(Pause { until: 1 << 40, interval: 100 }),
+        round: 300,
+        fan: Some(Fan::new(failed(), 1, 300, 2)),
+        ..Course::default()
+    };
+    let open = Some(StepName::new(Kind::Children, "refund").opened(1 << 40, 1 << 41));
+    let mut run = RunRow { form: Form::Run(Box::new(course)), open, ..released };
+    for item in 0..2 {
+        run.fan_mut().into_iter().for_each(|fan| fan.begin(item));
+    }
+    // This answer is well formed.
+    let _ = run.take_item(1, &failed(), 1 << 40);
     run
 }
 

@@ -68,7 +68,7 @@ pub struct RunReport {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct StepReport {
-    /// `"call"`, `"attempt"`, `"run"`, `"with"`, `"until"` or `"sleep"`.
+    /// The method that makes it, such as `"call"`, `"attempt"` or `"until"`.
     pub kind: &'static str,
     /// Its name. That of a call is the wire name of its message.
     pub name: String,
@@ -86,7 +86,7 @@ pub struct StepReport {
 
 impl StepReport {
     fn of(OpenStep { kind, name, target, since, deadline }: OpenStep, state: &'static str) -> Self {
-        let (target_type, target_id) = if kind == Kind::Call { (Some(target.0), Some(target.1)) } else { (None, None) };
+        let (target_type, target_id) = if kind.has_target() { (Some(target.0), Some(target.1)) } else { (None, None) };
         let is_open = state == "open";
         let deadline_ms = (is_open && matches!(kind, Kind::Until | Kind::Sleep)).then_some(deadline);
         Self { kind: kind.name(), name, target_type, target_id, state, since_ms: is_open.then_some(since), deadline_ms }
@@ -118,7 +118,7 @@ impl Monitoring {
                     Place::Planned => ("planned", None),
                     Place::Due => ("due", None),
                     Place::At(kind, name) => (kind.name(), Some(name)),
-                    Place::Elsewhere => ("other", None),
+                    Place::Elsewhere | Place::Ended { .. } => ("other", None),
                     Place::Queued => ("queued", None),
                     Place::Undoing => ("undoing", None),
                 };

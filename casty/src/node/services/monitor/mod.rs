@@ -13,6 +13,7 @@ pub(crate) mod flows;
 mod health;
 mod history;
 mod meters;
+pub(crate) mod outcomes;
 mod process;
 mod program;
 pub(crate) mod query;

@@ -9,7 +9,9 @@ use super::{Monitor, MonitorError, Monitoring};
 use crate::base::{EntityId, Level, label};
 use crate::entity::Inspector;
 use crate::entity::table::{RunFilter, RunLine, RunView};
-use crate::ledger::{Cancel, CancelCause, History, Kind, RunState, StepEnd, StepRecord, UndoState, millis};
+use crate::ledger::{
+    Cancel, CancelCause, History, ItemState, Items, Kind, RunState, StepEnd, StepRecord, UndoState, millis,
+};
 
 /// The runs that [`Monitor::runs`] lists. The default has the first 50 of all.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -130,7 +132,13 @@ pub struct RunDetails {
     /// Names the present undo for [`Monitor::skip_undo`], if that has failed. Without an undo that is under way, it names `then`. In an
     /// open run, it names the call whose withdrawal has got no answer, or all undos if a bound run needs its deleted entity.
     pub skip: Option<u16>,
-    /// Its steps, the open one last.
+    /// The run that waits for its outcome.
+    pub parent: Option<RunName>,
+    /// How often `again` has dropped its steps.
+    pub round: u64,
+    /// The number of steps and items that may have taken effect against its outcome, and are not undone.
+    pub left: u32,
+    /// Its last 256 steps, the open one last. Earlier ones are listed if they are left, or if their undo is under way.
     pub steps: Vec<StepDetails>,
     /// When it was read.
     pub read_ms: u64,
@@ -140,7 +148,7 @@ pub struct RunDetails {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub struct CancelReport {
-    /// `"program"`, `"operator"`, `"deadline"`, `"deleted"` or `"refused"`, as in [`CancelCause`].
+    /// `"program"`, `"operator"`, `"deadline"`, `"deleted"`, `"refused"` or `"parent"`, as in [`CancelCause`].
     pub cause: &'static str,
     /// Why a call was refused.
     pub reason: Option<String>,
@@ -156,7 +164,7 @@ pub struct CancelReport {
 pub struct StepDetails {
     /// Its number. The first one is 1.
     pub number: u32,
-    /// `"call"`, `"attempt"`, `"run"`, `"with"`, `"until"` or `"sleep"`.
+    /// The method that makes it, such as `"call"`, `"attempt"` or `"until"`.
     pub kind: &'static str,
     /// Its name. That of a call is the wire name of its message.
     pub name: String,
@@ -164,8 +172,8 @@ pub struct StepDetails {
     pub target_type: Option<String>,
     /// The id of a call's target.
     pub target_id: Option<EntityId>,
-    /// `"open"`, `"ended"`, `"refused"` for a call whose handler has returned an `Err`, `"in doubt"` for a step without an answer, or
-    /// `"cut"` for a step that has had no effect.
+    /// `"open"`, `"ended"`, `"refused"` for a call whose handler has returned an `Err`, `"in doubt"` for a step without an answer,
+    /// `"cut"` for a step that has had no effect, or `"partly"` for a fan-out that was cut off after some of its items.
     pub state: &'static str,
     /// When it has begun. The ended steps of a `#[message(flow)]` have no times.
     pub began_ms: Option<u64>,
@@ -179,6 +187,38 @@ pub struct StepDetails {
     pub error: Option<String>,
     /// Its undo, unless nothing would have to be taken back.
     pub undo: Option<UndoDetails>,
+    /// Its items, if it is a child or a fan-out.
+    pub items: Option<ItemCounts>,
+}
+
+/// The items of a step.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct ItemCounts {
+    /// The number of all.
+    pub total: u32,
+    /// The number of those that have succeeded.
+    pub succeeded: u32,
+    /// The number of those that have ended without success.
+    pub refused: u32,
+    /// The number of those that wait for their answer, or for that of their undo.
+    pub open: u32,
+    /// The number of those that may have taken effect against the outcome of the run, and are not undone.
+    pub left: u32,
+    /// The items that are left, and the first 20 open ones.
+    pub named: Vec<ItemDetails>,
+}
+
+/// An item of a step.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct ItemDetails {
+    /// The type of its target.
+    pub target_type: String,
+    /// The id of its target.
+    pub target_id: EntityId,
+    /// `"open"`, `"left"`, or `"in doubt"` for an item without an answer and for a child that has left effects.
+    pub state: &'static str,
 }
 
 /// The undo of a step.
@@ -188,6 +228,8 @@ pub struct UndoDetails {
     /// `"held"` until the outcome is fixed, `"pending"` behind the undos of later steps, `"under way"` or `"done"`. The effect of the step is
     /// left if this is `"skipped"`, or `"lacking"` because the step has no undo.
     pub state: &'static str,
+    /// Whether it is the closure of an `undo_with`, which needs the version of the flow.
+    pub needs_function: bool,
     /// When it was done or skipped.
     pub ended_ms: Option<u64>,
     /// How often it has failed.
@@ -200,9 +242,30 @@ fn unless_empty(text: String) -> Option<String> {
     (!text.is_empty()).then_some(text)
 }
 
+impl ItemCounts {
+    fn of(Items { total, succeeded, refused, open, left, named }: Items) -> Self {
+        let named = named.into_iter().map(|((target_type, target_id), state)| {
+            let state = match state {
+                ItemState::Open => "open",
+                ItemState::Left => "left",
+                ItemState::InDoubt => "in doubt",
+            };
+            ItemDetails { target_type, target_id, state }
+        });
+        Self {
+            total: total.into(),
+            succeeded: succeeded.into(),
+            refused: refused.into(),
+            open: open.into(),
+            left: left.into(),
+            named: named.collect(),
+        }
+    }
+}
+
 impl StepDetails {
-    fn of(number: u32, StepRecord { step, end, failures, error, undo }: StepRecord) -> Self {
-        let target = (step.kind == Kind::Call).then_some(step.target);
+    fn of(StepRecord { place, step, end, failures, error, undo, items }: StepRecord) -> Self {
+        let target = step.kind.has_target().then_some(step.target);
         let (target_type, target_id) = target.unzip();
         let has_times = step.since > 0;
         let has_deadline = matches!(step.kind, Kind::Until | Kind::Sleep) || step.kind == Kind::Attempt && failures > 0;
@@ -215,12 +278,13 @@ impl StepDetails {
                 UndoState::Skipped => "skipped",
                 UndoState::Lacking => "lacking",
             },
+            needs_function: undo.needs_function,
             ended_ms: undo.ended,
             failures: undo.failures,
             error: unless_empty(undo.error),
         });
         Self {
-            number,
+            number: u32::from(place) + 1,
             kind: step.kind.name(),
             name: step.name,
             target_type,
@@ -231,6 +295,7 @@ impl StepDetails {
                 Some(StepEnd::Refused) => "refused",
                 Some(StepEnd::InDoubt) => "in doubt",
                 Some(StepEnd::Cut) => "cut",
+                Some(StepEnd::Partly) => "partly",
             },
             began_ms: has_times.then_some(step.since),
             ended_ms: (has_times && end.is_some()).then_some(step.deadline),
@@ -238,6 +303,7 @@ impl StepDetails {
             failures,
             error: unless_empty(error),
             undo,
+            items: items.map(ItemCounts::of),
         }
     }
 }
@@ -249,6 +315,7 @@ impl CancelReport {
             CancelCause::Operator => ("operator", None),
             CancelCause::Deadline => ("deadline", None),
             CancelCause::Deleted => ("deleted", None),
+            CancelCause::Parent => ("parent", None),
             CancelCause::Refused(why) => ("refused", Some(why)),
         };
         Self { cause, reason, is_forced, waits: is_bound_and_open && !is_forced }
@@ -257,10 +324,27 @@ impl CancelReport {
 
 impl RunDetails {
     fn of(name: RunName, RunView { history, stuck, has_failed }: RunView, read_ms: u64) -> Self {
-        let History { ended, began, flow, version, state, cancel, bound_by, deadline, skippable, steps, .. } = history;
+        let History {
+            ended,
+            began,
+            flow,
+            version,
+            state,
+            cancel,
+            bound_by,
+            deadline,
+            skippable,
+            has_children,
+            parent,
+            round,
+            left,
+            steps,
+            ..
+        } = history;
         let is_failing =
             |step: &StepRecord| step.awaits_undo() && step.undo.as_ref().is_some_and(|undo| undo.failures > 0);
-        let may_skip = has_failed || stuck.is_some() || steps.iter().any(is_failing);
+        // Only an operator can tell a child that is slow from one whose answer is lost.
+        let may_skip = has_children || has_failed || stuck.is_some() || steps.iter().any(is_failing);
         Self {
             name,
             flow,
@@ -273,7 +357,10 @@ impl RunDetails {
             bound_by: bound_by.map(|place| u32::from(place) + 1),
             stuck: stuck.map(|why| unless_empty(why).unwrap_or_else(|| "it is late".to_owned())),
             skip: if may_skip { skippable } else { None },
-            steps: (1..).zip(steps).map(|(number, step)| StepDetails::of(number, step)).collect(),
+            parent: parent.map(|(entity_type, id, run)| RunName::new(entity_type, id, run)),
+            round,
+            left,
+            steps: steps.into_iter().map(StepDetails::of).collect(),
             read_ms,
         }
     }
@@ -294,13 +381,13 @@ impl RunSummary {
             has_cancel,
             is_bound,
             is_stuck,
-            left: left.into(),
+            left,
         }
     }
 }
 
 impl Monitoring {
-    fn check_level_of_runs(&self) -> Result<(), MonitorError> {
+    pub(super) fn check_level_of_runs(&self) -> Result<(), MonitorError> {
         if self.core.level() < Level::RUNS {
             let why = "cannot read or cancel single runs: the cluster has not risen to the level of casty 0.1.3; upgrade all nodes, or use \
                        `casty flows` and `casty entity`";

@@ -30,6 +30,10 @@ fn a_cancel_has_one_order_at_each_point_of_a_run() {
         (At::In(Kind::Until), [GoOn, Undo, GoOn, Undo, Undo, Stay]),
         (At::In(Kind::Sleep), [GoOn, Undo, GoOn, Undo, Undo, GoOn]),
         (At::In(Kind::Call), [GoOn, Withdraw, GoOn, Withdraw, Withdraw, GoOn]),
+        (At::In(Kind::Child), [GoOn, Withdraw, GoOn, Withdraw, Withdraw, GoOn]),
+        (At::In(Kind::Calls), [GoOn, Withdraw, GoOn, Withdraw, Withdraw, GoOn]),
+        (At::In(Kind::Children), [GoOn, Withdraw, GoOn, Withdraw, Withdraw, GoOn]),
+        (At::Before(Kind::Again), [GoOn, Undo, GoOn, Undo, Undo, GoOn]),
         (At::In(Kind::Attempt), [GoOn, Cut, GoOn, Cut, Cut, GoOn]),
         (At::Undoing, [GoOn; 6]),
     ];
@@ -148,7 +152,10 @@ fn a_queued_run_is_cancelled_without_a_turn() {
             (FIRE, "succeeded #1, remove #1, run #3@100, dequeued #3, queue, then"),
         ],
     );
-    assert_eq!(cancelled(&played, 2), Cancelled { cause: CancelCause::Operator, step: None, left: Vec::new() });
+    assert_eq!(
+        cancelled(&played, 2),
+        Cancelled { cause: CancelCause::Operator, step: None, left: Vec::new(), more_left: 0 }
+    );
 }
 
 #[test]

@@ -347,10 +347,10 @@ impl Search<'_> {
         {
             let is_kept = history.state == RunState::Succeeded && step.end == Some(StepEnd::Succeeded);
             let may_stand = facts.stands.contains(&place) || facts.requests.contains(&place);
-            assert!(is_kept || step.is_left() || !may_stand, "an effect stands, and the outcome does not name it");
+            assert!(is_kept || step.left() > 0 || !may_stand, "an effect stands, and the outcome does not name it");
             assert!(!is_kept || facts.stands.contains(&place), "a success lacks an effect");
             let is_excused = self.undo_of(place) == Undo::None || facts.skipped.contains(&place);
-            assert!(!step.is_left() || is_excused, "an undo is dropped");
+            assert!(step.left() == 0 || is_excused, "an undo is dropped");
         }
         assert!(facts.ever.iter().all(|place| *place < history.steps.len()), "the outcome lacks a step");
     }

@@ -2,6 +2,9 @@
 //!
 //! This is not generic, so it is compiled once, with casty.
 
+mod added;
+mod fan;
+
 use std::fmt::Display;
 use std::time::SystemTime;
 
@@ -9,23 +12,15 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 
-use super::runs::{At, Ending, Order, Plan, STUCK_AFTER};
+use super::limits::Limits;
+use super::runs::{At, Ending, ITEM_BYTES_MAX, Order, Plan, STUCK_AFTER, step_with_undo};
 use super::{Answer, Cancel, CancelCause, Entry, Failure, GaveUp, History, Kind, Retry, RunKey, RunRow, StepAddress};
 use super::{StepEnd, StepName, Stop, Undo};
 use crate::base::{label, line};
 use crate::codec::plain::Cursor;
-use crate::codec::{DecodeError, EncodeError, Format, decode};
+use crate::codec::{DecodeError, EncodeError, Format, decode, tag};
 use crate::ledger::refusal::{FlowFault, StepFault};
 use crate::ledger::{Address, Completing, Fate, InvocationId, Ledger, Number, Refusal, StoredMessage, When, millis};
-
-/// The most steps of one run.
-const STEPS_MAX: u16 = 256;
-
-/// A run makes no further step when its arguments, values and undos have this many bytes.
-const RUN_BYTES_MAX: u64 = 1 << 20;
-
-/// The largest value of a step, and the largest undo, in bytes.
-pub(super) const STEP_VALUE_BYTES_MAX: usize = 64 << 10;
 
 /// The longest name of a step that is no call, in bytes.
 const STEP_NAME_BYTES_MAX: usize = 128;
@@ -86,6 +81,11 @@ pub(crate) struct Replay {
     pub(super) now: SystemTime,
     /// The number of steps that had ended before this firing.
     stored_steps: u16,
+    limits: Limits,
+    /// The [steps](crate::ledger::FlowOf::steps) that the source of the function shows.
+    listed: &'static [&'static str],
+    /// The name of the next step, if `added` has just returned `true` for it.
+    added: Option<String>,
     /// The number of steps that the function has passed, and where the last one ends in the transcript.
     passed: u16,
     passed_bytes: usize,
@@ -133,17 +133,22 @@ pub(crate) enum Turn {
 }
 
 impl Replay {
-    pub(in crate::ledger) fn new(run: Resumed, now: SystemTime) -> Self {
+    pub(in crate::ledger) fn new(run: Resumed, listed: &'static [&'static str], level: u16, now: SystemTime) -> Self {
         let halt = match run.plan {
             // The transcript has the undos, so a run that stops in its open step ends also if it no longer fits its function.
             Plan::Continue if run.row.course().is_none() && run.row.stops_in_open_step() => Some(Halt::Stops),
             Plan::Continue | Plan::FindUndo(_) => None,
-            Plan::PostUndo(..) | Plan::Store | Plan::End => Some(Halt::Planned),
+            Plan::PostUndo(..) | Plan::FanOut(_) | Plan::Begin | Plan::Again(_) | Plan::Store | Plan::End => {
+                Some(Halt::Planned)
+            }
         };
         Self {
             stored_steps: run.row.steps,
             run,
             now,
+            limits: Limits::at(level),
+            listed,
+            added: None,
             passed: 0,
             passed_bytes: 0,
             present: None,
@@ -165,6 +170,19 @@ impl Replay {
     pub(crate) fn turn(&mut self, step: StepName<'_>) -> Turn {
         self.present = None;
         self.is_opening = false;
+        let added = self.added.take();
+        match &added {
+            None if self.halt.is_none() && self.has_added_name(step) => {
+                self.halt = Some(self.failure(step, StepFault::NameOfAdded));
+            }
+            None => self.pass_added(Some(step)),
+            Some(name) if self.halt.is_none() && !step.is_named(name) => {
+                let fault =
+                    FlowFault::NotAdded { flow: self.flow(), name: line(name).to_string(), step: step.to_string() };
+                self.halt = Some(Halt::Fails(fault));
+            }
+            Some(_) => {}
+        }
         self.check_undo_is_ahead();
         if self.halt.is_some() {
             return Turn::Nothing;
@@ -196,7 +214,41 @@ impl Replay {
             // Such a run cannot reach a step at which it may stop, so only this lets it post its undos.
             self.halt = Some(if is_released && row.stop.is_some() { Halt::Stops } else { self.failure(step, why) });
         }
-        if self.halt.is_none() { Turn::Due } else { Turn::Nothing }
+        if self.halt.is_some() {
+            return Turn::Nothing;
+        }
+        if let Some(course) = self.run.row.course_mut() {
+            course.is_added |= added.is_some();
+        }
+        Turn::Due
+    }
+
+    /// Ends the round of the run, and begins the next one with this message.
+    pub(crate) fn again(&mut self, message: Result<StoredMessage, Refusal>) {
+        let step = StepName::new(Kind::Again, "");
+        if self.turn(step) == Turn::Nothing {
+            return;
+        }
+        let checked = message.map_err(StepFault::from).and_then(|message| {
+            self.limits.check_size(&message.body)?;
+            if tag(&message.name) != self.key().flow() {
+                return Err(StepFault::OtherFlow);
+            }
+            match step_with_undo(&self.run.transcript) {
+                Some(step) => Err(StepFault::HoldsUndo { step: step.to_string() }),
+                None => Ok(message),
+            }
+        });
+        match checked {
+            Ok(message) => self.plan(Plan::Again(message)),
+            Err(why) => self.halt = Some(self.failure(step, why)),
+        }
+    }
+
+    /// Halts the function, because the record of this firing has this task.
+    fn plan(&mut self, plan: Plan) {
+        self.run.plan = plan;
+        self.halt = Some(Halt::Planned);
     }
 
     /// Halts if the function has passed the step whose undo this firing has to make, and has not named that undo.
@@ -218,13 +270,20 @@ impl Replay {
     }
 
     fn check_room(&self, step: StepName<'_>) -> Result<(), StepFault> {
-        if self.run.row.steps >= STEPS_MAX {
-            Err(StepFault::TooManySteps { max: STEPS_MAX })
-        } else if self.run.row.bytes > RUN_BYTES_MAX {
-            Err(StepFault::RunTooLarge { max: RUN_BYTES_MAX })
-        } else if step.kind != Kind::Call && step.name.len() > STEP_NAME_BYTES_MAX {
+        let RunRow { steps, bytes, .. } = self.run.row;
+        if step.kind == Kind::Again {
+            Ok(())
+        } else if steps >= self.limits.steps {
+            Err(StepFault::TooManySteps { max: self.limits.steps })
+        } else if bytes > self.limits.run_bytes {
+            Err(StepFault::RunTooLarge { max: self.limits.run_bytes })
+        } else if !step.kind.has_target() && step.name.len() > STEP_NAME_BYTES_MAX {
             Err(StepFault::NameTooLong { max: STEP_NAME_BYTES_MAX })
         } else {
+            if steps == self.limits.steps / 2 {
+                let flow = &self.run.message.name;
+                tracing::warn!(flow = %label(flow), number = steps, "a run has made half of the steps that it may make");
+            }
             Ok(())
         }
     }
@@ -236,6 +295,12 @@ impl Replay {
 
     #[cold]
     fn differs(&self, stored: StepName<'_>, present: impl Display) -> Halt {
+        let is_open = self.entry_at(self.passed_bytes).is_none();
+        if is_open && self.run.row.course().is_some_and(|course| course.is_added) {
+            // The deploy that has added the step is undone.
+            let version = self.run.message.version;
+            return Halt::Fails(FlowFault::NoOpenStep { flow: self.flow(), version, step: stored.to_string() });
+        }
         Halt::Fails(FlowFault::StepDiffers {
             flow: self.flow(),
             version: self.run.message.version,
@@ -267,18 +332,32 @@ impl Replay {
 
     fn bytes_of_value(&mut self, format: &Format) -> Option<&[u8]> {
         let entry = Entry::read_step(&mut Cursor(&self.run.transcript[self.present?..]))?;
-        if entry.schema == format.schema().as_bytes() || format.reads(&String::from_utf8_lossy(entry.schema)) {
-            return Some(entry.value);
+        if let Err(halt) = self.check_type(entry.step, entry.schema, format) {
+            self.halt = Some(halt);
+            return None;
         }
-        self.halt = Some(Halt::Fails(FlowFault::TypeDiffers {
+        Some(entry.value)
+    }
+
+    /// Fails unless the function may get a value of the present step that was stored with this schema.
+    fn check_type(&self, step: StepName<'_>, schema: &[u8], format: &Format) -> Result<(), Halt> {
+        // The start of an entity type finds this earlier, unless a macro or a `cfg` hides the step.
+        if let Some(place) = format.hash_table()
+            && self.run.row.course().is_some()
+        {
+            return Err(self.failure(step, StepFault::HashTable { place: place.to_owned() }));
+        }
+        if schema == format.schema().as_bytes() || format.reads_value(&String::from_utf8_lossy(schema)) {
+            return Ok(());
+        }
+        Err(Halt::Fails(FlowFault::TypeDiffers {
             flow: self.flow(),
             version: self.run.message.version,
             number: self.passed,
-            step: entry.step.to_string(),
-            stored: line(&String::from_utf8_lossy(entry.schema)).to_string(),
+            step: step.to_string(),
+            stored: line(&String::from_utf8_lossy(schema)).to_string(),
             present: format.schema().to_owned(),
-        }));
-        None
+        }))
     }
 
     #[cold]
@@ -352,7 +431,7 @@ impl Replay {
             self.run.row.next = None;
             self.run.row.stop = Some(Stop::Deleted);
         }
-        match checked_value(value) {
+        match self.limits.checked(value) {
             Ok(value) => self.record(step, format.schema(), &value),
             Err(why) => self.halt = Some(self.failure(step, why)),
         }
@@ -393,7 +472,8 @@ impl Replay {
     pub(crate) fn leave_open(&mut self, format: &'static Format, future: BoxFuture<'static, Attempted>) {
         let answer = Answer { step: self.address(), is_err: false };
         let step = self.run.row.open.as_ref().map(|open| open.name().to_string()).unwrap_or_default();
-        let completing = future.map(move |attempted| match attempted.map(checked_value) {
+        let limits = self.limits;
+        let completing = future.map(move |attempted| match attempted.map(|value| limits.checked(value)) {
             Ok(Ok(value)) => Ok(StoredMessage::answering(&answer, format.schema(), &value)),
             Ok(Err(cause)) => Err(FlowFault::Unstorable { step, cause }.into()),
             Err(cause) => Err(FlowFault::StepFailed { step, cause: cause.into() }.into()),
@@ -406,8 +486,9 @@ impl Replay {
         let step = self.address();
         let failures = self.run.row.course().map_or(0, |course| course.tries.failures);
         let retry_in = retry.delay_after(failures.saturating_add(1));
+        let limits = self.limits;
         let completing = future.map(move |attempted| {
-            let failure = match attempted.map(checked_value) {
+            let failure = match attempted.map(|value| limits.checked(value)) {
                 Ok(Ok(value)) => {
                     return Ok(StoredMessage::answering(&Answer { step, is_err: false }, format.schema(), &value));
                 }
@@ -455,7 +536,15 @@ impl Replay {
 
     /// Stores the undo of the call that this firing posts. So the undo fits its call also after the function has changed.
     pub(crate) fn keep_undo(&mut self, undo: Result<StoredMessage, Refusal>) {
-        let checked = undo.map_err(StepFault::from).and_then(|undo| check_size(&undo.body).map(|()| undo));
+        let checked = undo.map_err(StepFault::from).and_then(|undo| {
+            self.limits.check_size(&undo.body)?;
+            match &self.run.plan {
+                Plan::FanOut(batch) if batch.bytes(Some(&undo)) > ITEM_BYTES_MAX => {
+                    Err(StepFault::ItemsTooLarge { bytes: batch.bytes(Some(&undo)), max: ITEM_BYTES_MAX })
+                }
+                _ => Ok(undo),
+            }
+        });
         match checked {
             Ok(undo) => {
                 self.run.change(|row| row.add_undo(&undo));
@@ -463,6 +552,8 @@ impl Replay {
             }
             // A call must not be made if its undo could not be posted.
             Err(why) => {
+                // No item of a fan-out has begun, so it does not bind its run.
+                self.declare_undo(Undo::Needless);
                 let call = self.run.row.open.as_ref();
                 self.halt = call.map(|call| Halt::Unposted(self.no_step(call.name(), StepFault::Undo(Box::new(why)))));
             }
@@ -485,12 +576,9 @@ impl Replay {
     /// Takes the message that the closure of the present call has made to undo it.
     pub(crate) fn post_undo(&mut self, undo: Result<StoredMessage, Refusal>) {
         let Some(call) = self.step_to_undo() else { return };
-        match undo {
-            Ok(undo) => {
-                self.run.plan = Plan::PostUndo(call.address(), undo);
-                self.halt = Some(Halt::Planned);
-            }
-            Err(why) => self.halt = Some(self.failure(call, StepFault::Undo(Box::new(why.into())))),
+        match undo.map_err(StepFault::from).and_then(|undo| self.limits.check_size(&undo.body).map(|()| undo)) {
+            Ok(undo) => self.plan(Plan::undo_call(call.address(), undo)),
+            Err(why) => self.halt = Some(self.failure(call, StepFault::Undo(Box::new(why)))),
         }
     }
 
@@ -509,6 +597,9 @@ impl Replay {
 
     /// Returns why the function has not returned, or fails if the poll shows a mistake.
     pub(super) fn halt_after(&mut self, polled: Polled) -> Result<Option<Halt>, FlowFault> {
+        if self.halt.is_none() && polled != Polled::Suspended {
+            self.pass_added(None);
+        }
         self.check_undo_is_ahead();
         if self.halt.is_none() && polled != Polled::Suspended {
             // The function has returned, so the run must have no further step.
@@ -545,7 +636,7 @@ impl Replay {
 
     /// Drops the post of a call that is [not made](Halt::Unposted).
     pub(super) fn take_call_back(&self, ledger: &mut Ledger) {
-        if self.is_opening {
+        if self.is_opening && self.run.row.waits_for() == Some(Kind::Call) {
             // Only its undo was refused, so the call is the last post of this firing.
             ledger.drop_last_post();
         }
@@ -573,7 +664,8 @@ impl Replay {
             }
             (Some(halt), _) => return self.suspend(ledger, halt).map(|()| None),
             (None, Some(Returned { is_err, format, value })) => {
-                let value = checked_value(value).map_err(|cause| FlowFault::NoResult { flow: self.flow(), cause })?;
+                let value =
+                    self.limits.checked(value).map_err(|cause| FlowFault::NoResult { flow: self.flow(), cause })?;
                 let step = StepName::new(Kind::Result, "");
                 self.run.change(|row| {
                     row.add(&Entry { step, is_err, schema: format.schema().as_bytes(), value: &value });
@@ -587,18 +679,4 @@ impl Replay {
         self.run.plan = if self.run.failures > 0 { Plan::Store } else { plan };
         ledger.advance(self.run, self.now)
     }
-}
-
-/// Returns the encoded value of a step, if it can be stored.
-fn checked_value(value: Result<Vec<u8>, EncodeError>) -> Result<Vec<u8>, StepFault> {
-    let value = value.map_err(Refusal::other)?;
-    check_size(&value)?;
-    Ok(value)
-}
-
-fn check_size(value: &[u8]) -> Result<(), StepFault> {
-    if value.len() > STEP_VALUE_BYTES_MAX {
-        return Err(StepFault::ValueTooLarge { bytes: value.len(), max: STEP_VALUE_BYTES_MAX });
-    }
-    Ok(())
 }
