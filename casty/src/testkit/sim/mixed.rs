@@ -90,10 +90,11 @@ impl Scenario {
     /// Adds flows that move money among three entities, while clients stop and replace them, and delete their owners. Each transfer must
     /// stand whole or not at all. With `deploys`, an edited flow is rolled out and back, which needs about 20 seconds of faults.
     ///
-    /// It also adds the runs of a `#[flow]`, which hold a card in another system while clients await and cancel them. Each outcome must say
-    /// what has really happened. After [lost writes](FaultKind::LostWrites), an operator must be able to end all these runs.
+    /// It also adds the runs of a `#[flow]`, which hold a card in another system and have fan-outs and children, while clients await and
+    /// cancel them. With `deploys`, an added step is rolled back and added again. Each outcome must say what has really happened.
+    /// After [lost writes](FaultKind::LostWrites), an operator must be able to end all these runs.
     pub fn flows(&mut self, deploys: bool) {
-        self.deploys(Tellers::programs().into_iter().take(if deploys { 3 } else { 1 }));
+        self.deploys(Agents::programs(Tellers::programs()).into_iter().take(if deploys { 3 } else { 1 }));
         let [of_nodes, of_clients, of_check] = std::array::repeat(Tellers::default());
         self.configure(move |_, config| of_nodes.configure(config));
         for _ in 0..2 {

@@ -8,17 +8,21 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::objects::agent::{AGENTS, Agent, CancelTrips, Card, Cards, PURSES, Resign, Travel};
+use super::objects::agent::screening::{Agent, CancelTrips, Resign, Travel};
+use super::objects::agent::{AGENTS, Card, Cards, ESCORTS, PURSES, SCREEN, TIPS, TRIP_BITS, careless, has_party};
+use super::objects::guide::{Dismiss, Escort, GUIDES, Guide};
 use super::objects::teller::Purse;
 use super::progress::finished;
 use super::runs::report;
 use super::{Witness, token};
+use crate::actor::Registered;
 use crate::base::BoxError;
-use crate::cell::RunId;
+use crate::cell::{HandlesFlow, RunId};
 use crate::entity::{Entities, EntityTypeError, OutcomeError};
 use crate::ledger::{CancelCause, Outcome, RunState};
 use crate::node::services::monitor::runs::RunName;
 use crate::node::{Node, NodeConfig};
+use crate::testkit::Program;
 
 /// The ids of the agents. Only the last one is ever deleted.
 const IDS: [&str; 4] = ["ann", "bob", "cat", "passing"];
@@ -49,9 +53,21 @@ struct Trip {
     outcome: Option<Outcome<Result<u64, u64>>>,
 }
 
-type Types = (Entities<Agent>, Entities<Purse>);
+struct Types {
+    agents: Entities<Agent>,
+    guides: Entities<Guide>,
+    purses: Entities<Purse>,
+}
+
+/// How often a purse has counted a part of a trip and its undo, with the number of that part.
+type Move = (u64, (u32, u32));
 
 impl Agents {
+    /// Adds the agents to three programs. The second one lacks an added step.
+    pub(in crate::testkit) fn programs([first, second, third]: [Program; 3]) -> [Program; 3] {
+        [first.and::<Agent>(), second.and::<careless::Agent>(), third.and::<Agent>()]
+    }
+
     /// Gives a node the other system.
     pub(in crate::testkit) fn configure(&self, config: NodeConfig) -> NodeConfig {
         config.provide(self.cards.clone())
@@ -59,7 +75,7 @@ impl Agents {
 
     /// Calls agents through the node of the client, until the faults have ended.
     pub(in crate::testkit) async fn run(self, mut client: impl Witness) {
-        let Ok((agents, _)) = start(client.node()).await else { return };
+        let Ok(Types { agents, .. }) = start(client.node()).await else { return };
         self.cards.0.lock().skips_pauses = client.clocks_differ();
         let mut count = 0;
         while client.goes_on() {
@@ -68,8 +84,10 @@ impl Agents {
             let agent = IDS[client.random(0..IDS.len() as u64) as usize];
             self.trips.lock().insert(trip, Trip { agent, run: None, is_forced: false, outcome: None });
             // No failure of these requests can break a guarantee.
-            let Ok(Ok(run)) = timeout(WRITE_TIMEOUT, self.begin(&agents, trip, agent)).await else { continue };
+            let begun = timeout(WRITE_TIMEOUT, self.begin(&agents, trip, agent)).await;
+            // The check begins each trip whose request has failed, so quick failures must not make thousands of them.
             sleep(Duration::from_millis(client.random(PAUSE_MS))).await;
+            let Ok(Ok(run)) = begun else { continue };
             let dice = client.random(0..16);
             let _ = timeout(WRITE_TIMEOUT, self.act(client.node(), &agents, (trip, agent, run), dice)).await;
         }
@@ -108,25 +126,27 @@ impl Agents {
     pub(in crate::testkit) async fn check(self, client: impl Witness) -> Result<(), String> {
         let types = start(client.node()).await.map_err(|error| error.to_string())?;
         if client.may_miss_writes() {
-            return end_by_force(client.node(), &types.0).await;
+            return end_by_force(client.node(), &types).await;
         }
-        finished(&client, &types.0, || self.look(&client, &types)).await?;
+        finished(&client, &types.agents, || self.look(&client, &types)).await?;
         report(std::mem::take(&mut self.cards.0.lock().faults))
     }
 
-    async fn look(&self, client: &impl Witness, (agents, purses): &Types) -> Result<(), BoxError> {
+    async fn look(&self, client: &impl Witness, types: &Types) -> Result<(), BoxError> {
+        let Types { agents, guides, purses } = types;
         // A failure may have delayed an answer by minutes.
-        for answer in purses.stuck().await? {
+        for answer in purses.stuck().await?.into_iter().chain(guides.stuck().await?) {
             answer.retry().await?;
         }
         let trips = self.trips.lock().clone();
         for (trip, Trip { agent, .. }) in trips.iter().filter(|(_, it)| it.run.is_none()) {
             self.begin(agents, *trip, agent).await?;
         }
-        let left = under_way(agents).await?;
+        let left = types.under_way().await?;
         for run in left.iter().filter(|run| run.id.as_str() == "passing") {
             // A bound run cannot book its trip in a deleted agent.
-            if client.node().monitor().run(run).await?.stuck.is_some_and(|why| why.contains("its entity was deleted")) {
+            let details = client.node().monitor().run(run).await?;
+            if details.cancel.is_some_and(|cancel| cancel.waits) && details.skip.is_some() {
                 client.node().monitor().force_cancel(run).await?;
             }
         }
@@ -135,8 +155,8 @@ impl Agents {
         }
         let mut moves = BTreeMap::<u64, Vec<_>>::new();
         for id in ["0", "1", "2"] {
-            for (trip, counts) in purses.entity(id).list_moves().await?.1 {
-                moves.entry(trip).or_default().push(counts);
+            for (transfer, counts) in purses.entity(id).list_moves().await?.1 {
+                moves.entry(transfer % (1 << TRIP_BITS)).or_default().push((transfer >> TRIP_BITS, counts));
             }
         }
         let mut wrong = Vec::new();
@@ -146,7 +166,7 @@ impl Agents {
                 Err(OutcomeError::Unknown { .. }) if client.is_restored() && !moves.contains_key(&number) => continue,
                 outcome => outcome?,
             };
-            let mut faults = trip.faults(&outcome, moves.get(&number).map_or(&[], Vec::as_slice));
+            let mut faults = trip.faults(number, &outcome, moves.get(&number).map_or(&[], Vec::as_slice));
             if outcome.is_ok() && trip.agent != "passing" && !agents.entity(trip.agent).has_ended(number).await? {
                 faults.push("it has not got to `then`");
             }
@@ -167,10 +187,16 @@ impl Agents {
 
 impl Trip {
     /// Compares an outcome with the calls and the undos that the purses have counted.
-    fn faults(&self, outcome: &Outcome<Result<u64, u64>>, moves: &[(u32, u32)]) -> Vec<&'static str> {
+    fn faults(&self, number: u64, outcome: &Outcome<Result<u64, u64>>, moves: &[Move]) -> Vec<&'static str> {
         let mut faults = Vec::new();
-        let is_whole =
-            if let Ok(Ok(_)) = outcome { moves == [(1, 0); 3] } else { moves.iter().all(|it| *it == (1, 1)) };
+        let is_whole = if let Ok(Ok(_)) = outcome {
+            let parts = if has_party(number) { TIPS.count() + ESCORTS.count() } else { 0 };
+            // Only one of the programs screens a trip.
+            let made = moves.iter().filter(|(part, _)| *part != SCREEN).count();
+            made == 3 + parts && moves.iter().all(|(_, counts)| *counts == (1, 0))
+        } else {
+            moves.iter().all(|(_, counts)| *counts == (1, 1))
+        };
         faults.extend((!is_whole).then_some("its calls stand in part"));
         if let Err(cancelled) = outcome {
             let may_leave = self.is_forced || self.agent == "passing";
@@ -196,17 +222,30 @@ fn wrong_card(outcome: &Outcome<Result<u64, u64>>, Card { held, voided, captured
     }
 }
 
-async fn under_way(agents: &Entities<Agent>) -> Result<Vec<RunName>, BoxError> {
-    let runs = agents.runs::<Travel>().in_state(RunState::Queued).in_state(RunState::Open).in_state(RunState::Undoing);
-    Ok(runs.all().await?.into_iter().map(|run| RunName::new(AGENTS, run.entity, run.id)).collect())
+impl Types {
+    /// Returns the runs that have not ended, the children first.
+    async fn under_way(&self) -> Result<Vec<RunName>, BoxError> {
+        let mut runs = under_way::<_, Dismiss>(GUIDES, &self.guides).await?;
+        runs.extend(under_way::<_, Escort>(GUIDES, &self.guides).await?);
+        runs.extend(under_way::<_, Travel>(AGENTS, &self.agents).await?);
+        Ok(runs)
+    }
+}
+
+async fn under_way<A, M>(name: &str, entities: &Entities<A>) -> Result<Vec<RunName>, BoxError>
+where
+    A: Registered + HandlesFlow<M>,
+{
+    let runs = entities.runs::<M>().in_state(RunState::Queued).in_state(RunState::Open).in_state(RunState::Undoing);
+    Ok(runs.all().await?.into_iter().map(|run| RunName::new(name, run.entity, run.id)).collect())
 }
 
 /// Ends all runs as an operator would after groups have lost committed entries. Their calls may then stand in part.
-async fn end_by_force(node: &Node, agents: &Entities<Agent>) -> Result<(), String> {
+async fn end_by_force(node: &Node, types: &Types) -> Result<(), String> {
     let monitor = node.monitor();
     let until = Instant::now() + REPAIR_MAX;
     loop {
-        let left = under_way(agents).await;
+        let left = types.under_way().await;
         if left.as_ref().is_ok_and(Vec::is_empty) {
             return Ok(());
         }
@@ -226,5 +265,6 @@ async fn end_by_force(node: &Node, agents: &Entities<Agent>) -> Result<(), Strin
 
 async fn start(node: &Node) -> Result<Types, EntityTypeError> {
     let purses = node.entities(PURSES).shards(8).start().await?;
-    Ok((node.entities(AGENTS).shards(8).start().await?, purses))
+    let guides = node.entities(GUIDES).shards(8).start().await?;
+    Ok(Types { agents: node.entities(AGENTS).shards(8).start().await?, guides, purses })
 }

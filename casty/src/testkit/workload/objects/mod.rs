@@ -7,6 +7,7 @@ mod clerk;
 mod counter;
 mod courier;
 pub(super) mod diary;
+pub(super) mod guide;
 mod list;
 mod party;
 mod register;
