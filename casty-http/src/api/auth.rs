@@ -11,7 +11,7 @@ use futures_util::future::BoxFuture;
 use http::header::HOST;
 use http::request::Parts;
 use http::uri::Authority;
-use http::{Extensions, HeaderMap};
+use http::{Extensions, HeaderMap, Method};
 use serde_json::{Value, json};
 
 use super::route::Route;
@@ -168,6 +168,11 @@ impl Call {
         &self.0.head.headers
     }
 
+    /// Returns the method of the request. It tells the three routes of a flow apart.
+    pub fn method(&self) -> &Method {
+        &self.0.head.method
+    }
+
     /// Returns the extensions of the request, in which a `tower` layer may have left its user.
     pub fn extensions(&self) -> &Extensions {
         &self.0.head.extensions
@@ -183,7 +188,7 @@ impl Call {
         &self.0.id
     }
 
-    /// Returns the name of the route, which is the last part of its path.
+    /// Returns the name of the route, which follows the id in its path.
     pub fn name(&self) -> &str {
         &self.0.route.name
     }

@@ -32,7 +32,7 @@ impl Origins {
     }
 
     /// Returns the answer to a request with which a browser asks for permission. It has no credentials.
-    pub(super) fn preflight(&self, head: &Parts) -> Option<Result<Response, Problem>> {
+    pub(super) fn preflight(&self, head: &Parts, methods: &[Method]) -> Option<Result<Response, Problem>> {
         if self.0.is_empty()
             || head.method != Method::OPTIONS
             || !head.headers.contains_key(ACCESS_CONTROL_REQUEST_METHOD)
@@ -43,7 +43,8 @@ impl Origins {
             let detail = "cannot serve the page: its origin is not listed; add it to `Api::allow_origins`";
             return Some(Err(Problem::new(Kind::Forbidden, detail)));
         }
-        let headers = [(ACCESS_CONTROL_ALLOW_METHODS, "GET, HEAD, POST"), (ACCESS_CONTROL_MAX_AGE, "600")];
+        let methods = if methods.contains(&Method::DELETE) { "GET, HEAD, DELETE" } else { "GET, HEAD, POST" };
+        let headers = [(ACCESS_CONTROL_ALLOW_METHODS, methods), (ACCESS_CONTROL_MAX_AGE, "600")];
         let mut response = (StatusCode::NO_CONTENT, headers).into_response();
         if let Some(names) = head.headers.get(ACCESS_CONTROL_REQUEST_HEADERS) {
             response.headers_mut().insert(ACCESS_CONTROL_ALLOW_HEADERS, names.clone());

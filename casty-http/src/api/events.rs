@@ -42,6 +42,12 @@ impl Streams {
         Self { places: Places::new(limit), closed }
     }
 
+    /// Takes the place of a stream. The token is cancelled when the stream has to end.
+    pub(super) fn take_place(&self, caller: Arc<str>, limit: usize) -> Option<(Place, CancellationToken)> {
+        let closed = self.closed.child_token();
+        Some((self.places.take(caller, closed.clone(), limit)?, closed))
+    }
+
     /// Returns the response that sends the answers of a subscription.
     pub(super) fn open(
         &self,
@@ -53,8 +59,7 @@ impl Streams {
         if call.0.head.method == Method::HEAD {
             return Ok(response(Body::from_stream(stream::empty::<Result<Bytes, Infallible>>())));
         }
-        let closed = self.closed.child_token();
-        let place = self.places.take(caller, closed.clone()).ok_or_else(|| {
+        let (place, closed) = self.take_place(caller, usize::MAX).ok_or_else(|| {
             let detail =
                 format!("cannot open the stream: the server has its limit of {}; try again later", self.places.limit);
             Problem::new(Kind::Unavailable, detail)

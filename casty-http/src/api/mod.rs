@@ -7,12 +7,14 @@ mod endpoint;
 mod events;
 mod find;
 mod finite;
+mod flows;
 mod integers;
 mod key;
 mod openapi;
 mod places;
 mod route;
 mod routes;
+mod runs;
 
 use std::any::{Any, TypeId};
 use std::borrow::Cow;
@@ -49,8 +51,11 @@ use self::cors::Origins;
 pub use self::endpoint::{Admitted, Endpoint, EndpointError, Never};
 pub(crate) use self::events::Refusal;
 use self::events::{EVENT_STREAMS_MAX, Streams};
+pub use self::flows::JsonOutcome;
 use self::route::{Action, Answer, ErrorStatus, Message, Route};
 pub use self::routes::{JsonReply, Routes};
+pub(crate) use self::runs::PREFER;
+use self::runs::{RunCall, Verb};
 use crate::body::{Body, Budget, invalid, json_response, read_json};
 use crate::problem::{Kind, Problem};
 
@@ -147,7 +152,8 @@ impl Api {
             tracing::error!(route = %line(&format_args!("{route:?}")), part = %line(&part), "a query cannot spell this part of the message of a route; use `post`");
         }
         let routes = self.change().routes.entry(route.entity_type.clone()).or_default();
-        if let Some(at) = routes.iter().position(|other| other.name == route.name && other.method() == route.method()) {
+        let has_path = |other: &Route| other.name == route.name && other.has_run() == route.has_run();
+        if let Some(at) = routes.iter().position(|other| has_path(other) && other.method() == route.method()) {
             tracing::warn!(route = %line(&format_args!("{route:?}")), "a route has replaced an earlier one; give each its own name");
             routes.remove(at);
         }
@@ -173,7 +179,7 @@ impl Api {
         self
     }
 
-    /// Sets the most open streams. Default: 256, or an eighth of the limit of open files if that is less. With HTTP/1.1, each also takes one
+    /// Sets the most open streams, with the requests that wait for a run. Default: 256, or an eighth of the limit of open files if that is less. With HTTP/1.1, each also takes one
     /// of the server's connections.
     ///
     /// At the limit, a new stream ends the newest one of a caller who has at least two more. Otherwise it is refused.
@@ -235,6 +241,8 @@ enum Target {
     Entity {
         route: Arc<Route>,
         id: String,
+        /// It is empty unless the route [has a run](Route::has_run).
+        run: String,
     },
     Document,
     /// The path exists, with these methods.
@@ -259,12 +267,12 @@ impl Config {
         let own_span = span.clone();
         async move {
             let response = match target {
-                Ok(Target::Entity { route, id }) => {
-                    self.call(Call(Arc::new(CallParts { head, route, id })), body).await
+                Ok(Target::Entity { route, id, run }) => {
+                    self.call(Call(Arc::new(CallParts { head, route, id })), &run, body).await
                 }
                 Ok(Target::Document) => self.auth.check_host(&head).map(|()| self.document()),
                 Ok(Target::OtherMethod(methods)) => {
-                    self.origins.preflight(&head).unwrap_or_else(|| Ok(method_not_allowed(&methods)))
+                    self.origins.preflight(&head, &methods).unwrap_or_else(|| Ok(method_not_allowed(&methods)))
                 }
                 Err(problem) => Err(problem),
             };
@@ -283,14 +291,15 @@ impl Config {
         // The server drops the body of the response to a HEAD.
         let method = if head.method == Method::HEAD { &Method::GET } else { &head.method };
         let mut parts = head.uri.path().split('/').skip(1);
-        let (entity_type, id, name) = match [(); 4].map(|()| parts.next()) {
+        let (entity_type, id, name, run) = match [(); 5].map(|()| parts.next()) {
             [Some("openapi.json"), None, ..] if method == Method::GET => return Ok(Target::Document),
             [Some("openapi.json"), None, ..] => return Ok(Target::OtherMethod(vec![Method::GET])),
-            [Some(entity_type), Some(id), Some(name), None] if !id.is_empty() => (entity_type, id, name),
+            [Some(entity_type), Some(id), Some(name), run, None] if !id.is_empty() => (entity_type, id, name, run),
             _ => return Err(not_found()),
         };
         let (entity_type, name) = decode(entity_type).zip(decode(name)).ok_or_else(not_found)?;
-        let routes = self.routes.get(&*entity_type).into_iter().flatten().filter(|route| route.name == name);
+        let routes = self.routes.get(&*entity_type).into_iter().flatten();
+        let routes = routes.filter(|route| route.name == name && route.has_run() == run.is_some());
         let Some(route) = routes.clone().find(|route| route.method() == method) else {
             let methods: Vec<_> = routes.map(|route| route.method()).collect();
             return if methods.is_empty() { Err(not_found()) } else { Ok(Target::OtherMethod(methods)) };
@@ -299,10 +308,10 @@ impl Config {
         if id.len() > PATH_ID_BYTES_MAX {
             return Err(invalid("the id", format_args!("it has more than {PATH_ID_BYTES_MAX} bytes"), "shorten it"));
         }
-        Ok(Target::Entity { route: route.clone(), id: id.into_owned() })
+        Ok(Target::Entity { route: route.clone(), id: id.into_owned(), run: run.unwrap_or_default().to_owned() })
     }
 
-    async fn call(&self, call: Call, body: axum::body::Body) -> Result<Response, Problem> {
+    async fn call(&self, call: Call, run: &str, body: axum::body::Body) -> Result<Response, Problem> {
         let caller = self.auth.admit(&call).await?;
         let CallParts { head, route, id } = &*call.0;
         if self.names_callers && route.callers.is_empty() {
@@ -329,6 +338,19 @@ impl Config {
             Action::Find(search, ask, _) => {
                 let query = head.uri.query().unwrap_or_default();
                 ready(find::page(route, search, ask, id, query, message).await?).boxed()
+            }
+            Action::Flow(verb, flow) => {
+                let request = RunCall { flow: &**flow, call: &call, caller, streams: &self.streams };
+                return match verb {
+                    Verb::Begin => {
+                        let run = flow.begin(id, key, message)?;
+                        // The caller may wait for long, and the body counts towards the budget of the service.
+                        drop(body);
+                        request.begun(run).await
+                    }
+                    Verb::Read => request.show(run).await,
+                    Verb::Cancel => request.cancel(run).await,
+                };
             }
             Action::Run(run) => {
                 // The function chooses its messages, so the body does not tell two of them apart.

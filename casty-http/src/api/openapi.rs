@@ -13,6 +13,7 @@ use super::events::EVENT_STREAM;
 use super::find::Paging;
 use super::key::IDEMPOTENCY_KEY_BYTES_MAX;
 use super::route::{Action, Form, Route};
+use super::runs::{CAUSES, Flow, Verb, WAIT_MAX};
 use super::{Config, PATH_ID_BYTES_MAX};
 use crate::problem::PROBLEM_JSON;
 
@@ -36,10 +37,16 @@ pub(super) fn document(config: &Config) -> Value {
         let [entity_type, name] = [&route.entity_type, &route.name].map(|part| utf8_percent_encode(part, ESCAPED));
         let method = route.method().as_str().to_lowercase();
         let mut id = format!("{}_{}", route.entity_type, route.name);
+        match route.action {
+            Action::Flow(Verb::Read, _) => id += "_read",
+            Action::Flow(Verb::Cancel, _) => id += "_cancel",
+            _ => {}
+        }
         while !ids.insert(id.clone()) {
             id = format!("{id}_{method}");
         }
-        paths[format!("/{entity_type}/{{id}}/{name}")][method] = operation(route, &id, &mut schemas);
+        let run = if route.has_run() { "/{run}" } else { "" };
+        paths[format!("/{entity_type}/{{id}}/{name}{run}")][method] = operation(route, &id, &mut schemas);
     }
     let mut document = json!({
         "openapi": "3.1.0",
@@ -91,6 +98,24 @@ fn operation(route: &Route, id: &str, schemas: &mut Generators) -> Value {
     }
     if let Action::Find(..) = route.action {
         parameters.extend(query(&plain(Paging::json_schema(&mut schemas.reader))));
+    }
+    if route.has_run() {
+        let schema = run_id_schema();
+        parameters.push(json!({ "name": "run", "in": "path", "required": true, "description": "The id of the run.", "schema": schema }));
+    }
+    if let Action::Flow(verb, _) = route.action {
+        let about = format!(
+            "With `wait=SECONDS`, the response waits for the end of the run, for up to {} seconds.",
+            WAIT_MAX.as_secs()
+        );
+        parameters.push(json!({ "name": "Prefer", "in": "header", "required": false, "description": about, "schema": { "type": "string" } }));
+        match verb {
+            Verb::Begin => {}
+            Verb::Read => operation["summary"] = "Reads a run.".into(),
+            Verb::Cancel => {
+                operation["summary"] = "Cancels a run. Only its outcome says whether that has come in time.".into()
+            }
+        }
     }
     if route.is_write && !route.is_in_database {
         parameters.push(json!({
@@ -149,6 +174,10 @@ fn responses(route: &Route, schemas: &mut Generators) -> Value {
     if let Action::Subscribe(_) = route.action {
         let about = "Server-sent events. The data of an event is the whole reply as JSON, or a problem if the event has that name.";
         responses["200"] = response(about, EVENT_STREAM, &json!({ "type": "string", "x-event-data": reply }));
+        return responses;
+    }
+    if let Action::Flow(_, flow) = &route.action {
+        responses["200"] = response("The run.", "application/json", &run_schema(&**flow, schemas));
         return responses;
     }
     responses["200"] = response("The reply of the handler.", "application/json", &reply);
@@ -331,6 +360,24 @@ fn page_schema(reply: &Value) -> Value {
             "next": { "description": "The `after` of the next page. The last page has none.", "type": ["string", "null"] },
         },
     })
+}
+
+fn run_id_schema() -> Value {
+    json!({ "type": "string", "pattern": "^[0-9a-f]{32}$" })
+}
+
+fn run_schema(flow: &dyn Flow, schemas: &mut Generators) -> Value {
+    let mut properties = json!({
+        "run": run_id_schema(),
+        "state": { "type": "string", "enum": ["running", "succeeded", "failed", "cancelled"] },
+        "cause": { "description": "Why it was cancelled.", "type": "string", "enum": CAUSES },
+        "left": { "description": "How many effects a cancelled run has not undone.", "type": "integer", "minimum": 0 },
+    });
+    if let Some([value, error]) = flow.schemas() {
+        properties["value"] = plain(value(&mut schemas.writer));
+        properties["error"] = plain(error(&mut schemas.writer));
+    }
+    json!({ "type": "object", "required": ["run", "state"], "properties": properties })
 }
 
 fn problem_schema() -> Value {

@@ -33,10 +33,11 @@ impl Places {
         Arc::new(Self { limit, taken: Mutex::default() })
     }
 
-    /// Takes a place, unless the caller has its share. `end` is cancelled if another caller gets the place.
-    pub(super) fn take(self: &Arc<Self>, caller: Arc<str>, end: CancellationToken) -> Option<Place> {
+    /// Takes a place, unless the caller has its share. `end` is cancelled if another caller gets the place. With a `limit` below
+    /// that of all places, there is none free beyond it.
+    pub(super) fn take(self: &Arc<Self>, caller: Arc<str>, end: CancellationToken, limit: usize) -> Option<Place> {
         let mut taken = self.taken.lock();
-        if taken.count < self.limit {
+        if taken.count < self.limit.min(limit) {
             taken.count += 1;
         } else {
             let own = taken.by_caller.get(&caller).map_or(0, BTreeMap::len);

@@ -20,6 +20,7 @@ use serde_json::value::RawValue;
 use tokio::time::Instant;
 
 use super::find::Search;
+use super::runs::{Flow, Verb};
 use super::{Admitted, Callers, integers};
 use crate::body::{invalid, parse_json, parse_query};
 use crate::problem::{Applied, Kind, Problem};
@@ -64,6 +65,7 @@ pub(super) enum Action {
     /// The schema is that of the value in the path.
     Find(Box<Search>, Box<Ask>, MakeSchema),
     Run(Box<Run>),
+    Flow(Verb, Arc<dyn Flow>),
 }
 
 /// A message as it was sent.
@@ -178,7 +180,13 @@ impl Route {
             Action::Post(_) => Method::POST,
             Action::Run(_) if self.is_write => Method::POST,
             Action::Get(_) | Action::Subscribe(_) | Action::Find(..) | Action::Run(_) => Method::GET,
+            Action::Flow(verb, _) => verb.method(),
         }
+    }
+
+    /// Returns whether its path ends with the id of a run.
+    pub(super) fn has_run(&self) -> bool {
+        matches!(self.action, Action::Flow(Verb::Read | Verb::Cancel, _))
     }
 
     /// Returns the part of the message that this route cannot read from its query, if there is one.
@@ -201,7 +209,7 @@ impl Route {
             // The function may have made some of its writes.
             Action::Run(_) if self.is_write => problem.applied(Applied::Unknown),
             Action::Run(_) | Action::Find(..) => problem.applied(Applied::No),
-            Action::Post(_) | Action::Get(_) | Action::Subscribe(_) => problem,
+            Action::Post(_) | Action::Get(_) | Action::Subscribe(_) | Action::Flow(..) => problem,
         })
     }
 
@@ -219,14 +227,7 @@ impl Route {
                 let status = status.filter(|status| status.is_client_error() || status.is_server_error());
                 Err(Problem { status: status.unwrap_or(problem.status), error: Some(json), ..problem.applied(applied) })
             }
-            Answer::Failure(failure) => {
-                let problem = problem_of(&failure);
-                // These problems leave out their causes, so only the log has them.
-                if problem.status.is_server_error() || problem.kind == Kind::InvalidCall {
-                    self.log(&failure);
-                }
-                Err(problem)
-            }
+            Answer::Failure(failure) => Err(self.problem(&failure)),
             Answer::NotScanned(failure) => {
                 self.log(&failure);
                 // The reasons name nodes and other entities.
@@ -240,13 +241,23 @@ impl Route {
         }
     }
 
-    fn unwritable(&self, cause: &serde_json::Error, applied: Applied) -> Problem {
+    /// Returns the problem for an ask without a reply.
+    pub(super) fn problem(&self, failure: &AskError) -> Problem {
+        let problem = problem_of(failure);
+        // These problems leave out their causes, so only the log has them.
+        if problem.status.is_server_error() || problem.kind == Kind::InvalidCall {
+            self.log(failure);
+        }
+        problem
+    }
+
+    pub(super) fn unwritable(&self, cause: &serde_json::Error, applied: Applied) -> Problem {
         self.log(&format_args!("cannot write the reply as JSON: {cause}; change its type"));
         Problem::new(Kind::Failed, "cannot send the reply: it has no JSON form; see the log of the server")
             .applied(applied)
     }
 
-    fn log(&self, error: &impl fmt::Display) {
+    pub(super) fn log(&self, error: &impl fmt::Display) {
         let mut logged_at = self.logged_at.lock();
         if logged_at.is_none_or(|logged_at| logged_at.elapsed() >= WARNING_PERIOD) {
             *logged_at = Some(Instant::now());
@@ -275,7 +286,8 @@ fn has_type(schema: &Value, name: &str) -> bool {
 
 impl fmt::Debug for Route {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{} /{}/{{id}}/{}", self.method(), label(&self.entity_type), label(&self.name))
+        let run = if self.has_run() { "/{run}" } else { "" };
+        write!(f, "{} /{}/{{id}}/{}{run}", self.method(), label(&self.entity_type), label(&self.name))
     }
 }
 

@@ -1,4 +1,4 @@
-//! The list of the messages that can be called. This is the only generic part of the API, and so the only one that a user's crate compiles.
+//! The list of the messages that can be called. Only this and [`flows`](super::flows) are generic, and so compiled with a user's crate.
 
 use std::any::Any;
 use std::convert::Infallible;
@@ -10,6 +10,7 @@ use casty::AskError;
 use casty::actor::{Access, Handles, Registered, WireMessage, WireReply};
 use casty::cluster::Entities;
 use casty::data::{Index, LookUp, Prefixed, SortKey};
+use casty::durable::{HandlesFlow, RunId};
 use futures_util::StreamExt;
 use http::StatusCode;
 use schemars::JsonSchema;
@@ -19,7 +20,9 @@ use serde::de::DeserializeOwned;
 use super::Callers;
 use super::find::{Paging, value_in_path};
 use super::finite::to_json;
+use super::flows::{FlowOf, JsonOutcome};
 use super::route::{Action, Answer, Ask, Message, Route, Schemas};
+use super::runs::{Flow, Verb};
 
 /// The messages of one entity type that an [`Api`](super::Api) accepts. No other message can be reached.
 ///
@@ -50,13 +53,15 @@ use super::route::{Action, Answer, Ask, Message, Route, Schemas};
 pub struct Routes<A: Registered, Last = ()> {
     entities: Entities<A>,
     pub(super) routes: Vec<Route>,
+    /// The position of the first route that the last call has added. A flow has several.
+    added_at: usize,
     last: PhantomData<fn() -> Last>,
 }
 
 impl<A: Registered> Routes<A> {
     /// Starts an empty list for the entities of a node or of a client.
     pub fn new(entities: &Entities<A>) -> Self {
-        Self { entities: entities.clone(), routes: Vec::new(), last: PhantomData }
+        Self { entities: entities.clone(), routes: Vec::new(), added_at: 0, last: PhantomData }
     }
 }
 
@@ -112,6 +117,32 @@ impl<A: Registered, Last> Routes<A, Last> {
             Ok(entities.subscribe::<M>(id, message.parse::<M>()?).map(<A::Reply as Json<_, _>>::answer).boxed())
         };
         self.with(name, Action::Subscribe(Box::new(subscribe)))
+    }
+
+    /// Adds the routes of a [`#[flow]`](casty::flow). `POST /{type}/{id}/{name}` takes its message as JSON, and begins a run. `GET` and
+    /// `DELETE` of `/{type}/{id}/{name}/{run}` read and cancel that run.
+    ///
+    /// Each of them returns the id and the state of the run, and waits for its end with the header `Prefer: wait=SECONDS`.
+    /// [The manual](crate::manual#flows) has an example.
+    pub fn flow<M>(self, name: &str) -> Routes<A, M>
+    where
+        M: WireMessage + DeserializeOwned + JsonSchema,
+        A: HandlesFlow<M, Output: JsonOutcome> + Handles<M, Reply = RunId<M>, Ok = RunId<M>, Error = Infallible>,
+    {
+        let Self { entities, mut routes, .. } = self;
+        let added_at = routes.len();
+        let flow: Arc<dyn Flow> = Arc::new(FlowOf::<A, M>(entities.clone(), PhantomData));
+        // The route that may require a key comes last.
+        for verb in [Verb::Read, Verb::Cancel, Verb::Begin] {
+            let schemas = if verb == Verb::Begin { Schemas::of::<M, ()>() } else { Schemas::of::<(), ()>() };
+            routes.push(Route {
+                message_type: Some(M::NAME),
+                is_write: verb == Verb::Begin,
+                is_in_database: entities.is_in_database(),
+                ..Route::new(entities.name(), name, schemas, Action::Flow(verb, flow.clone()))
+            });
+        }
+        Routes { entities, routes, added_at, last: PhantomData }
     }
 
     /// Adds `GET /{type}/{value}/{name}`, which returns a page of the entities that have this value in an index, each with its reply to the
@@ -194,6 +225,7 @@ impl<A: Registered, Last> Routes<A, Last> {
         A: Handles<M, Reply: JsonReply<<A as Handles<M>>::Ok, <A as Handles<M>>::Error>>,
     {
         let Self { entities, mut routes, .. } = self;
+        let added_at = routes.len();
         let schemas = <A::Reply as Json<_, _>>::schemas::<M>();
         routes.push(Route {
             message_type: Some(M::NAME),
@@ -202,15 +234,15 @@ impl<A: Registered, Last> Routes<A, Last> {
             is_in_database: entities.is_in_database(),
             ..Route::new(entities.name(), name, schemas, action)
         });
-        Routes { entities, routes, last: PhantomData }
+        Routes { entities, routes, added_at, last: PhantomData }
     }
 }
 
 impl<A: Registered + Handles<M>, M> Routes<A, M> {
-    /// Lets these callers call the last route, beside those that it has already.
+    /// Lets these callers call the last route, or the three routes of a [flow](Self::flow), beside those that it has already.
     pub fn allow(mut self, callers: Callers) -> Self {
-        if let Some(route) = self.routes.last_mut() {
-            route.callers.push(callers);
+        for route in &mut self.routes[self.added_at..] {
+            route.callers.push(callers.clone());
         }
         self
     }

@@ -292,7 +292,10 @@ impl Process {
         let service = self.app.service.lock().take();
         match (&self.http.api, service) {
             (Some(address), Some(serve)) => {
-                let server = bind(&self.http, address).await?;
+                let mut server = bind(&self.http, address).await?;
+                if let Some(connections) = self.http.connections_max {
+                    server = server.connections_max(connections.get());
+                }
                 tracing::info!(address = %server.local_addr(), "listening for calls");
                 self.api = Some(Listening::start(server, serve));
             }

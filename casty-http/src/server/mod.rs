@@ -27,6 +27,7 @@ use tower_service::Service;
 use self::listener::Connections;
 use self::requests::Handler;
 pub(crate) use self::requests::Stopping;
+use crate::api::PREFER;
 use crate::body::Body;
 use crate::open_files;
 use crate::watched::{FileError, Watched};
@@ -50,6 +51,10 @@ pub struct Server {
     tls: Option<Watched<TlsAcceptor, 2>>,
     connections_max: Option<usize>,
 }
+
+/// The most connections of the server, as an extension of each request that may wait for a run.
+#[derive(Clone, Copy)]
+pub(crate) struct ConnectionLimit(pub(crate) usize);
 
 /// Why a [`Server`] cannot listen.
 #[derive(thiserror::Error)]
@@ -145,6 +150,12 @@ impl Server {
                 tracing::info!(%address, connections = share, "the limit of open files allows only few HTTP connections");
             }
             share.min(HTTP_CONNECTIONS_MAX)
+        });
+        let handler: Handler = Arc::new(move |mut request| {
+            if request.headers().contains_key(PREFER) {
+                request.extensions_mut().insert(ConnectionLimit(connections_max));
+            }
+            handler(request)
         });
         Connections::new(address, tls, connections_max, handler).run(listener, stop).boxed()
     }

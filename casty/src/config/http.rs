@@ -24,6 +24,8 @@ pub struct HttpSettings {
     /// The address of the program's own service.
     #[serde(deserialize_with = "address")]
     pub api: Option<String>,
+    /// The most open connections to that service.
+    pub connections_max: Option<NonZeroUsize>,
     /// The tokens of operators.
     pub tokens_file: Option<PathBuf>,
     /// Whether `/metrics` needs one of them.

@@ -17,7 +17,19 @@ pub(super) const SECTIONS: [&str; 3] = ["discovery", "metadata", "tls"];
 pub(super) const OF_SECTIONS: [(&str, &[&str]); 3] = [
     ("tls", &["ca_file", "cert_file", "key_file", "server_name", "insecure"]),
     ("discovery", &["dns", "srv", "name_servers"]),
-    ("http", &["admin", "api", "tokens_file", "metrics_need_token", "shutdown_delay", "backup_dir", "backup_keep"]),
+    (
+        "http",
+        &[
+            "admin",
+            "api",
+            "connections_max",
+            "tokens_file",
+            "metrics_need_token",
+            "shutdown_delay",
+            "backup_dir",
+            "backup_keep",
+        ],
+    ),
 ];
 
 /// The keys whose values are never shown.
