@@ -181,7 +181,7 @@ interface Run {
 }
 
 interface Step {
-  kind: 'call' | 'attempt' | 'run' | 'with' | 'until' | 'sleep';
+  kind: 'call' | 'attempt' | 'run' | 'with' | 'until' | 'sleep' | 'child' | 'calls' | 'children';
   name: string;
   target_type: string | null;
   target_id: string | null;
@@ -204,6 +204,23 @@ interface FlowCount {
 
 interface FlowList {
   flows: FlowCount[];
+  errors: string[];
+}
+
+interface OutcomeCount {
+  type: string;
+  flow: string;
+  succeeded: number;
+  failed: number;
+  cancelled: number;
+  /** How many have left effects that are not undone. */
+  with_left: number;
+  last_minute: number;
+  since_ms: number;
+}
+
+interface OutcomeList {
+  outcomes: OutcomeCount[];
   errors: string[];
 }
 
@@ -245,7 +262,7 @@ interface RunDetails extends RunName {
   ended_ms: number | null;
   deadline_ms: number | null;
   cancel: {
-    cause: 'program' | 'operator' | 'deadline' | 'deleted' | 'refused';
+    cause: 'program' | 'operator' | 'deadline' | 'deleted' | 'refused' | 'parent';
     reason: string | null;
     is_forced: boolean;
     /** Whether the run is bound and goes on. */
@@ -257,6 +274,9 @@ interface RunDetails extends RunName {
   stuck: string | null;
   /** Names the undo that fails, or the `then` function if no undo is under way. */
   skip: number | null;
+  parent: RunName | null;
+  /** How often `again` has dropped its steps. */
+  round: number;
   steps: StepDetails[];
   read_ms: number;
 }
@@ -268,7 +288,7 @@ interface StepDetails {
   name: string;
   target_type: string | null;
   target_id: string | null;
-  state: Step['state'] | 'in doubt' | 'cut';
+  state: Step['state'] | 'in doubt' | 'cut' | 'partly';
   began_ms: number | null;
   ended_ms: number | null;
   /** The end of an open wait, or the next try of an attempt. */
@@ -281,6 +301,17 @@ interface StepDetails {
     failures: number;
     error: string | null;
   } | null;
+  items: ItemCounts | null;
+}
+
+interface ItemCounts {
+  total: number;
+  succeeded: number;
+  refused: number;
+  open: number;
+  left: number;
+  /** The items that are left, and the first open ones. */
+  named: { target_type: string; target_id: string; state: 'open' | 'left' | 'in doubt' }[];
 }
 
 interface CancelledRuns {

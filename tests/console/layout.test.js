@@ -5,7 +5,7 @@ import assert from 'node:assert/strict';
 import { DESKTOP, PHONE, fits, isAccessible, sees } from './browser.js';
 import { liveTab, open, withMock } from './fixture.js';
 import { problem } from './mock.js';
-import { manyStuck, report, runId, runs, withFailingCalls } from './reports.js';
+import { fanOut, manyStuck, report, runId, runs, withFailingCalls } from './reports.js';
 
 const { page } = liveTab;
 
@@ -85,7 +85,9 @@ withMock("users' text stays text, and long names fit", async (mock) => {
   mock.flows = spoil(mock.flows);
   mock.runs[4].cancel = { cause: 'refused', reason: 'bank', is_forced: false, waits: false };
   mock.runs[4].stuck = 'bank';
+  Object.assign(mock.runs[4], { parent: { type: 'account', id: 'acme-042', run: runId(1) }, steps: [...mock.runs[4].steps, fanOut(5)] });
   mock.runs = spoil(mock.runs);
+  mock.outcomes = spoil(mock.outcomes);
   mock.top = spoil(mock.top);
   mock.ids = spoil(mock.ids);
   mock.fields = { [text]: JSON.stringify(markup), map: `{${quoted}:[${quoted}]}` };

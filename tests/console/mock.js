@@ -20,7 +20,7 @@ const ROLES = ['view', 'inspect', 'operate', 'export', 'repair'];
 const NEEDS = {
   cluster: 'view', chart: 'view',
   top: 'inspect', entities: 'inspect', entity: 'inspect', flows: 'inspect', stuck: 'inspect', retry: 'operate', discard: 'operate',
-  runs: 'inspect', run: 'inspect', 'cancel-runs': 'operate', 'skip-undo': 'operate',
+  outcomes: 'inspect', runs: 'inspect', run: 'inspect', 'cancel-runs': 'operate', 'skip-undo': 'operate',
 };
 /** @type {Record<string, string>} */
 const TYPES = { html: 'text/html', js: 'text/javascript', css: 'text/css' };
@@ -42,6 +42,7 @@ export class Mock {
   /** @type {Sample[] | null} Replaces the samples that follow from the report. */ samples = null;
   /** @type {Partial<Entity>} */ entity = {};
   /** @type {FlowList} */ flows = { flows: reports.flows(), errors: [] };
+  /** @type {OutcomeList} */ outcomes = { outcomes: reports.outcomes(), errors: [] };
   runs = reports.runDetails();
   /** @type {{ stuck: Stuck[], errors: string[] }} */ stuck = { stuck: reports.stuck(), errors: [] };
   /** @type {Record<string, Answer | Promise<Answer | undefined> | undefined>} Replaces or delays the answers of a path. */ faults = {};
@@ -98,6 +99,7 @@ export class Mock {
     }
     if (path === 'top') return json(this.top);
     if (path === 'flows') return json(this.flows);
+    if (path === 'outcomes') return json(this.outcomes);
     if (path === 'run') {
       const found = this.#find({ type, id, run });
       return found ? json(found) : problem(404, 'cannot find the run; it may have ended, and is no longer kept');

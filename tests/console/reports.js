@@ -213,7 +213,7 @@ export const runId = (number) => `019bc1f4a2c07d3e5b86${number.toString(16).padS
 export const step = (number, kind, name, rest) => ({
   number, kind, name, target_type: kind === 'call' ? 'payout' : null, target_id: kind === 'call' ? 'po-1187' : null, state: 'ended',
   began_ms: START_MS - 300_000 + number * 10_000, ended_ms: START_MS - 298_000 + number * 10_000, deadline_ms: null,
-  failures: 0, error: null, undo: null, ...rest,
+  failures: 0, error: null, undo: null, items: null, ...rest,
 });
 
 /** @param {NonNullable<StepDetails['undo']>['state']} state */
@@ -222,7 +222,18 @@ const undo = (state, rest = {}) => ({ undo: { state, ended_ms: null, failures: 0
 /** @param {number} number @param {RunState} state @param {Partial<RunDetails>} [rest] @returns {RunDetails} */
 export const run = (number, state, rest) => ({
   type: 'account', id: 'acme-042', run: runId(number), flow: 'bank.Travel', version: 1, state, began_ms: START_MS - 300_000, ended_ms: null,
-  deadline_ms: null, cancel: null, bound_by: null, stuck: null, skip: null, steps: [], read_ms: START_MS, ...rest,
+  deadline_ms: null, cancel: null, bound_by: null, stuck: null, skip: null, parent: null, round: 0, steps: [], read_ms: START_MS, ...rest,
+});
+
+/** @returns {OutcomeCount[]} */
+export const outcomes = () => [
+  { type: 'account', flow: 'bank.Travel', succeeded: 9120, failed: 311, cancelled: 1, with_left: 1, last_minute: 84, since_ms: START_MS - 7_200_000 },
+];
+
+/** Returns a fan-out of children that was cut off. @returns {StepDetails} */
+export const fanOut = (number = 3) => step(number, 'children', 'refunds', {
+  state: 'partly',
+  items: { total: 1200, succeeded: 700, refused: 0, open: 0, left: 1, named: [{ target_type: 'account', target_id: 'acme-007', state: 'in doubt' }] },
 });
 
 /** Returns runs that are of the older form, open, bound, queued, undoing and cancelled, in this order. @returns {RunDetails[]} */

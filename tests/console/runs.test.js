@@ -5,7 +5,7 @@ import assert from 'node:assert/strict';
 import { eventually, sees, textOf } from './browser.js';
 import { button, focus, open, page, settled, tick, withMock } from './fixture.js';
 import { problem } from './mock.js';
-import { flows, run, runId, runs, step, stuck } from './reports.js';
+import { fanOut, flows, run, runId, runs, step, stuck } from './reports.js';
 
 /** @import { Mock } from './mock.js' */
 
@@ -42,6 +42,30 @@ withMock('each count leads to its runs', async (mock) => {
   assert(mock.requests.includes('runs ?type=account&flow=bank.PayOut&step=approval&state=open&limit=50'));
   await link('List all runs').click();
   await sees(page, '.stuck', 'PayOut version 2 pay_out of account/acme-007', 'open bound', 'undoing stuck', 'cancelled 2 steps not undone');
+});
+
+withMock('each flow has its rate and its outcomes, which lead to their runs', async (mock) => {
+  await open(mock, 'inspect', '#/flows');
+  await sees(page, '.outcomes', 'Travel of account', '9,120 succeeded 311 failed 1 cancelled', '84 a minute', '1 with effects left');
+  await link('1 cancelled').click();
+  await lists(CANCELLED.run);
+  await page.goBack();
+  mock.faults.outcomes = problem(409, 'cannot read single runs: upgrade all nodes');
+  await button('Count again').click();
+  await sees(page, '.outcomes', 'Incomplete. Cannot read single runs');
+});
+
+withMock('the time line of a run places its steps, and leads to its parent and its children', async (mock) => {
+  Object.assign(mock.runs[5], { parent: OPEN, round: 1499, steps: [...mock.runs[5].steps, fanOut()] });
+  await open(mock, 'inspect', address(CANCELLED));
+  await sees(page, 'main', 'round 1,500', '3. children refunds 1,200 items, 700 succeeded, 1 left in doubt:', 'partly');
+  const starts = await page.locator('.time i').evaluateAll((bars) => bars.map((bar) => bar.getBoundingClientRect().left));
+  assert(starts.length === 3 && starts[0] < starts[1] && starts[1] < starts[2], String(starts));
+  await link('the runs of account/acme-007').click();
+  await eventually(async () => assert(mock.requests.includes('runs ?type=account&id=acme-007&limit=50')));
+  await page.goBack();
+  await page.locator('[data-key="parent"]').click();
+  await sees(page, '.facts', OPEN.run);
 });
 
 withMock('the filters are in the address, and the list is read only on request', async (mock) => {
@@ -190,7 +214,7 @@ withMock('a skip names the undo that its dialog has shown', async (mock) => {
 
   Object.assign(mock.runs[4], { state: 'open', skip: 5 });
   await tick(3);
-  await confirm('Skip answer', 'so it is not undone');
+  await confirm('Skip answer', 'may have taken effect, and is not undone');
   await toasts('The skip of the answer is requested.');
 });
 

@@ -64,7 +64,7 @@ function cancelButton(read) {
 function forceButton(read) {
   // The report names only the first step that binds. A later step without an undo may be harmless, or may bind too.
   const mayStay = (/** @type {StepDetails} */ { number: place, kind, state, undo }) =>
-    place > (read.bound_by ?? 0) && !undo && ['call', 'attempt', 'run'].includes(kind) && state !== 'refused' && state !== 'cut';
+    place > (read.bound_by ?? 0) && !undo && !['with', 'until', 'sleep'].includes(kind) && state !== 'refused' && state !== 'cut';
   const left = read.steps.filter((step) => step.number === read.bound_by || mayStay(step));
   const line = (/** @type {StepDetails} */ step) =>
     html`${effect(step)} <span class="dim">${step.number === read.bound_by ? 'stays' : 'may stay'}</span>`;
@@ -100,7 +100,7 @@ function skipAnswerButton(read) {
   const text = () => html`
     <p>${named(read)}</p>
     ${affected('The effect that may stay', read.steps.slice(-1).map(effect))}
-    <p>Nobody knows whether this call was made, so it is not undone. The run goes on with the undos of earlier steps. ${FINAL}</p>`;
+    <p>What has no answer may have taken effect, and is not undone. The run goes on with the undos of earlier steps. ${FINAL}</p>`;
   return button('Skip answer', 'Stop waiting for this answer?', text, () => skip(read, 'the answer'));
 }
 

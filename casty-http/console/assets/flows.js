@@ -4,7 +4,7 @@ import { clock, duration, number, sentence, unqualified } from './format.js';
 import { html, nothing } from './lit-html.js';
 import { empty, entityLink, failure, firstOf, head, notice, roleTooLow } from './parts.js';
 import { runLink, runsLink } from './route.js';
-import { flows, hasRole } from './store.js';
+import { flows, hasRole, outcomes } from './store.js';
 
 /** @type {Record<string, string>} */
 const PLACES = { planned: 'Not begun', due: 'Between steps', other: 'Other steps', queued: 'Queued', undoing: 'Undoing' };
@@ -13,7 +13,8 @@ const PLACES = { planned: 'Not begun', due: 'Between steps', other: 'Other steps
 const TONES = { queued: 'unknown', open: 'unknown', undoing: 'degraded', succeeded: 'ok', failed: 'unavailable', cancelled: 'unknown' };
 
 /** @param {string} kind @param {string | null} name */
-const step = (kind, name) => PLACES[kind] ?? html`${kind} <code title=${name}>${kind === 'call' ? unqualified(name ?? '') : name}</code>`;
+const step = (kind, name) =>
+  PLACES[kind] ?? html`${kind} <code title=${name}>${kind === 'call' || kind === 'child' ? unqualified(name ?? '') : name}</code>`;
 
 /** @param {StepDetails} of */
 export const numberedStep = (of) => html`<b>${of.number}.</b> ${step(of.kind, of.name)}`;
@@ -43,9 +44,47 @@ function countLink({ type, flow, version, kind, step: name, runs: count }) {
 /** @param {Cluster} report */
 export const flowCounts = (report) => html`
   <div class="title"><h1>Flows</h1>
-    ${hasRole('inspect') ? html`<a class="button" href="#/runs">List all runs</a> <button class="button" @click=${() => flows.refresh()}>Count again</button>` : nothing}</div>
+    ${hasRole('inspect') ? html`<a class="button" href="#/runs">List all runs</a> <button class="button" @click=${countAgain}>Count again</button>` : nothing}</div>
   <p class="lede">The runs of each flow, by the step at which they wait. Keep an old version until it has no run.</p>
-  ${hasRole('inspect') ? list(report.time_ms) : roleTooLow('flows')}`;
+  ${hasRole('inspect') ? [list(report.time_ms), ended(report.time_ms)] : roleTooLow('flows')}`;
+
+function countAgain() {
+  flows.refresh();
+  outcomes.refresh();
+}
+
+/** @param {number} now */
+function ended(now) {
+  const { value, error } = outcomes;
+  const why = error?.message ?? value?.errors[0];
+  if (!value?.outcomes.length && !why) return nothing;
+  const [shown, more] = firstOf(value?.outcomes ?? [], 50, 'flows');
+  return html`
+    <section class="card stuck outcomes">
+      ${head('Outcomes', why ? `Incomplete. ${sentence(why)}` : 'Of the ended runs that are kept')}
+      <ul class="list">${shown.map((count) => outcomeRow(count, now))}</ul>${more}
+    </section>`;
+}
+
+/** @param {OutcomeCount} count @param {number} now */
+function outcomeRow(count, now) {
+  const { type, flow } = count;
+  const states = /** @type {const} */ (['succeeded', 'failed', 'cancelled']).filter((state) => count[state]);
+  const link = (/** @type {typeof states[0]} */ state) => {
+    const address = runsLink({ type, flow, state });
+    return html`<a class="pill ${TONES[state]}" href=${address} data-key=${address}>${number(count[state])} ${state}</a> `;
+  };
+  return html`
+    <li>
+      <div>
+        <h3 title=${flow}>${unqualified(flow)} <span class="dim">of ${type}, since ${clock(count.since_ms, now)}</span></h3>
+        <span class="meter" aria-hidden="true">${states.map((state) => html`<i class=${TONES[state]} .style=${`flex:${count[state]}`}></i>`)}</span>
+        <p>${states.map(link)}</p>
+      </div>
+      <p class="age"><b>${number(count.last_minute)}</b> a minute<br>
+        <small class="error">${count.with_left ? `${number(count.with_left)} with effects left` : nothing}</small></p>
+    </li>`;
+}
 
 /** @param {number} now */
 function list(now) {

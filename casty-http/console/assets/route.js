@@ -28,7 +28,7 @@ export const runLink = ({ type, id, run }) => `#/run${query({ type, id, run })}`
 export function runsQuery() {
   const { params } = route();
   const pick = (/** @type {string[]} */ ...names) => Object.fromEntries(names.map((name) => [name, params.get(name)]));
-  return { filter: pick('type', 'flow', 'step', 'state'), after: pick('after_type', 'after_id', 'after_run') };
+  return { filter: pick('type', 'id', 'flow', 'step', 'state'), after: pick('after_type', 'after_id', 'after_run') };
 }
 
 export function route() {

@@ -2,10 +2,10 @@
 
 import { runActions } from './cancel.js';
 import { isOlderForm, numberedStep, runLabel, runState } from './flows.js';
-import { clock, duration, plural, sentence, unqualified } from './format.js';
+import { clock, duration, number, plural, sentence, unqualified } from './format.js';
 import { html, nothing } from './lit-html.js';
 import { empty, entityLink, fact, failure, firstOf, head, icon, notice, prose, roleTooLow } from './parts.js';
-import { runsLink } from './route.js';
+import { runLink, runsLink } from './route.js';
 import { hasRole, run } from './store.js';
 
 const CAUSES = {
@@ -14,7 +14,10 @@ const CAUSES = {
   deadline: 'The deadline has passed, which requests a cancel.',
   deleted: 'The entity was deleted, which requests a cancel.',
   refused: 'A call cannot be made, which requests a cancel.',
+  parent: 'Its parent has passed a cancel on.',
 };
+/** @type {Record<string, string>} */
+const BARS = { open: '', ended: 'ok', refused: 'unavailable', cut: 'unknown' };
 const UNDOS = {
   held: 'Its undo is made if the run fails or is cancelled',
   pending: 'Its undo waits for the undos of later steps',
@@ -49,7 +52,8 @@ function details(read) {
       ${fact('State', runState(read.state))}
       ${fact('Entity', entityLink(read.type, read.id))}
       ${fact('Run', runLabel(read))}
-      ${fact('Version', read.version)}
+      ${fact('Version', read.version, read.round ? `round ${number(read.round + 1)}` : '')}
+      ${read.parent && fact('Parent', html`<a href=${runLink(read.parent)} data-key="parent">${read.parent.type}/<bdi>${read.parent.id}</bdi></a>`)}
       ${fact('Began', clock(read.began_ms, now))}
       ${ended === null ? nothing : fact('Ended', clock(ended, now), `after ${duration(ended - read.began_ms)}`)}
       ${ended === null && deadline !== null ? fact('Deadline', deadline > now ? `in ${duration(deadline - now)}` : 'passed') : nothing}
@@ -59,7 +63,7 @@ function details(read) {
     ${cancelNotice(read)}
     <section class="card stuck">
       ${head('Steps', shown.length ? `Read at ${clock(now)}` : 'None')}
-      <ol class="list">${shown.toReversed().map((step) => row(step, now))}</ol>${more}
+      <ol class="list">${shown.toReversed().map((step) => row(step, read))}</ol>${more}
     </section>`;
 }
 
@@ -80,8 +84,37 @@ function cancelNotice(read) {
   return notice(cancel.waits ? 'degraded' : 'unknown', title, texts.filter(Boolean).join(' '));
 }
 
-/** @param {StepDetails} step @param {number} now */
-function row(step, now) {
+/** Draws when a step was open and when it was undone, between the first step that is known and the end. @param {StepDetails} step @param {RunDetails} read */
+function bar({ began_ms: began, ended_ms: ended, state, undo }, read) {
+  const first = read.steps[0].began_ms;
+  if (began === null || first === null) return nothing;
+  const last = read.ended_ms ?? read.read_ms;
+  const place = (/** @type {number} */ time) => Math.min(100, Math.max(0, (100 * (time - first)) / (last - first) || 0));
+  const part = (/** @type {string} */ tone, /** @type {number} */ from, /** @type {number} */ to) =>
+    html`<i class=${tone} .style=${`left:min(${place(from)}%, 100% - 6px);right:${100 - place(to)}%`}></i>`;
+  return html`<span class="meter time" aria-hidden="true">${part(BARS[state] ?? 'degraded', began, ended ?? last)}${
+    undo?.ended_ms ? part('degraded', undo.ended_ms, undo.ended_ms) : nothing
+  }</span>`;
+}
+
+/** @param {StepDetails} step */
+function items({ items: counts, kind, number: place }) {
+  if (!counts) return nothing;
+  const kinds = /** @type {const} */ (['succeeded', 'refused', 'open', 'left']).filter((name) => counts[name]);
+  const [shown, more] = firstOf(counts.named, 10, `items of step ${place}`);
+  /** @param {ItemCounts['named'][0]} item @param {number} i */
+  const line = ({ target_type: type, target_id: id, state }, i) =>
+    html`<small class=${state === 'open' ? '' : 'error'}>${state}: ${
+      kind === 'calls'
+        ? entityLink(type, id, `item ${place} ${i}`)
+        : html`<a href=${runsLink({ type, id })} data-key="item ${place} ${i}">the runs of ${type}/<bdi>${id}</bdi></a>`
+    }</small>`;
+  return html`<p>${[plural(counts.total, 'item'), ...kinds.map((name) => `${number(counts[name])} ${name}`)].join(', ')}</p>${shown.map(line)}${more}`;
+}
+
+/** @param {StepDetails} step @param {RunDetails} read */
+function row(step, read) {
+  const now = read.read_ms;
   const { undo, began_ms: began, ended_ms: ended, deadline_ms: deadline } = step;
   const isLeft = undo?.state === 'skipped' || undo?.state === 'lacking';
   const times = [
@@ -92,6 +125,8 @@ function row(step, now) {
     <li>
       <div>
         <p>${numberedStep(step)} ${step.target_type && entityLink(step.target_type, step.target_id ?? '', `target ${step.number}`)}</p>
+        ${bar(step, read)}
+        ${items(step)}
         ${failures(step)}
         ${undo && html`<small class=${isLeft ? 'error' : ''}>${UNDOS[undo.state]}${undo.ended_ms === null ? '' : ` at ${clock(undo.ended_ms, now)}`}.</small>`}
         ${undo && failures(undo)}

@@ -26,7 +26,7 @@ function filters() {
     html`<label>${label} <input name=${name} value=${filter[name] ?? ''} autocomplete="off" spellcheck="false"></label>`;
   return html`
     <form class="filters" @submit=${onSubmit((_, form) => apply(form))}>
-      ${field('Entity type', 'type')}${field('Flow', 'flow')}${field('Step', 'step')}
+      ${field('Entity type', 'type')}${field('Entity id', 'id')}${field('Flow', 'flow')}${field('Step', 'step')}
       <label>State <select name="state">${[...new Set([...STATES, state])].map(
         (value) => html`<option value=${value} ?selected=${value === state}>${value.replaceAll(',', ', ') || 'any'}</option>`,
       )}</select></label>

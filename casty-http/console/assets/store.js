@@ -64,6 +64,9 @@ export const top = new Poll({ parse: (text) => JSON.parse(text), done, everyMs: 
 /** @type {Poll<FlowList>} */
 export const flows = new Poll({ parse: (text) => JSON.parse(text), done, timeoutMs: 60_000 });
 
+/** @type {Poll<OutcomeList>} */
+export const outcomes = new Poll({ parse: (text) => JSON.parse(text), done, timeoutMs: 60_000 });
+
 /** @type {Poll<RunList>} */
 export const runs = new Poll({ parse: (text) => JSON.parse(text), done, timeoutMs: 60_000 });
 
@@ -100,6 +103,7 @@ export function changed(change) {
   ids.watch(type === null ? null : `entities${query({ type, prefix, after, limit: '15' })}`);
   entity.watch(type === null || id === null ? null : `entity${query({ type, id })}`);
   flows.watch(screen === 'flows' && hasRole('inspect') ? 'flows' : null);
+  outcomes.watch(screen === 'flows' && hasRole('inspect') ? 'outcomes' : null);
   const { filter, after: page } = runsQuery();
   runs.watch(screen === 'runs' && hasRole('inspect') ? `runs${query({ ...filter, ...page, limit: '50' })}` : null);
   run.watch(screen === 'run' && hasRole('inspect') ? `run${query({ type: route().type, id, run: route().run })}` : null);

@@ -50,6 +50,7 @@ enum Route {
     Ids,
     Entity,
     Flows,
+    Outcomes,
     Runs,
     Run,
     CancelRuns,
@@ -83,6 +84,7 @@ impl Route {
             "/api/v1/entities" => (Self::Ids, Some(Role::Inspect)),
             "/api/v1/entity" => (Self::Entity, Some(Role::Inspect)),
             "/api/v1/flows" => (Self::Flows, Some(Role::Inspect)),
+            "/api/v1/outcomes" => (Self::Outcomes, Some(Role::Inspect)),
             "/api/v1/runs" => (Self::Runs, Some(Role::Inspect)),
             "/api/v1/run" => (Self::Run, Some(Role::Inspect)),
             "/api/v1/cancel-runs" => (Self::CancelRuns, Some(Role::Operate)),
@@ -247,6 +249,7 @@ impl Shared {
                 .await?
             }
             Route::Flows => ok(&monitor.flows().await?),
+            Route::Outcomes => ok(&monitor.outcomes().await?),
             Route::Runs => ok(&monitor.runs(&query::<runs::Filter>(&head)?.into_query()?).await?),
             Route::Run => ok(&monitor.run(&query::<runs::OfRun>(&head)?.into_name()).await?),
             Route::CancelRuns => {

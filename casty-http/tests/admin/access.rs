@@ -20,6 +20,7 @@ async fn each_path_needs_its_role() {
         ("GET /api/v1/entity?type=account&id=ann", "", 1, 200),
         ("GET /api/v1/stuck", "", 1, 200),
         ("GET /api/v1/flows", "", 1, 200),
+        ("GET /api/v1/outcomes", "", 1, 200),
         ("GET /api/v1/runs", "", 1, 200),
         ("GET /api/v1/run?type=account&id=ann&run=close", "", 1, 404),
         ("POST /api/v1/cancel-runs", r#"{"runs": [{"type": "account", "id": "ann", "run": "close"}]}"#, 2, 202),
