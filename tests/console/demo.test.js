@@ -168,6 +168,19 @@ test('the demo shows its promise', { skip: !BINARY && 'SHOP_BINARY is not set' }
     assert.deepEqual(other.errors, []);
   });
 
+  await t.test('a visitor cancels a ticket and sees the refund', async () => {
+    const other = await newTab(browser);
+    await other.page.goto(site);
+    await buysTicket(other.page, () => beginPurchase(other.page));
+    await other.page.getByRole('button', { name: /^Cancel Row/ }).click();
+    await eventually(async () => assert.match(await textOf(other.page, '.ticket'), /€25.00 refunded to your wallet/), SLOW_MS);
+    await isAccessible(other.page);
+    const { customer } = await visitorOf(other.page);
+    assert.equal((await json(`${site}customer/${customer}/profile`)).cents, PRICE);
+    await other.page.close();
+    assert.deepEqual(other.errors, []);
+  });
+
   await t.test('the page sells while each node is killed in turn', async (t) => {
     await page.evaluate('window.isSameLoad = true');
     for (const [i, id] of processes.entries()) {

@@ -113,6 +113,9 @@ def use_shop(service: Generated) -> None:
     wait_until("the order is paid", lambda: call("order_status", orders[0]) == "Paid")
     assert [item.id for item in call("order_with_status", models.StatusType0.PAID).items] == orders[:1]
     assert call("customer_erase", "bob", body=None).error == models.Refused.NOTFOUND
+    run = call("order_cancel", orders[1], body=None).run
+    assert call("order_cancel_read", orders[1], run, prefer="wait=20").value == 0
+    assert call("order_cancel_cancel", orders[1], run).to_dict() == {"run": run, "state": "succeeded", "value": 0}
 
 
 def main() -> None:

@@ -19,6 +19,12 @@ assert.equal(erased.error && 'error' in erased.error && erased.error.error, 'Not
 const topUp = { params: { path: { id: 'ann' }, header: { 'Idempotency-Key': '2' } }, body: { cents: 1 } };
 assert.equal((await shop.POST('/customer/{id}/top-up', topUp)).response.status, 200);
 
+const begun = await shop.POST('/show/{id}/call-off', { ...at('emma'), body: {} });
+const path = { id: 'emma', run: begun.data?.run ?? '' };
+const { data: ended } = await shop.GET('/show/{id}/call-off/{run}', { params: { path, header: { Prefer: 'wait=20' } } });
+assert.equal(ended?.state === 'succeeded' && ended.value, 300);
+assert.equal((await shop.DELETE('/show/{id}/call-off/{run}', { params: { path } })).data?.state, 'succeeded');
+
 const { error: problem } = await shapes.POST('/parcel/{id}/weigh', { ...at('a'), body: { grams: 1_200 } });
 assert(problem && 'error' in problem && typeof problem.error === 'object' && 'TooHeavy' in problem.error);
 assert.equal(problem.error.TooHeavy.excess, 200);

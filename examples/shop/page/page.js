@@ -1,9 +1,9 @@
 // Shows the live map of the show that is on sale, and the visitor's purchase and tickets.
 
-import { Refusal, buy, isPaid, path } from './shop.js';
+import { Refusal, buy, cancel, path, statusOf } from './shop.js';
 
 /** @import { Purchase, SeatMap } from './shop.js' */
-/** @typedef {Purchase & { order: string }} Ticket */
+/** @typedef {Purchase & { order: string, isRefunded?: boolean }} Ticket */
 
 const THEATRE = 'globe';
 const ROW_SEATS = 12;
@@ -15,6 +15,7 @@ const REFUSALS = {
   SeatTaken: 'Someone else was faster. You have paid nothing.',
   Expired: EXPIRED,
   NotHeld: EXPIRED,
+  Cancelled: 'The show is called off. You have paid nothing for it.',
   NoMoney: 'The card was declined.',
 };
 
@@ -62,7 +63,7 @@ function setText(id, text) {
 /** @param {number} seat */
 function stateOf(seat) {
   const isThis = (/** @type {Purchase | null} */ it) => it?.show === show && it.seat === seat;
-  if (visitor.tickets.some(isThis)) return 'yours';
+  if (visitor.tickets.some((ticket) => isThis(ticket) && !ticket.isRefunded)) return 'yours';
   if (seat === chosen || isThis(visitor.purchase)) return 'chosen';
   if (map.sold.includes(seat)) return 'sold';
   return map.held.includes(seat) ? 'held' : 'free';
@@ -116,9 +117,32 @@ function saveVisitor() {
     const { play, evening } = billOf(ticket.show);
     const text = [element('h3', '', play), element('p', '', `${evening} · ${euros(ticket.cents)}`), element('code', '', ticket.order)];
     const stub = element('p', 'stub', element('small', '', 'Seat'), rowOf(ticket.seat) + numberOf(ticket.seat));
-    return element('li', 'ticket', element('div', '', ...text), stub);
+    const last = ticket.isRefunded ? element('p', 'refund', `${euros(ticket.cents)} refunded to your wallet`) : cancelButton(ticket);
+    return element('li', ticket.isRefunded ? 'ticket refunded' : 'ticket', element('div', '', ...text, last), stub);
   }));
   render();
+}
+
+/** @param {Ticket} ticket */
+function cancelButton(ticket) {
+  const button = element('button', 'cancel', 'Cancel');
+  button.ariaLabel = `Cancel ${nameOf(ticket.seat)}`;
+  button.addEventListener('click', async () => {
+    button.ariaDisabled = 'true';
+    setText('message', 'Cancelling your ticket…');
+    await cancel(ticket.order);
+    await refresh(ticket);
+    setText('message', ticket.isRefunded ? `${euros(ticket.cents)} is back in your wallet, and pays for your next seat.` : 'The ticket is not cancelled.');
+  }, { once: true });
+  return button;
+}
+
+/** The order of a ticket may be refunded, or belong to an earlier run of the demo. @param {Ticket} ticket */
+async function refresh(ticket) {
+  const status = await statusOf(ticket.order);
+  ticket.isRefunded = status === 'Refunded';
+  if (status === 'Placing') visitor.tickets = visitor.tickets.filter((other) => other !== ticket);
+  saveVisitor();
 }
 
 /** @param {number} seat */
@@ -200,9 +224,4 @@ followWhileVisible();
 saveVisitor();
 if (visitor.purchase) complete(visitor.purchase);
 
-// The tab may have tickets from an earlier run of the demo.
-for (const ticket of [...visitor.tickets]) {
-  if (await isPaid(ticket.order)) continue;
-  visitor.tickets = visitor.tickets.filter((other) => other !== ticket);
-  saveVisitor();
-}
+for (const ticket of [...visitor.tickets]) await refresh(ticket);

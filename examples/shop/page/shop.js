@@ -2,10 +2,12 @@
 
 /** @typedef {{ seats: number, cents: number, held: number[], sold: number[] }} SeatMap */
 /** @typedef {{ is_active: boolean, cents: number, open_transfers: number }} Profile */
-/** @typedef {'Placing' | 'Held' | 'Paying' | 'Paid' | { Refused: string }} Status */
+/** @typedef {'Placing' | 'Held' | 'Paying' | 'Paid' | 'Refunding' | 'Refunded' | { Refused: string }} Status */
 /** @typedef {{ key: string, show: string, seat: number, cents: number }} Purchase */
 
 const RETRY_MS = 500;
+
+const pause = () => new Promise((resolve) => setTimeout(resolve, RETRY_MS));
 
 /** A final answer of the shop. The message is a variant of `Refused`, or the text of a problem. */
 export class Refusal extends Error {}
@@ -25,13 +27,13 @@ async function insist(url, request) {
       // After any other error, the outcome is unknown.
       if (error instanceof Refusal) throw error;
     }
-    await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
+    await pause();
   }
 }
 
 /** @param {string} url @param {string} key @param {object} message */
-function post(url, key, message) {
-  const headers = { 'Content-Type': 'application/json', 'Idempotency-Key': key };
+function post(url, key, message, moreHeaders = {}) {
+  const headers = { 'Content-Type': 'application/json', 'Idempotency-Key': key, ...moreHeaders };
   return insist(url, { method: 'POST', headers, body: JSON.stringify(message) });
 }
 
@@ -55,7 +57,13 @@ function until(url, condition) {
 }
 
 /** @param {string} order */
-export const isPaid = async (order) => (await insist(path('order', order, 'status'))) === 'Paid';
+export const statusOf = (order) => /** @type {Promise<Status>} */ (insist(path('order', order, 'status')));
+
+/** Cancels an order, and waits for the end of that run. With the same key, each request means the same run. @param {string} order */
+export async function cancel(order) {
+  const key = crypto.randomUUID();
+  while ((await post(path('order', order, 'cancel'), key, {}, { Prefer: 'wait=20' })).state === 'running') await pause();
+}
 
 /**
  * Buys a seat, and returns the id of its order. The card is charged only when the seat is held.

@@ -1,7 +1,7 @@
 //! A customer and their wallet.
 
 use casty::data::Map;
-use casty::durable::{Flow, Step, When};
+use casty::durable::{AttemptStep, GaveUp, Outcome, Retry, Run};
 use casty::prelude::*;
 use schemars::JsonSchema;
 
@@ -13,11 +13,8 @@ use crate::{EMAILS, ORDERS, Refused};
 /// The longest id of a customer or a show. Ids are parts of the steps of flows.
 const ID_BYTES_MAX: usize = 64;
 
-/// An erasure calls each order, and a flow can make 256 steps.
-const ORDERS_MAX: u32 = 250;
-
-/// The most card payments that run at a time. Each is a flow.
-const TRANSFERS_MAX: u32 = 16;
+/// How many orders one round of an erasure takes. A fan-out has up to 10,000 items.
+const ROUND_ORDERS: u32 = 200;
 
 #[message]
 #[derive(Clone, Debug, Default, PartialEq, Eq, JsonSchema)]
@@ -37,7 +34,7 @@ pub struct Profile {
 #[derive(Clone, Debug, PartialEq, Eq, JsonSchema)]
 pub struct Line {
     pub cents: i64,
-    /// The order that was paid. Without one, the money came from the card.
+    /// The order that was paid or refunded. Without one, the money came from the card.
     pub order: Option<String>,
 }
 
@@ -46,7 +43,7 @@ pub struct Line {
 pub struct Customer {
     profile: Profile,
     orders: u32,
-    /// The number of the last card payment.
+    /// The number of card payments.
     transfers: u128,
     statement: Map<u64, Line>,
 }
@@ -62,17 +59,16 @@ impl Customer {
         if ctx.exists() || ctx.id().as_str().contains('/') || ctx.id().as_str().len() > ID_BYTES_MAX {
             return Err(Refused::BadId);
         }
-        self.profile.email = email.clone();
-        ctx.remind("register", When::now(), ClaimAddress { email });
+        ctx.post(&ctx.entity::<Email>(EMAILS, &*email), Claim { customer: ctx.id() });
+        self.profile.email = email;
         Ok(())
     }
 
-    #[message(flow)]
-    async fn claim_address(flow: &mut Flow<'_, Self>, email: String) {
-        let address = flow.entity::<Email>(EMAILS, email);
-        match flow.call(&address, Claim { customer: flow.id() }).await {
-            Ok(()) => flow.with("activate", |customer, _| customer.profile.is_active = true).await,
-            Err(_) => flow.with("delete", |_, ctx| ctx.delete()).await,
+    #[message]
+    pub(crate) fn claimed(&mut self, is_granted: bool, ctx: &mut Ctx<Self>) {
+        self.profile.is_active = is_granted;
+        if !is_granted {
+            ctx.delete();
         }
     }
 
@@ -90,29 +86,31 @@ impl Customer {
     /// Charges the card. The wallet gets the money when the provider has agreed.
     #[message(derive(JsonSchema))]
     pub fn top_up(&mut self, cents: u32, ctx: &mut Ctx<Self>) -> Result<(), Refused> {
-        self.check_active(self.profile.open_transfers < TRANSFERS_MAX)?;
+        self.check_active()?;
         self.transfers += 1;
         self.profile.open_transfers += 1;
-        ctx.remind(format!("top-up-{}", self.transfers), When::now(), Charge { cents: cents.into() });
+        ctx.begin(Charge { cents: cents.into() });
         Ok(())
     }
 
-    #[message(flow)]
-    async fn charge(flow: &mut Flow<'_, Self>, cents: i64) {
-        let is_accepted = transfer(flow, cents).await;
-        flow.with("book", |customer, _| {
-            customer.profile.open_transfers -= 1;
-            if is_accepted {
-                customer.book(Line { cents, order: None });
-            }
-        })
-        .await;
+    /// Returns the cents that the card has paid.
+    #[flow(then = Self::charged, at_once = 16)]
+    async fn charge(flow: &mut Run<'_, Self>, cents: i64) -> Result<i64, GaveUp> {
+        let is_accepted = transfer(flow, cents).await?;
+        Ok(if is_accepted { cents } else { 0 })
+    }
+
+    fn charged(&mut self, outcome: Outcome<Result<i64, GaveUp>>) {
+        self.profile.open_transfers -= 1;
+        if let Ok(Ok(cents @ 1..)) = outcome {
+            self.book(Line { cents, order: None });
+        }
     }
 
     /// Orders a seat, and returns the id of the order.
     #[message(derive(JsonSchema))]
     pub fn order_seat(&mut self, show: String, seat: u32, ctx: &mut Ctx<Self>) -> Result<String, Refused> {
-        self.check_active(self.orders < ORDERS_MAX)?;
+        self.check_active()?;
         (show.len() <= ID_BYTES_MAX).then_some(()).ok_or(Refused::BadId)?;
         self.orders += 1;
         let order = order_id(&ctx.id(), self.orders);
@@ -122,7 +120,7 @@ impl Customer {
 
     #[message]
     pub(crate) fn debit(&mut self, order: EntityId, cents: u32) -> Result<(), Refused> {
-        self.check_active(true)?;
+        self.check_active()?;
         if self.profile.cents < cents.into() {
             return Err(Refused::NoMoney);
         }
@@ -130,26 +128,42 @@ impl Customer {
         Ok(())
     }
 
+    /// Also works during an erasure, which pays the wallet back only after all orders have ended.
+    #[message]
+    pub(crate) fn credit(&mut self, order: EntityId, cents: u32) {
+        self.book(Line { cents: cents.into(), order: Some(order.to_string()) });
+    }
+
     /// Pays the wallet back to the card, and erases the customer, their address and their orders.
     #[message(derive(JsonSchema))]
     pub fn erase_all(&mut self, ctx: &mut Ctx<Self>) -> Result<(), Refused> {
-        self.check_active(self.profile.open_transfers == 0)?;
+        self.check_active()?;
+        if self.profile.open_transfers > 0 {
+            return Err(Refused::Busy);
+        }
         self.profile.is_active = false;
-        let Profile { email, cents, .. } = self.profile.clone();
-        ctx.remind("erase", When::now(), CloseAccount { email, cents, orders: self.orders });
+        ctx.begin(CloseAccount { orders: self.orders });
         Ok(())
     }
 
-    #[message(flow)]
-    async fn close_account(flow: &mut Flow<'_, Self>, email: String, cents: i64, orders: u32) {
-        for number in 1..=orders {
-            let order = flow.entity::<Order>(ORDERS, order_id(&flow.id(), number));
-            flow.call(&order, Erase).await;
+    /// Erases the last orders in each round, so their number has no limit.
+    #[flow]
+    async fn close_account(flow: &mut Run<'_, Self>, orders: u32) -> Result<(), GaveUp> {
+        if orders > 0 {
+            let rest = orders.saturating_sub(ROUND_ORDERS);
+            let erase = |number| (flow.entity::<Order>(ORDERS, order_id(&flow.id(), number)), Erase);
+            let erasures = (rest + 1..=orders).map(erase).collect();
+            flow.children("orders", 20, erasures).await;
+            return flow.again(CloseAccount { orders: rest }).await;
         }
-        transfer(flow, -cents).await;
-        let address = flow.entity::<Email>(EMAILS, email);
-        flow.call(&address, Unclaim).await;
-        flow.with("delete", |_, ctx| ctx.delete()).await;
+        let cents = flow.with("wallet", |customer, _| customer.profile.cents).await;
+        transfer(flow, -cents).await?;
+        flow.with("delete", |customer, ctx| {
+            ctx.post(&ctx.entity::<Email>(EMAILS, &*customer.profile.email), Unclaim);
+            ctx.delete();
+        })
+        .await;
+        Ok(())
     }
 
     fn book(&mut self, line: Line) {
@@ -157,18 +171,19 @@ impl Customer {
         self.statement.push(line);
     }
 
-    fn check_active(&self, has_room: bool) -> Result<(), Refused> {
-        self.profile.is_active.then_some(()).ok_or(Refused::NotFound)?;
-        has_room.then_some(()).ok_or(Refused::Busy)
+    fn check_active(&self) -> Result<(), Refused> {
+        self.profile.is_active.then_some(()).ok_or(Refused::NotFound)
     }
 }
 
 /// Calls the provider until it answers. Each attempt has the same key, so the card pays once.
-fn transfer<'f>(flow: &'f mut Flow<'_, Customer>, cents: i64) -> Step<'f, bool> {
+fn transfer<'f>(flow: &'f mut Run<'_, Customer>, cents: i64) -> AttemptStep<'f, bool> {
     #[expect(clippy::expect_used, reason = "`Shop::start` says that customers need it")]
     let provider = flow.provided::<Provider>().expect("a provider");
     let customer = flow.id();
-    flow.run("card", move |_, attempt| provider.transfer(&format!("{customer}/{}", attempt.key), cents))
+    flow.attempt("card", Retry::forever(), move |attempt| {
+        provider.transfer(&format!("{customer}/{}", attempt.key), cents)
+    })
 }
 
 fn order_id(customer: &EntityId, number: u32) -> String {

@@ -1,8 +1,11 @@
 //! An e-mail address. It is the id of its entity, and so it is unique.
+//!
+//! It gets posts instead of the calls of a flow. An ended run is kept with the ids of its targets, and an erasure must leave no address.
 
 use casty::prelude::*;
 
-use crate::Refused;
+use crate::CUSTOMERS;
+use crate::customer::{Claimed, Customer};
 
 #[persistent]
 #[derive(Debug, Default)]
@@ -17,12 +20,10 @@ impl Email {
     }
 
     #[message]
-    pub(crate) fn claim(&mut self, customer: EntityId) -> Result<(), Refused> {
-        if self.owner.is_some() {
-            return Err(Refused::EmailTaken);
-        }
-        self.owner = Some(customer);
-        Ok(())
+    pub(crate) fn claim(&mut self, customer: EntityId, ctx: &mut Ctx<Self>) {
+        let is_granted = self.owner.is_none();
+        ctx.post(&ctx.entity::<Customer>(CUSTOMERS, customer.clone()), Claimed { is_granted });
+        self.owner.get_or_insert(customer);
     }
 
     #[message]

@@ -1,13 +1,15 @@
 //! A ticket shop. Customers charge their cards to fill their wallets, hold a seat for a while, and pay for it from their wallet.
 //!
-//! Each change that spans several entities is a flow, which continues after any crash:
+//! Each change that moves money is a flow, which continues after any crash:
 //!
 //! | Flow | Steps |
 //! | --- | --- |
-//! | `Customer::claim_address` | claims the e-mail address |
 //! | `Customer::charge` | charges the card, and books the money |
 //! | `Order::checkout` | holds a seat, waits for the customer, debits the wallet, and sells the seat or releases it |
-//! | `Customer::close_account` | erases the orders, refunds the wallet, frees the address, and deletes the customer |
+//! | `Order::cancel` | cancels the checkout, or returns the seat and refunds its price |
+//! | `Show::call_off` | cancels all orders of the show, through a fan-out |
+//! | `Order::erase` | waits until no money is under way, and deletes the order |
+//! | `Customer::close_account` | erases the orders through a fan-out, refunds the wallet, frees the address, and deletes the customer |
 #![expect(missing_docs, reason = "the fields of small types explain themselves")]
 
 pub mod customer;
@@ -55,8 +57,12 @@ pub enum Refused {
     Expired,
     #[error("the wallet has too little money")]
     NoMoney,
-    #[error("too many orders, or a card payment is running")]
+    #[error("a card payment is running")]
     Busy,
+    #[error("the order is cancelled")]
+    Cancelled,
+    #[error("the show has too many seats")]
+    TooLarge,
 }
 
 /// The entities of the shop, on a node or a client.
@@ -104,12 +110,12 @@ impl Shop {
         }
     }
 
-    /// Waits until an order is held, paid or refused.
+    /// Waits until an order is held, paid, refused or refunded.
     pub async fn outcome(&self, order: &str) -> Result<Status, AskError> {
         let mut statuses = self.orders.subscribe(order, GetStatus);
         loop {
             match statuses.next().await.ok_or(AskError::Stopped)?? {
-                Status::Placing | Status::Paying => {}
+                Status::Placing | Status::Paying | Status::Refunding => {}
                 status => return Ok(status),
             }
         }

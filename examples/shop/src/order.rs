@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use casty::data::SortKey;
-use casty::durable::{Flow, When};
+use casty::durable::{Outcome, Run, When};
 use casty::prelude::*;
 use schemars::JsonSchema;
 
-use crate::customer::{Customer, Debit};
-use crate::show::{Hold, Release, Sell, Show};
+use crate::customer::{Credit, Customer, Debit};
+use crate::show::{ForgetBuyer, Hold, Release, Sell, Show, TakeBack};
 use crate::{CUSTOMERS, Refused, SHOWS};
 
 #[message]
@@ -21,6 +21,9 @@ pub enum Status {
     Paying,
     Paid,
     Refused(Refused),
+    Refunding,
+    /// The seat is free again, and its price is in the wallet.
+    Refunded,
 }
 
 /// The conditions on which a show holds a seat.
@@ -47,17 +50,19 @@ impl Order {
         Self::default()
     }
 
-    /// Sells a seat if the customer pays in time. After an `Err` or an erasure, the seat is released.
-    #[message(flow, then = Self::checked_out)]
+    /// Sells a seat if the customer pays in time. After an `Err` or a cancel, the seat is released. The debit has no undo, so a cancel
+    /// comes too late after it.
+    #[flow(then = Self::checked_out)]
     pub(crate) async fn checkout(
-        flow: &mut Flow<'_, Self>,
+        flow: &mut Run<'_, Self>,
         customer: String,
         show: String,
         seat: u32,
     ) -> Result<(), Refused> {
         let buyer = flow.entity::<Customer>(CUSTOMERS, &*customer);
         let seller = flow.entity::<Show>(SHOWS, &*show);
-        flow.with("place", |order, _| *order = Self { customer, show, seat, ..Self::default() }).await;
+        let placed = || Self { customer: customer.clone(), show: show.clone(), seat, ..Self::default() };
+        flow.with("place", |order, _| *order = placed()).await;
 
         let Offer { cents, lasts } = flow.call(&seller, Hold { seat, order: flow.id() }).undo(Release { seat }).await?;
         flow.with("offer", |order, _| order.offer(cents)).await;
@@ -74,8 +79,8 @@ impl Order {
         self.cents = cents;
     }
 
-    fn checked_out(&mut self, result: Result<(), Refused>) {
-        self.status = result.map_or_else(Status::Refused, |()| Status::Paid);
+    fn checked_out(&mut self, outcome: Outcome<Result<(), Refused>>) {
+        self.status = outcome.unwrap_or(Err(Refused::Cancelled)).map_or_else(Status::Refused, |()| Status::Paid);
     }
 
     /// Begins to pay from the wallet.
@@ -86,10 +91,60 @@ impl Order {
         Ok(())
     }
 
-    /// Stops the checkout. A seat that is paid for is still sold.
-    #[message]
-    pub(crate) fn erase(&mut self, ctx: &mut Ctx<Self>) {
-        ctx.delete();
+    /// Cancels the order, and returns the cents that are refunded to the wallet.
+    #[flow(then = Self::cancelled, derive(JsonSchema))]
+    pub async fn cancel(flow: &mut Run<'_, Self>) -> Result<u32, Refused> {
+        flow.with("stop", Self::stop).await?;
+        flow.until("checkout", When::after(Duration::MAX), Self::is_settled).await;
+        let Some((customer, show, seat, cents)) = flow.with("refund", |order, _| order.begin_refund()).await else {
+            return Ok(0);
+        };
+        flow.call(&flow.entity::<Show>(SHOWS, show), TakeBack { seat, cents }).await;
+        flow.call(&flow.entity::<Customer>(CUSTOMERS, customer), Credit { order: flow.id(), cents }).await;
+        Ok(cents)
+    }
+
+    /// Returns the customer, the show, the seat and the price, if the order is paid.
+    fn begin_refund(&mut self) -> Option<(String, String, u32, u32)> {
+        if self.status != Status::Paid {
+            return None;
+        }
+        self.status = Status::Refunding;
+        Some((self.customer.clone(), self.show.clone(), self.seat, self.cents))
+    }
+
+    fn cancelled(&mut self, outcome: Outcome<Result<u32, Refused>>) {
+        if self.status == Status::Refunding {
+            self.status = if outcome.is_ok() { Status::Refunded } else { Status::Paid };
+        }
+    }
+
+    /// Deletes the order. A seat that is paid for is still sold.
+    #[flow]
+    pub(crate) async fn erase(flow: &mut Run<'_, Self>) -> Result<(), Refused> {
+        flow.with("stop", Self::stop).await?;
+        flow.until("checkout", When::after(Duration::MAX), Self::is_settled).await;
+        let (show, seat) = flow.with("seat", |order, _| (order.show.clone(), order.seat)).await;
+        flow.call(&flow.entity::<Show>(SHOWS, show), ForgetBuyer { seat, order: flow.id() }).await;
+        // A refund may have begun meanwhile.
+        flow.until("refund", When::after(Duration::MAX), Self::is_settled).await;
+        flow.with("delete", |_, ctx| ctx.delete()).await;
+        Ok(())
+    }
+
+    /// Cancels the checkout. An order that was never placed, or is erased, must not come to exist.
+    fn stop(&mut self, ctx: &mut Ctx<Self>) -> Result<(), Refused> {
+        if self.customer.is_empty() {
+            ctx.delete();
+            return Err(Refused::NotFound);
+        }
+        ctx.cancel_flow::<Checkout>();
+        Ok(())
+    }
+
+    /// Returns whether no seat and no money is under way.
+    fn is_settled(&self) -> bool {
+        matches!(self.status, Status::Paid | Status::Refused(_) | Status::Refunded)
     }
 
     #[message(derive(JsonSchema))]

@@ -2,6 +2,7 @@
 //!
 //! No read sees all entities at one moment. But each sale makes its changes in one order: the order is `Paying`, the wallet is debited,
 //! the show sells the seat, the order is `Paid`, and the visitor is notified. The audit reads in an order that bounds each sum from this.
+//! A refund takes these changes back, so the audit reads again if one has come between.
 
 use std::fmt;
 use std::path::Path;
@@ -28,7 +29,7 @@ struct Sales {
 
 /// The values that an audit has read, in the order of the reads. Money is in cents.
 pub(super) struct Audit {
-    /// The tickets that visitors have received.
+    /// The tickets that visitors have received, less all refunds.
     tickets: usize,
     paid_orders: usize,
     before: Sales,
@@ -42,12 +43,18 @@ impl Audit {
     /// Reads the shop, and the folder of its [provider](Provider::in_folder). Visitors have received `tickets` before this call.
     pub(super) async fn read(shop: &Shop, provider: &Path, tickets: usize) -> Result<Self, BoxError> {
         loop {
+            let refunds = shop.count_orders(Status::Refunded).await?;
             let paid_orders = shop.count_orders(Status::Paid).await?;
             let before = sales(shop).await?;
             if let Some((cards, wallets)) = cards_and_wallets(shop, provider).await? {
                 let paying_orders = shop.count_orders(Status::Paying).await?;
                 let after = sales(shop).await?;
-                return Ok(Self { tickets, paid_orders, before, cards, wallets, paying_orders, after });
+                if shop.count_orders(Status::Refunding).await? == 0
+                    && shop.count_orders(Status::Refunded).await? == refunds
+                {
+                    let tickets = tickets.saturating_sub(refunds);
+                    return Ok(Self { tickets, paid_orders, before, cards, wallets, paying_orders, after });
+                }
             }
             sleep(Duration::from_millis(50)).await;
         }

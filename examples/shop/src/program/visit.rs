@@ -39,6 +39,9 @@ pub(super) async fn visit() -> Result<(), BoxError> {
     }
     println!("{kept}: {:?}, {forgotten}: {:?}", shop.outcome(&kept).await?, shop.outcome(&forgotten).await?);
     println!("alice has {:?} and {} cents", shop.orders_of("alice").await?, alice.get_profile().await?.cents);
+
+    let hamlet = shop.shows.entity("hamlet").call_off().await?;
+    println!("hamlet is called off, and refunds {:?}", shop.shows.outcome("hamlet", hamlet).await?);
     println!("her statement: {:?}", alice.get_statement(None).await?);
 
     alice.erase_all().await?;

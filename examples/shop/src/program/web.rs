@@ -7,8 +7,8 @@ use casty_http::{Api, Auth, Routes};
 
 use crate::Shop;
 use crate::customer::{EraseAll, GetProfile, GetStatement, OrderSeat, Register, TopUp};
-use crate::order::{GetStatus, Order, Pay};
-use crate::show::{CountSeats, Create, GetMap};
+use crate::order::{Cancel, GetStatus, Order, Pay};
+use crate::show::{CallOff, CountSeats, Create, GetMap};
 use crate::theatre::GetOnSale;
 
 /// The path, content type and text of each file of the page.
@@ -36,12 +36,14 @@ pub(super) fn api(shop: &Shop, auth: Auth) -> Api {
         .subscribe::<GetProfile>("profiles");
     let orders = Routes::new(&shop.orders)
         .post::<Pay>("pay")
+        .flow::<Cancel>("cancel")
         .get::<GetStatus>("status")
         .subscribe::<GetStatus>("statuses")
         .find::<GetStatus>("of-customer", Order::BY_CUSTOMER)
         .find::<GetStatus>("with-status", Order::BY_STATUS);
     let shows = Routes::new(&shop.shows)
         .post::<Create>("create")
+        .flow::<CallOff>("call-off")
         .get::<CountSeats>("seats")
         .subscribe::<CountSeats>("live")
         .subscribe::<GetMap>("maps");

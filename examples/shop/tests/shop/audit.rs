@@ -65,7 +65,9 @@ async fn look(shop: &Shop, transfers: Transfers) -> Result<usize, BoxError> {
         require(owner.as_ref() == Some(id), || format!("the address of {id} belongs to {owner:?}"))?;
         for order in shop.orders_of(id.as_str()).await? {
             let status = shop.orders.entity(order.clone()).get_status().await?;
-            require(matches!(status, Status::Paid | Status::Refused(_)), || format!("{order} is {status:?}"))?;
+            require(matches!(status, Status::Paid | Status::Refused(_) | Status::Refunded), || {
+                format!("{order} is {status:?}")
+            })?;
             (orders, spent) = (orders + 1, spent + if status == Status::Paid { i64::from(PRICE) } else { 0 });
         }
         let charged = charged.get(id.as_str()).copied().unwrap_or(0);

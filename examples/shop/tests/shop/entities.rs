@@ -95,3 +95,54 @@ async fn an_erasure_frees_the_address_and_the_held_seat() -> Result<(), BoxError
     assert!(shop.register("second form", "eve", "ann@example.org").await?.is_active);
     Ok(())
 }
+
+#[tokio::test]
+async fn a_cancel_frees_the_seat_and_refunds_once_what_is_paid() -> Result<(), BoxError> {
+    let (cluster, shop) = open(Provider::generous()).await?;
+    shop.customers.entity("ann").top_up(100).await?;
+    let cancel =
+        async |order: &str| shop.orders.outcome(order, shop.orders.entity(order).cancel().await.unwrap()).await;
+    let held = order_the_seat(&cluster, &shop, "ann").await?;
+    assert_eq!(cancel("ann/0001").await?, Ok(Ok(0)));
+    assert_eq!(held.get_status().await?, Status::Refused(Refused::Cancelled));
+
+    let paid = order_the_seat(&cluster, &shop, "ann").await?;
+    paid.pay().await?;
+    cluster.settle().await;
+    assert_eq!([cancel("ann/0002").await?, cancel("ann/0002").await?], [Ok(Ok(40)), Ok(Ok(0))]);
+    assert_eq!(paid.get_status().await?, Status::Refunded);
+    assert_eq!(shop.customers.entity("ann").get_profile().await?.cents, 100);
+    let seats = shop.shows.entity("hamlet").count_seats().await?;
+    assert_eq!((seats.free, seats.revenue), (1, 0));
+
+    assert_eq!(cancel("nobody").await?, Ok(Err(Refused::NotFound)));
+    assert!(!shop.orders.exists("nobody").await?);
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_show_that_is_called_off_refunds_all_tickets_and_a_customer_with_that_many_orders_is_erased()
+-> Result<(), BoxError> {
+    let (cluster, shop) = open(Provider::generous()).await?;
+    let ann = shop.customers.entity("ann");
+    shop.shows.entity("lear").create(300, Offer { cents: 10, lasts: HOLD }).await?;
+    ann.top_up(3_000).await?;
+    for seat in 0..300 {
+        let order = ann.order_seat("lear".into(), seat).await?;
+        // The last seat is only held.
+        if shop.outcome(&order).await? == Status::Held && seat < 299 {
+            shop.orders.entity(order).pay().await?;
+        }
+    }
+    cluster.settle().await;
+    let run = shop.shows.entity("lear").call_off().await?;
+    assert_eq!(shop.shows.outcome("lear", run).await?, Ok(Ok(2_990)));
+    let seats = shop.shows.entity("lear").count_seats().await?;
+    assert_eq!((ann.get_profile().await?.cents, seats.free, seats.revenue), (3_000, 300, 0));
+    assert_eq!(shop.outcome(&ann.order_seat("lear".into(), 0).await?).await?, Status::Refused(Refused::SeatTaken));
+
+    ann.erase_all().await?;
+    cluster.settle().await;
+    assert!(!shop.customers.exists("ann").await? && shop.orders_of("ann").await?.is_empty());
+    Ok(())
+}

@@ -26,7 +26,7 @@ async fn insist<T, F: Future<Output = Result<T, AskError<Refused>>>>(ask: impl F
     None
 }
 
-/// One visit. `dice` decides on the address, the seats, and whether the visitor pays and is erased.
+/// One visit. `dice` decides on the address, the seats, and whether the visitor pays, cancels and is erased.
 pub(crate) async fn visit(shop: &Shop, name: &str, dice: u64) -> Option<()> {
     let offer = Offer { cents: PRICE, lasts: Duration::from_millis(700) };
     insist(|| async { shop.shows.keyed(SHOW, "create").create(SEATS, offer.clone()).await }).await?;
@@ -41,6 +41,10 @@ pub(crate) async fn visit(shop: &Shop, name: &str, dice: u64) -> Option<()> {
         let status = timeout(Duration::from_secs(1), shop.outcome(&order)).await;
         if matches!(status, Ok(Ok(Status::Held))) && !(dice >> (24 + 2 * wish)).is_multiple_of(4) {
             insist(|| async { shop.orders.keyed(&*order, "pay").pay().await }).await;
+        }
+        if (dice >> (32 + 2 * wish)).is_multiple_of(4) {
+            // The cancel may meet the payment, and the erasure may meet the refund.
+            let _ = timeout(Duration::from_secs(1), shop.orders.entity(&*order).cancel()).await;
         }
     }
     if (dice >> 28).is_multiple_of(3) {
