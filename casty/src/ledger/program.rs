@@ -42,7 +42,7 @@ pub struct FlowOf {
     pub(crate) types: fn(&mut StepTypes),
 }
 
-/// The types of the values of a flow's steps. Each has its position among the [steps](FlowOf::steps), unless it cannot be stored.
+/// The types of the values of a flow's steps. Each has its position among the listed steps, unless it cannot be stored.
 pub type StepTypes = Vec<(usize, Option<fn() -> Shape>)>;
 
 /// The arguments of a `#[flow]`. Times are in milliseconds.

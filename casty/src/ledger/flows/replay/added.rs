@@ -1,10 +1,12 @@
 //! Steps that are added in place. A run may have made one that this program lacks, and may have passed the place of one that it has.
 
-use super::Replay;
+use super::{Halt, Replay};
+use crate::base::line;
 use crate::codec::decode;
 use crate::codec::plain::Cursor;
 use crate::ledger::flows::runs::Note;
 use crate::ledger::flows::{Entry, StepName};
+use crate::ledger::refusal::{FlowFault, StepFault};
 
 /// Whether the source of a function has a step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -51,19 +53,24 @@ impl Replay {
                 Listed::Maybe => self.halt = Some(self.differs(stored, format_args!("added {name}"))),
             }
         }
-        let ended = self.entry_at(self.passed_bytes).map(|entry| entry.step);
-        let stored = ended.or_else(|| Some(self.run.row.open.as_ref()?.name()));
-        let is_made = stored.is_none_or(|stored| stored.is_named(name));
+        let is_made = self.next_stored().is_none_or(|stored| stored.is_named(name));
         if is_made {
             self.added = Some(name.to_owned());
         }
         is_made
     }
 
-    /// Returns whether an `added` of the function names this step. The macro cannot see the steps that other functions return.
-    pub(super) fn has_added_name(&self, step: StepName<'_>) -> bool {
+    /// Fails unless a step has the name of an `added` exactly if it follows that. The macro cannot see the steps of other functions.
+    pub(super) fn check_name(&self, step: StepName<'_>, added: Option<&str>) -> Option<Halt> {
         let mut names = self.listed.iter().filter_map(|text| text.strip_prefix("added \"")?.strip_suffix('"'));
-        names.any(|name| step.is_named(name))
+        match added {
+            Some(name) if !step.is_named(name) => {
+                let name = line(&name).to_string();
+                Some(Halt::Fails(FlowFault::NotAdded { flow: self.flow(), name, step: step.to_string() }))
+            }
+            None if names.any(|name| step.is_named(name)) => Some(self.failure(step, StepFault::NameOfAdded)),
+            _ => None,
+        }
     }
 
     /// Passes the ended steps that a later program has added before this step, or before the end of the function.

@@ -6,6 +6,7 @@ mod added;
 mod fan;
 
 use std::fmt::Display;
+use std::ops::Range;
 use std::time::SystemTime;
 
 use bytes::Bytes;
@@ -91,6 +92,8 @@ pub(crate) struct Replay {
     passed_bytes: usize,
     /// Where the step before the present one ends, if the present one has ended.
     present: Option<usize>,
+    /// No other step lies between this place and the entry of the present one.
+    value_from: usize,
     /// Whether this firing opens the present step.
     is_opening: bool,
     halt: Option<Halt>,
@@ -152,6 +155,7 @@ impl Replay {
             passed: 0,
             passed_bytes: 0,
             present: None,
+            value_from: 0,
             is_opening: false,
             halt,
         }
@@ -171,31 +175,25 @@ impl Replay {
         self.present = None;
         self.is_opening = false;
         let added = self.added.take();
-        match &added {
-            None if self.halt.is_none() && self.has_added_name(step) => {
-                self.halt = Some(self.failure(step, StepFault::NameOfAdded));
-            }
-            None => self.pass_added(Some(step)),
-            Some(name) if self.halt.is_none() && !step.is_named(name) => {
-                let fault =
-                    FlowFault::NotAdded { flow: self.flow(), name: line(name).to_string(), step: step.to_string() };
-                self.halt = Some(Halt::Fails(fault));
-            }
-            Some(_) => {}
+        if self.halt.is_none() {
+            self.halt = self.check_name(step, added.as_deref());
+        }
+        let mut entry = self.entry_of(step);
+        if entry.is_none() && added.is_none() {
+            self.pass_added(Some(step));
+            entry = self.entry_of(step);
         }
         self.check_undo_is_ahead();
         if self.halt.is_some() {
             return Turn::Nothing;
         }
-        let mut rest = Cursor(&self.run.transcript[self.passed_bytes..]);
-        let ended = Entry::read_step(&mut rest).map(|entry| entry.step);
-        let stored = ended.or_else(|| Some(self.run.row.open.as_ref()?.name()));
-        if let Some(stored) = stored.filter(|stored| *stored != step) {
-            self.halt = Some(self.differs(stored, step));
+        if let Some(entry) = entry {
+            self.pass(entry.end);
+            self.value_from = entry.start;
             return Turn::Nothing;
         }
-        if ended.is_some() {
-            self.pass(self.run.transcript.len() - rest.0.len());
+        if let Some(stored) = self.next_stored().filter(|stored| *stored != step) {
+            self.halt = Some(self.differs(stored, step));
             return Turn::Nothing;
         }
         let row = &self.run.row;
@@ -221,6 +219,25 @@ impl Replay {
             course.is_added |= added.is_some();
         }
         Turn::Due
+    }
+
+    /// Returns where the entry of the next ended step is, if that is this step. A replay spends most of its time here.
+    fn entry_of(&self, step: StepName<'_>) -> Option<Range<usize>> {
+        let transcript = &*self.run.transcript;
+        let mut rest = Cursor(&transcript[self.passed_bytes..]);
+        loop {
+            let start = transcript.len() - rest.0.len();
+            let stored = Entry::read(&mut rest)?.step;
+            if stored.kind.is_step() {
+                return (stored == step).then(|| start..transcript.len() - rest.0.len());
+            }
+        }
+    }
+
+    /// Returns the next step that the run has made or has opened.
+    fn next_stored(&self) -> Option<StepName<'_>> {
+        let ended = self.entry_at(self.passed_bytes).map(|entry| entry.step);
+        ended.or_else(|| Some(self.run.row.open.as_ref()?.name()))
     }
 
     /// Ends the round of the run, and begins the next one with this message.
@@ -265,6 +282,7 @@ impl Replay {
     /// Passes the step whose entry ends here.
     fn pass(&mut self, end: usize) {
         self.present = Some(self.passed_bytes);
+        self.value_from = self.passed_bytes;
         self.passed += 1;
         self.passed_bytes = end;
     }
@@ -331,7 +349,8 @@ impl Replay {
     }
 
     fn bytes_of_value(&mut self, format: &Format) -> Option<&[u8]> {
-        let entry = Entry::read_step(&mut Cursor(&self.run.transcript[self.present?..]))?;
+        self.present?;
+        let entry = Entry::read_step(&mut Cursor(&self.run.transcript[self.value_from..]))?;
         if let Err(halt) = self.check_type(entry.step, entry.schema, format) {
             self.halt = Some(halt);
             return None;
@@ -603,9 +622,7 @@ impl Replay {
         self.check_undo_is_ahead();
         if self.halt.is_none() && polled != Polled::Suspended {
             // The function has returned, so the run must have no further step.
-            let ended = self.entry_at(self.passed_bytes).map(|entry| entry.step);
-            let left = ended.or_else(|| Some(self.run.row.open.as_ref()?.name()));
-            self.halt = left.map(|left| self.differs(left, "the end of the function"));
+            self.halt = self.next_stored().map(|left| self.differs(left, "the end of the function"));
         }
         match (self.halt.take(), polled) {
             (Some(Halt::Fails(why)), _) => Err(why),
