@@ -165,6 +165,8 @@ impl Body<'_> {
                     && !other.starts_with("undo ")
                     && other.split_once(' ').is_some_and(|(_, name)| name == own)
             };
+            // After a rollback, the earlier program would take the added call for such a step.
+            let is_hidden = |other: &String| other.starts_with("await ") || matches!(&**other, "call ?" | "child ?");
             let is_misspelt = given.trim_matches('"') != own && given.trim_matches('"').eq_ignore_ascii_case(own);
             if given.starts_with('"') && (own.starts_with('"') && own != given || is_misspelt) {
                 self.report(name, format!("`added` names the step that follows it, which is `{step}`"));
@@ -174,6 +176,10 @@ impl Body<'_> {
                      message, or can be a `calls` with one item"
                 );
                 self.report(name, message);
+            } else if (step.starts_with("call ") || step.starts_with("child ")) && self.steps.iter().any(is_hidden) {
+                let message = "this flow has a step whose name its source does not show, and that may be a call of the same message; \
+                               give the added step a name of its own: make it a `calls` or a `children` with one item";
+                self.report(name, message.to_owned());
             }
         }
     }
@@ -411,6 +417,13 @@ mod tests {
             }
         });
         assert!(of_run(misspelt).err().unwrap().contains("`call Hold`"));
+        let hidden = parse_quote!({
+            if flow.added("Hold") {
+                flow.call(&to, Hold).await;
+            }
+            helper(flow).await;
+        });
+        assert!(of_run(hidden).err().unwrap().contains("a name of its own"));
         let two = parse_quote!({
             if flow.added("Hold") {
                 flow.call(&to, Hold).undo(Release).await;

@@ -202,26 +202,25 @@ async fn an_added_step_is_found_behind_one_that_is_rolled_back_and_is_not_made_b
 program!(twins {
     #[flow]
     async fn sell(flow: &mut Run<'_, Self>) -> Result<u8, ()> {
-        if flow.added("Book") {
-            flow.call(&flow.entity::<Self>("ticket", flow.id()), Book { cents: 1 }).await;
+        flow.call(&flow.entity::<Self>("ticket", flow.id()), Book { cents: 5 }).undo(Book { cents: -5 }).await;
+        if flow.added("hold") {
+            flow.sleep("hold", When::after(HOUR)).await;
         }
-        Self::charge(flow).await;
-        flow.sleep("hold", When::after(HOUR)).await;
+        Self::hold(flow).await;
         Ok(2)
     }
 
-    fn charge<'f>(flow: &'f mut Run<'_, Self>) -> Step<'f, ()> {
-        flow.call(&flow.entity::<Self>("ticket", flow.id()), Book { cents: 5 }).undo(Book { cents: -5 })
+    fn hold<'f>(flow: &'f mut Run<'_, Self>) -> Step<'f, ()> {
+        flow.sleep("hold", When::after(HOUR))
     }
 });
 
 #[tokio::test]
 async fn a_step_with_the_name_of_an_added_one_is_not_made_again() {
-    let (cluster, tickets, _) = selling().await;
+    let (cluster, ..) = selling().await;
     cluster.deploy(Program::of::<twins::Ticket>()).await.unwrap();
     let stuck = cluster.try_advance(2 * HOUR).await.unwrap_err();
     assert!(stuck.to_string().contains("an added step has the same name"), "{stuck}");
-    assert_eq!(tickets.entity("ann").booked().await.unwrap(), ["5"]);
 }
 
 program!(blunt {
