@@ -114,8 +114,11 @@ def use_shop(service: Generated) -> None:
     assert [item.id for item in call("order_with_status", models.StatusType0.PAID).items] == orders[:1]
     assert call("customer_erase", "bob", body=None).error == models.Refused.NOTFOUND
     run = call("order_cancel", orders[1], body=None).run
-    assert call("order_cancel_read", orders[1], run, prefer="wait=20").value == 0
-    assert call("order_cancel_cancel", orders[1], run).to_dict() == {"run": run, "state": "succeeded", "value": 0}
+    assert call("order_cancel_read", orders[1], run=run, prefer="wait=20").value == 0
+    assert call("order_cancel_cancel", orders[1], run=run).to_dict() == {"run": run, "state": "succeeded", "value": 0}
+    run = call("show_call_off", "unknown", body=None, prefer="wait=20").run
+    assert call("show_call_off_read", "unknown", run=run, prefer="wait=20").error == models.Refused.NOTFOUND
+    assert call("show_call_off_cancel", "unknown", run=run).to_dict()["state"] == "failed"
 
 
 def main() -> None:
