@@ -29,7 +29,7 @@ pub(super) const WAIT_MAX: Duration = Duration::from_secs(55);
 /// How long a group may take to say whether a run has ended.
 const LOOK_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// What a route does with a run.
+/// The action of a route on a run.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Verb {
     Begin,

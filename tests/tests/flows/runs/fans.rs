@@ -88,7 +88,7 @@ impl Seat {
 /// The seats of a fan-out, each with its price.
 type Prices = Vec<(String, u32)>;
 
-/// What a show does after its fan-out.
+/// The action of a show after its fan-out.
 #[message]
 #[derive(Clone, Copy, Debug)]
 enum Then {

@@ -15,7 +15,7 @@ fn link_name(step: &StepAddress) -> String {
 }
 
 impl Ledger {
-    /// Fails unless the message of a child begins a run that has an outcome. Its parent would wait for ever for any other handler.
+    /// Fails unless the message of a child begins a run that has an outcome. Any other handler would never answer its parent.
     pub(in crate::ledger) fn check_child(&self, message: &StoredMessage) -> Result<(), Refusal> {
         match FlowOf::find(self.handlers.flows, message.tag()) {
             Some(FlowOf { rules: Some(_), .. }) => Ok(()),
@@ -56,10 +56,7 @@ impl Ledger {
                 StoredMessage::failing(step, &Failure::new(&cancelled.to_string(), None), "", &value)
             }
         };
-        // The largest outcome and its address exceed the size of a user's post.
-        let post = self.addressed(Address { entity_type, entity }, answer, now)?;
-        self.draft().own.posts.push(post);
-        Ok(())
+        self.post_of_step(Address { entity_type, entity }, answer, now)
     }
 
     /// Returns whether all runs that have a turn of this run's flow have waited for children for a minute, while children wait for these

@@ -164,9 +164,9 @@ impl Ledger {
         Ok(())
     }
 
-    /// Posts a call or an undo whose size has been checked. Its return address may make it larger than a user's post.
-    pub(super) fn post_checked(&mut self, to: Address, call: StoredMessage, now: SystemTime) -> Result<(), Refusal> {
-        let post = self.addressed(to, call, millis(now))?;
+    /// Posts a call, an undo or an outcome whose size has been checked. The address of its step may make it larger than a user's post.
+    pub(super) fn post_of_step(&mut self, to: Address, message: StoredMessage, now: u64) -> Result<(), Refusal> {
+        let post = self.addressed(to, message, now)?;
         self.draft().own.posts.push(post);
         Ok(())
     }
@@ -197,7 +197,7 @@ impl Ledger {
                 // The run stays due, and its next record has room for the item.
                 break;
             }
-            self.post_checked(to, call, now)?;
+            self.post_of_step(to, call, millis(now))?;
             if let Some(fan) = run.fan_mut() {
                 fan.begin(item);
             }

@@ -168,7 +168,7 @@ impl Ledger {
                     deadline: millis(now + STUCK_AFTER),
                 });
                 let step = StepAddress { name: run.name.clone(), run: run.row.id, place: run.row.place() };
-                self.post_checked(to, undo.undone_by(&self.caller(step)?), now)?;
+                self.post_of_step(to, undo.undone_by(&self.caller(step)?), millis(now))?;
             }
             Plan::FanOut(batch) => {
                 if run.row.undoing().is_some() {

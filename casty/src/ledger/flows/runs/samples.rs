@@ -44,8 +44,9 @@ pub(crate) fn fanning(released: RunRow) -> RunRow {
     };
     let open = Some(StepName::new(Kind::Children, "refund").opened(1 << 40, 1 << 41));
     let mut run = RunRow { form: Form::Run(Box::new(course)), open, ..released };
-    for item in 0..2 {
-        run.fan_mut().into_iter().for_each(|fan| fan.begin(item));
+    if let Some(fan) = run.fan_mut() {
+        fan.begin(0);
+        fan.begin(1);
     }
     // This answer is well formed.
     let _ = run.take_item(1, &failed(), 1 << 40);
