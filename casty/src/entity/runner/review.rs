@@ -11,7 +11,7 @@ use super::sweep::{PAGE_PERIOD, TOLERANCE};
 use super::turn::Turn;
 use crate::base::Span;
 use crate::entity::table::{EntityRow, RowName, Timing};
-use crate::ledger::{Ahead, Space};
+use crate::ledger::{Ahead, RunRow, Space};
 
 /// How many rows a page has.
 const PAGE_ROWS: usize = 1_024;
@@ -35,9 +35,13 @@ impl Review {
         self.left = types.map(|entity_type| (entity_type, Span::default())).collect();
     }
 
-    /// Takes the commit of a row. No row is decoded here unless the time has gone back.
+    /// Takes the commit of a row. No run is decoded here unless the time has gone back.
     pub(super) fn committed(&self, name: &RowName, row: &EntityRow, turn: &mut Turn<'_>) {
-        if self.started_at + turn.uptime > turn.now + TOLERANCE.as_millis() as u64 {
+        let has_gone_back = self.started_at + turn.uptime > turn.now + TOLERANCE.as_millis() as u64;
+        // A setting that has waited behind a run keeps its time, which the clock of an earlier leader may have given it.
+        let may_have_waited =
+            || !RunRow::is_in(&row.content) && (turn.flows)(name.entity_type).is_some_and(|flows| !flows.is_empty());
+        if row.timing.due > turn.now && (has_gone_back || may_have_waited()) {
             judge(name, row, turn);
         }
     }

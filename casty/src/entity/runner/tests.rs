@@ -487,6 +487,17 @@ fn a_run_continues_if_its_record_was_under_way_when_the_clock_was_set_back() {
 }
 
 #[test]
+fn a_setting_that_has_waited_behind_a_run_begins_under_a_leader_that_never_saw_the_wrong_clock() {
+    let mut test = Test::new();
+    test.wait(1);
+    let waited = name(WITH_FLOWS, "waited", "m");
+    test.remind(&waited, test.now + HOUR);
+    test.commit();
+    test.commit();
+    assert!(test.requests.iter().map(|request| &request.row).eq([&waited]));
+}
+
+#[test]
 fn a_new_leader_fails_the_waiting_runs_of_a_missing_version_without_asking_their_entities() {
     let mut test = Test::new();
     let rows = [1, 2].map(|version| test.run(&version.to_string(), version, Kind::Sleep, 500 * HOUR));
