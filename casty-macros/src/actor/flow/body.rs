@@ -168,15 +168,21 @@ impl Body<'_> {
             // After a rollback, the earlier program would take the added call for such a step.
             let is_hidden = |other: &String| other.starts_with("await ") || matches!(&**other, "call ?" | "child ?");
             let is_misspelt = given.trim_matches('"') != own && given.trim_matches('"').eq_ignore_ascii_case(own);
-            if given.starts_with('"') && (own.starts_with('"') && own != given || is_misspelt) {
+            let is_call = step.starts_with("call ") || step.starts_with("child ");
+            let is_shown = if is_call { own.starts_with(char::is_uppercase) } else { own.starts_with('"') };
+            if !is_shown {
+                let message = "an added step has to show its name, so that no other step is taken for it: write the step out here, with \
+                               its name in quotes or with its message";
+                self.report(name, message.to_owned());
+            } else if given.starts_with('"') && (own.starts_with('"') && own != given || is_misspelt) {
                 self.report(name, format!("`added` names the step that follows it, which is `{step}`"));
-            } else if own != "?" && self.steps.iter().filter(is_own).count() > 1 {
+            } else if self.steps.iter().filter(is_own).count() > 1 {
                 let message = format!(
                     "an added step needs a name of its own, and this flow has `{step}` twice: rename the new step; a new call needs another \
                      message, or can be a `calls` with one item"
                 );
                 self.report(name, message);
-            } else if (step.starts_with("call ") || step.starts_with("child ")) && self.steps.iter().any(is_hidden) {
+            } else if is_call && self.steps.iter().any(is_hidden) {
                 let message = "this flow has a step whose name its source does not show, and that may be a call of the same message; \
                                give the added step a name of its own: make it a `calls` or a `children` with one item";
                 self.report(name, message.to_owned());
@@ -424,6 +430,12 @@ mod tests {
             helper(flow).await;
         });
         assert!(of_run(hidden).err().unwrap().contains("a name of its own"));
+        let of_helper = parse_quote!({
+            if flow.added("hold") {
+                helper(flow).await;
+            }
+        });
+        assert!(of_run(of_helper).err().unwrap().contains("show its name"));
         let two = parse_quote!({
             if flow.added("Hold") {
                 flow.call(&to, Hold).undo(Release).await;

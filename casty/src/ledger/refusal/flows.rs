@@ -125,6 +125,11 @@ pub(crate) enum StepFault {
     UndosTooLarge { bytes: usize, max: usize },
     #[error("an added step has the same name, so a replay could take one for the other; rename the added step")]
     NameOfAdded,
+    #[error(
+        "the run has made an added step with the same name, which may be another step; if it is the same one, write it out in the \
+         function of the flow, and otherwise cancel the run"
+    )]
+    TwinOfAdded,
     #[error("the replies to its fan-out would let the run exceed {max} bytes")]
     RepliesTooLarge { max: u64 },
     #[error(
@@ -165,7 +170,7 @@ impl StepFault {
             Self::TooManySteps { .. } | Self::RunTooLarge { .. } | Self::NameTooLong { .. } => false,
             // These are mistakes of the function, and a deploy may mend them.
             Self::OtherFlow | Self::HoldsUndo { .. } | Self::HashTable { .. } => false,
-            Self::UndosTooLarge { .. } | Self::NameOfAdded => false,
+            Self::UndosTooLarge { .. } | Self::NameOfAdded | Self::TwinOfAdded => false,
         }
     }
 }

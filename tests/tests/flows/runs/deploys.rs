@@ -223,6 +223,46 @@ async fn a_step_with_the_name_of_an_added_one_is_not_made_again() {
     assert!(stuck.to_string().contains("an added step has the same name"), "{stuck}");
 }
 
+/// Defines a program in which a helper books a fee, after these statements.
+macro_rules! with_fee {
+    ($name:ident, $flow:ident, $($added:tt)*) => {
+        program!($name {
+            #[flow]
+            pub(super) async fn sell($flow: &mut Run<'_, Self>) {
+                $($added)*
+                Self::fee($flow, 5).await;
+            }
+
+            fn fee<'f>(flow: &'f mut Run<'_, Self>, cents: i32) -> Step<'f, ()> {
+                flow.with("fee", move |ticket, _| ticket.notes.push(cents.to_string()))
+            }
+        });
+    };
+}
+
+with_fee!(one_fee, flow,);
+with_fee!(two_fees, flow,
+    if flow.added("fee") {
+        flow.with("fee", |ticket, _| ticket.notes.push("1".to_owned())).await;
+    }
+    if flow.added("rest") {
+        flow.attempt("rest", Retry::forever(), |_| async { Ok::<_, String>(()) }).undo_nothing().await.unwrap();
+    }
+);
+
+#[tokio::test]
+async fn a_rollback_does_not_take_an_added_step_for_the_step_of_a_helper() {
+    let cluster = TestCluster::start().program(Program::of::<two_fees::Ticket>()).await;
+    let tickets = cluster.entities::<two_fees::Ticket>("ticket").await;
+    let run = tickets.entity("ann").sell().await.unwrap();
+    assert!(cluster.try_advance(2 * MINUTE).await.is_err());
+    cluster.deploy(Program::of::<one_fee::Ticket>()).await.unwrap();
+    let stuck = cluster.try_advance(HOUR).await.unwrap_err();
+    assert!(stuck.to_string().contains("has made an added step with the same name"), "{stuck}");
+    tickets.cancel("ann", run).await.unwrap();
+    assert_eq!(tickets.outcome("ann", run).await.unwrap().unwrap_err().cause, CancelCause::Program);
+}
+
 program!(blunt {
     #[flow]
     async fn sell(flow: &mut Run<'_, Self>) -> Result<u8, ()> {

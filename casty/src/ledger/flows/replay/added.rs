@@ -38,6 +38,16 @@ impl Listed {
     }
 }
 
+/// Returns whether the source of a function has a step whose name it does not show.
+pub(super) fn hides_steps(listed: &[&str]) -> bool {
+    listed.iter().filter_map(|text| text.split_once(' ')).any(|(kind, name)| match kind {
+        "await" => true,
+        "undo" | "again" => false,
+        "call" | "child" => !name.starts_with(char::is_uppercase),
+        _ => !name.starts_with('"'),
+    })
+}
+
 impl Replay {
     /// Returns whether the run makes the added step with this name: it has made that step here, or has not come further yet.
     pub(crate) fn added(&mut self, name: &str) -> bool {
@@ -71,6 +81,19 @@ impl Replay {
             None if names.any(|name| step.is_named(name)) => Some(self.failure(step, StepFault::NameOfAdded)),
             _ => None,
         }
+    }
+
+    /// Fails if the next stored step has followed an `added`, and has the name of a step that this source does not show. The source of
+    /// an added step shows it, so these may be two steps, and a rollback would take one for the other.
+    pub(super) fn check_twin(&self, step: StepName<'_>) -> Option<Halt> {
+        let course = self.run.row.course()?;
+        if !self.hides_steps || self.next_stored()? != step {
+            return None;
+        }
+        let is_open = self.entry_at(self.passed_bytes).is_none();
+        let is_added = if is_open { course.is_added } else { self.next_added().is_some() };
+        let is_twin = is_added && Listed::of(step, self.listed) == Listed::Maybe;
+        is_twin.then(|| self.failure(step, StepFault::TwinOfAdded))
     }
 
     /// Passes the ended steps that a later program has added before this step, or before the end of the function.

@@ -85,6 +85,7 @@ pub(crate) struct Replay {
     limits: Limits,
     /// The [steps](crate::ledger::FlowOf::steps) that the source of the function shows.
     listed: &'static [&'static str],
+    hides_steps: bool,
     /// The name of the next step, if `added` has just returned `true` for it.
     added: Option<String>,
     /// The number of steps that the function has passed, and where the last one ends in the transcript.
@@ -151,6 +152,7 @@ impl Replay {
             now,
             limits: Limits::at(level),
             listed,
+            hides_steps: added::hides_steps(listed),
             added: None,
             passed: 0,
             passed_bytes: 0,
@@ -182,6 +184,9 @@ impl Replay {
         if entry.is_none() && added.is_none() {
             self.pass_added(Some(step));
             entry = self.entry_of(step);
+        }
+        if self.halt.is_none() && added.is_none() {
+            self.halt = self.check_twin(step);
         }
         self.check_undo_is_ahead();
         if self.halt.is_some() {
