@@ -11,5 +11,5 @@ pub use crate::entity::{Ids, Key, ListedRun, OutcomeError, Runs, ScanError, Stuc
 #[cfg(feature = "cron")]
 pub use crate::ledger::CronError;
 pub use crate::ledger::{
-    Attempt, CancelCause, Cancelled, GaveUp, InvocationId, LeftStep, Outcome, Retry, RunState, When,
+    Attempt, CancelCause, Cancelled, FanOutCount, GaveUp, InvocationId, LeftStep, Outcome, Retry, RunState, When,
 };

@@ -42,7 +42,7 @@ use parking_lot::Mutex;
 pub(crate) use self::data::{Data, EFFECT_BYTES_MAX};
 use self::flows::FlowFiring;
 pub(crate) use self::flows::{Ahead, Caller, Entry, Kind, OpenStep, Polled, Replay, RunEvent, RunRow, StepAddress};
-pub use self::flows::{Attempt, CancelCause, Cancelled, GaveUp, LeftStep, Outcome, Retry, RunState};
+pub use self::flows::{Attempt, CancelCause, Cancelled, FanOutCount, GaveUp, LeftStep, Outcome, Retry, RunState};
 pub(crate) use self::flows::{
     Attempted, Batch, Cancel, History, ItemState, Items, Returned, RunKey, Steer, StepEnd, StepRecord, Undo, UndoState,
 };

@@ -273,6 +273,15 @@ impl<A: Actor> Ctx<A> {
         RunId::new(begin_run(self.flow_ledger(), StoredMessage::of::<M>(msg.into()), now))
     }
 
+    /// Returns how many runs of the flow of `M` wait for their turn in this entity. Such a run will see the changes of this handler, so a
+    /// flow that works through the state needs no further run.
+    pub fn queued_runs<M: WireMessage>(&mut self) -> usize
+    where
+        A: HandlesFlow<M>,
+    {
+        self.ledger().map_or(0, |ledger| queued_runs(ledger, M::NAME))
+    }
+
     /// [Cancels](crate::guide::flows#cancelling) a run of this entity. That is a request, and only the outcome says whether it has come in
     /// time. It is stored like [`begin`](Self::begin), and does nothing if the run has ended.
     pub fn cancel_run<M>(&mut self, run: RunId<M>)
@@ -300,6 +309,11 @@ impl<A: Actor> Ctx<A> {
 /// Returns the key of the new run. After a refusal, the handler is undone, and so nobody gets the key.
 fn begin_run(ledger: &mut Ledger, message: Result<StoredMessage, Refusal>, now: SystemTime) -> RunKey {
     ledger.attempt(|ledger| ledger.begin_run(&message?, now)).unwrap_or_default()
+}
+
+/// After a refusal, the handler is undone, and so the number has no effect.
+fn queued_runs(ledger: &mut Ledger, flow: &str) -> usize {
+    ledger.attempt(|ledger| ledger.queued_runs(tag(flow))).unwrap_or_default() as usize
 }
 
 fn cancel_run(ledger: &mut Ledger, run: RunKey, now: SystemTime) {

@@ -35,7 +35,7 @@ pub(crate) use self::runs::samples;
 pub(crate) use self::runs::{
     Batch, Cancel, History, ItemState, Items, RunKey, Steer, StepEnd, StepRecord, Undo, UndoState,
 };
-pub use self::runs::{CancelCause, Cancelled, GaveUp, LeftStep, Outcome, Retry, RunState};
+pub use self::runs::{CancelCause, Cancelled, FanOutCount, GaveUp, LeftStep, Outcome, Retry, RunState};
 use super::guard::{Act, Effect};
 use super::posts::{Called, Consumed};
 use super::refusal::FlowFault;

@@ -258,7 +258,9 @@ async fn a_cancel_or_a_delete_begins_no_further_item_and_undoes_the_others() {
         } else {
             theatre.shows.cancel("ann", run).await.unwrap();
         }
-        assert_eq!(theatre.outcome(run).await.unwrap_err().left, []);
+        let Cancelled { left, fan_outs, .. } = theatre.outcome(run).await.unwrap_err();
+        assert_eq!(left, []);
+        assert!(fan_outs.iter().map(|it| (it.items, it.succeeded, it.failed)).eq([(6, 4, 0)]), "{fan_outs:?}");
         let undone = (1..=4).map(|price| format!("take {price}, free {price}10{price}"));
         assert_eq!(theatre.notes(6).await, undone.chain([String::new(), String::new()]).collect::<Vec<_>>());
         assert_eq!(theatre.details(run).await.steps[0].state, "partly");

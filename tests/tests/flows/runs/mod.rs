@@ -284,6 +284,14 @@ impl Order {
     }
 
     #[message]
+    fn count_queued(&mut self, cancels: bool, ctx: &mut Ctx<Self>) -> usize {
+        if cancels {
+            ctx.cancel_flow::<Deliver>();
+        }
+        ctx.queued_runs::<Deliver>()
+    }
+
+    #[message]
     fn repeat(&mut self, every: Duration, script: Vec<Do>, ctx: &mut Ctx<Self>) {
         ctx.remind("repeat", When::every(every), Checkout { script });
     }

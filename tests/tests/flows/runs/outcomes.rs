@@ -101,3 +101,12 @@ async fn runs_are_listed_by_flow_entity_step_and_state() {
     assert!(listed.iter().map(|run| run.id).eq(jobs));
     assert_eq!(listed.iter().filter(|run| run.state == RunState::Open).count(), 4);
 }
+
+#[tokio::test]
+async fn a_handler_counts_the_runs_that_will_get_a_turn() {
+    let shop = Shop::open().await;
+    assert_eq!(shop.ann.count_queued(false).await, Ok(0));
+    shop.ann.deliver_many(30, false).await.unwrap();
+    assert_eq!(shop.ann.count_queued(false).await, Ok(26));
+    assert_eq!(shop.ann.count_queued(true).await, Ok(0));
+}

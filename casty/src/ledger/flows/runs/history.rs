@@ -39,6 +39,22 @@ pub struct Cancelled {
     pub left: Vec<LeftStep>,
     /// The number of further such steps, if `left` would have exceeded 512 KiB.
     pub more_left: u32,
+    /// How far each fan-out among its last 256 steps has come, before the undos.
+    pub fan_outs: Vec<FanOutCount>,
+}
+
+/// The numbers of the items of a fan-out.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct FanOutCount {
+    /// The name of the step.
+    pub name: String,
+    /// All its items, also those that have not begun.
+    pub items: u32,
+    /// The items that have succeeded.
+    pub succeeded: u32,
+    /// The items that have begun, and were refused, withdrawn or cancelled.
+    pub failed: u32,
 }
 
 /// A step that may have taken effect, and is not undone.
@@ -310,6 +326,12 @@ impl StepRecord {
         fits
     }
 
+    fn fan_out(&self) -> Option<FanOutCount> {
+        let Items { total, succeeded, refused, .. } = *self.items.as_ref()?;
+        let name = self.step.name.clone();
+        Some(FanOutCount { name, items: total.into(), succeeded: succeeded.into(), failed: refused.into() })
+    }
+
     fn left_steps(&self) -> Vec<LeftStep> {
         let left = |target, is_in_doubt| LeftStep { name: self.step.name.clone(), target, is_in_doubt };
         match &self.items {
@@ -478,6 +500,7 @@ impl History {
             step: self.steps.last().map(|last| last.step.name.clone()),
             more_left: self.left.saturating_sub(left.len() as u32),
             left,
+            fan_outs: self.steps.iter().filter_map(StepRecord::fan_out).collect(),
         }
     }
 }

@@ -30,7 +30,7 @@ pub(crate) use self::course::{Course, STUCK_AFTER, StepEnd, Undo};
 pub(in crate::ledger) use self::course::{Ending, shortened};
 pub(crate) use self::fan::Fan;
 pub(in crate::ledger) use self::fan::{Item, ItemEnd};
-pub use self::history::{Cancelled, LeftStep, Outcome, RunState};
+pub use self::history::{Cancelled, FanOutCount, LeftStep, Outcome, RunState};
 pub(crate) use self::history::{History, ItemState, Items, StepRecord, UndoState};
 pub(crate) use self::items::Batch;
 pub(in crate::ledger) use self::items::ITEM_BYTES_MAX;

@@ -114,6 +114,12 @@ impl Ledger {
         Ok(self.queue(flow)?.open > 0)
     }
 
+    /// Returns how many runs of a flow wait for their turn, unless a cancel has reached all of them.
+    pub(crate) fn queued_runs(&self, flow: u32) -> Result<u32, Refusal> {
+        let queue = self.queue(flow)?;
+        Ok(if queue.is_cancelled(queue.last) { 0 } else { queue.queued })
+    }
+
     /// Returns whether a child waits for a turn of this run's flow.
     pub(super) fn has_queued_children(&self, run: &RunRow) -> Result<bool, Refusal> {
         let Some(course) = run.course() else { return Ok(false) };

@@ -154,7 +154,7 @@ fn a_queued_run_is_cancelled_without_a_turn() {
     );
     assert_eq!(
         cancelled(&played, 2),
-        Cancelled { cause: CancelCause::Operator, step: None, left: Vec::new(), more_left: 0 }
+        Cancelled { cause: CancelCause::Operator, step: None, left: Vec::new(), more_left: 0, fan_outs: Vec::new() }
     );
 }
 
