@@ -13,6 +13,8 @@ pub mod __private;
 pub mod actor;
 #[cfg(feature = "cluster")]
 pub mod admin;
+#[cfg(feature = "cluster")]
+pub mod archive;
 #[doc(hidden)]
 pub mod base;
 mod cell;

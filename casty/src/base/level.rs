@@ -97,6 +97,9 @@ impl Level {
     /// The level from which a table may have the runs of a `#[flow]`, and an operator may list and cancel runs of both forms.
     pub(crate) const RUNS: u16 = 3;
 
+    /// The level from which a cluster may keep an archive.
+    pub(crate) const ARCHIVE: u16 = 3;
+
     /// Returns the level with this number.
     pub(crate) fn of(number: u16) -> Self {
         let release = RELEASES.get(usize::from(number)).copied().unwrap_or(THIS);

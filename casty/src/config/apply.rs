@@ -6,15 +6,16 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use super::error::Source;
-use super::keys::{AcknowledgeBy, Address, DiscoveryKeys, Keys, Preset, TlsKeys};
-use super::paths::{check_folder, read_file};
+use super::keys::{AcknowledgeBy, Address, DiscoveryKeys, Keys, Preset, TOP, TlsKeys};
+use super::paths::{check_archive, check_folder, read_file};
 use super::reading::Reading;
-use super::spelling;
+use super::{parse, spelling};
 use crate::client::ClientConfig;
 use crate::entity::Acknowledge;
 use crate::net::{Discovery, DnsDiscovery, Tls, TlsError};
 use crate::node::{ConfigError, Durability, NodeConfig};
 use crate::storage::Fsync;
+use crate::storage::archive::Archive;
 
 /// Calls the setter of each value that is `Some`.
 macro_rules! set {
@@ -30,6 +31,7 @@ pub(super) fn node(reading: &mut Reading<'_>, mut config: NodeConfig) -> NodeCon
     if let Some(folder) = &keys.data_dir {
         check_folder(reading, "data_dir", folder);
     }
+    config.archive = archive(reading, &keys, config.archive);
     for (key, value) in reading.section::<BTreeMap<String, String>>("metadata").unwrap_or_default() {
         config = config.metadata(key, value);
     }
@@ -163,11 +165,45 @@ fn secret(reading: &mut Reading<'_>, key: &str, value: Option<String>, file: Opt
         (Source::Program, _) => {}
     }
     let bytes = read_file(reading, &file_key, &file?)?;
+    if key == "archive_keys" {
+        // These are a text, and their parser knows its encodings.
+        return Some(bytes);
+    }
     if let [0xef, 0xbb, 0xbf, ..] | [0xff, 0xfe, _, 0, ..] = *bytes {
         reading.warn(&file_key, "the file starts with a byte-order mark, which counts as a part of the secret");
     }
     let secret = bytes.strip_suffix(b"\n").unwrap_or(&bytes);
     Some(secret.strip_suffix(b"\r").unwrap_or(secret).to_vec())
+}
+
+fn archive(reading: &mut Reading<'_>, keys: &Keys, of_program: Option<Archive>) -> Option<Archive> {
+    let Some(mut archive) = of_program.or_else(|| keys.archive.as_ref().map(Archive::new)) else {
+        for key in TOP.iter().filter(|key| key.starts_with("archive_")) {
+            if reading.source(key) != Source::Program {
+                reading.warn(key, "this has no effect, because `archive` is not set");
+            }
+        }
+        return None;
+    };
+    if let Some(address) = &keys.archive {
+        check_archive(reading, address);
+        archive.address.clone_from(address);
+    }
+    let secret = secret(reading, "archive_keys", keys.archive_keys.clone(), keys.archive_keys_file.clone());
+    let parsed = secret.map(|secret| parse::archive_keys(&secret)).transpose().unwrap_or_else(|error| {
+        reading.refuse(
+            if keys.archive_keys.is_some() { "archive_keys" } else { "archive_keys_file" },
+            format!("{error:?}"),
+        );
+        None
+    });
+    set! { archive:
+        keep(keys.archive_keep),
+        every(keys.archive_every),
+        machine_role(keys.archive_machine_role),
+        keys(parsed),
+    }
+    Some(archive)
 }
 
 fn tls(reading: &mut Reading<'_>, of_program: Option<Tls>) -> Option<Tls> {

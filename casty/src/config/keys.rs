@@ -33,7 +33,8 @@ pub(super) const OF_SECTIONS: [(&str, &[&str]); 3] = [
 ];
 
 /// The keys whose values are never shown.
-pub(super) const SECRETS: [&str; 4] = ["secret", "client_secret", "second_secret", "second_client_secret"];
+pub(super) const SECRETS: [&str; 5] =
+    ["archive_keys", "secret", "client_secret", "second_secret", "second_client_secret"];
 
 macro_rules! keys {
     ($($key:ident: $type:ty,)*) => {
@@ -58,6 +59,12 @@ keys! {
     join_only: bool,
     groups: usize,
     data_dir: PathBuf,
+    archive: PathBuf,
+    archive_keep: Duration,
+    archive_every: Duration,
+    archive_keys: String,
+    archive_keys_file: PathBuf,
+    archive_machine_role: bool,
     observer: bool,
     zone: Name,
     roles: Vec<String>,

@@ -16,6 +16,7 @@ use std::time::Duration;
 use super::file::decode;
 use super::units;
 use crate::net::pem::{self, PemFault};
+use crate::storage::archive::{ArchiveKey, ArchiveKeyError};
 
 /// The shortest token that a server admits, in bytes.
 const TOKEN_BYTES_MIN: usize = 16;
@@ -60,6 +61,11 @@ pub fn duration(text: &str) -> Result<Duration, ParseError> {
     units::duration(text).map_err(ParseError::new)
 }
 
+/// Reads `true` or `false` in the spellings of the settings, such as `yes` and `off`.
+pub fn switch(text: &str) -> Option<bool> {
+    units::switch(text)
+}
+
 /// Returns the certificates of a PEM file, each in DER. The file may be in UTF-16, and may have lost its line breaks.
 ///
 /// # Errors
@@ -77,6 +83,27 @@ pub fn certificates(file: &[u8]) -> Result<Vec<Vec<u8>>, ParseError> {
 /// Fails if the file has no key, or only one that needs a password.
 pub fn private_key(file: &[u8]) -> Result<Vec<u8>, ParseError> {
     Ok(pem::private_key(file).map_err(|fault| describe(fault, "private key"))?.secret_der().to_vec())
+}
+
+/// Reads the keys of an archive. Line breaks, spaces or commas separate them, and `#` begins a comment.
+///
+/// # Errors
+///
+/// Fails if the text has no key, or anything else.
+pub fn archive_keys(file: &[u8]) -> Result<Vec<ArchiveKey>, ParseError> {
+    let text = decode(file).map_err(ParseError::new)?;
+    let mut keys = Vec::new();
+    for (number, line) in (1..).zip(text.lines()) {
+        let words = line.split('#').next().unwrap_or_default().split(|it: char| it.is_whitespace() || it == ',');
+        for word in words.filter(|word| !word.is_empty()) {
+            keys.push(
+                word.parse()
+                    .map_err(|error: ArchiveKeyError| ParseError { line: Some(number), why: error.to_string() })?,
+            );
+        }
+    }
+    // An empty file must not turn the encryption off.
+    if keys.is_empty() { Err(ParseError::new(ArchiveKeyError.to_string())) } else { Ok(keys) }
 }
 
 fn describe(fault: PemFault, wanted: &str) -> ParseError {

@@ -24,6 +24,17 @@ pub(super) fn check_folder(reading: &mut Reading<'_>, key: &str, folder: &Path) 
     }
 }
 
+/// Refuses the address of an archive that has what only a shell would remove.
+pub(super) fn check_archive(reading: &mut Reading<'_>, address: &Path) {
+    if let Some(mistake) = mistake_in_text(address) {
+        reading.refuse("archive", format!("cannot use the archive: {mistake}"));
+    }
+    // An address may have a password by mistake.
+    if address.to_string_lossy().contains(['@', '?']) {
+        reading.hide("archive");
+    }
+}
+
 /// Reads the file that `key` names. If that fails, the path is never shown, because it may be a secret or a private key by mistake.
 pub(super) fn read_file(reading: &mut Reading<'_>, key: &str, path: &Path) -> Option<Vec<u8>> {
     let read = read_bytes(path);
@@ -36,6 +47,10 @@ pub(super) fn read_file(reading: &mut Reading<'_>, key: &str, path: &Path) -> Op
 }
 
 fn mistake(path: &Path) -> Option<&'static str> {
+    mistake_in_text(path).or_else(|| super::parse::mistake_in_place(path))
+}
+
+fn mistake_in_text(path: &Path) -> Option<&'static str> {
     let text = path.to_str()?;
     if text.trim() != text {
         Some("its path begins or ends with a space; remove that")
@@ -46,6 +61,6 @@ fn mistake(path: &Path) -> Option<&'static str> {
     } else if text.contains(" #") || text.contains("\t#") {
         Some("its path has a comment; move that to a line of its own")
     } else {
-        super::parse::mistake_in_place(path)
+        None
     }
 }

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::cluster::admission::Expected;
 use super::cluster::bootstrap::Charter;
 use super::cluster::meta::{Command, Verdict};
+use super::services::archive::orders::{Order, Outcome};
 use super::services::compaction::{Indexes, Purged};
 use super::services::group_recovery::RecoveryAnswer;
 use super::services::polls::Poll;
@@ -76,6 +77,10 @@ pub(crate) enum ControlMessage {
     Polled { id: u64, answer: u64 },
     /// The outline of the sender's program. It holds until the link ends. Only nodes that can read level 2 get this message.
     Program(AnnouncedProgram),
+    /// An order for the archiver. Level 3.
+    Archive { id: u64, order: Order },
+    /// The answer to an [`Archive`](Self::Archive).
+    Archived { id: u64, outcome: Outcome },
 }
 
 /// The largest body of a control frame or an announcement, in bytes. The largest charter takes a third of it. A decoded frame

@@ -113,6 +113,11 @@ impl Core {
         &self.stores
     }
 
+    /// Returns the free space of the node's disk, if it has one.
+    pub(super) fn free_bytes(&self) -> Option<u64> {
+        self.stores.vitals()?.space.map(|(used, total)| total - used)
+    }
+
     pub(super) fn host(&self) -> &Arc<Host> {
         &self.host
     }

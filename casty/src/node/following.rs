@@ -84,17 +84,19 @@ impl Inner {
             .await?;
         self.core.tasks().spawn(self.clone().watch_meta(group.leadership()));
         self.core.tasks().spawn(self.events.clone().run(group.leadership()));
+        self.core.tasks().spawn(self.archiving.clone().lead(group.leadership()));
         self.replicas.campaign_if_first(group, voters);
         Ok(())
     }
 
     pub(super) fn meta_machine(&self, topology: &Topology) -> Box<Meta> {
-        Box::new(Meta::new(
+        let meta = Meta::new(
             topology.clone(),
             self.entity_types.clone(),
             self.core.agreed().clone(),
             self.names.assigned().clone(),
-        ))
+        );
+        Box::new(meta.with_archive(self.archiving.published()))
     }
 
     /// Opens and closes groups until the node stops.

@@ -16,6 +16,7 @@ use super::cluster::proposals::Proposals;
 use super::cluster::ready::ReadyCheck;
 use super::cluster::replicas::Replicas;
 use super::core::Core;
+use super::services::archive::Archiving;
 use super::services::backup::Backups;
 use super::services::clock::ClockExchange;
 use super::services::compaction::Compaction;
@@ -73,6 +74,7 @@ pub(crate) struct Inner {
     pub(super) machines: Arc<Machines>,
     pub(super) recoveries: Arc<Recoveries>,
     pub(super) backups: Arc<Backups>,
+    pub(super) archiving: Arc<Archiving>,
     pub(super) gateway: Arc<Gateway>,
     pub(super) monitoring: Arc<Monitoring>,
     pub(super) repairs: Arc<Repairs>,

@@ -46,6 +46,8 @@ pub(crate) use calls::Calls;
 pub(crate) use cluster::admission::Expected;
 #[cfg(feature = "sim")]
 pub(crate) use cluster::bootstrap::{Charter, Founder, Terms};
+#[cfg(feature = "sim-core")]
+pub(crate) use cluster::meta::archive as archived;
 #[cfg(feature = "sim")]
 pub(crate) use cluster::meta::{Command, Verdict};
 pub(crate) use config::WINDOW_MIN;
@@ -55,6 +57,7 @@ pub(crate) use control::ControlMessage;
 pub(crate) use control::decode_control;
 pub use durability::Durability;
 pub use error::{LeaveError, NotReady, StartError};
+pub use offline::archive::{Verification, Writes, WrittenEntity};
 pub use offline::inspection::{InspectedEntity, InspectedGroup, Inspection, inspect};
 pub use offline::recovery::{Recover, RecoverError, RecoveredCluster, RecoveredGroup, Recovery, recover};
 pub use services::compaction::CompactError;

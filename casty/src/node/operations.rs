@@ -16,13 +16,14 @@ use crate::base::GroupId;
 
 impl Node {
     /// Takes a snapshot of every group on every node, and removes all log entries that were committed before this call. This is one
-    /// step of [erasing deleted entities](crate::guide::entities#deleting-and-listing). Calls continue meanwhile.
+    /// step of [erasing deleted entities](crate::guide::entities#deleting-and-listing). Calls continue meanwhile. An [archive](crate::archive) first gets a
+    /// point with these entries. If that fails, it gets a gap.
     ///
     /// # Errors
     ///
     /// Fails if a node of the cluster is unreachable, runs casty 0.1.0, or takes longer than five minutes, and if a group has no leader.
     pub fn compact_logs(&self) -> BoxFuture<'_, Result<(), CompactError>> {
-        self.inner.compaction.compact().boxed()
+        self.inner.compaction.compact(self.inner.archiving.catch_up().boxed()).boxed()
     }
 
     /// Returns the topic on which this node publishes changes of the cluster: nodes that are up, unreachable or gone, and the

@@ -77,6 +77,11 @@ impl Node {
         }
     }
 
+    /// Returns the state of the archive, as far as this node knows it.
+    pub(crate) fn archived(&self) -> Option<std::sync::Arc<super::archived::Archived>> {
+        self.inner.archiving.state()
+    }
+
     /// Returns the id of the cluster to which the node belongs.
     pub(crate) fn cluster_id(&self) -> Option<u64> {
         self.inner.core.links().cluster_id()

@@ -25,6 +25,7 @@ use super::inbound::Dispatch;
 use super::inner::Inner;
 use super::links::NodeLinks;
 use super::record::NodeRecord;
+use super::services::archive::Archiving;
 use super::services::backup::Backups;
 use super::services::clock::ClockExchange;
 use super::services::compaction::Compaction;
@@ -147,6 +148,7 @@ fn start_tasks(inner: &Arc<Inner>, config: &NodeConfig) {
     inner.core.tasks().spawn(inner.core.router().clone().run());
     inner.core.tasks().spawn(inner.clone().run(config.founding_delay()));
     inner.core.tasks().spawn(inner.clone().reconcile());
+    inner.core.tasks().spawn(inner.archiving.clone().run());
     inner.core.tasks().spawn(inner.meters.clone().run());
     inner.core.tasks().spawn(inner.clone().report_load());
     inner.core.tasks().spawn(inner.clone().split_large_tables(config.table_bytes_max()));
@@ -211,10 +213,18 @@ fn assemble(
     let machines = Machines::new(core.clone(), proposals.clone(), replicas.clone(), reconciler.clone());
     let recoveries = Recoveries::new(core.clone(), proposals.clone(), replicas.clone(), polls.clone());
     let backups = Backups::new(core.clone(), replicas.clone(), admission.clone(), polls.clone());
+    let archiving = Archiving::new(core.clone(), backups.clone(), admission.clone(), proposals.clone(), config);
     let gateway = Gateway::new(core.clone(), entity_types.clone(), names.clone(), polls.clone(), recoveries.clone());
     let ready = ReadyCheck::new(core.clone(), admission.clone());
-    let monitoring =
-        Monitoring::new(core.clone(), replicas.clone(), reconciler.clone(), ready.clone(), backups.clone(), config);
+    let monitoring = Monitoring::new(
+        core.clone(),
+        replicas.clone(),
+        reconciler.clone(),
+        ready.clone(),
+        backups.clone(),
+        archiving.clone(),
+        config,
+    );
     let repairs = Repairs::new(core.clone(), proposals.clone(), monitoring.clone());
     let meters = Meters::new(core.clone(), ready.clone(), monitoring.clone());
     let departure =
@@ -240,6 +250,7 @@ fn assemble(
         machines,
         recoveries,
         backups,
+        archiving,
         gateway,
         ready,
         monitoring,

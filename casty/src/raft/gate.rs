@@ -44,10 +44,20 @@ impl Gate {
         }
     }
 
+    /// Waits until the next hold ends.
+    pub(super) async fn reopened(&self) {
+        self.opened.notified().await;
+    }
+
+    /// Admits no more proposals.
+    pub(super) fn close(self: &Arc<Self>) -> Hold {
+        self.count.fetch_add(HOLD, Ordering::AcqRel);
+        Hold(self.clone())
+    }
+
     /// Admits no more proposals, and waits until all admitted ones have their results.
     pub(super) async fn hold(self: &Arc<Self>) -> Hold {
-        self.count.fetch_add(HOLD, Ordering::AcqRel);
-        let hold = Hold(self.clone());
+        let hold = self.close();
         loop {
             let passed = self.passed.notified();
             if self.count.load(Ordering::Acquire).is_multiple_of(HOLD) {

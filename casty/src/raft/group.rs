@@ -14,7 +14,7 @@ use tokio::task::AbortHandle;
 use tokio::time::Instant;
 
 use super::engine::Engine;
-use super::gate::{Gate, Pass};
+use super::gate::{Gate, Hold, Pass};
 use super::meters::Meters;
 use super::{LeaderId, Leadership, NotLeader, ProposeError, RaftError, RaftSettings, Refusal, Roster, RosterChange};
 use crate::base::{GroupId, NodeKey, spawn_boxed};
@@ -292,6 +292,24 @@ impl Group {
         self.engine.applies_term(term).await
     }
 
+    /// Waits until the machine has applied this entry. Returns `false` if the group stops first.
+    pub(crate) async fn applies(&self, index: u64) -> bool {
+        self.engine.applies(index).await
+    }
+
+    /// Stops the proposals on this node, and returns the end of the log, which need not be committed. A proposal that another thread has
+    /// just begun can still follow. Returns `None` if the group has stopped.
+    pub(crate) async fn close_gate(&self) -> Option<(Hold, LogPosition)> {
+        let hold = self.gate.close();
+        Some((hold, self.engine.last_proposed().await?))
+    }
+
+    /// Waits until the group takes proposals again after a hold, but at most for this time.
+    pub(crate) async fn reopens_within(self: Arc<Self>, time: Duration) {
+        // The group may have refused the proposal for another reason.
+        let _ = tokio::time::timeout(time, self.gate.reopened()).await;
+    }
+
     /// Stops publishing the leadership, and returns its sender unless the group has stopped.
     pub(super) fn take_sender(&self) -> Option<watch::Sender<Leadership>> {
         self.publisher.abort();
@@ -365,7 +383,7 @@ impl Group {
         self.log.has_no_space()
     }
 
-    pub(super) fn log(&self) -> &dyn LogStore {
+    pub(crate) fn log(&self) -> &dyn LogStore {
         &*self.log
     }
 

@@ -11,7 +11,9 @@ use tokio::sync::watch;
 
 use super::engine::{Engine, Mesh};
 use super::meters::Meters;
-use super::{Birth, Freezing, Group, Hold, Leadership, Links, Machine, Parent, RaftError, RaftSettings, elections};
+use super::{
+    Birth, Freezing, Group, Hold, Leadership, Links, Machine, Parent, RaftError, RaftSettings, Retention, elections,
+};
 use crate::base::{GroupId, NodeKey, StableMap};
 use crate::storage::{LogPosition, LogStore, Vote, durably};
 
@@ -211,6 +213,15 @@ impl Host {
     pub(crate) async fn freeze(&self, group: &Group) -> Option<(Hold, Freezing)> {
         let hold = group.gate().hold().await;
         Some((hold, self.mesh.freeze(group.id()).await?))
+    }
+
+    /// Freezes the state that a group has applied, while its proposals continue. Returns `None` if the group is closed.
+    pub(crate) async fn freeze_running(&self, group: GroupId) -> Option<Freezing> {
+        self.mesh.freeze(group).await
+    }
+
+    pub(crate) fn retention(&self) -> &Retention {
+        &self.mesh.retention
     }
 
     /// Returns how long the proposals of this node took to commit, as the counts of a [`Tally`](crate::base::Tally).

@@ -16,12 +16,13 @@ mod links;
 mod lost;
 mod machine;
 mod meters;
+mod retention;
 mod roster;
 mod settings;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use engine::{Birth, Freezing, Frozen, Parent, apply_splits, begin, stored_voters, take_over};
+pub(crate) use engine::{Birth, Freezing, Frozen, Parent, Replayed, apply_splits, begin, stored_voters, take_over};
 #[cfg(feature = "sim")]
 pub(crate) use engine::{Envelope, samples};
 pub use error::{NotLeader, ProposeError, RaftError, Refusal};
@@ -33,6 +34,7 @@ pub use leader::{LeaderId, Leadership};
 pub use links::Links;
 pub(crate) use lost::{LOST_TWICE, LostLeaders};
 pub use machine::{Machine, MachineSnapshot, Read};
+pub(crate) use retention::{Demand, Retention};
 pub use roster::{Roster, RosterChange};
 pub use settings::RaftSettings;
 

@@ -1,16 +1,17 @@
-//! The log of one group. These types do not depend on the consensus library.
+//! The log of one group. These types do not depend on the consensus library. An archive has entries as serde encodes them.
 
 use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use serde::{Deserialize, Serialize};
 use tokio::sync::oneshot;
 
 use super::SnapshotStore;
 
 /// The position of an entry. Two entries of one log with the same position are the same entry, because a term has one leader.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct LogPosition {
     /// The term of the leader that appended the entry.
     pub term: u64,
@@ -31,7 +32,7 @@ impl LogPosition {
 }
 
 /// One entry of a log.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LogEntry {
     /// The position of the entry.
     pub at: LogPosition,
@@ -40,7 +41,7 @@ pub struct LogEntry {
 }
 
 /// The content of a [`LogEntry`].
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Payload {
     /// No content. A new leader appends a blank entry to commit the entries before it.
     Blank,

@@ -4,6 +4,7 @@
 //! separate consensus from the disk: [`DiskStores`] keep everything in one file, and [`MemoryStores`] lose everything when the
 //! process ends.
 
+pub(crate) mod archive;
 mod bucket;
 mod disk;
 mod entities;
@@ -11,7 +12,7 @@ mod log;
 mod memory_log;
 mod memory_state;
 mod ordered;
-mod private;
+pub(crate) mod private;
 mod rows;
 mod scan;
 mod snapshot;
@@ -22,7 +23,7 @@ mod suite;
 
 #[cfg(feature = "testkit")]
 pub(crate) use disk::SimulatedDisk;
-pub(crate) use disk::{ClusterFile, OfflineFile, StoredGroup};
+pub(crate) use disk::{ClusterFile, OfflineFile, StoredGroup, used_and_free};
 pub use disk::{Fsync, StoreError};
 #[cfg(feature = "postgres")]
 pub use entities::PostgresStore;

@@ -36,6 +36,7 @@ const FRONT: &[&str] = &[
     "prelude",
     "__private",
     "admin",
+    "archive",
     "cluster",
     "compat",
     "data",
@@ -113,6 +114,7 @@ fn only_discovery_names_the_resolver() {
 #[test]
 fn only_the_store_names_the_storage_library() {
     only("redb::", "storage/disk");
+    only("object_store::", "storage/archive/s3.rs");
 }
 
 #[test]

@@ -2,6 +2,7 @@
 
 #![cfg(test)]
 
+mod archive;
 mod backups;
 mod clients;
 mod consensus;

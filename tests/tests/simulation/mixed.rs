@@ -70,6 +70,11 @@ fn every_promise_holds_and_no_handler_runs_twice_among_orderly_events_with_disks
 }
 
 #[test]
+fn every_promise_holds_after_a_restore_from_an_archive() {
+    run_mixed(&Sim::mixed_durable().lasting(Duration::from_secs(4)).restore_from_archive(), repetitions(3, 60));
+}
+
+#[test]
 fn every_promise_holds_after_a_restore() {
     run_mixed(&Sim::mixed().faults(Faults::with_disks()).lasting(Duration::from_secs(4)).restore(), repetitions(2, 60));
 }

@@ -76,6 +76,8 @@ enum Kind {
     Data,
     /// Flows among faults of seconds: with an odd seed through a deploy and its undo, and with every third other one through a restore
     Flows,
+    /// An archive with a faulty store, and the restore of a random point: the mixed workload, maps and indexes, or flows
+    Archive,
 }
 
 impl Kind {
@@ -88,6 +90,7 @@ impl Kind {
             5 | 10 => Self::Data,
             1 | 16 => Self::Flows,
             6 => Self::Restore,
+            7 | 14 => Self::Archive,
             8 => Self::Long,
             _ => Self::Short,
         }
@@ -201,6 +204,11 @@ impl Options {
             Kind::Long => sim.long_fault().run_one(seed, Scenario::mixed),
             Kind::Orderly => sim.faults(Faults::orderly()).run_one(seed, Scenario::mixed),
             Kind::Restore => sim.restore().run_one(seed, Scenario::mixed),
+            Kind::Archive => sim.restore_from_archive().run_one(seed, |scenario| match seed % 3 {
+                0 => scenario.flows(false),
+                1 => scenario.maps_and_indexes(false),
+                _ => scenario.mixed(),
+            }),
             Kind::Rush if seed.is_multiple_of(2) => sim.run_one(seed, Scenario::rush),
             Kind::Rush => sim.faults(Faults::orderly()).run_one(seed, Scenario::rush),
             Kind::Deploy => {

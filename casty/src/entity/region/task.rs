@@ -524,7 +524,8 @@ impl Task {
                 why: Refusal::NoQuorum | Refusal::Transferring | Refusal::Busy, ..
             }) if is_open => {
                 self.proposed = Some(batch);
-                return self.region.signal_after(sleep(RETRY_AFTER).map(|()| Signal::Retry));
+                let pause = self.parts.group.clone().reopens_within(RETRY_AFTER);
+                return self.region.signal_after(pause.map(|()| Signal::Retry));
             }
             Err(error) => {
                 tracing::debug!(%group, error = %line(&error), "a batch was not committed");

@@ -10,6 +10,9 @@ use crate::net::check_trust;
 /// The range of `election_timeout` and `link_timeout`.
 const TIMEOUTS: RangeInclusive<Duration> = Duration::from_millis(100)..=Duration::from_secs(60);
 
+/// The range of the time between two points of an archive.
+const ARCHIVE_INTERVALS: RangeInclusive<Duration> = Duration::from_millis(100)..=Duration::from_secs(3_600);
+
 /// The largest number of nodes that can found a cluster.
 const EXPECTED_SIZE_MAX: usize = 64;
 
@@ -76,6 +79,21 @@ impl NodeConfig {
         if self.data_dir.is_some() && self.node_id.is_none() {
             let why = "a node with a folder needs a name: set it with `.node_id(\"node-1\")`";
             bad("data_dir", why.to_owned());
+        }
+        if let Some(archive) = &self.archive {
+            if let Err(error) = archive.open() {
+                bad("archive", error.to_string());
+            }
+            if !ARCHIVE_INTERVALS.contains(&archive.every) {
+                bad("archive_every", format!("{:?} is out of range: set 100ms to 1h", archive.every));
+            }
+            // Zero could be meant as "without a limit".
+            if archive.keep < archive.every {
+                bad(
+                    "archive_keep",
+                    format!("{:?} keeps no point: set how far back a restore has to go, such as 7d", archive.keep),
+                );
+            }
         }
         let mut names: Vec<_> = self.entity_stores.iter().map(|store| &store.name).collect();
         names.sort();

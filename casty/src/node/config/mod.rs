@@ -28,6 +28,7 @@ use crate::net::wire::Access;
 use crate::net::wire::ZONE_KEY;
 use crate::net::{Compression, Discovery, Labels, Net, Secret, TcpNet, Timings, Tls};
 use crate::raft::RaftSettings;
+use crate::storage::archive::Archive;
 use crate::storage::{EntityStore, MemoryStores, Stores};
 
 /// The name of a cluster that has no other.
@@ -84,6 +85,7 @@ pub struct NodeConfig {
     pub(super) incarnation: Option<u64>,
     pub(super) net: Arc<dyn Net>,
     pub(crate) data_dir: Option<PathBuf>,
+    pub(crate) archive: Option<Archive>,
     pub(super) stores: Arc<dyn Stores>,
     pub(super) entity_stores: Vec<ExternalStore>,
     pub(crate) choices: Choices,
@@ -147,6 +149,7 @@ impl NodeConfig {
             incarnation: None,
             net: Arc::new(TcpNet),
             data_dir: None,
+            archive: None,
             stores: Arc::new(MemoryStores),
             entity_stores: Vec::new(),
             choices: Choices::new(),
@@ -421,6 +424,7 @@ impl NodeConfig {
     #[cfg(feature = "testkit")]
     pub(crate) fn replayable(mut self, now: SystemTime) -> Self {
         (self.nonces_from_seed, self.data_dir, self.clock) = (true, None, Some((now, Instant::now())));
+        self.archive.take_if(|archive| archive.store.is_none());
         self
     }
 
@@ -440,6 +444,14 @@ impl NodeConfig {
     /// [`node_id`](Self::node_id), because the address of a node can change.
     pub fn data_dir(mut self, folder: impl Into<PathBuf>) -> Self {
         self.data_dir = Some(folder.into());
+        self
+    }
+
+    /// Lets the cluster keep a restore point every ten seconds in this [archive](crate::archive). Set the same one on all nodes.
+    ///
+    /// No write waits for its store, and the node also starts while the store is down. The [health](crate::monitor::Health) says so.
+    pub fn archive(mut self, archive: Archive) -> Self {
+        self.archive = Some(archive);
         self
     }
 
@@ -537,6 +549,7 @@ impl fmt::Debug for NodeConfig {
             .field("durability", &self.effective_replication())
             .field("observer", &self.observer)
             .field("data_dir", &self.data_dir)
+            .field("archive", &self.archive)
             .field("tls", &self.tls)
             .field("secret", &self.secret)
             .field("client_secret", &self.client_secret)

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use futures_util::future::{join_all, try_join_all};
+use futures_util::future::{BoxFuture, join_all, try_join_all};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::polls::Polls;
@@ -70,9 +70,10 @@ impl Compaction {
         Arc::new(Self { core, polls })
     }
 
-    /// Removes all log entries that were committed before the call, on all nodes.
-    pub(crate) async fn compact(&self) -> Result<(), CompactError> {
+    /// Removes all log entries that were committed before the call, on all nodes. `archive` runs when it is known which these are.
+    pub(crate) async fn compact(&self, archive: BoxFuture<'_, ()>) -> Result<(), CompactError> {
         let through = self.committed_indexes().await?;
+        archive.await;
         self.purge_everywhere(&through).await?;
         tracing::info!(groups = through.len(), "all nodes have compacted their logs");
         Ok(())
@@ -173,7 +174,7 @@ mod tests {
             rig.core.clone(),
             Polls::new(rig.core.clone(), rig.entity_types.clone(), rig.replicas.clone()),
         );
-        tokio::spawn(async move { compaction.compact().await })
+        tokio::spawn(async move { compaction.compact(async {}.boxed()).await })
     }
 
     async fn question(rig: &mut Rig) -> (u64, Indexes) {

@@ -1,5 +1,6 @@
 //! The services of a node, for programs, clients and operators. Each one owns its state, its messages and its loop.
 
+pub(crate) mod archive;
 pub(crate) mod backup;
 pub(super) mod clock;
 pub(super) mod compaction;

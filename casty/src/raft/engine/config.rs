@@ -26,8 +26,8 @@ pub(super) fn config(group: GroupId, settings: &RaftSettings, may_elect: bool) -
         notification_channel_size: Some(CORE_QUEUE),
         state_machine_channel_size: Some(MACHINE_QUEUE),
         snapshot_policy: SnapshotPolicy::LogsSinceLast(settings.snapshot_entries),
-        max_in_snapshot_log_to_keep: settings.log_entries_kept,
-        purge_batch_size: settings.log_entries_kept.clamp(1, 64),
+        // Only `trim` purges the log.
+        max_in_snapshot_log_to_keep: u64::MAX,
         // A follower gets a snapshot only if the leader's log no longer has the entries that it lacks. Being far behind
         // is no reason.
         replication_lag_threshold: u64::MAX,

@@ -25,7 +25,7 @@ use crate::storage::SnapshotStore;
 /// until the state is saved.
 const UNSAVED_CHECKPOINTS_MAX: u64 = 4;
 /// The memory that an entry uses besides its command, in bytes.
-const ENTRY_BYTES: u64 = 64;
+pub(super) const ENTRY_BYTES: u64 = 64;
 /// Compaction waits until followers have received the state that they are being sent. It stops waiting when the log has
 /// this many times the size at which compaction is due.
 const OVERDUE_LOG_FACTOR: u64 = 4;

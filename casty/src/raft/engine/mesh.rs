@@ -19,7 +19,7 @@ use super::replica::Replica;
 use super::types::{AppendRequest, LogId, position, stored_vote};
 use super::wire::{Envelope, Frame, Request, Response};
 use crate::base::{GroupId, NodeKey, StableMap, label, line, stable_hash_parts};
-use crate::raft::{Links, RaftSettings};
+use crate::raft::{Links, RaftSettings, Retention};
 use crate::storage::LogStore;
 
 /// The largest number of peer requests that are served at the same time, over all groups. Further requests are refused,
@@ -40,6 +40,7 @@ pub(in crate::raft) struct Mesh {
     pub(super) assemblies: Arc<Assemblies>,
     next_id: AtomicU64,
     pub(super) requests: Arc<Semaphore>,
+    pub(in crate::raft) retention: Arc<Retention>,
     runtime: OnceLock<Handle>,
 }
 
@@ -110,6 +111,7 @@ impl Mesh {
             assemblies: Arc::default(),
             next_id: AtomicU64::new(first_id),
             requests: Arc::new(Semaphore::new(REQUESTS_MAX)),
+            retention: Arc::default(),
             runtime: OnceLock::new(),
         })
     }

@@ -15,6 +15,7 @@ mod network;
 mod peer;
 mod propose;
 mod quiet;
+mod replay;
 mod replica;
 mod roster;
 mod runtime;
@@ -42,6 +43,7 @@ use openraft::raft::VoteRequest;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
+use super::retention::Surplus;
 use super::{GroupStatus, LeaderId, RaftError, Start};
 use crate::base::{GroupId, NodeKey, line, spawn_boxed};
 use crate::storage::LogPosition;
@@ -56,9 +58,10 @@ pub(crate) use freeze::{Freezing, Frozen};
 pub(super) use leadership::LeadershipWatch;
 pub(crate) use log::{begin, stored_voters, take_over};
 pub(super) use mesh::Mesh;
+pub(crate) use replay::{Replayed, apply_splits};
 #[cfg(feature = "sim")]
 pub(crate) use samples::samples;
-pub(crate) use split::{Birth, Parent, apply_splits};
+pub(crate) use split::{Birth, Parent};
 #[cfg(feature = "sim")]
 pub(crate) use wire::Envelope;
 
@@ -151,7 +154,8 @@ impl Engine {
             witnesses: Arc::default(),
         };
         spawn_boxed(engine.clone().compact_when(snapshot_due));
-        spawn_boxed(engine.clone().trim_after(snapshots, log.clone(), settings.log_entries_kept));
+        let surplus = Surplus::new(group, mesh.retention.clone());
+        spawn_boxed(engine.clone().trim_after(snapshots, log.clone(), settings.log_entries_kept, surplus));
         if !may_elect {
             spawn_boxed(engine.clone().recall(mesh.clone(), log));
             spawn_boxed(engine.clone().elect_once_caught_up());
@@ -213,6 +217,17 @@ impl Engine {
     /// Waits until the machine has applied an entry of this term or a later one. Returns `false` if the group stops first.
     pub(super) async fn applies_term(&self, term: u64) -> bool {
         self.core.applies(|applied| types::position(applied).term >= term).await
+    }
+
+    /// Waits until the machine has applied this entry. Returns `false` if the group stops first.
+    pub(super) async fn applies(&self, index: u64) -> bool {
+        self.core.applies(|applied| applied.index >= index).await
+    }
+
+    /// Returns the end of the log after all proposals that are queued. It waits for no disk.
+    pub(super) async fn last_proposed(&self) -> Option<LogPosition> {
+        let last = self.core.raft.with_raft_state(|state| state.log_ids.last().map(types::position));
+        self.core.unless_closed(last).await?.ok()?
     }
 
     /// Returns whether a follower applies what is committed now within an election timeout. An older node cannot tell.

@@ -11,7 +11,6 @@ use futures_util::future::{BoxFuture, join, join_all};
 use openraft::{EntryPayload, Membership};
 use tokio::time::timeout;
 
-use super::log::library_entry;
 use super::mesh::{Mesh, OpenGroup};
 use super::replica::{Replica, State};
 use super::take_over::NOBODY;
@@ -19,8 +18,7 @@ use super::types::{Entry, SnapshotMeta, StoredMembership, log_id, position};
 use super::wire::{Request, Response};
 use super::{Engine, layout};
 use crate::base::{BoxError, NodeKey};
-use crate::raft::{Machine, RaftSettings};
-use crate::storage::{LogPosition, LogStore, Payload, StoredSnapshot, Vote};
+use crate::storage::{LogPosition, StoredSnapshot, Vote};
 
 /// How long the voters may take to save their states before a split.
 const PREPARATION_MAX: Duration = Duration::from_secs(5);
@@ -85,28 +83,6 @@ impl Replica {
 /// Completes a split that the machine has just applied.
 pub(super) async fn complete(parent: &dyn Parent, state: &State) -> io::Result<()> {
     parent.split(Birth::after(state)).await.map_err(|why| io::Error::other(format!("cannot split the group: {why}")))
-}
-
-/// Restores the machine of a closed group, and applies its log up to the last split. All entries count as committed.
-pub(crate) async fn apply_splits(
-    log: &dyn LogStore,
-    machine: Box<dyn Machine>,
-    parent: Arc<dyn Parent>,
-) -> Result<(), BoxError> {
-    let settings = RaftSettings { snapshot_threads: false, ..RaftSettings::default() };
-    let replica = Replica::open(machine, Some(parent.clone()), &settings, log.snapshots()).await?;
-    let mut state = replica.lock().await;
-    let entries = log.read(state.applied.map_or(0, |applied| applied.index + 1)..u64::MAX, u64::MAX)?;
-    let last = entries.iter().rposition(|entry| matches!(&entry.payload, Payload::Command(it) if parent.is_split(it)));
-    for entry in entries.into_iter().take(last.map_or(0, |last| last + 1)) {
-        let entry = library_entry(entry)?;
-        let splits = replica.splits_at(&entry).is_some();
-        state.apply(entry)?;
-        if splits {
-            complete(&*parent, &state).await?;
-        }
-    }
-    Ok(())
 }
 
 impl OpenGroup {

@@ -1,5 +1,4 @@
-//! Limits the entries that stay in the log before its snapshot. The library only counts them, whatever their size, and forgets
-//! them at a restart.
+//! Decides which entries stay in the log before its snapshot. The library would only count them, whatever their size, and knows no archive.
 
 use std::io;
 use std::sync::Arc;
@@ -8,8 +7,10 @@ use openraft::async_runtime::WatchReceiver;
 use tokio::sync::watch;
 
 use super::Engine;
+use super::machine::ENTRY_BYTES;
 use crate::raft::RaftError;
-use crate::storage::LogStore;
+use crate::raft::retention::Surplus;
+use crate::storage::{LogEntry, LogStore};
 
 /// The largest size of the entries that stay before a snapshot, in bytes.
 const KEPT_BYTES_MAX: u64 = 16 << 20;
@@ -22,17 +23,32 @@ impl Engine {
         mut snapshots: watch::Receiver<Option<u64>>,
         log: Arc<dyn LogStore>,
         kept: u64,
+        mut surplus: Surplus,
     ) {
+        // Each later snapshot has waited for this itself, as long as the log had room.
+        if let Some(parent) = &self.parent {
+            tokio::select! {
+                biased;
+                () = parent.may_purge() => {}
+                _ = snapshots.changed() => {}
+            }
+        }
         loop {
             let snapshot = *snapshots.borrow_and_update();
             // A store that fails stops the group in another place.
             if let Some(snapshot) = snapshot
                 && let Ok(Some(through)) = last_to_purge(&*log, snapshot, kept)
             {
+                let size = |entries: Vec<LogEntry>| entries.iter().map(|entry| entry.bytes() + ENTRY_BYTES).sum();
+                surplus.add(through, |first| log.read(first..through + 1, u64::MAX).map_or(0, size));
+            }
+            if let Some((through, snapshot)) = surplus.release().zip(snapshot) {
                 self.core.unless_closed(self.purge(through, snapshot)).await;
             }
-            if snapshots.changed().await.is_err() {
-                return;
+            tokio::select! {
+                biased;
+                changed = snapshots.changed() => if changed.is_err() { return },
+                () = surplus.changed() => {}
             }
         }
     }
@@ -54,7 +70,7 @@ impl Engine {
             }
         }
         // This fails only if the group has stopped.
-        drop(self.purge_now(through).await);
+        drop(self.core.raft.trigger().purge_log(through).await);
     }
 }
 

@@ -1,4 +1,6 @@
-//! Writes the data file of a backup of the cluster. It has the format of a node's file, with a snapshot and an empty log for each group.
+//! Writes the data file of a backup of the cluster. It has the format of a node's file, with a snapshot for each group.
+//!
+//! The logs are empty, except those of state machines in a file that comes from an archive.
 
 use std::fs;
 use std::io;
@@ -12,7 +14,7 @@ use super::offline::BACKUP;
 use super::rows::Generation;
 use super::state::UnsavedRows;
 use super::work::{Checkpoint, Work};
-use super::{DiskSettings, Identity, StoreError};
+use super::{DiskSettings, DiskStores, Identity, StoreError};
 use crate::base::{BUCKETS, GroupId, Level};
 use crate::storage::{RowBatch, StoredSnapshot, private};
 
@@ -38,9 +40,27 @@ impl ClusterFile {
         }
         let path = folder.join(Self::NAME);
         let Some(file) = private::create_file(&path)? else { return Ok(None) };
+        Self::open(path, file, identity).map(Some)
+    }
+
+    /// Opens the file again after [its stores](Self::into_stores) are closed.
+    pub(crate) fn reopen(folder: &Path, identity: &Identity) -> io::Result<Self> {
+        let path = folder.join(Self::NAME);
+        let file = private::open_file(&path)?;
+        Self::open(path, file, identity)
+    }
+
+    fn open(path: PathBuf, file: fs::File, identity: &Identity) -> io::Result<Self> {
         let unfinished = Unfinished(Some(path.clone()));
         let store = StoreFile::open_path_on(path, identity, &DiskSettings::default(), None, || FileBackend::new(file));
-        Ok(Some(Self { store: store.map_err(cause)?, unfinished }))
+        Ok(Self { store: store.map_err(cause)?, unfinished })
+    }
+
+    /// Returns the logs and the tables of the file, so that entries can be applied. The caller removes the file if that fails.
+    pub(crate) fn into_stores(self, folder: &Path, identity: &Identity) -> io::Result<DiskStores> {
+        let Self { store, mut unfinished } = self;
+        unfinished.0 = None;
+        DiskStores::start(folder, store, identity).map_err(cause)
     }
 
     /// Adds rows to the table of a group.

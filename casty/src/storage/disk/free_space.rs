@@ -90,13 +90,13 @@ impl FreeSpace {
 }
 
 #[cfg(unix)]
-fn used_and_free(folder: &std::path::Path) -> Option<(u64, u64)> {
+pub(crate) fn used_and_free(folder: &std::path::Path) -> Option<(u64, u64)> {
     let system = rustix::fs::statvfs(folder).ok()?;
     let bytes = |blocks: u64| blocks.saturating_mul(system.f_frsize);
     Some((bytes(system.f_blocks.saturating_sub(system.f_bfree)), bytes(system.f_bavail)))
 }
 
 #[cfg(not(unix))]
-fn used_and_free(_folder: &std::path::Path) -> Option<(u64, u64)> {
+pub(crate) fn used_and_free(_folder: &std::path::Path) -> Option<(u64, u64)> {
     None
 }

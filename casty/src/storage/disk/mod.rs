@@ -65,6 +65,7 @@ use writer::Writer;
 
 pub(crate) use cluster_file::ClusterFile;
 pub use error::StoreError;
+pub(crate) use free_space::used_and_free;
 pub use identity::Identity;
 pub(crate) use offline::{OfflineFile, StoredGroup};
 pub use settings::{DiskSettings, Fsync};

@@ -111,15 +111,21 @@ impl OfflineFile {
         })
     }
 
+    /// Fails if a folder has the file of a node.
+    pub(crate) fn check_unused(folder: &Path) -> Result<(), StoreError> {
+        if folder.join(FILE).exists() {
+            return Err(StoreError::Occupied { folder: folder.to_owned(), found: "the file of a node".to_owned() });
+        }
+        Ok(())
+    }
+
     /// Creates the file of a node in a folder that has none, with groups from several files.
     pub(crate) fn gather<'a>(
         into: &Path,
         identity: &Identity,
         groups: impl IntoIterator<Item = (GroupId, &'a Self)>,
     ) -> Result<(), StoreError> {
-        if into.join(FILE).exists() {
-            return Err(StoreError::Occupied { folder: into.to_owned(), found: "the file of a node".to_owned() });
-        }
+        Self::check_unused(into)?;
         let created = StoreFile::open(into, identity, &DiskSettings::default(), Level::NEWEST)?;
         for (group, from) in groups {
             from.store.read(|read| copies::group(read, created.database(), group))?;

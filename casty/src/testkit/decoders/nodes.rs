@@ -32,6 +32,8 @@ use crate::ledger::{
 };
 use crate::ledger::{Amendment, History, Put, Replacement, RunState, Steer, samples};
 use crate::net::{Member, Role};
+use crate::node::archived::{Change, Progress, Verified};
+use crate::node::services::archive::orders::Order;
 use crate::node::{
     Applied, Charter, Command, ControlMessage, Expected, Founder, MachineMessage, Poll, RecoveryAnswer, ReplicaReport,
     Terms, Verdict, decode_control, services::monitor,
@@ -483,6 +485,9 @@ pub(super) fn controls() -> Vec<Vec<u8>> {
         Command::AdmitAt { member: Member::new("d".into(), 7, "127.0.0.1:1", Role::Replica), level: 2 },
         Command::DeclareSchemas(declaration(), schemas()),
         Command::RemoveMachine { group: GroupId(4) },
+        Command::Archive(Change::Progress(Progress::sample().into())),
+        Command::Archive(Change::Verified(Verified { time_ms: 300, failure: Some("why".to_owned()) })),
+        Command::Archive(Change::Retired),
         Command::DeclareBackTo { declaration: declaration(), schemas: schemas(), version: 2, back_to: 1 },
         Command::AddGroup { group: GroupId(0x8140), voters: vec![NodeKey(1), NodeKey(300)] },
     ];
@@ -500,6 +505,8 @@ pub(super) fn controls() -> Vec<Vec<u8>> {
         ControlMessage::Purge { id: 4, through: [(group, 300)].into() },
         ControlMessage::Purged { id: 4, purged: Ok([(group, 300)].into()) },
         ControlMessage::Purged { id: 4, purged: Err("why".to_owned()) },
+        ControlMessage::Archive { id: 4, order: Order::Review { dropped: 300 } },
+        ControlMessage::Archived { id: 4, outcome: Some(Ok(Progress::sample().last.point())) },
         ControlMessage::Clock { time: 1 << 50 },
         ControlMessage::Crowded(vec![1 << 60, 7]),
         ControlMessage::Program(AnnouncedProgram {

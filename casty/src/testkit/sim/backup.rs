@@ -148,7 +148,7 @@ impl Drop for Backup {
 }
 
 /// Creates a temporary folder that no other run uses.
-fn create_folder() -> io::Result<PathBuf> {
+pub(super) fn create_folder() -> io::Result<PathBuf> {
     static FOLDERS: AtomicU64 = AtomicU64::new(0);
     loop {
         let name = format!("casty-sim-{}-{}", std::process::id(), FOLDERS.fetch_add(1, Ordering::Relaxed));

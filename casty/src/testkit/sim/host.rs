@@ -71,6 +71,14 @@ pub(super) struct Name {
     renamed: u64,
 }
 
+impl Name {
+    pub(super) fn of(id: &str) -> Option<Self> {
+        let numbers = id.strip_prefix("node-")?;
+        let (host, renamed) = numbers.split_once('-').unwrap_or((numbers, "0"));
+        Some(Self { host: host.parse().ok()?, renamed: renamed.parse().ok()? })
+    }
+}
+
 /// One incarnation of a node: its process and its runtime.
 pub(super) struct Incarnation {
     runtime: Runtime,

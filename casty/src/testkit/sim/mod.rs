@@ -95,6 +95,7 @@
 //! [`Scenario::deploys`] rolls out several versions of your actors among the faults. [`Faults::orderly`] has only the events of a healthy cluster, such as rolling restarts. [`Sim::long_fault`] adds a cut or an outage of
 //! minutes. [`Sim::restore`] takes a backup among the faults, and restores the cluster from it.
 
+mod archive;
 mod backup;
 mod client;
 mod clock;

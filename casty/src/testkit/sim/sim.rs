@@ -43,6 +43,7 @@ pub struct Sim {
     pub(super) durable: bool,
     pub(super) has_long_fault: bool,
     pub(super) restores: bool,
+    pub(super) has_archive: bool,
     pub(super) leave_patience: Duration,
     /// The extra latency between nodes.
     pub(super) distance: Duration,
@@ -87,6 +88,7 @@ impl Sim {
             durable: false,
             has_long_fault: false,
             restores: false,
+            has_archive: false,
             leave_patience: Duration::from_secs(60),
             distance: Duration::ZERO,
             timeouts: None,
@@ -148,6 +150,13 @@ impl Sim {
     pub fn restore(mut self) -> Self {
         self.restores = true;
         self.durable()
+    }
+
+    /// Works like [`restore`](Self::restore), with a random point of an [archive](crate::archive). Among the faults, its store fails,
+    /// hangs, stores late and loses answers.
+    pub fn restore_from_archive(mut self) -> Self {
+        self.has_archive = true;
+        self.restore()
     }
 
     /// Sets how long clients run and faults occur, in simulated time. Default: 10 s.

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
+use super::archive::Change;
 use crate::actor::remote::Address;
 use crate::base::{GroupId, Level, NodeId, NodeKey};
 use crate::entity::Declaration;
@@ -58,11 +59,13 @@ pub(crate) enum Command {
     RemoveMachine { group: GroupId },
     /// Declares an entity type with its schemas, and with the `back_to` of one of its versions. Level 2.
     DeclareBackTo { declaration: Declaration, schemas: Schemas, version: u32, back_to: u32 },
+    /// Changes the state of the archive. Level 3.
+    Archive(Change),
 }
 
 impl Command {
     /// The number of kinds.
-    const KINDS: u8 = 21;
+    const KINDS: u8 = 22;
 
     /// Returns whether this release knows the kind of an entry. An entry that does not begin with a kind is damaged, not unknown.
     pub(super) fn is_known(entry: &[u8]) -> bool {

@@ -1,5 +1,6 @@
 //! The state machine of the meta group: the decisions of the whole cluster. Every node has a copy.
 
+pub(crate) mod archive;
 mod command;
 mod machines;
 mod names;
@@ -12,6 +13,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use tokio::sync::watch;
 
+use self::archive::{Archived, Published};
 pub(crate) use self::command::{Command, Verdict};
 pub(crate) use self::machines::MACHINES_MAX;
 pub(crate) use self::names::Names;
@@ -39,6 +41,8 @@ pub(crate) struct Meta {
     entity_types: EntityTypes,
     agreed: Arc<Agreed>,
     published_names: Arc<Names>,
+    archived: Option<Arc<Archived>>,
+    published_archive: Published,
 }
 
 /// The `back_to` of the versions that have one, by the tag of their entity type.
@@ -64,12 +68,19 @@ impl Meta {
             entity_types,
             agreed,
             published_names,
+            archived: None,
+            published_archive: Published::default(),
         };
         // A group that starts over keeps its decisions until a snapshot replaces them.
         if meta.agreed.borrow().is_none() {
             meta.publish();
         }
         meta
+    }
+
+    /// Passes the state of the archive to `published`.
+    pub(crate) fn with_archive(self, published: Published) -> Self {
+        Self { published_archive: published, ..self }
     }
 
     /// Returns every entity type.
@@ -111,7 +122,12 @@ impl Meta {
             Command::Register { name, address } => self.register(name, address),
             Command::Unregister { name, node, number } => self.unregister(&name, node, number),
             Command::Restarted { node, below } => self.restarted(node, below),
+            Command::Archive(change) => self.change_archive(change),
             command => {
+                if let Command::Recovered { .. } = command {
+                    // The recovered cluster has another id, and so begins another timeline.
+                    self.change_archive(archive::Change::Retired);
+                }
                 let verdict = self.topology.apply(command);
                 if verdict == Verdict::Agreed {
                     self.free_names(|now, address| !now.nodes().contains_key(&address.node));
@@ -120,6 +136,12 @@ impl Meta {
                 verdict
             }
         }
+    }
+
+    fn change_archive(&mut self, change: archive::Change) -> Verdict {
+        let verdict = change.apply(&mut self.archived);
+        self.published_archive.send_replace(self.archived.clone());
+        verdict
     }
 
     fn declare(&mut self, declaration: Declaration) -> Verdict {
@@ -192,7 +214,11 @@ pub(crate) struct Decisions {
     back_to: BackTo,
     pub(crate) topology: Topology,
     names: BTreeMap<Arc<str>, Address>,
+    archived: Option<Arc<Archived>>,
 }
+
+/// Precedes the state of the archive, at the end of a snapshot. It reads as a type without schemas and without a `back_to`, which no type has.
+const ARCHIVE_MARK: &[u8] = &[0, 0, 0];
 
 impl Decisions {
     pub(crate) fn decode(head: &[u8]) -> Result<Self, BoxError> {
@@ -201,7 +227,7 @@ impl Decisions {
         let (level, more) = if used == head.len() { (Level::default(), 0) } else { decode_prefix(&head[used..])? };
         let mut rest = &head[used + more..];
         let mut back_to = BackTo::new();
-        while !rest.is_empty() {
+        while !rest.is_empty() && !rest.starts_with(ARCHIVE_MARK) {
             let ((tag, schemas), used): ((u32, Schemas), _) = decode_prefix(rest)?;
             rest = &rest[used..];
             let declaration = declared.get_mut(&tag).ok_or("the snapshot has schemas of an undeclared entity type")?;
@@ -215,7 +241,8 @@ impl Decisions {
             rest = &rest[used..];
         }
         topology.set_level(level);
-        Ok(Self { declared, back_to, topology, names })
+        let archived = rest.strip_prefix(ARCHIVE_MARK).map(decode).transpose()?;
+        Ok(Self { declared, back_to, topology, names, archived })
     }
 }
 
@@ -244,13 +271,23 @@ impl Machine for Meta {
             for (tag, versions) in &self.back_to {
                 encode_into(&(tag, Schemas::new(), versions), &mut head)?;
             }
+            if let Some(archived) = &self.archived {
+                head.extend(ARCHIVE_MARK);
+                encode_into(archived, &mut head)?;
+            }
         }
         Ok(head.into())
     }
 
     fn restore(&mut self, head: &[u8], _: Option<Box<dyn StagedRows>>) -> Result<(), BoxError> {
-        Decisions { declared: self.declared, back_to: self.back_to, topology: self.topology, names: self.names } =
-            Decisions::decode(head)?;
+        Decisions {
+            declared: self.declared,
+            back_to: self.back_to,
+            topology: self.topology,
+            names: self.names,
+            archived: self.archived,
+        } = Decisions::decode(head)?;
+        self.published_archive.send_replace(self.archived.clone());
         self.published_names.replace(self.names.iter().map(|(name, address)| (name.clone(), address.clone())));
         self.entity_types.learn(self.declared.values().cloned());
         for (&tag, versions) in &self.back_to {
@@ -365,6 +402,21 @@ mod tests {
         copy.restore(&source.snapshot().unwrap().head, None).unwrap();
         assert_eq!((copy.entity_types.keeps(tag, 1, 3), copy.entity_types.keeps(tag, 1, 2)), (true, false));
         assert_eq!(copy.snapshot().unwrap().head, source.snapshot().unwrap().head);
+    }
+
+    #[test]
+    fn only_the_next_revision_of_the_archive_counts_and_a_recovery_ends_it() {
+        let (mut source, mut copy) = (meta(), meta());
+        source.topology.set_level(Level::of(Level::ARCHIVE));
+        let agreed = [(1, 1), (0, 1), (1, 1), (1, 1), (1, 2), (0, 1), (3, 1)].map(|(revision, every_ms)| {
+            let progress = archive::Progress { revision, every_ms, ..archive::Progress::sample() };
+            apply(&mut source, &Command::Archive(archive::Change::Progress(progress.into()))) == Verdict::Agreed
+        });
+        assert_eq!(agreed, [false, true, true, true, false, false, false]);
+        copy.restore(&source.snapshot().unwrap().head, None).unwrap();
+        assert_eq!(*copy.published_archive.borrow(), source.archived);
+        apply(&mut copy, &Command::Recovered { id: "a".into(), incarnation: 2 });
+        assert_eq!(*copy.published_archive.borrow(), None);
     }
 
     #[test]

@@ -131,6 +131,7 @@ impl Topology {
             Command::Declare(_)
             | Command::DeclareSchemas(..)
             | Command::DeclareBackTo { .. }
+            | Command::Archive(_)
             | Command::Register { .. }
             | Command::Unregister { .. }
             | Command::Restarted { .. } => None,

@@ -39,8 +39,7 @@ pub(super) async fn take_over_all(
         let missed = followers.rev().map(|(_, first)| encode_split(*first, true)).collect();
         let (log, table) = (stores.log(group)?, SharedState::new(GroupState::new(stores.state(group)?)));
         take_over(&*log, me, seen, missed).await?;
-        let parent =
-            Arc::new(Offline { stores: stores.clone(), group, table: table.clone(), children: Mutex::default() });
+        let parent = Offline::new(stores.clone(), group, table.clone());
         apply_splits(&*log, Box::new(table.clone()), parent.clone()).await?;
         for child in std::mem::take(&mut *parent.children.lock()) {
             // A child that the meta group knows has had changes of its own.
@@ -65,12 +64,18 @@ fn take_next(left: &mut BTreeMap<(GroupId, u8), RecoveredGroup>) -> Option<Recov
 }
 
 /// The owner of a table whose node does not run.
-struct Offline {
+pub(in crate::node::offline) struct Offline {
     stores: Arc<dyn Stores>,
     group: GroupId,
     table: SharedState,
     /// The groups that it has created.
     children: Mutex<Vec<GroupId>>,
+}
+
+impl Offline {
+    pub(in crate::node::offline) fn new(stores: Arc<dyn Stores>, group: GroupId, table: SharedState) -> Arc<Self> {
+        Arc::new(Self { stores, group, table, children: Mutex::default() })
+    }
 }
 
 impl Parent for Offline {

@@ -5,6 +5,7 @@ mod families;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::io;
+use std::panic::AssertUnwindSafe;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -13,6 +14,8 @@ use futures_util::future::BoxFuture;
 use rand::RngExt;
 use tokio::task::spawn_blocking;
 
+pub(super) use self::families::Offline;
+use super::archive::Scratch;
 use super::inspection::Known;
 use super::inspection::{commands_after_snapshot, known};
 use crate::base::{CollectTree, GroupId, NodeId, NodeKey, ThreadRng, line};
@@ -25,6 +28,7 @@ use crate::node::record::NodeRecord;
 use crate::node::services::backup::ClusterBackup;
 use crate::node::start::incarnation;
 use crate::raft::{stored_voters, take_over};
+use crate::storage::archive::{Archive, ArchiveError, At, Point};
 use crate::storage::{
     ClusterFile, DiskStores, Identity, LogPosition, OfflineFile, StoreError, StoredGroup, Stores, durably,
 };
@@ -50,6 +54,8 @@ pub struct RecoveredCluster {
     pub machines: Vec<String>,
     /// The state machines that are in no file, and start empty.
     pub lost_machines: Vec<String>,
+    /// The point that was restored, if the state comes [from an archive](Recover::from_archive).
+    pub point: Option<Point>,
 }
 
 /// The recovered data of a group.
@@ -131,6 +137,15 @@ pub enum RecoverError {
         /// The length of the name.
         bytes: usize,
     },
+    /// The archive cannot restore the point.
+    #[error(transparent)]
+    Archive(Box<ArchiveError>),
+}
+
+impl From<ArchiveError> for RecoverError {
+    fn from(error: ArchiveError) -> Self {
+        Self::Archive(error.into())
+    }
 }
 
 /// Builds a cluster of one node in the folder `into`. Its state comes from one [backup of a cluster](crate::node::Node::backup_cluster),
@@ -172,12 +187,39 @@ pub struct Recover {
     into: PathBuf,
     cluster_name: Option<String>,
     node_id: Option<NodeId>,
+    // The type was `UnwindSafe` before it had this field, and a panic leaves no archive half changed.
+    archive: Option<Arc<AssertUnwindSafe<(Archive, At)>>>,
 }
 
 impl Recover {
     /// Prepares to build a cluster of one node in the folder `into`.
     pub fn new(from: impl IntoIterator<Item = PathBuf>, into: impl AsRef<Path>) -> Self {
-        Self { from: from.into_iter().collect(), into: into.as_ref().to_owned(), cluster_name: None, node_id: None }
+        Self {
+            from: from.into_iter().collect(),
+            into: into.as_ref().to_owned(),
+            cluster_name: None,
+            node_id: None,
+            archive: None,
+        }
+    }
+
+    /// Prepares to build the cluster from exactly one point of an archive. The folder needs room for twice the data meanwhile.
+    ///
+    /// The archive is not changed. The new cluster begins a timeline of its own, so the restore can be repeated with another time.
+    pub fn from_archive(archive: Archive, at: At, into: impl AsRef<Path>) -> Self {
+        Self { archive: Some(Arc::new(AssertUnwindSafe((archive, at)))), ..Self::new([], into) }
+    }
+
+    /// Turns the point of an archive into the backup from which the cluster is built.
+    async fn unpack(&mut self) -> Result<Option<(Point, Scratch)>, RecoverError> {
+        let Some(AssertUnwindSafe((archive, at))) = self.archive.as_deref() else { return Ok(None) };
+        OfflineFile::check_unused(&self.into)?;
+        // An earlier attempt may have been killed. The folder need not exist.
+        let _ = Scratch::clear(&self.into);
+        let (point, scratch) = archive.unpack_below(*at, self.into.clone()).await?;
+        scratch.check_room(ClusterBackup::read(scratch.path())?.bytes)?;
+        self.from = vec![scratch.path().to_owned()];
+        Ok(Some((point, scratch)))
     }
 
     /// Gives the cluster another name, like [`recover_as`].
@@ -203,7 +245,7 @@ impl IntoFuture for Recover {
 }
 
 /// Does the work of [`recover`]. This is not generic, so that it is compiled with casty.
-fn recover_into(plan: Recover) -> BoxFuture<'static, Result<RecoveredCluster, RecoverError>> {
+fn recover_into(mut plan: Recover) -> BoxFuture<'static, Result<RecoveredCluster, RecoverError>> {
     async move {
         let is_wrong = |bytes: &usize| !(1..=NAME_BYTES_MAX).contains(bytes);
         if let Some(bytes) = plan.cluster_name.as_ref().map(String::len).filter(is_wrong) {
@@ -212,9 +254,11 @@ fn recover_into(plan: Recover) -> BoxFuture<'static, Result<RecoveredCluster, Re
         if let Some(bytes) = plan.node_id.as_ref().map(|id| id.as_str().len()).filter(is_wrong) {
             return Err(RecoverError::NodeName { bytes });
         }
+        let unpacked = plan.unpack().await?;
         let into = plan.into.clone();
         let gathered = spawn_blocking(move || gather(plan)).await.map_err(io::Error::other)??;
         let Gathered { identity, last_incarnation, charter, level, placed, seen, mut report } = gathered;
+        report.point = unpacked.map(|(point, _scratch)| point);
         let recovery = &mut report.recovery;
         let opened = {
             let identity = identity.clone();
@@ -288,7 +332,7 @@ struct Source {
 }
 
 /// Reads all files, and copies the longest log of each group to the new folder.
-fn gather(Recover { from, into, cluster_name, node_id }: Recover) -> Result<Gathered, RecoverError> {
+fn gather(Recover { from, into, cluster_name, node_id, .. }: Recover) -> Result<Gathered, RecoverError> {
     let sources = from.iter().map(|path| Source::open(path)).collect::<Result<Vec<_>, _>>()?;
     let first = sources.first().ok_or(RecoverError::NoMeta)?;
     if let Some(backup) = sources.iter().find(|source| source.backup.is_some() && sources.len() > 1) {
@@ -337,7 +381,7 @@ fn gather(Recover { from, into, cluster_name, node_id }: Recover) -> Result<Gath
     OfflineFile::gather(&into, &identity, best)?;
     let machines = machines.into_iter().map(|(name, _)| name).collect();
     let recovery = Recovery { node: identity.node.clone(), cluster: identity.cluster.clone(), groups: recovered };
-    let report = RecoveredCluster { recovery, machines, lost_machines };
+    let report = RecoveredCluster { recovery, machines, lost_machines, point: None };
     let (last_incarnation, charter) = (primary.node.incarnation, primary.charter.clone());
     let level = sources.iter().filter_map(|source| source.level.clone()).max();
     Ok(Gathered { identity, last_incarnation, charter, level, placed, seen, report })
@@ -404,8 +448,11 @@ impl fmt::Display for Recovery {
 
 impl fmt::Display for RecoveredCluster {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "{}", self.recovery)?;
-        let node = &self.recovery.node;
+        let Recovery { node, cluster, .. } = &self.recovery;
+        match &self.point {
+            Some(point) => writeln!(f, "recovered the cluster {cluster:?} with the node {node}, at the point {point}")?,
+            None => write!(f, "{}", self.recovery)?,
+        }
         for name in &self.machines {
             writeln!(f, "the program of {node} must start the state machine {name:?}, also if it did not before")?;
         }

@@ -1,39 +1,27 @@
 //! The node that writes a backup.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
-use futures_util::future::{BoxFuture, join, try_join_all};
-use futures_util::stream::FuturesUnordered;
-use futures_util::{FutureExt, StreamExt};
+use futures_util::FutureExt;
+use futures_util::future::{join, try_join_all};
 use parking_lot::Mutex;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
-use super::manifest::{MANIFEST, rounded};
+use super::manifest::rounded;
 use super::output::Output;
-use super::protocol::{Answer, BackupMessage, Part, Step};
+use super::protocol::{Answer, Part, Step};
+use super::round::{PART_WAIT_MAX, Round};
 use super::{BackupCluster, BackupProgress, Backups, ClusterBackup, ClusterBackupError, HOLD_TIMEOUTS_MAX};
-use crate::base::{CollectTree, GroupId, NodeId, NodeKey, label, line};
-use crate::node::calls::CallError;
-use crate::node::cluster::meta::{Decisions, Topology};
-use crate::node::peers::Capability;
+use crate::base::{GroupId, NodeKey, label, line};
+use crate::node::cluster::meta::Decisions;
 use crate::node::record::NodeRecord;
-use crate::storage::{ClusterFile, LogPosition, RowBatch, StoredSnapshot};
+use crate::storage::{LogPosition, RowBatch, StoredSnapshot};
 
 /// How often a backup is begun before it fails.
 const BACKUP_ATTEMPTS_MAX: u32 = 5;
-
-/// How long an attempt waits for a group without a leader, in election timeouts.
-const LEADERLESS_TIMEOUTS_MAX: u32 = 30;
-
-/// How long a leader may take for an answer after the groups have continued.
-const PART_WAIT_MAX: Duration = Duration::from_secs(30);
-
-/// The groups of the cluster, by their leaders.
-type Leaders = BTreeMap<NodeKey, Vec<GroupId>>;
 
 impl BackupCluster {
     pub(super) async fn run(&self) -> Result<ClusterBackup, ClusterBackupError> {
@@ -67,18 +55,13 @@ impl BackupCluster {
     async fn attempt(&self, timeouts: u32) -> Result<ClusterBackup, ClusterBackupError> {
         let backups = &self.backups;
         let output = &Output::create(&backups.core, &self.folder).await?;
-        let number = backups.core.first_number() + backups.attempts.fetch_add(1, Ordering::Relaxed);
-        let attempt = Attempt {
-            backup: self,
-            backups,
-            output,
-            number,
-            leaders: Leaders::new(),
-            left_out: BTreeSet::new(),
-            progress: Mutex::default(),
-            meta: Mutex::default(),
+        let attempt = async {
+            let round = Round::begin(backups, &BTreeSet::new()).await?;
+            Attempt { backup: self, backups, output, round, progress: Mutex::default(), meta: Mutex::default() }
+                .run(timeouts)
+                .await
         };
-        let result = attempt.run(timeouts).await;
+        let result = attempt.await;
         if result.is_err() {
             // The next attempt needs an empty folder. This fails if the file is already removed.
             _ = output.close(|_unfinished| Ok(())).await;
@@ -87,96 +70,41 @@ impl BackupCluster {
     }
 }
 
-/// One attempt. Dropping it ends the part of all leaders.
 struct Attempt<'a> {
     backup: &'a BackupCluster,
     backups: &'a Arc<Backups>,
     output: &'a Output<'a>,
-    number: u64,
-    leaders: Leaders,
-    /// The groups of the state machines that no program starts. Only a program can take a snapshot of its machine.
-    left_out: BTreeSet<GroupId>,
+    round: Round,
     progress: Mutex<BackupProgress>,
     /// The state of the meta group, once it has arrived.
     meta: Mutex<Bytes>,
 }
 
 impl Attempt<'_> {
-    async fn run(mut self, timeouts: u32) -> Result<ClusterBackup, ClusterBackupError> {
-        (self.leaders, self.left_out) = self.find_leaders().await?;
-        self.report(|progress| progress.groups = self.leaders.values().map(Vec::len).sum());
+    async fn run(self, timeouts: u32) -> Result<ClusterBackup, ClusterBackupError> {
+        self.report(|progress| progress.groups = self.round.survey.leaders.values().map(Vec::len).sum());
         let (time, pause) = self.freeze(timeouts).await?;
         // All leaders are read at the same time, so that none of them gives up while it waits for its turn.
-        let copies: Vec<_> = self.leaders.iter().map(|(node, groups)| self.copy(*node, groups).boxed()).collect();
+        let copies: Vec<_> =
+            self.round.survey.leaders.iter().map(|(node, groups)| self.copy(*node, groups).boxed()).collect();
         try_join_all(copies).await?;
         self.finish(time, pause).await
-    }
-
-    /// Waits until each group has a leader that answers. No group is stopped for a backup that cannot succeed. Also returns the groups
-    /// to leave out.
-    async fn find_leaders(&self) -> Result<(Leaders, BTreeSet<GroupId>), ClusterBackupError> {
-        let backups = self.backups;
-        let settings = backups.core.host().settings();
-        let until = Instant::now() + settings.election_max * LEADERLESS_TIMEOUTS_MAX;
-        let is_older = |node: &NodeKey| {
-            backups.core.links().reaches(*node) && !backups.core.links().supports(*node, Capability::Backup)
-        };
-        while !backups.core.readiness().stops() {
-            let topology =
-                backups.core.topology().filter(|it| !it.nodes().is_empty()).ok_or(ClusterBackupError::NoCluster)?;
-            let mut missing = groups_of(&topology);
-            let mut leaders = Leaders::new();
-            let patience = settings.election_max * HOLD_TIMEOUTS_MAX;
-            let asked =
-                topology.nodes().keys().filter(|node| backups.core.links().supports(**node, Capability::Backup));
-            let ask = |node: &NodeKey| self.ask(*node, Step::Survey, patience);
-            let mut answers: FuturesUnordered<_> = asked.map(|node| ask(node).map(|it| (*node, it))).collect();
-            while !missing.is_empty()
-                && let Some((node, answer)) = answers.next().await
-            {
-                let Ok(Answer::Leads(groups)) = answer else { continue };
-                for group in groups.into_iter().filter(|group| missing.remove(group)) {
-                    leaders.entry(node).or_default().push(group);
-                }
-            }
-            if missing.is_empty() {
-                return Ok((leaders, missing));
-            }
-            let leader_of = |group: &GroupId| {
-                let announced = backups.core.router().leader(*group).map(|leading| leading.leader);
-                Some(announced.or_else(|| backups.core.host().group(*group)?.status().leader)?.node)
-            };
-            if let Some(node) = missing.iter().filter_map(leader_of).find(is_older) {
-                return Err(ClusterBackupError::OlderNode { node: self.name_of(node) });
-            }
-            // A program that has just started gets all this time to start its state machines.
-            if Instant::now() >= until {
-                for &group in &missing {
-                    if !backups.polls.is_unstarted_machine(&topology, group).await {
-                        return Err(ClusterBackupError::NoLeader { group });
-                    }
-                }
-                for (name, _) in topology.begun_machines().filter(|(_, group)| missing.contains(group)) {
-                    tracing::warn!(name = %label(&name), "the backup lacks a state machine, because no program starts it");
-                }
-                return Ok((leaders, missing));
-            }
-            sleep(settings.heartbeat).await;
-        }
-        Err(ClusterBackupError::Stopped)
     }
 
     /// Stops all groups, and lets them continue. Returns a time at which all of them had their frozen states, and the longest hold.
     async fn freeze(&self, timeouts: u32) -> Result<(SystemTime, Duration), ClusterBackupError> {
         let hold = |groups: &[GroupId]| Step::Hold { groups: groups.to_vec(), timeouts };
-        let held = self.ask_all(hold, self.backups.core.host().settings().election_max * timeouts).await?;
-        if let Some((node, _)) = self.leaders.keys().zip(held).find(|(_, it)| !matches!(it, Answer::Held)) {
-            return Err(self.unexpected(*node));
+        let held = self.round.ask_all(hold, self.backups.core.host().settings().election_max * timeouts).await?;
+        if let Some((node, _)) = self.round.survey.leaders.keys().zip(held).find(|(_, it)| !matches!(it, Answer::Held))
+        {
+            return Err(self.round.unexpected(*node));
         }
         let time = rounded(self.backups.core.env().now());
         let mut pause = Duration::ZERO;
-        for (node, answer) in self.leaders.keys().zip(self.ask_all(|_| Step::Continue, PART_WAIT_MAX).await?) {
-            let Answer::Continued { held_micros } = answer else { return Err(self.unexpected(*node)) };
+        for (node, answer) in
+            self.round.survey.leaders.keys().zip(self.round.ask_all(|_| Step::Continue, PART_WAIT_MAX).await?)
+        {
+            let Answer::Continued { held_micros } = answer else { return Err(self.round.unexpected(*node)) };
             pause = pause.max(Duration::from_micros(held_micros));
         }
         Ok((time, pause))
@@ -184,38 +112,39 @@ impl Attempt<'_> {
 
     /// Copies the frozen states of one leader to the file. The leader reads the next part while the last one is written.
     async fn copy(&self, node: NodeKey, groups: &[GroupId]) -> Result<(), ClusterBackupError> {
-        let damaged = || self.interrupted(node, "its state has arrived damaged");
+        let damaged = || self.round.interrupted(node, "its state has arrived damaged");
         for &group in groups {
             let mut head = Vec::new();
             let mut hashed = 0;
-            let read = || self.ask(node, Step::Read(group), PART_WAIT_MAX);
-            let mut answer = read().await;
+            let mut answer = self.round.read(node, group, &mut hashed).await;
             let snapshot = loop {
-                let Answer::Part(part) = answer? else { return Err(self.unexpected(node)) };
+                let part = answer?;
                 // A report without any progress stands for the beginning of an attempt.
                 if !part.bytes().is_empty() {
                     self.report(|progress| progress.bytes += part.bytes().len() as u64);
                 }
-                let before = hashed;
-                hashed = part.hash_after(before);
                 answer = match part {
                     Part::Head(bytes) => {
                         head.extend_from_slice(&bytes);
                         if head.len() as u64 > self.backups.core.host().settings().snapshot_bytes_max {
-                            return Err(self.interrupted(node, &format!("the state of group {group} is too large")));
+                            return Err(self
+                                .round
+                                .interrupted(node, &format!("the state of group {group} is too large")));
                         }
-                        read().await
+                        self.round.read(node, group, &mut hashed).await
                     }
                     Part::Rows(bytes) => {
                         let rows = RowBatch::parse(bytes).map_err(|_| damaged())?;
-                        let (next, written) =
-                            join(read(), self.output.write(move |file| file.add_rows(group, rows))).await;
+                        let (next, written) = join(
+                            self.round.read(node, group, &mut hashed),
+                            self.output.write(move |file| file.add_rows(group, rows)),
+                        )
+                        .await;
                         written.map(|()| next)?
                     }
-                    Part::End { term, index, meta, hash } if hash == before => {
+                    Part::End { term, index, meta, .. } => {
                         break StoredSnapshot { through: LogPosition { term, index }, meta, head: head.into() };
                     }
-                    Part::End { .. } => return Err(damaged()),
                 };
             };
             if group == GroupId::META {
@@ -232,68 +161,20 @@ impl Attempt<'_> {
         let backups = self.backups;
         let charter = backups.admission.charter().ok_or(ClusterBackupError::NoCluster)?;
         let meta = Decisions::decode(&self.meta.lock());
-        let meta =
-            meta.map_err(|why| self.interrupted(backups.core.me(), &format!("cannot read the meta group: {why}")))?;
-        let groups = &groups_of(&meta.topology) - &self.left_out;
-        if groups != self.leaders.values().flatten().copied().collect_tree() {
-            return Err(
-                self.interrupted(backups.core.me(), "a group has split, or a state machine has begun meanwhile")
-            );
-        }
-        let in_databases = meta.declared.values().filter(|declared| declared.store.is_some());
-        let left_out = meta.topology.begun_machines().filter(|(_, group)| self.left_out.contains(group));
-        let mut backup = ClusterBackup {
-            cluster: backups.core.system().name().to_owned(),
-            time,
-            groups: groups.len(),
-            bytes: 0,
+        let meta = meta
+            .map_err(|why| self.round.interrupted(backups.core.me(), &format!("cannot read the meta group: {why}")))?;
+        let groups = self.round.check_groups(&meta.topology)?;
+        let is_left_out = |group| self.round.survey.left_out.contains(&group);
+        let backup = ClusterBackup {
             pause,
-            types_in_databases: in_databases.map(|declared| declared.name.clone()).collect(),
-            machines_left_out: left_out.map(|(name, _)| name.to_owned()).collect(),
+            ..ClusterBackup::of(backups.core.system().name(), time, groups, &meta, &is_left_out)
         };
+        for name in &backup.machines_left_out {
+            tracing::warn!(name = %label(&name), "the backup lacks a state machine, because no program starts it");
+        }
         let incarnation = backups.admission.record.incarnation();
         let level = meta.topology.level().clone();
-        let finish = move |file: ClusterFile| {
-            file.finish(NodeRecord::of_member(incarnation, charter)?, level, MANIFEST, &mut |bytes| {
-                backup.bytes = bytes;
-                backup.encode()
-            })?;
-            Ok(backup)
-        };
-        self.output.close(finish).await
-    }
-
-    /// Asks all leaders at once. Returns their answers in their order, or the first failure.
-    async fn ask_all(
-        &self,
-        step: impl Fn(&[GroupId]) -> Step,
-        within: Duration,
-    ) -> Result<Vec<Answer>, ClusterBackupError> {
-        let asks: Vec<_> = self.leaders.iter().map(|(node, groups)| self.ask(*node, step(groups), within)).collect();
-        try_join_all(asks).await
-    }
-
-    /// Asks a node, and waits for its answer as long as it is reachable.
-    fn ask(&self, node: NodeKey, step: Step, within: Duration) -> BoxFuture<'_, Result<Answer, ClusterBackupError>> {
-        async move {
-            let core = &self.backups.core;
-            let question = |id| BackupMessage::Ask { attempt: self.number, id, step };
-            let send = |id| core.reaches(node) && self.backups.send(node, &question(id));
-            let answer = tokio::select! {
-                biased;
-                () = core.readiness().stopping() => return Err(ClusterBackupError::Stopped),
-                answer = core.calls().ask(node, Instant::now() + within, send) => answer,
-            };
-            match answer {
-                Ok(Answer::Failed(reason)) => Err(self.interrupted(node, &reason)),
-                Ok(answer) => Ok(answer),
-                Err(CallError::TimedOut) => {
-                    Err(self.interrupted(node, &format!("it has not answered within {within:?}")))
-                }
-                Err(_) => Err(self.interrupted(node, "it is unreachable")),
-            }
-        }
-        .boxed()
+        self.output.close(move |file| backup.complete(file, NodeRecord::of_member(incarnation, charter)?, level)).await
     }
 
     fn report(&self, change: impl FnOnce(&mut BackupProgress)) {
@@ -301,29 +182,4 @@ impl Attempt<'_> {
         change(&mut progress);
         (self.backup.on_progress)(*progress);
     }
-
-    fn interrupted(&self, node: NodeKey, reason: &str) -> ClusterBackupError {
-        ClusterBackupError::Interrupted { node: self.name_of(node), reason: reason.to_owned() }
-    }
-
-    fn unexpected(&self, node: NodeKey) -> ClusterBackupError {
-        self.interrupted(node, "its answer does not fit the question")
-    }
-
-    fn name_of(&self, node: NodeKey) -> NodeId {
-        self.backups.core.name_of(node).unwrap_or_else(|| node.to_string().into())
-    }
-}
-
-impl Drop for Attempt<'_> {
-    fn drop(&mut self) {
-        for node in self.leaders.keys() {
-            self.backups.send(*node, &BackupMessage::End { attempt: self.number });
-        }
-    }
-}
-
-/// Returns the groups that can have a state.
-fn groups_of(topology: &Topology) -> BTreeSet<GroupId> {
-    topology.placements().keys().copied().filter(|group| topology.has_begun(*group)).collect_tree()
 }

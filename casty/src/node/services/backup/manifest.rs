@@ -6,9 +6,12 @@ use std::path::Path;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use std::{fmt, fs, io};
 
-use crate::base::stable_hash;
+use bytes::Bytes;
+
+use crate::base::{GroupId, Level, stable_hash};
 use crate::codec::{decode, encode_into};
 use crate::node::RecoverError;
+use crate::node::cluster::meta::Decisions;
 use crate::storage::{ClusterFile, OfflineFile};
 
 /// The name of the file.
@@ -116,7 +119,37 @@ impl ClusterBackup {
         file.parent().filter(|_| file.ends_with(ClusterFile::NAME)).map(Self::read_in).transpose()
     }
 
-    pub(super) fn encode(&self) -> io::Result<Vec<u8>> {
+    /// Describes a backup whose meta group has these decisions.
+    pub(crate) fn of(
+        cluster: &str,
+        time: SystemTime,
+        groups: usize,
+        meta: &Decisions,
+        is_left_out: &dyn Fn(GroupId) -> bool,
+    ) -> Self {
+        let in_databases = meta.declared.values().filter(|declared| declared.store.is_some());
+        let left_out = meta.topology.begun_machines().filter(|(_, group)| is_left_out(*group));
+        Self {
+            cluster: cluster.to_owned(),
+            time,
+            groups,
+            bytes: 0,
+            pause: Duration::ZERO,
+            types_in_databases: in_databases.map(|declared| declared.name.clone()).collect(),
+            machines_left_out: left_out.map(|(name, _)| name.to_owned()).collect(),
+        }
+    }
+
+    /// Closes the data file, and writes the manifest beside it. This blocks.
+    pub(crate) fn complete(mut self, file: ClusterFile, record: Bytes, level: Level) -> io::Result<Self> {
+        file.finish(record, level, MANIFEST, &mut |bytes| {
+            self.bytes = bytes;
+            self.encode()
+        })?;
+        Ok(self)
+    }
+
+    fn encode(&self) -> io::Result<Vec<u8>> {
         let Self { cluster, time, groups, bytes, pause, types_in_databases, .. } = self.clone();
         let [time, pause] = [since_1970(time), pause].map(|it| it.as_micros() as u64);
         let (fields, mut file): (Fields, _) =

@@ -2,8 +2,11 @@
 //!
 //! The [coordinator] lets the [leaders](leader) of all groups stop their proposals and freeze their states. It lets them continue when all
 //! of them have stopped. Then it reads the frozen states into one file, and writes the [manifest].
+//!
+//! The [archive](super::archive) asks the leaders in the same kind of [round].
 
 mod coordinator;
+mod entries;
 mod error;
 #[cfg(feature = "config")]
 mod folder;
@@ -11,6 +14,7 @@ mod leader;
 mod manifest;
 mod output;
 pub(crate) mod protocol;
+pub(super) mod round;
 #[cfg(test)]
 mod tests;
 
@@ -193,7 +197,9 @@ impl Backups {
             return true;
         }
         let lane = match message {
-            BackupMessage::Answer { answer: Answer::Part(Part::Head(_) | Part::Rows(_)), .. } => Lane::Bulk,
+            BackupMessage::Answer {
+                answer: Answer::Part(Part::Head(_) | Part::Rows(_)) | Answer::Entries(..), ..
+            } => Lane::Bulk,
             _ => Lane::Control,
         };
         let Ok(bytes) = encode(message) else { return false };

@@ -45,6 +45,7 @@ impl Survey<'_> {
         findings.extend(self.deploys());
         findings.extend(self.index_builds());
         findings.extend(self.failing_calls());
+        findings.extend(self.archive.iter().cloned());
         findings.extend(self.notes(stuck));
         findings.sort_by_key(|finding| Reverse(finding.status));
         findings

@@ -3,6 +3,7 @@
 //! [`report`] asks the nodes with a [`query`], [`survey`] derives the state of each group, and [`health`] judges by the [`findings`]. While nobody
 //! asks, the nodes send only the samples of the [`charts`].
 
+mod archive;
 pub(crate) mod calls;
 pub(crate) mod charts;
 mod concerns;
@@ -27,7 +28,7 @@ pub(crate) mod top;
 mod traffic;
 mod troubles;
 pub(crate) mod view;
-mod words;
+pub(super) mod words;
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -51,6 +52,7 @@ use self::stuck::LastListing;
 use self::top::Census;
 use self::traffic::Traffic;
 use self::view::{ClusterReport, Health, Status, Stop};
+use super::archive::{Archiving, ClusterArchive};
 use super::backup::{BackupCluster, Backups, ClusterBackup};
 use super::repairs::Repairs;
 use crate::base::{EntityId, NodeId, label, line};
@@ -73,6 +75,7 @@ pub(crate) struct Monitoring {
     reconciler: Arc<Reconciler>,
     ready: Arc<ReadyCheck>,
     backups: Arc<Backups>,
+    archiving: Arc<Archiving>,
     setup: Setup,
     start_fault: Mutex<Option<String>>,
     /// Reports that have begun before this time are not shared.
@@ -143,6 +146,7 @@ impl Monitoring {
         reconciler: Arc<Reconciler>,
         ready: Arc<ReadyCheck>,
         backups: Arc<Backups>,
+        archiving: Arc<Archiving>,
         config: &NodeConfig,
     ) -> Arc<Self> {
         Arc::new(Self {
@@ -152,6 +156,7 @@ impl Monitoring {
             reconciler,
             ready,
             backups,
+            archiving,
             setup: Setup::of(config),
             start_fault: Mutex::default(),
             outdated: Mutex::default(),
@@ -313,6 +318,11 @@ impl Monitor {
     /// Returns the builder of [`Node::backup_cluster`](crate::cluster::Node::backup_cluster).
     pub fn backup_cluster(&self, folder: impl Into<PathBuf>) -> Result<BackupCluster, MonitorError> {
         Ok(BackupCluster::new(self.admitted()?.backups.clone(), folder.into()))
+    }
+
+    /// Returns a handle that makes points, reads them for repairs, and drops old ones.
+    pub fn archive(&self) -> Result<ClusterArchive, MonitorError> {
+        Ok(ClusterArchive(self.admitted()?.archiving.clone()))
     }
 
     /// Tells the reports of all nodes about a backup that this node has written into `folder`, for example before its last start.

@@ -38,6 +38,7 @@ impl ClusterReport {
             handlers: Vec::new(),
             calls: Vec::new(),
             last_backup: None,
+            archive: None,
             stuck: None,
             stuck_is_cut: false,
             events: Vec::new(),
@@ -74,6 +75,7 @@ impl Monitoring {
         report.types = types(declared, &survey.vitals);
         report.calls = survey.calls();
         report.last_backup = self.backups.last();
+        report.archive = self.archiving.report();
         report.handlers = handlers(survey.vitals);
         report.stuck = stuck.map(|stuck| stuck.count);
         report.stuck_is_cut = stuck.is_some_and(|stuck| stuck.is_cut);
@@ -174,6 +176,7 @@ impl Monitoring {
             Refusal::NoHandler(missing) => Some(missing.to_string()),
             _ => None,
         });
+        survey.archive = survey.archive_findings(&self.archiving);
         survey.now = millis(self.core.env().now()) / 1_000;
         survey
     }

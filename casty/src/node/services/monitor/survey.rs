@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::concerns::Concerns;
 use super::deploys::Newer;
 use super::query::{Led, Vitals};
-use super::view::{GroupKind, GroupReport, ReplicaReport, ReplicaState, Stop};
+use super::view::{Finding, GroupKind, GroupReport, ReplicaReport, ReplicaState, Stop};
 use super::words::{argument, form, list};
 use crate::base::{CollectTree, GroupId, NodeKey, label, line};
 use crate::entity::Versions;
@@ -36,6 +36,8 @@ pub(in crate::node::services) struct Survey<'a> {
     pub(super) newer: Vec<Newer>,
     /// A handler for which stuck work waits.
     pub(super) missing_handler: Option<String>,
+    /// The findings about the archive.
+    pub(super) archive: Vec<Finding>,
     /// The command that continues lost groups through this node.
     pub(super) recover: String,
     /// The time of the survey, in seconds since 1970.
@@ -177,6 +179,7 @@ impl<'a> Survey<'a> {
             unfit: BTreeSet::new(),
             newer: Vec::new(),
             missing_handler: None,
+            archive: Vec::new(),
             recover: String::new(),
             now: 0,
         }

@@ -12,6 +12,7 @@ use super::view::Finding;
 use super::view::Status::{Degraded, Unavailable};
 use crate::base::{CollectTree, NodeKey};
 use crate::ledger::millis;
+use crate::node::services::archive::status;
 use crate::storage::DiskTrouble;
 
 /// A node reports another one as cut off when it has had no link to it for this time.
@@ -30,6 +31,7 @@ pub(crate) struct Troubles {
     pub(super) unreached: BTreeSet<NodeKey>,
     /// Whether it has just started.
     pub(super) is_linking: bool,
+    pub(super) archive: status::Troubles,
 }
 
 impl Monitoring {
@@ -46,7 +48,12 @@ impl Monitoring {
         unreached
             .retain(|node| history.node(*node).and_then(|seen| seen.unreachable_since_ms).is_some_and(is_long_ago));
         drop(history);
-        Troubles { disk: self.core.stores().trouble(), unreached, is_linking: self.core.started().elapsed() < LINKING }
+        Troubles {
+            disk: self.core.stores().trouble(),
+            unreached,
+            is_linking: self.core.started().elapsed() < LINKING,
+            archive: self.archiving.troubles(),
+        }
     }
 }
 

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::calls::CallReport;
 use super::charts::ProcessReport;
 use crate::base::{GroupId, NodeId};
+use crate::node::services::archive::status::ArchiveReport;
 use crate::node::services::backup::BackupReport;
 
 /// A cluster, as one of its nodes sees it.
@@ -33,6 +34,8 @@ pub struct ClusterReport {
     pub calls: Vec<CallReport>,
     /// The newest complete backup that any node has written.
     pub last_backup: Option<BackupReport>,
+    /// The archive, if the cluster has one.
+    pub archive: Option<ArchiveReport>,
     /// The number of stuck reminders and queues of posts. It is counted in the background, so it is `None` at first, and while a
     /// group does not answer.
     pub stuck: Option<usize>,

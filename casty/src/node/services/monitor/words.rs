@@ -16,7 +16,7 @@ pub(super) fn argument(name: &str) -> String {
 }
 
 /// Returns a time in seconds, in its largest unit: "3 days".
-pub(super) fn span(seconds: u64) -> String {
+pub(in crate::node::services) fn span(seconds: u64) -> String {
     let units = [(86_400, "day"), (3_600, "hour"), (60, "minute")];
     let (length, unit) = units.into_iter().find(|(length, _)| seconds >= 2 * length).unwrap_or((1, "second"));
     format!("{} {unit}{}", seconds / length, if seconds == 1 { "" } else { "s" })

@@ -11,6 +11,7 @@ use std::time::Duration;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 
+use super::archive::Archiving;
 use super::backup::{Backup, Recovered};
 use super::client::{Restore, Shared, Violation};
 use super::clock::{CLOCK_AHEAD_MAX, STEP, SimClock};
@@ -62,6 +63,9 @@ const OPERATOR_DELAY: Duration = Duration::from_millis(500);
 /// The invariant that a run with a restore adds.
 const RESTORED: &str = "a backup is written and restored";
 
+/// The invariant that a run with an archive adds.
+const ARCHIVED: &str = "each point is of one moment, and the status of the archive is true";
+
 fn not_restored(explanation: String) -> Violation {
     Violation { invariant: RESTORED.to_owned(), explanation }
 }
@@ -97,6 +101,7 @@ pub(super) struct Simulation {
     early_stop: Option<EarlyStop>,
     long_fault: Option<LongFault>,
     backup: Option<Backup>,
+    archive: Option<Archiving>,
     rollouts: Rollouts,
     /// The number of nodes that hold replicas. They have the lowest numbers.
     founders: usize,
@@ -134,6 +139,8 @@ impl Simulation {
             Some((election, link)) => config.election_timeout(election).link_timeout(link),
             None => config,
         };
+        let archive = sim.has_archive.then(|| Archiving::new(seed));
+        let config = archive.iter().map(Archiving::settings).fold(config, NodeConfig::archive);
         let config = config.program(scenario.programs.first().cloned().unwrap_or_default());
         let rollouts = Rollouts::new(scenario.programs.iter().skip(1).cloned(), nodes.min(sim.replicas) >= 3);
         let stores = scenario.stores.iter().cloned();
@@ -181,6 +188,7 @@ impl Simulation {
             early_stop,
             long_fault,
             backup: None,
+            archive,
             rollouts,
             founders: nodes,
             rng,
@@ -197,7 +205,7 @@ impl Simulation {
         if sim.nodes == 1 || !self.rng.random_ratio(1, EARLY_FAULTS) || !has_failures {
             self.run_until(START_MAX, "the cluster starts", Self::all_ready)?;
         }
-        if sim.restores {
+        if sim.restores && !sim.has_archive {
             let backup = Backup::plan(self.clock.clone(), self.trace.clone(), sim.lasting, self.rng.random());
             self.backup = Some(backup.map_err(|error| not_restored(format!("cannot create a folder: {error}")))?);
         }
@@ -253,6 +261,9 @@ impl Simulation {
                     self.begin_fault(fault, now + lasts);
                 }
             }
+            if let Some(condition) = self.archive.as_mut().and_then(|archive| archive.disturb(now)) {
+                self.note(format!("the store of the archive: {condition:?}"));
+            }
             let cluster = Cluster::new(now, &self.hosts, &self.active_faults.losses);
             if let Some(note) = self.splits.as_mut().and_then(|splits| splits.ask(&cluster, plan.next_fault())) {
                 self.note(note);
@@ -305,9 +316,18 @@ impl Simulation {
     /// Completes the backup, kills all nodes, and starts the cluster that is recovered from the backup.
     fn restore(&mut self, sim: &Sim) -> Result<(), Violation> {
         self.end_faults();
-        self.run_until(START_MAX, RESTORED, |me| me.backup.as_ref().is_some_and(Backup::is_complete))?;
-        let Some(backup) = self.backup.take() else { return Ok(()) };
-        let Recovered { node, disk, moment } = backup.recover().map_err(|error| not_restored(error.to_string()))?;
+        let recovered = if let Some(archive) = &self.archive {
+            archive.heal();
+            let healed = self.clock.now();
+            let timeline = |me: &Self| me.archive.as_ref()?.caught_up(&me.cluster(), healed);
+            self.run_until(START_MAX, "the archive catches up", |me| timeline(me).is_some())?;
+            timeline(self).zip(self.archive.take()).map(|(timeline, archive)| archive.recover(timeline))
+        } else {
+            self.run_until(START_MAX, RESTORED, |me| me.backup.as_ref().is_some_and(Backup::is_complete))?;
+            self.backup.take().map(|backup| backup.recover())
+        };
+        let Some(recovered) = recovered else { return Ok(()) };
+        let Recovered { node, disk, moment } = recovered.map_err(|error| not_restored(error.to_string()))?;
         let now = self.clock.now();
         self.note(format!("all nodes are killed, and node-{} is recovered from the backup", node.host));
         self.shared.has_failures.store(true, Ordering::Relaxed);
@@ -458,6 +478,10 @@ impl Simulation {
         let cluster = Cluster::new(now, &self.hosts, &self.active_faults.losses);
         if self.stalls.causes_election(&cluster) {
             self.shared.has_failures.store(true, Ordering::Relaxed);
+        }
+        if let Some(archive) = &mut self.archive {
+            let result = archive.check(&cluster, !self.active_faults.losses.is_empty());
+            result.map_err(|explanation| Violation { invariant: ARCHIVED.to_owned(), explanation })?;
         }
         for invariant in &mut self.scenario.always {
             let result = invariant.check(&cluster);

@@ -28,7 +28,9 @@ const NAMED_ENTITIES_MAX: usize = 10;
 pub struct Export {
     monitor: Monitor,
     lines: JsonLines,
-    only: Option<EntityId>,
+    only: Option<Vec<EntityId>>,
+    /// The entity whose absence is an error.
+    needed: Option<EntityId>,
     backup: Option<PathBuf>,
 }
 
@@ -53,12 +55,23 @@ pub struct ExportSummary {
 
 impl Export {
     pub(in crate::node::services::repairs) fn new(monitor: Monitor, lines: JsonLines) -> Self {
-        Self { monitor, lines, only: None, backup: None }
+        Self { monitor, lines, only: None, needed: None, backup: None }
     }
 
     /// Exports only the entity with this id.
     pub fn id(mut self, id: impl Into<EntityId>) -> Self {
-        self.only = Some(id.into());
+        let id = id.into();
+        self.needed = Some(id.clone());
+        self.only = Some(vec![id]);
+        self
+    }
+
+    /// Exports only those of these entities that have a state.
+    pub fn ids(mut self, mut ids: Vec<EntityId>) -> Self {
+        ids.sort_unstable();
+        ids.dedup();
+        self.needed = None;
+        self.only = Some(ids);
         self
     }
 
@@ -126,7 +139,7 @@ impl Export {
                 add_name(&mut summary.changed_entities, entity);
             }
         }
-        match &self.only {
+        match &self.needed {
             Some(id) if !is_found => {
                 let place = if self.backup.is_some() { " in the backup" } else { "" };
                 Err(MonitorError::NotFound(format!("stored state of `{name}/{}`{place}", label(id))))

@@ -97,9 +97,9 @@ pub(super) struct Live {
 }
 
 impl Live {
-    pub(super) fn new(runtime: Handle, inspector: Inspector, only: Option<EntityId>) -> Self {
+    pub(super) fn new(runtime: Handle, inspector: Inspector, only: Option<Vec<EntityId>>) -> Self {
         let (inspector, ids) = match only {
-            Some(id) => (Arc::new(inspector.urgent()), stream::iter([Ok(id)]).boxed()),
+            Some(ids) => (Arc::new(inspector.urgent()), stream::iter(ids).map(Ok).boxed()),
             None => {
                 let ids = inspector.ids(String::new()).boxed();
                 (Arc::new(inspector), ids)
@@ -223,9 +223,16 @@ struct Table {
 }
 
 impl Backup {
-    pub(super) fn new(entity_type: u32, tables: Vec<SharedState>, only: Option<EntityId>) -> Self {
+    pub(super) fn new(entity_type: u32, tables: Vec<SharedState>, only: Option<Vec<EntityId>>) -> Self {
+        // An error shows when the row is read again.
+        let may_have =
+            |rows: &SharedState, id: &EntityId| !matches!(rows.lock().row(entity_type, id.as_str()), Ok(None));
         let table = |rows| match &only {
-            Some(id) => Table { rows, ids: [id.as_str().to_owned()].into(), next: None },
+            Some(ids) => Table {
+                ids: ids.iter().filter(|id| may_have(&rows, id)).map(|id| id.as_str().to_owned()).collect(),
+                rows,
+                next: None,
+            },
             None => Table { rows, ids: VecDeque::new(), next: Some(Vec::new()) },
         };
         Self { entity_type, tables: tables.into_iter().map(table).collect() }
@@ -246,7 +253,6 @@ impl Backup {
                 return Ok(None);
             };
             let id = EntityId::from(table.ids.pop_front().unwrap_or_default());
-            // A single id is looked for in each table.
             let Some(Row { version, state: Some(state), events }) = table.rows.lock().row(entity_type, id.as_str())?
             else {
                 continue;

@@ -1,11 +1,14 @@
 //! The part of a leader in a backup: it stops its groups, freezes their states, continues, and sends the states.
 
+mod archive;
+
 use std::io;
+use std::mem::{Discriminant, discriminant};
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use futures_util::future::try_join_all;
+use futures_util::future::{BoxFuture, try_join_all};
 use parking_lot::Mutex;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, timeout};
@@ -26,39 +29,46 @@ const FROZEN_IDLE_MAX: Duration = Duration::from_secs(60);
 /// How many read indexes a leader tries for each group. On a busy machine, one can time out although the leader has a majority.
 const CONFIRM_TRIES: usize = 5;
 
+const GIVEN_UP: &str = "the coordinator has given up";
+
 /// The steps of an attempt that follow the hold, each with the id of its question.
 type Steps = mpsc::Receiver<(u64, Step)>;
 
-/// The attempts in which this node takes part, by their coordinators. Removing one ends its task.
+/// The attempts in which this node takes part. Removing one ends its task.
 #[derive(Default)]
-pub(super) struct Sessions(Mutex<StableMap<NodeKey, Session>>);
+pub(super) struct Sessions(Mutex<Vec<Session>>);
 
 struct Session {
+    coordinator: NodeKey,
     attempt: u64,
+    /// The kind of its first step. One node may write a backup, a base and a point at the same time.
+    kind: Discriminant<Step>,
     steps: mpsc::Sender<(u64, Step)>,
 }
 
 impl Sessions {
-    /// Begins an attempt, and ends an earlier one of the same coordinator. Returns `None` if there are too many.
-    fn begin(&self, coordinator: NodeKey, attempt: u64) -> Option<Steps> {
+    /// Begins an attempt, and ends an earlier one of the same coordinator and kind. Returns `None` if there are too many.
+    fn begin(&self, coordinator: NodeKey, attempt: u64, first: &Step) -> Option<Steps> {
+        let kind = discriminant(first);
         let mut sessions = self.0.lock();
-        sessions.retain(|node, session| *node != coordinator && !session.steps.is_closed());
-        if sessions.len() >= COORDINATORS_MAX {
+        sessions.retain(|it| (it.coordinator, it.kind) != (coordinator, kind) && !it.steps.is_closed());
+        if sessions.iter().filter(|it| it.kind == kind).count() >= COORDINATORS_MAX {
             return None;
         }
         let (steps, receiver) = mpsc::channel(1);
-        sessions.insert(coordinator, Session { attempt, steps });
+        sessions.push(Session { coordinator, attempt, kind, steps });
         Some(receiver)
     }
 
     /// Passes a step to its attempt. Returns `false` if the attempt is over.
     fn pass(&self, coordinator: NodeKey, attempt: u64, id: u64, step: Step) -> bool {
         let sessions = self.0.lock();
-        sessions.get(&coordinator).is_some_and(|it| it.attempt == attempt && it.steps.try_send((id, step)).is_ok())
+        let session = sessions.iter().find(|it| (it.coordinator, it.attempt) == (coordinator, attempt));
+        session.is_some_and(|it| it.steps.try_send((id, step)).is_ok())
     }
 
     pub(super) fn end(&self, coordinator: NodeKey, attempt: u64) {
-        self.0.lock().retain(|node, session| (*node, session.attempt) != (coordinator, attempt));
+        self.0.lock().retain(|it| (it.coordinator, it.attempt) != (coordinator, attempt));
     }
 }
 
@@ -71,14 +81,16 @@ impl Backups {
                     self.core.host().groups().into_iter().filter(|group| group.leadership().borrow().ours.is_some());
                 Answer::Leads(led.map(|group| group.id()).collect())
             }
-            Step::Hold { groups, timeouts } => match self.sessions.begin(coordinator, attempt) {
-                Some(steps) => {
-                    let task = Task { backups: self.clone(), coordinator, attempt, question: id, steps };
-                    return self.core.tasks().spawn(task.run(groups, timeouts.min(HOLD_TIMEOUTS_MAX)));
+            Step::Hold { .. } | Step::Close { .. } | Step::Freeze(_) | Step::Entries { .. } => {
+                match self.sessions.begin(coordinator, attempt, &step) {
+                    Some(steps) => {
+                        let task = Task { backups: self.clone(), coordinator, attempt, question: id, steps };
+                        return self.core.tasks().spawn(task.run(step));
+                    }
+                    None => Answer::Failed(format!("it takes part in {COORDINATORS_MAX} other backups")),
                 }
-                None => Answer::Failed(format!("it takes part in {COORDINATORS_MAX} other backups")),
-            },
-            step => match self.sessions.pass(coordinator, attempt, id, step) {
+            }
+            Step::Continue | Step::Read(_) => match self.sessions.pass(coordinator, attempt, id, step) {
                 true => return,
                 false => Answer::Failed("it has continued by itself, because the backup took too long".to_owned()),
             },
@@ -134,26 +146,46 @@ struct Source {
 }
 
 impl Task {
-    async fn run(mut self, groups: Vec<GroupId>, timeouts: u32) {
-        if let Err(reason) = self.serve(groups, timeouts).await {
+    async fn run(mut self, first: Step) {
+        let served = match first {
+            Step::Hold { groups, timeouts } => self.back_up(groups, timeouts.min(HOLD_TIMEOUTS_MAX)).await,
+            Step::Close { groups, limit_micros } => self.cut(groups, Duration::from_micros(limit_micros)).await,
+            Step::Freeze(groups) => self.send_base(groups).await,
+            Step::Entries { group, after, through } => self.send_entries(group, after, through).await,
+            Step::Survey | Step::Continue | Step::Read(_) => Ok(()),
+        };
+        if let Err(reason) = served {
             self.answer(Answer::Failed(reason)).await;
         }
     }
 
-    async fn serve(&mut self, groups: Vec<GroupId>, timeouts: u32) -> Result<(), String> {
+    async fn back_up(&mut self, groups: Vec<GroupId>, timeouts: u32) -> Result<(), String> {
         let backups = self.backups.clone();
         let begun = Instant::now();
         let limit = backups.core.host().settings().election_max * timeouts;
-        let chunk_bytes = backups.core.host().settings().snapshot_chunk_bytes;
-        let held = timeout(limit, self.hold(groups)).await;
-        let held = held.map_err(|_| format!("the groups have not stopped together within {limit:?}"))??;
+        let held =
+            self.hold(groups.into_iter().map(|group| backups.hold_group(group).boxed()).collect(), limit).await?;
         let confirms: Vec<_> = held.into_iter().map(|held| held.continued().confirm().boxed()).collect();
         let held_micros = begun.elapsed().as_micros() as u64;
-        let mut sources: StableMap<_, _> = try_join_all(confirms).await?.into_iter().collect();
-        let mut answer = Answer::Continued { held_micros };
+        let sources = try_join_all(confirms).await?.into_iter().collect();
+        self.send_states(sources, Answer::Continued { held_micros }, 0).await
+    }
+
+    /// Gives this answer, and then sends the parts for which the coordinator asks, while the disk has this many free bytes.
+    async fn send_states(
+        &mut self,
+        mut sources: StableMap<GroupId, Source>,
+        mut answer: Answer,
+        free_min: u64,
+    ) -> Result<(), String> {
+        let backups = self.backups.clone();
+        let chunk_bytes = backups.core.host().settings().snapshot_chunk_bytes;
         loop {
             self.answer(answer).await;
             let Ok(Some(Step::Read(group))) = timeout(FROZEN_IDLE_MAX, self.next()).await else { return Ok(()) };
+            if backups.core.free_bytes().is_some_and(|free| free < free_min) {
+                return Err("it has lost a quarter of its free disk space since the base began".to_owned());
+            }
             let mut source = sources.remove(&group).ok_or_else(|| deposed(group))?;
             let read = backups.core.on_disk(move || Ok((source.next(chunk_bytes)?, source))).await;
             let (part, source) = read.map_err(|error| format!("cannot read group {group}: {error}"))?;
@@ -165,19 +197,28 @@ impl Task {
     }
 
     /// Stops the groups, and waits until the coordinator says that all others have stopped too.
-    async fn hold(&mut self, groups: Vec<GroupId>) -> Result<Vec<Held>, String> {
-        let backups = self.backups.clone();
-        let over = || "the coordinator has given up".to_owned();
-        let holds: Vec<_> = groups.into_iter().map(|group| backups.hold_group(group).boxed()).collect();
-        let held = tokio::select! {
-            biased;
-            _ = self.steps.recv() => return Err(over()),
-            held = try_join_all(holds) => held?,
+    async fn hold<T>(
+        &mut self,
+        holds: Vec<BoxFuture<'_, Result<T, String>>>,
+        limit: Duration,
+    ) -> Result<Vec<T>, String> {
+        let held = async {
+            let held = self.unless_over(try_join_all(holds)).await?;
+            self.answer(Answer::Held).await;
+            match self.next().await {
+                Some(Step::Continue) => Ok(held),
+                _ => Err(GIVEN_UP.to_owned()),
+            }
         };
-        self.answer(Answer::Held).await;
-        match self.next().await {
-            Some(Step::Continue) => Ok(held),
-            _ => Err(over()),
+        timeout(limit, held).await.map_err(|_| format!("the groups have not stopped together within {limit:?}"))?
+    }
+
+    /// Does work for which the coordinator waits, until the attempt is over.
+    async fn unless_over<T>(&mut self, work: impl Future<Output = Result<T, String>>) -> Result<T, String> {
+        tokio::select! {
+            biased;
+            _ = self.steps.recv() => Err(GIVEN_UP.to_owned()),
+            done = work => done,
         }
     }
 
@@ -215,13 +256,19 @@ impl Led {
     async fn confirm(self) -> Result<(GroupId, Source), String> {
         let Self { group, leader, freezing } = self;
         let frozen = freezing.await.map_err(|why| format!("cannot take a snapshot of group {}: {why}", group.id()))?;
-        for _ in 0..CONFIRM_TRIES {
-            if group.confirm(leader).await.is_ok() {
-                return Ok((group.id(), Source { frozen, hash: 0 }));
-            }
-        }
-        Err(deposed(group.id()))
+        confirm(&group, leader).await?;
+        Ok((group.id(), Source { frozen, hash: 0 }))
     }
+}
+
+/// Fails unless this node still has this leadership.
+async fn confirm(group: &Group, leader: LeaderId) -> Result<(), String> {
+    for _ in 0..CONFIRM_TRIES {
+        if group.confirm(leader).await.is_ok() {
+            return Ok(());
+        }
+    }
+    Err(deposed(group.id()))
 }
 
 impl Source {

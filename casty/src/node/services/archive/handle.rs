@@ -1,0 +1,180 @@
+//! What an operator does with the archive of a running cluster.
+
+use std::fmt;
+use std::path::Path;
+use std::sync::Arc;
+
+use futures_util::FutureExt;
+use futures_util::future::BoxFuture;
+use tokio::sync::OwnedMutexGuard;
+
+use super::Archiving;
+use super::orders::Order;
+use crate::base::line;
+use crate::node::cluster::meta::Verdict;
+use crate::node::cluster::meta::archive::{Change, Verified};
+use crate::node::offline::archive::Scratch;
+use crate::node::services::monitor::MonitorError;
+use crate::storage::archive::timeline::Timeline;
+use crate::storage::archive::{Archive, ArchiveError, At, Point, TimelineId, TimelineReport};
+
+/// A timeline whose last point is less than this many of its intervals old belongs to a cluster that runs.
+const RUNNING_INTERVALS: u64 = 6;
+
+/// The archive of a running cluster. [`Monitor::archive`](crate::monitor::Monitor::archive) returns it.
+#[derive(Clone)]
+pub struct ClusterArchive(pub(in crate::node) Arc<Archiving>);
+
+/// A point as a backup in a temporary folder, which [an export](crate::monitor::Monitor) can read. Dropping this removes the folder, and blocks.
+#[derive(Debug)]
+pub struct UnpackedPoint {
+    point: Point,
+    scratch: Scratch,
+    _turn: OwnedMutexGuard<()>,
+}
+
+impl UnpackedPoint {
+    /// Returns the point.
+    pub fn point(&self) -> Point {
+        self.point
+    }
+
+    /// Returns the folder of the backup.
+    pub fn folder(&self) -> &Path {
+        self.scratch.path()
+    }
+}
+
+impl From<ArchiveError> for MonitorError {
+    fn from(error: ArchiveError) -> Self {
+        match error {
+            ArchiveError::Unavailable { .. } => Self::Unavailable(error.to_string()),
+            _ => Self::Refused(error.to_string()),
+        }
+    }
+}
+
+impl ClusterArchive {
+    /// Returns the archive of this node, for reading the timeline of its cluster.
+    pub fn reader(&self) -> Result<Archive, MonitorError> {
+        let place = self.0.place();
+        let mut archive = self.0.settings.clone().ok_or_else(|| MonitorError::Refused(self.0.lacks_setting()))?;
+        archive.folder = place.folder;
+        Ok(archive.timeline(place.timeline))
+    }
+
+    /// Returns the timelines of all clusters with this name, the oldest first.
+    pub fn list(&self) -> BoxFuture<'_, Result<Vec<TimelineReport>, MonitorError>> {
+        async move { Ok(self.reader()?.catalog().await?.1.timelines.iter().map(Timeline::report).collect()) }.boxed()
+    }
+
+    /// Makes a point that has all writes which were committed before the call.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the archive cannot restore such a point within 30 seconds.
+    pub fn point(&self) -> BoxFuture<'_, Result<Point, MonitorError>> {
+        self.0.order(Order::Point).boxed()
+    }
+
+    /// Writes a base, and returns its first point. That point and the later ones need no earlier object.
+    pub fn base(&self) -> BoxFuture<'_, Result<Point, MonitorError>> {
+        async move {
+            // The first point of a base also has the entries since the point before, which may have data that is to be erased.
+            self.point().await?;
+            self.0.order(Order::Base).await
+        }
+        .boxed()
+    }
+
+    /// Deletes the objects that only points before `at` need, and returns the oldest point that remains: the first one of its base.
+    pub fn drop_before(&self, at: At) -> BoxFuture<'_, Result<Point, MonitorError>> {
+        async move {
+            let dropped = self.reader()?.list_at(at).await?.chain(at)?.base.id.number;
+            self.point().await?;
+            let first = self.0.order(Order::Review { dropped }).await?;
+            if first.id.number < dropped {
+                return Err(MonitorError::Refused(format!(
+                    "cannot drop the points from {first} on; see `casty status`"
+                )));
+            }
+            Ok(first)
+        }
+        .boxed()
+    }
+
+    /// Deletes all objects of another timeline of a cluster with this name, unless that cluster still writes points.
+    pub fn drop_timeline(&self, id: TimelineId) -> BoxFuture<'_, Result<(), MonitorError>> {
+        async move {
+            let refused = |why| Err(MonitorError::Refused(format!("cannot drop the timeline {id}: {why}")));
+            if id == self.0.place().timeline {
+                return refused("it is that of this cluster; use `--before`");
+            }
+            // The old timeline may be the only one that restores anything.
+            self.point().await?;
+            let archive = self.reader()?;
+            let (objects, catalog) = archive.catalog().await?;
+            let timeline = catalog.timelines.into_iter().find(|it| it.place.timeline == id);
+            let mut timeline =
+                timeline.ok_or_else(|| MonitorError::NotFound(format!("the timeline {id} of this cluster")))?;
+            let since = self.0.now_ms().saturating_sub(RUNNING_INTERVALS * archive.every.as_millis() as u64);
+            if timeline.points().next_back().is_some_and(|last| last.time_ms > since) {
+                return refused("it has just got a point; stop its cluster, and wait a minute");
+            }
+            let names = timeline.take_below(u64::MAX);
+            objects.delete(&timeline.place, &names).await?;
+            self.0.order(Order::Review { dropped: 0 }).await.map(drop)
+        }
+        .boxed()
+    }
+
+    /// Writes a point as a backup below the node's `data_dir`, or else into the temporary folder. A node has one at a time. The id of a
+    /// point may also be one of an earlier timeline.
+    pub fn unpack(&self, at: At) -> BoxFuture<'_, Result<UnpackedPoint, MonitorError>> {
+        async move {
+            let mut archive = self.reader()?;
+            if let At::Point(_) = at {
+                archive.timeline = None;
+            }
+            let turn = self.0.unpacking.clone().lock_owned().await;
+            let parent = self.0.data_dir.clone().unwrap_or_else(std::env::temp_dir);
+            let (point, scratch) = archive.unpack_below(at, parent).await?;
+            Ok(UnpackedPoint { point, scratch, _turn: turn })
+        }
+        .boxed()
+    }
+
+    /// Tells the status that [`Archive::verify`] has succeeded for this cluster's timeline, or has had this failure.
+    pub fn note_verification(&self, failure: Option<&str>) -> BoxFuture<'_, Result<(), MonitorError>> {
+        let failure = failure.map(|failure| line(&failure).to_string());
+        self.change(Change::Verified(Verified { time_ms: self.0.now_ms(), failure })).boxed()
+    }
+
+    /// Lets the status stop expecting points, after the setting was removed from the nodes. No object is deleted.
+    pub fn retire(&self) -> BoxFuture<'_, Result<(), MonitorError>> {
+        async move {
+            if self.0.settings.is_some() {
+                let why =
+                    "cannot retire the archive: this node has the setting `archive`; remove it from all nodes first";
+                return Err(MonitorError::Refused(why.to_owned()));
+            }
+            self.change(Change::Retired).await
+        }
+        .boxed()
+    }
+
+    async fn change(&self, change: Change) -> Result<(), MonitorError> {
+        self.0.check_level()?;
+        match self.0.agree(change).await {
+            Some(Verdict::Agreed) => Ok(()),
+            Some(_) => Err(MonitorError::NotFound("an archive of this cluster".to_owned())),
+            None => Err(MonitorError::Unknown("the meta group has not answered; try again".to_owned())),
+        }
+    }
+}
+
+impl fmt::Debug for ClusterArchive {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("ClusterArchive").field(&self.0.settings).finish()
+    }
+}

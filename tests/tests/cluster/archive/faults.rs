@@ -1,0 +1,145 @@
+//! Stores that fail, and the status that says so. The clock is paused.
+
+use std::sync::Arc;
+
+use casty::archive::{Condition, MemoryStore};
+use casty::cluster::Kind;
+use casty::cluster::NodeConfig;
+use tokio::time::{Instant, sleep};
+
+use super::*;
+
+const MINUTE: Duration = Duration::from_secs(60);
+
+async fn start(size: usize, log_bytes: u64) -> (Cluster, Arc<MemoryStore>, Archive) {
+    let store = Arc::<MemoryStore>::default();
+    let archive = store.archive(log_bytes).keep(10 * MINUTE);
+    let cluster = Cluster::start_paused_with_defaults(size, |config| config.archive(archive.clone())).await;
+    cluster.entities::<Purse>("purse").await;
+    point(cluster.node(0)).await;
+    (cluster, store, archive)
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_store_that_hangs_degrades_the_status_and_causes_a_gap_only_when_the_logs_are_full() {
+    for (log_bytes, gaps) in [(1 << 30, 0), (1 << 10, 1)] {
+        let (cluster, store, archive) = start(1, log_bytes).await;
+        let node = cluster.node(0);
+        store.set(Condition::Hangs);
+        sleep(2 * MINUTE).await;
+        let late = finding(node, Status::Degraded, "cannot restore the last 2 minutes").await;
+        assert!(late.remedy.contains("has not answered"), "{late:?}");
+        assert!(handle(node).point().await.unwrap_err().to_string().contains("has not answered"));
+        let purse = purses(node).await.entity("ann");
+        while cluster.status(0, GroupId(1)).snapshot_index.is_none() {
+            purse.note(format!("{:?}", cluster.status(0, GroupId(1)).applied)).await.unwrap();
+        }
+        sleep(MINUTE).await;
+        assert_eq!(cluster.status(0, GroupId(1)).purged.is_some(), gaps > 0);
+
+        store.set(Condition::Works);
+        sleep(2 * MINUTE).await;
+        report_with(node, |report| report.age_ms <= 11_000 && report.gaps == gaps).await;
+        assert_eq!(node.monitor().cluster().await.health.status, Status::Ok);
+        assert!(cluster.status(0, GroupId(1)).purged.is_some());
+        assert_eq!(verify(&archive).await.unwrap().timeline.ranges.len(), 1 + gaps as usize);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn old_points_expire_with_their_base_and_a_missing_object_is_noticed() {
+    let (cluster, store, archive) = start(1, 1 << 30).await;
+    let node = cluster.node(0);
+    let needed = handle(node).base().await.unwrap();
+    sleep(11 * MINUTE).await;
+    handle(node).base().await.unwrap();
+    report_with(node, |report| report.first == Some(needed)).await;
+    assert_eq!(verify(&archive).await.unwrap().timeline.bases, 2);
+
+    let lost = point(node).await.id.to_string();
+    store.remove(&lost);
+    sleep(61 * MINUTE).await;
+    assert!(finding(node, Status::Degraded, "is missing").await.remedy.contains(&lost));
+    let report = report_with(node, |report| report.age_ms <= 11_000 && report.gaps == 1).await;
+    handle(node).unpack(report.last.unwrap().into()).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_next_archiver_continues_the_chain_unless_it_misses_the_last_point() {
+    for is_shared in [true, false] {
+        let (mut cluster, store, archive) = start(3, 1 << 30).await;
+        let archiver = cluster.leader_of(GroupId::META, 0).await;
+        add(cluster.node(archiver), 1).await;
+        cluster.crash(archiver);
+        if !is_shared {
+            store.remove("");
+        }
+        let node = cluster.node(cluster.other_than(&[archiver]));
+        point(node).await;
+        let timeline = verify(&archive).await.unwrap().timeline;
+        assert_eq!((timeline.bases, timeline.ranges.len()), (1, 1));
+        if !is_shared {
+            finding(node, Status::Degraded, "objects were missing").await;
+            report_with(node, |report| report.first == Some(timeline.ranges[0].0)).await;
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_leader_that_does_not_answer_stops_no_write_and_each_node_notices_the_silence() {
+    let archive = Arc::<MemoryStore>::default().archive(1 << 30);
+    let cluster = Cluster::start_paused(3, |config| config.archive(archive.clone())).await;
+    cluster.entities::<Purse>("purse").await;
+    point(cluster.node(0)).await;
+    let archiver = cluster.leader_of(GroupId::META, 0).await;
+    cluster.hold(cluster.other_than(&[archiver]), archiver, Kind::BACKUP);
+    for _ in 0..70 {
+        sleep(MINUTE / 60).await;
+        let begun = Instant::now();
+        add(cluster.node(archiver), 1).await;
+        assert!(begun.elapsed() < Duration::from_millis(50));
+    }
+    for (_, node) in cluster.live() {
+        finding(node, Status::Degraded, "cannot restore the last").await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failed_verification_degrades_the_status_until_one_succeeds() {
+    let (cluster, ..) = start(1, 1 << 30).await;
+    let node = cluster.node(0);
+    handle(node).note_verification(Some("it is\ndamaged")).await.unwrap();
+    assert!(finding(node, Status::Degraded, "failed its verification").await.remedy.contains("it is\\ndamaged"));
+    handle(node).note_verification(None).await.unwrap();
+    report_with(node, |report| report.verified_ms.is_some()).await;
+    all_is_well(node).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_archive_waits_for_its_level() {
+    let archive = Arc::<MemoryStore>::default().archive(1 << 30);
+    let cluster = Cluster::start_paused(3, |config| config.archive(archive.clone()).level_max(2)).await;
+    sleep(MINUTE).await;
+    finding(cluster.node(0), Status::Ok, "waits for the level").await;
+    assert!(handle(cluster.node(0)).point().await.is_err() && archive.list().await.unwrap().is_empty());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cluster_that_has_lost_the_setting_expects_its_archive_until_that_is_retired() {
+    let folders = Folders::new(1);
+    let archive = Arc::<MemoryStore>::default().archive(1 << 30);
+    let settings = |config: NodeConfig| config.archive(archive.clone());
+    let mut cluster = Cluster::start_in_with(&folders, settings).await;
+    let old = point(cluster.node(0)).await;
+    cluster.stop().await;
+    cluster.start_again(&folders, [0]).await;
+    finding(cluster.node(0), Status::Ok, "lacks the setting").await;
+    handle(cluster.node(0)).retire().await.unwrap();
+    all_is_well(cluster.node(0)).await;
+
+    cluster.stop().await;
+    cluster.begin_restart_with(&folders, [0], settings).await;
+    ready(cluster.node(0)).await;
+    assert!(point(cluster.node(0)).await.id > old.id);
+    report_with(cluster.node(0), |report| report.gaps == 1).await;
+}
