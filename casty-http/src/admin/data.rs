@@ -1,11 +1,12 @@
 //! Exports, imports and repairs entities, as far as the program allows it.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::io::{self, Write};
+use std::io::Write;
 use std::path::PathBuf;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use casty::archive::{At, UnpackedPoint};
 use casty::durable::ScanError;
 use casty::monitor::{
     EntityDiff, EntityReport, ExportSummary, ImportError, ImportReport, ImportTally, ImportedEntity, JsonLines,
@@ -14,7 +15,7 @@ use casty::monitor::{
 use casty::text::{label, line};
 use futures_util::TryStreamExt;
 use serde::{Deserialize, Serialize};
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::runtime::Handle;
 
 use super::Config;
@@ -25,15 +26,13 @@ use crate::problem::{Kind, Problem};
 /// The most ids in one line of the log.
 const LOGGED_IDS_MAX: usize = 20;
 
-/// The size of the parts in which an entity is put back from a backup.
-const PUT_BACK_BYTES: usize = 4 << 20;
-
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct OfExport {
     r#type: Option<String>,
     id: Option<String>,
     backup: Option<String>,
+    at: Option<At>,
 }
 
 #[derive(Deserialize)]
@@ -47,16 +46,6 @@ pub(super) struct OfImport {
     partial: bool,
 }
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(super) struct OfPutBack {
-    r#type: String,
-    id: String,
-    backup: String,
-    #[serde(default)]
-    dry_run: bool,
-}
-
 /// An export that the program allows.
 pub(super) struct Export {
     types: Vec<JsonLines>,
@@ -64,6 +53,7 @@ pub(super) struct Export {
     left_out: Vec<String>,
     id: Option<String>,
     backup: Option<PathBuf>,
+    at: Option<At>,
 }
 
 /// The answer to an import.
@@ -72,15 +62,15 @@ pub(super) struct Imported {
     entities: u64,
     entries: u64,
     /// The number of entities that have got other values.
-    changed: usize,
+    pub(super) changed: usize,
     /// The names of the fields that have changed in any of them.
     fields: BTreeSet<String>,
     /// Only a dry run has this.
     #[serde(skip_serializing_if = "Option::is_none")]
-    overwritten: Option<Overwritten>,
+    pub(super) overwritten: Option<Overwritten>,
     /// Only a dry run has this.
     #[serde(skip_serializing_if = "Option::is_none")]
-    diffs: Option<Vec<EntityDiff>>,
+    pub(super) diffs: Option<Vec<EntityDiff>>,
     /// The hidden fields that keep their stored values.
     kept: BTreeSet<String>,
     /// The number of maps whose missing entries would go unnoticed.
@@ -130,7 +120,10 @@ impl Export {
         of: OfExport,
         may_be_full: bool,
     ) -> Result<Self, Problem> {
-        let OfExport { r#type, id, backup } = of;
+        let OfExport { r#type, id, backup, at } = of;
+        if backup.is_some() && at.is_some() {
+            return Err(invalid("the query", "it has both `backup` and `at`", "remove one"));
+        }
         let backup = backup.map(|name| Backups::find(config.backups.as_deref(), &name)).transpose()?;
         let lines_of = |name: &str| {
             let full = if may_be_full { config.exported.get(name) } else { None };
@@ -146,7 +139,7 @@ impl Export {
                 );
                 Problem::new(Kind::Forbidden, detail)
             })?;
-            return Ok(Self { types: vec![lines], left_out: Vec::new(), id, backup });
+            return Ok(Self { types: vec![lines], left_out: Vec::new(), id, backup, at });
         }
         if id.is_some() {
             return Err(invalid("the query", "it has an `id` without a `type`", "add the type"));
@@ -155,7 +148,7 @@ impl Export {
         if report.groups.is_empty() {
             return Err(Problem::new(Kind::Unavailable, format!("cannot export: {}", report.health)));
         }
-        let mut export = Self { types: Vec::new(), left_out: Vec::new(), id, backup };
+        let mut export = Self { types: Vec::new(), left_out: Vec::new(), id, backup, at };
         for name in report.types.iter().map(|it| &it.name) {
             match lines_of(name) {
                 Some(lines) if !is_in_database(monitor, name).await? => export.types.push(lines),
@@ -165,29 +158,27 @@ impl Export {
         Ok(export)
     }
 
-    /// Writes the lines, and last one with `end` or `error`. This blocks.
-    pub(super) fn write_to(self, monitor: &Monitor, out: &mut dyn Write) -> io::Result<()> {
+    /// Writes the lines, and returns their summary. This blocks.
+    pub(super) fn write_to(self, monitor: &Monitor, out: &mut dyn Write) -> Result<Value, Problem> {
+        let unpacked = self.at.map(|at| Handle::current().block_on(monitor.archive()?.unpack(at))).transpose()?;
+        let backup = unpacked.as_ref().map(UnpackedPoint::folder).or(self.backup.as_deref());
         let mut summary = ExportSummary::default();
         for lines in self.types {
             let mut export = monitor.export(lines);
             if let Some(id) = &self.id {
                 export = export.id(id.as_str());
             }
-            if let Some(backup) = &self.backup {
+            if let Some(backup) = backup {
                 export = export.of_backup(backup);
             }
-            if let Err(error) = export.write_to(out, &mut summary) {
-                let detail = error.to_string();
-                return writeln!(
-                    out,
-                    "{}",
-                    json!({ "error": { "status": Problem::from(error).status.as_u16(), "detail": detail } })
-                );
-            }
+            export.write_to(out, &mut summary)?;
         }
         let mut end = json!(summary);
         end["left_out"] = json!(self.left_out);
-        writeln!(out, "{}", json!({ "end": end }))
+        if let Some(unpacked) = &unpacked {
+            end["point"] = json!(unpacked.point());
+        }
+        Ok(end)
     }
 }
 
@@ -247,41 +238,13 @@ impl Change {
         Ok(before)
     }
 
-    /// Gives an entity its value from a backup. Hidden values are included, because they do not leave the node. This blocks.
-    pub(super) fn put_back(self, OfPutBack { r#type, id, backup, dry_run }: OfPutBack) -> Result<Imported, Problem> {
-        let lines = self.lines_of(&r#type)?;
-        let folder = Backups::find(self.config.backups.as_deref(), &backup)?;
-        let pass = |is_dry| {
-            let mut importer = Importer::new(&self, self.as_shown(lines), &backup, is_dry);
-            let mut summary = ExportSummary::default();
-            let export = self.monitor.export(lines.clone().with_hidden()).id(id.as_str()).of_backup(&folder);
-            let exported = export.write_to(&mut importer, &mut summary);
-            importer.problem.take().map_or(Ok(()), Err)?;
-            exported?;
-            match summary.errors.pop() {
-                Some(error) => Err(Problem::new(Kind::Refused, error)),
-                None => importer.finish(),
-            }
-        };
-        // The entity must not get a part of a value that cannot be read to its end.
-        let checked = pass(true)?;
-        if dry_run {
-            return Ok(checked);
-        }
-        // The later parts of a large entity would count as changes, because the first one empties its maps.
-        if checked.diffs.as_ref().is_some_and(Vec::is_empty) {
-            return Ok(Imported { overwritten: None, diffs: None, ..checked });
-        }
-        pass(false)
-    }
-
     /// Lets a diff have only the values that the console shows.
-    fn as_shown(&self, lines: &JsonLines) -> JsonLines {
+    pub(super) fn as_shown(&self, lines: &JsonLines) -> JsonLines {
         let shown = self.config.shown.get(lines.entity_type());
         lines.clone().only(|field| shown.is_some_and(|shown| shown.shows(field)))
     }
 
-    fn lines_of(&self, entity_type: &str) -> Result<&JsonLines, Problem> {
+    pub(super) fn lines_of(&self, entity_type: &str) -> Result<&JsonLines, Problem> {
         drop(self.monitor.ids(entity_type, "")?);
         self.config.repairable.get(entity_type).ok_or_else(|| {
             let name = label(&entity_type);
@@ -293,7 +256,12 @@ impl Change {
     }
 
     /// Logs the entities that an import has changed, and adds them to `imported`.
-    fn record(&self, report: ImportReport, backup: &str, imported: &mut Imported) -> Result<(), (Kind, ImportError)> {
+    pub(super) fn record(
+        &self,
+        report: ImportReport,
+        backup: &str,
+        imported: &mut Imported,
+    ) -> Result<(), (Kind, ImportError)> {
         let is_certain = report.written.iter().all(|entity| entity.is_certain);
         let mut alike = BTreeMap::<_, Vec<_>>::new();
         for ImportedEntity { entity_type, id, changed, is_certain, .. } in report.written {
@@ -325,92 +293,5 @@ impl Change {
             Some(error) if is_certain => Err((Kind::Unavailable, error)),
             Some(error) => Err((Kind::UnknownOutcome, error)),
         }
-    }
-}
-
-/// Checks or imports the lines of one entity that are written to it.
-struct Importer<'a> {
-    change: &'a Change,
-    lines: JsonLines,
-    backup: &'a str,
-    is_dry: bool,
-    pending: Vec<u8>,
-    /// The number of the first pending line.
-    first_line: u64,
-    tally: ImportTally,
-    diffs: Vec<EntityDiff>,
-    imported: Imported,
-    problem: Option<Problem>,
-}
-
-fn not_put_back(kind: Kind, error: &ImportError) -> Problem {
-    Problem::new(kind, format!("cannot put the entity back: {}", error.cause))
-}
-
-impl<'a> Importer<'a> {
-    fn new(change: &'a Change, lines: JsonLines, backup: &'a str, is_dry: bool) -> Self {
-        Self {
-            change,
-            lines,
-            backup,
-            is_dry,
-            pending: Vec::new(),
-            first_line: 1,
-            tally: ImportTally::default(),
-            diffs: Vec::new(),
-            imported: Imported::default(),
-            problem: None,
-        }
-    }
-
-    fn import_pending(&mut self, is_last: bool) -> Result<(), Problem> {
-        let is_whole = is_last && self.first_line == 1;
-        let types = [if is_whole { self.lines.clone() } else { self.lines.clone().in_parts() }];
-        let pending = Bytes::from(std::mem::take(&mut self.pending));
-        let monitor = &self.change.monitor;
-        let mut report = Handle::current().block_on(match self.is_dry {
-            true => monitor.check_import(&types, pending, self.first_line),
-            false => monitor.import(&types, pending, self.first_line),
-        })?;
-        self.first_line += report.entities + report.entries;
-        self.diffs.append(&mut report.diffs);
-        if let Some(tally) = report.tally.take() {
-            self.tally.add(tally).map_err(|error| not_put_back(Kind::Refused, &error))?;
-        }
-        let recorded = self.change.record(report, self.backup, &mut self.imported);
-        // All parts are those of one entity.
-        self.imported.changed = self.imported.changed.min(1);
-        recorded.map_err(|(kind, error)| not_put_back(kind, &error))
-    }
-
-    fn finish(mut self) -> Result<Imported, Problem> {
-        self.import_pending(true)?;
-        if !self.is_dry {
-            return Ok(self.imported);
-        }
-        self.tally.finish().map_err(|error| not_put_back(Kind::Refused, &error))?;
-        self.diffs.extend(self.tally.diff());
-        let mut overwritten = Overwritten::default();
-        for diff in &self.diffs {
-            overwritten.add(diff);
-        }
-        Ok(Imported { overwritten: Some(overwritten), diffs: Some(self.diffs), ..self.imported })
-    }
-}
-
-impl Write for Importer<'_> {
-    fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        if self.pending.len() >= PUT_BACK_BYTES
-            && let Err(problem) = self.import_pending(false)
-        {
-            self.problem = Some(problem);
-            return Err(io::ErrorKind::Other.into());
-        }
-        self.pending.extend_from_slice(line);
-        Ok(line.len())
-    }
-
-    fn flush(&mut self) -> io::Result<()> {
-        Ok(())
     }
 }

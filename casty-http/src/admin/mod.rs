@@ -1,11 +1,14 @@
 //! The service for operators.
 
 mod access;
+mod archive;
 mod backups;
 mod data;
 mod download;
+mod importer;
 mod json;
 mod output;
+mod put_back;
 mod routes;
 mod runs;
 mod state;

@@ -9,9 +9,12 @@ use casty::text::line;
 use futures_util::{StreamExt, stream};
 use http::header::{CACHE_CONTROL, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
 use http::request::Parts;
-use tokio::sync::mpsc;
+use serde_json::{Value, json};
+use tokio::sync::{OwnedSemaphorePermit, mpsc};
 use tokio::task::spawn_blocking;
 
+use crate::body::JSON_LINES;
+use crate::problem::Problem;
 use crate::server::Stopping;
 
 /// The size of the parts of a body. At most four wait for the client.
@@ -30,6 +33,22 @@ impl Write for Output {
     fn flush(&mut self) -> io::Result<()> {
         Ok(())
     }
+}
+
+/// Returns a response with the JSON lines that `write` writes. The last one has its result, as `end` or `error`.
+pub(super) fn lines(
+    head: &Parts,
+    permit: Option<OwnedSemaphorePermit>,
+    write: impl FnOnce(&mut dyn Write) -> Result<Value, Problem> + Send + 'static,
+) -> Response {
+    streamed(head, JSON_LINES, move |out| {
+        let _permit = permit;
+        let last = match write(out) {
+            Ok(end) => json!({ "end": end }),
+            Err(problem) => json!({ "error": { "status": problem.status.as_u16(), "detail": problem.detail } }),
+        };
+        writeln!(out, "{last}")
+    })
 }
 
 /// Returns a response with all that `write` writes. Its body is cut off if the server stops, so its last bytes must show that it is complete.

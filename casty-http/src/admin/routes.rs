@@ -20,11 +20,12 @@ use tokio::task::{JoinError, spawn_blocking};
 
 use super::backups::{Backup, Backups};
 use super::data::{Change, Export};
-use super::output::streamed;
+use super::output::{lines, streamed};
+use super::put_back::OfPoint;
 use super::state::Entity;
 use super::stuck::{self, Repair};
-use super::{Shared, download, runs};
-use crate::body::{JSON_LINES, invalid, json_response, parse_json, parse_query, read_json, read_lines};
+use super::{Shared, archive, download, runs};
+use crate::body::{invalid, json_response, parse_json, parse_query, read_json, read_lines};
 use crate::console::{ASSETS, PAGE};
 use crate::problem::{Kind, Problem};
 use crate::tokens::Role;
@@ -66,6 +67,13 @@ enum Route {
     Export,
     Import,
     PutBack,
+    PutBackAt,
+    Timelines,
+    Written,
+    Point,
+    Verified,
+    DropPoints,
+    Retire,
     Delete,
 }
 
@@ -100,6 +108,13 @@ impl Route {
             "/api/v1/export" => (Self::Export, Some(Role::Export)),
             "/api/v1/import" => (Self::Import, Some(Role::Repair)),
             "/api/v1/put-back" => (Self::PutBack, Some(Role::Repair)),
+            "/api/v1/archive/put-back" => (Self::PutBackAt, Some(Role::Repair)),
+            "/api/v1/archive/timelines" => (Self::Timelines, Some(Role::Inspect)),
+            "/api/v1/archive/written" => (Self::Written, Some(Role::Inspect)),
+            "/api/v1/archive/point" => (Self::Point, Some(Role::Operate)),
+            "/api/v1/archive/verified" => (Self::Verified, Some(Role::Operate)),
+            "/api/v1/archive/drop" => (Self::DropPoints, Some(Role::Repair)),
+            "/api/v1/archive/retire" => (Self::Retire, Some(Role::Repair)),
             "/api/v1/delete" => (Self::Delete, Some(Role::Repair)),
             _ => {
                 let &(_, content_type, text) =
@@ -192,7 +207,7 @@ impl Shared {
             None => None,
         };
         let body = match route {
-            Route::Import => read_lines(&head.headers, body, &self.budget).await?,
+            Route::Import | Route::PutBackAt => read_lines(&head.headers, body, &self.budget).await?,
             _ if changes => read_json(&head.headers, body, &self.budget).await?,
             _ => Vec::new(),
         };
@@ -202,8 +217,11 @@ impl Shared {
             permit = Some(self.requests.clone().try_acquire_owned().map_err(busy)?);
             let (path, query) = (head.uri.path(), head.uri.query().unwrap_or_default());
             // The lines of an import may have hidden values.
-            let arguments =
-                if changes && !matches!(route, Route::Import) { String::from_utf8_lossy(&body) } else { query.into() };
+            let arguments = if changes && !matches!(route, Route::Import | Route::PutBackAt) {
+                String::from_utf8_lossy(&body)
+            } else {
+                query.into()
+            };
             tracing::info!(operator = %label(&operator.name), path = %label(&path), arguments = %line(&arguments), "an operator has made a request");
         }
         let monitor = &self.monitor;
@@ -306,10 +324,7 @@ impl Shared {
                 let may_be_full = operator.as_ref().is_some_and(|operator| operator.role >= Role::Export);
                 let export = Export::prepare(monitor, &config, query(&head)?, may_be_full).await?;
                 let monitor = monitor.clone();
-                Ok(streamed(&head, JSON_LINES, move |out| {
-                    let _permit = permit;
-                    export.write_to(&monitor, out)
-                }))
+                Ok(lines(&head, permit, move |out| export.write_to(&monitor, out)))
             }
             Route::Import => ok(&to_the_end(permit, change().import(query(&head)?, body.into())).await?),
             Route::PutBack => {
@@ -321,6 +336,24 @@ impl Shared {
                 })
                 .await?
             }
+            Route::PutBackAt => {
+                let of: OfPoint = query(&head)?;
+                let ids = of.ids_in(&body)?;
+                let change = change();
+                Ok(lines(&head, permit, move |out| change.put_back_at(of, ids, out)))
+            }
+            Route::Written => {
+                let of: archive::OfWritten = query(&head)?;
+                let monitor = monitor.clone();
+                Ok(lines(&head, permit, move |out| of.write_to(&monitor, out)))
+            }
+            Route::Timelines => ok(&archive::list(monitor).await?),
+            Route::Point => ok(&archive::point(monitor, &body).await?),
+            Route::Verified => ok(&archive::verified(monitor, &body).await?),
+            Route::DropPoints => {
+                ok(&to_the_end(permit, parse_json::<archive::Dropped>(&body)?.run(monitor.clone())).await?)
+            }
+            Route::Retire => accepted(monitor.archive()?.retire().await?),
             Route::Delete => {
                 let OfEntity { r#type, id } = parse_json(&body)?;
                 ok(&to_the_end(permit, change().delete(r#type, id)).await?)

@@ -2,6 +2,7 @@
 
 #![expect(clippy::print_stdout, reason = "a command line tool prints its results")]
 
+mod archive;
 mod certs;
 mod config;
 mod contract;

@@ -4,12 +4,17 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
-use casty::admin::{Recover, RecoverGroupError, recover_group, recover_lost_groups};
+use casty::admin::{Recover, RecoverError, RecoverGroupError, recover_group, recover_lost_groups};
+use casty::archive::At;
 use casty::cluster::{Client, ClientConfig, GroupId, Tls};
+use casty::storage::StoreError;
 use clap::Args;
 use tokio::runtime::Runtime;
 
-/// A backup of the cluster (`casty backup`) has all groups at one moment. Pass it alone.
+use crate::archive::Reading;
+use crate::output::count;
+
+/// A backup of the cluster (`casty backup`) has all groups at one moment. Pass it alone. So has each point of an archive, which `--at` selects.
 ///
 /// With the folders of nodes, the new cluster gets the longest log of each group. If the folders include a majority of the group's
 /// replicas, that log has all acknowledged writes. Otherwise the last writes may be missing, and the command reports this. The
@@ -37,8 +42,13 @@ pub(crate) struct Options {
     /// The address of a node of the running cluster that has kept its data
     #[arg(long, value_name = "HOST:PORT")]
     running: Option<String>,
+    /// Restore the archive in FOLDER, or at `s3://BUCKET/FOLDER`, to a time with its zone, to the id of a point, or to `latest`
+    #[arg(long, value_name = "TIME", conflicts_with = "running")]
+    at: Option<At>,
     #[command(flatten)]
     access: Access,
+    #[command(flatten)]
+    reading: Reading,
 }
 
 /// How to connect to the running cluster.
@@ -84,14 +94,30 @@ pub(crate) fn run(options: &Options) -> ExitCode {
 }
 
 fn create(options: &Options, into: &Path) -> Result<(), String> {
-    let mut recover = Recover::new(options.from.clone(), into);
+    let archive = match (options.at, &options.from[..]) {
+        (Some(at), [address]) => Some((options.reading.open(address.as_os_str()).map_err(|failure| failure.text)?, at)),
+        (Some(_), _) => return Err("cannot restore several archives; name one".to_owned()),
+        (None, from) if options.reading.timeline.is_some() || from.iter().any(|it| it.starts_with("s3:")) => {
+            return Err("cannot restore an archive without a time; add `--at TIME` or `--at latest`".to_owned());
+        }
+        (None, _) => None,
+    };
+    let mut recover = match archive.clone() {
+        Some((archive, at)) => Recover::from_archive(archive, at, into),
+        None => Recover::new(options.from.clone(), into),
+    };
     if let Some(name) = &options.name {
         recover = recover.cluster_name(name);
     }
     if let Some(node) = &options.node {
         recover = recover.node_id(node.as_str());
     }
-    let recovered = runtime()?.block_on(recover.into_future()).map_err(|error| error.to_string())?;
+    let recovered = runtime()?.block_on(recover.into_future()).map_err(|error| match error {
+        RecoverError::Store(StoreError::Missing { .. }) => {
+            format!("{error}\nan archive needs `--at TIME` or `--at latest`")
+        }
+        error => error.to_string(),
+    })?;
     print!("{recovered}");
     println!(
         "start {} with the folder {}, and not as an observer; give all other nodes empty folders",
@@ -101,6 +127,17 @@ fn create(options: &Options, into: &Path) -> Result<(), String> {
     println!("set `join_only` on all nodes, so that the empty ones found no second cluster");
     if options.name.is_some() {
         println!("let its nodes hold their reminders, so that they do not repeat the work of the original");
+    }
+    if let Some(((archive, _), point)) = archive.zip(recovered.point) {
+        // The folder is ready, whatever the later points are like.
+        match runtime()?.block_on(archive.deletes_after(point)) {
+            Ok(0) => {}
+            Ok(deletes) => println!(
+                "this has undone {} of entities; repeat the erasures among them",
+                count(deletes, "later delete")
+            ),
+            Err(error) => eprintln!("warning: later deletes may be undone, and were not counted: {error}"),
+        }
     }
     Ok(())
 }
@@ -173,7 +210,7 @@ impl Access {
     }
 }
 
-fn runtime() -> Result<Runtime, String> {
+pub(crate) fn runtime() -> Result<Runtime, String> {
     let built = tokio::runtime::Builder::new_current_thread().enable_all().build();
     built.map_err(|error| format!("cannot start the runtime: {error}"))
 }

@@ -49,7 +49,7 @@ pub(super) struct Access {
     timeout: Duration,
     /// Print JSON
     #[arg(long, global = true)]
-    json: bool,
+    pub(super) json: bool,
 }
 
 /// Parses the duration of an option. A number without a unit means seconds.
@@ -72,6 +72,10 @@ pub(super) struct Answer<T> {
 }
 
 impl Access {
+    pub(super) fn has_url(&self) -> bool {
+        self.url.is_some() || std::env::var_os("CASTY_URL").is_some_and(|url| !url.is_empty())
+    }
+
     pub(super) fn admin(&self) -> Result<Admin, Failure> {
         let variable = |name| env::var(name).ok().filter(|value| !value.is_empty());
         let url = self.url.clone().or_else(|| variable("CASTY_URL")).ok_or_else(|| {
@@ -209,6 +213,56 @@ impl Admin {
                 self.waiting(request, wait).send("{}")
             }
         };
+        self.reader(response)
+    }
+
+    /// Posts JSON, and may wait this long for the answer.
+    pub(super) fn post_slow<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        body: &serde_json::Value,
+        wait: Duration,
+    ) -> Result<Answer<T>, Failure> {
+        let request = self.agent.post(format!("{}/api/v1/{path}", self.url)).content_type("application/json");
+        let request = self.waiting(request.header("authorization", format!("Bearer {}", self.token)), wait);
+        self.with_progress(|| self.answer(request.send(body.to_string())))
+    }
+
+    /// Posts JSON lines, and returns the answer like [`download`](Self::download).
+    pub(super) fn exchange(
+        &self,
+        path: &str,
+        query: &[(&str, &str)],
+        lines: &str,
+        wait: Duration,
+    ) -> Result<impl BufRead + use<>, Failure> {
+        let request = self.agent.post(format!("{}/api/v1/{path}", self.url)).query_pairs(query.iter().copied());
+        let request =
+            request.content_type("application/x-ndjson").header("authorization", format!("Bearer {}", self.token));
+        self.reader(self.waiting(request, wait).send(lines))
+    }
+
+    /// Reads the next line of an answer that ends with `end` or `error`.
+    pub(super) fn next_line<T: DeserializeOwned>(&self, answer: &mut dyn BufRead) -> Result<Answer<T>, Failure> {
+        #[derive(Deserialize)]
+        #[serde(rename_all = "lowercase")]
+        enum Last {
+            Error { status: u16, detail: Text },
+        }
+
+        let mut json = String::new();
+        if answer.take(ANSWER_BYTES_MAX).read_line(&mut json).is_err() || json.pop() != Some('\n') {
+            return Err(Exit::Unknown.because(
+                "cannot read the rest of the answer: the node has stopped or is too slow; repeat the command",
+            ));
+        }
+        if let Ok(Last::Error { status, detail }) = serde_json::from_str(&json) {
+            return Err(exit_of(status).because(detail));
+        }
+        Ok(Answer { value: serde_json::from_str(&json).map_err(|error| self.strange(error))?, json })
+    }
+
+    fn reader(&self, response: Result<Response<Body>, ureq::Error>) -> Result<impl BufRead + use<>, Failure> {
         match response {
             Ok(response) if response.status() == 200 => {
                 Ok(BufReader::with_capacity(256 << 10, response.into_body().into_reader()))

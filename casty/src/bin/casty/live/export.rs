@@ -5,6 +5,7 @@ use std::io::{self, BufRead, BufWriter, ErrorKind, IsTerminal, Read, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use casty::archive::{At, Point};
 use clap::Args;
 use indicatif::HumanBytes;
 use serde::Deserialize;
@@ -29,6 +30,9 @@ pub(crate) struct Options {
     /// Read the backup with this name in `http.backup_dir` of the node, so that all entities are of one moment
     #[arg(long, value_name = "NAME")]
     backup: Option<String>,
+    /// Read the archive at a time with its zone, at the id of a point, or at `latest`
+    #[arg(long, value_name = "TIME", conflicts_with = "backup")]
+    at: Option<At>,
     /// Write to this file instead of stdout. Until the export is complete, the lines are in FILE.incomplete
     #[arg(long, short, value_name = "FILE", value_parser = crate::place::file_or_stdout())]
     out: Option<PathBuf>,
@@ -56,13 +60,15 @@ struct Summary {
     changed: u64,
     changed_entities: Vec<Text>,
     left_out: Vec<Text>,
+    point: Option<Point>,
 }
 
 pub(super) fn run(options: &Options) -> Result<Exit, Failure> {
     let admin = options.access.admin()?;
     let out = options.out.as_deref().filter(|path| path.as_os_str() != "-");
     let mut file = out.map(create_beside).transpose()?;
-    let arguments = [("type", &options.name), ("id", &options.id), ("backup", &options.backup)];
+    let at = options.at.map(String::from);
+    let arguments = [("type", &options.name), ("id", &options.id), ("backup", &options.backup), ("at", &at)];
     let query: Vec<_> = arguments.into_iter().filter_map(|(key, value)| Some((key, value.as_deref()?))).collect();
     let mut answer = admin.with_progress(|| admin.download("export", Some(&query), options.wait))?;
     let end = match &mut file {
@@ -73,7 +79,8 @@ pub(super) fn run(options: &Options) -> Result<Exit, Failure> {
     let Some(end) = end else { return Ok(Exit::Ok) };
     let summary: Summary = serde_json::from_str(end.get()).map_err(|error| admin.strange(error))?;
     let entities = count_of(summary.entities, "entity", "entities");
-    let text = format!("Exported {entities} and {} of maps.", count_of(summary.entries, "entry", "entries"));
+    let point = summary.point.map(|point| format!(", at the point {point}")).unwrap_or_default();
+    let text = format!("Exported {entities} and {} of maps{point}.", count_of(summary.entries, "entry", "entries"));
     if let Some((file, path)) = file.zip(out) {
         file.as_file().sync_all().map_err(unwritable)?;
         if summary.failed == 0 {

@@ -1,6 +1,7 @@
 //! The commands for a running cluster. They call the admin service of one node over HTTP.
 
 mod admin;
+mod archive;
 mod diff;
 mod download;
 mod entities;
@@ -11,6 +12,7 @@ mod input;
 mod operations;
 mod parts;
 mod progress;
+mod put_back;
 mod repair;
 mod report;
 mod runs;
@@ -21,6 +23,7 @@ mod traffic;
 
 use clap::Subcommand;
 
+pub(crate) use self::progress::Progress;
 use crate::output::{Exit, Failure};
 
 const EXIT_CODES: &str =
@@ -58,15 +61,15 @@ pub(crate) enum Command {
     /// List, retry or discard reminders, posts and flows that keep failing
     #[command(after_help = EXIT_CODES)]
     Stuck(stuck::Options),
-    /// Write entities as JSON lines, from the running cluster or from a backup
+    /// Write entities as JSON lines, from the running cluster, a backup or the archive
     #[command(after_help = EXIT_CODES)]
     Export(export::Options),
     /// Create or replace entities from the lines of an export, or change single values
     #[command(after_help = EXIT_CODES)]
     Import(import::Options),
-    /// Give one entity its value from a backup
+    /// Give entities their values from the archive, or one its value from a backup
     #[command(after_help = EXIT_CODES)]
-    PutBack(repair::PutBack),
+    PutBack(put_back::Options),
     /// Delete one entity with its maps and reminders. Its flows stop, and post their undos
     #[command(after_help = EXIT_CODES)]
     Delete(repair::Delete),
@@ -82,6 +85,9 @@ pub(crate) enum Command {
     /// Back up the whole cluster at one moment, into `http.backup_dir` of the node at the URL, or into a folder of this machine
     #[command(after_help = EXIT_CODES)]
     Backup(operations::Backup),
+    /// List, verify and drop the restore points of the archive, and find the entities that were written
+    #[command(after_help = EXIT_CODES)]
+    Archive(archive::Options),
 }
 
 pub(crate) fn run(command: &Command) -> Result<Exit, Failure> {
@@ -98,11 +104,12 @@ pub(crate) fn run(command: &Command) -> Result<Exit, Failure> {
         Command::Stuck(options) => stuck::run(options),
         Command::Export(options) => export::run(options),
         Command::Import(options) => import::run(options),
-        Command::PutBack(options) => repair::put_back(options),
+        Command::PutBack(options) => put_back::run(options),
         Command::Delete(options) => repair::delete(options),
         Command::Leave(options) => operations::leave(options),
         Command::Remove(options) => operations::remove(options),
         Command::RemoveMachine(options) => operations::remove_machine(options),
+        Command::Archive(options) => archive::run(options),
         Command::Backup(options) => operations::backup(options),
     }
 }

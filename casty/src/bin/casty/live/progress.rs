@@ -13,10 +13,10 @@ const QUIET: Duration = Duration::from_secs(2);
 const REPEAT: Duration = Duration::from_secs(10);
 
 /// Prints lines until it is dropped.
-pub(super) struct Progress(Option<(Sender<String>, JoinHandle<()>)>);
+pub(crate) struct Progress(Option<(Sender<String>, JoinHandle<()>)>);
 
 impl Progress {
-    pub(super) fn start(mut text: String) -> Self {
+    pub(crate) fn start(mut text: String) -> Self {
         let (sender, texts) = mpsc::channel();
         let printer = thread::Builder::new().spawn(move || {
             let started = Instant::now();
@@ -36,7 +36,7 @@ impl Progress {
         Self(printer.ok().map(|printer| (sender, printer)))
     }
 
-    pub(super) fn set(&self, text: String) {
+    pub(crate) fn set(&self, text: String) {
         if let Some((sender, _)) = &self.0 {
             let _ = sender.send(text);
         }

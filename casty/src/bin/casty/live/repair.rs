@@ -1,4 +1,4 @@
-//! `casty put-back` and `casty delete` repair one entity.
+//! `casty put-back --backup` and `casty delete` repair one entity.
 
 use casty::monitor::EntityDiff;
 use clap::Args;
@@ -10,30 +10,16 @@ use super::diff;
 use crate::output::{Exit, Failure, Text, confirm, need_terminal};
 
 #[derive(Args, Clone, Debug)]
-struct Target {
+pub(super) struct Target {
     /// The name of the entity type
     #[arg(value_name = "TYPE")]
-    name: String,
+    pub(super) name: String,
     /// The id of the entity
     #[arg(allow_negative_numbers = true)]
-    id: String,
+    pub(super) id: String,
     /// Do not ask. Without a terminal, the command needs this
     #[arg(long, short)]
-    yes: bool,
-}
-
-#[derive(Args, Clone, Debug)]
-pub(crate) struct PutBack {
-    #[command(flatten)]
-    target: Target,
-    /// The name of a backup in `http.backup_dir` of the node
-    #[arg(long, value_name = "NAME")]
-    backup: String,
-    /// Only show the values that would change
-    #[arg(long)]
-    dry_run: bool,
-    #[command(flatten)]
-    access: Access,
+    pub(super) yes: bool,
 }
 
 #[derive(Args, Clone, Debug)]
@@ -52,7 +38,7 @@ impl Target {
 
 const NOT_PUT_BACK: &str = "Its reminders, posts and flows";
 
-pub(super) fn put_back(PutBack { target, backup, dry_run, access }: &PutBack) -> Result<Exit, Failure> {
+pub(super) fn put_back(target: &Target, backup: &str, dry_run: bool, access: &Access) -> Result<Exit, Failure> {
     #[derive(Deserialize)]
     struct Checked {
         diffs: Vec<EntityDiff>,
@@ -74,7 +60,7 @@ pub(super) fn put_back(PutBack { target, backup, dry_run, access }: &PutBack) ->
         let diff = answer.value.diffs.first().map_or_else(|| unchanged.clone(), diff::describe);
         Ok::<_, Failure>((answer.json, diff))
     };
-    if *dry_run {
+    if dry_run {
         let (json, diff) = check()?;
         admin.print(&json, format!("{diff}{NOT_PUT_BACK} would not be put back.\nNothing was changed.\n"))?;
         return Ok(Exit::Ok);
@@ -87,7 +73,7 @@ pub(super) fn put_back(PutBack { target, backup, dry_run, access }: &PutBack) ->
             Err(Failure { exit: Exit::Usage, .. }) => String::new(),
             Err(failure) => return Err(failure),
         };
-        let backup = Text(backup.clone());
+        let backup = Text(backup.to_owned());
         confirm(format_args!("{diff}All changes of {entity} since the backup {backup} will be lost. Put it back?"))?;
     }
     let answer = admin.with_progress(|| admin.post::<Changed>("put-back", &body))?;

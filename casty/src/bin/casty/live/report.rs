@@ -18,6 +18,13 @@ pub(super) struct Cluster {
     pub(super) types: Vec<Type>,
     pub(super) backup: Option<Box<serde_json::value::RawValue>>,
     pub(super) last_backup: Option<LastBackup>,
+    pub(super) archive: Option<Archive>,
+}
+
+#[derive(Deserialize)]
+pub(super) struct Archive {
+    pub(super) summary: Text,
+    pub(super) timeline: casty::archive::TimelineId,
 }
 
 impl Cluster {

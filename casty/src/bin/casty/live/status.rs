@@ -195,6 +195,7 @@ fn totals(cluster: &Cluster, rows: usize) -> String {
         let age = span(cluster.time_ms.saturating_sub(*time_ms));
         lines.push(format!("Last backup: {name}, {age} ago, {}, written by {node}.", HumanBytes(*bytes)));
     }
+    lines.extend(cluster.archive.iter().map(|archive| format!("Archive: {}", archive.summary)));
     lines.push(format!("Answered by {}.\n", cluster.served_by));
     lines.join("\n")
 }

@@ -1,0 +1,86 @@
+//! Makes, lists and drops the points of the archive.
+
+use std::io::Write;
+
+use casty::archive::{At, TimelineId};
+use casty::monitor::{Monitor, MonitorError};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use tokio::runtime::Handle;
+
+use crate::body::parse_json;
+use crate::problem::{Kind, Problem};
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct OfWritten {
+    r#type: String,
+    from: At,
+    to: Option<At>,
+}
+
+pub(super) async fn list(monitor: &Monitor) -> Result<Value, Problem> {
+    Ok(json!({ "timelines": monitor.archive()?.list().await? }))
+}
+
+pub(super) async fn point(monitor: &Monitor, body: &[u8]) -> Result<Value, Problem> {
+    #[derive(Deserialize)]
+    #[serde(deny_unknown_fields)]
+    struct Of {
+        #[serde(default)]
+        base: bool,
+    }
+
+    let Of { base } = parse_json(body)?;
+    let archive = monitor.archive()?;
+    Ok(json!(if base { archive.base().await? } else { archive.point().await? }))
+}
+
+pub(super) async fn verified(monitor: &Monitor, body: &[u8]) -> Result<Value, Problem> {
+    #[derive(Deserialize)]
+    #[serde(deny_unknown_fields)]
+    struct Of {
+        failure: Option<String>,
+    }
+
+    let Of { failure } = parse_json(body)?;
+    monitor.archive()?.note_verification(failure.as_deref()).await?;
+    Ok(json!({}))
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub(super) enum Dropped {
+    Before(At),
+    Timeline(TimelineId),
+}
+
+impl Dropped {
+    pub(super) async fn run(self, monitor: Monitor) -> Result<Value, Problem> {
+        let archive = monitor.archive()?;
+        Ok(match self {
+            Self::Before(at) => json!({ "first": archive.drop_before(at).await? }),
+            Self::Timeline(id) => archive.drop_timeline(id).await.map(|()| json!({}))?,
+        })
+    }
+}
+
+impl OfWritten {
+    /// Writes a line for each entity. This blocks.
+    pub(super) fn write_to(self, monitor: &Monitor, out: &mut dyn Write) -> Result<Value, Problem> {
+        let writes = Handle::current().block_on(async {
+            // A mistyped name must not look like a type without writes.
+            drop(monitor.ids(&self.r#type, "")?);
+            let archive = monitor.archive()?;
+            let reader = archive.reader()?;
+            // The last writes are in no point yet.
+            let now = archive.point().await?;
+            Ok::<_, MonitorError>(reader.written(&self.r#type, self.from, self.to.unwrap_or(now.into())).await?)
+        })?;
+        for entity in writes.entities {
+            writeln!(out, "{}", json!({ "entity": entity }))
+                .map_err(|error| Problem::new(Kind::Unavailable, error.to_string()))?;
+        }
+        Ok(json!({ "after": writes.after, "through": writes.through }))
+    }
+}

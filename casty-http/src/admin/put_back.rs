@@ -1,0 +1,174 @@
+//! Gives entities their values from a backup, or from a point of the archive. Hidden values are included, because they do not leave the node.
+//!
+//! A dry run always comes first, so that no entity gets a part of a value that cannot be read to its end. All methods block.
+
+use std::io::Write;
+
+use casty::EntityId;
+use casty::archive::{At, ClusterArchive, Point, WrittenEntity};
+use casty::monitor::{MonitorError, Overwritten};
+use casty::text::{label, line};
+use futures_util::stream::{self, BoxStream};
+use futures_util::{StreamExt, TryStreamExt};
+use serde::Deserialize;
+use serde_json::{Value, json};
+use tokio::runtime::Handle;
+
+use super::backups::Backups;
+use super::data::{Change, Imported};
+use super::importer::{Importer, Seen};
+use crate::body::invalid;
+use crate::problem::{Kind, Problem};
+
+/// The most entities that one request changes.
+const PUT_BACK_ENTITIES_MAX: usize = 1_000_000;
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct OfPutBack {
+    r#type: String,
+    id: String,
+    backup: String,
+    #[serde(default)]
+    dry_run: bool,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct OfPoint {
+    r#type: String,
+    at: At,
+    #[serde(default)]
+    all: bool,
+    #[serde(default)]
+    dry_run: bool,
+}
+
+impl OfPoint {
+    /// Reads the ids in a body, each a JSON string. Returns them in their order, or `None` for all.
+    pub(super) fn ids_in(&self, body: &[u8]) -> Result<Option<Vec<EntityId>>, Problem> {
+        let ids: Result<Vec<_>, _> =
+            serde_json::Deserializer::from_slice(body).into_iter().take(PUT_BACK_ENTITIES_MAX + 1).collect();
+        let mut ids = ids.map_err(|error| invalid("the body", error, "write each id as a JSON string"))?;
+        if ids.is_empty() != self.all || ids.len() > PUT_BACK_ENTITIES_MAX {
+            return Err(invalid(
+                "the request",
+                format_args!("it needs either `all`, or 1 to {PUT_BACK_ENTITIES_MAX} ids"),
+                "correct it",
+            ));
+        }
+        ids.sort_unstable();
+        ids.dedup();
+        Ok((!self.all).then_some(ids))
+    }
+}
+
+impl Change {
+    pub(super) fn put_back(self, OfPutBack { r#type, id, backup, dry_run }: OfPutBack) -> Result<Imported, Problem> {
+        let lines = self.lines_of(&r#type)?;
+        let folder = Backups::find(self.config.backups.as_deref(), &backup)?;
+        let export = || self.monitor.export(lines.clone().with_hidden()).id(id.as_str()).of_backup(&folder);
+        let mut diffs = Vec::new();
+        let mut overwritten = Overwritten::default();
+        let mut checked = Importer::new(&self, lines, &backup).check(export(), &mut |seen| {
+            if let Seen::Diff(diff) = seen {
+                overwritten.add(&diff);
+                diffs.push(diff);
+            }
+            Ok(())
+        })?;
+        if dry_run {
+            checked.overwritten = Some(overwritten);
+            checked.diffs = Some(diffs);
+        } else if !diffs.is_empty() {
+            return Importer::new(&self, lines, &backup).import(export());
+        }
+        Ok(checked)
+    }
+
+    /// Writes a line for the point, for each entity that changes or that the point lacks, and for the point that undoes the change.
+    pub(super) fn put_back_at(
+        self,
+        of: OfPoint,
+        ids: Option<Vec<EntityId>>,
+        out: &mut dyn Write,
+    ) -> Result<Value, Problem> {
+        let runtime = Handle::current();
+        let lines = self.lines_of(&of.r#type)?;
+        let archive = self.monitor.archive()?;
+        let unpacked = runtime.block_on(archive.unpack(of.at))?;
+        let source = unpacked.point().id.to_string();
+        tell(out, &json!({ "point": unpacked.point() }))?;
+        let written = runtime.block_on(written_since(&archive, &of.r#type, unpacked.point()));
+        let all = || self.monitor.export(lines.clone().with_hidden()).of_backup(unpacked.folder());
+        let (export, wanted) = match ids {
+            Some(ids) => (all().ids(ids.clone()), stream::iter(ids).map(Ok).boxed()),
+            None => (all(), self.monitor.ids(&of.r#type, "")?.map_err(MonitorError::from).boxed()),
+        };
+        let mut absent = Absent::among(wanted)?;
+        let mut found = 0_u64;
+        let mut changing = Vec::new();
+        Importer::new(&self, lines, &source).check(export, &mut |seen| match seen {
+            Seen::Entity(id) => {
+                found += 1;
+                absent.tell_before(Some(&id), out)
+            }
+            Seen::Diff(_) if changing.len() == PUT_BACK_ENTITIES_MAX => {
+                let detail =
+                    format!("cannot put back more than {PUT_BACK_ENTITIES_MAX} entities at a time; use lists of ids");
+                Err(Problem::new(Kind::Refused, detail))
+            }
+            Seen::Diff(diff) => {
+                changing.push(EntityId::from(diff.id.as_str()));
+                let writes =
+                    written.binary_search_by(|it| it.id.cmp(&diff.id)).ok().map(|position| written[position].writes);
+                tell(out, &json!({ "change": { "diff": diff, "writes": writes } }))
+            }
+        })?;
+        absent.tell_before(None, out)?;
+        let end = json!({ "found": found, "changed": changing.len() });
+        if !of.dry_run && !changing.is_empty() {
+            let undo = runtime.block_on(archive.point())?;
+            // If the operator has gone, nothing is changed.
+            tell(out, &json!({ "undo": undo }))?;
+            tracing::warn!(operator = %label(&self.operator), point = %label(&source), undo = %line(&undo), "an operator puts entities back");
+            Importer::new(&self, lines, &source).import(all().ids(changing))?;
+        }
+        Ok(end)
+    }
+}
+
+/// Returns the entities that were written after a point. Across a gap or a restore, nobody knows them.
+async fn written_since(archive: &ClusterArchive, entity_type: &str, point: Point) -> Vec<WrittenEntity> {
+    let (Ok(now), Ok(reader)) = (archive.point().await, archive.reader()) else { return Vec::new() };
+    reader.written(entity_type, point.into(), now.into()).await.map(|writes| writes.entities).unwrap_or_default()
+}
+
+fn tell(out: &mut dyn Write, line: &Value) -> Result<(), Problem> {
+    writeln!(out, "{line}")
+        .and_then(|()| out.flush())
+        .map_err(|_| Problem::new(Kind::Unavailable, "the operator has gone"))
+}
+
+/// Finds the wanted entities that a point lacks. Both are read in the order of their ids.
+struct Absent {
+    next: Option<EntityId>,
+    rest: BoxStream<'static, Result<EntityId, MonitorError>>,
+}
+
+impl Absent {
+    fn among(mut wanted: BoxStream<'static, Result<EntityId, MonitorError>>) -> Result<Self, Problem> {
+        Ok(Self { next: Handle::current().block_on(wanted.try_next())?, rest: wanted })
+    }
+
+    /// Writes a line for each wanted id before one that the point has, or before its end.
+    fn tell_before(&mut self, found: Option<&str>, out: &mut dyn Write) -> Result<(), Problem> {
+        while let Some(id) = self.next.take_if(|id| found.is_none_or(|found| id.as_str() <= found)) {
+            if Some(id.as_str()) != found {
+                tell(out, &json!({ "absent": id }))?;
+            }
+            self.next = Handle::current().block_on(self.rest.try_next())?;
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,240 @@
+//! `casty archive` lists, makes, verifies and drops restore points.
+
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use casty::archive::{ArchiveError, At, Point, TimelineId, TimelineReport, WrittenEntity};
+use clap::{Args, Subcommand};
+use serde::de::IgnoredAny;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use super::admin::{Access, Admin, duration};
+use super::put_back::written_id;
+use super::report::{CLUSTER, Cluster};
+use crate::archive::Reading;
+use crate::output::{self, Exit, Failure, confirm, count_of, need_terminal, note, print};
+use crate::recover::runtime;
+
+#[derive(Args, Clone, Debug)]
+pub(crate) struct Options {
+    #[command(subcommand)]
+    action: Action,
+    /// How long the node may take
+    #[arg(long, global = true, value_name = "TIME", default_value = "24h", value_parser = duration)]
+    wait: Duration,
+    #[command(flatten)]
+    access: Access,
+}
+
+#[derive(Subcommand, Clone, Debug)]
+enum Action {
+    /// Show the timelines, and the times that each can restore
+    List {
+        /// A folder or `s3://BUCKET/FOLDER`, to read it without a cluster [env: CASTY_ARCHIVE]
+        address: Option<OsString>,
+        #[command(flatten)]
+        reading: Reading,
+    },
+    /// Read all objects on this machine, and restore the last point. With a URL, tell the result to the status
+    Verify {
+        /// A folder or `s3://BUCKET/FOLDER` [env: CASTY_ARCHIVE]
+        address: Option<OsString>,
+        /// A folder with room for one backup [default: the temporary folder]
+        #[arg(long, value_name = "FOLDER", value_parser = crate::place::folder())]
+        scratch: Option<PathBuf>,
+        #[command(flatten)]
+        reading: Reading,
+    },
+    /// Make a point now, for example before a deploy
+    Point {
+        /// Also write a base, so that the point needs no earlier object
+        #[arg(long)]
+        base: bool,
+    },
+    /// List the entities that were written between two times: the id, the writes, the first and last point, and `deleted`
+    Written {
+        /// The name of the entity type
+        #[arg(long = "type", value_name = "TYPE")]
+        name: String,
+        /// A time with its zone, or the id of a point
+        #[arg(long, value_name = "TIME")]
+        from: At,
+        /// The same for the end [default: now]
+        #[arg(long, value_name = "TIME")]
+        to: Option<At>,
+    },
+    /// Delete old points of this cluster, or an earlier timeline, for good
+    Drop {
+        /// The id of a timeline whose cluster no longer runs
+        #[arg(required_unless_present = "before")]
+        timeline: Option<TimelineId>,
+        /// Keep only the base of this time or point, and all that follows it
+        #[arg(long, value_name = "TIME", conflicts_with = "timeline")]
+        before: Option<At>,
+        /// Do not ask. Without a terminal, the command needs this
+        #[arg(long, short)]
+        yes: bool,
+    },
+    /// Let the status stop expecting points, after `archive` was removed from the settings. No object is deleted
+    Retire,
+}
+
+pub(super) fn run(Options { action, wait, access }: &Options) -> Result<Exit, Failure> {
+    let or_variable = |address: &Option<OsString>| {
+        address.clone().or_else(|| std::env::var_os("CASTY_ARCHIVE").filter(|it| !it.is_empty()))
+    };
+    match action {
+        Action::List { address, reading } => return list(or_variable(address), reading, access, *wait),
+        Action::Verify { address, scratch, reading } => {
+            let address = or_variable(address)
+                .ok_or_else(|| Exit::Usage.because("cannot find the archive; name it, or set `CASTY_ARCHIVE`"))?;
+            verify(&address, &scratch.clone().unwrap_or_else(std::env::temp_dir), reading, access)?;
+        }
+        Action::Point { base } => {
+            let admin = access.admin()?;
+            let answer = admin.post_slow::<Point>("archive/point", &json!({ "base": base }), *wait)?;
+            admin.print(
+                &answer.json,
+                format!("The archive has the point {}{}.\n", answer.value, if *base { ", with a base" } else { "" }),
+            )?;
+        }
+        Action::Written { name, from, to } => written(&access.admin()?, name, *from, to.unwrap_or(At::Latest), *wait)?,
+        Action::Drop { timeline, before, yes } => drop_points(&access.admin()?, *timeline, *before, *yes, *wait)?,
+        Action::Retire => {
+            let admin = access.admin()?;
+            let answer = admin.post::<IgnoredAny>("archive/retire", &json!({}))?;
+            admin.print(&answer.json, "The cluster no longer expects an archive. Its objects stay.\n".to_owned())?;
+        }
+    }
+    Ok(Exit::Ok)
+}
+
+fn block_on<T>(work: impl Future<Output = T>) -> Result<T, Failure> {
+    Ok(runtime().map_err(|why| Exit::Unknown.because(why))?.block_on(work))
+}
+
+fn failure(error: ArchiveError) -> Failure {
+    match error {
+        ArchiveError::Unavailable { .. } => Exit::Unavailable.because(error),
+        ArchiveError::Invalid { .. } => Exit::Usage.because(error),
+        // The timelines have a line each, and their names are escaped.
+        _ => Failure { exit: Exit::Refused, text: error.to_string() },
+    }
+}
+
+fn show(access: &Access, value: &impl Serialize, text: &str) -> Result<(), Failure> {
+    let text = if access.json { &output::json(&json!(value).to_string(), true) } else { text };
+    print(format_args!("{text}\n")).map(drop)
+}
+
+fn list(address: Option<OsString>, reading: &Reading, access: &Access, wait: Duration) -> Result<Exit, Failure> {
+    #[derive(Deserialize, Serialize)]
+    struct Listed {
+        timelines: Vec<TimelineReport>,
+    }
+
+    let mut listed: Listed = if let Some(address) = address {
+        Listed { timelines: block_on(reading.open(&address)?.list())?.map_err(failure)? }
+    } else {
+        let admin = access.admin()?;
+        let answer = admin.with_progress(|| admin.download("archive/timelines", Some(&[]), wait))?;
+        serde_json::from_reader(answer).map_err(|error| admin.strange(error))?
+    };
+    listed.timelines.retain(|timeline| reading.timeline.is_none_or(|only| timeline.id == only));
+    if listed.timelines.is_empty() {
+        return Err(Exit::Refused
+            .because("cannot find a timeline; check that the address is the setting `archive` of the nodes"));
+    }
+    show(access, &listed, &listed.timelines.iter().map(ToString::to_string).collect::<Vec<_>>().join("\n"))?;
+    Ok(Exit::Ok)
+}
+
+fn verify(address: &OsString, scratch: &Path, reading: &Reading, access: &Access) -> Result<(), Failure> {
+    let own = access.has_url().then(|| {
+        let admin = access.admin()?;
+        let archive = admin.get::<Cluster>(CLUSTER.0, CLUSTER.1)?.value.archive;
+        Ok((admin, archive.ok_or_else(|| Exit::Refused.because("the cluster has no archive"))?.timeline))
+    });
+    // A cluster that is down has the greatest need of its archive.
+    let own = own.transpose().unwrap_or_else(|failure: Failure| {
+        note(format_args!("warning: the status will not learn the result: {}", failure.text));
+        None
+    });
+    let own = own.filter(|(_, own)| reading.timeline.is_none_or(|chosen| chosen == *own));
+    let mut archive = reading.open(address)?;
+    if let Some((_, timeline)) = &own {
+        archive = archive.timeline(*timeline);
+    }
+    let verified = block_on(archive.verify(scratch))?;
+    drop(archive);
+    // Any other error says more about this machine than about the archive.
+    let is_verdict = matches!(verified, Ok(_) | Err(ArchiveError::Missing { .. } | ArchiveError::Damaged { .. }));
+    let body = json!({ "failure": verified.as_ref().err().map(ToString::to_string) });
+    let told = own.filter(|_| is_verdict).map(|(admin, _)| admin.post::<IgnoredAny>("archive/verified", &body));
+    let verified = verified.map_err(failure)?;
+    show(access, &verified, &verified.to_string())?;
+    told.transpose().map(drop)
+}
+
+fn written(admin: &Admin, name: &str, from: At, to: At, wait: Duration) -> Result<(), Failure> {
+    #[derive(Deserialize)]
+    #[serde(rename_all = "lowercase")]
+    enum Line {
+        Entity(WrittenEntity),
+        End { after: Point, through: Point },
+    }
+
+    let _progress = admin.progress();
+    let mut answer = admin.download(
+        "archive/written",
+        Some(&[("type", name), ("from", &from.to_string()), ("to", &to.to_string())]),
+        wait,
+    )?;
+    for entities in 0.. {
+        let text = match admin.next_line(&mut answer)?.value {
+            Line::Entity(entity) if admin.prints_json => output::json(&json!(entity).to_string(), false),
+            Line::Entity(WrittenEntity { id, writes, first, last, is_deleted, .. }) => {
+                let [first, last] = [first, last].map(|point| At::Time(point.time()));
+                format!("{}\t{writes}\t{first}\t{last}{}", written_id(&id), if is_deleted { "\tdeleted" } else { "" })
+            }
+            Line::End { after, through } => {
+                note(format_args!(
+                    "{} written after the point {after}, up to {through}.",
+                    count_of(entities, "entity was", "entities were")
+                ));
+                break;
+            }
+        };
+        if !print(text + "\n")? {
+            break;
+        }
+    }
+    Ok(())
+}
+
+fn drop_points(
+    admin: &Admin,
+    timeline: Option<TimelineId>,
+    before: Option<At>,
+    yes: bool,
+    wait: Duration,
+) -> Result<(), Failure> {
+    #[derive(Deserialize)]
+    struct Dropped {
+        first: Option<Point>,
+    }
+
+    let (body, lost) = match before {
+        Some(at) => (json!({ "before": at }), format!("the times before the base of {at}")),
+        None => (json!({ "timeline": timeline }), "any time of that timeline".to_owned()),
+    };
+    if !yes {
+        need_terminal()?;
+        confirm(format_args!("Afterwards, nobody can restore {lost}. Delete the objects?"))?;
+    }
+    let answer = admin.post_slow::<Dropped>("archive/drop", &body, wait)?;
+    let text = answer.value.first.map(|first| format!("The timeline now begins with the point {first}.\n"));
+    admin.print(&answer.json, text.unwrap_or_else(|| "The timeline is deleted.\n".to_owned()))
+}

@@ -1,0 +1,213 @@
+//! `casty put-back --at` gives entities their values from a point of the archive.
+
+use std::fs::File;
+use std::io::{self, BufRead, BufReader};
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use casty::archive::{At, Point};
+use casty::monitor::{Before, EntityDiff};
+use clap::{ArgGroup, Args};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::admin::{Access, Admin, duration};
+use super::repair::{self, Target};
+use super::{diff, input};
+use crate::output::{self, Exit, Failure, Text, confirm, count, count_of, need_terminal, note, print};
+
+#[derive(Args, Clone, Debug)]
+#[command(group = ArgGroup::new("entities").required(true), group = ArgGroup::new("source").required(true))]
+pub(crate) struct Options {
+    /// The name of the entity type
+    #[arg(value_name = "TYPE")]
+    name: String,
+    /// The id of one entity
+    #[arg(allow_negative_numbers = true, group = "entities")]
+    id: Option<String>,
+    /// A file with an id on each line, such as the output of `casty archive written`, or `-` for stdin
+    #[arg(long, value_name = "FILE", group = "entities", conflicts_with = "backup")]
+    ids: Option<PathBuf>,
+    /// All entities of the type
+    #[arg(long, group = "entities", conflicts_with = "backup")]
+    all: bool,
+    /// Read the archive at a time with its zone, or at the id of a point
+    #[arg(long, value_name = "TIME", group = "source")]
+    at: Option<At>,
+    /// Read the backup with this name in `http.backup_dir` of the node
+    #[arg(long, value_name = "NAME", group = "source")]
+    backup: Option<String>,
+    /// Only show the values that would change
+    #[arg(long)]
+    dry_run: bool,
+    /// Do not ask. Without a terminal, the command needs this
+    #[arg(long, short)]
+    yes: bool,
+    /// How long the node may take with `--at`
+    #[arg(long, value_name = "TIME", default_value = "24h", value_parser = duration)]
+    wait: Duration,
+    #[command(flatten)]
+    access: Access,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "lowercase")]
+enum Line {
+    Point(Point),
+    Change { diff: EntityDiff, writes: Option<u64> },
+    Absent(Text),
+    Undo(Point),
+    End { found: u64, changed: u64 },
+}
+
+/// What the node has said so far.
+#[derive(Default)]
+struct Told {
+    point: Option<Point>,
+    undo: Option<Point>,
+    returning: u64,
+    absent: u64,
+    changed: u64,
+}
+
+pub(super) fn run(options: &Options) -> Result<Exit, Failure> {
+    let Options { name, id, backup, dry_run, yes, access, .. } = options;
+    let Some(mut at) = options.at else {
+        let target = Target { name: name.clone(), id: id.clone().unwrap_or_default(), yes: *yes };
+        return repair::put_back(&target, backup.as_deref().unwrap_or_default(), *dry_run, access);
+    };
+    let admin = access.admin()?;
+    let ids = options.ids.as_deref().map_or_else(|| Ok(id.iter().cloned().collect()), read_ids)?;
+    let ids: String = ids.iter().map(|id| format!("{}\n", json!(id))).collect();
+    if !dry_run && !yes {
+        need_terminal()?;
+        let checked = options.ask(&admin, at, &ids, true)?;
+        if checked.changed == 0 {
+            return Ok(Exit::Ok);
+        }
+        confirm("All later changes of these entities will be undone, also the good ones. Put them back?")?;
+        // A time may mean a later point by now.
+        at = checked.point.map_or(at, At::from);
+    }
+    options.ask(&admin, at, &ids, *dry_run).map(|_| Exit::Ok)
+}
+
+impl Options {
+    /// Makes one request, and prints its answer.
+    fn ask(&self, admin: &Admin, at: At, ids: &str, is_dry: bool) -> Result<Told, Failure> {
+        let query = [
+            ("type", &*self.name),
+            ("at", &at.to_string()),
+            ("all", &self.all.to_string()),
+            ("dry_run", &is_dry.to_string()),
+        ];
+        let _progress = admin.progress();
+        let mut answer = admin.exchange("archive/put-back", &query, ids, self.wait)?;
+        let mut told = Told::default();
+        loop {
+            let line = admin.next_line(&mut answer).inspect_err(|_| {
+                if told.undo.is_some() {
+                    note("some of the entities may be put back already");
+                }
+            })?;
+            let text = told.take(&line.value, &Text(self.name.clone()), is_dry);
+            // A reader of stdout that has had enough must not end the change.
+            print(if admin.prints_json { output::json(&line.json, false) + "\n" } else { text })?;
+            match line.value {
+                Line::End { found: 0, .. } => return Err(Exit::Refused.because("the point has none of these entities")),
+                Line::End { .. } => return Ok(told),
+                _ => {}
+            }
+        }
+    }
+}
+
+impl Told {
+    /// Returns the text for a line of the answer.
+    fn take(&mut self, line: &Line, name: &Text, is_dry: bool) -> String {
+        match line {
+            Line::Point(point) => {
+                self.point = Some(*point);
+                format!("The values are those of the point {point}.\n")
+            }
+            Line::Change { diff, writes } => {
+                let returns = diff.before == Before::Missing;
+                self.returning += u64::from(returns);
+                let writes =
+                    writes.map_or_else(|| "its later writes".to_owned(), |writes| count(writes, "later write"));
+                format!(
+                    "{}  undoes {writes}{}\n",
+                    diff::describe(diff),
+                    if returns { "; it was DELETED, and returns" } else { "" }
+                )
+            }
+            Line::Absent(id) => {
+                self.absent += 1;
+                format!("{name} {id} is not in the point, and stays as it is\n")
+            }
+            Line::Undo(point) => {
+                self.undo = Some(*point);
+                let deletes = if self.returning > 0 { ", and delete those that return" } else { "" };
+                format!("To undo this, put the same entities back with `--at {}`{deletes}.\n", point.id)
+            }
+            Line::End { found, changed } => {
+                self.changed = *changed;
+                let (verb, last) = if is_dry { ("Would put back", "Nothing was changed.\n") } else { ("Put back", "") };
+                let Self { returning, absent, .. } = self;
+                format!(
+                    "{verb} {} (deleted since: {returning}). Equal already: {}. Not in the point: {absent}.\nReminders, posts and flows are not put back.\n{last}",
+                    count_of(*changed, "entity", "entities"),
+                    found.saturating_sub(*changed)
+                )
+            }
+        }
+    }
+}
+
+/// Returns an id as the first column of a line: as it is, or as a JSON string.
+pub(super) fn written_id(id: &str) -> String {
+    let is_plain = !id.is_empty() && id.chars().all(|it| it.is_alphanumeric() || "-_.:/@+=".contains(it));
+    if is_plain { id.to_owned() } else { output::json(&json!(id).to_string(), false) }
+}
+
+fn read_ids(file: &Path) -> Result<Vec<String>, Failure> {
+    let ids = if file.as_os_str() == "-" {
+        ids_in(io::stdin().lock())
+    } else {
+        File::open(file).and_then(|it| ids_in(BufReader::new(it)))
+    };
+    ids.map_err(|error| Exit::Usage.because(format_args!("cannot read the ids: {error}")))
+}
+
+fn ids_in(file: impl BufRead) -> io::Result<Vec<String>> {
+    let text = io::read_to_string(input::decoded(file)?)?.replace("\r\n", "\n");
+    let mut ids = Vec::new();
+    for (number, line) in (1..).zip(text.split(['\n', '\r'])) {
+        let line = line.trim_start_matches('\u{feff}').trim();
+        if line.starts_with(['"', '{']) {
+            let value: Option<Value> = serde_json::Deserializer::from_str(line).into_iter().next().and_then(Result::ok);
+            let id = value.as_ref().and_then(|value| value.get("id").unwrap_or(value).as_str());
+            ids.push(
+                id.ok_or_else(|| io::Error::other(format!("line {number} is no JSON string, and has no `id`")))?
+                    .to_owned(),
+            );
+        } else if !line.is_empty() {
+            ids.push(line.split('\t').next().unwrap_or(line).trim_end().to_owned());
+        }
+    }
+    if ids.is_empty() { Err(io::Error::other("the file has none")) } else { Ok(ids) }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_id_of_a_list_reads_back() {
+        let ids = ["ann", "", " a\tb ", "\"", "{", "a\nb", "\u{feff}é\u{1b}"];
+        let list: String = ids.iter().map(|id| format!("{}\t3\tdeleted\r\n\n", written_id(id))).collect();
+        assert_eq!(ids_in(format!("\u{feff}{list}").as_bytes()).unwrap(), ids);
+        assert_eq!(ids_in(&b"{\"id\":\"ann\",\"writes\":3}\nmy shop"[..]).unwrap(), ["ann", "my shop"]);
+        assert!(ids_in(&b"\n"[..]).is_err() && ids_in(&b"\"ann"[..]).is_err());
+    }
+}
