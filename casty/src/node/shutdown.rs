@@ -78,7 +78,7 @@ impl Node {
             self.inner.hand_over.transfer_leaderships().await;
         }
         self.inner.reconciler.set_rescues(false);
-        let mut drain = if at_once { None } else { Some(self.inner.hand_over.drain_regions().await) };
+        let drain = if at_once { None } else { Some(self.inner.hand_over.drain_regions().await) };
         let deadline = Instant::now() + LAST_SENDS_MAX;
         if !at_once {
             // Their handlers may need the actors of this node.
@@ -87,8 +87,11 @@ impl Node {
         let time_left = deadline.duration_since(Instant::now());
         let report = actors.await;
         self.inner.core.router().begin_to_close(&NotReady::ShutDown.to_string());
-        let _ended = match &mut drain {
-            Some(drain) => Some(self.inner.hand_over.end_entities(drain, Instant::now() + time_left).await),
+        let _ended = match &drain {
+            Some(drain) => {
+                let mut drain = drain.lock().await;
+                Some((self.inner.hand_over.end_entities(&mut drain, Instant::now() + time_left).await, drain))
+            }
             None => None,
         };
         self.inner.hub.close(&NotReady::ShutDown.to_string());

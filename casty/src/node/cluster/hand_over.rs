@@ -1,10 +1,11 @@
 //! Hands the leaderships of a node over before it stops, so that no caller waits for an election.
 
 use std::collections::BTreeSet;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use tokio::sync::Mutex;
 use tokio::time::{Instant, interval, timeout, timeout_at};
 
 use super::admission::Admission;
@@ -44,6 +45,8 @@ pub(crate) struct HandOver {
     proposals: Arc<Proposals>,
     replicas: Arc<Replicas>,
     reconciler: Arc<Reconciler>,
+    /// Stops that overlap share one drain. With two, each could wait for the regions of the other.
+    drain: Mutex<Weak<Mutex<Drain>>>,
 }
 
 impl HandOver {
@@ -54,7 +57,7 @@ impl HandOver {
         replicas: Arc<Replicas>,
         reconciler: Arc<Reconciler>,
     ) -> Arc<Self> {
-        Arc::new(Self { core, admission, proposals, replicas, reconciler })
+        Arc::new(Self { core, admission, proposals, replicas, reconciler, drain: Mutex::default() })
     }
 
     /// Transfers every leadership of this stopping node to another voter of its group. Groups without a reachable successor stay
@@ -79,10 +82,16 @@ impl HandOver {
     }
 
     /// Waits for the calls and the handlers that run in the groups which this node still leads. They may need its actors.
-    pub(crate) async fn drain_regions(&self) -> Drain {
+    pub(crate) async fn drain_regions(&self) -> Arc<Mutex<Drain>> {
+        let mut shared = self.drain.lock().await;
+        if let Some(drain) = shared.upgrade() {
+            return drain;
+        }
         let drain = Drain::begin_beside_others(self.replicas.regions().all(), self.replicas.time_to_drain()).await;
         // No other node would handle the sends that are still open.
         drain.open();
+        let drain = Arc::new(Mutex::new(drain));
+        *shared = Arc::downgrade(&drain);
         drain
     }
 
