@@ -164,7 +164,7 @@ impl ClusterArchive {
     }
 
     async fn change(&self, change: Change) -> Result<(), MonitorError> {
-        self.0.check_level()?;
+        self.0.check_level().await?;
         match self.0.agree(change).await {
             Some(Verdict::Agreed) => Ok(()),
             Some(_) => Err(MonitorError::NotFound("an archive of this cluster".to_owned())),

@@ -22,6 +22,9 @@ const POINT_WAIT_MAX: Duration = Duration::from_secs(30);
 /// How long an order waits for a base or a deletion.
 const BASE_WAIT_MAX: Duration = Duration::from_secs(86_400);
 
+/// How long a cluster that has just started may take to reach its level.
+const FIRST_RISE: Duration = Duration::from_secs(5);
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Order {
     /// Its result is a point that has all earlier writes, and can be restored.
@@ -79,7 +82,7 @@ impl Order {
 impl Archiving {
     /// Sends an order to the archiver, and waits for its result.
     pub(in crate::node) async fn order(&self, order: Order) -> Result<Point, MonitorError> {
-        self.check_level()?;
+        self.check_level().await?;
         let until = Instant::now() + POINT_WAIT_MAX;
         while Instant::now() < until && !self.core.readiness().stops() {
             let outcome = match self.core.router().leader(GroupId::META).map(|leading| leading.leader.node) {
@@ -99,8 +102,11 @@ impl Archiving {
         Err(MonitorError::Unavailable("cannot reach the node that writes the archive; see `casty status`".to_owned()))
     }
 
-    pub(super) fn check_level(&self) -> Result<(), MonitorError> {
-        if self.core.level() < Level::ARCHIVE {
+    pub(super) async fn check_level(&self) -> Result<(), MonitorError> {
+        let mut decisions = self.core.watch_topology();
+        let risen =
+            decisions.wait_for(|topology| topology.as_ref().is_some_and(|it| it.level().number >= Level::ARCHIVE));
+        if !timeout(FIRST_RISE, risen).await.is_ok_and(|risen| risen.is_ok()) {
             let why = "cannot use the archive before the cluster has the level of casty 0.1.3; finish the upgrade";
             return Err(MonitorError::Refused(why.to_owned()));
         }
