@@ -35,6 +35,8 @@ interface Cluster {
   backup: Backup | null;
   /** The newest complete backup of any node. */
   last_backup: { node: string; name: string; time_ms: number; bytes: number } | null;
+  /** The restore points, if the cluster has an archive. */
+  archive: { summary: string } | null;
 }
 
 interface Member {

@@ -235,6 +235,12 @@ test('the demo shows its promise', { skip: !BINARY && 'SHOP_BINARY is not set' }
     }
   });
 
+  await t.test('the overview shows an archive that has outlived each node', async () => {
+    await page.getByRole('link', { name: 'Overview' }).click();
+    const isCurrent = /Archive The last point is \d seconds? old\. Restores from .+, without gaps\./;
+    await eventually(async () => assert.match(await textOf(page, '.outlook'), isCurrent), SLOW_MS);
+  });
+
   await t.test('no audit has failed, and the page has made no error and no external request', async () => {
     await demo.prints(/audit ok/, demo.output().length);
     assert.doesNotMatch(demo.output(), /AUDIT FAILED/);

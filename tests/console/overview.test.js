@@ -117,6 +117,18 @@ withMock('each state of a node and of the cluster has its words', async (mock) =
   assert.doesNotMatch(await textOf(page, '.outlook'), /failed/);
 });
 
+withMock('the line of the archive follows the report, and a cluster without an archive has none', async (mock) => {
+  await open(mock, 'view');
+  await sees(page, '.outlook', 'Archive The last point is 6 seconds old.', 'Verified 9 hours ago. Encrypted.', 'Last backup');
+  mock.report = { ...report({ second: 1 }), archive: { summary: 'No point can be restored yet.' } };
+  await tick();
+  await sees(page, '.outlook', 'Archive No point can be restored yet.');
+  mock.report = { ...report({ second: 2 }), archive: null, last_backup: null };
+  await tick();
+  await sees(page, '.outlook', 'None is known');
+  assert.doesNotMatch(await textOf(page, '.outlook'), /Archive/);
+});
+
 withMock('100 nodes show their problems first, and the focus stays on its node', async (mock) => {
   const large = { nodes: 100, groups: 200 };
   mock.report = report({ ...large, down: [77] });

@@ -33,8 +33,8 @@ export function overview(report) {
       ${
         hasGroups
           ? html`
-        <section class="card outlook ${status}" aria-label="Removal and backup">
-          ${removal(report)}${attempt(report)}${lastBackup(report)}
+        <section class="card outlook ${status}" aria-label="Removal, archive and backup">
+          ${removal(report)}${archive(report)}${attempt(report)}${lastBackup(report)}
         </section>`
           : nothing
       }
@@ -67,6 +67,9 @@ function removal({ nodes: all, time_ms: now }) {
   if (end <= now) return line(`The removal of ${node.id}`, 'is due');
   return line(`The cluster removes ${node.id} in`, duration(end - now), meter((now - start) / (end - start)));
 }
+
+/** @param {Cluster} report */
+const archive = (report) => (report.archive ? line('Archive', '', html`<p>${report.archive.summary}</p>`) : nothing);
 
 /** Shows the backup of the serving node while it runs, and its failure until a later one succeeds. @param {Cluster} report */
 function attempt({ backup, last_backup: last, served_by: node, time_ms: now }) {

@@ -82,6 +82,7 @@ pub(super) async fn run() -> Result<(), BoxError> {
     fs::write(demo.folder.join("tokens"), format!("reader operate {}\n", demo.token))?;
     fs::write(demo.folder.join("token"), &demo.token)?;
     fs::create_dir(demo.provider())?;
+    fs::create_dir(demo.archive())?;
 
     println!("Starting three processes. Their data and logs are in {}.", demo.folder.display());
     let mut children = demo.places.iter().map(|place| demo.spawn(place)).collect::<io::Result<Vec<_>>>()?;
@@ -127,6 +128,7 @@ impl Demo<'_> {
             // So each node leads a group, although the demo keeps none busy.
             .env("CASTY_GROUPS", "3")
             .env("CASTY_DATA_DIR", self.folder.join(name))
+            .env("CASTY_ARCHIVE", self.archive())
             .env("SHOP_PROVIDER_DIR", self.provider())
             .env("CASTY_HTTP_TOKENS_FILE", self.folder.join("tokens"))
             .env("CASTY_HTTP_BACKUP_DIR", self.folder.join("backups"));
@@ -138,6 +140,11 @@ impl Demo<'_> {
 
     fn provider(&self) -> PathBuf {
         self.folder.join("provider")
+    }
+
+    /// Returns the folder of the restore points, which all nodes share.
+    fn archive(&self) -> PathBuf {
+        self.folder.join("archive")
     }
 
     fn log_of(&self, name: &str) -> PathBuf {
