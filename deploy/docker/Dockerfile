@@ -5,7 +5,7 @@ COPY . .
 # Two builds, so that the shop does not get the features of the command line tool.
 RUN --mount=type=cache,target=/usr/local/cargo/registry \
     --mount=type=cache,target=/source/target \
-    cargo build --locked --release --package shop --bin shop \
+    cargo build --locked --release --package shop --features casty/s3 --bin shop \
     && cargo build --locked --release --package casty --features cli --bin casty \
     && install --strip target/release/shop target/release/casty /usr/local/bin/
 
@@ -14,7 +14,7 @@ FROM debian:bookworm-slim
 RUN apt-get update \
     && apt-get install --yes --no-install-recommends curl \
     && rm -rf /var/lib/apt/lists/* \
-    && install --directory --owner 10001 --group 10001 /var/lib/shop /var/backups/shop
+    && install --directory --owner 10001 --group 10001 /var/lib/shop /var/backups/shop /mnt/archive/shop
 COPY --from=build /usr/local/bin/shop /usr/local/bin/casty /usr/local/bin/
 USER 10001:10001
 ENV CASTY_URL=http://127.0.0.1:9001

@@ -5,7 +5,7 @@ x-node: &node
   stop_grace_period: 60s
   read_only: true
   cap_drop: [ALL]
-  secrets: [secret, tokens, api.tokens, admin.token]
+  secrets: [secret, archive.keys, tokens, api.tokens, admin.token]
   healthcheck:
     test: [CMD, curl, --fail, --silent, "http://127.0.0.1:9001/readyz"]
     interval: 2s
@@ -18,6 +18,9 @@ x-settings: &settings
   CASTY_EXPECTED_SIZE: "3"
   CASTY_DATA_DIR: /var/lib/shop
   CASTY_SECRET_FILE: /run/secrets/secret
+  # The nodes share this volume. It outlives the machine only if you put it on other storage.
+  CASTY_ARCHIVE: /mnt/archive/shop
+  CASTY_ARCHIVE_KEYS_FILE: /run/secrets/archive.keys
   CASTY_HTTP_API: 0.0.0.0:8080
   CASTY_HTTP_ADMIN: 0.0.0.0:9001
   CASTY_HTTP_TOKENS_FILE: /run/secrets/tokens
@@ -33,22 +36,23 @@ services:
     <<: *node
     environment: { <<: *settings, CASTY_NODE_ID: node-1, CASTY_ADVERTISE: "node-1:8001" }
     ports: ["127.0.0.1:8081:8080", "127.0.0.1:9001:9001"]
-    volumes: ["data-1:/var/lib/shop", "backups-1:/var/backups/shop"]
+    volumes: ["data-1:/var/lib/shop", "backups-1:/var/backups/shop", "archive:/mnt/archive/shop"]
   node-2:
     <<: *node
     environment: { <<: *settings, CASTY_NODE_ID: node-2, CASTY_ADVERTISE: "node-2:8001" }
     ports: ["127.0.0.1:8082:8080", "127.0.0.1:9002:9001"]
-    volumes: ["data-2:/var/lib/shop", "backups-2:/var/backups/shop"]
+    volumes: ["data-2:/var/lib/shop", "backups-2:/var/backups/shop", "archive:/mnt/archive/shop"]
   node-3:
     <<: *node
     environment: { <<: *settings, CASTY_NODE_ID: node-3, CASTY_ADVERTISE: "node-3:8001" }
     ports: ["127.0.0.1:8083:8080", "127.0.0.1:9003:9001"]
-    volumes: ["data-3:/var/lib/shop", "backups-3:/var/backups/shop"]
+    volumes: ["data-3:/var/lib/shop", "backups-3:/var/backups/shop", "archive:/mnt/archive/shop"]
 
-volumes: { data-1: {}, data-2: {}, data-3: {}, backups-1: {}, backups-2: {}, backups-3: {} }
+volumes: { data-1: {}, data-2: {}, data-3: {}, backups-1: {}, backups-2: {}, backups-3: {}, archive: {} }
 
 secrets:
   secret: { file: ../secrets/secret }
+  archive.keys: { file: ../secrets/archive.keys }
   tokens: { file: ../secrets/tokens }
   api.tokens: { file: ../secrets/api.tokens }
   admin.token: { file: ../secrets/admin.token }

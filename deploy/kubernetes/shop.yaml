@@ -1,4 +1,16 @@
-# Three nodes of the shop. ../README.md says how to create the secret `shop`.
+# Three nodes of the shop. ../README.md says how to create the secrets `shop` and `shop-s3`.
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: shop-archive
+data:
+  # The pods share no volume, so the archive is in S3. Name your own bucket, which must have no rule of expiry.
+  CASTY_ARCHIVE: s3://YOUR-BUCKET/shop
+  CASTY_ARCHIVE_KEYS_FILE: /etc/shop/archive.keys
+  AWS_REGION: us-east-1
+  # Remove this for Amazon's S3.
+  AWS_ENDPOINT_URL: https://s3.example.org
+---
 apiVersion: v1
 kind: Service
 metadata:
@@ -91,6 +103,9 @@ spec:
         - name: shop
           image: registry.example.org/shop:1
           command: [shop, node]
+          envFrom:
+            - configMapRef: { name: shop-archive }
+            - secretRef: { name: shop-s3 }
           env:
             - name: POD
               valueFrom:

@@ -165,3 +165,15 @@ tests:
       - expr: count by (alertname, job, type, message) (ALERTS{alertstate="firing"})
         eval_time: 20m
         exp_samples: [{ labels: '{alertname="CastyCallsFail", job="casty-a", type="page", message="Like"}', value: 1 }]
+
+  - name: an archive that has stopped is an alert, also while a node restarts, and a short outage of its store is none
+    interval: 1m
+    input_series:
+      - *up
+      - { series: 'casty_archive_degraded{job="casty-a", instance="1"}', values: "0x3 1x6" }
+      - { series: 'casty_archive_degraded{job="casty-a", instance="2"}', values: "0x3 1 1 1 stale 0 1 1" }
+      - { series: 'casty_archive_degraded{job="casty-b", instance="1"}', values: "0x7 1 1 1" }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 10m
+        exp_samples: [{ labels: '{alertname="CastyArchiveDegraded", job="casty-a"}', value: 1 }]

@@ -170,3 +170,13 @@ groups:
           summary: No node can take a backup.
           action: Set `http.backup_dir` on a node.
           runbook: docs/runbooks/back-up-and-restore.md
+
+      # Each node judges the archive itself, so this also fires if the node that writes it is silent.
+      - alert: CastyArchiveDegraded
+        expr: max by (job) (casty_archive_degraded) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The archive is late or incomplete, or has failed its verification.
+          action: "`casty status` shows the cause. If it lasts, take a backup."
+          runbook: docs/runbooks/set-up-the-archive.md

@@ -44,23 +44,37 @@ def manifest(file: str, kind: str) -> Any:
     return next(item["spec"] for item in objects if item["kind"] == kind)
 
 
+def from_config_map(container: Any) -> Variables:
+    """Returns the variables that a container takes from the ConfigMap."""
+    objects = yaml.safe_load_all((DEPLOY / "kubernetes/shop.yaml").read_text())
+    config_map = next(item for item in objects if item["kind"] == "ConfigMap")
+    assert {"configMapRef": {"name": config_map["metadata"]["name"]}} in container["envFrom"], container
+    return dict(config_map["data"])
+
+
 def of_kubernetes() -> Variables:
     """Returns the variables of the first pod."""
     container = manifest("shop.yaml", "StatefulSet")["template"]["spec"]["containers"][0]
-    return {item["name"]: item["value"].replace("$(POD)", "shop-0") for item in container["env"] if "value" in item}
+    own = {item["name"]: item["value"].replace("$(POD)", "shop-0") for item in container["env"] if "value" in item}
+    of_secret = {"AWS_ACCESS_KEY_ID": "unused", "AWS_SECRET_ACCESS_KEY": "unused"}
+    return from_config_map(container) | of_secret | own
 
 
 def check_settings(work: Path) -> None:
-    """Each deployment has complete settings, and a node reads all of them."""
+    """Each deployment has complete settings with an archive, and a node reads all of them."""
     services = yaml.safe_load((DEPLOY / "docker/compose.yaml").read_text())["services"]
     deployments: list[Variables] = [service["environment"] for service in services.values()]
     deployments += [of_kubernetes(), {"CASTY_CONFIG": str(DEPLOY / "systemd/shop.toml")}]
     for variables in deployments:
         files = {"CASTY_SECRET_FILE": work / "secrets/secret", "CASTY_HTTP_TOKENS_FILE": work / "secrets/tokens"}
+        files["CASTY_ARCHIVE_KEYS_FILE"] = work / "secrets/archive.keys"
         variables = variables | {name: str(file) for name, file in files.items()}
         report = json.loads(run(PROGRAMS / "casty", "config", "--json", variables=variables))
         unread = {setting["key"] for setting in report["values"] if setting["value"] is None}
         assert unread <= OF_OTHERS and not report["warnings"], report
+        assert any(setting["key"] == "archive" for setting in report["values"]), report
+    for service in services.values():
+        assert f"archive:{service['environment']['CASTY_ARCHIVE']}" in service["volumes"], service
 
 
 def check_units(work: Path) -> None:
@@ -98,6 +112,7 @@ def cluster(work: Path) -> Iterator[tuple[str, str]]:
     """Runs three nodes as systemd would, with other addresses and paths. Yields the admin and API URLs of the first."""
     addresses = free_addresses(9)
     nodes, admins, apis = addresses[:3], addresses[3:6], addresses[6:]
+    (work / "archive").mkdir()
     with ExitStack() as stack:
         systemd = stack.enter_context(socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM))
         systemd.bind(str(work / "notify"))
@@ -113,6 +128,8 @@ def cluster(work: Path) -> Iterator[tuple[str, str]]:
                 "CASTY_SEEDS": ",".join(nodes),
                 "CASTY_DATA_DIR": str(work / f"data-{index}"),
                 "CASTY_SECRET_FILE": str(work / "secrets/secret"),
+                "CASTY_ARCHIVE": str(work / "archive"),
+                "CASTY_ARCHIVE_KEYS_FILE": str(work / "secrets/archive.keys"),
                 "CASTY_HTTP_API": apis[index],
                 "CASTY_HTTP_ADMIN": admins[index],
                 "CASTY_HTTP_TOKENS_FILE": str(work / "secrets/tokens"),
@@ -172,6 +189,49 @@ def check_backups(work: Path, admin: str) -> None:
     run(PROGRAMS / "casty", "recover", "--into", str(work / "restored"), "--node", "new-0", copy)
 
 
+def check_archive(work: Path, admin: str) -> None:
+    """The commands of the CronJob and of the timer verify the archive, and a damaged object reaches the alert."""
+    places = {
+        tomllib.loads((DEPLOY / "systemd/shop.toml").read_text())["archive"]: str(work / "archive"),
+        "/var/tmp": str(work),
+        "http://127.0.0.1:9001": admin,
+        "http://shop-admin:9001": admin,
+    }
+    # Each command finds only the secrets that its unit or its pod is given.
+    unit = (DEPLOY / "systemd/shop-verify.service").read_text()
+    for name, file in re.findall("LoadCredential=(.*):/etc/shop/(.*)", unit):
+        places[f"${{CREDENTIALS_DIRECTORY}}/{name}"] = str(work / "secrets" / file)
+    pod = manifest("verify.yaml", "CronJob")["jobTemplate"]["spec"]["template"]["spec"]
+    for item in next(volume["secret"]["items"] for volume in pod["volumes"] if "secret" in volume):
+        places[f"/etc/shop/{item['path']}"] = str(work / "secrets" / item["key"])
+    container = pod["containers"][0]
+    of_pod = {
+        "CASTY_ARCHIVE": str(work / "archive"),
+        "CASTY_ARCHIVE_KEYS_FILE": places[from_config_map(container)["CASTY_ARCHIVE_KEYS_FILE"]],
+    }
+    jobs = [(container["command"], of_pod), (shlex.split(re.findall("ExecStart=(.*)", unit)[0]), {})]
+
+    run(PROGRAMS / "casty", "archive", "point", "--url", admin, "--token-file", work / "secrets/admin.token")
+    base = max(work.glob("archive/*/*/bases/*"))
+    intact = base.read_bytes()
+    for (_, *arguments), variables in jobs:
+        command = [str(PROGRAMS / "casty"), *(places.get(argument, argument) for argument in arguments)]
+        base.write_bytes(intact[:-1])
+        failed = subprocess.run(command, env=variables, capture_output=True, text=True, timeout=TIMEOUT, check=False)
+        assert failed.returncode != 0 and base.name in failed.stderr, failed
+        wait_for_gauge(admin, "casty_archive_degraded", 1)
+        base.write_bytes(intact)
+        run(*command, variables=variables)
+        wait_for_gauge(admin, "casty_archive_degraded", 0)
+
+
+def wait_for_gauge(admin: str, name: str, value: int) -> None:
+    deadline = time.monotonic() + 30
+    while not re.search(rf"^{name}\S* {value}$", get(f"{admin}/metrics"), re.MULTILINE):
+        assert time.monotonic() < deadline, f"{name} does not become {value}"
+        time.sleep(0.5)
+
+
 def queries() -> list[str]:
     groups = yaml.safe_load((DEPLOY / "prometheus/alerts.yml").read_text())["groups"]
     panels = json.loads((DEPLOY / "grafana/dashboard.json").read_text())["panels"]
@@ -219,6 +279,7 @@ def main() -> None:
             check_probes(admin)
             call_entities(work, api)
             check_backups(work, admin)
+            check_archive(work, admin)
             check_metrics(work, admin)
     print("the files in deploy/ fit the programs")
 

@@ -3,16 +3,22 @@
 import contextlib
 import os
 import re
+import secrets
 import shutil
 import subprocess
 import threading
+import time
 import urllib.error
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
+from datetime import UTC, datetime
 from pathlib import Path
 
 from pages import CheckError
 from stage import FOUNDERS, Stage, wait_until
+
+# casty drops a timeline only when its last point is a minute old.
+SECONDS_UNTIL_DROP = 61
 
 
 class NotStagedError(Exception):
@@ -161,10 +167,14 @@ def issue(stage: Stage, folder: str, days: int) -> None:
     stage.run(f"casty certs --out {folder} --days {days} {hosts}")
 
 
+def gauge(stage: Stage, machine: str, name: str) -> float:
+    metrics = stage.run(f"curl --silent --noproxy '*' http://{machine}.example.org:9001/metrics")
+    return float(re.findall(rf"^{name}\S* (\S+)", metrics, re.MULTILINE)[0])
+
+
 def expiry(stage: Stage, machine: str) -> float:
     """Returns when the certificate expires that a node uses."""
-    metrics = stage.run(f"curl --silent --noproxy '*' http://{machine}.example.org:9001/metrics")
-    return float(re.findall(r"^casty_certificate_expiry_timestamp_seconds\S* (\S+)", metrics, re.MULTILINE)[0])
+    return gauge(stage, machine, "casty_certificate_expiry_timestamp_seconds")
 
 
 def rotate_certificates(stage: Stage) -> None:
@@ -253,14 +263,182 @@ def repair_an_entity(stage: Stage) -> None:
     stage.follow("See who has changed an entity")
 
 
+def turn_encryption_off(stage: Stage) -> None:
+    stage.edit('# /etc/shop/shop.toml on node-1, node-2 and node-3\n-archive_keys_file = "/etc/shop/archive.keys"')
+
+
+def archived_time(stage: Stage) -> str:
+    """Waits until the cluster by itself has archived all writes so far, and returns a time that restores them."""
+
+    def points() -> int:
+        return sum("unfinished" not in file.name for file in stage.archive.glob("*/*/points/*"))
+
+    # The cut of the next point may have begun already.
+    wanted = points() + 2
+    wait_until("the archive has two more points", lambda: points() >= wanted)
+    return datetime.now(UTC).isoformat(timespec="milliseconds")
+
+
+def set_up_the_archive(stage: Stage) -> None:
+    turn_encryption_off(stage)
+    stage.edit('# /etc/shop/shop.toml on node-1, node-2 and node-3\n-archive = "/mnt/archive/shop"')
+    stage.run("rm -r /mnt/archive/shop archive.keys ../node-?/etc/shop/archive.keys")
+    found(stage)
+    stage.follow("Set up")
+    stage.follow("Verify")
+
+    unmounted = stage.archive.rename(stage.folder / "unmounted")
+    stage.call("ann/deposit", {"cents": 1})
+    stage.follow("If the archive is degraded", 1)
+    wait_until("the metric of the alert is 1", lambda: gauge(stage, "node-2", "casty_archive_degraded") == 1)
+    stage.call("ann/deposit", {"cents": 1})
+    unmounted.rename(stage.archive)
+    stage.follow("If the archive is degraded", 3)
+    wait_until("the metric of the alert is 0", lambda: gauge(stage, "node-2", "casty_archive_degraded") == 0)
+    if '"cents":102' not in stage.run("casty archive point && casty export account ann --at latest"):
+        raise CheckError("the archive lacks the writes of its outage")
+
+    damaged = max(stage.archive.glob("*/*/bases/*"))
+    damaged.write_bytes(damaged.read_bytes()[:-1])
+    stage.expect_failure("casty archive verify /mnt/archive/shop --keys-file archive.keys", damaged.name)
+    wait_until("the metric of the alert is 1", lambda: gauge(stage, "node-2", "casty_archive_degraded") == 1)
+    stage.follow("Start from a new base")
+    stage.run(f"casty archive drop --before {stage.values['base']} --yes")
+    stage.follow("Verify")
+
+
+def lose_all_machines(stage: Stage) -> None:
+    found(stage)
+    stage.values["time"] = archived_time(stage)
+    stage.call("ann/pay", {"to": "bob", "cents": 30})
+    wait_until("Bob has the money", lambda: stage.call("bob/balance") == 80)
+    archived_time(stage)
+    stage.lose(*FOUNDERS)
+    droppable = time.monotonic() + SECONDS_UNTIL_DROP
+    # The new machines have new secrets.
+    for file in ["secret", "archive.keys"]:
+        secret = secrets.token_hex(32)
+        for machine in FOUNDERS:
+            (stage.folder / machine / "etc/shop" / file).write_text(secret)
+    recover = "casty recover --into /var/lib/shop --keys-file /etc/shop/archive.keys --at latest /mnt/archive/shop"
+    stage.expect_failure(f"ssh node-1 {recover}", "cannot decrypt")
+    stage.follow("After the loss of all machines")
+    stage.expect_balance("ann", 70, "node-2")
+    stage.expect_balance("bob", 80, "node-3")
+
+    stage.call("cy/deposit", {"cents": 1})
+    stage.follow("Go back to an earlier time")
+    stage.follow("After the loss of all machines", 5, 6)
+    stage.expect_balance("ann", 100, "node-2")
+    stage.expect_balance("bob", 50, "node-3")
+    wait_until("the old timeline can be dropped", lambda: time.monotonic() > droppable)
+    stage.follow("Afterwards")
+    if stage.values["timeline"] in stage.run("casty archive list"):
+        raise CheckError("the archive still has the dropped timeline")
+    stage.follow("Verify", page="set-up-the-archive")
+
+
+@contextlib.contextmanager
+def steady_deposits(stage: Stage, account: str) -> Iterator[None]:
+    """Deposits into a new account all the time. Each call must succeed, and each cent must stay."""
+    is_over = threading.Event()
+
+    def repeat() -> int:
+        cents = 0
+        while cents == 0 or not is_over.wait(0.02):
+            stage.call(f"{account}/deposit", {"cents": 1}, "node-2")
+            cents += 1
+        return cents
+
+    with ThreadPoolExecutor(1) as threads:
+        deposited = threads.submit(repeat)
+        try:
+            yield
+        finally:
+            is_over.set()
+    stage.expect_balance(account, deposited.result())
+
+
+def undo_a_bad_release(stage: Stage) -> None:
+    def expect_balances(**balances: int) -> None:
+        for account, cents in balances.items():
+            stage.expect_balance(account, cents, "node-3")
+
+    found(stage)
+    stage.call("cy/deposit", {"cents": 20})
+    stage.values["start"] = archived_time(stage)
+    for machine in FOUNDERS:
+        stage.run(f"ssh {machine} ln -sf /opt/shop/v2/shop /usr/local/bin/shop")
+    restart_all(stage)
+    # Version 2 has no fault, so the incident makes the wrong writes through it. Only the deposit of Cy is right.
+    for account, cents in [("ann", 400), ("ann", 500), ("cy", 5), ("dan", 700)]:
+        stage.call(f"{account}/deposit", {"cents": cents})
+    stage.run("casty delete account bob --yes")
+    stage.follow("Roll back", 1, page="deploy-and-roll-back")
+    restart_all(stage)
+
+    stage.follow("Find the entities", 1)
+    with steady_deposits(stage, "eve"):
+        stage.follow("Find the entities", 2, 3, 4)
+        stage.follow("Put them back", 1)
+        expect_balances(ann=1000, bob=0, cy=25, dan=700)
+        stage.follow("Put them back", 2, 3)
+        expect_balances(ann=100, bob=50, cy=25, dan=700)
+        stage.follow("Undo the put-back")
+        expect_balances(ann=1000, bob=0, cy=25, dan=700)
+
+
+def erase_a_customer(stage: Stage) -> None:
+    # No part of this id repeats, so its first occurrence in an object survives the compression.
+    customer = "k7qz2xw9"
+
+    def expect_timelines_with_customer(count: int) -> None:
+        objects = [file for file in stage.archive.glob("*/*/*/*") if "unfinished" not in file.name]
+        traces = [file for file in objects if customer.encode() in file.read_bytes()]
+        if len({file.parents[1] for file in traces}) != count:
+            raise CheckError(f"{count} timelines should have the customer, but these objects have: {traces}")
+
+    turn_encryption_off(stage)
+    found(stage)
+    stage.call(f"{customer}/deposit", {"cents": 7})
+    # A restore leaves a second timeline with the customer.
+    stage.run("casty archive point")
+    stage.lose(*FOUNDERS)
+    droppable = time.monotonic() + SECONDS_UNTIL_DROP
+    stage.run("ssh node-1 casty recover --into /var/lib/shop --node node-1 --at latest /mnt/archive/shop")
+    stage.follow("After the loss of all machines", 4, 5, page="restore-to-a-time")
+    before = archived_time(stage)
+    export = f"casty export account {customer} --at {before}"
+    stage.call(f"{customer}/deposit", {"cents": 1})
+
+    stage.follow("Delete the customer")
+    stage.follow("Erase it from the archive", 1)
+    expect_timelines_with_customer(2)
+    if '"cents":7' not in stage.run(export):
+        raise CheckError("the earlier point lacks the customer")
+    stage.follow("Erase it from the archive", 2)
+    expect_timelines_with_customer(1)
+    wait_until("the old timeline can be dropped", lambda: time.monotonic() > droppable)
+    stage.follow("Erase the other copies")
+    expect_timelines_with_customer(0)
+    stage.expect_failure(export, "the first point that can be restored")
+    stage.run("casty archive verify /mnt/archive/shop")
+    if '"cents":100' not in stage.run("casty export account ann --at latest"):
+        raise CheckError("the archive has lost another customer")
+
+
 # Each incident has its own cluster. The slowest pages are first, because several run at a time.
 INCIDENTS: dict[str, list[Callable[[Stage], None]]] = {
     "hot-entity": [overload_an_entity],
+    "set-up-the-archive": [set_up_the_archive],
     "nodes": [change_nodes],
     "lost-majority": [lose_a_majority, lose_all_nodes_but_a_folder],
     "secrets-and-certificates": [rotate_the_secret, rotate_certificates],
     "deploy-and-roll-back": [deploy_and_roll_back, retire_a_state_machine],
     "stuck-work": [get_work_stuck],
+    "restore-to-a-time": [lose_all_machines],
+    "undo-a-bad-release": [undo_a_bad_release],
+    "erase-a-customer": [erase_a_customer],
     "back-up-and-restore": [back_up_and_restore],
     "full-disk": [fill_a_disk],
     "repair-one-entity": [repair_an_entity],

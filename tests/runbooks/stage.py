@@ -63,9 +63,12 @@ class Stage:
         self.desk.mkdir(parents=True)
         # All machines, and the desk of the operator, share this storage.
         (folder / "any/mnt/backups").mkdir(parents=True)
+        self.archive = folder / "any/mnt/archive/shop"
+        self.archive.mkdir(parents=True)
+        (self.desk / "archive.keys").write_text(secrets.token_hex(32))
         # The commands of the page get only the role that the page names.
         tokens = ""
-        for holder, its_role in [("page", role), ("incident", "repair")]:
+        for holder, its_role in [("page", role), ("incident", "repair"), ("verify", "operate")]:
             token = secrets.token_hex(32)
             (self.desk / f"{holder}.token").write_text(token)
             tokens += f"{'ann' if holder == 'page' else holder} {its_role} {token}\n"
@@ -85,6 +88,8 @@ class Stage:
         (root / "usr/local/bin/shop").symlink_to(root / "opt/shop/v1/shop")
         (root / "etc/shop/secret").write_text(secret)
         (root / "etc/shop/tokens").write_text(tokens)
+        for file in ["archive.keys", "verify.token"]:
+            shutil.copy(self.desk / file, root / "etc/shop")
         (root / "admin-url").write_text(self.translate(f"http://{machine}.example.org:9001"))
         settings = (REPOSITORY / "deploy/systemd/shop.toml").read_text().partition("[shop]")[0]
         settings = settings.replace("0.0.0.0", f"{machine}.example.org")
@@ -183,6 +188,12 @@ class Stage:
         if exit_code != 0:
             raise CheckError(f"`{command}` has exit code {exit_code}:\n{output}")
         return output
+
+    def expect_failure(self, command: str, text: str) -> None:
+        """Runs a command of an incident, which must fail with this text."""
+        output = self.run(f"! {command}")
+        if text not in output:
+            raise CheckError(f"`{command}` has failed without `{text}`:\n{output}")
 
     def start(self, *machines: str) -> None:
         """Starts these nodes, and waits until the cluster is healthy."""
