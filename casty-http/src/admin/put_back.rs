@@ -132,7 +132,13 @@ impl Change {
             // If the operator has gone, nothing is changed.
             tell(out, &json!({ "undo": undo }))?;
             tracing::warn!(operator = %label(&self.operator), point = %label(&source), undo = %line(&undo), "an operator puts entities back");
-            Importer::new(&self, lines, &source).import(all().ids(changing))?;
+            Importer::new(&self, lines, &source).import(all().ids(changing.clone()))?;
+            // A write between the undo point and the entity's turn is overwritten, and in no diff.
+            for entity in runtime.block_on(written_since(&archive, &of.r#type, undo)) {
+                if entity.writes > 1 && changing.binary_search_by(|id| id.as_str().cmp(&entity.id)).is_ok() {
+                    tell(out, &json!({ "raced": entity.id }))?;
+                }
+            }
         }
         Ok(end)
     }

@@ -5,6 +5,7 @@ use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
+use casty::archive::Archive;
 use casty::cluster::{Acknowledge, Client, ClientConfig, Compression, DnsDiscovery, Durability, Node, NodeConfig, Tls};
 use casty::config::{Settings, SettingsError};
 use casty::storage::Fsync;
@@ -21,6 +22,9 @@ node_id = "node-1"
 seeds = ["node-2:8001", "[::1]:8001"]
 expected_size = 5
 groups = 20
+archive = "/backups"
+archive_keep = "2h"
+archive_every = "5s"
 data_dir = "data"
 observer = true
 zone = "a"
@@ -126,6 +130,7 @@ fn each_key_has_the_effect_of_its_setter() {
         .drain_timeout(seconds(40))
         .level_max(7)
         .level_after(seconds(7_200))
+        .archive(Archive::new("/backups").keep(seconds(7_200)).every(seconds(5)))
         .metadata("version", "1.10")
         .discovery(DnsDiscovery::new("casty", 8002))
         .tls(tls.clone());

@@ -43,7 +43,7 @@ pub(crate) struct Options {
     #[arg(long, value_name = "HOST:PORT")]
     running: Option<String>,
     /// Restore the archive in FOLDER, or at `s3://BUCKET/FOLDER`, to a time with its zone, to the id of a point, or to `latest`
-    #[arg(long, value_name = "TIME", conflicts_with = "running")]
+    #[arg(long, value_name = "TIME", conflicts_with_all = ["running", "cluster"])]
     at: Option<At>,
     #[command(flatten)]
     access: Access,
@@ -129,6 +129,14 @@ fn create(options: &Options, into: &Path) -> Result<(), String> {
         println!("let its nodes hold their reminders, so that they do not repeat the work of the original");
     }
     if let Some(((archive, _), point)) = archive.zip(recovered.point) {
+        // An empty cluster that was founded by mistake, or a copy, may be the only one with this time.
+        let timelines = runtime()?.block_on(archive.list()).unwrap_or_default();
+        if timelines.len() > 1 && matches!(options.at, Some(At::Time(_))) {
+            eprintln!("warning: only one of these timelines has this time; check that it is the right one:");
+            for timeline in timelines {
+                eprintln!("{timeline}");
+            }
+        }
         // The folder is ready, whatever the later points are like.
         match runtime()?.block_on(archive.deletes_after(point)) {
             Ok(0) => {}

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep, timeout};
 
-use super::cluster::{Cluster, key};
+use super::cluster::{Cluster, command, key};
 use super::disk::DiskLog;
 use crate::raft::{LeaderId, RaftSettings};
 use crate::storage::LogStore;
@@ -53,6 +53,27 @@ async fn a_follower_whose_machine_was_held_for_minutes_catches_up() {
     sleep(Duration::from_secs(300)).await;
     drop(held);
     slow.record.reached(COMMANDS as usize).await;
+    cluster.shutdown().await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_gate_closes_behind_the_admitted_proposals_without_waiting_for_a_disk() {
+    const SYNC: Duration = Duration::from_millis(100);
+    let logs = (0..3).map(|_| DiskLog::slow(SYNC) as Arc<dyn LogStore>).collect();
+    let cluster = Cluster::on(logs, RaftSettings::default(), |_, _| {}).await;
+    let (leader, id) = cluster.leader().await;
+    cluster.write(leader, 0..1).await;
+    let group = &cluster.nodes[leader].group;
+    let (before, begun) = (group.last().unwrap(), Instant::now());
+    group.propose(id, command(1), Box::new(drop));
+    let (hold, position) = group.close_gate().await.unwrap();
+    assert_eq!(position.index, before.index + 1);
+    assert!(begun.elapsed() < SYNC);
+
+    timeout(10 * SYNC, group.write(command(2))).await.expect_err("the gate is closed");
+    assert_eq!(group.last(), Some(position));
+    drop(hold);
+    cluster.write(leader, 2..3).await;
     cluster.shutdown().await;
 }
 

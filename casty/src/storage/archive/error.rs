@@ -123,9 +123,25 @@ pub enum ArchiveError {
         /// A point of each copy.
         points: Box<[Point; 2]>,
     },
+    /// The clock of the cluster has shown this time twice.
+    #[error("cannot choose a point for {at}: the clock has gone back; name the point {}, or the later {}", .points[0], .points[1])]
+    Twice {
+        /// The time.
+        at: At,
+        /// The point for each occurrence.
+        points: Box<[Point; 2]>,
+    },
 }
 
 impl ArchiveError {
+    /// Returns the object that cannot be read although the store works.
+    pub(crate) fn unreadable_object(&self) -> Option<&str> {
+        match self {
+            Self::Missing { object } | Self::Damaged { object, .. } | Self::NoKey { object, .. } => Some(object),
+            _ => None,
+        }
+    }
+
     pub(crate) fn invalid(why: impl ToString) -> Self {
         Self::Invalid { why: why.to_string() }
     }

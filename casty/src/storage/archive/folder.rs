@@ -9,7 +9,7 @@ use bytes::Bytes;
 use futures_util::FutureExt;
 
 use super::ArchiveError;
-use super::name::Place;
+use super::name::{Head, Kind, Name, Place};
 use super::objects::{Call, Store};
 use super::seal::OBJECT_BYTES_MAX;
 use super::threads::Threads;
@@ -79,6 +79,11 @@ impl Store for Folder {
         self.run(move |root| {
             let mut paths = Vec::new();
             list(root, &folder, &mut paths)?;
+            let unfinished: Vec<_> = paths.extract_if(.., |path| path.contains(UNFINISHED)).collect();
+            for path in unfinished.iter().filter(|path| is_abandoned(root, path, &paths)) {
+                // A reader may lack the permission.
+                let _ = fs::remove_file(root.join(path));
+            }
             Ok(paths)
         })
     }
@@ -109,17 +114,23 @@ fn list(root: &Path, folder: &str, paths: &mut Vec<String>) -> io::Result<()> {
             if !path.contains(['+', '.']) && entry.path().is_dir() {
                 list(root, &path, paths)?;
             }
-        } else if path.split_once(UNFINISHED).is_some_and(|(object, _)| Place::parse(object).is_some()) {
-            let age = entry.metadata().and_then(|it| it.modified()).ok().and_then(|time| time.elapsed().ok());
-            if age > Some(ABANDONED_AGE) {
-                // A reader may lack the permission.
-                let _ = fs::remove_file(entry.path());
-            }
         } else {
             paths.push(path);
         }
     }
     Ok(())
+}
+
+/// Returns whether an unfinished file is old, or its predecessors were dropped. It may have data that was erased with them.
+fn is_abandoned(root: &Path, path: &str, objects: &[String]) -> bool {
+    let Some((place, name)) = path.split_once(UNFINISHED).and_then(|(object, _)| Place::parse(object)) else {
+        return false;
+    };
+    let age = fs::metadata(root.join(path)).and_then(|it| it.modified()).ok().and_then(|time| time.elapsed().ok());
+    // A gap has no data, and can be the first object.
+    let is_gap = matches!(name, Name::Head(Head { kind: Kind::Gap, .. }));
+    let mut others = objects.iter().filter_map(|path| Place::parse(path)).filter(|(other, _)| *other == place);
+    age > Some(ABANDONED_AGE) || !is_gap && others.all(|(_, other)| other.id().number > name.id().number)
 }
 
 fn if_found<T>(result: io::Result<T>) -> io::Result<Option<T>> {

@@ -1,9 +1,9 @@
 //! The names of objects, below `CLUSTER/TIMELINE/`.
 //!
 //! ```text
-//! points/NUMBER-TOKEN-TIME-PARTS-after-PREVIOUS    or `gap` instead of `after`, if it lacks the entries since the previous point
-//! bases/NUMBER-TOKEN-TIME-PARTS-of-POINT           the first point that the base restores has this number, time and token
-//! parts/NUMBER-TOKEN-N                             the content that precedes a point or a base
+//! points/NUMBER-TOKEN-TIME-PARTS-after-PREVIOUS-INTERVAL    or `gap` instead of `after`, if it lacks the entries since the previous point
+//! bases/NUMBER-TOKEN-TIME-PARTS-of-POINT-INTERVAL           the first point that the base restores has this number, time and token
+//! parts/NUMBER-TOKEN-N                                      the content that precedes a point or a base
 //! ```
 
 use std::fmt;
@@ -12,6 +12,9 @@ use serde::{Deserialize, Serialize};
 
 use super::at::{LATEST_MS, token_in};
 use super::{Point, PointId, TimelineId};
+
+/// A point stands for this long after its time, or for two intervals.
+const FRESH_MS: u64 = 60_000;
 
 /// The object of a point or a base. It is written after its parts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -22,6 +25,8 @@ pub(crate) struct Head {
     pub(crate) kind: Kind,
     /// The token of the previous point, or that of a base's point. The first point has 0.
     pub(crate) link: u64,
+    /// The interval of points that its archiver had.
+    pub(crate) every_ms: u32,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -71,6 +76,11 @@ impl Head {
         Point { id: self.id, time_ms: self.time_ms }
     }
 
+    /// Returns the last time for which this point can stand. By then, a working archiver has written another one.
+    pub(crate) fn fresh_until_ms(&self) -> u64 {
+        self.time_ms + FRESH_MS.max(2 * u64::from(self.every_ms))
+    }
+
     /// Returns the id of the point that `link` names.
     pub(crate) fn linked(&self) -> PointId {
         let number = if self.kind == Kind::Base { self.id.number } else { self.id.number.saturating_sub(1) };
@@ -90,10 +100,11 @@ impl Name {
         let id = PointId { number: number.parse().ok().filter(|_| number.len() == 12)?, token: token_in(token)? };
         match rest {
             [part] => Some(Self::Part(id, part.parse().ok()?)),
-            [time, parts, kind, link] => {
+            [time, parts, kind, link, every] => {
                 let kind = [Kind::Point, Kind::Gap, Kind::Base].into_iter().find(|it| it.words().1 == *kind)?;
                 let time_ms = time.parse().ok().filter(|time| *time <= LATEST_MS)?;
-                Some(Self::Head(Head { id, time_ms, parts: parts.parse().ok()?, kind, link: token_in(link)? }))
+                let (parts, every_ms) = (parts.parse().ok()?, every.parse().ok()?);
+                Some(Self::Head(Head { id, time_ms, parts, kind, link: token_in(link)?, every_ms }))
             }
             _ => None,
         }
@@ -107,6 +118,11 @@ impl Name {
     /// Returns as much of a point's name as its id says.
     pub(super) fn pattern_of(id: PointId) -> String {
         format!("points/{:012}-{:016x}-*", id.number, id.token)
+    }
+
+    /// Returns as much of a base's name as the id of its first point says.
+    pub(crate) fn pattern_of_base(point: PointId) -> String {
+        format!("bases/{:012}-*-of-{:016x}-*", point.number, point.token)
     }
 }
 
@@ -124,9 +140,9 @@ impl fmt::Display for Name {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let PointId { number, token } = self.id();
         match self {
-            Self::Head(Head { time_ms, parts, kind, link, .. }) => {
+            Self::Head(Head { time_ms, parts, kind, link, every_ms, .. }) => {
                 let (folder, word) = kind.words();
-                write!(f, "{folder}/{number:012}-{token:016x}-{time_ms}-{parts}-{word}-{link:016x}")
+                write!(f, "{folder}/{number:012}-{token:016x}-{time_ms}-{parts}-{word}-{link:016x}-{every_ms}")
             }
             Self::Part(_, part) => write!(f, "parts/{number:012}-{token:016x}-{part}"),
         }

@@ -1,5 +1,6 @@
 //! An archive in S3, or in a store with the same protocol.
 
+use std::error::Error;
 use std::io;
 use std::time::Duration;
 
@@ -12,7 +13,7 @@ use object_store::client::{
 };
 use object_store::path::Path;
 use object_store::prefix::PrefixStore;
-use object_store::{ClientOptions, ObjectStore, ObjectStoreExt, RetryConfig};
+use object_store::{ClientOptions, ObjectStore, ObjectStoreExt, RetryConfig, RetryError};
 use ureq::Agent;
 use ureq::http::{Request, Response, Uri};
 use ureq::tls::{PemItem, RootCerts, TlsConfig, parse_pem};
@@ -37,7 +38,7 @@ impl Bucket {
             .filter(|_| !name.is_empty() && name.chars().all(is_plain) && !folder.contains('?'));
         let folder =
             folder.ok_or_else(|| ArchiveError::invalid("expected `s3://BUCKET/FOLDER`, without keys or a query"))?;
-        let builder = AmazonS3Builder::from_env().with_bucket_name(name);
+        let builder = builder_from_environment().with_bucket_name(name);
         check(&builder, may_ask_for_keys)?;
         let retry = RetryConfig { max_retries: 3, retry_timeout: patience / 2, ..RetryConfig::default() };
         let builder =
@@ -49,31 +50,83 @@ impl Bucket {
     }
 
     fn explain(&self, error: &object_store::Error) -> ArchiveError {
-        // The library has the code of the store only in its text.
-        let text = error.to_string();
-        let code = text.split_once("<Code>").and_then(|(_, rest)| rest.split_once("</Code>")).map(|(code, _)| code);
-        match code {
+        let Some(request) = cause::<RetryError>(error) else { return ArchiveError::unavailable(error) };
+        let wrong_region =
+            || ArchiveError::invalid("the store expects another region; set `AWS_REGION` to that of the bucket");
+        let Some(status) = request.status() else {
+            // The library has neither a status nor a cause for a redirect.
+            return cause::<HttpError>(error).map_or_else(wrong_region, unanswered);
+        };
+        // The rest of an answer can repeat the request with its token, so errors show only the code.
+        match code_of(error) {
             Some("NoSuchBucket") => ArchiveError::NoBucket { bucket: self.name.clone() },
-            Some(
-                code @ ("AccessDenied"
-                | "ExpiredToken"
-                | "InvalidAccessKeyId"
-                | "InvalidToken"
-                | "SignatureDoesNotMatch"),
-            ) => ArchiveError::Denied { code: code.to_owned() },
-            // The rest of an answer can repeat the request with its token.
+            Some(code @ ("AccessDenied" | "InvalidAccessKeyId" | "SignatureDoesNotMatch")) => {
+                ArchiveError::Denied { code: code.to_owned() }
+            }
+            Some("ExpiredToken" | "InvalidToken") => ArchiveError::invalid(
+                "the store refuses `AWS_SESSION_TOKEN`; renew it, and give nodes keys that do not expire",
+            ),
+            Some("AuthorizationHeaderMalformed" | "IllegalLocationConstraintException") => wrong_region(),
+            Some("RequestTimeTooSkewed") => {
+                ArchiveError::invalid("the clocks of this machine and of the store differ too much; correct them")
+            }
             Some(code) => ArchiveError::unavailable(format_args!("the store answers `{code}`")),
-            None => ArchiveError::unavailable(text),
+            None => {
+                ArchiveError::unavailable(format_args!("the server answers `{status}`, without an error code of S3"))
+            }
         }
     }
 
-    /// Returns `None` if only the object is missing, and not its bucket.
+    /// Returns `None` if only the object is missing. The status 404 can also come from a missing bucket, or from a proxy.
     fn if_found<T>(&self, result: object_store::Result<T>) -> Result<Option<T>, ArchiveError> {
-        result.map(Some).or_else(|error| match (self.explain(&error), error) {
-            (ArchiveError::Unavailable { .. }, object_store::Error::NotFound { .. }) => Ok(None),
-            (error, _) => Err(error),
-        })
+        match result {
+            Ok(value) => Ok(Some(value)),
+            Err(error) if code_of(&error) == Some("NoSuchKey") => Ok(None),
+            Err(error) => Err(self.explain(&error)),
+        }
     }
+}
+
+/// Returns the first error of this type in a chain of causes.
+fn cause<'a, T: Error + 'static>(error: &'a (dyn Error + 'static)) -> Option<&'a T> {
+    error.downcast_ref().or_else(|| cause(error.source()?))
+}
+
+/// Returns the error code in the answer of the store.
+fn code_of(error: &object_store::Error) -> Option<&str> {
+    let (_, rest) = cause::<RetryError>(error)?.body()?.split_once("<Code>")?;
+    Some(rest.split_once("</Code>")?.0)
+}
+
+/// Explains a request without an answer. The text of the library is so long that a line would end before the cause.
+fn unanswered(error: &HttpError) -> ArchiveError {
+    let tls = cause::<io::Error>(error).and_then(|error| error.get_ref()?.downcast_ref::<rustls::Error>());
+    match tls {
+        Some(rustls::Error::InvalidCertificate(rustls::CertificateError::UnknownIssuer)) => ArchiveError::invalid(
+            "the certificate of the store has an unknown CA; name its PEM file in `AWS_CA_BUNDLE`",
+        ),
+        Some(rustls::Error::InvalidMessage(_)) => ArchiveError::invalid(
+            "the store does not answer with TLS; check the scheme and the port in `AWS_ENDPOINT_URL`",
+        ),
+        _ => ArchiveError::unavailable(error.source().unwrap_or(error)),
+    }
+}
+
+/// Reads the variables that begin with `AWS_`. Templates of deployments leave unused ones empty, so these count as missing.
+fn builder_from_environment() -> AmazonS3Builder {
+    let mut builder = AmazonS3Builder::new();
+    for (name, value) in std::env::vars_os() {
+        if let (Some(name), Some(value)) = (name.to_str(), value.to_str())
+            && name.starts_with("AWS_")
+            && let Ok(key) = name.to_ascii_lowercase().parse::<AmazonS3ConfigKey>()
+        {
+            // An empty endpoint stays an error, because the objects would otherwise go to Amazon.
+            if !value.is_empty() || matches!(key, AmazonS3ConfigKey::Endpoint | AmazonS3ConfigKey::S3Endpoint) {
+                builder = builder.with_config(key, value);
+            }
+        }
+    }
+    builder
 }
 
 fn check(builder: &AmazonS3Builder, may_ask_for_keys: bool) -> Result<(), ArchiveError> {
@@ -97,7 +150,8 @@ fn check(builder: &AmazonS3Builder, may_ask_for_keys: bool) -> Result<(), Archiv
         ));
     }
     let is_url = |text: String| {
-        text.parse().is_ok_and(|uri: Uri| matches!(uri.scheme_str(), Some("http" | "https"))) && !text.contains('@')
+        text.parse().is_ok_and(|uri: Uri| matches!(uri.scheme_str(), Some("http" | "https")))
+            && !text.contains(['@', '?', '#'])
     };
     if ![Endpoint, S3Endpoint].into_iter().filter_map(value).all(is_url) {
         return Err(ArchiveError::invalid("expected `https://HOST` or `http://HOST:PORT` in `AWS_ENDPOINT_URL`"));
@@ -125,6 +179,13 @@ impl Store for Bucket {
     }
 }
 
+#[derive(Debug, thiserror::Error)]
+#[error("{server} does not answer: {source}")]
+struct NoAnswer {
+    server: String,
+    source: io::Error,
+}
+
 /// Sends the requests of the library. Its own client would need a global provider of cryptography.
 #[derive(Clone, Debug)]
 struct Http {
@@ -144,7 +205,9 @@ impl Http {
 
 /// Returns the CAs in the file that `AWS_CA_BUNDLE` names, or else the public ones.
 fn authorities() -> Result<RootCerts, ArchiveError> {
-    let Some(file) = std::env::var_os("AWS_CA_BUNDLE") else { return Ok(RootCerts::WebPki) };
+    let Some(file) = std::env::var_os("AWS_CA_BUNDLE").filter(|file| !file.is_empty()) else {
+        return Ok(RootCerts::WebPki);
+    };
     let pem = std::fs::read(file)
         .map_err(|error| ArchiveError::invalid(format_args!("cannot read `AWS_CA_BUNDLE`: {error}")))?;
     let certificate = |item| if let Ok(PemItem::Certificate(certificate)) = item { Some(certificate) } else { None };
@@ -167,6 +230,7 @@ impl HttpService for Http {
         let (head, body) = request.into_parts();
         let body = body.collect().await?.to_bytes();
         let agent = self.agent.clone();
+        let server = head.uri.authority().map(ToString::to_string).unwrap_or_default();
         let send = move || {
             let response = match head.method.as_str() {
                 "PUT" | "POST" => agent.run(Request::from_parts(head, &body[..]))?,
@@ -177,7 +241,7 @@ impl HttpService for Http {
             Ok::<_, ureq::Error>(Response::from_parts(head, body.into()))
         };
         // The library repeats errors of this kind, and each request of an archive may be repeated.
-        let failed = |error: io::Error| HttpError::new(HttpErrorKind::Request, error);
+        let failed = |source| HttpError::new(HttpErrorKind::Request, NoAnswer { server: server.clone(), source });
         self.threads.run(send).await.map_err(failed)?.map_err(|error| failed(error.into_io()))
     }
 }

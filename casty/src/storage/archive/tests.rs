@@ -12,7 +12,7 @@ fn id(number: u64, branch: u64) -> PointId {
 
 /// Returns a point whose time is ten seconds for each number.
 fn head(number: u64, kind: Kind) -> Head {
-    Head { id: id(number, 0), time_ms: 10_000 * number, parts: 0, kind, link: number - 1 }
+    Head { id: id(number, 0), time_ms: 10_000 * number, parts: 0, kind, link: number - 1, every_ms: 10_000 }
 }
 
 fn at(seconds: u64) -> At {
@@ -82,21 +82,48 @@ fn a_missing_object_is_named_and_never_skipped() {
 #[test]
 fn retention_keeps_the_complete_base_of_each_point_that_it_keeps() {
     for (letters, seconds, first) in [
-        ("gB..B..B.", 49, 2),
-        ("gB..B..B.", 79, 5),
-        ("gB..B..B.", 9_000, 8),
-        ("gB..b..", 9_000, 2),
-        ("gB.g..", 9_000, 2),
-        ("gB.", 5, 0),
+        ("gB..B..B.", 41, 2),
+        ("gB..B..B.", 11, 5),
+        ("gB..B..B.", 0, 8),
+        ("gB..b..", 0, 2),
+        ("gB.g..", 0, 2),
+        ("gB.", 25, 0),
     ] {
         let mut timeline = timeline(letters);
-        assert_eq!(timeline.needed_since(1_000 * seconds), first, "{letters} since {seconds}");
+        assert_eq!(timeline.needed_for(1_000 * seconds), first, "{letters} for {seconds} s");
         let mut left = names(letters);
         for deleted in timeline.take_below(first) {
             left.retain(|name| *name != deleted);
             assert_eq!(Timeline::new(place(1), left.clone()).missing(), timeline.missing(), "while deleting");
         }
     }
+}
+
+/// Returns a timeline whose times are off by so much from point 6 on.
+fn with_step(letters: &str, step_ms: i64) -> Timeline {
+    let shift = |name| match name {
+        Name::Head(head) if head.id.number >= 6 => {
+            Name::Head(Head { time_ms: head.time_ms.saturating_add_signed(step_ms), ..head })
+        }
+        other => other,
+    };
+    Timeline::new(place(1), names(letters).into_iter().map(shift).collect())
+}
+
+#[test]
+fn a_time_without_points_is_refused_and_lets_nothing_expire() {
+    let timeline = with_step("gB..B..", 86_400_000);
+    assert_eq!((chosen(&timeline, at(110)), nearest(&timeline, at(111))), ((5, 5), [Some(5), Some(6)]));
+    assert_eq!([70_000, 71_000, 3_600_000].map(|kept_ms| timeline.needed_for(kept_ms)), [5, 2, 0]);
+    assert_eq!(Head { every_ms: 300_000, ..head(1, Kind::Point) }.fresh_until_ms(), 610_000);
+}
+
+#[test]
+fn a_time_that_the_clock_has_shown_twice_is_refused() {
+    let timeline = with_step("gB.......", -19_000);
+    let Err(ArchiveError::Twice { points, .. }) = timeline.find(at(45)) else { panic!("a point is guessed") };
+    assert_eq!(points.map(|point| point.id.number), [4, 6]);
+    assert_eq!([at(25), at(65)].map(|at| chosen(&timeline, at)), [(2, 2), (2, 8)]);
 }
 
 /// Adds a branch that leaves the line after point 3, and whose clock is off by so much.
@@ -123,7 +150,7 @@ fn clones_are_noticed_and_keep_each_others_bases() {
     assert!(matches!(timeline.find(At::Latest), Err(ArchiveError::Clones { .. })));
     assert_eq!(chosen(&timeline, At::Point(id(8, 1))), (2, 8));
     assert_eq!(chosen(&timeline, at(35)), (2, 3));
-    assert_eq!(timeline.needed_since(70_100), 2);
+    assert_eq!(timeline.needed_for(9_900), 2);
     assert_eq!(with_branch("gB..B...", 2, -15_000).rival(id(8, 0), u64::MAX), None, "it has ended before");
 }
 

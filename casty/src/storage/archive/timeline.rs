@@ -12,9 +12,6 @@ use super::name::{Head, Kind, Name, Place};
 use super::{ArchiveError, At, Point, PointId, TimelineId};
 use crate::base::{StableMap, label, line};
 
-/// A time that is this long after the last point still means that point, in milliseconds.
-const AFTER_LAST_MS: u64 = 60_000;
-
 /// Parts without a head belong to no running upload when this many later points exist.
 const ABANDONED_POINTS: u64 = 100;
 
@@ -180,13 +177,14 @@ impl Timeline {
             At::Point(id) => self.get(id).is_some() || self.heads().any(|head| head.linked() == id),
             At::Time(time) => {
                 self.points().any(|point| point.time_ms <= millis(time))
-                    && self.points().any(|point| millis(time) <= point.time_ms + AFTER_LAST_MS)
+                    && self.points().any(|point| millis(time) <= point.fresh_until_ms())
             }
         }
     }
 
     /// Returns the point that `at` means. It may lack a base.
     pub(crate) fn find(&self, at: At) -> Result<Head, ArchiveError> {
+        self.check_clock(at)?;
         let (found, until) = match at {
             At::Point(id) => {
                 let missing = || ArchiveError::Missing { object: self.place.path(Name::pattern_of(id)) };
@@ -199,7 +197,7 @@ impl Timeline {
             }
         };
         let Some(&Listed { head, next, .. }) = found else { return Err(self.no_point(at, 0)) };
-        if let Some(other) = self.rival(head.id, until).filter(|other| other.time_ms + AFTER_LAST_MS >= head.time_ms) {
+        if let Some(other) = self.rival(head.id, until).filter(|other| other.fresh_until_ms() >= head.time_ms) {
             return Err(ArchiveError::Clones { at, points: Box::new([head.point(), other.point()]) });
         }
         // The writes between this point and the time may be missing.
@@ -213,9 +211,32 @@ impl Timeline {
         Ok(head)
     }
 
+    /// Fails if the clock has gone back, and so has shown this time twice.
+    pub(crate) fn check_clock(&self, at: At) -> Result<(), ArchiveError> {
+        let At::Time(time) = at else { return Ok(()) };
+        let time_ms = millis(time);
+        let fits = |point: &&Head| (point.time_ms..=point.fresh_until_ms()).contains(&time_ms);
+        for (before, after) in self.points().filter_map(|point| Some((self.get(point.linked())?.head, point))) {
+            // The step can lie anywhere between the two points.
+            let every_ms = u64::from(before.every_ms);
+            if after.time_ms < before.time_ms
+                && (after.time_ms.saturating_sub(every_ms)..before.time_ms + every_ms).contains(&time_ms)
+                && let Some(first) = self.line(before.id).find(fits)
+            {
+                let second = self.points().filter(|point| point.id >= after.id).rfind(fits).unwrap_or(&before);
+                return Err(ArchiveError::Twice { at, points: Box::new([first.point(), second.point()]) });
+            }
+        }
+        Ok(())
+    }
+
     /// Returns the objects that restore the point which `at` means.
     pub(crate) fn chain(&self, at: At) -> Result<Chain, ArchiveError> {
         let last = self.find(at)?;
+        // The point before an outage of the store can lack hours of writes.
+        if matches!(at, At::Time(time) if millis(time) > last.fresh_until_ms()) {
+            return Err(self.no_point(at, last.id.number));
+        }
         if let Some(base) = self.base_of(last.id) {
             return Ok(self.chain_from(base, last));
         }
@@ -265,14 +286,25 @@ impl Timeline {
         newest
     }
 
-    /// Returns the lowest number that any branch needs to restore all times since this one. The newest point that can be restored
-    /// always counts.
-    pub(crate) fn needed_since(&self, time_ms: u64) -> u64 {
-        let first_of = |point: &Listed| point.base.unwrap_or(point.head).id.number;
-        let Some(before) = self.listed().rfind(|point| point.base.is_some() && point.head.time_ms <= time_ms) else {
-            return 0;
-        };
-        self.listed().filter(|point| point.head.time_ms > time_ms).map(first_of).fold(first_of(before), u64::min)
+    /// Returns the lowest number that any branch needs to go back by this time. The newest point that can be restored always counts.
+    ///
+    /// Only the time in which points were written counts. So neither a clock that jumps nor a long stop lets anything expire.
+    pub(crate) fn needed_for(&self, kept_ms: u64) -> u64 {
+        let mut lowest = u64::MAX;
+        let mut age_ms = 0;
+        for siblings in self.points.chunk_by(|one, next| one.head.id.number == next.head.id.number).rev() {
+            let siblings = || siblings.iter().filter(|point| !point.is_stray);
+            lowest = siblings().map(|point| point.base.unwrap_or(point.head).id.number).fold(lowest, u64::min);
+            if age_ms >= kept_ms && siblings().any(|point| point.base.is_some()) {
+                return lowest;
+            }
+            let since_previous = |point: &Listed| {
+                let previous = self.get(point.head.linked())?.head;
+                point.head.time_ms.min(previous.fresh_until_ms()).checked_sub(previous.time_ms)
+            };
+            age_ms += siblings().filter_map(since_previous).min().unwrap_or(0);
+        }
+        0
     }
 
     /// Removes the objects below a number, and returns them. The bases come first, so that no object is missed while they are deleted.

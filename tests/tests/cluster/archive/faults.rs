@@ -57,6 +57,7 @@ async fn old_points_expire_with_their_base_and_a_missing_object_is_noticed() {
     assert_eq!(verify(&archive).await.unwrap().timeline.bases, 2);
 
     let lost = point(node).await.id.to_string();
+    point(node).await;
     store.remove(&lost);
     sleep(61 * MINUTE).await;
     assert!(finding(node, Status::Degraded, "is missing").await.remedy.contains(&lost));
@@ -105,13 +106,56 @@ async fn a_leader_that_does_not_answer_stops_no_write_and_each_node_notices_the_
 }
 
 #[tokio::test(start_paused = true)]
+async fn the_position_of_a_leader_without_a_majority_makes_no_point() {
+    let archive = Arc::<MemoryStore>::default().archive(1 << 30);
+    let cluster = Cluster::start_paused(3, |config| config.archive(archive.clone())).await;
+    point(cluster.node(0)).await;
+    cluster.quiet().await;
+    let archiver = cluster.leader_of(GroupId::META, 0).await;
+    let group = (1..).map(GroupId).find(|group| cluster.leader_now(*group, archiver) != Some(archiver)).unwrap();
+    let old = cluster.leader_of(group, archiver).await;
+    for other in (0..3).filter(|other| *other != old) {
+        cluster.hold(old, other, Kind::RAFT);
+    }
+    point(cluster.node(archiver)).await;
+    assert_ne!(cluster.leader_now(group, archiver), Some(old));
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_failed_verification_degrades_the_status_until_one_succeeds() {
-    let (cluster, ..) = start(1, 1 << 30).await;
+    let (cluster, _, archive) = start(1, 1 << 30).await;
     let node = cluster.node(0);
     handle(node).note_verification(Some("it is\ndamaged")).await.unwrap();
     assert!(finding(node, Status::Degraded, "failed its verification").await.remedy.contains("it is\\ndamaged"));
+    sleep(MINUTE).await;
+    assert_eq!(archive.list().await.unwrap()[0].bases, 2, "new points must not depend on the damage");
     handle(node).note_verification(None).await.unwrap();
     report_with(node, |report| report.verified_ms.is_some()).await;
+    all_is_well(node).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_store_that_has_become_empty_is_noticed_before_the_next_point() {
+    let (cluster, store, archive) = start(1, 1 << 30).await;
+    sleep(MINUTE).await;
+    store.remove("");
+    let next = point(cluster.node(0)).await;
+    assert!(verify(&archive).await.unwrap().point.id >= next.id);
+    finding(cluster.node(0), Status::Degraded, "objects were missing").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn the_oldest_base_is_missed_until_its_points_are_dropped() {
+    let (cluster, store, _) = start(1, 1 << 30).await;
+    let node = cluster.node(0);
+    handle(node).base().await.unwrap();
+    store.remove("bases/000000000002");
+    for _ in 0..2 {
+        handle(node).base().await.unwrap();
+        sleep(MINUTE).await;
+        assert!(finding(node, Status::Degraded, "is missing").await.remedy.contains("bases/000000000002"));
+    }
+    handle(node).drop_before(At::Latest).await.unwrap();
     all_is_well(node).await;
 }
 

@@ -157,6 +157,9 @@ async fn restarts_and_a_compaction_leave_no_gap_and_an_erasure_reaches_the_archi
         objects.flatten().collect::<Vec<_>>().windows(SECRET.len()).any(|bytes| bytes == SECRET.as_bytes())
     };
     assert!(has_secret());
+    let object =
+        files_in(folder.path()).into_iter().find(|file| file.to_str().unwrap().contains(&before.id.to_string()));
+    fs::write(object.unwrap().with_extension("unfinished-00000000"), SECRET).unwrap();
     let base = handle(node).base().await.unwrap();
     assert_eq!(handle(node).drop_before(base.into()).await, Ok(base));
     assert!(!has_secret());
@@ -192,4 +195,45 @@ async fn points_among_payments_and_splits_conserve_the_sum() {
         };
         tokio::time::timeout(DEADLINE, is_settled).await.unwrap();
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_base_before_a_damaged_one_stays_and_restores_its_points() {
+    let folder = TempDir::new().unwrap();
+    let archive = Archive::new(folder.path());
+    let cluster = Cluster::start_with(1, |config| config.archive(archive.clone())).await;
+    let node = cluster.node(0);
+    add(node, 1).await;
+    let damaged = handle(node).base().await.unwrap();
+    let bases = files_in(folder.path()).into_iter().filter(|file| file.parent().unwrap().ends_with("bases"));
+    fs::write(bases.max().unwrap(), "damaged").unwrap();
+    handle(node).drop_before(damaged.into()).await.unwrap_err();
+    finding(node, Status::Degraded, "cannot be read").await;
+    let (second, _folder) = restored(&archive, damaged).await;
+    assert_eq!(balances(&second).await, [1; PURSES]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_node_whose_disk_has_gone_back_continues_after_the_points_that_it_has_forgotten() {
+    let [folder, disk, snapshot] = [(); 3].map(|()| TempDir::new().unwrap());
+    let archive = Archive::new(folder.path());
+    let run = async |data: &Path, cents, points| {
+        let config = insecure("127.0.0.1:0").node_id("first").data_dir(data).ask_timeout(DEADLINE);
+        let node = node(config.archive(archive.clone())).await;
+        add(&node, cents).await;
+        for _ in 0..points {
+            point(&node).await;
+        }
+        node.shutdown().await;
+    };
+    run(disk.path(), 1, 1).await;
+    for file in files_in(disk.path()) {
+        let copy = snapshot.path().join(file.strip_prefix(disk.path()).unwrap());
+        fs::create_dir_all(copy.parent().unwrap()).unwrap();
+        fs::copy(file, copy).unwrap();
+    }
+    run(disk.path(), 10, 8).await;
+    run(snapshot.path(), 100, 1).await;
+    let (node, _folder) = restored(&archive, At::Latest).await;
+    assert_eq!(balances(&node).await, [101; PURSES]);
 }

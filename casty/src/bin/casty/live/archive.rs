@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use casty::archive::{ArchiveError, At, Point, TimelineId, TimelineReport, WrittenEntity};
+use casty::archive::{ArchiveError, At, Point, TimelineId, TimelineReport, Verification, WrittenEntity};
 use clap::{Args, Subcommand};
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
@@ -12,7 +12,7 @@ use serde_json::json;
 
 use super::admin::{Access, Admin, duration};
 use super::put_back::written_id;
-use super::report::{CLUSTER, Cluster};
+use super::report::{self, CLUSTER, Cluster};
 use crate::archive::Reading;
 use crate::output::{self, Exit, Failure, confirm, count_of, need_terminal, note, print};
 use crate::recover::runtime;
@@ -152,30 +152,51 @@ fn list(address: Option<OsString>, reading: &Reading, access: &Access, wait: Dur
 }
 
 fn verify(address: &OsString, scratch: &Path, reading: &Reading, access: &Access) -> Result<(), Failure> {
-    let own = access.has_url().then(|| {
-        let admin = access.admin()?;
-        let archive = admin.get::<Cluster>(CLUSTER.0, CLUSTER.1)?.value.archive;
-        Ok((admin, archive.ok_or_else(|| Exit::Refused.because("the cluster has no archive"))?.timeline))
-    });
-    // A cluster that is down has the greatest need of its archive.
-    let own = own.transpose().unwrap_or_else(|failure: Failure| {
-        note(format_args!("warning: the status will not learn the result: {}", failure.text));
-        None
-    });
-    let own = own.filter(|(_, own)| reading.timeline.is_none_or(|chosen| chosen == *own));
+    // A cluster that is down has the greatest need of its archive, so its failure is reported last.
+    let status = access.has_url().then(|| status_of(access)).transpose();
+    let own = status
+        .as_ref()
+        .ok()
+        .and_then(Option::as_ref)
+        .filter(|own| reading.timeline.is_none_or(|chosen| chosen == own.timeline));
     let mut archive = reading.open(address)?;
-    if let Some((_, timeline)) = &own {
-        archive = archive.timeline(*timeline);
+    if let Some(own) = own {
+        archive = archive.timeline(own.timeline);
     }
     let verified = block_on(archive.verify(scratch))?;
     drop(archive);
-    // Any other error says more about this machine than about the archive.
-    let is_verdict = matches!(verified, Ok(_) | Err(ArchiveError::Missing { .. } | ArchiveError::Damaged { .. }));
-    let body = json!({ "failure": verified.as_ref().err().map(ToString::to_string) });
-    let told = own.filter(|_| is_verdict).map(|(admin, _)| admin.post::<IgnoredAny>("archive/verified", &body));
-    let verified = verified.map_err(failure)?;
+    let is_verdict = match &verified {
+        Ok(_) | Err(ArchiveError::Missing { .. } | ArchiveError::Damaged { .. } | ArchiveError::Clones { .. }) => true,
+        Err(ArchiveError::NoPoint { before: None, .. }) => own.is_some_and(|own| own.last.is_some()),
+        // These say more about this machine than about the archive.
+        Err(_) => false,
+    };
+    let mut verified = verified.map_err(failure);
+    if let Some(point) = own.zip(verified.as_ref().ok()).and_then(|(own, verified)| lacking(own, verified, access)) {
+        verified = Err(Exit::Refused.because(format_args!(
+            "cannot restore the point {point}, which the status names; check that this is the archive of the nodes, and that nothing deletes its objects"
+        )));
+    }
+    let body = json!({ "failure": verified.as_ref().err().map(|failure| &failure.text) });
+    let told = own.filter(|_| is_verdict).map(|_| access.admin()?.post::<IgnoredAny>("archive/verified", &body));
+    let verified = verified?;
     show(access, &verified, &verified.to_string())?;
-    told.transpose().map(drop)
+    let untold =
+        |Failure { exit, text }| Failure { exit, text: format!("cannot tell the result to the status: {text}") };
+    status.and(told.transpose()).map(drop).map_err(untold)
+}
+
+fn status_of(access: &Access) -> Result<report::Archive, Failure> {
+    let archive = access.admin()?.get::<Cluster>(CLUSTER.0, CLUSTER.1)?.value.archive;
+    archive.ok_or_else(|| Exit::Refused.because("the cluster has no archive"))
+}
+
+/// Returns a point that the status has promised, and that lies outside the verified ones. No object shows that an end is missing.
+fn lacking(status: &report::Archive, verified: &Verification, access: &Access) -> Option<Point> {
+    let is_earlier = |first: &Point| verified.timeline.ranges.iter().all(|(from, _)| first.id < from.id);
+    // The first point may have expired meanwhile.
+    let first = status.first.filter(is_earlier).and_then(|_| status_of(access).ok()?.first.filter(is_earlier));
+    first.or(status.last.filter(|last| last.id > verified.point.id))
 }
 
 fn written(admin: &Admin, name: &str, from: At, to: At, wait: Duration) -> Result<(), Failure> {

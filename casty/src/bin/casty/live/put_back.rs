@@ -57,6 +57,7 @@ enum Line {
     Change { diff: EntityDiff, writes: Option<u64> },
     Absent(Text),
     Undo(Point),
+    Raced(Text),
     End { found: u64, changed: u64 },
 }
 
@@ -114,7 +115,14 @@ impl Options {
             // A reader of stdout that has had enough must not end the change.
             print(if admin.prints_json { output::json(&line.json, false) + "\n" } else { text })?;
             match line.value {
-                Line::End { found: 0, .. } => return Err(Exit::Refused.because("the point has none of these entities")),
+                Line::End { found: 0, .. } => {
+                    let hint = if self.ids.is_some() {
+                        "; write one id on each line, and a tab before further columns"
+                    } else {
+                        ""
+                    };
+                    return Err(Exit::Refused.because(format_args!("the point has none of these entities{hint}")));
+                }
                 Line::End { .. } => return Ok(told),
                 _ => {}
             }
@@ -150,6 +158,9 @@ impl Told {
                 let deletes = if self.returning > 0 { ", and delete those that return" } else { "" };
                 format!("To undo this, put the same entities back with `--at {}`{deletes}.\n", point.id)
             }
+            Line::Raced(id) => {
+                format!("{name} {id} was written again meanwhile; check it, because the undo lacks that write\n")
+            }
             Line::End { found, changed } => {
                 self.changed = *changed;
                 let (verb, last) = if is_dry { ("Would put back", "Nothing was changed.\n") } else { ("Put back", "") };
@@ -183,8 +194,10 @@ fn ids_in(file: impl BufRead) -> io::Result<Vec<String>> {
     let text = io::read_to_string(input::decoded(file)?)?.replace("\r\n", "\n");
     let mut ids = Vec::new();
     for (number, line) in (1..).zip(text.split(['\n', '\r'])) {
-        let line = line.trim_start_matches('\u{feff}').trim();
-        if line.starts_with(['"', '{']) {
+        let line = line.trim_start_matches('\u{feff}').trim_start_matches(' ').trim_end();
+        if line.starts_with('\t') {
+            return Err(io::Error::other(format!("line {number} has no id before its first tab")));
+        } else if line.starts_with(['"', '{']) {
             let value: Option<Value> = serde_json::Deserializer::from_str(line).into_iter().next().and_then(Result::ok);
             let id = value.as_ref().and_then(|value| value.get("id").unwrap_or(value).as_str());
             ids.push(
@@ -208,6 +221,7 @@ mod tests {
         let list: String = ids.iter().map(|id| format!("{}\t3\tdeleted\r\n\n", written_id(id))).collect();
         assert_eq!(ids_in(format!("\u{feff}{list}").as_bytes()).unwrap(), ids);
         assert_eq!(ids_in(&b"{\"id\":\"ann\",\"writes\":3}\nmy shop"[..]).unwrap(), ["ann", "my shop"]);
+        assert!(ids_in(&b"ann\n\t2\tdeleted"[..]).is_err());
         assert!(ids_in(&b"\n"[..]).is_err() && ids_in(&b"\"ann"[..]).is_err());
     }
 }

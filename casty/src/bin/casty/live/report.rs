@@ -25,6 +25,8 @@ pub(super) struct Cluster {
 pub(super) struct Archive {
     pub(super) summary: Text,
     pub(super) timeline: casty::archive::TimelineId,
+    pub(super) first: Option<casty::archive::Point>,
+    pub(super) last: Option<casty::archive::Point>,
 }
 
 impl Cluster {

@@ -9,7 +9,7 @@ use super::Verdict;
 use crate::base::GroupId;
 use crate::storage::archive::content::Positions;
 use crate::storage::archive::name::Head;
-use crate::storage::archive::{Point, TimelineId};
+use crate::storage::archive::{Point, PointId, TimelineId};
 
 /// Publishes the state on this node. `None` before the first point.
 pub(crate) type Published = watch::Sender<Option<Arc<Archived>>>;
@@ -25,7 +25,6 @@ pub(crate) struct Archived {
 pub(crate) struct Progress {
     /// It rises by one with each change, from 0.
     pub(crate) revision: u64,
-    pub(crate) every_ms: u64,
     pub(crate) began_ms: u64,
     /// The last point that is in the store, and its end in each log.
     pub(crate) last: Head,
@@ -58,7 +57,11 @@ pub(crate) struct Reach {
     /// The oldest point that can be restored, and the number of gaps between it and the newest.
     pub(crate) first: Option<Point>,
     pub(crate) gaps: u32,
+    /// The first points after the oldest gaps, also those that are lost since. No other object names their bases.
+    pub(crate) beginnings: Vec<PointId>,
     pub(crate) missing: Option<String>,
+    /// Why the oldest base that should stay cannot be read.
+    pub(crate) unreadable: Option<String>,
     pub(crate) has_clone: bool,
     /// The other timelines of clusters with this name.
     pub(crate) others: Vec<TimelineId>,
@@ -114,14 +117,19 @@ impl Progress {
     /// Returns a value with all fields, for the tests that pin its format.
     pub(crate) fn sample() -> Self {
         use crate::storage::LogPosition;
-        use crate::storage::archive::{PointId, name::Kind};
+        use crate::storage::archive::name::Kind;
 
-        let last =
-            Head { id: PointId { number: 300, token: 7 }, time_ms: 1 << 40, parts: 2, kind: Kind::Point, link: 6 };
+        let last = Head {
+            id: PointId { number: 300, token: 7 },
+            time_ms: 1 << 40,
+            parts: 2,
+            kind: Kind::Point,
+            link: 6,
+            every_ms: 10_000,
+        };
         let point = last.point();
         Self {
             revision: 0,
-            every_ms: 10_000,
             began_ms: 5,
             last,
             positions: [(GroupId(1), LogPosition { term: 2, index: 300 })].into(),
@@ -132,7 +140,9 @@ impl Progress {
                 floor: 3,
                 first: Some(point),
                 gaps: 1,
+                beginnings: vec![point.id],
                 missing: Some("a".to_owned()),
+                unreadable: Some("b".to_owned()),
                 has_clone: true,
                 others: vec![TimelineId(4)],
             },

@@ -408,8 +408,8 @@ mod tests {
     fn only_the_next_revision_of_the_archive_counts_and_a_recovery_ends_it() {
         let (mut source, mut copy) = (meta(), meta());
         source.topology.set_level(Level::of(Level::ARCHIVE));
-        let agreed = [(1, 1), (0, 1), (1, 1), (1, 1), (1, 2), (0, 1), (3, 1)].map(|(revision, every_ms)| {
-            let progress = archive::Progress { revision, every_ms, ..archive::Progress::sample() };
+        let agreed = [(1, 1), (0, 1), (1, 1), (1, 1), (1, 2), (0, 1), (3, 1)].map(|(revision, began_ms)| {
+            let progress = archive::Progress { revision, began_ms, ..archive::Progress::sample() };
             apply(&mut source, &Command::Archive(archive::Change::Progress(progress.into()))) == Verdict::Agreed
         });
         assert_eq!(agreed, [false, true, true, true, false, false, false]);

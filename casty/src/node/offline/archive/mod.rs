@@ -13,6 +13,7 @@ use futures_util::future::BoxFuture;
 pub(crate) use self::scratch::Scratch;
 pub use self::verify::Verification;
 pub use self::written::{Writes, WrittenEntity};
+use crate::base::line;
 use crate::storage::archive::catalog::Catalog;
 use crate::storage::archive::objects::Objects;
 use crate::storage::archive::timeline::Timeline;
@@ -45,7 +46,18 @@ impl Archive {
     /// Writes a point as a backup into a new folder below `parent`.
     pub(crate) async fn unpack_below(&self, at: At, parent: PathBuf) -> Result<(Point, Scratch), ArchiveError> {
         let timeline = self.list_at(at).await?;
-        let chain = timeline.chain(at)?;
-        Ok((chain.last.point(), replay::unpack(self.open()?, timeline.place, chain, parent).await?))
+        let mut chain = timeline.chain(at)?;
+        loop {
+            let (point, base, longer) = (chain.last.point(), chain.base, timeline.longer(&chain));
+            let error = match replay::unpack(self.open()?, timeline.place.clone(), chain, parent.clone()).await {
+                Ok(scratch) => return Ok((point, scratch)),
+                Err(error) => error,
+            };
+            // The base before leads to the same point.
+            let is_of_base = base.objects().any(|name| error.unreadable_object() == Some(&timeline.place.path(name)));
+            let Some(longer) = longer.filter(|_| is_of_base) else { return Err(error) };
+            tracing::warn!(error = %line(&error), "cannot read a base of the archive; using the one before");
+            chain = longer;
+        }
     }
 }

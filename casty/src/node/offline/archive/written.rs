@@ -63,6 +63,7 @@ impl Archive {
         async move {
             let timeline = self.list_at(from).await?;
             let after = timeline.find(from)?;
+            timeline.check_clock(to)?;
             let later = match to {
                 At::Time(time) => {
                     let later = timeline

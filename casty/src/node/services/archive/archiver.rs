@@ -26,7 +26,6 @@ use crate::node::cluster::meta::archive::{Base, Change, GapCause, Progress, Reac
 use crate::node::cluster::meta::{Command, Verdict};
 use crate::raft::{LeaderId, Leadership};
 use crate::storage::archive::catalog::Catalog;
-use crate::storage::archive::name::Name;
 use crate::storage::archive::timeline::Timeline;
 use crate::storage::archive::{Archive, ArchiveError};
 
@@ -66,8 +65,8 @@ struct Archiver {
     writer: Arc<Writer>,
     /// The state in the meta group.
     progress: Option<Progress>,
-    /// Whether the next point has to begin a new chain, because this node cannot read the last one.
-    is_unreadable: bool,
+    /// Why the next point has to begin a new chain.
+    broken: Option<GapCause>,
     cutter: Cutter,
     failed_points: u32,
     schedules: [Schedule; 3],
@@ -128,17 +127,11 @@ impl Archiving {
 impl Archiver {
     async fn new(writer: Writer) -> Result<Self, Fault> {
         let progress = writer.node.state().map(|state| state.progress.clone());
-        let mut is_unreadable = false;
-        if let Some(progress) = &progress {
-            // The last archiver may have had another folder or another key.
-            match writer.objects.get(&writer.place.path(Name::Head(progress.last))).await {
-                Ok(_) => {}
-                Err(ArchiveError::Missing { .. } | ArchiveError::Damaged { .. } | ArchiveError::NoKey { .. }) => {
-                    is_unreadable = true
-                }
-                Err(error) => return Err(error.into()),
-            }
-        }
+        let broken = match &progress {
+            Some(progress) if writer.is_overtaken(progress.last).await? => Some(GapCause::Lost(GroupId::META)),
+            Some(progress) => writer.read_back(progress.last).await?,
+            None => None,
+        };
         let retry = writer.settings.pace.retry;
         // A base or a review that keeps failing is expensive.
         let schedules = [2, 600, 600].map(|longest| Schedule {
@@ -149,7 +142,7 @@ impl Archiver {
         Ok(Self {
             writer: Arc::new(writer),
             progress,
-            is_unreadable,
+            broken,
             cutter: Cutter::new(),
             failed_points: 0,
             schedules,
@@ -170,7 +163,7 @@ impl Archiver {
             let point_due = self.schedule(Job::Point).due.max(self.cutter.rests_until);
             let review_due = self.schedule(Job::Review).due;
             let may_review =
-                self.progress.is_some() && !self.is_unreadable && self.review.is_none() && self.deletion.is_none();
+                self.progress.is_some() && self.broken.is_none() && self.review.is_none() && self.deletion.is_none();
             tokio::select! {
                 biased;
                 base = Background::end(self.base.as_mut().map(|base| &mut base.task)) => self.end_base(base).await?,
@@ -181,10 +174,7 @@ impl Archiver {
                 }
                 Some((order, reply)) = orders.recv() => self.take(order, reply),
                 () = sleep_until(review_due), if may_review => self.begin_review(),
-                () = sleep_until(point_due) => {
-                    self.begin_base_if_due().await;
-                    self.make_point().await?;
-                }
+                () = sleep_until(point_due) => self.make_point().await?,
             }
         }
     }
@@ -239,7 +229,6 @@ impl Archiver {
 
     async fn commit(&mut self, mut progress: Progress) -> Result<(), Fault> {
         progress.revision = self.progress.as_ref().map_or(0, |last| last.revision + 1);
-        progress.every_ms = self.writer.settings.every.as_millis() as u64;
         if progress.base.is_some() {
             progress.restorable = Some(progress.last.point());
         }
@@ -263,9 +252,13 @@ impl Archiver {
     }
 
     async fn try_point(&mut self) -> Result<(), Fault> {
-        let Some(mut progress) = self.progress.clone().filter(|_| !self.is_unreadable) else {
-            return self.begin_chain(self.is_unreadable.then_some(GapCause::Unreadable)).await;
+        if let (Some(progress), None) = (&self.progress, self.broken) {
+            self.broken = self.writer.read_back(progress.last).await?;
+        }
+        let Some(mut progress) = self.progress.clone().filter(|_| self.broken.is_none()) else {
+            return self.begin_chain(self.broken).await;
         };
+        self.begin_base_if_due().await;
         let moment = self.cutter.cut(&self.writer).await?;
         let frozen = self.base.as_ref().map(|base| base.positions.clone()).unwrap_or_default();
         let written = match moment.write(&self.writer, &progress, &frozen).await {
@@ -304,7 +297,6 @@ impl Archiver {
             Some(earlier) => Progress { last, positions, base: None, gap, ..earlier },
             None => Progress {
                 revision: 0,
-                every_ms: 0,
                 began_ms: time_ms,
                 last,
                 positions,
@@ -318,13 +310,13 @@ impl Archiver {
         if let Some(cause) = cause {
             tracing::warn!(cause = %line(&cause), "the archive has a gap; it continues with a new base");
         }
-        self.is_unreadable = false;
+        self.broken = None;
         self.hurry(Job::Base);
         Ok(())
     }
 
     async fn begin_base_if_due(&mut self) {
-        let Some(progress) = self.progress.as_ref().filter(|_| self.base.is_none() && !self.is_unreadable) else {
+        let Some(progress) = self.progress.as_ref().filter(|_| self.base.is_none()) else {
             return;
         };
         let schedule = &mut self.schedules[Job::Base as usize];

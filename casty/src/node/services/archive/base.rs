@@ -38,10 +38,14 @@ pub(super) struct NewBase {
 
 impl Writer {
     pub(super) fn is_base_due(&self, last: &Base) -> bool {
+        let verified = self.node.state().and_then(|state| state.verified.clone());
+        let failed_ms = verified.filter(|verified| verified.failure.is_some()).map(|verified| verified.time_ms);
         // A clock that was far ahead must not put the next base off.
         self.node.now_ms().abs_diff(last.point.time_ms) >= self.settings.pace.base_every.as_millis() as u64
             || last.entry_bytes >= last.bytes.max(ENTRY_BYTES)
             || last.machine_bytes >= MACHINE_BYTES
+            // All new points may depend on the damaged object.
+            || failed_ms.is_some_and(|failed_ms| (last.point.time_ms..=self.node.now_ms()).contains(&failed_ms))
             // The old key may be lost, or about to be removed.
             || last.key != self.objects.key()
     }

@@ -18,9 +18,6 @@ use crate::node::services::monitor::MonitorError;
 use crate::storage::archive::timeline::Timeline;
 use crate::storage::archive::{Archive, ArchiveError, At, Point, TimelineId, TimelineReport};
 
-/// A timeline whose last point is less than this many of its intervals old belongs to a cluster that runs.
-const RUNNING_INTERVALS: u64 = 6;
-
 /// The archive of a running cluster. [`Monitor::archive`](crate::monitor::Monitor::archive) returns it.
 #[derive(Clone)]
 pub struct ClusterArchive(pub(in crate::node) Arc<Archiving>);
@@ -98,6 +95,8 @@ impl ClusterArchive {
                     "cannot drop the points from {first} on; see `casty status`"
                 )));
             }
+            // A listing removes the unfinished files of the dropped points.
+            self.list().await?;
             Ok(first)
         }
         .boxed()
@@ -117,9 +116,10 @@ impl ClusterArchive {
             let timeline = catalog.timelines.into_iter().find(|it| it.place.timeline == id);
             let mut timeline =
                 timeline.ok_or_else(|| MonitorError::NotFound(format!("the timeline {id} of this cluster")))?;
-            let since = self.0.now_ms().saturating_sub(RUNNING_INTERVALS * archive.every.as_millis() as u64);
-            if timeline.points().next_back().is_some_and(|last| last.time_ms > since) {
-                return refused("it has just got a point; stop its cluster, and wait a minute");
+            if timeline.points().next_back().is_some_and(|last| last.fresh_until_ms() > self.0.now_ms()) {
+                return refused(
+                    "it has just got a point; stop its cluster, and wait a minute, or two of its intervals",
+                );
             }
             let names = timeline.take_below(u64::MAX);
             objects.delete(&timeline.place, &names).await?;
@@ -135,6 +135,10 @@ impl ClusterArchive {
             let mut archive = self.reader()?;
             if let At::Point(_) = at {
                 archive.timeline = None;
+            } else if let Some(point) = self.point_of_other_timeline(at).await? {
+                return Err(MonitorError::Refused(format!(
+                    "cannot read {at}: only another timeline has that time; name its point {point}"
+                )));
             }
             let turn = self.0.unpacking.clone().lock_owned().await;
             let parent = self.0.data_dir.clone().unwrap_or_else(std::env::temp_dir);
@@ -142,6 +146,12 @@ impl ClusterArchive {
             Ok(UnpackedPoint { point, scratch, _turn: turn })
         }
         .boxed()
+    }
+
+    async fn point_of_other_timeline(&self, at: At) -> Result<Option<Point>, MonitorError> {
+        let (_, catalog) = self.reader()?.catalog().await?;
+        let only = catalog.position_at(at, None).ok().map(|position| &catalog.timelines[position]);
+        Ok(only.filter(|it| it.place != self.0.place()).and_then(|other| Some(other.chain(at).ok()?.last.point())))
     }
 
     /// Tells the status that [`Archive::verify`] has succeeded for this cluster's timeline, or has had this failure.

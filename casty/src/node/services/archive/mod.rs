@@ -8,6 +8,7 @@ mod base;
 mod cut;
 mod fault;
 mod handle;
+mod meters;
 pub(crate) mod orders;
 mod point;
 mod review;

@@ -82,6 +82,9 @@ impl Order {
 impl Archiving {
     /// Sends an order to the archiver, and waits for its result.
     pub(in crate::node) async fn order(&self, order: Order) -> Result<Point, MonitorError> {
+        if self.settings.is_none() && self.state().is_none() {
+            return Err(MonitorError::Refused(self.lacks_setting()));
+        }
         self.check_level().await?;
         let until = Instant::now() + POINT_WAIT_MAX;
         while Instant::now() < until && !self.core.readiness().stops() {

@@ -5,7 +5,6 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use super::Archiving;
-use crate::base::meters::{Gauge, describe_gauge};
 use crate::base::{Level, line};
 use crate::node::cluster::meta::archive::{Archived, GapCause};
 use crate::node::services::monitor::view::{Finding, Status};
@@ -21,10 +20,6 @@ const RECENT_MS: u64 = 3_600_000;
 
 /// A base is late at this age. Without new ones, nothing expires.
 const LATE_BASE_MS: u64 = 3 * 86_400_000;
-
-const AGE: &str = "casty_archive_age_seconds";
-const DEGRADED: &str = "casty_archive_degraded";
-const KEPT: &str = "casty_archive_kept_bytes";
 
 /// The archive of a cluster, as its meta group knows it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -131,7 +126,9 @@ impl Archiving {
     pub(crate) fn findings(&self, cause: Option<&str>) -> Vec<Finding> {
         let state = self.state();
         let own = self.settings.as_ref().map(|settings| settings.every.as_millis() as u64);
-        let Some(every_ms) = state.as_ref().map(|state| state.progress.every_ms).or(own) else { return Vec::new() };
+        let Some(every_ms) = state.as_ref().map(|state| state.progress.last.every_ms.into()).or(own) else {
+            return Vec::new();
+        };
         if self.core.level() < Level::ARCHIVE {
             let remedy = "Upgrade all nodes, and let the level rise. Keep making backups until then.";
             return vec![finding(Status::Ok, "The archive waits for the level of casty 0.1.3.", remedy)];
@@ -150,27 +147,6 @@ impl Archiving {
         findings.extend(state.iter().flat_map(|state| findings_of(state, self.now_ms())));
         findings
     }
-
-    pub(super) fn measure(&self) {
-        let is_degraded = self.findings(None).iter().any(|finding| finding.status > Status::Ok);
-        let age = self.report().map_or(0.0, |report| report.age_ms as f64 / 1_000.0);
-        for (name, about, value) in [
-            (AGE, "The age of the newest point that the archive can restore.", age),
-            (
-                DEGRADED,
-                "1 if the archive is late or incomplete, or has failed its verification.",
-                f64::from(is_degraded),
-            ),
-            (
-                KEPT,
-                "The log entries that this node keeps only for the archive.",
-                self.core.host().retention().bytes() as f64,
-            ),
-        ] {
-            describe_gauge(name, about);
-            Gauge::new(name, &[("system", self.core.system().name().to_owned().into())]).set(value);
-        }
-    }
 }
 
 fn finding(status: Status, text: impl Into<String>, remedy: impl Into<String>) -> Finding {
@@ -184,8 +160,12 @@ fn findings_of(Archived { progress, verified }: &Archived, now_ms: u64) -> Vec<F
         let remedy = format!("Let no rule of the store delete objects. It lacks {}. {START_OVER}", line(object));
         findings.push(finding(Status::Degraded, "An object of the archive is missing.", remedy));
     }
+    if let Some(error) = &progress.reach.unreadable {
+        let remedy = format!("Its error: {}. {START_OVER}", line(error));
+        findings.push(finding(Status::Degraded, "A base of the archive cannot be read.", remedy));
+    }
     if let Some(failure) = verified.as_ref().and_then(|verified| verified.failure.as_ref()) {
-        let remedy = format!("Its error: {}. Then run `casty archive verify` again.", line(failure));
+        let remedy = format!("Its error: {}. {START_OVER} Then run `casty archive verify` again.", line(failure));
         findings.push(finding(Status::Degraded, "The archive has failed its verification.", remedy));
     }
     if progress.reach.has_clone {

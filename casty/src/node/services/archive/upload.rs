@@ -59,7 +59,8 @@ impl Upload {
 
     /// Writes the last object, which makes the others count.
     pub(super) async fn finish(mut self, kind: Kind, time_ms: u64, link: u64) -> Result<Head, ArchiveError> {
-        let head = Head { id: self.id, time_ms, parts: self.parts, kind, link };
+        let every_ms = self.writer.settings.every.as_millis() as u32;
+        let head = Head { id: self.id, time_ms, parts: self.parts, kind, link, every_ms };
         self.put(Name::Head(head)).await.map(|()| head)
     }
 

@@ -75,7 +75,12 @@ async fn a_node_writes_one_backup_at_a_time_and_ends_it_when_it_stops() {
 #[tokio::test(start_paused = true)]
 async fn a_leader_continues_by_itself_if_the_coordinator_is_silent() {
     let mut test = Test::new().await;
-    assert!(matches!(test.ask(Step::Hold { groups: Vec::new(), timeouts: u32::MAX }).await, Answer::Held));
-    assert!(matches!(test.next_answer().await, Answer::Failed(why) if why.contains("have not stopped together")));
-    assert!(matches!(test.ask(Step::Continue).await, Answer::Failed(why) if why.contains("continued by itself")));
+    for hold in [
+        Step::Hold { groups: Vec::new(), timeouts: u32::MAX },
+        Step::Close { groups: Vec::new(), limit_micros: u64::MAX },
+    ] {
+        assert!(matches!(test.ask(hold).await, Answer::Held));
+        assert!(matches!(test.next_answer().await, Answer::Failed(why) if why.contains("have not stopped together")));
+        assert!(matches!(test.ask(Step::Continue).await, Answer::Failed(why) if why.contains("continued by itself")));
+    }
 }

@@ -7,15 +7,12 @@ use futures_util::FutureExt;
 use futures_util::future::try_join_all;
 use tokio::time::Instant;
 
-use super::{Source, Task, confirm, deposed};
-use crate::base::meters::{Histogram, describe_seconds};
+use super::{Source, Task, confirm, deposed, meters};
 use crate::base::{GroupId, StableMap};
 use crate::node::services::backup::protocol::{Answer, End, Lack};
 use crate::node::services::backup::{Backups, entries};
 use crate::raft::{Group, Hold, LeaderId};
 use crate::storage::LogPosition;
-
-const HOLD: &str = "casty_archive_hold_seconds";
 
 /// The end of a log when its gate was closed.
 struct Closed {
@@ -34,8 +31,7 @@ impl Task {
         let opened: Result<Vec<_>, _> =
             closed.and_then(|closed| closed.into_iter().map(|(hold, it)| it.open(hold)).collect());
         let held = begun.elapsed();
-        describe_seconds(HOLD, "How long this node has stopped the writes of its groups for a point of the archive.");
-        Histogram::new(HOLD, &[("system", backups.core.system().name().to_owned().into())]).record(held.as_secs_f64());
+        meters::record_hold(backups.core.system().name(), held);
         let confirms: Vec<_> = opened?.into_iter().map(|closed| closed.confirm(&backups).boxed()).collect();
         let ends = self.unless_over(try_join_all(confirms)).await?;
         self.answer(Answer::Ends { ends, held_micros: held.as_micros() as u64 }).await;

@@ -1,6 +1,7 @@
 //! The part of a leader in a backup: it stops its groups, freezes their states, continues, and sends the states.
 
 mod archive;
+mod meters;
 
 use std::io;
 use std::mem::{Discriminant, discriminant};
