@@ -36,6 +36,13 @@ async fn each_path_needs_its_role() {
         ("POST /api/v1/import", "", 4, 415),
         ("POST /api/v1/put-back", r#"{"type": "acount", "id": "ann", "backup": "1"}"#, 4, 404),
         ("POST /api/v1/delete", r#"{"type": "acount", "id": "ann"}"#, 4, 404),
+        ("GET /api/v1/archive/timelines", "", 1, 409),
+        ("GET /api/v1/archive/written", "", 1, 400),
+        ("POST /api/v1/archive/point", r#"{"base": 1}"#, 2, 400),
+        ("POST /api/v1/archive/verified", "{}", 2, 404),
+        ("POST /api/v1/archive/put-back", "", 4, 415),
+        ("POST /api/v1/archive/drop", r#"{"before": "latest"}"#, 4, 409),
+        ("POST /api/v1/archive/retire", "{}", 4, 202),
     ];
     assert_eq!(
         include_str!("../../src/admin/routes.rs").matches("\"/api/v1/").count(),

@@ -3,6 +3,7 @@
 #![allow(clippy::expect_used, clippy::panic, clippy::unwrap_used, missing_docs, unreachable_pub)]
 
 mod access;
+mod archive;
 mod backups;
 mod bank;
 #[allow(dead_code, reason = "the tests of `Api` use the rest")]

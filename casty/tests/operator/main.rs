@@ -2,14 +2,17 @@
 
 #![cfg(test)]
 
+mod archive;
 mod certs;
 mod commands;
 mod contract;
 mod data;
 mod keys;
 mod mock;
+mod put_back;
 mod recover;
 mod runs;
+mod s3;
 mod sections;
 mod sim;
 mod spellings;
