@@ -177,3 +177,18 @@ tests:
       - expr: *firing
         eval_time: 10m
         exp_samples: [{ labels: '{alertname="CastyArchiveDegraded", job="casty-a"}', value: 1 }]
+
+  - name: an archive that nobody verifies is an alert, and a cluster without an archive is none
+    interval: 1m
+    input_series:
+      - *up
+      - { series: 'casty_archive_verified_timestamp_seconds{job="casty-a", instance="1"}', values: "0x1700" }
+      - { series: 'casty_archive_age_seconds{job="casty-a", instance="1"}', values: "5x1698 0 5" }
+      - { series: 'casty_archive_verified_timestamp_seconds{job="casty-b", instance="1"}', values: "0x1440 86400x259" }
+      - { series: 'casty_archive_age_seconds{job="casty-b", instance="1"}', values: "5x1700" }
+      - { series: 'casty_archive_verified_timestamp_seconds{job="casty-c", instance="1"}', values: "0x1700" }
+      - { series: 'casty_archive_age_seconds{job="casty-c", instance="1"}', values: "0x1700" }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 1700m
+        exp_samples: [{ labels: '{alertname="CastyArchiveNotVerified", job="casty-a"}', value: 1 }]

@@ -180,3 +180,15 @@ groups:
           summary: The archive is late or incomplete, or has failed its verification.
           action: "`casty status` shows the cause. If it lasts, take a backup."
           runbook: docs/runbooks/set-up-the-archive.md
+
+      # The verification runs each night, and may take hours. Without an archive, the age of its last point stays 0.
+      - alert: CastyArchiveNotVerified
+        expr: >-
+          time() - max by (job) (casty_archive_verified_timestamp_seconds) > 28 * 3600
+          and max by (job) (max_over_time(casty_archive_age_seconds[5m])) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: The archive has no valid verification of the last 28 hours.
+          action: Run `casty archive verify`, which shows the error. Check the timer or the CronJob.
+          runbook: docs/runbooks/set-up-the-archive.md
