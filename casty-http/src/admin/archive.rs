@@ -3,7 +3,7 @@
 use std::io::Write;
 
 use casty::archive::{At, TimelineId};
-use casty::monitor::{Monitor, MonitorError};
+use casty::monitor::Monitor;
 use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::runtime::Handle;
@@ -71,11 +71,7 @@ impl OfWritten {
         let writes = Handle::current().block_on(async {
             // A mistyped name must not look like a type without writes.
             drop(monitor.ids(&self.r#type, "")?);
-            let archive = monitor.archive()?;
-            let reader = archive.reader()?;
-            // The last writes are in no point yet.
-            let now = archive.point().await?;
-            Ok::<_, MonitorError>(reader.written(&self.r#type, self.from, self.to.unwrap_or(now.into())).await?)
+            monitor.archive()?.written(&self.r#type, self.from, self.to.unwrap_or(At::Latest)).await
         })?;
         for entity in writes.entities {
             writeln!(out, "{}", json!({ "entity": entity }))

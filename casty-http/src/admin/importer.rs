@@ -22,6 +22,8 @@ pub(super) enum Seen {
     Entity(String),
     /// Only a dry run has these.
     Diff(EntityDiff),
+    /// A later version of the program has stored one of the entities.
+    Newer,
 }
 
 type OnSeen<'a> = &'a mut dyn FnMut(Seen) -> Result<(), Problem>;
@@ -140,6 +142,9 @@ impl<'a> Importer<'a> {
             None => monitor.import(&types, text, self.first_line),
         })?;
         self.first_line += report.entities + report.entries;
+        if report.has_newer {
+            self.see(Seen::Newer)?;
+        }
         for diff in std::mem::take(&mut report.diffs) {
             self.see(Seen::Diff(diff))?;
         }

@@ -6,7 +6,7 @@ use std::io::Write;
 
 use casty::EntityId;
 use casty::archive::{At, ClusterArchive, Point, WrittenEntity};
-use casty::monitor::{MonitorError, Overwritten};
+use casty::monitor::{Before, MonitorError, Overwritten};
 use casty::text::{label, line};
 use futures_util::stream::{self, BoxStream};
 use futures_util::{StreamExt, TryStreamExt};
@@ -108,10 +108,22 @@ impl Change {
         let mut absent = Absent::among(wanted)?;
         let mut found = 0_u64;
         let mut changing = Vec::new();
+        let mut has_newer = false;
         Importer::new(&self, lines, &source).check(export, &mut |seen| match seen {
             Seen::Entity(id) => {
                 found += 1;
                 absent.tell_before(Some(&id), out)
+            }
+            Seen::Newer => {
+                has_newer = true;
+                Ok(())
+            }
+            Seen::Diff(diff) if has_newer && diff.before == Before::Unreadable => {
+                let detail = format!(
+                    "cannot put back `{}`: a newer program has stored these entities; deploy a corrected version first",
+                    label(&diff.id)
+                );
+                Err(Problem::new(Kind::Refused, detail))
             }
             Seen::Diff(_) if changing.len() == PUT_BACK_ENTITIES_MAX => {
                 let detail =
@@ -126,6 +138,9 @@ impl Change {
             }
         })?;
         absent.tell_before(None, out)?;
+        if has_newer {
+            tell(out, &json!({ "newer": {} }))?;
+        }
         let end = json!({ "found": found, "changed": changing.len() });
         if !of.dry_run && !changing.is_empty() {
             let undo = runtime.block_on(archive.point())?;

@@ -34,6 +34,8 @@ impl Node {
     /// Without a `data_dir`, groups that have a majority only with this node first move to other nodes, within 20 seconds. A node
     /// that is alone stops at once.
     ///
+    /// With an archive, the node first waits up to two seconds for a point.
+    ///
     /// The `data_dir` is free when this returns, so it also waits for a backup that is running.
     pub fn shutdown(&self) -> BoxFuture<'_, ShutdownReport> {
         self.stop(self.inner.core.system().shutdown().boxed(), false).boxed()
@@ -71,6 +73,9 @@ impl Node {
 
     /// Stops the node. `actors` stops its actors. If it should stop at once, other nodes elect their leaders afterwards.
     async fn stop(&self, actors: BoxFuture<'_, ShutdownReport>, at_once: bool) -> ShutdownReport {
+        if !at_once {
+            self.inner.archiving.before_stop().await;
+        }
         self.inner.core.readiness().begin_to_stop();
         if !at_once {
             // Other nodes do not transfer leaderships back to a node that announces that it stops.

@@ -24,6 +24,7 @@ use super::core::Core;
 use super::inbound::Dispatch;
 use super::inner::Inner;
 use super::links::NodeLinks;
+use super::offline::archive::Scratch;
 use super::record::NodeRecord;
 use super::services::archive::Archiving;
 use super::services::backup::Backups;
@@ -325,7 +326,11 @@ async fn open_stores(config: &NodeConfig) -> Result<Arc<dyn Stores>, StartError>
     let identity = Identity { node, cluster: config.name.clone() };
     let settings = DiskSettings { fsync: config.effective_replication().fsync, ..DiskSettings::default() };
     let newest = config.levels.newest;
-    let opened = spawn_blocking(move || DiskStores::open_at(folder, &identity, &settings, newest)).await;
+    let open = move || {
+        Scratch::check_restored(&folder)?;
+        DiskStores::open_at(folder, &identity, &settings, newest)
+    };
+    let opened = spawn_blocking(open).await;
     let stores = opened.map_err(|ended| StartError::Record(ended.into()))??;
     Ok(Arc::new(stores))
 }

@@ -176,6 +176,10 @@ async fn after_a_rollback_an_export_has_the_older_fields_and_its_import_keeps_th
     let lines = JsonLines::of::<plain::Player>("player");
     let line = export(&cluster, &lines).await;
     assert_eq!(line, "{\"type\":\"player\",\"id\":\"p1\",\"version\":1,\"fields\":{\"rank\":4}}\n");
+    let types = [lines.clone()];
+    let has_newer =
+        async |text: String| cluster.node().monitor().check_import(&types, text.into(), 1).await.unwrap().has_newer;
+    assert!(has_newer(line.clone()).await && !has_newer(line.replace("p1", "p2")).await);
     assert_eq!(import(&cluster, &lines, &line.replace('4', "5")).await.error, None);
 
     cluster.deploy(mapped::program()).await.unwrap();

@@ -129,6 +129,9 @@ fn create(options: &Options, into: &Path) -> Result<(), String> {
         println!("let its nodes hold their reminders, so that they do not repeat the work of the original");
     }
     if let Some(((archive, _), point)) = archive.zip(recovered.point) {
+        if options.name.is_some() {
+            println!("remove `archive` from its settings, or the archive gets a second copy of all data");
+        }
         // An empty cluster that was founded by mistake, or a copy, may be the only one with this time.
         let timelines = runtime()?.block_on(archive.list()).unwrap_or_default();
         if timelines.len() > 1 && matches!(options.at, Some(At::Time(_))) {
@@ -141,8 +144,9 @@ fn create(options: &Options, into: &Path) -> Result<(), String> {
         match runtime()?.block_on(archive.deletes_after(point)) {
             Ok(0) => {}
             Ok(deletes) => println!(
-                "this has undone {} of entities; repeat the erasures among them",
-                count(deletes, "later delete")
+                "this has undone {} of entities; repeat the erasures among them, which `casty archive written --from {}` lists",
+                count(deletes, "later delete"),
+                point.id
             ),
             Err(error) => eprintln!("warning: later deletes may be undone, and were not counted: {error}"),
         }

@@ -56,6 +56,12 @@ impl Catalog {
                 Err(ArchiveError::NoPoint { at, before, after })
             }
             ([], _) => Err(ArchiveError::NoPoint { at, before: None, after: None }),
+            ([(_, one), (_, other), ..], _) if one.place.timeline == other.place.timeline => {
+                let (one, other) = (&one.place.folder, &other.place.folder);
+                Err(ArchiveError::invalid(format_args!(
+                    "the folders `{one}` and `{other}` have the same timeline; move the copy out"
+                )))
+            }
             _ => {
                 Err(ArchiveError::Timelines { at, timelines: fitting.into_iter().map(|(_, it)| it.report()).collect() })
             }

@@ -81,7 +81,7 @@ pub enum ArchiveError {
     /// An object is encrypted with an unknown key.
     #[error(
         "cannot decrypt {object}: its key has the id {key:08x}, and no given key has; add that key to `CASTY_ARCHIVE_KEYS` or to the \
-         file of keys. If it is lost, the object is lost too, so give the cluster a new key"
+         file of keys, which a command takes with `--keys-file`. If it is lost, the object is lost too, so give the cluster a new key"
     )]
     NoKey {
         /// The name of the object.

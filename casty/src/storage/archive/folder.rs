@@ -13,6 +13,7 @@ use super::name::{Head, Kind, Name, Place};
 use super::objects::{Call, Store};
 use super::seal::OBJECT_BYTES_MAX;
 use super::threads::Threads;
+use crate::base::line;
 use crate::storage::{private, used_and_free};
 
 /// An archive leaves this much of its disk free, or a tenth of a small one. Nodes may have their data there.
@@ -68,9 +69,9 @@ impl Store for Folder {
 
     fn get(&self, path: String) -> Call<'_, Option<Bytes>> {
         self.run(move |root| {
-            let Some(file) = if_found(File::open(root.join(path)))? else { return Ok(None) };
+            let Some(file) = if_found(File::open(root.join(&path))).map_err(naming(&path))? else { return Ok(None) };
             let mut object = Vec::new();
-            file.take(OBJECT_BYTES_MAX as u64).read_to_end(&mut object)?;
+            file.take(OBJECT_BYTES_MAX as u64).read_to_end(&mut object).map_err(naming(&path))?;
             Ok(Some(object.into()))
         })
     }
@@ -104,7 +105,7 @@ fn write(unfinished: &Path, path: &Path, object: &[u8]) -> io::Result<()> {
 }
 
 fn list(root: &Path, folder: &str, paths: &mut Vec<String>) -> io::Result<()> {
-    let Some(entries) = if_found(fs::read_dir(root.join(folder)))? else { return Ok(()) };
+    let Some(entries) = if_found(fs::read_dir(root.join(folder))).map_err(naming(folder))? else { return Ok(()) };
     for entry in entries {
         let entry = entry?;
         let Ok(name) = entry.file_name().into_string() else { continue };
@@ -131,6 +132,11 @@ fn is_abandoned(root: &Path, path: &str, objects: &[String]) -> bool {
     let is_gap = matches!(name, Name::Head(Head { kind: Kind::Gap, .. }));
     let mut others = objects.iter().filter_map(|path| Place::parse(path)).filter(|(other, _)| *other == place);
     age > Some(ABANDONED_AGE) || !is_gap && others.all(|(_, other)| other.id().number > name.id().number)
+}
+
+/// Adds a path below the root to an error.
+fn naming(path: &str) -> impl FnOnce(io::Error) -> io::Error {
+    move |error| io::Error::new(error.kind(), format!("./{}: {error}", line(&path)))
 }
 
 fn if_found<T>(result: io::Result<T>) -> io::Result<Option<T>> {

@@ -149,14 +149,29 @@ async fn the_oldest_base_is_missed_until_its_points_are_dropped() {
     let (cluster, store, _) = start(1, 1 << 30).await;
     let node = cluster.node(0);
     handle(node).base().await.unwrap();
+    sleep(MINUTE).await;
     store.remove("bases/000000000002");
     for _ in 0..2 {
-        handle(node).base().await.unwrap();
+        // It makes the archiver list the store.
+        handle(node).note_verification(None).await.unwrap();
         sleep(MINUTE).await;
         assert!(finding(node, Status::Degraded, "is missing").await.remedy.contains("bases/000000000002"));
     }
     handle(node).drop_before(At::Latest).await.unwrap();
     all_is_well(node).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_orderly_stop_makes_a_last_point_unless_the_store_hangs() {
+    for (condition, entities) in [(Condition::Works, PURSES), (Condition::Hangs, 0)] {
+        let (cluster, store, archive) = start(1, 1 << 30).await;
+        let before = point(cluster.node(0)).await;
+        add(cluster.node(0), 1).await;
+        store.set(condition);
+        tokio::time::timeout(Duration::from_secs(3), cluster.node(0).shutdown()).await.unwrap();
+        store.set(Condition::Works);
+        assert_eq!(archive.written("purse", before.into(), At::Latest).await.unwrap().entities.len(), entities);
+    }
 }
 
 #[tokio::test(start_paused = true)]

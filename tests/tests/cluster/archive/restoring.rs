@@ -102,6 +102,9 @@ async fn a_restore_begins_a_timeline_and_can_be_repeated_with_another_time() {
     assert!(handle(&second).drop_timeline(old).await.unwrap_err().to_string().contains("stop its cluster"));
     assert!(matches!(refusal(&archive, At::Latest).await, ArchiveError::Timelines { .. }));
 
+    let lost = handle(&second).written("purse", early.into(), At::Latest).await.unwrap();
+    assert_eq!(lost.entities.len(), PURSES);
+
     for (point, cents) in [(late, 11), (of_second, 101)] {
         let (node, _folder) = restored(&archive, point).await;
         assert_eq!(balances(&node).await, [cents; PURSES]);
@@ -236,4 +239,12 @@ async fn a_node_whose_disk_has_gone_back_continues_after_the_points_that_it_has_
     run(snapshot.path(), 100, 1).await;
     let (node, _folder) = restored(&archive, At::Latest).await;
     assert_eq!(balances(&node).await, [101; PURSES]);
+}
+
+#[tokio::test]
+async fn no_node_starts_on_the_remains_of_a_restore() {
+    let folder = TempDir::new().unwrap();
+    fs::create_dir(folder.path().join("casty-unpacked-0")).unwrap();
+    let error = Node::start(insecure("127.0.0.1:0").node_id("first").data_dir(folder.path())).await.unwrap_err();
+    assert!(error.to_string().contains("`casty recover` again"), "{error}");
 }

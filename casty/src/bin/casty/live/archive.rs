@@ -17,6 +17,9 @@ use crate::archive::Reading;
 use crate::output::{self, Exit, Failure, confirm, count_of, need_terminal, note, print};
 use crate::recover::runtime;
 
+/// The status of a node shows a decision within this time.
+const STATUS_LAG: Duration = Duration::from_secs(2);
+
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Options {
     #[command(subcommand)]
@@ -194,8 +197,11 @@ fn status_of(access: &Access) -> Result<report::Archive, Failure> {
 /// Returns a point that the status has promised, and that lies outside the verified ones. No object shows that an end is missing.
 fn lacking(status: &report::Archive, verified: &Verification, access: &Access) -> Option<Point> {
     let is_earlier = |first: &Point| verified.timeline.ranges.iter().all(|(from, _)| first.id < from.id);
-    // The first point may have expired meanwhile.
-    let first = status.first.filter(is_earlier).and_then(|_| status_of(access).ok()?.first.filter(is_earlier));
+    // The first point may have been dropped meanwhile, or just before.
+    let first = status.first.filter(is_earlier).and_then(|_| {
+        std::thread::sleep(STATUS_LAG);
+        status_of(access).ok()?.first.filter(is_earlier)
+    });
     first.or(status.last.filter(|last| last.id > verified.point.id))
 }
 

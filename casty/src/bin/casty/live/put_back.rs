@@ -58,6 +58,7 @@ enum Line {
     Absent(Text),
     Undo(Point),
     Raced(Text),
+    Newer {},
     End { found: u64, changed: u64 },
 }
 
@@ -158,6 +159,8 @@ impl Told {
                 let deletes = if self.returning > 0 { ", and delete those that return" } else { "" };
                 format!("To undo this, put the same entities back with `--at {}`{deletes}.\n", point.id)
             }
+            Line::Newer {} => "A newer program has stored some of these entities, and the fields that it has added KEEP their values. \
+                               To put those back too, deploy a corrected version first.\n".to_owned(),
             Line::Raced(id) => {
                 format!("{name} {id} was written again meanwhile; check it, because the undo lacks that write\n")
             }

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use crate::storage::archive::ArchiveError;
-use crate::storage::{private, used_and_free};
+use crate::storage::{OfflineFile, StoreError, private, used_and_free};
 
 const PREFIX: &str = "casty-unpacked-";
 
@@ -30,9 +30,19 @@ impl Scratch {
     pub(crate) fn clear(parent: &Path) -> io::Result<()> {
         for entry in fs::read_dir(parent)? {
             let entry = entry?;
-            if entry.file_name().to_string_lossy().starts_with(PREFIX) {
+            if is_scratch(&entry) {
                 fs::remove_dir_all(entry.path())?;
             }
+        }
+        Ok(())
+    }
+
+    /// Fails if a data folder has only the remains of a restore. Its node would found an empty cluster.
+    pub(crate) fn check_restored(folder: &Path) -> Result<(), StoreError> {
+        // Opening the store reports a folder that cannot be read.
+        let mut entries = fs::read_dir(folder).into_iter().flatten().flatten();
+        if OfflineFile::check_unused(folder).is_ok() && entries.any(|entry| is_scratch(&entry)) {
+            return Err(StoreError::Unrestored { folder: folder.to_owned() });
         }
         Ok(())
     }
@@ -52,6 +62,10 @@ impl Scratch {
     pub(super) fn failure(&self, error: impl Into<crate::base::BoxError>) -> ArchiveError {
         ArchiveError::Folder { folder: self.path.clone(), source: io::Error::other(error) }
     }
+}
+
+fn is_scratch(entry: &fs::DirEntry) -> bool {
+    entry.file_name().to_string_lossy().starts_with(PREFIX)
 }
 
 impl Drop for Scratch {

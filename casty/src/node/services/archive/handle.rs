@@ -13,7 +13,7 @@ use super::orders::Order;
 use crate::base::line;
 use crate::node::cluster::meta::Verdict;
 use crate::node::cluster::meta::archive::{Change, Verified};
-use crate::node::offline::archive::Scratch;
+use crate::node::offline::archive::{Scratch, Writes};
 use crate::node::services::monitor::MonitorError;
 use crate::storage::archive::timeline::Timeline;
 use crate::storage::archive::{Archive, ArchiveError, At, Point, TimelineId, TimelineReport};
@@ -132,14 +132,7 @@ impl ClusterArchive {
     /// point may also be one of an earlier timeline.
     pub fn unpack(&self, at: At) -> BoxFuture<'_, Result<UnpackedPoint, MonitorError>> {
         async move {
-            let mut archive = self.reader()?;
-            if let At::Point(_) = at {
-                archive.timeline = None;
-            } else if let Some(point) = self.point_of_other_timeline(at).await? {
-                return Err(MonitorError::Refused(format!(
-                    "cannot read {at}: only another timeline has that time; name its point {point}"
-                )));
-            }
+            let archive = self.reader_at(at).await?;
             let turn = self.0.unpacking.clone().lock_owned().await;
             let parent = self.0.data_dir.clone().unwrap_or_else(std::env::temp_dir);
             let (point, scratch) = archive.unpack_below(at, parent).await?;
@@ -148,16 +141,50 @@ impl ClusterArchive {
         .boxed()
     }
 
-    async fn point_of_other_timeline(&self, at: At) -> Result<Option<Point>, MonitorError> {
-        let (_, catalog) = self.reader()?.catalog().await?;
+    /// Makes a point, and calls [`Archive::written`]. `from` may also be the id of a point of an earlier timeline.
+    pub fn written<'a>(
+        &'a self,
+        entity_type: &'a str,
+        from: At,
+        to: At,
+    ) -> BoxFuture<'a, Result<Writes, MonitorError>> {
+        async move {
+            // The last writes are in no point yet.
+            self.point().await?;
+            Ok(self.reader_at(from).await?.written(entity_type, from, to).await?)
+        }
+        .boxed()
+    }
+
+    /// Returns the archive for reading a time of this cluster, or a point of any timeline.
+    async fn reader_at(&self, at: At) -> Result<Archive, MonitorError> {
+        let mut archive = self.reader()?;
+        if let At::Point(_) = at {
+            archive.timeline = None;
+            return Ok(archive);
+        }
+        let (_, catalog) = archive.catalog().await?;
         let only = catalog.position_at(at, None).ok().map(|position| &catalog.timelines[position]);
-        Ok(only.filter(|it| it.place != self.0.place()).and_then(|other| Some(other.chain(at).ok()?.last.point())))
+        match only.filter(|it| it.place != self.0.place()).and_then(|other| other.chain(at).ok()) {
+            Some(chain) => Err(MonitorError::Refused(format!(
+                "cannot read {at}: only another timeline has that time; name its point {}",
+                chain.last.point()
+            ))),
+            None => Ok(archive),
+        }
     }
 
     /// Tells the status that [`Archive::verify`] has succeeded for this cluster's timeline, or has had this failure.
     pub fn note_verification(&self, failure: Option<&str>) -> BoxFuture<'_, Result<(), MonitorError>> {
         let failure = failure.map(|failure| line(&failure).to_string());
-        self.change(Change::Verified(Verified { time_ms: self.0.now_ms(), failure })).boxed()
+        async move {
+            self.change(Change::Verified(Verified { time_ms: self.0.now_ms(), failure })).await?;
+            // An object may have been put back or lost since the last listing. The archiver reports its failures itself.
+            let archiving = self.0.clone();
+            self.0.core.tasks().spawn(async move { drop(archiving.order(Order::Review { dropped: 0 }).await) });
+            Ok(())
+        }
+        .boxed()
     }
 
     /// Lets the status stop expecting points, after the setting was removed from the nodes. No object is deleted.

@@ -42,6 +42,9 @@ use crate::storage::archive::{Archive, TimelineId};
 /// How often a node with an archive measures it.
 const PERIOD: Duration = Duration::from_secs(1);
 
+/// How long an orderly stop waits for a point.
+const LAST_POINT_WAIT: Duration = Duration::from_secs(2);
+
 /// The part of a node in the archive.
 pub(crate) struct Archiving {
     core: Arc<Core>,
@@ -135,6 +138,13 @@ impl Archiving {
         if self.settings.is_some() || self.state().is_some() {
             // The archiver reports its failures itself.
             let _ = self.order(Order::Point).await;
+        }
+    }
+
+    /// Makes a last point. The whole cluster may be stopping, or the other replicas may have begun with a later snapshot.
+    pub(crate) async fn before_stop(&self) {
+        if self.state().is_some() && timeout(LAST_POINT_WAIT, self.catch_up()).await.is_err() {
+            tracing::info!("this node stops before the archive has its last writes");
         }
     }
 

@@ -154,7 +154,7 @@ fn finding(status: Status, text: impl Into<String>, remedy: impl Into<String>) -
 }
 
 fn findings_of(Archived { progress, verified }: &Archived, now_ms: u64) -> Vec<Finding> {
-    const START_OVER: &str = "If it cannot be put back, run `casty archive point --base`, and then `casty archive drop --before` with that point.";
+    const START_OVER: &str = "If you have no copy of the object, run `casty archive point --base`, and then `casty archive drop --before` with that point.";
     let mut findings = Vec::new();
     if let Some(object) = &progress.reach.missing {
         let remedy = format!("Let no rule of the store delete objects. It lacks {}. {START_OVER}", line(object));

@@ -111,6 +111,7 @@ impl Import {
         let state = stored.as_ref().and_then(|stored| stored.readable(lines, &self.entity_types).ok());
         let types = self.types.clone();
         let own = planned.clone();
+        let is_newer = stored.as_ref().is_some_and(|stored| stored.is_newer(lines));
         let resolve = move || {
             let _maps = stored.as_ref().map(|stored| Restoring::with(stored.entries.clone()));
             let found = match (&stored, &state) {
@@ -118,7 +119,7 @@ impl Import {
                 (Some(_), None) => Found::Unreadable,
                 (None, _) => Found::Missing,
             };
-            own.resolve(&types[own.entity_type], &found, setting)
+            own.resolve(&types[own.entity_type], &found, setting).map(|resolved| Resolved { is_newer, ..resolved })
         };
         let _turn = self.comparing.acquire().await;
         run_blocking(&self.env, resolve).await.unwrap_or_else(|| Err(wrong(PANICKED)))
@@ -180,7 +181,8 @@ impl Import {
 
     /// Adds the result of a dry run for one entity to the report. `room` is the number of values that may still be listed.
     fn report(&self, planned: &Planned, resolved: Resolved, room: &mut usize, report: &mut ImportReport) {
-        let Resolved { mut diff, maps, .. } = resolved;
+        let Resolved { mut diff, maps, is_newer, .. } = resolved;
+        report.has_newer |= is_newer;
         let lines = &self.types[planned.entity_type];
         if lines.is_in_parts {
             let maps = maps.into_iter().map(|(name, map)| (name.to_owned(), map)).collect();

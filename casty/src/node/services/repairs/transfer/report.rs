@@ -29,6 +29,8 @@ pub struct ImportReport {
     pub diffs: Vec<EntityDiff>,
     /// The entities that have the values of their lines now, or may have them. It is empty after a dry run.
     pub written: Vec<ImportedEntity>,
+    /// Whether a dry run has met an entity that a later version of the program has stored. The fields of only that version stay as they are.
+    pub has_newer: bool,
     /// The sum of the diffs.
     pub overwritten: Overwritten,
     /// Why the first line has failed that was not applied.

@@ -49,6 +49,8 @@ pub(super) struct Resolved {
     /// Each with its first line. There are none if the entity has the values already. Only the first one has fields.
     pub(super) writes: Vec<(u64, Put)>,
     pub(super) diff: EntityDiff,
+    /// Whether a later version of the type has stored the entity.
+    pub(super) is_newer: bool,
     /// The fields and maps that keep their values, although they get other bytes.
     pub(super) rewritten: BTreeSet<&'static str>,
     /// The counts of each map, for an entity in several parts.
@@ -173,7 +175,13 @@ impl<'a> Resolver<'a> {
             kept_bytes: 0,
             map_bytes: 0,
             numbers: may_be_rounded.then(digits::Replaced::default),
-            resolved: Resolved { writes: Vec::new(), diff, rewritten: BTreeSet::new(), maps: Vec::new() },
+            resolved: Resolved {
+                is_newer: false,
+                writes: Vec::new(),
+                diff,
+                rewritten: BTreeSet::new(),
+                maps: Vec::new(),
+            },
         }
     }
 

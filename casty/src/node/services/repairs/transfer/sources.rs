@@ -38,6 +38,11 @@ pub(super) struct Stored {
 }
 
 impl Stored {
+    /// Returns whether a later version of the type has stored it.
+    pub(super) fn is_newer(&self, lines: &JsonLines) -> bool {
+        self.state.as_ref().and_then(|(state, _)| version_of(state)) > Some(lines.layout.version)
+    }
+
     /// Returns the state with the fields that this program knows.
     pub(super) fn readable(&self, lines: &JsonLines, types: &EntityTypes) -> Result<Encoded, &'static str> {
         let layout = lines.layout;
