@@ -104,7 +104,7 @@ const ROWS: [Row; 23] = [
     },
     Row {
         name: "instructions of a flow's first calls",
-        known: Some(425_000.0),
+        known: Some(370_000.0),
         load: Load { call: Call::Flow(0), entities: 256, ..WRITES },
         calls: 256 * flows::CALLS,
         ..WRITE

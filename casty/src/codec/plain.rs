@@ -46,7 +46,13 @@ impl<'a> Cursor<'a> {
 
     #[inline]
     pub(crate) fn bytes(&mut self) -> Option<&'a [u8]> {
-        let length = self.number()?;
+        // The replay of a flow reads thousands of short names.
+        let length = if let [short @ ..=250, rest @ ..] = self.0 {
+            self.0 = rest;
+            usize::from(*short)
+        } else {
+            self.number()?
+        };
         self.0.split_off(..length)
     }
 
