@@ -86,7 +86,13 @@ async fn micros(work: impl Future<Output = Result<(), BoxError>>) -> Result<f64,
 }
 
 pub fn resident_bytes() -> Result<f64, BoxError> {
+    status_bytes("VmRSS:")
+}
+
+/// Returns a size from the status of this process.
+pub fn status_bytes(label: &str) -> Result<f64, BoxError> {
     let status = fs::read_to_string("/proc/self/status")?;
-    let kilobytes = status.lines().find_map(|line| line.strip_prefix("VmRSS:")?.strip_suffix("kB"));
-    Ok(1_024.0 * kilobytes.ok_or("the status of the process has no `VmRSS`")?.trim().parse::<f64>()?)
+    let kilobytes = status.lines().find_map(|line| line.strip_prefix(label)?.strip_suffix("kB"));
+    Ok(1_024.0
+        * kilobytes.ok_or_else(|| format!("the status of the process has no `{label}`"))?.trim().parse::<f64>()?)
 }

@@ -7,9 +7,11 @@
 //! - `cargo run --release -- disk` writes 5 GB into maps, and prints the memory of the node.
 //! - `cargo run --release -- flows` lets a million flows sleep, and prints the memory of the nodes.
 //! - `cargo run --release -- reminders` sets a million reminders, and lets all fire at once.
+//! - `cargo run --release -- archive` prints how long points stop writes, and restores a million entities.
 //!
 //! Each measurement has its own process, because the probes see the whole process.
 
+mod archive;
 mod counts;
 mod data;
 mod flows;
@@ -26,14 +28,19 @@ fn main() -> Result<(), BoxError> {
     let args: Vec<String> = env::args().skip(1).collect();
     match args.iter().map(String::as_str).collect::<Vec<_>>()[..] {
         [] => counts::check(false),
+        ["archive"] => archive::report(),
         ["data"] => counts::check(true),
         ["disk"] => data::on_disk(),
         ["flows"] => flows::sleepers(),
         ["growth"] => growth::report(),
         ["listing"] => growth::listing(),
         ["reminders"] => reminders::report(),
+        [archive::RESTORE, folder, first] => archive::restore(folder.as_ref(), first.parse()?),
         [counts::MEASURE, row] => counts::measure(row.parse()?),
         [growth::MEASURE, step] => growth::measure(step.parse()?),
-        _ => Err("give no argument for the counts, `data`, `disk`, `flows`, `growth`, `listing` or `reminders`".into()),
+        _ => Err(
+            "give no argument for the counts, `archive`, `data`, `disk`, `flows`, `growth`, `listing` or `reminders`"
+                .into(),
+        ),
     }
 }
