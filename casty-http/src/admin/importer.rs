@@ -17,7 +17,7 @@ const PUT_BACK_BYTES: usize = 4 << 20;
 /// Small entities are put back together, until their lines have this size.
 const BATCH_BYTES: usize = 128 << 10;
 
-/// What an importer has come across.
+/// A finding of an importer.
 pub(super) enum Seen {
     Entity(String),
     /// Only a dry run has these.
@@ -114,7 +114,11 @@ impl<'a> Importer<'a> {
             return if self.batch.len() >= BATCH_BYTES { self.send_batch() } else { Ok(()) };
         }
         self.send_part()?;
-        let Some(tally) = self.tally.take().filter(|_| self.on_seen.is_some()) else { return Ok(()) };
+        let Some(tally) = self.tally.take() else { return Ok(()) };
+        // Only a dry run fills the tally.
+        if self.on_seen.is_none() {
+            return Ok(());
+        }
         tally.finish().map_err(|error| not_put_back(Kind::Refused, &error))?;
         tally.diff().map_or(Ok(()), |diff| self.see(Seen::Diff(diff)))
     }

@@ -9,7 +9,7 @@ use tokio::sync::watch;
 use crate::base::GroupId;
 use crate::storage::archive::content::Positions;
 
-/// What the archive still needs. By default, there is no room for anything.
+/// The entries that the archive still needs. By default, there is no room for anything.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Demand {
     /// The last archived entry of each group. Of any other group, all entries are needed.

@@ -69,7 +69,7 @@ pub enum ArchiveError {
     Damaged {
         /// The name of the object.
         object: String,
-        /// What is wrong with it.
+        /// The kind of damage.
         why: String,
     },
     /// A later release of casty has written an object.

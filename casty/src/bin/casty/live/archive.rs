@@ -181,7 +181,7 @@ fn verify(address: &OsString, scratch: &Path, reading: &Reading, access: &Access
         )));
     }
     let body = json!({ "failure": verified.as_ref().err().map(|failure| &failure.text) });
-    let told = own.filter(|_| is_verdict).map(|_| access.admin()?.post::<IgnoredAny>("archive/verified", &body));
+    let told = (own.is_some() && is_verdict).then(|| access.admin()?.post::<IgnoredAny>("archive/verified", &body));
     let verified = verified?;
     show(access, &verified, &verified.to_string())?;
     let untold =

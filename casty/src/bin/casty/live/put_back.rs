@@ -62,7 +62,7 @@ enum Line {
     End { found: u64, changed: u64 },
 }
 
-/// What the node has said so far.
+/// The sum of the lines that the node has sent so far.
 #[derive(Default)]
 struct Told {
     point: Option<Point>,

@@ -48,14 +48,19 @@ impl Archive {
         let timeline = self.list_at(at).await?;
         let mut chain = timeline.chain(at)?;
         loop {
-            let (point, base, longer) = (chain.last.point(), chain.base, timeline.longer(&chain));
+            let point = chain.last.point();
+            let base = chain.base;
+            let longer = timeline.longer(&chain);
             let error = match replay::unpack(self.open()?, timeline.place.clone(), chain, parent.clone()).await {
                 Ok(scratch) => return Ok((point, scratch)),
                 Err(error) => error,
             };
             // The base before leads to the same point.
             let is_of_base = base.objects().any(|name| error.unreadable_object() == Some(&timeline.place.path(name)));
-            let Some(longer) = longer.filter(|_| is_of_base) else { return Err(error) };
+            if !is_of_base {
+                return Err(error);
+            }
+            let Some(longer) = longer else { return Err(error) };
             tracing::warn!(error = %line(&error), "cannot read a base of the archive; using the one before");
             chain = longer;
         }

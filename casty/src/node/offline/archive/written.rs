@@ -143,7 +143,10 @@ impl Archive {
         while let Some((head, _, items)) = points.try_next().await? {
             for item in items {
                 let Item::Entries(group, entries) = item else { continue };
-                for entry in entries.iter().filter(|_| group.is_data(charter.groups)) {
+                if !group.is_data(charter.groups) {
+                    continue;
+                }
+                for entry in &entries {
                     if let Payload::Command(command) = &entry.payload
                         && let Ok(Command::Batch(records, _)) = decode_command(command)
                     {

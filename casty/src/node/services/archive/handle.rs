@@ -1,4 +1,4 @@
-//! What an operator does with the archive of a running cluster.
+//! The operations on the archive of a running cluster.
 
 use std::fmt;
 use std::path::Path;

@@ -1,4 +1,4 @@
-//! What a node knows about the archive: its report, its findings and its metrics.
+//! The report and the findings of a node about the archive.
 
 use std::fmt;
 
@@ -52,7 +52,7 @@ pub(super) enum Job {
     Review,
 }
 
-/// What only one node knows about the archive.
+/// The facts about the archive that only one node knows.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Troubles {
     pub(crate) has_setting: bool,

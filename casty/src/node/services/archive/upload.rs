@@ -13,7 +13,7 @@ use crate::storage::archive::name::{Head, Kind, Name, Place};
 use crate::storage::archive::objects::Objects;
 use crate::storage::archive::{Archive, ArchiveError, PointId};
 
-/// What the tasks of an archiver share.
+/// The parts that the tasks of an archiver share.
 pub(super) struct Writer {
     pub(super) node: Arc<Archiving>,
     pub(super) settings: Archive,
