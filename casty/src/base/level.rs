@@ -100,6 +100,9 @@ impl Level {
     /// The level from which a cluster may keep an archive.
     pub(crate) const ARCHIVE: u16 = 3;
 
+    /// The level from which a table may have mirrors.
+    pub(crate) const MIRRORS: u16 = 3;
+
     /// Returns the level with this number.
     pub(crate) fn of(number: u16) -> Self {
         let release = RELEASES.get(usize::from(number)).copied().unwrap_or(THIS);

@@ -61,7 +61,7 @@ impl Change {
             }
             (Operation::Amend { content, .. }, Some(Self::Amended(_)) | None) => Some(Self::Amended(content.clone())),
             // The table amends no row that is gone.
-            (Operation::Amend { .. } | Operation::Handled(_), before) => before,
+            (Operation::Amend { .. } | Operation::Handled(_) | Operation::MapMoved, before) => before,
         }
     }
 

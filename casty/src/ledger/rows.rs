@@ -64,6 +64,8 @@ pub(crate) enum Operation {
         name: Bytes,
         content: Bytes,
     },
+    /// Tells mirrors that a stored map is now in another field. Level 3.
+    MapMoved,
 }
 
 impl Operation {
@@ -101,7 +103,7 @@ impl Operation {
             Self::Put { space, name, content, .. } => Some((*space, name, Some(content))),
             Self::Remove { space, name } => Some((*space, name, None)),
             Self::Amend { name, content } => Some((Space::Reminders, name, Some(content))),
-            Self::Handled(_) => None,
+            Self::Handled(_) | Self::MapMoved => None,
         }
     }
 

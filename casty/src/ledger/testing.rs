@@ -101,6 +101,7 @@ impl Committed {
                 self.rows.insert((space, name), (Number { term: 1, count: self.count }, due, content));
             }
             Operation::Remove { space, name } => drop(self.rows.remove(&(space, name))),
+            Operation::MapMoved => {}
             Operation::Handled(range) => self.handled.push(range),
             Operation::Amend { name, content } => {
                 if let Some(row) = self.rows.get_mut(&(Space::Reminders, name)) {
@@ -442,6 +443,7 @@ fn describe(operation: &Operation) -> String {
         Operation::Put { space, .. } => format!("put {space:?}"),
         Operation::Remove { space: Space::Indexed, .. } => "remove Indexed".to_owned(),
         Operation::Remove { name, .. } => format!("remove {}", text(name)),
+        Operation::MapMoved => "map moved".to_owned(),
         Operation::Handled(range) => format!("handled {}", range.number.count),
         Operation::Amend { name, .. } => format!("amend {}", text(name)),
     }

@@ -108,7 +108,15 @@ impl StateStore for MemoryState {
     fn update(&self, key: &[u8], change: &mut dyn FnMut(&mut Vec<u8>) -> bool) -> io::Result<()> {
         let mut table = self.table.write();
         if is_ordered(key) {
-            let mut value = table.get(key).unwrap_or_default().to_vec();
+            let Table { ordered, bytes, .. } = &mut *table;
+            if let Some(value) = ordered.get_mut(key) {
+                let bytes = &mut bytes[part_of(key)];
+                *bytes -= value.len();
+                update_in_place(value, change);
+                *bytes += value.len();
+                return Ok(());
+            }
+            let mut value = Vec::new();
             if change(&mut value) {
                 table.set(key, Some(&value));
             }

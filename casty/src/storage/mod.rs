@@ -11,6 +11,7 @@ mod entities;
 mod log;
 mod memory_log;
 mod memory_state;
+pub(crate) mod mirror;
 mod ordered;
 pub(crate) mod private;
 mod rows;

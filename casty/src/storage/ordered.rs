@@ -45,6 +45,14 @@ impl OrderedRows {
         self.parts.get(self.place_of(key))?.1.get(key).filter(|_| owns(self.buckets, key)).map(|value| &**value)
     }
 
+    pub(super) fn get_mut(&mut self, key: &[u8]) -> Option<&mut Box<[u8]>> {
+        if !owns(self.buckets, key) {
+            return None;
+        }
+        let place = self.place_of(key);
+        Arc::make_mut(&mut self.parts.get_mut(place)?.1).get_mut(key)
+    }
+
     /// Gives up the rows of other buckets.
     pub(super) fn restrict(&mut self, buckets: Buckets) {
         (self.buckets, self.unclean) = (buckets, Some(Arc::default()));

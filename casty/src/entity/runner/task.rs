@@ -220,7 +220,7 @@ impl Task {
                 Operation::Amend { name, content } if RunRow::is_in(&content) => {
                     Input::Amended(row(Space::Reminders, name), content)
                 }
-                Operation::Handled(_) | Operation::Amend { .. } => continue,
+                Operation::Handled(_) | Operation::Amend { .. } | Operation::MapMoved => continue,
             };
             self.core.handle(input, turn)?;
         }

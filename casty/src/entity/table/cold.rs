@@ -63,6 +63,12 @@ impl SharedState {
         for command in commands {
             if let Ok(command) = decode_command(command) {
                 add_needed(&command, &mut needed);
+                let marks = match &command {
+                    Command::Batch(records, steps) => self.lock().keys_of_marks(records, steps),
+                    Command::Mirror(step) => self.lock().keys_of_step(step),
+                    _ => Vec::new(),
+                };
+                needed.extend(marks.into_iter().map(Needed::Row));
             }
         }
         needed.sort_unstable();

@@ -24,7 +24,7 @@ use crate::storage::{Change, KeyScan, ORDERED, StateStore};
 const ORDER: u8 = b's';
 
 /// Ends the id in a key. No UTF-8 has it.
-const END_OF_ID: u8 = 0xff;
+pub(super) const END_OF_ID: u8 = 0xff;
 
 /// The most keys in a page.
 const PAGE_KEYS: usize = 1_024;
@@ -263,6 +263,7 @@ impl GroupState {
             Operation::Amend { name, content } => self.replace(&name_of(&Space::Reminders, name), |old| {
                 old.map_or(Edit::Keep, |old| Edit::Put(EntityRow { content: content.clone(), ..old }))
             }),
+            Operation::MapMoved => Ok(()),
             Operation::Handled(range) => {
                 self.handled.add(*range);
                 Ok(())

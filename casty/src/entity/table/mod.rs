@@ -13,6 +13,7 @@ mod indexes;
 mod look;
 #[cfg(feature = "sim-core")]
 mod maps;
+pub(crate) mod mirrors;
 mod record;
 mod replay;
 mod row;
@@ -37,7 +38,7 @@ pub(crate) use look::{Committed, MapEnds};
 pub(crate) use record::is_known;
 pub(crate) use record::{
     Command, Record, Reply, Step, add_steps, decode_command, encode_batch_header, encode_end_sessions, encode_expire,
-    encode_split, is_split,
+    encode_mirror_step, encode_split, is_split,
 };
 pub(crate) use replay::Replay;
 use row::describe_row;

@@ -7,6 +7,7 @@
 //! 3 record* step* length: u32      a batch with steps; the length is that of the steps
 //! 4 first: u8, creates: u8         a split
 //! 5 count request*                 sessions that have ended, each by its last recorded request
+//! 6 step                           a step of a mirror
 //! ```
 //!
 //! A replica skips an entry that it cannot decode, unless its kind is unknown. So a new kind of change or step needs a new kind of entry,
@@ -16,6 +17,7 @@ use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use super::Move;
+use super::mirrors::MirrorStep;
 use crate::base::{BUCKETS, NodeKey, RequestId, SessionId};
 use crate::codec::fields::needs_level;
 use crate::codec::plain::{Cursor, put_bytes, put_number};
@@ -72,9 +74,13 @@ pub(crate) enum Command<'a> {
     /// Drops the sessions of this origin, and refuses the origin from now on.
     Expire(NodeKey),
     /// Gives up the buckets from `first` on. If it `creates` a child, that group gets them. Otherwise the child already runs elsewhere.
-    Split { first: u8, creates: bool },
+    Split {
+        first: u8,
+        creates: bool,
+    },
     /// Drops the session of each request, unless it has recorded a later one.
     EndSessions(Vec<RequestId>),
+    Mirror(Box<MirrorStep>),
 }
 
 const BATCH: u8 = 0;
@@ -84,6 +90,7 @@ const BATCH_OF_LEVEL_1: u8 = 2;
 const BATCH_WITH_STEPS: u8 = 3;
 const SPLIT: u8 = 4;
 const END_SESSIONS: u8 = 5;
+const MIRROR: u8 = 6;
 
 /// Appends the header of a batch. The records [follow](Record::add_to) it.
 pub(crate) fn encode_batch_header(out: &mut Vec<u8>) {
@@ -167,6 +174,14 @@ pub(crate) fn encode_end_sessions(last: &[RequestId]) -> Bytes {
     out.into()
 }
 
+/// Encodes [`Command::Mirror`].
+pub(crate) fn encode_mirror_step(step: &MirrorStep) -> Bytes {
+    let mut out = vec![MIRROR];
+    // A step has only numbers, texts and bytes.
+    let _ = encode_into(step, &mut out);
+    out.into_boxed_slice().into()
+}
+
 /// Encodes [`Command::Split`].
 pub(crate) fn encode_split(first: u8, creates: bool) -> Bytes {
     vec![SPLIT, first, creates.into()].into()
@@ -178,7 +193,7 @@ pub(crate) fn is_split(entry: &[u8]) -> bool {
 
 /// Returns whether this release knows the kind of an entry. An empty entry is damaged, not unknown.
 pub(crate) fn is_known(entry: &[u8]) -> bool {
-    matches!(entry.first(), None | Some(&(BATCH | EXPIRE | BATCH_OF_LEVEL_1 | BATCH_WITH_STEPS | SPLIT | END_SESSIONS)))
+    matches!(entry.first(), None | Some(BATCH..=MIRROR))
 }
 
 /// Decodes a log entry.
@@ -204,6 +219,7 @@ pub(crate) fn decode_command(bytes: &[u8]) -> Result<Command<'_>, DecodeError> {
             Ok(Command::Batch(records, steps))
         }
         Some((&EXPIRE, rest)) => Ok(Command::Expire(decode(rest)?)),
+        Some((&MIRROR, rest)) => Ok(Command::Mirror(decode(rest)?)),
         Some((&END_SESSIONS, rest)) => Ok(Command::EndSessions(decode(rest)?)),
         Some((&SPLIT, &[first @ 1..BUCKETS, creates @ 0..=1])) => Ok(Command::Split { first, creates: creates == 1 }),
         other => Err(malformed(format!("unknown kind {:?}", other.map(|(kind, _)| kind)))),

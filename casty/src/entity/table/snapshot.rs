@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::handled::HandledPosts;
 use super::indexes::CompleteIndexes;
+use super::mirrors::Mirrors;
 use super::{GroupState, SessionTable, dedup};
 use crate::base::{BUCKETS, BoxError};
 use crate::codec::{decode, decode_prefix, encode};
@@ -22,6 +23,9 @@ const COMPLETE_INDEXES: u8 = 2;
 /// The kind of the section with the bucket after the last one of a table that has split.
 const END: u8 = 3;
 
+/// The kind of the section with the mirrors. Level 3.
+const MIRRORS: u8 = 4;
+
 #[derive(Serialize, Deserialize)]
 struct Head {
     applied: u64,
@@ -30,11 +34,17 @@ struct Head {
 
 /// Encodes the head of a table whose last command has the index `applied`.
 pub(super) fn encode_head(state: &GroupState, applied: u64) -> Result<Bytes, BoxError> {
+    encode_head_with(state, applied, &state.mirrors)
+}
+
+/// Encodes such a head with other mirrors.
+pub(super) fn encode_head_with(state: &GroupState, applied: u64, mirrors: &Mirrors) -> Result<Bytes, BoxError> {
     let mut head = encode(&Head { applied, sessions: state.sessions.to_parts() })?;
     let handled = (!state.handled.is_empty()).then(|| encode(&state.handled)).transpose()?;
     let complete = (!state.complete.is_empty()).then(|| encode(&state.complete)).transpose()?;
     let end = (state.end < BUCKETS).then(|| vec![state.end]);
-    for (kind, section) in [(HANDLED_POSTS, handled), (COMPLETE_INDEXES, complete), (END, end)] {
+    let mirrors = (!mirrors.is_unused()).then(|| encode(mirrors)).transpose()?;
+    for (kind, section) in [(HANDLED_POSTS, handled), (COMPLETE_INDEXES, complete), (END, end), (MIRRORS, mirrors)] {
         let Some(section) = section else { continue };
         head.push(kind);
         head.extend(u32::try_from(section.len())?.to_le_bytes().into_iter().chain(section));
@@ -47,6 +57,7 @@ pub(super) fn restore(state: &mut GroupState, bytes: &[u8], rows: Option<Box<dyn
     let (head, used): (Head, usize) = decode_prefix(bytes)?;
     let (mut sections, mut handled, mut end) = (&bytes[used..], HandledPosts::default(), BUCKETS);
     let mut complete = CompleteIndexes::default();
+    let mut mirrors = Mirrors::default();
     while let Some((kind, rest)) = sections.split_first() {
         let section = rest
             .split_first_chunk()
@@ -55,6 +66,10 @@ pub(super) fn restore(state: &mut GroupState, bytes: &[u8], rows: Option<Box<dyn
             (HANDLED_POSTS, Some((section, rest))) => (handled, sections) = (decode(section)?, rest),
             (COMPLETE_INDEXES, Some((section, rest))) => (complete, sections) = (decode(section)?, rest),
             (END, Some((&[bucket @ 1..BUCKETS], rest))) => (end, sections) = (bucket, rest),
+            (MIRRORS, Some((section, rest))) => {
+                mirrors = decode(section)?;
+                sections = rest;
+            }
             _ => return Err(format!("cannot read section {kind} of a snapshot; is it from a later release?").into()),
         }
     }
@@ -66,6 +81,7 @@ pub(super) fn restore(state: &mut GroupState, bytes: &[u8], rows: Option<Box<dyn
     }
     (state.applied, state.handled, state.end) = (head.applied, handled, end);
     state.complete = complete;
+    state.mirrors = mirrors;
     state.sessions = SessionTable::from_parts(head.sessions);
     Ok(())
 }

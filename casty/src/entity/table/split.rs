@@ -22,7 +22,8 @@ impl GroupState {
         if first >= self.end {
             return Ok(());
         }
-        let head = snapshot::encode_head(self, 0).map_err(io::Error::other)?;
+        let mirrors = self.mirrors.split_off(first);
+        let head = snapshot::encode_head_with(self, 0, &mirrors).map_err(io::Error::other)?;
         let (end, rows) = (std::mem::replace(&mut self.end, first), self.rows.split_off(first));
         self.child = creates.then_some(Child { first, end, head, rows });
         Ok(())

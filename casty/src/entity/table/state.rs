@@ -6,9 +6,11 @@ use std::sync::Arc;
 
 use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
+use tokio::sync::watch;
 
 use super::handled::HandledPosts;
 use super::indexes::CompleteIndexes;
+use super::mirrors::Mirrors;
 use super::record::{Command, Record, Step, decode_command, is_known};
 use super::row::{MergeError, Row, row_key};
 use super::writer::RowWriter;
@@ -27,6 +29,8 @@ pub(crate) struct GroupState {
     pub(super) sessions: SessionTable,
     pub(super) handled: HandledPosts,
     pub(super) complete: CompleteIndexes,
+    pub(super) mirrors: Mirrors,
+    pub(super) mirror_news: watch::Sender<()>,
     /// The index of the last command that was applied.
     pub(super) applied: u64,
     /// The bucket after the last one of the table.
@@ -40,6 +44,8 @@ pub(crate) struct GroupState {
 pub(crate) struct Applied {
     /// The positions of the refused records within the batch. Normally empty.
     pub(crate) rejected: Vec<u32>,
+    /// The revision of a mirror after its step.
+    revision: Option<u64>,
 }
 
 impl GroupState {
@@ -51,6 +57,8 @@ impl GroupState {
             sessions,
             handled,
             complete: CompleteIndexes::default(),
+            mirrors: Mirrors::default(),
+            mirror_news: watch::Sender::default(),
             applied: 0,
             end: BUCKETS,
             child: None,
@@ -105,6 +113,9 @@ impl GroupState {
                         Step::Complete { entity_type, indexes } => self.complete.add(*entity_type, indexes),
                     }
                 }
+                if self.mirrors.has_heads() {
+                    self.mark(records, steps, &applied.rejected)?;
+                }
                 if !self.complete.is_empty() {
                     self.complete.note(records, steps, &applied.rejected);
                 }
@@ -118,6 +129,7 @@ impl GroupState {
                 self.sessions.end(last);
                 Ok(Applied::default())
             }
+            Command::Mirror(step) => Ok(Applied { revision: self.apply_mirror_step(step)?, ..Applied::default() }),
             Command::Split { first, creates } => self.split(*first, *creates).map(|()| Applied::default()),
         }
     }
@@ -168,7 +180,8 @@ impl SharedState {
 }
 
 impl Machine for SharedState {
-    /// Returns the positions of the refused records. The output is empty if all records were applied.
+    /// Returns the positions of the refused records. The output is empty if all records were applied. The step of a mirror returns the
+    /// new revision, unless it is outdated.
     ///
     /// Every replica reads the same bytes, so all of them skip a damaged entry.
     fn apply(&mut self, index: u64, command: &Bytes) -> Result<Bytes, BoxError> {
@@ -182,6 +195,9 @@ impl Machine for SharedState {
                 return Ok(UNREADABLE.into());
             }
         };
+        if let Some(revision) = applied.revision {
+            return Ok(Bytes::copy_from_slice(&revision.to_le_bytes()));
+        }
         Ok(applied.rejected.iter().flat_map(|position| position.to_le_bytes()).collect())
     }
 

@@ -193,6 +193,10 @@ impl Maps {
         for map in changes.dropped {
             operations.push(Operation::set(Space::Dropped, map_name(map), Some(Bytes::new())));
         }
+        let has_moved = |(now, before): (&Option<u64>, _)| now.is_some() && now != before && self.places.contains(now);
+        if changes.places.iter().zip(&self.places).any(has_moved) && self.entries.group.level() >= Level::MIRRORS {
+            operations.push(Operation::MapMoved);
+        }
         self.bytes = changes.map_bytes;
         self.places = changes.places;
     }

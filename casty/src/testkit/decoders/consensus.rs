@@ -8,7 +8,7 @@ use crate::codec::edits::{Edit, encode_edits, whole_values};
 use crate::codec::fields::{ChangeBytes, Fields, StateBytes};
 use crate::entity::table::{
     Command, GroupState, Move, Record, Reply, RowName, SharedState, Step, Timing, add_steps, decode_command, due_of,
-    encode_batch_header, encode_end_sessions, encode_expire, encode_split, is_known,
+    encode_batch_header, encode_end_sessions, encode_expire, encode_mirror_step, encode_split, is_known,
 };
 use crate::ledger::{Indexed, Number, Operation, PostRange, Source, Space, entry_name, map_name, pack, page_name};
 use crate::raft::{Envelope, Machine};
@@ -96,6 +96,7 @@ fn command_bytes(command: &Command<'_>) -> Vec<u8> {
     match command {
         Command::Batch(records, steps) => with_steps(records, steps),
         Command::Expire(origin) => expire(*origin),
+        Command::Mirror(step) => encode_mirror_step(step).into(),
         Command::EndSessions(last) => encode_end_sessions(last).into(),
         Command::Split { first, creates } => encode_split(*first, *creates).into(),
     }

@@ -34,6 +34,7 @@ impl Invariant for TablesAgree {
             GroupState::check_order(&rows)?;
             GroupState::check_indexes(&rows)?;
             table.check_maps(&rows)?;
+            table.check_marks(&rows)?;
             table.check_pages(&rows)?;
             let (group, node, hash) = (replica.group, replica.node, stable_hash_parts(&[&head, rows.bytes()]));
             if *self.hashes.entry((group, losses, applied)).or_insert(hash) != hash {

@@ -1,0 +1,59 @@
+//! The description of a mirror and of its entity types.
+
+use serde::Serialize;
+
+/// The mirror that calls a sink.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Source {
+    /// The name of the cluster.
+    pub cluster: String,
+    /// The name of the mirror.
+    pub mirror: String,
+    /// The entity types as this node's program has them, in the order of their names.
+    pub types: Vec<TypeSchema>,
+}
+
+/// An entity type, without its hidden fields and maps.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct TypeSchema {
+    /// The name of the entity type.
+    pub name: String,
+    /// The version of its state.
+    pub version: u32,
+    /// The fields that are no maps.
+    pub fields: Vec<Field>,
+    /// The maps.
+    pub maps: Vec<MapSchema>,
+}
+
+/// A member of a JSON object.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct Field {
+    /// Its name.
+    pub name: String,
+    /// The kind of its values.
+    pub kind: ValueKind,
+}
+
+/// A map of an entity type.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct MapSchema {
+    /// The name of its field.
+    pub name: String,
+    /// The kind of its keys.
+    pub key: ValueKind,
+    /// The kind of its values.
+    pub value: ValueKind,
+}
+
+/// The JSON that the values of a type usually have. Any value may also be `null`, the text `"hidden"`, or `{"$bytes":…}`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub enum ValueKind {
+    /// Any JSON.
+    Json,
+}
