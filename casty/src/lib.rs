@@ -39,6 +39,8 @@ mod ledger;
 #[cfg(feature = "cluster")]
 pub mod machine;
 #[cfg(feature = "cluster")]
+pub mod mirror;
+#[cfg(feature = "cluster")]
 pub mod monitor;
 #[cfg(feature = "cluster")]
 mod net;

@@ -11,6 +11,7 @@ use super::cluster::meta::{Command, Verdict};
 use super::services::archive::orders::{Order, Outcome};
 use super::services::compaction::{Indexes, Purged};
 use super::services::group_recovery::RecoveryAnswer;
+use super::services::mirror::orders as mirror;
 use super::services::polls::Poll;
 use crate::base::{GroupId, Level, NodeKey};
 use crate::codec::{DecodeError, decode};
@@ -81,6 +82,10 @@ pub(crate) enum ControlMessage {
     Archive { id: u64, order: Order },
     /// The answer to an [`Archive`](Self::Archive).
     Archived { id: u64, outcome: Outcome },
+    /// A question about a mirror. Level 3.
+    Mirror { id: u64, mirror: String, question: mirror::Question },
+    /// The answer to a [`Mirror`](Self::Mirror).
+    Mirrored { id: u64, outcome: mirror::Outcome },
 }
 
 /// The largest body of a control frame or an announcement, in bytes. The largest charter takes a third of it. A decoded frame

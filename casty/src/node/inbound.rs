@@ -220,6 +220,8 @@ impl Inner {
             ControlMessage::RecoveryAnswer { id, answer } => self.core.calls().answered(from, id, answer),
             ControlMessage::Purge { id, through } => self.compaction.purge_for(from, id, through),
             ControlMessage::Purged { id, purged } => self.core.calls().answered(from, id, purged),
+            ControlMessage::Mirror { id, mirror, question } => self.mirroring.take_question(from, id, mirror, question),
+            ControlMessage::Mirrored { id, outcome } => self.core.calls().answered(from, id, outcome),
             ControlMessage::Archive { id, order } => self.archiving.take_order(from, id, order),
             ControlMessage::Archived { id, outcome } => self.core.calls().answered(from, id, outcome),
             ControlMessage::Expects(expected) => self.admission.learn_expectation(from, expected),

@@ -27,6 +27,7 @@ use super::services::group_recovery::Recoveries;
 use super::services::level::Upgrades;
 use super::services::machines::Machines;
 use super::services::meters::Meters;
+use super::services::mirror::Mirroring;
 use super::services::monitor::Monitoring;
 use super::services::names::NameService;
 use super::services::polls::Polls;
@@ -75,6 +76,7 @@ pub(crate) struct Inner {
     pub(super) recoveries: Arc<Recoveries>,
     pub(super) backups: Arc<Backups>,
     pub(super) archiving: Arc<Archiving>,
+    pub(super) mirroring: Arc<Mirroring>,
     pub(super) gateway: Arc<Gateway>,
     pub(super) monitoring: Arc<Monitoring>,
     pub(super) repairs: Arc<Repairs>,

@@ -9,12 +9,20 @@ use super::ClusterEvent;
 use super::CompactError;
 use super::Node;
 use super::services::backup::BackupCluster;
+use super::services::mirror::StartMirror;
 use super::services::monitor::Monitor;
 use super::{GroupRecovery, RecoverGroupError};
 use crate::actor::Topic;
 use crate::base::GroupId;
+use crate::storage::mirror::Sink;
 
 impl Node {
+    /// Returns a builder for a [mirror](crate::mirror), which keeps a current copy of entity types in `sink`. Start it on each node, after
+    /// these types. The name has lower-case letters, digits and `_`.
+    pub fn mirror(&self, name: impl Into<String>, sink: impl Sink) -> StartMirror {
+        StartMirror::new(self.inner.mirroring.clone(), name.into(), Box::new(sink))
+    }
+
     /// Takes a snapshot of every group on every node, and removes all log entries that were committed before this call. This is one
     /// step of [erasing deleted entities](crate::guide::entities#deleting-and-listing). Calls continue meanwhile. An [archive](crate::archive) first gets a
     /// point with these entries. If that fails, it gets a gap.

@@ -38,6 +38,7 @@ use super::services::group_recovery::Recoveries;
 use super::services::level::Upgrades;
 use super::services::machines::Machines;
 use super::services::meters::Meters;
+use super::services::mirror::Mirroring;
 use super::services::monitor::Monitoring;
 use super::services::names::NameService;
 use super::services::names::NodeNaming;
@@ -150,6 +151,7 @@ fn start_tasks(inner: &Arc<Inner>, config: &NodeConfig) {
     inner.core.tasks().spawn(inner.clone().run(config.founding_delay()));
     inner.core.tasks().spawn(inner.clone().reconcile());
     inner.core.tasks().spawn(inner.archiving.clone().run());
+    inner.core.tasks().spawn(inner.mirroring.clone().run());
     inner.core.tasks().spawn(inner.meters.clone().run());
     inner.core.tasks().spawn(inner.clone().report_load());
     inner.core.tasks().spawn(inner.clone().split_large_tables(config.table_bytes_max()));
@@ -215,6 +217,7 @@ fn assemble(
     let recoveries = Recoveries::new(core.clone(), proposals.clone(), replicas.clone(), polls.clone());
     let backups = Backups::new(core.clone(), replicas.clone(), admission.clone(), polls.clone());
     let archiving = Archiving::new(core.clone(), backups.clone(), admission.clone(), proposals.clone(), config);
+    let mirroring = Mirroring::new(core.clone(), replicas.clone(), config);
     let gateway = Gateway::new(core.clone(), entity_types.clone(), names.clone(), polls.clone(), recoveries.clone());
     let ready = ReadyCheck::new(core.clone(), admission.clone());
     let monitoring = Monitoring::new(
@@ -224,6 +227,7 @@ fn assemble(
         ready.clone(),
         backups.clone(),
         archiving.clone(),
+        mirroring.clone(),
         config,
     );
     let repairs = Repairs::new(core.clone(), proposals.clone(), monitoring.clone());
@@ -252,6 +256,7 @@ fn assemble(
         recoveries,
         backups,
         archiving,
+        mirroring,
         gateway,
         ready,
         monitoring,

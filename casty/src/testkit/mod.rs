@@ -26,6 +26,8 @@ mod local;
 mod program;
 #[cfg(feature = "sim-core")]
 pub mod sim;
+#[cfg(feature = "export")]
+mod sink;
 #[cfg(feature = "sim")]
 #[doc(hidden)]
 pub mod stranger;
@@ -38,6 +40,8 @@ pub use cluster::{StartTestCluster, StuckError, TestCluster};
 pub use local::{Catcher, CatcherHandle, Probe, Received, Stub, TestActor, TestKit, Unmet};
 #[cfg(feature = "cluster")]
 pub use program::Program;
+#[cfg(feature = "export")]
+pub use sink::MemorySink;
 
 // The tests of casty itself run clusters on this network.
 #[cfg(feature = "sim")]

@@ -43,6 +43,7 @@ const FRONT: &[&str] = &[
     "durable",
     "guide",
     "machine",
+    "mirror",
     "monitor",
     "text",
 ];

@@ -12,6 +12,8 @@ pub(super) mod group_recovery;
 pub(super) mod level;
 pub(super) mod machines;
 pub(super) mod meters;
+#[cfg_attr(not(feature = "export"), allow(dead_code, reason = "only `export` has entity types for a mirror"))]
+pub(crate) mod mirror;
 pub(crate) mod monitor;
 pub(super) mod names;
 pub(super) mod polls;

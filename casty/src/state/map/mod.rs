@@ -197,7 +197,7 @@ impl<K: SortKey, V: Serialize + DeserializeOwned> Map<K, V> {
         self.decode(entry).unwrap_or_else(|error| fail("decode a value", &error))
     }
 
-    fn decode(&self, entry: &[u8]) -> Result<V, DecodeError> {
+    pub(crate) fn decode(&self, entry: &[u8]) -> Result<V, DecodeError> {
         let (version, value) = split_entry(entry);
         let version = if version == PRESENT { PRESENT } else { version.max(self.raw.header.since) };
         self.convert.and_then(|convert| convert(version, value)).unwrap_or_else(|| decode_stored(value))

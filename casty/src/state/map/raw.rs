@@ -183,6 +183,12 @@ impl RawMap {
         (&self.header, &self.own)
     }
 
+    /// Returns the changes since the last record.
+    #[cfg(feature = "export")]
+    pub(crate) fn unstored(&self) -> &Changes {
+        &self.own
+    }
+
     /// Returns whether entries have changed since the last record.
     pub(crate) fn has_changes(&self) -> bool {
         !self.own.is_empty()

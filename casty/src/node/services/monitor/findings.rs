@@ -46,6 +46,7 @@ impl Survey<'_> {
         findings.extend(self.index_builds());
         findings.extend(self.failing_calls());
         findings.extend(self.archive.iter().cloned());
+        findings.extend(self.mirrors().iter().flat_map(|(name, figures)| figures.findings(name)));
         findings.extend(self.notes(stuck));
         findings.sort_by_key(|finding| Reverse(finding.status));
         findings

@@ -14,6 +14,7 @@ pub(crate) mod flows;
 mod health;
 mod history;
 mod meters;
+mod mirrors;
 pub(crate) mod outcomes;
 mod process;
 mod program;
@@ -54,6 +55,7 @@ use self::traffic::Traffic;
 use self::view::{ClusterReport, Health, Status, Stop};
 use super::archive::{Archiving, ClusterArchive};
 use super::backup::{BackupCluster, Backups, ClusterBackup};
+use super::mirror::{Mirror, Mirroring};
 use super::repairs::Repairs;
 use crate::base::{EntityId, NodeId, label, line};
 use crate::entity::{EntityTypes, Ids, ScanError};
@@ -76,6 +78,7 @@ pub(crate) struct Monitoring {
     ready: Arc<ReadyCheck>,
     backups: Arc<Backups>,
     archiving: Arc<Archiving>,
+    mirroring: Arc<Mirroring>,
     setup: Setup,
     start_fault: Mutex<Option<String>>,
     /// Reports that have begun before this time are not shared.
@@ -140,6 +143,7 @@ impl From<ScanError> for MonitorError {
 }
 
 impl Monitoring {
+    #[expect(clippy::too_many_arguments, reason = "the monitor reads many parts of its node")]
     pub(crate) fn new(
         core: Arc<Core>,
         replicas: Arc<Replicas>,
@@ -147,6 +151,7 @@ impl Monitoring {
         ready: Arc<ReadyCheck>,
         backups: Arc<Backups>,
         archiving: Arc<Archiving>,
+        mirroring: Arc<Mirroring>,
         config: &NodeConfig,
     ) -> Arc<Self> {
         Arc::new(Self {
@@ -157,6 +162,7 @@ impl Monitoring {
             ready,
             backups,
             archiving,
+            mirroring,
             setup: Setup::of(config),
             start_fault: Mutex::default(),
             outdated: Mutex::default(),
@@ -323,6 +329,20 @@ impl Monitor {
     /// Returns a handle that makes points, reads them for repairs, and drops old ones.
     pub fn archive(&self) -> Result<ClusterArchive, MonitorError> {
         Ok(ClusterArchive(self.admitted()?.archiving.clone()))
+    }
+
+    /// Returns the mirror with this name, if the program of any node or any group has it.
+    pub fn mirror<'a>(&'a self, name: &'a str) -> BoxFuture<'a, Result<Mirror, MonitorError>> {
+        async move {
+            let mirroring = self.admitted()?.mirroring.clone();
+            let is_known = mirroring.figures().contains_key(name)
+                || self.cluster().await.mirrors.iter().any(|mirror| mirror.name == name);
+            if !is_known {
+                return Err(MonitorError::NotFound(format!("the mirror `{}`", label(&name))));
+            }
+            Ok(Mirror::new(&mirroring, name.to_owned()))
+        }
+        .boxed()
     }
 
     /// Tells the reports of all nodes about a backup that this node has written into `folder`, for example before its last start.

@@ -360,7 +360,7 @@ pub(crate) fn samples() -> Vec<Query> {
         ..Concerns::default()
     };
     let disk = Some(crate::storage::DiskTrouble::IsVerySlow);
-    let troubles = Troubles { disk, unreached: [NodeKey(300)].into(), is_linking: true, archive: Default::default() };
+    let troubles = Troubles { disk, unreached: [NodeKey(300)].into(), is_linking: true, ..Troubles::default() };
     let answers = [
         Answer::Vitals(Box::new(vitals)),
         Answer::Leaves(true),

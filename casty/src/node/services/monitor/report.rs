@@ -39,6 +39,7 @@ impl ClusterReport {
             calls: Vec::new(),
             last_backup: None,
             archive: None,
+            mirrors: Vec::new(),
             stuck: None,
             stuck_is_cut: false,
             events: Vec::new(),
@@ -76,6 +77,7 @@ impl Monitoring {
         report.calls = survey.calls();
         report.last_backup = self.backups.last();
         report.archive = self.archiving.report();
+        report.mirrors = survey.mirrors().iter().map(|(name, figures)| figures.report(name)).collect();
         report.handlers = handlers(survey.vitals);
         report.stuck = stuck.map(|stuck| stuck.count);
         report.stuck_is_cut = stuck.is_some_and(|stuck| stuck.is_cut);

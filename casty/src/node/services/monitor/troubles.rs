@@ -13,6 +13,7 @@ use super::view::Status::{Degraded, Unavailable};
 use crate::base::{CollectTree, NodeKey};
 use crate::ledger::millis;
 use crate::node::services::archive::status;
+use crate::node::services::mirror::status::NodeMirrors;
 use crate::storage::DiskTrouble;
 
 /// A node reports another one as cut off when it has had no link to it for this time.
@@ -32,6 +33,7 @@ pub(crate) struct Troubles {
     /// Whether it has just started.
     pub(super) is_linking: bool,
     pub(super) archive: status::Troubles,
+    pub(super) mirrors: NodeMirrors,
 }
 
 impl Monitoring {
@@ -53,6 +55,7 @@ impl Monitoring {
             unreached,
             is_linking: self.core.started().elapsed() < LINKING,
             archive: self.archiving.troubles(),
+            mirrors: self.mirroring.figures(),
         }
     }
 }

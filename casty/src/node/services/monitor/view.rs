@@ -9,6 +9,7 @@ use super::charts::ProcessReport;
 use crate::base::{GroupId, NodeId};
 use crate::node::services::archive::status::ArchiveReport;
 use crate::node::services::backup::BackupReport;
+use crate::node::services::mirror::status::MirrorReport;
 
 /// A cluster, as one of its nodes sees it.
 #[derive(Clone, Debug, Serialize)]
@@ -36,6 +37,8 @@ pub struct ClusterReport {
     pub last_backup: Option<BackupReport>,
     /// The archive, if the cluster has one.
     pub archive: Option<ArchiveReport>,
+    /// The mirrors, by name.
+    pub mirrors: Vec<MirrorReport>,
     /// The number of stuck reminders and queues of posts. It is counted in the background, so it is `None` at first, and while a
     /// group does not answer.
     pub stuck: Option<usize>,

@@ -4,7 +4,7 @@ use crate::base::label;
 pub(super) use crate::base::list;
 
 /// Returns the form of a word that fits this count.
-pub(super) fn form<'a>(count: usize, one: &'a str, many: &'a str) -> &'a str {
+pub(in crate::node::services) fn form<'a>(count: usize, one: &'a str, many: &'a str) -> &'a str {
     if count == 1 { one } else { many }
 }
 

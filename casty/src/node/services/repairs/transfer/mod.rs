@@ -13,7 +13,9 @@ mod diff;
 mod digits;
 mod export;
 mod import;
+mod kinds;
 mod line;
+mod mirrored;
 mod parts;
 mod path;
 mod plan;
@@ -74,6 +76,7 @@ pub struct JsonLines {
     parts: Vec<parts::Part>,
     load: parts::Load,
     history: upgrade::History,
+    mirror: mirrored::Functions,
 }
 
 impl JsonLines {
@@ -91,10 +94,11 @@ impl JsonLines {
             parts: parts::of::<A>(),
             load: parts::load::<A>,
             history: upgrade::History::of::<A>(),
+            mirror: mirrored::Functions::of::<A>(),
         }
     }
 
-    /// Hides the fields for which `is_shown` returns `false`, in an export and in the diff of a dry run.
+    /// Hides the fields for which `is_shown` returns `false`, in an export, in a mirror and in the diff of a dry run.
     pub fn only(mut self, is_shown: impl Fn(&str) -> bool) -> Self {
         self.shown.retain(|name| is_shown(name));
         self

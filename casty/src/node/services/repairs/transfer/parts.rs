@@ -3,6 +3,7 @@
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
+use super::kinds;
 use super::values::{KEY_BYTES, stored};
 use super::write::Encoded;
 use crate::actor::FromId;
@@ -16,6 +17,7 @@ use crate::state::json::{self, JsonError, Origin};
 use crate::state::map::{Map, MapField, encode_entry, value_in};
 use crate::state::visit::VisitFields;
 use crate::state::{self, Layout, Persistent, RawMap, SortKey, Value, bytes_of, key_of, masked};
+use crate::storage::mirror::ValueKind;
 
 /// A persistent field, which may be a map.
 #[derive(Clone, Copy)]
@@ -39,6 +41,7 @@ pub(super) struct MapType {
 pub(super) struct ValueType {
     encode: fn(&str, &Self) -> Result<Vec<u8>, JsonError>,
     value: fn(&[u8], bool) -> Result<Value, Opaque>,
+    pub(super) kind: fn() -> ValueKind,
     pub(super) is_self_describing: bool,
     bytes_max: usize,
     origin: Origin,
@@ -145,6 +148,7 @@ impl<A: Persistent> VisitFields<A> for Parts {
         let value = ValueType {
             encode: encode_field::<T>,
             value: value_of::<T>,
+            kind: kinds::of::<T>,
             is_self_describing,
             bytes_max,
             origin: Origin::AnyTool,
@@ -160,12 +164,18 @@ impl<A: Persistent> VisitFields<A> for Parts {
         let value = ValueType {
             encode: encode_value::<V>,
             value: value_of::<V>,
+            kind: kinds::of::<V>,
             is_self_describing: false,
             bytes_max: MAP_VALUE_BYTES_MAX,
             origin: Origin::AnyTool,
         };
-        let key =
-            ValueType { encode: encode_key::<K>, value: value_of_key::<K>, bytes_max: SORT_KEY_BYTES_MAX, ..value };
+        let key = ValueType {
+            encode: encode_key::<K>,
+            value: value_of_key::<K>,
+            kind: kinds::of::<K>,
+            bytes_max: SORT_KEY_BYTES_MAX,
+            ..value
+        };
         let position = self.0.iter().filter(|part| part.map.is_some()).count();
         self.0.push(Part { name, value, map: Some(MapType { position, key, has_push: has_push(K::__describe) }) });
     }

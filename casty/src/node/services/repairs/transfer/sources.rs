@@ -45,18 +45,26 @@ impl Stored {
 
     /// Returns the state with the fields that this program knows.
     pub(super) fn readable(&self, lines: &JsonLines, types: &EntityTypes) -> Result<Encoded, &'static str> {
-        let layout = lines.layout;
         let too_large = "its state and its events are too large to send between nodes; export it from a backup";
-        let (mut state, events) = self.state.clone().ok_or(too_large)?;
-        if let Some(version) = version_of(&state).filter(|version| *version > layout.version) {
-            if !types.keeps(tag(&lines.entity_type), layout.version, version) {
-                return Err("a newer program has stored it; ask one of its nodes");
-            }
-            // After a rollback, this program sees only some of the fields.
-            narrow(&mut state, layout).map_err(|_| "its stored state is damaged")?;
-        }
-        Ok((state, events))
+        readable(self.state.clone().ok_or(too_large)?, lines, types)
     }
+}
+
+/// Returns a state with the fields that this program knows.
+pub(super) fn readable(
+    (mut state, events): Encoded,
+    lines: &JsonLines,
+    types: &EntityTypes,
+) -> Result<Encoded, &'static str> {
+    let layout = lines.layout;
+    if let Some(version) = version_of(&state).filter(|version| *version > layout.version) {
+        if !types.keeps(tag(&lines.entity_type), layout.version, version) {
+            return Err("a newer program has stored it; ask one of its nodes");
+        }
+        // After a rollback, this program sees only some of the fields.
+        narrow(&mut state, layout).map_err(|_| "its stored state is damaged")?;
+    }
+    Ok((state, events))
 }
 
 /// The entries of an entity's maps.

@@ -55,7 +55,7 @@ pub(super) fn entity<A: Persistent + FromId>(
     entries.written
 }
 
-fn quoted(text: &str) -> String {
+pub(super) fn quoted(text: &str) -> String {
     serde_json::Value::from(text).to_string()
 }
 

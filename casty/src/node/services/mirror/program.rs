@@ -1,0 +1,39 @@
+//! A mirror as the program of this node has started it.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use bytes::Bytes;
+
+use crate::entity::EntityTypes;
+use crate::entity::table::mirrors::{MapsOfType, Marked, ReadEntity, RowRefusal, Shape};
+use crate::storage::mirror::{Change, Sink, Source, TypeSchema};
+
+pub(super) struct Program {
+    pub(super) sink: Box<dyn Sink>,
+    pub(super) source: Arc<Source>,
+    pub(super) shape: Shape,
+    /// The name and the code of each entity type, by its tag.
+    pub(super) types: BTreeMap<u32, (Arc<str>, Box<dyn MirroredType>)>,
+}
+
+/// The changes of one entity in the order of a batch, each with the row from which it stems.
+pub(crate) type Rendered = Vec<(Marked, Result<Change, RowRefusal>)>;
+
+/// The code that decodes the entities of one type.
+pub(crate) trait MirroredType: Send + Sync {
+    fn schema(&self) -> TypeSchema;
+
+    fn maps(&self) -> MapsOfType;
+
+    /// Fails with a cause and a remedy if the type cannot be mirrored in this cluster.
+    fn check(&self, types: &EntityTypes) -> Result<(), &'static str>;
+
+    /// Decodes an entity that has this state. No error has a value of the state. This runs code of the program, and may panic.
+    fn render(
+        &self,
+        types: &EntityTypes,
+        entity: &ReadEntity,
+        state: &(Bytes, Vec<Bytes>),
+    ) -> Result<Rendered, &'static str>;
+}
