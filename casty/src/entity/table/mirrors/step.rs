@@ -118,7 +118,8 @@ impl Head {
             Action::Begin { cluster, shape, copy, .. } => {
                 self.cluster = *cluster;
                 self.shape = shape.clone();
-                self.is_marking = true;
+                // Each attempt with an empty sink begins a copy, and must not make room for more marks.
+                self.is_marking = self.waiting.bytes() <= shape.bytes_max;
                 self.copy = *copy;
                 self.cursor = Some(Cursor::Ids(0, Vec::new()));
                 self.copied = 0;
