@@ -23,6 +23,8 @@ pub mod theatre;
 use casty::cluster::Client;
 use casty::data::SortKey;
 use casty::durable::Key;
+use casty::mirror::{Mirror, MirrorError, Sink};
+use casty::monitor::JsonLines;
 use casty::prelude::*;
 use schemars::JsonSchema;
 
@@ -85,6 +87,17 @@ impl Shop {
             theatres: node.entities(THEATRES).start().await?,
             customers: node.entities(CUSTOMERS).needs::<Provider>().start().await?,
         })
+    }
+
+    /// Starts the mirror `reports` on a node that has started the shop. It lacks the type `email`, whose ids are the hidden addresses.
+    pub async fn mirror(node: &Node, sink: impl Sink) -> Result<Mirror, MirrorError> {
+        node.mirror("reports", sink)
+            .add(JsonLines::of::<Customer>(CUSTOMERS))
+            .add(JsonLines::of::<Order>(ORDERS))
+            .add(JsonLines::of::<Show>(SHOWS))
+            .add(JsonLines::of::<Theatre>(THEATRES))
+            .start()
+            .await
     }
 
     pub async fn find(client: &Client) -> Result<Self, BoxError> {

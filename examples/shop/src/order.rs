@@ -1,6 +1,6 @@
 //! The order of one seat. It holds the seat until it is paid, or its time is up.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use casty::data::SortKey;
 use casty::durable::{Outcome, Run, When};
@@ -34,7 +34,7 @@ pub struct Offer {
     pub lasts: Duration,
 }
 
-#[persistent(version = 2, back_to = 1, index(customer, status))]
+#[persistent(version = 3, back_to = 1, default(paid_at), index(customer, status))]
 #[derive(Debug, Default)]
 pub struct Order {
     customer: String,
@@ -42,6 +42,8 @@ pub struct Order {
     seat: u32,
     cents: u32,
     status: Status,
+    /// For reports. An order that an earlier version has sold has none.
+    paid_at: Option<SystemTime>,
 }
 
 #[actor(name = "shop.Order", messages = "shop.order")]
@@ -79,8 +81,11 @@ impl Order {
         self.cents = cents;
     }
 
-    fn checked_out(&mut self, outcome: Outcome<Result<(), Refused>>) {
+    fn checked_out(&mut self, outcome: Outcome<Result<(), Refused>>, ctx: &mut Ctx<Self>) {
         self.status = outcome.unwrap_or(Err(Refused::Cancelled)).map_or_else(Status::Refused, |()| Status::Paid);
+        if self.status == Status::Paid {
+            self.paid_at = Some(ctx.now());
+        }
     }
 
     /// Begins to pay from the wallet.

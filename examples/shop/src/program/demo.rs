@@ -35,6 +35,13 @@ const AUDIT_TIMEOUT: Duration = Duration::from_secs(15);
 /// How long the three nodes may take to found their cluster.
 const START_MAX: Duration = Duration::from_secs(60);
 
+/// Each demo is a new cluster, which never overwrites the rows of another one.
+const MIRROR_NOTE: &str = "\
+The shop is mirrored into the schema `reports`. If that has the rows of an earlier demo, the mirror stops until you remove them:
+
+  psql \"$SHOP_MIRROR\" -c 'drop schema reports cascade'
+";
+
 /// The name and the addresses of one node.
 struct Place {
     name: String,
@@ -202,6 +209,9 @@ The other two nodes take over, and no ticket is lost. Ctrl-C ends the shop, and 
 ",
             self.folder.join("token").display()
         );
+        if super::node::reports_database().is_some() {
+            println!("{MIRROR_NOTE}");
+        }
         tokio::select! {
             never = self.traffic.run(&shop) => Ok(never),
             never = self.report(&shop) => Ok(never),

@@ -13,7 +13,9 @@ use std::process::ExitCode;
 const USAGE: &str = "\
 usage: shop          three processes with traffic, a page for customers and a console
        shop visit    one visit, step by step
-       shop node     one node, with the settings of docs/configuration.md";
+       shop node     one node, with the settings of docs/configuration.md
+
+With the address of a PostgreSQL database in SHOP_MIRROR, `shop` and `shop node` keep a copy of their entities there.";
 
 /// Runs the command that the arguments name.
 #[tokio::main]

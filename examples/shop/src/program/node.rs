@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 use std::process::ExitCode;
 
+use casty::mirror::PostgresSink;
 use casty::prelude::*;
 use casty_http::{Auth, Show};
 
@@ -17,12 +18,22 @@ struct Settings {
     tokens_file: Option<PathBuf>,
 }
 
+/// Returns the settings of the PostgreSQL database for reports, if the shop has one.
+pub(super) fn reports_database() -> Option<String> {
+    let settings = std::env::var_os("SHOP_MIRROR")?;
+    (!settings.is_empty()).then(|| settings.to_string_lossy().into_owned())
+}
+
 pub(super) async fn run() -> ExitCode {
     let provider =
         std::env::var_os("SHOP_PROVIDER_DIR").map_or_else(Provider::generous, |dir| Provider::in_folder(dir.into()));
     casty_http::run(NodeConfig::new("127.0.0.1:8001").cluster_name("shop").provide(provider), async |app| {
         let Settings { tokens_file } = app.settings().section("shop")?;
         let shop = Shop::start(app.node()).await?;
+        if let Some(database) = reports_database() {
+            let sink = PostgresSink::connect(&database).await.map_err(|error| format!("SHOP_MIRROR: {error}"))?;
+            Shop::mirror(app.node(), sink).await?;
+        }
         app.admin()
             .show_state(&shop.customers, Show::all())?
             .show_state(&shop.emails, Show::all())?

@@ -7,8 +7,12 @@ mod backups;
 #[path = "../../../../casty-http/tests/api/client.rs"]
 mod client;
 mod entities;
+#[allow(dead_code, unreachable_pub, reason = "the tests of the stores use the rest")]
+#[path = "../../../../tests/src/postgres.rs"]
+mod postgres;
 mod process;
 mod processes;
+mod reports;
 mod service;
 mod simulated;
 mod visitor;
