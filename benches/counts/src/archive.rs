@@ -31,7 +31,7 @@ const POINTS_IN_A_DAY: usize = 8_640;
 const WRITES_IN_A_POINT: usize = 100;
 
 #[persistent]
-struct Purse {
+pub struct Purse {
     cents: u64,
 }
 
@@ -42,7 +42,7 @@ impl Purse {
     }
 
     #[message]
-    fn credit(&mut self) -> u64 {
+    pub fn credit(&mut self) -> u64 {
         self.cents += 1;
         self.cents
     }
@@ -68,17 +68,17 @@ pub fn report() -> Result<(), BoxError> {
     Ok(())
 }
 
-fn folder() -> PathBuf {
+pub fn folder() -> PathBuf {
     env::temp_dir().join(format!("casty-counts-{}", process::id()))
 }
 
-fn config(number: usize) -> NodeConfig {
+pub fn config(number: usize) -> NodeConfig {
     let config = NodeConfig::new("127.0.0.1:0").tls(Tls::insecure()).node_id(format!("node-{number}"));
     config.ask_timeout(Duration::from_secs(60))
 }
 
 /// Makes the writes with these numbers. They are spread over all entities.
-async fn write(purses: Entities<Purse>, numbers: std::ops::Range<usize>, entities: usize) -> Result<(), BoxError> {
+pub async fn write(purses: Entities<Purse>, numbers: std::ops::Range<usize>, entities: usize) -> Result<(), BoxError> {
     let mut callers = JoinSet::<Result<(), BoxError>>::new();
     for caller in 0..CALLERS {
         let (purses, numbers) = (purses.clone(), numbers.clone());

@@ -14,6 +14,9 @@ pub const MEASURE: &str = "measure-row";
 /// A count may grow by this part.
 const GROWTH_MAX: f64 = 0.1;
 
+/// Without its JSON, a mirrored write may take this many times the instructions of a plain one.
+const MIRRORED_FACTOR_MAX: f64 = 2.5;
+
 /// One count.
 struct Row {
     name: &'static str,
@@ -46,7 +49,7 @@ const WRITE: Row = Row {
     slowed: 50,
 };
 
-const ROWS: [Row; 23] = [
+const ROWS: [Row; 26] = [
     WRITE,
     Row {
         name: "instructions of a write, 4,096 callers",
@@ -200,20 +203,59 @@ const ROWS: [Row; 23] = [
         calls: 2_000,
         ..WRITE
     },
+    Row {
+        name: "instructions of a mirrored write, 64 entities",
+        known: None,
+        load: Load { call: Call::Mirrored, entities: 64, ..WRITES },
+        ..WRITE
+    },
+    Row {
+        name: "instructions of a write and its delivery",
+        known: None,
+        load: Load { call: Call::Delivered { has_json: false }, ..WRITES },
+        ..WRITE
+    },
+    Row {
+        name: "instructions of the same with its JSON",
+        known: None,
+        load: Load { call: Call::Delivered { has_json: true }, ..WRITES },
+        ..WRITE
+    },
 ];
 
 /// Prints the counts of maps and indexes, or all others. Fails if one has grown.
 pub fn check(of_data: bool) -> Result<(), BoxError> {
+    compare(|row| row.load.call.has_data() == of_data && !row.load.call.has_mirror()).map(drop)
+}
+
+/// Prints the counts of mirrored writes beside that of a plain one. Fails if one has grown, or exceeds the goal.
+pub fn check_mirrored() -> Result<(), BoxError> {
+    let counts = compare(|row| row.name == WRITE.name || row.load.call.has_mirror())?;
+    let ((_, plain), mirrored) = counts.split_first().ok_or("no row has a plain write")?;
+    for (row, count) in mirrored {
+        let factor = count / plain;
+        println!("{:<48} {factor:>11.2}  times a plain write", row.name);
+        if factor > MIRRORED_FACTOR_MAX && row.load.call != (Call::Delivered { has_json: true }) {
+            return Err(format!("the {} exceed {MIRRORED_FACTOR_MAX} times those of a plain write", row.name).into());
+        }
+    }
+    Ok(())
+}
+
+/// Prints and returns the counts of some rows. Fails if one has grown.
+fn compare(is_chosen: impl Fn(&Row) -> bool) -> Result<Vec<(&'static Row, f64)>, BoxError> {
+    let mut counts = Vec::new();
     let mut grown = Vec::new();
-    for (number, row) in ROWS.iter().enumerate().filter(|(_, row)| row.load.call.has_data() == of_data) {
+    for (number, row) in ROWS.iter().enumerate().filter(|(_, row)| is_chosen(row)) {
         let count = count(number, row)?;
+        counts.push((row, count));
         let growth = row.known.map(|known| count / known - 1.0);
         let change = growth.map_or("not compared".to_owned(), |growth| format!("{:+.1} %", 100.0 * growth));
         println!("{:<48} {count:>11.1}  {change}", row.name);
         grown.extend(growth.filter(|growth| *growth > GROWTH_MAX).map(|_| row.name));
     }
     if grown.is_empty() {
-        Ok(())
+        Ok(counts)
     } else {
         Err(format!("these counts have grown by more than a tenth: {}", grown.join("; ")).into())
     }

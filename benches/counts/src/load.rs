@@ -5,6 +5,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use casty::durable::When;
+use casty::mirror::{Batch, Mirror, Sink, SinkFuture};
+use casty::monitor::JsonLines;
 use casty::prelude::*;
 use tokio::sync::Semaphore;
 use tokio::task::JoinSet;
@@ -22,6 +24,19 @@ static KEYS: AtomicUsize = AtomicUsize::new(0);
 
 /// Gets a permit for each post or reminder that is handled. A caller takes one before its next call.
 static POSTED: Semaphore = Semaphore::const_new(0);
+
+/// The number of rows that [`Discard`] has got.
+static DELIVERED: AtomicUsize = AtomicUsize::new(0);
+
+/// A sink that only counts its rows.
+struct Discard;
+
+impl Sink for Discard {
+    fn write<'a>(&'a self, batch: &'a Batch) -> SinkFuture<'a, ()> {
+        DELIVERED.fetch_add(batch.rows().len(), Ordering::Relaxed);
+        Box::pin(async { Ok(()) })
+    }
+}
 
 #[persistent]
 struct Counter {
@@ -98,6 +113,10 @@ pub enum Call {
     Post,
     /// The same with a reminder that fires at once.
     Remind,
+    /// The same with a mirror, which sends one row for several writes of an entity.
+    Mirrored,
+    /// The same with a mirror that sends a row for each write. Without JSON, it decodes the entity and shows no field.
+    Delivered { has_json: bool },
     /// The call of a flow that has made this many before. There is one run for each entity.
     Flow(usize),
     /// Reads a number.
@@ -121,6 +140,10 @@ pub enum Call {
 }
 
 impl Call {
+    pub fn has_mirror(self) -> bool {
+        matches!(self, Self::Mirrored | Self::Delivered { .. })
+    }
+
     /// Returns whether it uses a map or an index.
     pub fn has_data(self) -> bool {
         matches!(self, Self::Push(_) | Self::Page(_) | Self::Rotate(_) | Self::Indexed | Self::LookUp)
@@ -147,6 +170,7 @@ pub struct Cluster {
     orders: Entities<Order>,
     walkers: Entities<Walker>,
     nodes: Arc<[Node]>,
+    mirror: Option<Mirror>,
 }
 
 impl Cluster {
@@ -174,9 +198,18 @@ impl Cluster {
         let histories = nodes[0].entities::<History>("history").start().await?;
         let orders = nodes[0].entities::<Order>("order").start().await?;
         let walkers = nodes[0].entities::<Walker>("walker").start().await?;
+        let mut mirror = None;
+        if load.call.has_mirror() {
+            for node in &nodes {
+                node.entities::<Counter>("counter").start().await?;
+                let has_json = load.call != Call::Delivered { has_json: false };
+                let lines = JsonLines::of::<Counter>("counter").only(|_| has_json);
+                mirror = Some(node.mirror("counts", Discard).add(lines).start().await?);
+            }
+        }
         tokio::time::sleep(SETTLING).await;
         let ids = (0..load.entities).map(|number| format!("user-{number}").into()).collect();
-        Ok(Self { load, ids, counters, lists, histories, orders, walkers, nodes: nodes.into() })
+        Ok(Self { load, ids, counters, lists, histories, orders, walkers, nodes: nodes.into(), mirror })
     }
 
     pub fn nodes(&self) -> &[Node] {
@@ -217,7 +250,20 @@ impl Cluster {
             let others: Vec<_> = self.ids.iter().map(|id| format!("{id}-{calls}").into()).collect();
             return flows::begin(&self.walkers, &others, 1).await;
         }
+        if let Call::Delivered { .. } = self.load.call {
+            return self.deliver(calls).await;
+        }
         self.call(self.load.call, calls, |caller, turn, _| caller * 131 + turn * STRIDE).await
+    }
+
+    /// Makes this number of writes. The sink catches up before an entity is written again.
+    async fn deliver(&self, calls: usize) -> Result<(), BoxError> {
+        DELIVERED.store(0, Ordering::Relaxed);
+        for done in (0..calls).step_by(self.ids.len()) {
+            self.call(self.load.call, self.ids.len().min(calls - done), |_, _, number| number * STRIDE).await?;
+        }
+        let rows = DELIVERED.load(Ordering::Relaxed);
+        if rows >= calls { Ok(()) } else { Err(format!("the sink has got {rows} rows for {calls} writes").into()) }
     }
 
     /// `choose` returns an entity for a caller, the number of its own call, and the number of the call among all.
@@ -232,7 +278,7 @@ impl Cluster {
                     let entity = if call == Call::Remind { number } else { choose(caller, turn, number) };
                     let id = ids[entity % ids.len()].clone();
                     match call {
-                        Call::Write => counters.entity(id).add(1).await?,
+                        Call::Write | Call::Mirrored | Call::Delivered { .. } => counters.entity(id).add(1).await?,
                         Call::Keyed => {
                             counters.keyed(id, KEYS.fetch_add(1, Ordering::Relaxed).to_string()).add(1).await?
                         }
@@ -256,7 +302,12 @@ impl Cluster {
                 Ok(())
             });
         }
-        callers.join_all().await.into_iter().collect()
+        callers.join_all().await.into_iter().collect::<Result<(), BoxError>>()?;
+        if let Some(mirror) = &self.mirror {
+            // The delivery belongs to the cost of the calls.
+            mirror.caught_up().await?;
+        }
+        Ok(())
     }
 }
 

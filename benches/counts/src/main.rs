@@ -8,6 +8,9 @@
 //! - `cargo run --release -- flows` lets a million flows sleep, and prints the memory of the nodes.
 //! - `cargo run --release -- reminders` sets a million reminders, and lets all fire at once.
 //! - `cargo run --release -- archive` prints how long points stop writes, and restores a million entities.
+//! - `cargo run --release -- mirror` prints the counts of mirrored writes, and fails if one exceeds its goal.
+//! - `cargo run --release -- mirror-lag DATABASE` prints how far PostgreSQL is behind. It replaces the schema `counts_bench`.
+//! - `cargo run --release -- mirror-copy DATABASE` prints the time and the memory of a first copy into that schema.
 //!
 //! Each measurement has its own process, because the probes see the whole process.
 
@@ -17,12 +20,16 @@ mod data;
 mod flows;
 mod growth;
 mod load;
+mod mirror;
 mod probe;
 mod reminders;
 
 use std::env;
 
 use casty::prelude::BoxError;
+
+const USAGE: &str = "give no argument for the counts, `archive`, `data`, `disk`, `flows`, `growth`, `listing`, `mirror`, \
+    `mirror-copy DATABASE`, `mirror-lag DATABASE` or `reminders`";
 
 fn main() -> Result<(), BoxError> {
     let args: Vec<String> = env::args().skip(1).collect();
@@ -34,13 +41,14 @@ fn main() -> Result<(), BoxError> {
         ["flows"] => flows::sleepers(),
         ["growth"] => growth::report(),
         ["listing"] => growth::listing(),
+        ["mirror"] => counts::check_mirrored(),
+        ["mirror-copy", database] => mirror::copies(database),
+        ["mirror-lag", database] => mirror::lag(database),
         ["reminders"] => reminders::report(),
         [archive::RESTORE, folder, first] => archive::restore(folder.as_ref(), first.parse()?),
         [counts::MEASURE, row] => counts::measure(row.parse()?),
         [growth::MEASURE, step] => growth::measure(step.parse()?),
-        _ => Err(
-            "give no argument for the counts, `archive`, `data`, `disk`, `flows`, `growth`, `listing` or `reminders`"
-                .into(),
-        ),
+        [mirror::COPY, database, folder] => mirror::copy(database, folder.as_ref()),
+        _ => Err(USAGE.into()),
     }
 }
