@@ -1,7 +1,7 @@
 //! The guide: one page for each topic.
 //!
-//! Read the pages in this order: [`actors`], [`entities`], [`durable`], [`data`], [`flows`], [`testing`], [`state`], [`deploys`] and
-//! [`cluster`].
+//! Read the pages in this order: [`actors`], [`entities`], [`durable`], [`data`], [`flows`], [`testing`], [`state`], [`deploys`],
+//! [`cluster`] and [`mirrors`].
 
 #[doc = include_str!("docs/actors.md")]
 pub mod actors {}
@@ -35,3 +35,7 @@ pub mod deploys {}
 #[cfg(feature = "cluster")]
 #[doc = include_str!("docs/cluster.md")]
 pub mod cluster {}
+
+#[cfg(feature = "cluster")]
+#[doc = include_str!("docs/mirrors.md")]
+pub mod mirrors {}
