@@ -30,6 +30,8 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 pub(crate) use self::at_once::at_once;
 pub use self::bincode::Bincode;
 pub(crate) use self::checked::{Doubt, Format, Use, encode_checked, encode_value};
+#[cfg(feature = "export")]
+pub(crate) use self::schema::Outline;
 pub(crate) use self::schema::{Fit, Schema};
 pub use shape::Shape;
 pub use tag::{tag, tag_of_version};

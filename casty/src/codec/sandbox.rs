@@ -23,10 +23,10 @@ pub(crate) fn purpose() -> Option<Purpose> {
 }
 
 /// Keeps the thread in the sandbox until it is dropped.
-pub(super) struct Sandbox(Option<Purpose>);
+pub(crate) struct Sandbox(Option<Purpose>);
 
 impl Sandbox {
-    pub(super) fn enter(purpose: Purpose) -> Self {
+    pub(crate) fn enter(purpose: Purpose) -> Self {
         Self(PURPOSE.replace(Some(purpose)))
     }
 }

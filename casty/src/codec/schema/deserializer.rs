@@ -104,7 +104,7 @@ impl<'de> Deserializer<'de> for &mut Tracer {
     }
 
     fn deserialize_str<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Halt> {
-        visitor.visit_borrowed_str(self.leaf(Kind::Text)?.text)
+        visitor.visit_borrowed_str(self.text(type_name::<V::Value>())?.text)
     }
 
     fn deserialize_string<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Halt> {

@@ -7,6 +7,8 @@ mod compare;
 mod deserializer;
 #[cfg(feature = "export")]
 mod measure;
+#[cfg(feature = "export")]
+mod outline;
 mod parse;
 mod samples;
 #[cfg(test)]
@@ -17,6 +19,8 @@ mod tracer;
 use serde::de::DeserializeOwned;
 
 pub(crate) use self::compare::Fit;
+#[cfg(feature = "export")]
+pub(crate) use self::outline::Outline;
 pub(super) use self::samples::Sample;
 
 /// The index of a [`Node`] in its schema.
@@ -44,6 +48,9 @@ pub(super) struct Node {
     pub(super) is_open: bool,
     /// Whether a collection is a hash table, whose order differs each time that it is decoded. Not part of the text.
     is_hashed: bool,
+    /// The Rust name of the type that is read from a text, or from any value. Not part of the text.
+    #[cfg_attr(not(feature = "export"), allow(dead_code, reason = "only an outline reads it"))]
+    rust_name: &'static str,
 }
 
 /// A field, a variant, or the element of a tuple or a collection.
@@ -104,6 +111,7 @@ impl Node {
             is_derived: false,
             is_open: false,
             is_hashed: false,
+            rust_name: "",
         }
     }
 
@@ -127,7 +135,7 @@ impl Part {
 impl Schema {
     /// Returns the schema of `T`. Runs its `Deserialize`.
     pub(super) fn of<T: DeserializeOwned>() -> Self {
-        tracer::trace(&|tracer| deserializer::run::<T>(tracer))
+        tracer::trace(deserializer::run::<T>, false)
     }
 
     pub(super) fn unknown() -> Self {

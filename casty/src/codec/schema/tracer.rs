@@ -126,10 +126,12 @@ pub(super) struct Tracer {
     runs: usize,
 }
 
-/// Returns the schema of the type that `decode` decodes. Only `decode` is compiled for each type.
-pub(super) fn trace(decode: &dyn Fn(&mut Tracer)) -> Schema {
+/// Returns the schema of the type that `decode` decodes. Only `decode` is compiled for each type. With `is_described`, the
+/// whole type is read as in a self-describing value, which is human-readable.
+pub(super) fn trace(decode: fn(&mut Tracer), is_described: bool) -> Schema {
     let (_sandbox, mut tracer, mut before) = (Sandbox::enter(Purpose::Trace), Tracer::default(), None);
     tracer.add(None);
+    tracer.progress[0].is_described = is_described;
     while before.replace(tracer.findings) != Some(tracer.findings) {
         let mut slot = 0;
         while slot < tracer.nodes.len() {
@@ -151,7 +153,7 @@ pub(super) fn trace(decode: &dyn Fn(&mut Tracer)) -> Schema {
 
 impl Tracer {
     /// Decodes one sample value. Returns whether the run has found something.
-    fn run(&mut self, target: Slot, goal: Goal, decode: &dyn Fn(&mut Self)) -> bool {
+    fn run(&mut self, target: Slot, goal: Goal, decode: fn(&mut Self)) -> bool {
         if self.runs == RUNS_MAX {
             return false;
         }
@@ -343,9 +345,17 @@ impl Tracer {
         Sample::of(kind, index).or_else(|| Sample::of(kind, rejected)).ok_or(Halt::Stopped)
     }
 
+    /// Starts a text, for a visitor that returns a `rust_name`.
+    pub(super) fn text(&mut self, rust_name: &'static str) -> Result<Sample, Halt> {
+        let slot = self.learn(&Ask::variant(Kind::Text, 0))?;
+        self.nodes[slot].rust_name = rust_name;
+        self.leaf(Kind::Text)
+    }
+
     /// Starts a value that asks what comes next, for a visitor that returns a `rust_name`.
-    pub(super) fn any(&mut self, rust_name: &str) -> Result<Sample, Halt> {
+    pub(super) fn any(&mut self, rust_name: &'static str) -> Result<Sample, Halt> {
         let slot = self.learn(&Ask::variant(Kind::Any, 0))?;
+        self.nodes[slot].rust_name = rust_name;
         // serde reads an `untagged` enum into a buffer. The enum has hidden parts even if one of its variants accepts any value.
         let is_buffer = rust_name.starts_with("serde") && rust_name.contains("::Content");
         self.progress[slot].rejected = self.progress[slot].rejected.max(is_buffer.into());

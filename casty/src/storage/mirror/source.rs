@@ -56,4 +56,28 @@ pub struct MapSchema {
 pub enum ValueKind {
     /// Any JSON.
     Json,
+    /// `true` or `false`.
+    Bool,
+    /// An integer that fits into an `i64`.
+    Integer,
+    /// An integer of up to 128 bits, such as a `u64`.
+    LargeInteger,
+    /// A number that fits into an `f64`.
+    Float,
+    /// A text, or the name of a variant of an enum without data.
+    Text,
+    /// An exact number, usually as a text: `"12.50"`.
+    Decimal,
+    /// A UUID, as a text with hyphens.
+    Uuid,
+    /// A day: `"2001-02-03"`.
+    Date,
+    /// A day and a time without a zone: `"2001-02-03T04:05:06.5"`.
+    DateTime,
+    /// A moment in the format of RFC 3339: `"2001-02-03T04:05:06.5Z"`.
+    Timestamp,
+    /// A moment as `{"secs_since_epoch":981173106,"nanos_since_epoch":0}`.
+    SystemTime,
+    /// An object with these members, some of which may be missing. A struct inside it has the kind [`Json`](Self::Json).
+    Struct(Vec<Field>),
 }
