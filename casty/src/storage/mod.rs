@@ -13,6 +13,8 @@ mod memory_log;
 mod memory_state;
 pub(crate) mod mirror;
 mod ordered;
+#[cfg(feature = "postgres")]
+mod postgres;
 pub(crate) mod private;
 mod rows;
 mod scan;

@@ -2,6 +2,8 @@
 
 mod batch;
 mod position;
+#[cfg(all(feature = "postgres", feature = "export"))]
+mod postgres;
 mod source;
 
 use std::fmt;
@@ -12,6 +14,8 @@ use std::sync::Arc;
 
 pub use self::batch::{Batch, Change, MapHeader, Row};
 pub use self::position::Position;
+#[cfg(all(feature = "postgres", feature = "export"))]
+pub use self::postgres::PostgresSink;
 pub use self::source::{Field, MapSchema, Source, TypeSchema, ValueKind};
 use crate::base::{BoxError, label};
 

@@ -1,93 +1,36 @@
-//! Connections to PostgreSQL.
+//! Opens connections on which the table of entities exists.
 
-use std::fmt;
 use std::time::Duration;
 
-use futures_util::FutureExt;
-use futures_util::future::BoxFuture;
-use tokio::task::JoinHandle;
 use tokio::time::timeout;
-use tokio_postgres::config::{Host, TargetSessionAttrs};
-use tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
-use tokio_postgres::{Client, Config, Error, Socket};
 
 use super::table::Table;
 use crate::base::BoxError;
+use crate::storage::postgres::{Connection, Database};
 
 /// The time limit for connecting and for checking that the table exists.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// A connection. It is closed when this is dropped.
-pub(super) struct Connection {
-    pub(super) client: Client,
-    task: JoinHandle<()>,
-}
-
 /// Opens connections to one database.
 pub(super) struct Connector {
-    settings: Config,
+    pub(super) database: Database,
     pub(super) table: Table,
-    open: Box<dyn Fn(Config) -> BoxFuture<'static, Result<Connection, Error>> + Send + Sync>,
 }
 
 impl Connector {
-    /// Returns a connector with these settings. Of several hosts, it takes one that allows writes.
-    pub(super) fn new<T>(mut settings: Config, tls: T, table: Table) -> Self
-    where
-        T: MakeTlsConnect<Socket, Stream: Send, TlsConnect: Send> + Clone + Send + Sync + 'static,
-        <T::TlsConnect as TlsConnect<Socket>>::Future: Send,
-    {
-        settings.target_session_attrs(TargetSessionAttrs::ReadWrite);
-        let open = move |settings: Config| {
-            let tls = tls.clone();
-            async move {
-                let (client, link) = settings.connect(tls).await?;
-                // The client notices by itself when the connection ends.
-                let task = tokio::spawn(link.map(drop));
-                Ok(Connection { client, task })
-            }
-            .boxed()
-        };
-        Self { settings, table, open: Box::new(open) }
-    }
-
     /// Returns a connection that is ready for use.
     pub(super) async fn connect(&self) -> Result<Connection, BoxError> {
+        let database = &self.database;
         let connecting = async {
-            let connection = (self.open)(self.settings.clone()).await.map_err(|error| self.with_database(&error))?;
-            self.table.prepare(&connection.client).await.map_err(|error| self.with_database(&*error))?;
+            let connection = database.connect().await.map_err(|error| database.error(&error))?;
+            self.table.prepare(&connection.client).await.map_err(|error| database.error(&*error))?;
             Ok(connection)
         };
         timeout(CONNECT_TIMEOUT, connecting).await.unwrap_or_else(|_| {
             Err(format!(
-                "{self}: no answer within {CONNECT_TIMEOUT:?}; check that it runs and that this machine can reach it"
+                "{database}: no answer within {CONNECT_TIMEOUT:?}; check that it runs and that this machine can reach it"
             )
             .into())
         })
-    }
-
-    /// Returns an error with the name of the database.
-    pub(super) fn with_database(&self, error: &dyn std::error::Error) -> BoxError {
-        // The library puts the details into the source of the error, if there is one.
-        let why = error.source().map_or_else(|| error.to_string(), |source| format!("{error}: {source}"));
-        format!("{self}: {why}").into()
-    }
-}
-
-impl fmt::Display for Connector {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let database = self.settings.get_dbname().or(self.settings.get_user()).unwrap_or("?");
-        let hosts = self.settings.get_hosts().iter().map(|host| match host {
-            Host::Tcp(name) => name.clone(),
-            #[cfg(unix)]
-            Host::Unix(folder) => folder.display().to_string(),
-        });
-        write!(f, "the database `{database}` of PostgreSQL at {}", hosts.collect::<Vec<_>>().join(", "))
-    }
-}
-
-impl Drop for Connection {
-    fn drop(&mut self) {
-        self.task.abort();
     }
 }

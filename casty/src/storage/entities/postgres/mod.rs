@@ -17,6 +17,7 @@ use self::table::Table;
 use self::worker::Worker;
 use super::jobs::Jobs;
 use super::{EntityKey, EntityStore, EntityStoreError, StoredEntity};
+use crate::storage::postgres::Database;
 
 /// An [`EntityStore`] in a PostgreSQL database, in the table `casty_entities` or [another one](Self::connect_to_table). It needs the
 /// feature `postgres`.
@@ -81,7 +82,7 @@ impl PostgresStore {
         T: MakeTlsConnect<Socket, Stream: Send, TlsConnect: Send> + Clone + Send + Sync + 'static,
         <T::TlsConnect as TlsConnect<Socket>>::Future: Send,
     {
-        Self::start(Connector::new(settings, tls, Table::new(table)?)).await
+        Self::start(Connector { database: Database::new(settings, tls), table: Table::new(table)? }).await
     }
 
     /// Boxes the future, so that the client of the database is compiled with casty.
@@ -92,7 +93,7 @@ impl PostgresStore {
     /// Connects, and starts the worker. This is not generic, so that it is compiled with casty.
     fn start(connector: Connector) -> BoxFuture<'static, Result<Self, EntityStoreError>> {
         async move {
-            let database = connector.to_string();
+            let database = connector.database.to_string();
             let connection = connector.connect().await.map_err(EntityStoreError::Unavailable)?;
             let (jobs, queue) = Jobs::new();
             tokio::spawn(Worker::new(connector, connection, queue).run());

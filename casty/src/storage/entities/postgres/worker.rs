@@ -9,11 +9,12 @@ use tokio::time::{Instant, timeout};
 use tokio_postgres::error::{Severity, SqlState};
 use tokio_postgres::{Client, Error};
 
-use super::connection::{Connection, Connector};
+use super::connection::Connector;
 use super::table::Table;
 use crate::base::{Backoff, ThreadRng, label};
 use crate::storage::EntityStoreError;
 use crate::storage::entities::jobs::{Batch, Claim, Job, Load, Save, TOGETHER_MAX};
+use crate::storage::postgres::Connection;
 
 /// The time limit of a statement. The callers stop waiting after the same time.
 const STATEMENT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -59,7 +60,7 @@ impl Worker {
     async fn claim(&mut self, Claim { cluster, reply }: Claim) {
         let claimed = match self.run_statement(async |table, client| table.claim(client, &cluster).await).await {
             Ok(Some(owner)) if owner != cluster => Err(EntityStoreError::OtherCluster {
-                store: format!("the table `{}` in {}", self.connector.table.name, self.connector),
+                store: format!("the table `{}` in {}", self.connector.table.name, self.connector.database),
                 owner,
                 remedy: "give this cluster its own table with `PostgresStore::connect_to_table`",
             }),
@@ -90,7 +91,7 @@ impl Worker {
                 self.connection = None;
                 let why = format!(
                     "{}: it is a standby, which may lack the latest rows; connect to the primary",
-                    self.connector
+                    self.connector.database
                 );
                 loads.into_iter().for_each(|load| {
                     drop(load.reply.send(Err(EntityStoreError::unavailable(why.as_str()))));
@@ -144,7 +145,7 @@ impl Worker {
                 return Ok(result);
             }
             Ok(Err(error)) => {
-                let why = self.connector.with_database(&error).to_string();
+                let why = self.connector.database.error(&error).to_string();
                 match error.as_db_error() {
                     // The server has become read-only. Connecting again may find its successor.
                     Some(cause) if *cause.code() == SqlState::READ_ONLY_SQL_TRANSACTION => Failure::Unavailable(why),
@@ -155,7 +156,7 @@ impl Worker {
                     _ => Failure::Unknown(why),
                 }
             }
-            Err(_) => Failure::Unknown(format!("{}: no answer within {STATEMENT_TIMEOUT:?}", self.connector)),
+            Err(_) => Failure::Unknown(format!("{}: no answer within {STATEMENT_TIMEOUT:?}", self.connector.database)),
         };
         Err(failure)
     }

@@ -1,0 +1,69 @@
+//! Classifies the errors of the database, and describes them without the values of a row.
+
+use std::time::Duration;
+
+use tokio_postgres::Error;
+use tokio_postgres::error::{DbError, SqlState};
+
+use crate::base::label;
+use crate::storage::mirror::SinkError;
+use crate::storage::postgres::Database;
+
+/// Why a call has failed.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Failure {
+    #[error(transparent)]
+    Sink(#[from] SinkError),
+    #[error(transparent)]
+    Client(#[from] Error),
+    #[error("no answer within {0:?}; check that it runs and that this machine can reach it")]
+    Silent(Duration),
+    #[error("its encoding is {0}, which cannot store every text; use a database with the encoding UTF8")]
+    Encoding(String),
+}
+
+impl Failure {
+    pub(super) fn is_missing_table(&self) -> bool {
+        let Self::Client(error) = self else { return false };
+        error.code().is_some_and(|code| [SqlState::UNDEFINED_TABLE, SqlState::INVALID_SCHEMA_NAME].contains(code))
+    }
+
+    pub(super) fn into_error(self, database: &Database) -> SinkError {
+        match self {
+            Self::Sink(error) => error,
+            Self::Client(ref error) if let Some(cause) = error.as_db_error() => {
+                SinkError::unavailable(format!("{database}: {}", describe(cause)))
+            }
+            other => SinkError::Unavailable(database.error(&other)),
+        }
+    }
+}
+
+/// Returns the cause of an error that the content of a row has provoked, or `None` for any other error.
+pub(super) fn refusal(error: &Error) -> Option<String> {
+    error.as_db_error().filter(|cause| fault_of_row(cause).is_some()).map(describe)
+}
+
+fn fault_of_row(error: &DbError) -> Option<&'static str> {
+    match error.code().code().get(..2)? {
+        "22" => Some("PostgreSQL cannot store or convert a value of the row"),
+        "23" => Some("the row violates a constraint"),
+        "54" => Some("the row exceeds a limit of PostgreSQL, such as the size of a key"),
+        "P0" => Some("a trigger rejects the row"),
+        _ => None,
+    }
+}
+
+/// Describes an error. Its details may quote values, and so may the message of a trigger or of an error about a row.
+fn describe(error: &DbError) -> String {
+    let code = error.code().code();
+    let fault = match fault_of_row(error) {
+        Some(fault) => fault,
+        None if error.routine() == Some("exec_stmt_raise") => "a trigger has raised an error",
+        None => return format!("{} (SQLSTATE {code})", error.message()),
+    };
+    match error.constraint() {
+        Some(name) => format!("{fault}: `{}` (SQLSTATE {code})", label(&name)),
+        None => format!("{fault} (SQLSTATE {code}); see the log of the database"),
+    }
+}

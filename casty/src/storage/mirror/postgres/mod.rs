@@ -1,0 +1,246 @@
+//! The sink of a mirror in a PostgreSQL database.
+
+mod casts;
+mod failure;
+mod names;
+mod pool;
+mod rows;
+mod tables;
+mod views;
+
+use std::fmt;
+use std::ops::Range;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+use futures_util::TryFutureExt;
+use tokio::time::timeout;
+use tokio_postgres::tls::{MakeTlsConnect, TlsConnect};
+use tokio_postgres::{Config, NoTls, Socket};
+
+use self::failure::Failure;
+use self::pool::{Pool, Transaction};
+use self::tables::Tables;
+use self::views::Views;
+use super::{Batch, Position, Sink, SinkError, SinkFuture, Source};
+use crate::base::{label, line};
+use crate::storage::postgres::Database;
+
+/// The default time to reach one of several hosts, before the next one is tried.
+const HOST_WAIT: Duration = Duration::from_secs(3);
+
+/// How long rows wait for the creation of missing views.
+const VIEWS_WAIT: Duration = Duration::from_secs(5);
+
+/// A checked [`Sink`] in a PostgreSQL database with the encoding UTF8. It needs the features `postgres` and `export`.
+///
+/// The sink connects when it is used, so a node starts while the database is down. Its clones share up to four connections to the
+/// primary. It keeps no state in a session, so a pooler may share sessions between transactions. A commit waits for the disk, even with
+/// `synchronous_commit=off`.
+///
+/// ```no_run
+/// # async fn example() -> Result<(), casty::mirror::SinkError> {
+/// let sink = casty::mirror::PostgresSink::connect("host=db.example.org user=shop dbname=reports").await?;
+/// # Ok(()) }
+/// ```
+///
+/// # Views
+///
+/// The schema has the name of the mirror. Each entity type has a view, such as `account`, with `id` and a column for each field. Each map
+/// has one too, such as `account_lines`, with `id`, `key` and `value`. If the values are structs, their members replace `value`. Joins on
+/// `id` use an index.
+///
+/// | Rust type, also in an `Option` or a newtype | Column |
+/// | --- | --- |
+/// | `bool` | `boolean` |
+/// | `i8` to `i64`, `u8` to `u32` | `bigint` |
+/// | `u64`, `usize`, `i128`, `u128`, `rust_decimal::Decimal` | `numeric` |
+/// | `f32`, `f64` | `double precision` |
+/// | `String`, `char`, an enum without data, other types that serde writes as a text | `text` |
+/// | `SystemTime`, `chrono::DateTime`, `jiff::Timestamp` | `timestamptz` |
+/// | A date, or a date with a time, of `chrono` or `jiff` | `date`, `timestamp` |
+/// | `uuid::Uuid` | `uuid` |
+/// | Any other type | `jsonb` |
+///
+/// A value that does not fit its column is `NULL` there, and the tables still have it. Examples are a date after the year 9999, a field
+/// whose type a deploy has changed, and a value that an export writes as `{"$bytes":…}`, such as NaN or a struct with a NaN.
+///
+/// A name that is taken gets a `_` at its end, so a field `id` is the column `id_`. A type keeps its name if a map would have the same.
+/// A name above 63 bytes is cut, and ends with a hash.
+///
+/// The sink creates missing views, and changes none. After a deploy, run `casty mirror views NAME | psql`. In one transaction, this appends
+/// new columns, replaces views that lose or change a column, and drops those of removed types and maps. Owners and grants stay. If one of
+/// your views depends on a view that has to be replaced or dropped, the command names it and fails. casty knows its views by their
+/// comments, so leave these as they are. With another client than `psql`, skip the first line.
+///
+/// # Tables
+///
+/// | Table | Primary key | Other columns |
+/// | --- | --- | --- |
+/// | `casty_entities` | `entity_type`, `id` | `version`, `fields`, `maps` (the `id` and `len` of each), `part`, `copy` |
+/// | `casty_entries` | `entity_type`, `id`, `map`, `key` (JSON as a text) | `value`, `part`, `copy` |
+/// | `casty_positions` | `part` | `position` |
+/// | `casty_cluster` | It has one row. | `name`: other clusters are refused. Change it if you rename the cluster. |
+///
+/// You may add indexes, constraints and triggers. A row that they reject is [refused](crate::mirror::Mirror::refused), and other rows
+/// continue. A dropped table or schema is created and filled again. casty does not notice rows that you change or delete, and
+/// `casty mirror copy` repairs them.
+///
+/// # Rights
+///
+/// The sink needs `CREATE` on the database, or on the schema if that exists. Otherwise, let an administrator run the statements of
+/// `casty mirror views`, which also create the tables. The sink then needs `USAGE` on the schema, and `SELECT`, `INSERT`, `UPDATE` and
+/// `DELETE` on the tables. An analyst needs `USAGE` on the schema, and `SELECT` on the views.
+///
+/// # Limits
+///
+/// An id with NUL or above 1 KiB is refused. So is an entry whose id and key exceed the 2,704 bytes of an index row. PostgreSQL has no
+/// texts with NUL, so such a text becomes `{"$bytes":"6100"}`, with its UTF-8 in hexadecimal. As the name of a member, it becomes
+/// `"$bytes:6100"`.
+#[derive(Clone)]
+pub struct PostgresSink(Arc<Shared>);
+
+struct Shared {
+    pool: Pool,
+    /// Whether the last attempt to create views has failed. Only the first failure in a row is logged.
+    lacks_views: AtomicBool,
+}
+
+impl PostgresSink {
+    /// Returns a sink that connects without TLS. Use this only for a database on the same machine or on a trusted network. `settings` has
+    /// the format of [`tokio_postgres::Config`], as `key=value` pairs or as a URL.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the settings cannot be parsed, or name no host. It does not wait for the database.
+    pub async fn connect(settings: &str) -> Result<Self, SinkError> {
+        Self::without_tls(settings)
+    }
+
+    /// Returns a sink that connects with these settings and a TLS implementation, for example from the crate `tokio-postgres-rustls`.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the settings name no host. It does not wait for the database.
+    pub async fn connect_with<T>(settings: Config, tls: T) -> Result<Self, SinkError>
+    where
+        T: MakeTlsConnect<Socket, Stream: Send, TlsConnect: Send> + Clone + Send + Sync + 'static,
+        <T::TlsConnect as TlsConnect<Socket>>::Future: Send,
+    {
+        Ok(Self::new(Database::new(with_defaults(settings)?, tls)))
+    }
+
+    /// Parses the settings. This is not async, so that the client of the database is compiled with casty.
+    fn without_tls(settings: &str) -> Result<Self, SinkError> {
+        let settings = settings.parse().map_err(SinkError::unavailable)?;
+        Ok(Self::new(Database::new(with_defaults(settings)?, NoTls)))
+    }
+
+    fn new(database: Database) -> Self {
+        Self(Arc::new(Shared { pool: Pool::new(database), lacks_views: AtomicBool::new(false) }))
+    }
+
+    /// Begins a transaction in which the tables exist, and belong to this cluster.
+    async fn begin(&self, tables: &Tables, cluster: &str) -> Result<Transaction<'_>, Failure> {
+        let transaction = self.0.pool.begin().await?;
+        match tables.claim(transaction.client(), cluster).await {
+            Ok(()) => return Ok(transaction),
+            Err(failure) if failure.is_missing_table() => transaction.roll_back().await,
+            Err(failure) => return Err(failure),
+        }
+        // The tables are committed first, because they must stay if the call fails.
+        let creation = self.0.pool.begin().await?;
+        creation.client().batch_execute(&tables.creation()).await?;
+        creation.commit().await?;
+        let transaction = self.0.pool.begin().await?;
+        tables.claim(transaction.client(), cluster).await?;
+        Ok(transaction)
+    }
+
+    /// Creates missing views. After a failure, the next check of the positions tries again.
+    async fn add_views(&self, source: &Source) {
+        let adding = async {
+            let transaction = self.0.pool.begin().await?;
+            Views::of(source).add_missing(transaction.client()).await?;
+            transaction.commit().await
+        };
+        let added = timeout(VIEWS_WAIT, adding).await.unwrap_or(Err(Failure::Silent(VIEWS_WAIT)));
+        let has_warned = self.0.lacks_views.swap(added.is_err(), Ordering::Relaxed);
+        if let Err(failure) = added
+            && !has_warned
+        {
+            let error = self.error(failure);
+            tracing::warn!(mirror = %label(&source.mirror), error = %line(&error), "cannot create the views of a mirror; run the statements of `casty mirror views`");
+        }
+    }
+
+    fn error(&self, failure: Failure) -> SinkError {
+        failure.into_error(self.0.pool.database())
+    }
+}
+
+fn with_defaults(mut settings: Config) -> Result<Config, SinkError> {
+    if settings.get_hosts().is_empty() && settings.get_hostaddrs().is_empty() {
+        return Err(SinkError::unavailable("cannot use the settings for PostgreSQL: they name no host; add `host=`"));
+    }
+    if settings.get_connect_timeout().is_none() {
+        settings.connect_timeout(HOST_WAIT);
+    }
+    if settings.get_application_name().is_none() {
+        settings.application_name("casty mirror");
+    }
+    Ok(settings)
+}
+
+impl Sink for PostgresSink {
+    fn write<'a>(&'a self, batch: &'a Batch) -> SinkFuture<'a, ()> {
+        let writing = async move {
+            let tables = Tables::of(batch.source());
+            let transaction = self.begin(&tables, &batch.source().cluster).await?;
+            tables.advance(transaction.client(), batch).await?;
+            let refused = rows::write(transaction.client(), &tables, batch).await?;
+            if !refused.is_empty() {
+                transaction.roll_back().await;
+                return Err(SinkError::Refused(refused).into());
+            }
+            if let Some(parts) = batch.sweep() {
+                rows::sweep(transaction.client(), &tables, parts, batch.copy()).await?;
+            }
+            transaction.commit().await
+        };
+        Box::pin(writing.map_err(|failure| self.error(failure)))
+    }
+
+    fn positions<'a>(&'a self, source: &'a Source, parts: Range<i32>) -> SinkFuture<'a, Option<Vec<Position>>> {
+        let reading = async move {
+            let tables = Tables::of(source);
+            let transaction = self.begin(&tables, &source.cluster).await?;
+            let positions = tables.positions(transaction.client(), parts).await?;
+            transaction.commit().await?;
+            self.add_views(source).await;
+            Ok(Some(positions))
+        };
+        Box::pin(reading.map_err(|failure| self.error(failure)))
+    }
+
+    fn reset<'a>(&'a self, source: &'a Source, parts: Range<i32>) -> SinkFuture<'a, ()> {
+        let resetting = async move {
+            let tables = Tables::of(source);
+            let transaction = self.begin(&tables, &source.cluster).await?;
+            tables.reset(transaction.client(), parts).await?;
+            transaction.commit().await
+        };
+        Box::pin(resetting.map_err(|failure| self.error(failure)))
+    }
+
+    fn views(&self, source: &Source) -> Option<String> {
+        Some(Views::of(source).script())
+    }
+}
+
+impl fmt::Debug for PostgresSink {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("PostgresSink").field("database", &self.0.pool.database().to_string()).finish_non_exhaustive()
+    }
+}

@@ -1,0 +1,188 @@
+//! Applies the rows of a batch with one statement for each kind of change, and finds those that the database refuses.
+
+use std::borrow::Cow;
+use std::ops::Range;
+use std::time::Duration;
+
+use serde_json::{Value, json};
+use tokio::time::Instant;
+use tokio_postgres::types::ToSql;
+use tokio_postgres::{Client, Error};
+
+use super::failure::refusal;
+use super::names::{json_without_nul, without_nul};
+use super::tables::Tables;
+use crate::storage::mirror::{Batch, Change, MapHeader, Row};
+
+/// The longest id. It leaves room for a key in a row of an index.
+const SINK_ID_BYTES_MAX: usize = 1 << 10;
+
+/// After this time, a call returns the refused rows that it has found, so that it is not dropped. The next call finds more.
+const SEARCH_TIME: Duration = Duration::from_secs(10);
+
+/// The rows of a statement, from its [`Columns`]. An array that a kind of change does not need is empty.
+const CHANGED: &str =
+    "unnest($1::text[], $2::text[], $3::integer[], $4::bigint[], $5::text[], $6::text[], $7::bigint[], $8::text[])
+    AS changed (entity_type, id, part, map, key, value, version, maps)";
+
+/// Applies the rows. Returns the index and the cause of each refused one. The caller must roll back if there are any.
+pub(super) async fn write(client: &Client, tables: &Tables, batch: &Batch) -> Result<Vec<(usize, String)>, Error> {
+    let mut refused = Vec::new();
+    let mut storable = Vec::new();
+    for (index, row) in batch.rows().iter().enumerate() {
+        match (fault_of_id(row), &row.change) {
+            (None, _) => storable.push((index, row)),
+            (Some(why), Change::Entity { .. } | Change::Entry { .. }) => refused.push((index, why.to_owned())),
+            // The entity was never stored, so there is nothing to remove.
+            (Some(_), Change::Deleted | Change::MapDropped { .. } | Change::EntryRemoved { .. }) => {}
+        }
+    }
+    let deadline = Instant::now() + SEARCH_TIME;
+    let mut open = vec![&storable[..]];
+    while let Some(rows) = open.pop()
+        && !rows.is_empty()
+        && (refused.is_empty() || Instant::now() < deadline)
+    {
+        let Err(error) = attempt(client, tables, rows, batch.copy()).await else { continue };
+        let why = refusal(&error).ok_or(error)?;
+        client.batch_execute("ROLLBACK TO attempt; RELEASE attempt").await?;
+        if let [(index, _)] = rows {
+            refused.push((*index, why));
+        } else {
+            // Accepted rows stay applied, so that the second of two rows that exclude each other is found.
+            let (first, second) = rows.split_at(rows.len() / 2);
+            open.extend([second, first]);
+        }
+    }
+    Ok(refused)
+}
+
+fn fault_of_id(row: &Row) -> Option<&'static str> {
+    if row.id.as_str().len() > SINK_ID_BYTES_MAX {
+        return Some("its id has more than 1 KiB, which is too long for an index of PostgreSQL");
+    }
+    row.id.as_str().contains('\0').then_some("its id has a NUL, which PostgreSQL cannot store")
+}
+
+/// Applies rows after the savepoint `attempt`, which stays if that fails.
+async fn attempt(client: &Client, tables: &Tables, rows: &[(usize, &Row)], copy: i64) -> Result<(), Error> {
+    let schema = &tables.schema;
+    let mut changes = Changes::default();
+    for (_, row) in rows {
+        changes.add(row);
+    }
+    let delete = |table: &str, condition: &str| {
+        format!(
+            "DELETE FROM {schema}.{table} AS stored USING {CHANGED}
+            WHERE stored.entity_type = changed.entity_type AND stored.id = changed.id {condition}"
+        )
+    };
+    let put_entities = format!(
+        "INSERT INTO {schema}.casty_entities (entity_type, id, version, fields, maps, part, copy)
+        SELECT entity_type, id, version, value::jsonb, maps::jsonb, part, {copy} FROM {CHANGED}
+        ON CONFLICT (entity_type, id) DO UPDATE
+        SET version = excluded.version, fields = excluded.fields, maps = excluded.maps, part = excluded.part, copy = excluded.copy"
+    );
+    let put_entries = format!(
+        "INSERT INTO {schema}.casty_entries (entity_type, id, map, key, value, part, copy)
+        SELECT entity_type, id, map, key, value::jsonb, part, {copy} FROM {CHANGED}
+        ON CONFLICT (entity_type, id, map, key) DO UPDATE SET value = excluded.value, part = excluded.part, copy = excluded.copy"
+    );
+    client.batch_execute("SAVEPOINT attempt; SET CONSTRAINTS ALL DEFERRED").await?;
+    // No row changes twice in a batch, so removing first has the same result as the order of the batch.
+    changes.deleted.run(client, &delete("casty_entries", "")).await?;
+    changes.deleted.run(client, &delete("casty_entities", "")).await?;
+    changes.dropped.run(client, &delete("casty_entries", "AND stored.map = changed.map")).await?;
+    let remove_entries = delete("casty_entries", "AND stored.map = changed.map AND stored.key = changed.key");
+    changes.removed.run(client, &remove_entries).await?;
+    changes.entities.run(client, &put_entities).await?;
+    changes.entries.run(client, &put_entries).await?;
+    // A deferred constraint would otherwise fail the commit, when its row can no longer be found.
+    client.batch_execute("SET CONSTRAINTS ALL IMMEDIATE; RELEASE attempt").await
+}
+
+/// Deletes the rows of these parts that have another copy.
+pub(super) async fn sweep(client: &Client, tables: &Tables, parts: Range<i32>, copy: i64) -> Result<(), Error> {
+    let schema = &tables.schema;
+    // An index cannot answer `<>`.
+    let is_old = format!("part >= {} AND part < {} AND (copy < {copy} OR copy > {copy})", parts.start, parts.end);
+    for table in ["casty_entries", "casty_entities"] {
+        client.batch_execute(&format!("DELETE FROM {schema}.{table} WHERE {is_old}")).await?;
+    }
+    Ok(())
+}
+
+#[derive(Default)]
+struct Changes<'a> {
+    deleted: Columns<'a>,
+    dropped: Columns<'a>,
+    removed: Columns<'a>,
+    entities: Columns<'a>,
+    entries: Columns<'a>,
+}
+
+/// The changes of one kind.
+#[derive(Default)]
+struct Columns<'a> {
+    entity_type: Vec<Cow<'a, str>>,
+    id: Vec<&'a str>,
+    part: Vec<i32>,
+    map: Vec<i64>,
+    key: Vec<Cow<'a, str>>,
+    value: Vec<Cow<'a, str>>,
+    version: Vec<i64>,
+    maps: Vec<String>,
+}
+
+impl<'a> Changes<'a> {
+    fn add(&mut self, row: &'a Row) {
+        match &row.change {
+            Change::Entity { version, fields, maps } => {
+                self.entities.add(row);
+                self.entities.value.push(json_without_nul(fields));
+                self.entities.version.push(i64::from(*version));
+                self.entities.maps.push(json_of_maps(maps));
+            }
+            Change::Deleted => self.deleted.add(row),
+            Change::MapDropped { map } => {
+                self.dropped.add(row);
+                self.dropped.map.push(*map);
+            }
+            Change::Entry { map, key, value } => {
+                self.entries.add_entry(row, *map, key);
+                self.entries.value.push(json_without_nul(value));
+            }
+            Change::EntryRemoved { map, key } => self.removed.add_entry(row, *map, key),
+        }
+    }
+}
+
+impl<'a> Columns<'a> {
+    fn add(&mut self, row: &'a Row) {
+        self.entity_type.push(without_nul(&row.entity_type));
+        self.id.push(row.id.as_str());
+        self.part.push(row.part);
+    }
+
+    fn add_entry(&mut self, row: &'a Row, map: i64, key: &'a str) {
+        self.add(row);
+        self.map.push(map);
+        self.key.push(json_without_nul(key));
+    }
+
+    async fn run(&self, client: &Client, statement: &str) -> Result<(), Error> {
+        if self.id.is_empty() {
+            return Ok(());
+        }
+        let Self { entity_type, id, part, map, key, value, version, maps } = self;
+        let parameters: [&(dyn ToSql + Sync); 8] = [entity_type, id, part, map, key, value, version, maps];
+        // This prepares the statement in a round trip of its own, and closes it within the transaction. So the server counts the session as
+        // idle until all parameters have arrived. With `execute_typed`, no timeout would end the session of a node that freezes among them.
+        client.execute(statement, &parameters).await.map(drop)
+    }
+}
+
+fn json_of_maps(maps: &[MapHeader]) -> String {
+    let members = maps.iter().map(|map| (without_nul(map.name), json!({ "id": map.id, "len": map.len })));
+    members.collect::<Value>().to_string()
+}
