@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::process::{self, Command, Output};
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use tempfile::TempDir;
+use tempfile::{NamedTempFile, TempDir};
 
 /// The folder into which Debian's packages install PostgreSQL, by version.
 const DEBIAN: &str = "/usr/lib/postgresql";
@@ -77,6 +77,17 @@ impl Postgres {
     /// Returns the folder that contains the socket.
     pub fn folder(&self) -> &Path {
         self.folder.path()
+    }
+
+    /// Gives a script to `psql` as its input. Returns the rows that it prints, or its messages if it fails.
+    pub fn psql(&self, script: &str) -> Result<String, String> {
+        let input = NamedTempFile::new().expect("a file");
+        fs::write(&input, script).expect("a file is written");
+        let settings = format!("{} port={} client_encoding=UTF8", self.settings(), self.port.unwrap_or(5_432));
+        let mut psql = self.command("psql", &["--no-psqlrc", "--quiet", "--no-align", "--tuples-only", &settings]);
+        let output = psql.stdin(input.into_file()).output().expect("a program runs");
+        let text = |bytes| String::from_utf8_lossy(bytes).into_owned();
+        if output.status.success() { Ok(text(&output.stdout)) } else { Err(text(&output.stderr)) }
     }
 
     /// Stops the server. The mode `fast` aborts open transactions, and `immediate` is like a crash.

@@ -27,6 +27,7 @@ mod database;
 mod faults;
 mod first_release;
 mod kept;
+mod mirror;
 mod owners;
 mod pooler;
 mod postgres;

@@ -13,14 +13,14 @@ use tokio_postgres_rustls::MakeRustlsConnect;
 
 type Authority = CertifiedIssuer<'static, KeyPair>;
 
-fn authority() -> Authority {
+pub(crate) fn authority() -> Authority {
     let mut params = CertificateParams::default();
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     CertifiedIssuer::self_signed(params, KeyPair::generate().unwrap()).unwrap()
 }
 
 /// Starts a server whose certificate is signed by this CA.
-async fn server(authority: &Authority) -> Option<Postgres> {
+pub(crate) async fn server(authority: &Authority) -> Option<Postgres> {
     let key = KeyPair::generate().unwrap();
     let certificate = CertificateParams::new(["127.0.0.1".to_owned()]).unwrap().signed_by(&key, authority).unwrap();
     spawn_blocking(move || Postgres::start_with_tls(&certificate.pem(), &key.serialize_pem())).await.unwrap()
@@ -28,11 +28,17 @@ async fn server(authority: &Authority) -> Option<Postgres> {
 
 /// Connects with this CA as the only trusted one.
 async fn connect(server: &Postgres, trusted: &Authority) -> Result<PostgresStore, EntityStoreError> {
+    let (settings, tls) = client(server, trusted);
+    PostgresStore::connect_with(settings, tls).await
+}
+
+/// Returns the settings of a client that trusts only this CA.
+pub(crate) fn client(server: &Postgres, trusted: &Authority) -> (Config, MakeRustlsConnect) {
     let mut roots = RootCertStore::empty();
     roots.add(trusted.der().clone()).unwrap();
     let tls = ClientConfig::builder().with_root_certificates(roots).with_no_client_auth();
     let settings: Config = format!("{} sslmode=require", server.settings_of_port()).parse().unwrap();
-    PostgresStore::connect_with(settings, MakeRustlsConnect::new(tls)).await
+    (settings, MakeRustlsConnect::new(tls))
 }
 
 #[tokio::test]
