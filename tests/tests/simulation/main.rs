@@ -7,6 +7,7 @@ mod determinism;
 mod findings;
 mod history;
 mod losses;
+mod mirrors;
 mod mixed;
 mod porcupine;
 mod program;

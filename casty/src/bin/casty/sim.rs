@@ -6,6 +6,7 @@ use std::sync::mpsc::channel;
 use std::time::{Duration, Instant};
 use std::{io, iter, thread};
 
+use casty::testkit::Program;
 use casty::testkit::sim::{Failure, Faults, Passed, Scenario, Sim};
 use clap::{Args, ValueEnum};
 use indicatif::{ProgressBar, ProgressStyle};
@@ -78,6 +79,8 @@ enum Kind {
     Flows,
     /// An archive with a faulty store, and the restore of a random point: the mixed workload, maps and indexes, or flows
     Archive,
+    /// Only a mirror with a faulty sink: three of eleven seeds have deploys, and two have a restore
+    Mirror,
 }
 
 impl Kind {
@@ -199,28 +202,57 @@ impl Options {
         if let Some(target) = &self.log {
             sim = sim.log_also(target);
         }
+        let add_mirror = |scenario: &mut Scenario| {
+            // The remainders of the smaller primes make other choices.
+            if seed % 11 >= 6 {
+                scenario.mirror();
+            }
+        };
         match self.kind_of(seed) {
             Kind::Short => sim.run_one(seed, Scenario::mixed),
             Kind::Long => sim.long_fault().run_one(seed, Scenario::mixed),
             Kind::Orderly => sim.faults(Faults::orderly()).run_one(seed, Scenario::mixed),
-            Kind::Restore => sim.restore().run_one(seed, Scenario::mixed),
-            Kind::Archive => sim.restore_from_archive().run_one(seed, |scenario| match seed % 3 {
-                0 => scenario.flows(false),
-                1 => scenario.maps_and_indexes(false),
-                _ => scenario.mixed(),
+            Kind::Restore => sim.restore().run_one(seed, |scenario| {
+                scenario.mixed();
+                add_mirror(scenario);
             }),
+            Kind::Archive => sim.restore_from_archive().run_one(seed, |scenario| {
+                match seed % 3 {
+                    0 => scenario.flows(false),
+                    1 => scenario.maps_and_indexes(false),
+                    _ => scenario.mixed(),
+                }
+                add_mirror(scenario);
+            }),
+            Kind::Mirror => match seed % 11 {
+                3 => sim.restore().run_one(seed, Scenario::mirror),
+                7 => sim.restore_from_archive().run_one(seed, Scenario::mirror),
+                9 => sim.faults(Faults::orderly()).run_one(seed, Scenario::mirror),
+                2 | 6 | 10 => sim.run_one(seed, |scenario| {
+                    // The last rollout is the undo, or the second deploy.
+                    scenario.deploys(vec![Program::default(); if seed.is_multiple_of(2) { 3 } else { 4 }]);
+                    scenario.mirror();
+                }),
+                _ => sim.run_one(seed, Scenario::mirror),
+            },
             Kind::Rush if seed.is_multiple_of(2) => sim.run_one(seed, Scenario::rush),
             Kind::Rush => sim.faults(Faults::orderly()).run_one(seed, Scenario::rush),
             Kind::Deploy => {
                 let sim = sim.lasting(Duration::from_secs(self.lasting.saturating_mul(3)));
                 let sim = if (seed / 3).is_multiple_of(3) { sim.faults(Faults::orderly()) } else { sim };
-                sim.run_one(seed, Scenario::rollbacks)
+                sim.run_one(seed, |scenario| {
+                    scenario.rollbacks();
+                    add_mirror(scenario);
+                })
             }
             Kind::Data => {
                 let deploys = !seed.is_multiple_of(2);
                 let sim = if deploys { sim.lasting(Duration::from_secs(self.lasting.saturating_mul(3))) } else { sim };
                 let sim = if seed.is_multiple_of(6) { sim.restore() } else { sim };
-                sim.run_one(seed, |scenario| scenario.maps_and_indexes(deploys))
+                sim.run_one(seed, |scenario| {
+                    scenario.maps_and_indexes(deploys);
+                    add_mirror(scenario);
+                })
             }
             Kind::Flows => {
                 let deploys = !seed.is_multiple_of(2);

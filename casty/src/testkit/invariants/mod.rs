@@ -6,6 +6,7 @@
 mod committed;
 mod entries;
 mod leaders;
+mod marks;
 mod matching;
 mod neighbours;
 #[cfg(feature = "sim")]
@@ -71,6 +72,7 @@ pub(super) fn of_every_cluster() -> Vec<Box<dyn Invariant>> {
         Box::new(Periodic(matching::LogsMatch::default())),
         Box::new(Periodic(committed::CommittedEntriesNeverChange::default())),
         Box::new(Periodic(tables::TablesAgree::default())),
+        Box::new(Periodic(marks::MarksAreBounded::default())),
         Box::new(Periodic(votes::VotesAreOdd)),
         Box::new(Periodic(neighbours::ClustersStayApart)),
     ]

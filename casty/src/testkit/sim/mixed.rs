@@ -11,7 +11,9 @@ use super::scenario::Check;
 use super::{Client, FaultKind, Faults, Scenario, Sim};
 use crate::base::{BoxError, stable_hash};
 use crate::testkit::invariants::{judge, judge_despite_losses, judge_without_failures, rewind};
-use crate::testkit::workload::{self, Agents, Books, Clerks, Diaries, Objects, Pace, Runs, Rush, Shelves, Tellers};
+use crate::testkit::workload::{
+    self, Agents, Books, Clerks, Diaries, Lockers, Objects, Pace, Runs, Rush, Shelves, Tellers,
+};
 
 /// The range of timeouts for asks to entities in an external store, in milliseconds. The longest ones exceed the time for which
 /// a node retries a store that fails.
@@ -108,6 +110,34 @@ impl Scenario {
         self.configure(move |_, config| of_nodes.configure(config));
         self.client(move |client| of_clients.clone().run(client));
         self.finally("each run ends, and its outcome is true", move |client| of_check.clone().check(client));
+    }
+
+    /// Adds entities with maps, and their [mirror](crate::mirror) in a sink that fails, hangs, applies batches late, refuses rows and goes
+    /// back. Each batch must have committed states, and after the faults the sink must equal the entities.
+    ///
+    /// Call it after all [`deploys`](Self::deploys). Each of them then also adds a field and a map to these entities, or undoes that.
+    pub fn mirror(&mut self) {
+        // Maps and mirrors need the newest level.
+        self.upgrades = false;
+        self.programs = Lockers::programs(std::mem::take(&mut self.programs));
+        let [of_nodes, of_setup, of_clients, of_operator, of_sink, of_check] =
+            std::array::repeat(Lockers::draw(self.seed(), self.clients.is_empty()));
+        self.configure(move |_, config| of_nodes.configure(config));
+        self.setup(move |client| {
+            let start = of_setup.clone().start(client);
+            async move {
+                // The other clients of the node do not wait for the mirror.
+                tokio::spawn(start);
+                Ok(())
+            }
+        });
+        self.client(move |client| of_clients.clone().run(client));
+        self.client(move |client| of_operator.clone().operate(client));
+        self.always(of_sink);
+        self.finally("the sink of a mirror equals the cluster", move |client| of_check.clone().check_equal(client));
+        let mut check = Check::new("a mirror that has caught up leaves no marks", Lockers::check_marks);
+        check.is_for_each_node = true;
+        self.finally.push(check);
     }
 
     fn idle_callers(&mut self) {

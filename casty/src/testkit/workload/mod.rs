@@ -4,7 +4,7 @@
 //! clock, the random numbers and the signal to stop. The clients write to shared [`Books`], and the checks of
 //! [`invariants`](super::invariants) use [`Books::recording`].
 //!
-//! [`MapsAndFlows`] adds maps, indexes, flows and rollouts to real processes. The agents, the clerks, the diaries, the idle callers and the rush only run in
+//! [`MapsAndFlows`] adds maps, indexes, flows and rollouts to real processes. The agents, the clerks, the diaries, the idle callers, the lockers and the rush only run in
 //! simulations, because their checks have to know whether anything has failed.
 
 mod agents;
@@ -18,6 +18,7 @@ mod deployed;
 mod diaries;
 mod entries;
 mod idle_callers;
+mod lockers;
 mod objects;
 mod pace;
 mod probe;
@@ -39,6 +40,7 @@ pub use deployed::MapsAndFlows;
 pub(super) use diaries::Diaries;
 pub use entries::{Change, Entry};
 pub(super) use idle_callers::{check_first_sends, connect_idle_caller};
+pub(super) use lockers::Lockers;
 pub use objects::{AccountInput, AccountModel, AccountOutput, Objects};
 pub use pace::Pace;
 pub use probe::read_all;

@@ -6,6 +6,8 @@ use std::io;
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::marks::first_stamp;
+use super::size::{BatchSize, Limit};
 use super::{Head, List, MapsOfType, Mark, Marked, RowRefusal};
 use crate::base::EntityId;
 use crate::codec::decode;
@@ -15,12 +17,6 @@ use crate::entity::table::{EntityRow, IdRange, Row, RowName, SharedState, rows_p
 use crate::ledger::{Space, map_name};
 use crate::state::maps_in;
 use crate::storage::{KeyScan, StateStore};
-
-/// A batch ends with the entity that reaches this number of rows. It has no more rows of one entity either.
-const MIRROR_BATCH_ROWS_MAX: usize = 1_000;
-
-/// The same limit for their stored size.
-const MIRROR_BATCH_BYTES_MAX: usize = 4 << 20;
 
 /// The size of a page of keys. A batch has rows of only one page, so that its confirmation fits into a log entry.
 const PAGE_BYTES: usize = 512 << 10;
@@ -46,6 +42,8 @@ pub(crate) struct Walk {
     listed: VecDeque<Mark>,
     next: Cursor,
     is_copy: bool,
+    /// Waiting marks that were added after this stamp are left to the next walk. A growing map would keep this one from ending.
+    through: Option<u64>,
     /// How many of the listed rows the last read has covered.
     taken: usize,
 }
@@ -66,17 +64,27 @@ pub(crate) struct ReadEntity {
 
 impl Walk {
     pub(crate) fn over(list: List) -> Self {
-        Self { listed: VecDeque::new(), next: Cursor::Marks(list, Vec::new()), is_copy: false, taken: 0 }
+        Self { listed: VecDeque::new(), next: Cursor::Marks(list, Vec::new()), is_copy: false, through: None, taken: 0 }
+    }
+
+    pub(crate) fn of_changes(through: u64) -> Self {
+        Self { through: Some(through), ..Self::over(List::Waiting) }
     }
 
     pub(crate) fn of_copy(cursor: Cursor) -> Self {
-        Self { listed: VecDeque::new(), next: cursor, is_copy: true, taken: 0 }
+        Self { listed: VecDeque::new(), next: cursor, is_copy: true, through: None, taken: 0 }
     }
 
     /// Returns the listed rows. There are none only at the end.
     pub(crate) fn page(&mut self, table: &SharedState, head: &Head) -> io::Result<&[Mark]> {
         while self.listed.is_empty() && self.next != Cursor::End {
-            let (marks, next) = table.list(head, &self.next)?;
+            let (mut marks, next) = table.list(head, &self.next)?;
+            // The walk ends with its last page anyway, and most walks have only one.
+            if let Some(through) = self.through
+                && next != Cursor::End
+            {
+                marks = table.added_through(through, head, marks)?;
+            }
             self.listed = marks.into();
             self.next = next;
         }
@@ -84,7 +92,7 @@ impl Walk {
     }
 
     /// Reads the next batch, which is empty only at the end. The same rows are read again unless [`advance`](Self::advance) follows.
-    pub(crate) fn read(&mut self, table: &SharedState, head: &Head) -> io::Result<Vec<ReadEntity>> {
+    pub(crate) fn read(&mut self, table: &SharedState, head: &Head, size: BatchSize) -> io::Result<Vec<ReadEntity>> {
         let is_copy = self.is_copy;
         let is_slow = table.reads_slowly();
         let mut entities = Vec::new();
@@ -95,16 +103,17 @@ impl Walk {
         for marks in self.page(table, head)?.chunk_by(is_same) {
             if is_slow {
                 // The rows fit each other only under the lock. So the first read only fills the cache.
-                let _ = table.read(|rows| ReadEntity::read(rows, head, 0, marks, is_copy));
+                let _ = table.read(|rows| ReadEntity::read(rows, head, 0, marks, is_copy, size.of_entity()));
             }
             let state = table.lock();
-            let (entity, covered) = ReadEntity::read(&*state.rows, head, state.mirrors.counter, marks, is_copy)?;
+            let (entity, covered) =
+                ReadEntity::read(&*state.rows, head, state.mirrors.counter, marks, is_copy, size.of_entity())?;
             drop(state);
             taken += covered;
             rows += 1 + entity.rows.len();
             bytes += entity.bytes;
             entities.push(entity);
-            if covered < marks.len() || rows >= MIRROR_BATCH_ROWS_MAX || bytes >= MIRROR_BATCH_BYTES_MAX {
+            if covered < marks.len() || size.of_batch().is_reached(rows, bytes) {
                 break;
             }
         }
@@ -140,7 +149,14 @@ impl Walk {
 
 impl ReadEntity {
     /// Reads the entity of these marks, which must not be empty. Also returns how many of them it has covered.
-    fn read(rows: &dyn StateStore, head: &Head, seen: u64, marks: &[Mark], is_copy: bool) -> io::Result<(Self, usize)> {
+    fn read(
+        rows: &dyn StateStore,
+        head: &Head,
+        seen: u64,
+        marks: &[Mark],
+        is_copy: bool,
+        limit: Limit,
+    ) -> io::Result<(Self, usize)> {
         let Mark { entity_type, entity: ref id, .. } = marks[0];
         let Row { state, events, .. } = Row::read(rows, &row_key(entity_type, id.as_str()))?.unwrap_or_default();
         let state_bytes: usize = state.iter().chain(&events).map(Bytes::len).sum();
@@ -152,12 +168,12 @@ impl ReadEntity {
         let state = state.map(|state| (state, events));
         let mut entity = Self { entity_type, id: id.clone(), seen, state, rows: BTreeMap::new(), bytes: 0 };
         entity.add_drops_before(&maps, rows, head)?;
-        let covered = entity.add(marks, &maps, rows)?;
-        if shows_maps && !is_copy && covered < MIRROR_BATCH_ROWS_MAX {
+        let covered = entity.add(marks, &maps, rows, limit)?;
+        if shows_maps && !is_copy && covered < limit.rows {
             // The fields arrive together with the entries that have changed since the listing, or are on its next page.
             let prefix = head.entity_prefix(List::Waiting, entity_type, id.as_str());
-            let (keys, _) = scan(rows, prefix, &[])?;
-            entity.add(&parse(&keys)?, &maps, rows)?;
+            let (keys, _) = scan(rows, prefix, &[], limit.rows)?;
+            entity.add(&parse(&keys)?, &maps, rows, limit)?;
         }
         entity.bytes += state_bytes;
         Ok((entity, covered))
@@ -176,9 +192,9 @@ impl ReadEntity {
     }
 
     /// Adds the first rows of a list, up to the limits, and returns their number. The state has the `maps`.
-    fn add(&mut self, marks: &[Mark], maps: &[u64], rows: &dyn StateStore) -> io::Result<usize> {
+    fn add(&mut self, marks: &[Mark], maps: &[u64], rows: &dyn StateStore, limit: Limit) -> io::Result<usize> {
         for (covered, Mark { row, .. }) in marks.iter().enumerate() {
-            if self.rows.len() >= MIRROR_BATCH_ROWS_MAX || self.bytes >= MIRROR_BATCH_BYTES_MAX {
+            if limit.is_reached(self.rows.len(), self.bytes) {
                 return Ok(covered);
             }
             let is_in_state = row.map_and_key().is_some_and(|(map, _)| maps.contains(&map));
@@ -202,6 +218,7 @@ impl ReadEntity {
 impl SharedState {
     /// Returns a page, which may be empty, and the place of the next one.
     fn list(&self, head: &Head, cursor: &Cursor) -> io::Result<(Vec<Mark>, Cursor)> {
+        let rows_max = BatchSize::default().of_batch().rows;
         let after_type = |tag: u32| tag.checked_add(1).map_or(Cursor::End, |next| Cursor::Ids(next, Vec::new()));
         match cursor {
             Cursor::Ids(first, from) => {
@@ -220,7 +237,7 @@ impl SharedState {
             }
             Cursor::Entries(tag, from) => {
                 let prefix = rows_prefix(Space::Entries, Some((*tag, None)));
-                let (keys, next) = self.read(|rows| scan(rows, prefix, from))?;
+                let (keys, next) = self.read(|rows| scan(rows, prefix, from, rows_max))?;
                 let mut marks = Vec::new();
                 for key in keys {
                     let RowName { entity, name, .. } = RowName::of_key(Space::Entries, &key).ok_or_else(malformed)?;
@@ -229,20 +246,35 @@ impl SharedState {
                 Ok((marks, next.map_or_else(|| after_type(*tag), |next| Cursor::Entries(*tag, next))))
             }
             Cursor::Marks(list, from) => {
-                let (keys, next) = self.read(|rows| scan(rows, head.prefix(*list), from))?;
+                let (keys, next) = self.read(|rows| scan(rows, head.prefix(*list), from, rows_max))?;
                 Ok((parse(&keys)?, next.map_or(Cursor::End, |next| Cursor::Marks(*list, next))))
             }
             Cursor::End => Ok((Vec::new(), Cursor::End)),
         }
     }
 
+    /// Returns the waiting marks among these that were added up to a stamp.
+    fn added_through(&self, stamp: u64, head: &Head, marks: Vec<Mark>) -> io::Result<Vec<Mark>> {
+        self.read(|rows| {
+            let mut earlier = Vec::with_capacity(marks.len());
+            for mark in marks {
+                if rows.get(&head.key_of(List::Waiting, &mark))?.is_some_and(|value| first_stamp(&value) <= stamp) {
+                    earlier.push(mark);
+                }
+            }
+            Ok(earlier)
+        })
+    }
+
     /// Returns the first refused rows of a mirror.
     pub(crate) fn refused_rows(&self, head: &Head, rows_max: usize) -> io::Result<Vec<(Mark, RowRefusal)>> {
         let mut refused = Vec::new();
-        for mark in Walk::over(List::Refused).page(self, head)?.iter().take(rows_max) {
-            let key = head.key(List::Refused, mark.entity_type, mark.entity.as_str(), &mark.row);
-            if let Some(value) = self.read(|rows| rows.get(&key))? {
-                refused.push((mark.clone(), decode(&value).map_err(io::Error::other)?));
+        let mut walk = Walk::over(List::Refused);
+        while refused.len() < rows_max {
+            walk.page(self, head)?;
+            let Some(mark) = walk.listed.pop_front() else { break };
+            if let Some(value) = self.read(|rows| rows.get(&head.key_of(List::Refused, &mark)))? {
+                refused.push((mark, decode(&value).map_err(io::Error::other)?));
             }
         }
         Ok(refused)
@@ -253,8 +285,8 @@ fn entry_key(entity_type: u32, entity: &EntityId, name: &Bytes) -> Vec<u8> {
     RowName { space: Space::Entries, entity_type, entity: entity.clone(), name: name.clone() }.key()
 }
 
-fn scan(rows: &dyn StateStore, prefix: Vec<u8>, from: &[u8]) -> io::Result<KeyPage> {
-    let mut scan = KeyScan::new(prefix, from.to_vec(), |_, _| true, MIRROR_BATCH_ROWS_MAX, PAGE_BYTES);
+fn scan(rows: &dyn StateStore, prefix: Vec<u8>, from: &[u8], rows_max: usize) -> io::Result<KeyPage> {
+    let mut scan = KeyScan::new(prefix, from.to_vec(), |_, _| true, rows_max, PAGE_BYTES);
     rows.scan(&mut scan)?;
     let (keys, next) = scan.finish();
     Ok((keys.into_iter().collect(), next))

@@ -9,6 +9,7 @@ mod courier;
 pub(super) mod diary;
 pub(super) mod guide;
 mod list;
+pub(super) mod locker;
 mod party;
 mod register;
 pub(super) mod shelf;
