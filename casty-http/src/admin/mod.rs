@@ -7,6 +7,7 @@ mod data;
 mod download;
 mod importer;
 mod json;
+mod mirrors;
 mod output;
 mod put_back;
 mod routes;
@@ -74,6 +75,8 @@ struct Shared {
     cluster: String,
     config: RwLock<Arc<Config>>,
     requests: Arc<Semaphore>,
+    /// Waits for mirrors have their own limit, so that those for a dead sink keep no other request out.
+    mirror_waits: Arc<Semaphore>,
     budget: Budget,
 }
 
@@ -101,6 +104,7 @@ impl Admin {
             cluster: node.name().to_owned(),
             config,
             requests,
+            mirror_waits: Arc::new(Semaphore::new(mirrors::MIRROR_WAITS_MAX)),
             budget: Budget::default(),
         }))
     }

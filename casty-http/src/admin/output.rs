@@ -1,4 +1,4 @@
-//! A response whose body a blocking thread writes.
+//! A response whose body is sent while it is made.
 
 use std::convert::Infallible;
 use std::io::{self, BufWriter, Write};
@@ -6,7 +6,7 @@ use std::io::{self, BufWriter, Write};
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use casty::text::line;
-use futures_util::{StreamExt, stream};
+use futures_util::{Stream, StreamExt, stream};
 use http::header::{CACHE_CONTROL, CONTENT_TYPE, X_CONTENT_TYPE_OPTIONS};
 use http::request::Parts;
 use serde_json::{Value, json};
@@ -43,12 +43,17 @@ pub(super) fn lines(
 ) -> Response {
     streamed(head, JSON_LINES, move |out| {
         let _permit = permit;
-        let last = match write(out) {
-            Ok(end) => json!({ "end": end }),
-            Err(problem) => json!({ "error": { "status": problem.status.as_u16(), "detail": problem.detail } }),
-        };
+        let last = last_line(write(out));
         writeln!(out, "{last}")
     })
+}
+
+/// Returns the JSON line that ends an answer.
+pub(super) fn last_line(result: Result<Value, Problem>) -> Value {
+    match result {
+        Ok(end) => json!({ "end": end }),
+        Err(problem) => json!({ "error": { "status": problem.status.as_u16(), "detail": problem.detail } }),
+    }
 }
 
 /// Returns a response with all that `write` writes. Its body is cut off if the server stops, so its last bytes must show that it is complete.
@@ -64,6 +69,15 @@ pub(super) fn streamed(
             tracing::warn!(error = %line(&error), "cannot finish an answer to an operator");
         }
     });
+    of_parts(head, content_type, stream::poll_fn(move |cx| parts.poll_recv(cx)))
+}
+
+/// Returns a response with the parts of a stream. Its body is cut off if the server stops.
+pub(super) fn of_parts(
+    head: &Parts,
+    content_type: &'static str,
+    parts: impl Stream<Item = Bytes> + Send + 'static,
+) -> Response {
     let stopping = head.extensions.get::<Stopping>().cloned();
     let stopped = async move {
         match stopping {
@@ -71,7 +85,7 @@ pub(super) fn streamed(
             None => std::future::pending().await,
         }
     };
-    let parts = stream::poll_fn(move |cx| parts.poll_recv(cx)).take_until(stopped).map(Ok::<_, Infallible>);
+    let parts = parts.take_until(stopped).map(Ok::<_, Infallible>);
     let headers = [(CONTENT_TYPE, content_type), (CACHE_CONTROL, "no-store"), (X_CONTENT_TYPE_OPTIONS, "nosniff")];
     (headers, axum::body::Body::from_stream(parts)).into_response()
 }

@@ -20,12 +20,13 @@ use tokio::task::{JoinError, spawn_blocking};
 
 use super::backups::{Backup, Backups};
 use super::data::{Change, Export};
-use super::output::{lines, streamed};
+use super::mirrors::{OfMirror, Wait};
+use super::output::{lines, of_parts, streamed};
 use super::put_back::OfPoint;
 use super::state::Entity;
 use super::stuck::{self, Repair};
 use super::{Shared, archive, download, runs};
-use crate::body::{invalid, json_response, parse_json, parse_query, read_json, read_lines};
+use crate::body::{JSON_LINES, invalid, json_response, parse_json, parse_query, read_json, read_lines};
 use crate::console::{ASSETS, PAGE};
 use crate::problem::{Kind, Problem};
 use crate::tokens::Role;
@@ -75,6 +76,11 @@ enum Route {
     DropPoints,
     Retire,
     Delete,
+    MirrorViews,
+    MirrorWait,
+    MirrorRefused,
+    MirrorCopy,
+    MirrorRetire,
 }
 
 impl Route {
@@ -116,6 +122,11 @@ impl Route {
             "/api/v1/archive/drop" => (Self::DropPoints, Some(Role::Repair)),
             "/api/v1/archive/retire" => (Self::Retire, Some(Role::Repair)),
             "/api/v1/delete" => (Self::Delete, Some(Role::Repair)),
+            "/api/v1/mirror/views" => (Self::MirrorViews, Some(Role::Inspect)),
+            "/api/v1/mirror/wait" => (Self::MirrorWait, Some(Role::Inspect)),
+            "/api/v1/mirror/refused" => (Self::MirrorRefused, Some(Role::Inspect)),
+            "/api/v1/mirror/copy" => (Self::MirrorCopy, Some(Role::Repair)),
+            "/api/v1/mirror/retire" => (Self::MirrorRetire, Some(Role::Repair)),
             _ => {
                 let &(_, content_type, text) =
                     ASSETS.iter().find(|(name, ..)| path.strip_prefix("/assets/") == Some(name))?;
@@ -358,6 +369,20 @@ impl Shared {
                 let OfEntity { r#type, id } = parse_json(&body)?;
                 ok(&to_the_end(permit, change().delete(r#type, id)).await?)
             }
+            Route::MirrorViews => ok(&query::<OfMirror>(&head)?.views(monitor, &config).await?),
+            Route::MirrorWait => {
+                let lines = query::<Wait>(&head)?.begin(monitor.clone(), &config, self.mirror_waits.clone()).await?;
+                Ok(of_parts(&head, JSON_LINES, lines))
+            }
+            Route::MirrorRefused => ok(&query::<OfMirror>(&head)?.refused(monitor, &config).await?),
+            Route::MirrorCopy => accepted(
+                to_the_end(permit, parse_json::<OfMirror>(&body)?.copy(monitor.clone(), config.clone(), name()))
+                    .await?,
+            ),
+            Route::MirrorRetire => accepted(
+                to_the_end(permit, parse_json::<OfMirror>(&body)?.retire(monitor.clone(), config.clone(), name()))
+                    .await?,
+            ),
         }
     }
 

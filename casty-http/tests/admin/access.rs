@@ -43,6 +43,11 @@ async fn each_path_needs_its_role() {
         ("POST /api/v1/archive/put-back", "", 4, 415),
         ("POST /api/v1/archive/drop", r#"{"before": "latest"}"#, 4, 409),
         ("POST /api/v1/archive/retire", "{}", 4, 202),
+        ("GET /api/v1/mirror/views?name=reports", "", 1, 404),
+        ("GET /api/v1/mirror/wait?name=reports", "", 1, 404),
+        ("GET /api/v1/mirror/refused?name=reports", "", 1, 404),
+        ("POST /api/v1/mirror/copy", r#"{"name": "reports"}"#, 4, 404),
+        ("POST /api/v1/mirror/retire", r#"{"name": "reports"}"#, 4, 404),
     ];
     assert_eq!(
         include_str!("../../src/admin/routes.rs").matches("\"/api/v1/").count(),

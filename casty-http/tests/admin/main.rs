@@ -14,5 +14,6 @@ mod entities;
 mod health;
 #[path = "../api/log.rs"]
 mod log;
+mod mirrors;
 mod runs;
 mod stuck;

@@ -8,6 +8,7 @@ mod commands;
 mod contract;
 mod data;
 mod keys;
+mod mirror;
 mod mock;
 mod put_back;
 mod recover;

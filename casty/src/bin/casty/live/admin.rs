@@ -25,11 +25,14 @@ const ANSWER_BYTES_MAX: u64 = 64 * 1024 * 1024;
 /// The largest file with a token or with certificates that the commands read.
 const CREDENTIAL_BYTES_MAX: u64 = 1024 * 1024;
 
+/// How long a request may take without `--timeout`.
+const DEFAULT_TIMEOUT: Duration = Duration::from_secs(15);
+
 /// A longer timeout would overflow the clock.
 const LONGEST_TIMEOUT: Duration = Duration::from_secs(u32::MAX as u64);
 
 /// The time between two requests of a command that waits.
-const POLL_EVERY: Duration = Duration::from_millis(500);
+pub(super) const POLL_EVERY: Duration = Duration::from_millis(500);
 
 /// How to reach the cluster, and how to print its answers.
 #[derive(Args, Clone, Debug)]
@@ -44,9 +47,9 @@ pub(super) struct Access {
     /// The CA of the node's certificate for HTTPS, instead of the public CAs [env: CASTY_CA_FILE]
     #[arg(long, global = true, value_name = "FILE")]
     ca_file: Option<PathBuf>,
-    /// How long one request may take
-    #[arg(long, global = true, value_name = "TIME", default_value = "15s", value_parser = duration)]
-    timeout: Duration,
+    /// How long one request may take [default: 15s]
+    #[arg(long, global = true, value_name = "TIME", value_parser = duration)]
+    pub(super) timeout: Option<Duration>,
     /// Print JSON
     #[arg(long, global = true)]
     pub(super) json: bool,
@@ -99,7 +102,7 @@ impl Access {
         }
         // The token goes only to the host of the URL, so neither a proxy nor a redirect is used.
         let config = Agent::config_builder().proxy(None).max_redirects(0).http_status_as_error(false);
-        let timeout = self.timeout.min(LONGEST_TIMEOUT);
+        let timeout = self.timeout.unwrap_or(DEFAULT_TIMEOUT).min(LONGEST_TIMEOUT);
         let agent = config.tls_config(tls.build()).timeout_global(Some(timeout)).build().new_agent();
         Ok(Admin { agent, url, token: token_in(&token)?, prints_json: self.json })
     }
@@ -214,6 +217,18 @@ impl Admin {
             }
         };
         self.reader(response)
+    }
+
+    /// Sends a GET request, and may wait this long for the answer.
+    pub(super) fn get_slow<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        query: &[(&str, &str)],
+        wait: Duration,
+    ) -> Result<Answer<T>, Failure> {
+        let request = self.agent.get(format!("{}/api/v1/{path}", self.url)).query_pairs(query.iter().copied());
+        let request = self.waiting(request.header("authorization", format!("Bearer {}", self.token)), wait);
+        self.with_progress(|| self.answer(request.call()))
     }
 
     /// Posts JSON, and may wait this long for the answer.

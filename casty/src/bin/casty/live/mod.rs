@@ -9,6 +9,7 @@ mod export;
 mod flows;
 mod import;
 mod input;
+mod mirror;
 mod operations;
 mod parts;
 mod progress;
@@ -88,6 +89,9 @@ pub(crate) enum Command {
     /// List, verify and drop the restore points of the archive, and find the entities that were written
     #[command(after_help = EXIT_CODES)]
     Archive(archive::Options),
+    /// Show the mirrors, wait for one, print its views or its refused rows, copy it again, or retire it
+    #[command(after_help = EXIT_CODES)]
+    Mirror(mirror::Options),
 }
 
 pub(crate) fn run(command: &Command) -> Result<Exit, Failure> {
@@ -111,5 +115,6 @@ pub(crate) fn run(command: &Command) -> Result<Exit, Failure> {
         Command::RemoveMachine(options) => operations::remove_machine(options),
         Command::Archive(options) => archive::run(options),
         Command::Backup(options) => operations::backup(options),
+        Command::Mirror(options) => mirror::run(options),
     }
 }

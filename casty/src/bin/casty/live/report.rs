@@ -2,7 +2,7 @@
 
 use serde::Deserialize;
 
-use crate::output::{Exit, Text};
+use crate::output::{Exit, Text, count, count_of, or_empty, span};
 
 /// The request for the report.
 pub(super) const CLUSTER: (&str, &[(&str, &str)]) = ("cluster", &[]);
@@ -19,6 +19,9 @@ pub(super) struct Cluster {
     pub(super) backup: Option<Box<serde_json::value::RawValue>>,
     pub(super) last_backup: Option<LastBackup>,
     pub(super) archive: Option<Archive>,
+    /// The nodes of releases without mirrors leave this out.
+    #[serde(default)]
+    pub(super) mirrors: Vec<Mirror>,
 }
 
 #[derive(Deserialize)]
@@ -43,6 +46,42 @@ impl Cluster {
     pub(super) fn backup(&self) -> Option<(Backup, &str)> {
         let json = self.backup.as_ref()?.get();
         Some((serde_json::from_str(json).ok()?, json))
+    }
+}
+
+#[derive(Deserialize)]
+pub(super) struct Mirror {
+    name: Text,
+    state: Text,
+    cause: Option<Text>,
+    lag_ms: u64,
+    waiting: u64,
+    refused: u64,
+    is_complete: bool,
+    copied: u64,
+}
+
+impl Mirror {
+    /// Returns whether it has refused rows, or sends nothing although it should.
+    pub(super) fn has_trouble(&self) -> bool {
+        self.refused > 0 || !matches!(self.state.0.as_str(), "following" | "copying" | "retired")
+    }
+
+    pub(super) fn sentence(&self) -> String {
+        let Self { name, state, .. } = self;
+        let copy = match state.0.as_str() {
+            // No changes are counted, so the figures would say that the sink is current.
+            "retired" => return format!("{name}: retired"),
+            "copying" => format!("has read {}", count(self.copied, "row")),
+            _ if self.is_complete => "is complete".to_owned(),
+            _ => "is not complete".to_owned(),
+        };
+        let lag = span(self.lag_ms);
+        let waiting = count_of(self.waiting, "row waits", "rows wait");
+        let refused =
+            if self.refused == 0 { "none".to_owned() } else { indicatif::HumanCount(self.refused).to_string() };
+        let cause = or_empty(self.cause.as_ref().map(|cause| format!("; {cause}")));
+        format!("{name}: {state}, {lag} behind, {waiting}, {refused} refused, the copy {copy}{cause}")
     }
 }
 

@@ -196,6 +196,7 @@ fn totals(cluster: &Cluster, rows: usize) -> String {
         lines.push(format!("Last backup: {name}, {age} ago, {}, written by {node}.", HumanBytes(*bytes)));
     }
     lines.extend(cluster.archive.iter().map(|archive| format!("Archive: {}", archive.summary)));
+    lines.extend(cluster.mirrors.iter().map(|mirror| format!("Mirror {}", mirror.sentence())));
     lines.push(format!("Answered by {}.\n", cluster.served_by));
     lines.join("\n")
 }
