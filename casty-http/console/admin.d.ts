@@ -37,6 +37,21 @@ interface Cluster {
   last_backup: { node: string; name: string; time_ms: number; bytes: number } | null;
   /** The restore points, if the cluster has an archive. */
   archive: { summary: string } | null;
+  /** The nodes of releases without mirrors leave this out. */
+  mirrors?: Mirror[];
+}
+
+interface Mirror {
+  name: string;
+  state: 'following' | 'copying' | 'waiting' | 'failing' | 'stopped' | 'retired';
+  /** Why it waits, fails or has stopped. */
+  cause: string | null;
+  lag_ms: number;
+  waiting: number;
+  refused: number;
+  is_complete: boolean;
+  /** How many rows the last copy has read so far. */
+  copied: number;
 }
 
 interface Member {

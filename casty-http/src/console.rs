@@ -30,6 +30,7 @@ pub(crate) const ASSETS: &[(&str, &str, &str)] = &[
     asset!("history.js", SCRIPT),
     asset!("json.js", SCRIPT),
     asset!("lit-html.js", SCRIPT),
+    asset!("mirrors.js", SCRIPT),
     asset!("node.js", SCRIPT),
     asset!("nodes.js", SCRIPT),
     asset!("overview.css", STYLE),

@@ -192,3 +192,16 @@ tests:
       - expr: *firing
         eval_time: 1700m
         exp_samples: [{ labels: '{alertname="CastyArchiveNotVerified", job="casty-a"}', value: 1 }]
+
+  - name: a degraded mirror is an alert, also if its leader changes, and a short outage of a sink is none
+    interval: 1m
+    input_series:
+      - *up
+      - { series: 'casty_mirror_degraded{job="casty-a", instance="1", mirror="reports"}', values: "0x3 1 1 1 0x3" }
+      - { series: 'casty_mirror_degraded{job="casty-a", instance="2", mirror="reports"}', values: "0x7 1 1 1" }
+      - { series: 'casty_mirror_degraded{job="casty-a", instance="1", mirror="search"}', values: "0x10" }
+      - { series: 'casty_mirror_degraded{job="casty-b", instance="1", mirror="reports"}', values: "0x5 1 1 1 0 0" }
+    promql_expr_test:
+      - expr: count by (alertname, job, mirror) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: [{ labels: '{alertname="CastyMirrorDegraded", job="casty-a", mirror="reports"}', value: 1 }]

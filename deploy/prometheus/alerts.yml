@@ -192,3 +192,13 @@ groups:
           summary: The archive has no valid verification of the last 28 hours.
           action: Run `casty archive verify`, which shows the error. Check the timer or the CronJob.
           runbook: docs/runbooks/set-up-the-archive.md
+
+      # Each node judges the groups that it leads. A new leader can take a minute to call a sink failing, and the range covers that time.
+      - alert: CastyMirrorDegraded
+        expr: max by (job, mirror) (max_over_time(casty_mirror_degraded[2m])) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The mirror {{ $labels.mirror }} is late, has stopped, or lacks refused rows.
+          action: "`casty status` shows the cause. Writes do not wait for a mirror."
+          runbook: docs/runbooks/mirrors.md

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict';
 import { DESKTOP, PHONE, fits, isAccessible, sees } from './browser.js';
 import { liveTab, open, withMock } from './fixture.js';
 import { problem } from './mock.js';
-import { fanOut, manyStuck, report, runId, runs, withFailingCalls } from './reports.js';
+import { fanOut, manyStuck, mirror, report, runId, runs, withFailingCalls } from './reports.js';
 
 const { page } = liveTab;
 
@@ -28,6 +28,7 @@ withMock('each screen is accessible and fits, light and dark, also on a phone', 
 
   mock.report = withFailingCalls(report({ down: [4] }));
   mock.report.nodes[1].details = null;
+  mock.report.mirrors?.push(mirror({ name: 'm'.repeat(63), state: 'stopped', cause: 'x'.repeat(200), waiting: 123_456_789, refused: 2 }));
   await open(mock, 'operate', '#/', page);
   await page.locator('[data-key="stop node-1"]').click();
   await sees(page, '.charts', 'Failed calls');

@@ -5,7 +5,7 @@ import assert from 'node:assert/strict';
 import { sees, textOf } from './browser.js';
 import { button, focus, open, page, pending, tabTo, tick, withMock } from './fixture.js';
 import { problem } from './mock.js';
-import { START_MS, report, waiting, withFailingCalls } from './reports.js';
+import { START_MS, mirror, report, waiting, withFailingCalls } from './reports.js';
 
 withMock('a lost node shows without a reload, with the groups that depend on another', async (mock) => {
   await open(mock, 'view');
@@ -127,6 +127,28 @@ withMock('the line of the archive follows the report, and a cluster without an a
   await tick();
   await sees(page, '.outlook', 'None is known');
   assert.doesNotMatch(await textOf(page, '.outlook'), /Archive/);
+});
+
+withMock('each mirror shows its state and its figures, and the text of a sink stays text', async (mock) => {
+  await open(mock, 'view');
+  await sees(page, '.mirrors', 'reports Following The copy is complete. Lag 0.3 s Waiting rows 41 Refused rows 0');
+  const mirrors = [
+    mirror({ state: 'failing', cause: 'the sink fails: <img src=x>', lag_ms: 125_000, waiting: 9000 }),
+    mirror({ name: 'search', state: 'copying', is_complete: false }),
+    mirror({ name: 'audit', refused: 2 }),
+    mirror({ name: 'old', state: 'retired', cause: 'an operator has retired it' }),
+  ];
+  mock.report = { ...report({ second: 1 }), mirrors };
+  await tick();
+  await sees(page, '.mirrors', 'reports Failing The sink fails: <img src=x>. Lag 2 min 5 s Waiting rows 9,000');
+  await sees(page, '.mirrors', 'search Copying The copy has read 1,200 rows.', 'casty mirror refused audit', 'Refused rows 2');
+  assert.equal(await textOf(page, '.mirrors li:last-child'), 'old Retired An operator has retired it.');
+
+  mock.report = { ...report({ second: 2 }), last_backup: null };
+  delete mock.report.mirrors;
+  await tick();
+  await sees(page, '.outlook', 'None is known');
+  assert.equal(await page.locator('.mirrors').count(), 0);
 });
 
 withMock('100 nodes show their problems first, and the focus stays on its node', async (mock) => {

@@ -68,6 +68,7 @@ export function report({ nodes = 5, groups: count = nodes * 4, down = [], second
     stuck_is_cut: false,
     bucket_bounds_us: BOUNDS,
     archive: { summary: 'The last point is 6 seconds old. Restores from 2026-01-08T02:00:00.000Z, without gaps. Verified 9 hours ago. Encrypted.' },
+    mirrors: [mirror()],
     backup: null,
     last_backup: { node: 'node-2', name: '2026-01-15T02-00-00Z', time_ms: START_MS - 43_200_000, bytes: 3 * 2 ** 30 },
   };
@@ -299,4 +300,9 @@ export function entity(values, rest) {
     ...rest,
   };
   return `{"fields":[${list.join(',')}],${JSON.stringify(others).slice(1)}`;
+}
+
+/** @param {Partial<Mirror>} [changes] @returns {Mirror} */
+export function mirror(changes) {
+  return { name: 'reports', state: 'following', cause: null, lag_ms: 300, waiting: 41, refused: 0, is_complete: true, copied: 1200, ...changes };
 }

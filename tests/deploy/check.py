@@ -135,6 +135,8 @@ def cluster(work: Path) -> Iterator[tuple[str, str]]:
                 "CASTY_HTTP_TOKENS_FILE": str(work / "secrets/tokens"),
                 "CASTY_HTTP_BACKUP_DIR": str(work / f"backups-{index}"),
                 "CASTY_SHOP_TOKENS_FILE": str(work / "secrets/api.tokens"),
+                # No database has its socket in this folder. A mirror that fails has all metrics too.
+                "SHOP_MIRROR": f"host={work} user=shop dbname=reports",
                 # A busy machine delays the heartbeats of programs that are not optimised.
                 "CASTY_ELECTION_TIMEOUT": "2s",
                 "CASTY_LINK_TIMEOUT": "10s",

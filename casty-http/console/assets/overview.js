@@ -5,6 +5,7 @@ import { SERIES, charts } from './charts.js';
 import { bytes, clock, duration, sentence } from './format.js';
 import { groups } from './groups.js';
 import { html, nothing } from './lit-html.js';
+import { mirrors } from './mirrors.js';
 import { fitsMatrix, nodes } from './nodes.js';
 import { firstOf, mark, meter, pill, prose } from './parts.js';
 
@@ -42,6 +43,7 @@ export function overview(report) {
     ${hasGroups ? charts(report.time_ms, [calls, failed, callTime, reporting, handled, unknown, commitTime, entities]) : nothing}
     ${report.nodes.length ? nodes(report) : nothing}
     ${hasGroups && !fitsMatrix(report) ? groups(report) : nothing}
+    ${mirrors(report)}
     ${hasGroups ? messages(report) : nothing}
     ${events(report)}`;
 }
