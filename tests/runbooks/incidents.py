@@ -388,6 +388,102 @@ def undo_a_bad_release(stage: Stage) -> None:
         expect_balances(ann=1000, bob=0, cy=25, dan=700)
 
 
+def expect_mirrored(stage: Stage, view: str, ids: str) -> None:
+    mirrored = stage.run(f"psql reports -Atc 'select id from reports.{view} order by id'").split()
+    if mirrored != ids.split():
+        raise CheckError(f"the sink has {mirrored} instead of {ids}")
+
+
+def register(stage: Stage, *customers: str) -> None:
+    """Creates customers of the shop, and waits for the last write of each registration."""
+
+    def is_active(customer: str) -> bool:
+        profile = stage.call(f"{customer}/profile", of="customer")
+        return isinstance(profile, dict) and profile["is_active"] is True
+
+    for customer in customers:
+        stage.call(f"{customer}/register", {"email": f"{customer}@example.org"}, of="customer")
+    wait_until("the customers are active", lambda: all(map(is_active, customers)))
+
+
+def wait_for_mirror_gauge(stage: Stage, name: str, value: int) -> None:
+    metric = f"casty_mirror_{name}"
+    wait_until(f"{metric} is {value}", lambda: sum(gauge(stage, machine, metric) for machine in FOUNDERS) == value)
+
+
+def run_a_mirror(stage: Stage) -> None:
+    for machine in FOUNDERS:
+        program = stage.folder / machine / "usr/local/bin/shop"
+        program.unlink()
+        program.symlink_to(stage.programs / "shop")
+    stage.start(*FOUNDERS)
+    register(stage, "ann", "bob")
+    stage.database.start()
+    stage.follow("Set up", 1, 2)
+    restart_all(stage)
+    stage.follow("Set up", 4)
+    stage.run("pg_dump reports --format custom --file early.dump")
+    # This view stands for that of a program with other fields.
+    stage.run("psql reports -c 'alter view reports.customer rename orders to purchases'")
+    stage.follow("After a deploy")
+    stage.run("psql reports -c 'select orders from reports.customer'")
+
+    stage.database.kill()
+    register(stage, "cy")
+    stage.follow("The sink is down", 1)
+    stage.expect_failure("casty mirror wait reports --timeout 3s", "has not caught up in time")
+    log = stage.folder / "node-1/log"
+    waits = log.read_text().count("mirror/wait")
+    # The wait outlasts a restart of all nodes, after which its node first has no majority.
+    with ThreadPoolExecutor(1) as threads:
+        waiting = threads.submit(stage.follow, "The sink is down", 3)
+        wait_until("the command waits", lambda: log.read_text().count("mirror/wait") > waits)
+        stage.kill(*reversed(FOUNDERS))
+        stage.run("ssh node-1 systemctl start --no-block shop")
+        wait_until("it asks again", lambda: waiting.done() or log.read_text().count("mirror/wait") > waits + 3)
+        stage.database.start()
+        stage.start("node-2", "node-3")
+    waiting.result()
+    expect_mirrored(stage, "customer", "ann bob cy")
+    stage.run("dropdb --force reports && createdb --username postgres --owner shop reports")
+    stage.follow("The sink is down", 3)
+    expect_mirrored(stage, "customer", "ann bob cy")
+
+    stage.run("psql reports -c 'alter table reports.casty_entities add constraint short_ids check (length(id) < 9)'")
+    register(stage, "bartholomew", "dan")
+    stage.expect_failure("casty mirror wait reports", "lacks refused rows")
+    expect_mirrored(stage, "customer", "ann bob cy dan")
+    wait_for_mirror_gauge(stage, "refused_rows", 1)
+    wait_for_mirror_gauge(stage, "degraded", 1)
+    stage.follow("A row is refused")
+    wait_for_mirror_gauge(stage, "degraded", 0)
+    everybody = "ann bartholomew bob cy dan"
+    expect_mirrored(stage, "customer", everybody)
+
+    stage.run("pg_restore --dbname reports --clean --single-transaction early.dump")
+    stage.expect_failure("casty mirror wait reports", "has stopped")
+    expect_mirrored(stage, "customer", "ann bob")
+    stage.follow("The sink is restored")
+    expect_mirrored(stage, "customer", everybody)
+
+    stage.follow("Back up", 1, page="back-up-and-restore")
+    register(stage, "eve")
+    stage.run("casty mirror wait reports")
+    stage.follow("Restore", 2, 3, 4, page="back-up-and-restore")
+    for machine in FOUNDERS:
+        stage.run(f"ssh {machine} systemctl start --no-block shop")
+    stage.follow("The cluster is restored")
+    expect_mirrored(stage, "customer", everybody)
+    stage.run("casty status --wait 2m")
+
+    stage.follow("Retire", 1)
+    register(stage, "fay")
+    stage.follow("Retire", 2)
+    restart_all(stage)
+    expect_mirrored(stage, "customer", everybody)
+    stage.follow("Retire", 3)
+
+
 def erase_a_customer(stage: Stage) -> None:
     # No part of this id repeats, so its first occurrence in an object survives the compression.
     customer = "k7qz2xw9"
@@ -406,12 +502,22 @@ def erase_a_customer(stage: Stage) -> None:
     stage.lose(*FOUNDERS)
     droppable = time.monotonic() + SECONDS_UNTIL_DROP
     stage.run("ssh node-1 casty recover --into /var/lib/shop --node node-1 --at latest /mnt/archive/shop")
+    stage.database.start()
+    stage.follow("Set up", 1, 2, page="mirrors")
     stage.follow("After the loss of all machines", 4, 5, page="restore-to-a-time")
     before = archived_time(stage)
     export = f"casty export account {customer} --at {before}"
     stage.call(f"{customer}/deposit", {"cents": 1})
 
-    stage.follow("Delete the customer")
+    stage.run("casty mirror wait reports")
+    expect_mirrored(stage, "account", f"ann bob {customer}")
+    # The sink misses the delete, so the cluster keeps the id until the page has waited for the mirror.
+    stage.database.kill()
+    stage.follow("Delete the customer", 1, 2)
+    stage.database.start()
+    stage.follow("Delete the customer", 3)
+    if customer in stage.run("pg_dump reports"):
+        raise CheckError("a table of the sink still has the customer")
     stage.follow("Erase it from the archive", 1)
     expect_timelines_with_customer(2)
     if '"cents":7' not in stage.run(export):
@@ -429,6 +535,7 @@ def erase_a_customer(stage: Stage) -> None:
 
 # Each incident has its own cluster. The slowest pages are first, because several run at a time.
 INCIDENTS: dict[str, list[Callable[[Stage], None]]] = {
+    "mirrors": [run_a_mirror],
     "hot-entity": [overload_an_entity],
     "set-up-the-archive": [set_up_the_archive],
     "nodes": [change_nodes],

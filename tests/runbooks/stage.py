@@ -13,6 +13,7 @@ import urllib.request
 from collections.abc import Callable
 from pathlib import Path
 
+from database import Database
 from pages import PLACEHOLDER, RUNBOOKS, Block, CheckError, match_output, read_blocks
 
 HERE = Path(__file__).resolve().parent
@@ -27,7 +28,7 @@ HTTP = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 ABSOLUTE_PATH = re.compile(r"""(?<![^\s"'=<>])/(?!dev/null)(?=\w)""")
 PROGRESS = re.compile(r"^\[\d[\dhms ]*\] .*\n", re.MULTILINE)
 # These commands only look, so an operator repeats them until a change shows. A command with `--wait` waits by itself.
-LOOKS = re.compile(r"casty (status|calls|top|stuck|entity \S+ \S+)( --token-file \S+)?")
+LOOKS = re.compile(r"casty (status|calls|top|stuck|mirror|entity \S+ \S+)( --token-file \S+)?")
 
 
 def wait_until(what: str, condition: Callable[[], bool]) -> None:
@@ -47,6 +48,7 @@ class Stage:
         self.blocks = blocks
         self.values: dict[str, str] = {}
         self.desk = folder / "desk"
+        self.database = Database()
         names = [f"{machine}.example.org:{port}" for machine in MACHINES for port in PORTS]
         self.addresses = {name: f"127.0.0.1:{first_port + index}" for index, name in enumerate(names)}
         self.variables = {
@@ -55,6 +57,8 @@ class Stage:
             "MACHINES": str(folder),
             "CASTY_URL": self.translate("http://node-1.example.org:9001"),
             "CASTY_TOKEN_FILE": str(self.desk / "page.token"),
+            "PGHOST": str(self.database.folder),
+            "PGUSER": "shop",
             "CASTY_HTTP_SHUTDOWN_DELAY": "0s",
             # A busy machine delays the heartbeats of programs that are not optimised.
             "CASTY_ELECTION_TIMEOUT": "2s",
@@ -104,7 +108,8 @@ class Stage:
             text = text.replace(name, address)
         if "example.org:" in text:
             raise CheckError(f"no machine has an address in: {text}")
-        return ABSOLUTE_PATH.sub(f"{self.folder}/{machine}/", text)
+        text = ABSOLUTE_PATH.sub(f"{self.folder}/{machine}/", text)
+        return text.replace("db.example.org", str(self.database.folder))
 
     def translate_back(self, text: str) -> str:
         for name, address in self.addresses.items():
@@ -211,9 +216,11 @@ class Stage:
         for machine in machines:
             shutil.rmtree(self.folder / machine / "var/lib/shop")
 
-    def call(self, path: str, body: dict[str, object] | None = None, machine: str = "node-1") -> object:
-        """Calls an account: with a body as a POST, and otherwise as a GET."""
-        url = self.translate(f"http://{machine}.example.org:8080/account/{path}")
+    def call(
+        self, path: str, body: dict[str, object] | None = None, machine: str = "node-1", of: str = "account"
+    ) -> object:
+        """Calls an entity: with a body as a POST, and otherwise as a GET."""
+        url = self.translate(f"http://{machine}.example.org:8080/{of}/{path}")
         data = None if body is None else json.dumps(body).encode()
         request = urllib.request.Request(url, data, {"Content-Type": "application/json"})
         with HTTP.open(request, timeout=TIMEOUT) as response:
@@ -233,3 +240,4 @@ class Stage:
             # A node can end by itself just before the signal.
             with contextlib.suppress(CheckError):
                 self.kill(machine)
+        self.database.close()

@@ -7,6 +7,8 @@ use std::time::Duration;
 use casty::contract::Contract;
 use casty::durable::When;
 use casty::machine::StateMachine;
+use casty::mirror::PostgresSink;
+use casty::monitor::JsonLines;
 use casty::prelude::*;
 use casty_http::{Api, Auth, Routes, Show};
 use schemars::JsonSchema;
@@ -109,6 +111,10 @@ pub(crate) async fn main() -> Result<ExitCode, BoxError> {
         }
         let accounts = app.node().entities::<Account>("account").start().await?;
         app.admin().show_state(&accounts, Show::all())?.allow_repair(&accounts);
+        if let Ok(database) = std::env::var("SHOP_MIRROR") {
+            let sink = PostgresSink::connect(&database).await?;
+            app.node().mirror("reports", sink).add(JsonLines::of::<Account>("account")).start().await?;
+        }
         let routes = Routes::new(&accounts)
             .post::<Deposit>("deposit")
             .get::<Balance>("balance")
