@@ -144,6 +144,9 @@ async fn changes_wait_for_a_program_with_the_mirror_and_a_hidden_field_leaves_af
         let only_cents = lines().only(|field| field == "cents");
         trio.cluster.node(number).mirror("reports", trio.sink.clone()).add(only_cents).start().await.unwrap();
     };
+    trio.cluster.node(trio.leader).mirror("reports", trio.sink.clone()).add(lines()).start().await.unwrap();
+    deploy(trio.follower).await;
+    assert!(timeout(DEADLINE, trio.mirrors[trio.follower].caught_up()).await.is_err(), "the leader sends other rows");
     deploy(trio.leader).await;
     finding(node, Status::Ok, "needs a new copy").await;
     assert!(timeout(DEADLINE, trio.mirrors[0].caught_up()).await.is_err());

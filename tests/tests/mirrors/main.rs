@@ -7,6 +7,7 @@ mod deploys;
 mod faults;
 #[path = "../../fixtures/level-3/mirror.rs"]
 mod program;
+mod progress;
 mod restores;
 mod rows;
 mod sink;
@@ -27,7 +28,7 @@ use self::sink::Scripted;
 const HOUR: Duration = Duration::from_secs(3_600);
 
 fn lines() -> JsonLines {
-    JsonLines::of::<Account>("account").only(|field| field != "pin")
+    JsonLines::of::<Account>("account").except(["pin"])
 }
 
 async fn start(node: &Node, sink: impl Sink) -> (Entities<Account>, Mirror) {

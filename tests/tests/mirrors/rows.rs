@@ -96,6 +96,10 @@ async fn ids_that_fill_a_log_entry_together_block_nothing() {
         stage.accounts.entity(letter.repeat(2 << 20)).set(1).await.unwrap();
     }
     stage.sink.set_down(false);
+    stage.sink.refuse(|_| true);
+    caught_up(&stage.mirror).await.unwrap_err();
+    assert_eq!(stage.mirror.refused().await.unwrap().len(), 5);
+    stage.sink.refuse(|_| false);
     stage.mirror.copy().await.unwrap();
     caught_up(&stage.mirror).await.unwrap();
     assert_eq!(stage.sink.rows.rows(), 5);
@@ -131,6 +135,7 @@ async fn a_wrong_mirror_does_not_start_and_four_are_independent() {
     let wrong = [
         (mirror("My reports").add(lines()), "for its name"),
         (mirror("reports").add(lines()), "twice on one node"),
+        (mirror("other").add(lines().except(["old_pin"])), "the present name"),
         (mirror("other"), "without entity types"),
         (mirror("other").add(lines()).add(lines()), "added twice"),
         (mirror("other").add(lines().with_hidden()), "remove `with_hidden`"),

@@ -20,9 +20,13 @@ pub(crate) struct Scripted {
 struct Script {
     is_down: bool,
     refuses: Option<fn(&Row) -> bool>,
+    /// Runs before each write.
+    before: Option<Before>,
     catcher: Option<oneshot::Sender<Caught>>,
     written: Vec<Batch>,
 }
+
+type Before = Box<dyn Fn(&Batch) -> SinkFuture<'static, ()> + Send>;
 
 /// A write that waits for the test. If this is dropped, it fails without an effect.
 pub(crate) struct Caught {
@@ -50,6 +54,13 @@ impl Scripted {
         self.script.lock().refuses = Some(refuses);
     }
 
+    pub(crate) fn before_write<F: Future<Output = Result<(), SinkError>> + Send + 'static>(
+        &self,
+        before: impl Fn(&Batch) -> F + Send + 'static,
+    ) {
+        self.script.lock().before = Some(Box::new(move |batch| Box::pin(before(batch))));
+    }
+
     /// Catches the next write that begins after this call.
     pub(crate) fn catch(&self) -> impl Future<Output = Caught> + use<> {
         let (catcher, caught) = oneshot::channel();
@@ -75,6 +86,10 @@ impl Sink for Scripted {
     fn write<'a>(&'a self, batch: &'a Batch) -> SinkFuture<'a, ()> {
         Box::pin(async move {
             self.check_up()?;
+            let before = self.script.lock().before.as_ref().map(|before| before(batch));
+            if let Some(before) = before {
+                before.await?;
+            }
             let catcher = self.script.lock().catcher.take();
             if let Some(catcher) = catcher {
                 let (pass, passed) = oneshot::channel();

@@ -398,7 +398,8 @@ impl NodeConfig {
     }
 
     /// Lets no [reminder](crate::Ctx::remind) fire in the groups that this node leads. They stay stored. Set it on all nodes of a copy that
-    /// was restored from a backup, so that the copy does not repeat the calls of the original to other systems.
+    /// was restored from a backup, so that the copy does not repeat the calls of the original to other systems. It also holds their
+    /// [mirrors](crate::mirror).
     pub fn hold_reminders(mut self) -> Self {
         self.holds_reminders = true;
         self

@@ -26,7 +26,7 @@ pub type SinkFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, SinkError>> +
 ///
 /// Each entity belongs to one *part* of the cluster, for good. The leader of each group sends the changes of its parts, one [`Batch`] at a
 /// time, so several nodes call their sinks at once. casty drops a call after 30 seconds, and gives the next one more time. It sends the rows
-/// of a failed batch again, with their newest values. A call must not block its thread.
+/// of a failed batch again, with their newest values and in smaller batches. A call must not block its thread.
 ///
 /// A *checked* sink stores a [`Position`] for each part, and implements [`positions`](Self::positions) and [`reset`](Self::reset). Its rows
 /// never go back, and casty notices if it was restored. Any other sink can get a late batch of a replaced leader. It should ignore a batch
@@ -87,6 +87,9 @@ pub enum SinkError {
     /// sends the batch again without them, and tries them later.
     #[error("the sink refuses {} rows of a batch", .0.len())]
     Refused(Vec<(usize, String)>),
+    /// The sink cannot delete some rows of a [sweep](Batch::sweep), for this cause. It may have deleted the others, and keeps its positions.
+    #[error("the sink refuses to delete outdated rows: {0}")]
+    Unswept(String),
     /// The sink has other positions than the batch expects, and has changed nothing.
     #[error("another batch has reached the sink first")]
     Conflict,

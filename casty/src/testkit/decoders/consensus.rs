@@ -6,12 +6,14 @@ use super::whole::check_body;
 use crate::base::{BUCKETS, NodeKey, RequestId, SessionId, stable_hash};
 use crate::codec::edits::{Edit, encode_edits, whole_values};
 use crate::codec::fields::{ChangeBytes, Fields, StateBytes};
+use crate::entity::table::mirrors::{Action, Cursor, MapsOfType, Mark, Marked, MirrorStep, RowRefusal, Settled, Shape};
 use crate::entity::table::{
     Command, GroupState, Move, Record, Reply, RowName, SharedState, Step, Timing, add_steps, decode_command, due_of,
     encode_batch_header, encode_end_sessions, encode_expire, encode_mirror_step, encode_split, is_known,
 };
 use crate::ledger::{Indexed, Number, Operation, PostRange, Source, Space, entry_name, map_name, pack, page_name};
 use crate::raft::{Envelope, Machine};
+use crate::storage::mirror::Position;
 use crate::storage::{MemoryState, RowBatch};
 
 /// Decodes a frame of a consensus group, without the id of the cluster that precedes it.
@@ -129,7 +131,7 @@ fn expire(origin: NodeKey) -> Vec<u8> {
 }
 
 pub(super) fn all_log_entries() -> Vec<Vec<u8>> {
-    [log_entries(), vec![entry_of_data()]].concat()
+    [log_entries(), vec![entry_of_data()], entries_of_mirror()].concat()
 }
 
 /// Returns entries that one table can apply in this order.
@@ -231,6 +233,38 @@ fn entry_of_data() -> Vec<u8> {
     with_steps(&[record], &steps)
 }
 
+/// Returns entries for an empty table, with each step of a mirror.
+fn entries_of_mirror() -> Vec<Vec<u8>> {
+    let step = |revision, action| {
+        encode_mirror_step(&MirrorStep { mirror: "reports".to_owned(), revision, since_ms: 300, action }).to_vec()
+    };
+    let shape = |fingerprint| Shape { fingerprint, types: [(1, MapsOfType::Some)].into(), bytes_max: 1 << 20 };
+    let position = Position { cluster: 9, number: 300, token: 7 };
+    let mark = |row| Mark { entity_type: 1, entity: "alice".into(), row };
+    let refusal = Some(RowRefusal { entry: Some("lines[1]".to_owned()), why: "why".to_owned() });
+    let settled = vec![Settled { mark: mark(Marked::Entry(entry_name(300, b"key").into())), seen: 3, refusal }];
+    let record = Record {
+        entity_type: 1,
+        entity: "alice",
+        version: 2,
+        request: None,
+        floor: 0,
+        change: None,
+        reply: Reply::Failed,
+    };
+    vec![
+        step(0, Action::Begin { cluster: 9, shape: shape(1), copy: 300, is_ordered: false }),
+        entry_of_data(),
+        with_steps(&[record], &[Step::Of(0, Operation::MapMoved)]),
+        step(1, Action::Announce { seen: None, position }),
+        step(4, Action::Confirm { position, settled, cursor: Some(Cursor::Entries(1, b"key".to_vec())), copied: 1 }),
+        step(5, Action::Adopt(shape(2))),
+        step(6, Action::Wait),
+        step(0, Action::Retire),
+        step(8, Action::Purge(vec![mark(Marked::Drop(map_name(8).into()))])),
+    ]
+}
+
 pub(super) fn snapshots() -> Vec<Vec<u8>> {
     tables().iter().map(|table| encoded_table(table).0).collect()
 }
@@ -247,7 +281,7 @@ fn in_pinned_order(batch: &RowBatch) -> Vec<u8> {
     sorted.build().bytes().to_vec()
 }
 
-/// Returns one table for each number of applied entries, from none to all, and one with maps, indexes and flows.
+/// Returns one table for each number of applied entries, from none to all, one with maps, indexes and flows, and one with a mirror.
 fn tables() -> Vec<SharedState> {
     let made = |entries: &[Vec<u8>]| {
         let mut table = table();
@@ -258,5 +292,8 @@ fn tables() -> Vec<SharedState> {
         table
     };
     let entries = log_entries();
-    (0..=entries.len()).map(|count| made(&entries[..count])).chain([made(&[entry_of_data()])]).collect()
+    (0..=entries.len())
+        .map(|count| made(&entries[..count]))
+        .chain([made(&[entry_of_data()]), made(&entries_of_mirror())])
+        .collect()
 }

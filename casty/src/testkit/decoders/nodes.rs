@@ -34,6 +34,8 @@ use crate::ledger::{Amendment, History, Put, Replacement, RunState, Steer, sampl
 use crate::net::{Member, Role};
 use crate::node::archived::{Change, Progress, Verified};
 use crate::node::services::archive::orders::Order;
+use crate::node::services::mirror::orders as mirror;
+use crate::node::services::mirror::status::Obstacle;
 use crate::node::{
     Applied, Charter, Command, ControlMessage, Expected, Founder, MachineMessage, Poll, RecoveryAnswer, ReplicaReport,
     Terms, Verdict, decode_control, services::monitor,
@@ -505,6 +507,16 @@ pub(super) fn controls() -> Vec<Vec<u8>> {
         ControlMessage::Purge { id: 4, through: [(group, 300)].into() },
         ControlMessage::Purged { id: 4, purged: Ok([(group, 300)].into()) },
         ControlMessage::Purged { id: 4, purged: Err("why".to_owned()) },
+        ControlMessage::Mirror { id: 4, mirror: "reports".to_owned(), question: mirror::Question::Differs(300) },
+        ControlMessage::Mirror {
+            id: 4,
+            mirror: "reports".to_owned(),
+            question: mirror::Question::Order(GroupId(3), mirror::Order::ListRefused),
+        },
+        ControlMessage::Mirrored {
+            id: 4,
+            outcome: mirror::Outcome::Answered { answer: mirror::Answer::Blocked(Obstacle::NoProgram), end: 64 },
+        },
         ControlMessage::Archive { id: 4, order: Order::Review { dropped: 300 } },
         ControlMessage::Archived { id: 4, outcome: Some(Ok(Progress::sample().last.point())) },
         ControlMessage::Clock { time: 1 << 50 },

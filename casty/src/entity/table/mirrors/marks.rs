@@ -6,7 +6,7 @@
 //! P 'c' slot list type id ff 2 map key bucket    this entry has changed, or is removed
 //! ```
 //!
-//! A waiting mark has the stamp of its last change as its value, and a refused one has the cause.
+//! A waiting mark has the stamps of its first and its last change as its value, and a refused one has the cause.
 
 use std::io;
 
@@ -108,15 +108,27 @@ impl MarkCounts {
         Self { total, buckets }
     }
 
-    /// Adds or replaces a mark of this list.
+    /// Adds a waiting mark, or gives it a later stamp.
+    fn stamp(&mut self, rows: &dyn StateStore, key: &[u8], stamp: u64) -> io::Result<()> {
+        let stamp = stamp.to_be_bytes();
+        rows.update(key, &mut |stored| {
+            if let Some(last) = stored.last_chunk_mut() {
+                *last = stamp;
+            } else {
+                *stored = [stamp; 2].concat();
+                self.count(1, key, stored.len());
+            }
+            true
+        })
+    }
+
+    /// Adds or replaces a refused mark.
     pub(super) fn put(&mut self, rows: &dyn StateStore, key: &[u8], value: &[u8]) -> io::Result<()> {
         rows.update(key, &mut |stored| {
-            if stored.len() != value.len() {
-                if !stored.is_empty() {
-                    self.count(-1, key, stored.len());
-                }
-                self.count(1, key, value.len());
+            if !stored.is_empty() {
+                self.count(-1, key, stored.len());
             }
+            self.count(1, key, value.len());
             value.clone_into(stored);
             true
         })
@@ -133,6 +145,15 @@ impl MarkCounts {
         }
         Ok(())
     }
+}
+
+/// Returns the stamp with which a waiting mark was added.
+pub(super) fn first_stamp(value: &[u8]) -> u64 {
+    value.first_chunk().copied().map_or(0, u64::from_be_bytes)
+}
+
+pub(super) fn last_stamp(value: &[u8]) -> u64 {
+    value.last_chunk().copied().map_or(0, u64::from_be_bytes)
 }
 
 impl Marked {
@@ -236,16 +257,18 @@ impl GroupState {
         steps: &[Step],
         rejected: &[u32],
     ) -> io::Result<()> {
-        let stamp = next(&mut self.mirrors.counter).to_be_bytes();
+        let stamp = next(&mut self.mirrors.counter);
         for head in &mut self.mirrors.heads {
             let was_idle = head.waiting.rows() == 0;
             let keys: Vec<_> = head.keys_for(records, steps).collect();
             for (position, key) in keys {
                 if rejected.binary_search(&position).is_err() {
-                    head.waiting.put(&*self.rows, &key, &stamp)?;
+                    head.waiting.stamp(&*self.rows, &key, stamp)?;
                 }
             }
-            head.needs_copy |= steps.iter().any(|step| head.may_hide_or_show(records, step));
+            if steps.iter().any(|step| head.may_hide_or_show(records, step)) {
+                head.moved_at.get_or_insert(stamp);
+            }
             if head.waiting.bytes() > head.shape.bytes_max {
                 head.is_marking = false;
                 head.has_gap = true;

@@ -4,6 +4,7 @@
 
 mod marks;
 mod read;
+mod size;
 mod step;
 
 use std::collections::BTreeMap;
@@ -13,6 +14,7 @@ use tokio::sync::watch;
 
 pub(crate) use self::marks::{List, Mark, MarkCounts, Marked, RowRefusal};
 pub(crate) use self::read::{Cursor, ReadEntity, Walk};
+pub(crate) use self::size::BatchSize;
 pub(crate) use self::step::{Action, MirrorStep, Settled};
 use super::SharedState;
 use crate::storage::mirror::Position;
@@ -57,6 +59,8 @@ pub(crate) struct Head {
     pub(crate) copied: u64,
     /// Whether the sink would differ even after this copy and all marks.
     pub(crate) needs_copy: bool,
+    /// The first stamp since the begin of the copy at which a map may have moved into a hidden field, or out of one.
+    pub(crate) moved_at: Option<u64>,
     /// Whether changes have got no marks, and no later copy is complete.
     pub(crate) has_gap: bool,
     /// The sink has all changes before this time. The next leader continues with that lag.
@@ -110,7 +114,18 @@ impl Head {
 
     /// Returns whether each row that differs in the sink has a mark.
     pub(crate) fn is_complete(&self) -> bool {
-        self.is_marking && self.cursor.is_none() && !self.needs_copy
+        self.is_marking && self.cursor.is_none() && !self.awaits_copy()
+    }
+
+    /// Returns whether a copy has ended, and another one has to follow.
+    pub(crate) fn awaits_copy(&self) -> bool {
+        self.cursor.is_none() && (self.needs_copy || self.moved_at.is_some())
+    }
+
+    /// Returns whether no change up to this stamp waits for a copy that can run.
+    pub(crate) fn is_copied_through(&self, stamp: u64) -> bool {
+        let needs_copy = self.needs_copy || self.moved_at.is_some_and(|moved_at| moved_at <= stamp);
+        self.is_marking && self.cursor.is_none() && !(needs_copy && self.has_room_for_refusals())
     }
 
     pub(crate) fn has_room_for_refusals(&self) -> bool {

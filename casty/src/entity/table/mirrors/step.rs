@@ -4,6 +4,7 @@ use std::io;
 
 use serde::{Deserialize, Serialize};
 
+use super::marks::last_stamp;
 use super::{Cursor, Head, List, MIRRORS_MAX, Mark, Mirrors, RowRefusal, Shape, next};
 use crate::codec::encode;
 use crate::entity::table::GroupState;
@@ -37,7 +38,7 @@ pub(crate) enum Action {
     Announce { seen: Option<Position>, position: Position },
     /// Says that the sink has a batch.
     Confirm { position: Position, settled: Vec<Settled>, cursor: Option<Cursor>, copied: u64 },
-    /// Says that the leader is alive, and cannot deliver.
+    /// Says that the leader is alive, and waits for the sink.
     Wait,
     /// Stops marking for good.
     Retire,
@@ -124,6 +125,7 @@ impl Head {
                 self.cursor = Some(Cursor::Ids(0, Vec::new()));
                 self.copied = 0;
                 self.needs_copy = false;
+                self.moved_at = None;
             }
             Action::Adopt(shape) => {
                 self.needs_copy |= shape.fingerprint != self.shape.fingerprint;
@@ -167,7 +169,7 @@ impl Head {
     }
 
     fn settle(&mut self, Settled { mark, seen, refusal }: &Settled, rows: &dyn StateStore) -> io::Result<()> {
-        self.waiting.remove(rows, &self.key_of(List::Waiting, mark), |stamp| *stamp <= seen.to_be_bytes()[..])?;
+        self.waiting.remove(rows, &self.key_of(List::Waiting, mark), |value| last_stamp(value) <= *seen)?;
         if refusal.is_none() && self.refused.rows() == 0 {
             return Ok(());
         }
@@ -183,7 +185,7 @@ impl Head {
         Ok(())
     }
 
-    fn key_of(&self, list: List, mark: &Mark) -> Vec<u8> {
+    pub(super) fn key_of(&self, list: List, mark: &Mark) -> Vec<u8> {
         self.key(list, mark.entity_type, mark.entity.as_str(), &mark.row)
     }
 }

@@ -8,7 +8,7 @@ use crate::entity::table::mirrors::MIRRORS_MAX;
 #[non_exhaustive]
 pub enum MirrorError {
     /// This is no valid name.
-    #[error("cannot start the mirror `{}`: use up to 63 of `a` to `z`, digits and `_` for its name, and begin with a letter", label(.0))]
+    #[error("cannot start the mirror `{}`: use up to 63 of `a` to `z`, digits and `_` for its name, and begin with a letter, but not with `pg_`", label(.0))]
     InvalidName(String),
     /// This node already runs a mirror with this name.
     #[error("cannot start the mirror `{0}` twice on one node; stop the first one, or use another name")]

@@ -8,6 +8,7 @@ use futures_util::future::BoxFuture;
 use serde::{Deserialize, Serialize};
 
 use super::orders::{Answer, Order, unavailable};
+use super::program::Program;
 use super::{MirrorError, Mirroring};
 use crate::base::EntityId;
 
@@ -47,15 +48,17 @@ impl Mirror {
 
     /// Waits until the sink has all writes that were committed before this call, and each copy is complete. Refused rows are tried again.
     ///
-    /// It keeps waiting while the sink or a group is unavailable, so give it a timeout.
+    /// It keeps waiting while the sink or a group is unavailable, so give it a timeout. It also waits for the end of a deploy that changes
+    /// the mirror, so a node must not need it to become ready.
     ///
     /// # Errors
     ///
     /// Fails if the mirror has [stopped](MirrorError::Stopped), if rows are still [refused](MirrorError::Refused), or if this node stops.
     pub fn caught_up(&self) -> BoxFuture<'_, Result<(), MirrorError>> {
         async move {
+            let fingerprint = self.program().map(|program| program.shape.fingerprint);
             let mut rows = 0;
-            for answer in self.order(Order::CatchUp).await? {
+            for answer in self.order(Order::CatchUp(fingerprint)).await? {
                 if let Answer::CaughtUp { refused } = answer {
                     rows += refused;
                 }
@@ -108,7 +111,7 @@ impl Mirror {
     /// Returns the statements that give the sink the views of this node's program. `None` if the sink has no views, or this node does not
     /// run the mirror.
     pub fn views(&self) -> Option<String> {
-        let program = self.mirroring.upgrade()?.program(&self.name)?;
+        let program = self.program()?;
         program.sink.views(&program.source)
     }
 
@@ -118,6 +121,10 @@ impl Mirror {
             mirroring.programs.lock().remove(&self.name);
             mirroring.programs_changed.notify_one();
         }
+    }
+
+    fn program(&self) -> Option<Arc<Program>> {
+        self.mirroring.upgrade()?.program(&self.name)
     }
 
     async fn order(&self, order: Order) -> Result<Vec<Answer>, MirrorError> {

@@ -45,7 +45,8 @@ pub(crate) enum Question {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Order {
-    CatchUp,
+    /// It has the fingerprint of the caller's mirror, if the caller runs one.
+    CatchUp(Option<u64>),
     Copy,
     Retire,
     ListRefused,
@@ -75,7 +76,7 @@ impl Question {
     fn patience(self) -> Duration {
         match self {
             Self::Differs(_) => Duration::ZERO,
-            Self::Order(_, Order::CatchUp) => CATCH_UP_PERIOD,
+            Self::Order(_, Order::CatchUp(_)) => CATCH_UP_PERIOD,
             Self::Order(..) => MIRROR_ORDER_WAIT_MAX,
         }
     }
@@ -117,7 +118,7 @@ impl Mirroring {
                     answer => Ok((answer, end)),
                 };
             }
-            if order != Order::CatchUp && Instant::now() >= until {
+            if !matches!(order, Order::CatchUp(_)) && Instant::now() >= until {
                 if !has_level {
                     return Err(Obstacle::Level.error(mirror));
                 }
@@ -157,9 +158,7 @@ impl Mirroring {
 
     async fn answer(&self, mirror: &str, question: Question) -> Outcome {
         match question {
-            Question::Differs(fingerprint) => {
-                Outcome::Differs(self.program(mirror).is_some_and(|program| program.shape.fingerprint != fingerprint))
-            }
+            Question::Differs(fingerprint) => Outcome::Differs(self.differs(mirror, fingerprint)),
             Question::Order(group, order) => {
                 let Some(led) = self.led(group) else { return Outcome::Again };
                 match timeout(question.patience(), self.carry_out(mirror, &led, order)).await {
@@ -170,11 +169,19 @@ impl Mirroring {
         }
     }
 
+    fn differs(&self, mirror: &str, fingerprint: u64) -> bool {
+        self.program(mirror).is_some_and(|program| program.shape.fingerprint != fingerprint)
+    }
+
     async fn carry_out(&self, mirror: &str, led: &Led, order: Order) -> Option<Answer> {
         let (reply, answer) = oneshot::channel();
         let request = match order {
-            Order::CatchUp if led.table.mirror(mirror).is_retired => return Some(Answer::Blocked(Obstacle::Retired)),
-            Order::CatchUp => Request::CatchUp(reply),
+            Order::CatchUp(_) if led.table.mirror(mirror).is_retired => {
+                return Some(Answer::Blocked(Obstacle::Retired));
+            }
+            // This program may lack a type that the caller waits for.
+            Order::CatchUp(Some(fingerprint)) if self.differs(mirror, fingerprint) => return None,
+            Order::CatchUp(_) => Request::CatchUp(reply),
             Order::Copy => Request::Copy(reply),
             Order::Retire => {
                 let step = MirrorStep { mirror: mirror.to_owned(), revision: 0, since_ms: 0, action: Action::Retire };

@@ -45,7 +45,7 @@ impl StartMirror {
         self
     }
 
-    /// Sets how much space each group may use to remember the rows that wait for the sink. A row takes about 70 bytes, its id and its key.
+    /// Sets how much space each group may use to remember the rows that wait for the sink. A row takes about 80 bytes, its id and its key.
     /// Beyond this, the group remembers no more, and later copies all its rows. Refused rows have the same space again. Default: 64 MiB.
     pub fn backlog_max(mut self, bytes: u64) -> Self {
         // Without room for a refused row, none would be named.
@@ -113,6 +113,8 @@ impl StartMirror {
 fn is_name(name: &str) -> bool {
     name.len() <= MIRROR_NAME_BYTES_MAX
         && name.starts_with(|first: char| first.is_ascii_lowercase())
+        // PostgreSQL reserves such names of schemas.
+        && !name.starts_with("pg_")
         && name.bytes().all(|byte| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'_'))
 }
 

@@ -16,6 +16,8 @@ use crate::node::services::monitor::words::{form, span};
 /// A mirror that is further behind, or has failed for longer, degrades the status.
 const MIRROR_LAG_MAX: Duration = Duration::from_secs(60);
 
+const COPY_BEGINS: &str = "begins when all nodes run the same mirror";
+
 /// A mirror of the cluster.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
@@ -45,9 +47,9 @@ pub struct MirrorReport {
 pub enum MirrorState {
     /// The copy is complete, and the sink gets each change.
     Following,
-    /// A copy runs, or waits for the end of a deploy.
+    /// A copy runs.
     Copying,
-    /// A group has no leader that runs the mirror.
+    /// A group has no leader that runs the mirror, or a copy waits for the end of a deploy.
     Waiting,
     /// The last call to the sink has failed. casty keeps trying.
     Failing,
@@ -62,6 +64,8 @@ pub enum MirrorState {
 pub(crate) enum Obstacle {
     #[error("the sink fails: {}", line(.0))]
     Sink(String),
+    #[error("the sink refuses to delete outdated rows: {}", line(.0))]
+    Unswept(String),
     #[error("a leader cannot read its rows: {}", line(.0))]
     Table(String),
     #[error("several leaders in a row have ended during a batch")]
@@ -104,7 +108,7 @@ pub(crate) struct Figures {
     is_incomplete: bool,
     /// Whether the marks have used up their space.
     has_gap: bool,
-    /// Whether a copy waits for a deploy, or for room among the refused rows.
+    /// Whether a copy waits for a deploy.
     awaits_copy: bool,
     /// Whether the mirror is not retired.
     is_active: bool,
@@ -119,7 +123,7 @@ pub(crate) type NodeMirrors = BTreeMap<String, BTreeMap<GroupId, Figures>>;
 impl Obstacle {
     fn state(&self) -> MirrorState {
         match self {
-            Self::Sink(_) | Self::Table(_) | Self::Crashes => MirrorState::Failing,
+            Self::Sink(_) | Self::Table(_) | Self::Unswept(_) | Self::Crashes => MirrorState::Failing,
             Self::Level | Self::NoProgram | Self::NoLeader => MirrorState::Waiting,
             Self::UnknownPosition | Self::OtherHistory | Self::OtherCluster(_) | Self::Held | Self::NoSlot => {
                 MirrorState::Stopped
@@ -133,12 +137,15 @@ impl Obstacle {
     }
 
     pub(super) fn needs_operator(&self) -> bool {
-        self.state() >= MirrorState::Stopped
+        self.state() >= MirrorState::Stopped || matches!(self, Self::Unswept(_))
     }
 
     pub(super) fn remedy(&self, mirror: &str) -> String {
         match self {
             Self::Sink(_) => "Check the sink. No write waits for it, and the mirror continues by itself.".to_owned(),
+            Self::Unswept(_) => {
+                "Remove the constraint or the trigger that keeps them. Other changes still arrive.".to_owned()
+            }
             Self::Table(_) | Self::NoLeader => "Check the nodes. The mirror continues by itself.".to_owned(),
             Self::Crashes => format!(
                 "It continues within ten minutes. If its rows or its sink crash the nodes, run `casty mirror retire {mirror}`."
@@ -184,10 +191,10 @@ impl Figures {
             lag_ms: if head.is_behind() { now_ms.saturating_sub(progress.since_ms.unwrap_or(now_ms)) } else { 0 },
             waiting: head.waiting.rows(),
             refused: head.refused.rows(),
-            copied: head.copied,
+            copied: if head.awaits_copy() { 0 } else { head.copied },
             is_incomplete: !head.is_complete() || obstacle.as_ref().is_some_and(Obstacle::needs_operator),
             has_gap: head.has_gap,
-            awaits_copy: head.needs_copy && head.cursor.is_none(),
+            awaits_copy: head.awaits_copy() && head.has_room_for_refusals(),
             is_active: true,
             obstacle,
             blocked_ms: since.map_or(0, |since| since.elapsed().as_millis() as u64),
@@ -211,11 +218,16 @@ impl Figures {
     }
 
     pub(crate) fn report(&self, name: &str) -> MirrorReport {
-        let unblocked = if self.is_incomplete { MirrorState::Copying } else { MirrorState::Following };
+        let (state, cause) = match &self.obstacle {
+            Some(obstacle) => (obstacle.state(), Some(obstacle.to_string())),
+            None if self.awaits_copy => (MirrorState::Waiting, Some(format!("a new copy {COPY_BEGINS}"))),
+            None if self.is_incomplete => (MirrorState::Copying, None),
+            None => (MirrorState::Following, None),
+        };
         MirrorReport {
             name: name.to_owned(),
-            state: self.obstacle.as_ref().map_or(unblocked, Obstacle::state),
-            cause: self.obstacle.as_ref().map(Obstacle::to_string),
+            state,
+            cause,
             lag_ms: self.lag_ms,
             waiting: self.waiting,
             refused: self.refused,
@@ -249,7 +261,8 @@ impl Figures {
                 add(true, &format!("{behind}: {obstacle}"), &obstacle.remedy(&name))
             }
             Some(obstacle) => {
-                let is_bad = obstacle.is_failure() && is_long(self.blocked_ms);
+                let is_bad = (obstacle.is_failure() || self.is_incomplete && *obstacle == Obstacle::NoProgram)
+                    && is_long(self.blocked_ms);
                 add(is_bad, &format!("waits: {obstacle}"), &obstacle.remedy(&name));
             }
             None if self.has_gap => add(
@@ -258,11 +271,7 @@ impl Figures {
                 "Wait. If the copy never completes, the sink is too slow: make it faster, or raise `backlog_max`.",
             ),
             None if is_long(self.lag_ms) => add(true, &behind, "Check the load of the sink, or mirror fewer types."),
-            None if self.awaits_copy => add(
-                false,
-                "needs a new copy",
-                "It begins when all nodes run the same mirror, and the refused rows leave room.",
-            ),
+            None if self.awaits_copy => add(false, "needs a new copy", &format!("It {COPY_BEGINS}.")),
             None if self.is_incomplete => {
                 add(false, "is not complete yet", &format!("Wait for its copy with `casty mirror wait {name}`."));
             }

@@ -337,6 +337,10 @@ impl Monitor {
             let mirroring = self.admitted()?.mirroring.clone();
             let is_known = mirroring.figures().contains_key(name)
                 || self.cluster().await.mirrors.iter().any(|mirror| mirror.name == name);
+            if !is_known && self.cluster().await.health.status >= Status::Unavailable {
+                let why = format!("cannot look for the mirror `{}`: some groups do not answer", label(&name));
+                return Err(MonitorError::Unavailable(why));
+            }
             if !is_known {
                 return Err(MonitorError::NotFound(format!("the mirror `{}`", label(&name))));
             }

@@ -360,7 +360,9 @@ pub(crate) fn samples() -> Vec<Query> {
         ..Concerns::default()
     };
     let disk = Some(crate::storage::DiskTrouble::IsVerySlow);
-    let troubles = Troubles { disk, unreached: [NodeKey(300)].into(), is_linking: true, ..Troubles::default() };
+    let mirrors = [("reports".to_owned(), [(GroupId(3), Default::default())].into())].into();
+    let troubles =
+        Troubles { disk, unreached: [NodeKey(300)].into(), is_linking: true, archive: Default::default(), mirrors };
     let answers = [
         Answer::Vitals(Box::new(vitals)),
         Answer::Leaves(true),

@@ -3,10 +3,12 @@
 use std::io;
 use std::ops::Range;
 use std::panic::AssertUnwindSafe;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
+use futures_util::future::join;
 use rand::RngExt;
 use tokio::time::timeout;
 
@@ -26,6 +28,9 @@ const SINK_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The longest time for a write.
 const SINK_TIMEOUT_MAX: Duration = Duration::from_secs(960);
+
+/// A batch that is under way for this long has not crashed its leader.
+const SURVIVED_AFTER: Duration = Duration::from_secs(1);
 
 /// A data group under one leadership of this node.
 #[derive(Clone)]
@@ -75,6 +80,7 @@ impl From<SinkError> for Setback {
     fn from(error: SinkError) -> Self {
         Self::Blocked(match error {
             SinkError::OtherCluster(name) => Obstacle::OtherCluster(line(&name).to_string()),
+            SinkError::Unswept(why) => Obstacle::Unswept(line(&why).to_string()),
             error => Obstacle::Sink(line(&error).to_string()),
         })
     }
@@ -194,7 +200,7 @@ impl Link {
             sweep,
         };
         loop {
-            match call(self.write_timeout, async { program.sink.write(&batch).await }).await {
+            match self.write(program, &batch).await {
                 Ok(()) => break,
                 Err(SinkError::Refused(refused)) => delivery.refuse(&mut batch.rows, &refused)?,
                 Err(error) => {
@@ -207,6 +213,15 @@ impl Link {
         }
         self.position = Some(position);
         Ok((position, delivery))
+    }
+
+    async fn write(&mut self, program: &Program, batch: &Batch) -> Result<(), SinkError> {
+        let mut write = pin!(call(self.write_timeout, async { program.sink.write(batch).await }));
+        match timeout(SURVIVED_AFTER, &mut write).await {
+            Ok(written) => written,
+            // A hand-over must not count as a crash. If this step is outdated, so is the confirmation.
+            Err(_) => join(write, self.commit(Action::Wait)).await.0,
+        }
     }
 
     pub(super) fn reset_timeout(&mut self) {

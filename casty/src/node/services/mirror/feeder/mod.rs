@@ -22,7 +22,7 @@ use super::program::Program;
 use super::status::{Obstacle, Progress};
 use super::{Feed, MIRROR_ORDERS_MAX, Mirroring};
 use crate::base::{Backoff, Level, ThreadRng, label, line};
-use crate::entity::table::mirrors::{Action, Head, List, View, Walk};
+use crate::entity::table::mirrors::{Action, BatchSize, Head, List, View, Walk};
 
 /// The time between the beginnings of two rounds over the waiting marks.
 const ROUND_PERIOD: Duration = Duration::from_millis(200);
@@ -60,8 +60,9 @@ pub(super) struct Feeder {
     /// All marks up to this stamp are delivered or refused.
     delivered: u64,
     backoff: Backoff,
-    /// The first kind of batch that has failed. A success of another kind does not end the failure.
-    failing: Option<Kind>,
+    /// The kind of the batch that this turn sends.
+    sending: Option<Kind>,
+    size: BatchSize,
     copies: Vec<Reply>,
     /// The callers that wait for the stamp `target`, and those that have come later.
     served: Vec<Reply>,
@@ -85,7 +86,8 @@ impl Feeder {
             deploy_check_at: now,
             delivered: 0,
             backoff,
-            failing: None,
+            sending: None,
+            size: BatchSize::default(),
             copies: Vec::new(),
             served: Vec::new(),
             target: 0,
@@ -160,23 +162,21 @@ impl Feeder {
         if head.shape != program.shape {
             return self.link.commit(Action::Adopt(program.shape.clone())).await.map(|()| None);
         }
-        let wants_copy = head.needs_copy && head.cursor.is_none() && head.has_room_for_refusals();
+        let next_round = self.rounds.begin(head, view.counter, now, now_ms);
+        if self.delivered >= self.target && head.is_copied_through(self.target) && !self.rounds.has(Kind::Retry) {
+            answer(&mut self.served, &Answer::CaughtUp { refused: head.refused.rows() });
+        }
+        let wants_copy = head.awaits_copy() && head.has_room_for_refusals();
         // After a lapse, the old marks have to make room first.
         if !head.is_marking && head.waiting.rows() == 0 || wants_copy && self.is_deployed(&program).await {
             return self.begin_copy(&program, false).await.map(|()| None);
         }
-        let next_round = self.rounds.begin(head, view.counter, now, now_ms);
-        let is_copied = head.is_marking && head.cursor.is_none() && !wants_copy;
-        if self.delivered >= self.target && is_copied && !self.rounds.has(Kind::Retry) && !self.served.is_empty() {
-            answer(&mut self.served, &Answer::CaughtUp { refused: head.refused.rows() });
-        }
-        if let Some(round) = self.rounds.take() {
-            let kind = round.kind;
-            let is_first = *self.failing.get_or_insert(kind) == kind;
+        if let Some(round) = self.rounds.take(now) {
+            let kind = *self.sending.insert(round.kind);
             self.send(&program, &view, head, round).await?;
-            if is_first {
-                self.recover();
-            }
+            self.sending = None;
+            self.rounds.succeed(kind);
+            self.recover();
             return Ok(None);
         }
         self.recover();
@@ -283,7 +283,8 @@ impl Feeder {
     ) -> Result<(), Setback> {
         let table = self.link.led.table.clone();
         let read_head = head.clone();
-        let read = move || Ok((round.walk.read(&table, &read_head)?, round));
+        let size = if round.kind == Kind::Retry { self.size.of_retry() } else { self.size };
+        let read = move || Ok((round.walk.read(&table, &read_head, size)?, round));
         let (entities, mut round) = self.link.mirroring.core.on_disk(read).await?;
         let is_copy = round.kind == Kind::Copy;
         let is_empty = entities.is_empty();
@@ -296,10 +297,14 @@ impl Feeder {
         let (position, delivery) = match self.link.send(program, view, head, entities).await {
             Ok(sent) => sent,
             Err(setback) => {
+                if matches!(setback, Setback::Blocked(Obstacle::Sink(_))) && !is_empty {
+                    self.size.failed();
+                }
                 self.rounds.resume(round);
                 return Err(setback);
             }
         };
+        self.size.succeeded();
         let mut cursor = head.cursor.clone();
         let mut copied = head.copied;
         let rows = round.walk.advance();
@@ -346,6 +351,7 @@ impl Feeder {
     /// Reports a setback, and returns the delay of the next turn.
     async fn set_back(&mut self, setback: Setback) -> Duration {
         self.check_at = Instant::now();
+        let sending = self.sending.take();
         let Setback::Blocked(obstacle) = setback else { return Duration::ZERO };
         self.report(obstacle.clone());
         if obstacle.needs_operator() {
@@ -357,12 +363,13 @@ impl Feeder {
             answer(&mut self.copies, &Answer::Blocked(obstacle));
         }
         if let Ok(View { head: Some(head), .. }) = self.link.view()
-            && (head.unanswered > 0 && self.failing.is_some() || head.is_behind() && head.behind_since_ms.is_none())
+            && (head.unanswered > 0 && sending.is_some() || head.is_behind() && head.behind_since_ms.is_none())
         {
             // The next setback tries again.
             let _ = self.link.commit(Action::Wait).await;
         }
-        self.backoff.next_delay(&mut ThreadRng)
+        let delay = self.backoff.next_delay(&mut ThreadRng);
+        if sending.is_some_and(|kind| self.rounds.fail(kind, Instant::now() + delay)) { Duration::ZERO } else { delay }
     }
 
     fn report(&self, obstacle: Obstacle) {
@@ -381,8 +388,11 @@ impl Feeder {
         progress.obstacle = Some((obstacle, since));
     }
 
+    /// Ends the report of an obstacle, unless a kind of batch still fails.
     fn recover(&mut self) {
-        self.failing = None;
+        if self.rounds.is_failing() {
+            return;
+        }
         self.backoff.reset();
         self.link.reset_timeout();
         if self.progress.lock().obstacle.take().is_some() {

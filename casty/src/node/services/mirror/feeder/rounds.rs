@@ -38,18 +38,27 @@ pub(super) struct Rounds {
     changes_at: Instant,
     retry_at: Instant,
     retry_delay: Duration,
+    /// The first kind of batch that has failed, and when it is tried again. The other kinds continue meanwhile.
+    failing: Option<(Kind, Instant)>,
 }
 
 impl Rounds {
     pub(super) fn new(period: Duration, now: Instant) -> Self {
-        Self { open: VecDeque::new(), period, changes_at: now, retry_at: now, retry_delay: REFUSED_DELAY_MIN }
+        Self {
+            open: VecDeque::new(),
+            period,
+            changes_at: now,
+            retry_at: now,
+            retry_delay: REFUSED_DELAY_MIN,
+            failing: None,
+        }
     }
 
     /// Begins the rounds that are due, and returns when the next one is.
     pub(super) fn begin(&mut self, head: &Head, counter: u64, now: Instant, now_ms: u64) -> Option<Instant> {
         let round = |kind, walk| Round { kind, walk, counter, began_ms: now_ms };
         if head.waiting.rows() > 0 && self.changes_at <= now && !self.has(Kind::Changes) {
-            self.open.push_back(round(Kind::Changes, Walk::over(List::Waiting)));
+            self.open.push_back(round(Kind::Changes, Walk::of_changes(counter)));
             self.changes_at = now + self.period;
         }
         if !head.is_marking {
@@ -66,17 +75,38 @@ impl Rounds {
         } else if self.retry_at <= now && !self.has(Kind::Retry) {
             self.open.push_back(round(Kind::Retry, Walk::over(List::Refused)));
         }
-        let changes = (head.waiting.rows() > 0).then_some(self.changes_at);
-        let retry = (head.refused.rows() > 0).then_some(self.retry_at);
-        changes.into_iter().chain(retry).min()
+        let changes = (head.waiting.rows() > 0 && !self.has(Kind::Changes)).then_some(self.changes_at);
+        let retry = (head.refused.rows() > 0 && !self.has(Kind::Retry)).then_some(self.retry_at);
+        if self.failing.is_some_and(|(kind, _)| !self.has(kind)) {
+            self.failing = None;
+        }
+        [changes, retry, self.failing.map(|(_, due)| due)].into_iter().flatten().min()
     }
 
     pub(super) fn has(&self, kind: Kind) -> bool {
         self.open.iter().any(|round| round.kind == kind)
     }
 
-    pub(super) fn take(&mut self) -> Option<Round> {
-        self.open.pop_front()
+    pub(super) fn take(&mut self, now: Instant) -> Option<Round> {
+        let is_due = |round: &Round| self.failing.is_none_or(|(kind, due)| kind != round.kind || due <= now);
+        self.open.remove(self.open.iter().position(is_due)?)
+    }
+
+    /// Delays the batches of a kind. Returns `false` if another kind fails too, so that all have to wait.
+    pub(super) fn fail(&mut self, kind: Kind, due: Instant) -> bool {
+        let is_alone = self.failing.is_none_or(|(failing, _)| failing == kind);
+        if is_alone {
+            self.failing = Some((kind, due));
+        }
+        is_alone
+    }
+
+    pub(super) fn succeed(&mut self, kind: Kind) {
+        self.failing.take_if(|(failing, _)| *failing == kind);
+    }
+
+    pub(super) fn is_failing(&self) -> bool {
+        self.failing.is_some()
     }
 
     /// Takes back a round that has not ended.
@@ -104,5 +134,8 @@ impl Rounds {
         self.cancel(Kind::Retry);
         self.changes_at = now;
         self.retry_at = now;
+        if let Some((_, due)) = &mut self.failing {
+            *due = now;
+        }
     }
 }
