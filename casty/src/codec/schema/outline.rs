@@ -18,7 +18,7 @@ pub(crate) enum Outline {
     /// The type with this Rust name asks what comes next.
     Any(&'static str),
     SystemTime,
-    /// The outermost struct, with an object that it probably accepts.
+    /// The outermost struct, with an object that it probably accepts, or `null` if a member has no sample.
     Struct {
         members: Vec<(String, Outline)>,
         sample: Value,
@@ -35,15 +35,12 @@ impl Outline {
 
 impl Schema {
     fn outline(&self) -> Outline {
-        if self.nodes.iter().any(|node| self.lacks_json(node)) {
-            return Outline::Other;
-        }
         let slot = self.content(0);
         let node = &self.nodes[slot];
         if node.kind != Kind::Struct || !node.is_derived {
             return self.flat_outline(slot);
         }
-        let Some(sample) = self.samples().swap_remove(slot) else { return Outline::Other };
+        let sample = self.samples().swap_remove(slot).unwrap_or_default();
         let members = node.parts.iter().map(|part| (name(part), self.flat_outline(part.slot))).collect();
         Outline::Struct { members, sample }
     }
@@ -74,17 +71,6 @@ impl Schema {
             }
         }
         slot
-    }
-
-    /// Returns whether JSON cannot express ordinary values of a node, such as `Some(None)`, or a map with tuples as its keys.
-    fn lacks_json(&self, node: &Node) -> bool {
-        match (node.kind, node.parts.first()) {
-            (Kind::Option, Some(inner)) => {
-                matches!(self.nodes[inner.slot].kind, Kind::Option | Kind::Unit | Kind::UnitStruct)
-            }
-            (Kind::Map, Some(key)) => matches!(self.flat_outline(key.slot), Outline::Other | Outline::SystemTime),
-            _ => false,
-        }
     }
 
     /// Returns a small value for each node that has one. Each is built from finished values, so this also ends for a recursive type.

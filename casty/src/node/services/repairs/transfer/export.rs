@@ -91,6 +91,7 @@ impl Export {
         self.lines.has_checks = repairs.core.level() >= Level::EXPORTED_LENGTHS;
         let name = label(&self.lines.entity_type);
         let failed = |why: &dyn std::fmt::Display| format!("cannot export `{name}`: {}", line(&why));
+        self.lines.check_exceptions().map_err(|why| MonitorError::Refused(failed(&why)))?;
         let env = repairs.core.env().clone();
         let types = repairs.monitoring.entity_types().clone();
         let mut source: Box<dyn Source> = if let Some(folder) = &self.backup {

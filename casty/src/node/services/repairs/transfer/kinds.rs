@@ -8,7 +8,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use super::values::{self, Json, Style};
+use super::legible;
 use crate::codec::Outline;
 use crate::codec::sandbox::{Purpose, Sandbox};
 use crate::state::json::{Origin, read_from};
@@ -21,19 +21,18 @@ pub(super) fn of<T: Serialize + DeserializeOwned>() -> ValueKind {
     find(&Outline::of::<T>(), rewrite::<T>)
 }
 
-/// Reads and writes JSON with functions that an export of `T` has anyway.
-fn rewrite<T: Serialize + DeserializeOwned>(json: &str) -> Option<Json> {
+/// Reads and writes JSON with functions that a mirror of `T` has anyway.
+fn rewrite<T: Serialize + DeserializeOwned>(json: &str) -> Option<String> {
     let value: T = read_from(Origin::Node, json, true, usize::MAX).ok()?;
-    values::write(&value, Style { is_self_describing: true, ..Style::default() })
+    legible::write(&value, true)
 }
 
-fn find(outline: &Outline, rewrite: fn(&str) -> Option<Json>) -> ValueKind {
+fn find(outline: &Outline, rewrite: fn(&str) -> Option<String>) -> ValueKind {
     let _sandbox = Sandbox::enter(Purpose::Trace);
     confirm(outline, &|sample| {
         // The user's code may panic on a sample.
         let written = catch_unwind(AssertUnwindSafe(|| rewrite(&sample.to_string()))).ok()??;
-        let (Json::Exact(json) | Json::Masked(json)) = written;
-        serde_json::from_str(&json).ok()
+        serde_json::from_str(&written).ok()
     })
 }
 
@@ -81,7 +80,15 @@ fn of_library(rust_name: &str, echo: Echo<'_>) -> Option<ValueKind> {
 
 fn of_struct(members: &[(String, Outline)], sample: &Value, echo: Echo<'_>) -> Option<ValueKind> {
     let is_member = |written: &String| members.iter().any(|(name, _)| name == written);
-    if members.is_empty() || !echo(sample)?.as_object()?.keys().all(is_member) {
+    if members.is_empty() {
+        return None;
+    }
+    let Some(written) = echo(sample).filter(|written| !written.is_null()) else {
+        // One member that rejects all samples, such as an enum with a tag, must not cost the others their columns.
+        let fields = members.iter().map(|(name, outline)| Field { name: name.clone(), kind: suggested(outline) });
+        return Some(ValueKind::Struct(fields.collect()));
+    };
+    if !written.as_object()?.keys().all(is_member) {
         return None;
     }
     let mut fields = Vec::new();
@@ -91,7 +98,7 @@ fn of_struct(members: &[(String, Outline)], sample: &Value, echo: Echo<'_>) -> O
             whole.insert(name.clone(), member.clone());
             echo(&whole.into())
         };
-        // The sample has empty options and lists. Their content may be written under another name, or turn the whole value into bytes.
+        // The sample has empty options and lists. Their content may be written under another name.
         for written in [json!(true), json!(1), json!("a"), json!([1]), json!(["a"])].iter().filter_map(echo_whole) {
             if !written.as_object()?.keys().all(is_member) {
                 return None;
@@ -101,4 +108,31 @@ fn of_struct(members: &[(String, Outline)], sample: &Value, echo: Echo<'_>) -> O
         fields.push(Field { name: name.clone(), kind });
     }
     Some(ValueKind::Struct(fields))
+}
+
+/// Returns the kind of a member that no sample can confirm.
+fn suggested(outline: &Outline) -> ValueKind {
+    match outline {
+        Outline::Bool => ValueKind::Bool,
+        Outline::Integer => ValueKind::Integer,
+        Outline::LargeInteger => ValueKind::LargeInteger,
+        Outline::Float => ValueKind::Float,
+        Outline::SystemTime => ValueKind::SystemTime,
+        Outline::Text(rust_name) => of_name(rust_name).unwrap_or(ValueKind::Text),
+        Outline::Any(rust_name) => of_name(rust_name).unwrap_or(ValueKind::Json),
+        Outline::Struct { .. } | Outline::Other => ValueKind::Json,
+    }
+}
+
+/// Recognises the types that have one format, whatever the features of their crates.
+fn of_name(rust_name: &str) -> Option<ValueKind> {
+    let path = rust_name.trim_start_matches("core::option::Option<").split(['<', '>']).next()?;
+    match (path.split("::").next()?, path.rsplit("::").next()?) {
+        ("uuid", "Uuid") => Some(ValueKind::Uuid),
+        ("rust_decimal", "Decimal") => Some(ValueKind::Decimal),
+        ("chrono", "NaiveDate") | ("jiff", "Date") => Some(ValueKind::Date),
+        ("chrono", "NaiveDateTime") | ("jiff", "DateTime") => Some(ValueKind::DateTime),
+        ("chrono", "DateTime") | ("jiff", "Timestamp") => Some(ValueKind::Timestamp),
+        _ => None,
+    }
 }

@@ -1,13 +1,13 @@
-//! Decodes entities for a mirror, with the values of an export.
+//! Decodes entities for a mirror, with the keys of an export and [`legible`] values.
 
 use bytes::Bytes;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::JsonLines;
 use super::sources::readable;
-use super::values::{self, Json, Style};
+use super::values::{self, Json};
 use super::write::{Encoded, quoted};
+use super::{JsonLines, legible};
 use crate::actor::FromId;
 use crate::base::label;
 use crate::entity::EntityTypes;
@@ -83,7 +83,7 @@ impl MirroredType for Mirrored {
         if lines.parts.len() != lines.layout.fields.len() {
             return Err("only `#[persistent]` lists the fields of a state; use it instead of `State`");
         }
-        Ok(())
+        lines.check_exceptions()
     }
 
     fn render(&self, types: &EntityTypes, entity: &ReadEntity, state: &Encoded) -> Result<Rendered, &'static str> {
@@ -108,21 +108,27 @@ struct Changes<'a> {
 }
 
 /// Returns the JSON of a stored key or entry, if it can be decoded.
-type Decode<'a> = &'a dyn Fn(&[u8]) -> Option<Json>;
+type Decode<'a, T> = &'a dyn Fn(&[u8]) -> Option<T>;
 
 impl Changes<'_> {
     fn shows(&self, name: &str) -> bool {
         self.of.lines.shown.contains(name)
     }
 
-    fn add_field(&mut self, name: &str, json: Option<Json>) {
+    fn add_field(&mut self, name: &str, json: Option<String>) {
         match json {
-            Some(Json::Exact(json) | Json::Masked(json)) => self.fields.push(format!("{}:{json}", quoted(name))),
+            Some(json) => self.fields.push(format!("{}:{json}", quoted(name))),
             None => self.is_whole = false,
         }
     }
 
-    fn add_map(&mut self, name: &'static str, raw: &RawMap, key_json: Decode<'_>, value_json: Decode<'_>) {
+    fn add_map(
+        &mut self,
+        name: &'static str,
+        raw: &RawMap,
+        key_json: Decode<'_, Json>,
+        value_json: Decode<'_, String>,
+    ) {
         // A map gets its id with its first stored entry. Until then it has one that no stored map has.
         let unstored = -1 - self.maps.len() as i64;
         let map = raw.header.id.map_or(unstored, u64::cast_signed);
@@ -136,7 +142,7 @@ impl Changes<'_> {
             };
             let change = match (key_json(key), entry) {
                 (Some(Json::Exact(key)), Some(entry)) => match value_json(entry) {
-                    Some(Json::Exact(value) | Json::Masked(value)) => Ok(Change::Entry { map, key, value }),
+                    Some(value) => Ok(Change::Entry { map, key, value }),
                     None => refuse(&key, "this program cannot decode its value"),
                 },
                 (Some(Json::Exact(key)), None) => Ok(Change::EntryRemoved { map, key }),
@@ -199,8 +205,7 @@ impl<A> VisitFields<A> for Visitor<'_, '_, A> {
         get: fn(&A) -> &T,
     ) {
         if self.changes.shows(name) {
-            self.changes
-                .add_field(name, values::write(get(self.actor), Style { is_self_describing, ..Style::default() }));
+            self.changes.add_field(name, legible::write(get(self.actor), is_self_describing));
         }
     }
 
@@ -212,7 +217,7 @@ impl<A> VisitFields<A> for Visitor<'_, '_, A> {
         if self.changes.shows(name) {
             let map = get(self.actor);
             let key_json = |key: &[u8]| Some(values::write_key(&key_of::<K>(key)?, false));
-            let value_json = |entry: &[u8]| values::write(&map.decode(entry).ok()?, Style::default());
+            let value_json = |entry: &[u8]| legible::write(&map.decode(entry).ok()?, false);
             self.changes.add_map(name, map.raw(), &key_json, &value_json);
         }
     }

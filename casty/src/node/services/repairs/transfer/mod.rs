@@ -14,6 +14,7 @@ mod digits;
 mod export;
 mod import;
 mod kinds;
+mod legible;
 mod line;
 mod mirrored;
 mod parts;
@@ -68,6 +69,8 @@ pub struct JsonLines {
     layout: &'static Layout,
     /// The fields whose values an export and a diff have.
     shown: BTreeSet<&'static str>,
+    /// Whether `except` has got a name that is no field.
+    has_unknown_exception: bool,
     has_hidden_parts: bool,
     /// Whether an export has the members with which an import notices missing lines and rounded numbers.
     has_checks: bool,
@@ -87,6 +90,7 @@ impl JsonLines {
             actor: A::NAME,
             layout: A::LAYOUT,
             shown: names(A::LAYOUT).collect(),
+            has_unknown_exception: false,
             has_hidden_parts: false,
             has_checks: true,
             is_in_parts: false,
@@ -102,6 +106,23 @@ impl JsonLines {
     pub fn only(mut self, is_shown: impl Fn(&str) -> bool) -> Self {
         self.shown.retain(|name| is_shown(name));
         self
+    }
+
+    /// Hides these fields and maps, like [`only`](Self::only). A name that the state lacks fails an export and a mirror, and hides all fields
+    /// in a diff. So renaming a hidden field does not reveal it.
+    pub fn except<'a>(mut self, fields: impl IntoIterator<Item = &'a str>) -> Self {
+        for field in fields {
+            self.has_unknown_exception |= !names(self.layout).any(|name| name == field);
+            self.shown.retain(|name| *name != field && !self.has_unknown_exception);
+        }
+        self
+    }
+
+    fn check_exceptions(&self) -> Result<(), &'static str> {
+        if self.has_unknown_exception {
+            return Err("`except` names a field that its state lacks; use the present name of the field");
+        }
+        Ok(())
     }
 
     /// Lets an export have all fields, with their hidden parts. A diff never has these parts.
