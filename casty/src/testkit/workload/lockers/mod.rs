@@ -78,7 +78,8 @@ impl Lockers {
         let plan = Plan::draw(&mut rng);
         let plan = if is_alone { plan } else { plan.lighten() };
         tracing::debug!("the mirror has {plan:?}");
-        BatchSize::limit_rows(plan.batch_rows, plan.entity_rows);
+        // The limit of an entity must not shrink after failures, because the sink has to know whether a locker fits.
+        BatchSize::limit_rows(plan.batch_rows, plan.entity_rows.or(Some(1_000)));
         let server = Arc::new(Mutex::new(Server::new(plan, rng)));
         Self { plan, journal: Arc::default(), server, is_restored: Arc::default() }
     }
