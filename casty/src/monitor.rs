@@ -24,5 +24,5 @@ pub use crate::node::services::monitor::{Monitor, MonitorError};
 #[cfg(feature = "export")]
 pub use crate::node::services::repairs::transfer::{
     Before, EntityDiff, Export, ExportSummary, ImportError, ImportReport, ImportTally, ImportedEntity, JsonLines,
-    MapDiff, Overwritten, ValueDiff,
+    MapDiff, Overwritten, UndoPoint, ValueDiff,
 };

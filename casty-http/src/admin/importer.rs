@@ -3,6 +3,7 @@
 use std::io::{self, Write};
 
 use bytes::Bytes;
+use casty::EntityId;
 use casty::monitor::{EntityDiff, Export, ExportSummary, ImportError, ImportTally, JsonLines};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
@@ -24,6 +25,11 @@ pub(super) enum Seen {
     Diff(EntityDiff),
     /// A later version of the program has stored one of the entities.
     Newer,
+    /// The entity has changed since the undo point. It `is_partial` if its first commits were made before.
+    Skipped {
+        id: EntityId,
+        is_partial: bool,
+    },
 }
 
 type OnSeen<'a> = &'a mut dyn FnMut(Seen) -> Result<(), Problem>;
@@ -34,13 +40,15 @@ pub(super) struct Importer<'a> {
     lines: JsonLines,
     /// The backup or the point, for the log.
     source: &'a str,
-    /// Set for a dry run.
+    is_dry: bool,
     on_seen: Option<OnSeen<'a>>,
     /// The lines of whole entities, and those of the last one.
     batch: Vec<u8>,
     entity: Vec<u8>,
     /// Set after the first part of a large entity.
     tally: Option<ImportTally>,
+    /// Whether that entity was skipped, so that its further parts are dropped.
+    skips_parts: bool,
     /// The number of the next line that is imported.
     first_line: u64,
     imported: Imported,
@@ -57,10 +65,12 @@ impl<'a> Importer<'a> {
             change,
             lines: change.as_shown(lines),
             source,
+            is_dry: false,
             on_seen: None,
             batch: Vec::new(),
             entity: Vec::new(),
             tally: None,
+            skips_parts: false,
             first_line: 1,
             imported: Imported::default(),
             problem: None,
@@ -69,7 +79,11 @@ impl<'a> Importer<'a> {
 
     /// Makes a dry run.
     pub(super) fn check(self, export: Export, on_seen: OnSeen<'a>) -> Result<Imported, Problem> {
-        Self { on_seen: Some(on_seen), ..self }.import(export)
+        Self { is_dry: true, ..self }.reporting(on_seen).import(export)
+    }
+
+    pub(super) fn reporting(self, on_seen: OnSeen<'a>) -> Self {
+        Self { on_seen: Some(on_seen), ..self }
     }
 
     pub(super) fn import(mut self, export: Export) -> Result<Imported, Problem> {
@@ -114,9 +128,10 @@ impl<'a> Importer<'a> {
             return if self.batch.len() >= BATCH_BYTES { self.send_batch() } else { Ok(()) };
         }
         self.send_part()?;
+        self.skips_parts = false;
         let Some(tally) = self.tally.take() else { return Ok(()) };
         // Only a dry run fills the tally.
-        if self.on_seen.is_none() {
+        if !self.is_dry {
             return Ok(());
         }
         tally.finish().map_err(|error| not_put_back(Kind::Refused, &error))?;
@@ -125,25 +140,30 @@ impl<'a> Importer<'a> {
 
     fn send_batch(&mut self) -> Result<(), Problem> {
         let batch = std::mem::take(&mut self.batch);
-        if batch.is_empty() { Ok(()) } else { self.send(self.lines.clone(), batch.into()) }
+        if batch.is_empty() { Ok(()) } else { self.send(self.lines.clone(), batch.into(), false) }
     }
 
     fn send_part(&mut self) -> Result<(), Problem> {
-        // All parts are those of one entity, and the first one empties its maps.
-        let changed_max = self.imported.changed + usize::from(self.tally.is_none());
-        self.tally.get_or_insert_default();
         let part = std::mem::take(&mut self.entity);
-        self.send(self.lines.clone().in_parts(), part.into())?;
+        if self.skips_parts {
+            return Ok(());
+        }
+        let continues = self.tally.is_some();
+        // All parts are those of one entity, and the first one empties its maps.
+        let changed_max = self.imported.changed + usize::from(!continues);
+        self.tally.get_or_insert_default();
+        self.send(self.lines.clone().in_parts(), part.into(), continues)?;
         self.imported.changed = self.imported.changed.min(changed_max);
         Ok(())
     }
 
-    fn send(&mut self, lines: JsonLines, text: Bytes) -> Result<(), Problem> {
+    /// Checks or imports a text, which `continues` if it is a later part of an entity.
+    fn send(&mut self, lines: JsonLines, text: Bytes, continues: bool) -> Result<(), Problem> {
         let types = [lines];
         let monitor = &self.change.monitor;
-        let mut report = Handle::current().block_on(match self.on_seen {
-            Some(_) => monitor.check_import(&types, text, self.first_line),
-            None => monitor.import(&types, text, self.first_line),
+        let mut report = Handle::current().block_on(match self.is_dry {
+            true => monitor.check_import(&types, text, self.first_line),
+            false => monitor.import(&types, text, self.first_line),
         })?;
         self.first_line += report.entities + report.entries;
         if report.has_newer {
@@ -155,7 +175,17 @@ impl<'a> Importer<'a> {
         if let Some((sum, tally)) = self.tally.as_mut().zip(report.tally.take()) {
             sum.add(tally).map_err(|error| not_put_back(Kind::Refused, &error))?;
         }
-        self.change.record(report, self.source, &mut self.imported).map_err(|(kind, error)| not_put_back(kind, &error))
+        let mut skipped = Vec::new();
+        for id in std::mem::take(&mut report.skipped) {
+            self.skips_parts = self.tally.is_some();
+            let is_partial = continues || report.written.iter().any(|entity| entity.id == id);
+            skipped.push(Seen::Skipped { id, is_partial });
+        }
+        let recorded = self.change.record(report, self.source, &mut self.imported);
+        for seen in skipped {
+            self.see(seen)?;
+        }
+        recorded.map_err(|(kind, error)| not_put_back(kind, &error))
     }
 }
 

@@ -86,7 +86,8 @@ impl Change {
         Ok(checked)
     }
 
-    /// Writes a line for the point, for each entity that changes or that the point lacks, and for the point that undoes the change.
+    /// Writes a line for the point, for each entity that changes or that the point lacks, for the point that undoes the change, and for
+    /// each entity that is skipped because it has changed since then.
     pub(super) fn put_back_at(
         self,
         of: OfPoint,
@@ -114,6 +115,7 @@ impl Change {
                 found += 1;
                 absent.tell_before(Some(&id), out)
             }
+            Seen::Skipped { .. } => Ok(()),
             Seen::Newer => {
                 has_newer = true;
                 Ok(())
@@ -141,21 +143,24 @@ impl Change {
         if has_newer {
             tell(out, &json!({ "newer": {} }))?;
         }
-        let end = json!({ "found": found, "changed": changing.len() });
+        let mut changed = changing.len();
         if !of.dry_run && !changing.is_empty() {
-            let undo = runtime.block_on(archive.point())?;
+            let undo = runtime.block_on(self.monitor.undo_point(&of.r#type, changing.clone()))?;
             // If the operator has gone, nothing is changed.
-            tell(out, &json!({ "undo": undo }))?;
-            tracing::warn!(operator = %label(&self.operator), point = %label(&source), undo = %line(&undo), "an operator puts entities back");
-            Importer::new(&self, lines, &source).import(all().ids(changing.clone()))?;
-            // A write between the undo point and the entity's turn is overwritten, and in no diff.
-            for entity in runtime.block_on(written_since(&archive, &of.r#type, undo)) {
-                if entity.writes > 1 && changing.binary_search_by(|id| id.as_str().cmp(&entity.id)).is_ok() {
-                    tell(out, &json!({ "raced": entity.id }))?;
+            tell(out, &json!({ "undo": undo.point() }))?;
+            tracing::warn!(operator = %label(&self.operator), point = %label(&source), undo = %line(&undo.point()), "an operator puts entities back");
+            let mut tell_skipped = |seen| {
+                if let Seen::Skipped { id, is_partial } = seen {
+                    changed -= 1;
+                    // The other entities are put back also if the operator has gone.
+                    let _ = tell(out, &json!({ "skipped": { "id": id, "is_partial": is_partial } }));
                 }
-            }
+                Ok(())
+            };
+            let lines = lines.clone().unless_changed_since(undo);
+            Importer::new(&self, &lines, &source).reporting(&mut tell_skipped).import(all().ids(changing))?;
         }
-        Ok(end)
+        Ok(json!({ "found": found, "changed": changed }))
     }
 }
 

@@ -1,13 +1,16 @@
 //! The points of an archive, and the repairs that read them.
 
 use std::fs;
+use std::io::{BufRead, BufReader};
 use std::time::Duration;
 
 use casty::archive::Archive;
+use casty::data::Map;
 use casty::prelude::*;
 use casty_http::Show;
 use serde_json::{Value, json};
 use tempfile::TempDir;
+use tokio::sync::Notify;
 
 use crate::bank::{Account, Desk, alone, config, token};
 use crate::client::{JSON, call};
@@ -16,7 +19,7 @@ const LINES: &str = "content-type: application/x-ndjson";
 
 /// A cluster of one with an archive. Only requests make points.
 struct Bank {
-    _node: Node,
+    node: Node,
     accounts: Entities<Account>,
     desk: Desk,
     folder: TempDir,
@@ -28,7 +31,7 @@ impl Bank {
         let archive = Archive::new(folder.path()).every(Duration::from_secs(3_600));
         let (node, accounts, desk) = alone(config(1).archive(archive)).await;
         desk.admin.show_state(&accounts, Show::all_except(["pin"])).unwrap();
-        Self { _node: node, accounts, desk, folder }
+        Self { node, accounts, desk, folder }
     }
 
     /// Returns the bank and a point. Since then, `ann` was written twice, `bob` deleted, `cy` left alone, and `dan` created.
@@ -159,6 +162,79 @@ async fn a_put_back_of_a_type_returns_deleted_entities_with_their_hidden_values(
     let lines = bank.put_back(&format!("at={good}&all=true"), "").await;
     assert_eq!(bank.cents("").await, json!({ "ann": 1, "bob": 2, "cy": 3, "dan": 4 }), "{lines:?}");
     assert_eq!(bank.accounts.entity("bob").card_number().await.unwrap(), "4111-1111");
+}
+
+#[persistent(maps(pages))]
+#[derive(Default)]
+struct Book {
+    pages: Map<u64, String>,
+}
+
+static HAS_UNDO: Notify = Notify::const_new();
+
+#[actor(name = "admin.Book", messages = "books")]
+impl Book {
+    fn new(_: EntityId) -> Self {
+        Self::default()
+    }
+
+    #[message]
+    fn fill(&mut self, pages: usize) {
+        for _ in 0..pages {
+            self.pages.push("x".repeat(16_000));
+        }
+    }
+
+    #[message]
+    async fn empty_after_undo(&mut self) {
+        HAS_UNDO.notified().await;
+        self.pages.clear();
+    }
+
+    #[message]
+    fn thickness(&self) -> usize {
+        self.pages.iter().count()
+    }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_put_back_skips_all_parts_of_an_entity_that_is_written_after_its_undo_point() {
+    let bank = Bank::start().await;
+    let books = bank.node.entities::<Book>("book").start().await.unwrap();
+    bank.desk.admin.allow_repair(&books);
+    let large = books.entity("large");
+    let small = books.entity("small");
+    for _ in 0..3 {
+        large.fill(100).await.unwrap();
+    }
+    small.fill(1).await.unwrap();
+    let path = format!("archive/put-back?type=book&all=true&at={}", bank.point().await);
+    large.fill(1).await.unwrap();
+    small.fill(1).await.unwrap();
+
+    large.send(EmptyAfterUndo).await.unwrap();
+    let url = format!("http://{}/api/v1/{path}", bank.desk.address);
+    let put_back = move || {
+        let request = ureq::Agent::config_builder().proxy(None).build().new_agent().post(url);
+        let request = request.header("authorization", "Bearer repair-0123456789abcdef");
+        let response = request.content_type("application/x-ndjson").send("").unwrap();
+        let mut lines = Vec::new();
+        for line in BufReader::new(response.into_body().into_reader()).lines() {
+            let line: Value = serde_json::from_str(&line.unwrap()).unwrap();
+            if line.get("undo").is_some() {
+                HAS_UNDO.notify_one();
+            }
+            lines.push(line);
+        }
+        lines
+    };
+    let lines = tokio::task::spawn_blocking(put_back).await.unwrap();
+    assert_eq!([large.thickness().await, small.thickness().await], [Ok(0), Ok(1)], "{:?}", lines.last());
+    assert_eq!(each(&lines, "/skipped"), [json!({ "id": "large", "is_partial": false })]);
+    assert_eq!(each(&lines, "/end"), [json!({ "found": 2, "changed": 1 })]);
+
+    let again = bank.lines(&path, Some("")).await;
+    assert_eq!(large.thickness().await, Ok(300), "{:?}", again.last());
 }
 
 #[tokio::test]

@@ -9,10 +9,11 @@ use super::instance::AnyInstance;
 use super::replacement::{self, Before};
 use super::{Host, Reply, Write};
 use crate::actor::Failure;
-use crate::base::{BoxError, EntityId, line};
+use crate::base::{BoxError, EntityId, line, stable_hash_parts};
 use crate::codec::fields::{DELETE, version_of};
 use crate::ledger::{
-    Amendment, Data, EFFECT_BYTES_MAX, Fate, Operation, Payload, RecordFacts, Refusal, Replacement, Space, Unsealed,
+    Amendment, Data, EFFECT_BYTES_MAX, Fate, Operation, Payload, RecordFacts, Refusal, Replacement, Space, Stamp,
+    Unsealed,
 };
 use crate::state::{Emitted, EmittedEvents, IndexValues, KeptFields, Layout, RecordError, RecordLimits, RecordedState};
 use crate::state::{encode_fields, maps_in};
@@ -127,6 +128,19 @@ impl Records {
 
     pub(super) fn version(&self) -> u64 {
         self.version
+    }
+
+    /// Returns the stamp. It includes the state, because the versions begin again after a delete.
+    pub(super) fn stamp(&self) -> Result<Stamp, BoxError> {
+        let (state, events) = match &self.stored {
+            Stored::Nothing => (None, &[][..]),
+            Stored::State => self.state.snapshot_and_events()?,
+            Stored::Unreadable(unreadable) => (Some(unreadable.state.clone()), &[][..]),
+        };
+        let version = self.version.to_le_bytes();
+        let mut parts = vec![&version[..]];
+        parts.extend(state.iter().chain(events).map(|bytes| &bytes[..]));
+        Ok(Stamp(stable_hash_parts(&parts)))
     }
 
     pub(super) fn has_state(&self) -> bool {
@@ -392,12 +406,18 @@ impl Recorder<'_> {
     }
 
     /// Returns the state after a replacement, and the names of the fields that change. The actor stays as it is.
-    /// Returns `None` if a value has changed from which the amendment was computed.
+    /// Returns `None` if a value has changed from which the amendment was computed, or if the entity has another stamp.
     pub(super) fn replaced_state(
         &self,
         replacement: &Replacement,
         amendment: Option<&Amendment>,
+        stamp: Option<Stamp>,
     ) -> Result<Option<(Bytes, Vec<String>)>, BoxError> {
+        if let Some(stamp) = stamp
+            && stamp != self.records.stamp()?
+        {
+            return Ok(None);
+        }
         let Records { version: records, state, stored, data } = &*self.records;
         let layout = state.layout();
         if replacement.version != layout.version {

@@ -28,7 +28,7 @@ use crate::actor::{Access, ActorSystem, ByteTarget, DeadReason, Failure, Measure
 use crate::base::{BoxError, Callers, EntityId, Lineage, RequestId, ReusableTimeout, deadline, label, line};
 use crate::codec::encode;
 use crate::ledger::{Act, Asker, Closed, Fate, Guard, Handlers, Ledger, Opening, Operation, Owner, Payload, Refusal};
-use crate::ledger::{Amended, Amendment, Replaced, Replacement, Unreplaced, Verdict};
+use crate::ledger::{Amended, Amendment, Replaced, Replacement, Stamp, Unreplaced, Verdict};
 use crate::state::Layout;
 
 /// How long a cell that has to finish continues with its mailbox. The next instance gets the rest, so that `on_stop` has time.
@@ -655,7 +655,10 @@ impl CellTask {
             },
             Ok(Verdict::Act(act)) => return self.act(cause, act).await,
             Ok(Verdict::Rewrite) => return self.rewrite(cause),
-            Ok(Verdict::Replace(replacement, amendment)) => return self.replace(cause, replacement, amendment).await,
+            Ok(Verdict::Replace(replacement, amendment, stamp)) => {
+                return self.replace(cause, replacement, amendment, stamp).await;
+            }
+            Ok(Verdict::Stamp) => Reply::Value(encode(&self.records.stamp()?)?),
             Ok(Verdict::Closed(closed)) => reply_to_repetition(closed),
             Err(why) => Reply::Refused(why),
         };
@@ -723,13 +726,15 @@ impl CellTask {
         cause: Cause,
         replacement: Replacement,
         amendment: Option<Box<Amendment>>,
+        stamp: Option<Stamp>,
     ) -> Result<(), BoxError> {
-        let is_amendment = amendment.is_some();
+        let is_conditional = amendment.is_some() || stamp.is_some();
         let reply = |replaced: Replaced| {
-            let reply = if is_amendment { encode::<Amended>(&Some(replaced)) } else { encode(&replaced) };
+            let reply = if is_conditional { encode::<Amended>(&Some(replaced)) } else { encode(&replaced) };
             Reply::Value(reply.unwrap_or_default())
         };
-        let (state, changed) = match caught(|| self.recorder().replaced_state(&replacement, amendment.as_deref())) {
+        let replaced = caught(|| self.recorder().replaced_state(&replacement, amendment.as_deref(), stamp));
+        let (state, changed) = match replaced {
             Ok(Some(replaced)) => replaced,
             Ok(None) => {
                 self.answer_guard(cause, None, Reply::Value(encode::<Amended>(&None).unwrap_or_default()));

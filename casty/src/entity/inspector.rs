@@ -165,7 +165,7 @@ mod transfer {
     use crate::base::{Direction, EntityId, Span};
     use crate::codec::{decode, encode};
     use crate::entity::table::EntryPage;
-    use crate::ledger::{Amended, PUT, Put};
+    use crate::ledger::{Amended, PUT, Put, Stamp};
 
     impl Inspector {
         /// Returns the first entries in a span of an entity's map.
@@ -183,14 +183,20 @@ mod transfer {
             }
         }
 
+        /// Returns the stamp of an entity, when all records up to that stamp are committed.
+        pub(crate) async fn stamp(&self, id: &EntityId) -> Result<Stamp, AskFailure> {
+            let reply = self.scanner.path(id).write(PUT, encode(&Put::Stamp).unwrap_or_default()).await?;
+            decode(&reply).map_err(|error| AskFailure::Unavailable { reason: error.to_string() })
+        }
+
         /// Has an entity replace or delete its state.
         pub(crate) async fn put(&self, id: &EntityId, put: &Put) -> Result<Amended, AskFailure> {
             let body = encode(put).map_err(|error| AskFailure::Unavailable { reason: error.to_string() })?;
             let reply = self.scanner.path(id).write(PUT, body).await?;
             let amended = match put {
-                Put::Delete | Put::Steer(_) => Ok(Some(Ok(Vec::new()))),
+                Put::Delete | Put::Steer(_) | Put::Stamp => Ok(Some(Ok(Vec::new()))),
                 Put::Change(_) => decode(&reply).map(Some),
-                Put::Amend(..) => decode(&reply),
+                Put::Amend(..) | Put::IfStamp(..) => decode(&reply),
             };
             amended.map_err(|error| AskFailure::Unknown { reason: error.to_string() })
         }

@@ -45,7 +45,15 @@ pub(crate) enum Put {
     Amend(Replacement, Amendment),
     /// From [level 3](crate::base::Level::RUNS) on. It changes a run, and not the state.
     Steer(Steer),
+    /// From [level 3](crate::base::Level::ARCHIVE) on. It changes nothing, and its reply is the [`Stamp`] of the entity.
+    Stamp,
+    /// From [level 3](crate::base::Level::ARCHIVE) on. It is applied only if the entity still has the stamp. Its reply is [`Amended`].
+    IfStamp(Stamp, Replacement, Option<Amendment>),
 }
+
+/// A hash that changes with each record of an entity. Only the cell can compute it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Stamp(pub(crate) u64);
 
 /// New values of an entity's fields and entries.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -126,7 +134,9 @@ pub(crate) enum Verdict {
     /// The entity is stored again for an index. That needs no handler either.
     Rewrite,
     /// An operator replaces its state.
-    Replace(Replacement, Option<Box<Amendment>>),
+    Replace(Replacement, Option<Box<Amendment>>, Option<Stamp>),
+    /// An operator asks for its stamp.
+    Stamp,
 }
 
 /// The answer to a request that has changed its entity before.
@@ -215,9 +225,13 @@ impl Ledger {
             Guard::Put(Put::Steer(steer)) => Ok(Verdict::act(None, Effect::Steer(steer.clone()))),
             Guard::Rewrite => Ok(Verdict::Rewrite),
             Guard::Put(Put::Delete) => Ok(Verdict::act(None, Effect::Delete)),
-            Guard::Put(Put::Change(replacement)) => Ok(Verdict::Replace(replacement.clone(), None)),
+            Guard::Put(Put::Change(replacement)) => Ok(Verdict::Replace(replacement.clone(), None, None)),
             Guard::Put(Put::Amend(replacement, amendment)) => {
-                Ok(Verdict::Replace(replacement.clone(), Some(Box::new(amendment.clone()))))
+                Ok(Verdict::Replace(replacement.clone(), Some(Box::new(amendment.clone())), None))
+            }
+            Guard::Put(Put::Stamp) => Ok(Verdict::Stamp),
+            Guard::Put(Put::IfStamp(stamp, replacement, amendment)) => {
+                Ok(Verdict::Replace(replacement.clone(), amendment.clone().map(Box::new), Some(*stamp)))
             }
         }
     }

@@ -49,7 +49,7 @@ pub(crate) use self::flows::{
 pub(crate) use self::flows::{StepName, Stop, Turn, page_name, reminder_name};
 pub(crate) use self::guard::Put;
 pub(crate) use self::guard::{
-    Act, Amended, Amendment, Asker, Closed, Guard, Opening, Replaced, Replacement, Unreplaced, Verdict,
+    Act, Amended, Amendment, Asker, Closed, Guard, Opening, Replaced, Replacement, Stamp, Unreplaced, Verdict,
 };
 pub(crate) use self::guard::{CANCEL, FOLLOW_UP, KEYED, POST, PUT, REMINDER, REWRITE};
 pub(crate) use self::indexes::Indexed;

@@ -370,7 +370,7 @@ impl Stage {
                 let fate = self.ledger.act(act, self.now);
                 self.record(fate, fate == Fate::Deleted)
             }
-            Ok(Verdict::Rewrite | Verdict::Replace(..)) => unreachable!("the cell carries these out"),
+            Ok(Verdict::Rewrite | Verdict::Replace(..) | Verdict::Stamp) => unreachable!("the cell carries these out"),
             Err(why) => format!("{why:?}"),
         }
     }

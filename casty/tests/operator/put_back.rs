@@ -95,6 +95,18 @@ fn a_put_back_that_breaks_off_fails_and_has_printed_its_undo() {
 }
 
 #[test]
+fn a_skipped_entity_is_named_and_fails_the_command() {
+    let skipped = |id, is_partial| json!({ "skipped": { "id": id, "is_partial": is_partial } });
+    let mock = answering(&[change("ann", "missing"), skipped("ann", false), skipped("bob", true), end(4, 1)]);
+    let ran = put_back(&mock, &["--all", "--yes"]);
+    for text in ["ann is SKIPPED", "INCOMPLETE", "Put back 1 entity (deleted since: 0). Equal already: 1."] {
+        assert!(ran.out.contains(text), "{text}: {ran:?}");
+    }
+    assert!(ran.code == 1 && ran.err.contains("2 entities") && ran.err.contains("repeat"), "{ran:?}");
+    assert_eq!(put_back(&mock, &["--all", "--yes", "--json"]).code, 1);
+}
+
+#[test]
 fn a_mistyped_id_is_a_failure() {
     let ran = put_back(&answering(&[json!({ "absent": "anm" }), end(0, 0)]), &["anm", "--yes"]);
     assert!(ran.code == 1 && ran.err.contains("none of these"), "{ran:?}");

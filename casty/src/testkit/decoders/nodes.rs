@@ -30,7 +30,7 @@ use crate::ledger::{
     Operation, PostGuard, PostRange, ReminderGuard, RunRow, Source, Space, StepAddress, StepName, Stop, StoredMessage,
     StoredPost, StoredReminder, StoredReply, When,
 };
-use crate::ledger::{Amendment, History, Put, Replacement, RunState, Steer, samples};
+use crate::ledger::{Amendment, History, Put, Replacement, RunState, Stamp, Steer, samples};
 use crate::net::{Member, Role};
 use crate::node::archived::{Change, Progress, Verified};
 use crate::node::services::archive::orders::Order;
@@ -300,6 +300,8 @@ pub(super) fn guards() -> Vec<Vec<u8>> {
     vec![
         encoded(&(14_u8, Put::Delete)),
         encoded(&(14_u8, Put::Change(replacement.clone()))),
+        encoded(&(14_u8, Put::Stamp)),
+        encoded(&(14_u8, Put::IfStamp(Stamp(300), replacement.clone(), None))),
         encoded(&(14_u8, Put::Amend(replacement, amendment))),
         encoded(&(12_u8, run_row())),
         encoded(&(

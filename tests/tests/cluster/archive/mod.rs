@@ -4,6 +4,7 @@ mod faults;
 #[path = "../../../fixtures/level-3/archive.rs"]
 mod program;
 mod restoring;
+mod undo;
 
 use std::time::Duration;
 

@@ -1,5 +1,6 @@
 //! `casty put-back --at` gives entities their values from a point of the archive.
 
+use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader};
 use std::path::{Path, PathBuf};
@@ -57,7 +58,7 @@ enum Line {
     Change { diff: EntityDiff, writes: Option<u64> },
     Absent(Text),
     Undo(Point),
-    Raced(Text),
+    Skipped { id: Text, is_partial: bool },
     Newer {},
     End { found: u64, changed: u64 },
 }
@@ -67,8 +68,10 @@ enum Line {
 struct Told {
     point: Option<Point>,
     undo: Option<Point>,
-    returning: u64,
+    /// The deleted entities that return.
+    returning: BTreeSet<String>,
     absent: u64,
+    skipped: u64,
     changed: u64,
 }
 
@@ -124,6 +127,12 @@ impl Options {
                     };
                     return Err(Exit::Refused.because(format_args!("the point has none of these entities{hint}")));
                 }
+                Line::End { .. } if told.skipped > 0 => {
+                    let skipped = count_of(told.skipped, "entity", "entities");
+                    return Err(Exit::Refused.because(format_args!(
+                        "cannot put back {skipped}: the undo would lack the newest writes; repeat the command for the skipped ids, and stop their callers if it fails again"
+                    )));
+                }
                 Line::End { .. } => return Ok(told),
                 _ => {}
             }
@@ -141,7 +150,7 @@ impl Told {
             }
             Line::Change { diff, writes } => {
                 let returns = diff.before == Before::Missing;
-                self.returning += u64::from(returns);
+                if returns { self.returning.insert(diff.id.clone()); }
                 let writes =
                     writes.map_or_else(|| "its later writes".to_owned(), |writes| count(writes, "later write"));
                 format!(
@@ -156,22 +165,26 @@ impl Told {
             }
             Line::Undo(point) => {
                 self.undo = Some(*point);
-                let deletes = if self.returning > 0 { ", and delete those that return" } else { "" };
+                let deletes = if self.returning.is_empty() { "" } else { ", and delete those that return" };
                 format!("To undo this, put the same entities back with `--at {}`{deletes}.\n", point.id)
             }
             Line::Newer {} => "A newer program has stored some of these entities, and the fields that it has added KEEP their values. \
                                To put those back too, deploy a corrected version first.\n".to_owned(),
-            Line::Raced(id) => {
-                format!("{name} {id} was written again meanwhile; check it, because the undo lacks that write\n")
+            Line::Skipped { id, is_partial } => {
+                self.skipped += 1;
+                self.returning.remove(&id.0);
+                let result = if *is_partial { "its maps are INCOMPLETE" } else { "stays as it is" };
+                format!("{name} {id} is SKIPPED: it was written meanwhile, and {result}\n")
             }
             Line::End { found, changed } => {
                 self.changed = *changed;
                 let (verb, last) = if is_dry { ("Would put back", "Nothing was changed.\n") } else { ("Put back", "") };
-                let Self { returning, absent, .. } = self;
+                let returning = self.returning.len();
+                let absent = self.absent;
                 format!(
                     "{verb} {} (deleted since: {returning}). Equal already: {}. Not in the point: {absent}.\nReminders, posts and flows are not put back.\n{last}",
                     count_of(*changed, "entity", "entities"),
-                    found.saturating_sub(*changed)
+                    found.saturating_sub(*changed).saturating_sub(self.skipped)
                 )
             }
         }

@@ -7,7 +7,9 @@ use futures_util::future::BoxFuture;
 
 use super::Remedy;
 #[cfg(feature = "export")]
-use super::transfer::{Export, ImportReport, JsonLines, Mode};
+use super::transfer::{Export, ImportReport, JsonLines, Mode, UndoPoint};
+#[cfg(feature = "export")]
+use crate::base::EntityId;
 use crate::node::services::monitor::runs::{RunDetails, RunName};
 use crate::node::services::monitor::stuck::StuckReport;
 use crate::node::services::monitor::{Monitor, MonitorError};
@@ -121,6 +123,23 @@ impl Monitor {
         first_line: u64,
     ) -> BoxFuture<'a, Result<ImportReport, MonitorError>> {
         async move { self.repairs()?.import(types, lines, first_line, Mode::Write).await }.boxed()
+    }
+
+    /// Makes a point of the archive, and notes the states of these entities in it, for [`JsonLines::unless_changed_since`].
+    ///
+    /// # Errors
+    ///
+    /// Fails if the archive cannot be written or read, or if a group does not answer.
+    pub fn undo_point<'a>(
+        &'a self,
+        entity_type: &'a str,
+        ids: Vec<EntityId>,
+    ) -> BoxFuture<'a, Result<UndoPoint, MonitorError>> {
+        async move {
+            let inspector = self.repairs()?.monitoring.inspector(entity_type)?;
+            UndoPoint::make(&self.archive()?, &inspector, ids).await
+        }
+        .boxed()
     }
 
     /// Checks lines like [`import`](Self::import), and changes nothing. The report has their [diffs](ImportReport::diffs). It computes

@@ -16,8 +16,10 @@ impl JsonLines {
         let writes = |planned: &Planned| {
             let Resolved { writes, .. } = planned.resolve(self, &Found::Missing, setting)?;
             let replacements = writes.into_iter().filter_map(|(_, write)| match write {
-                Put::Change(replacement) | Put::Amend(replacement, _) => Some(replacement),
-                Put::Delete | Put::Steer(_) => None,
+                Put::Change(replacement) | Put::Amend(replacement, _) | Put::IfStamp(_, replacement, _) => {
+                    Some(replacement)
+                }
+                Put::Delete | Put::Steer(_) | Put::Stamp => None,
             });
             Ok((planned.id.clone(), replacements.collect()))
         };

@@ -1,11 +1,13 @@
 //! Imports lines, and deletes single entities.
 
+use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use futures_util::{FutureExt, StreamExt, stream};
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
@@ -15,6 +17,7 @@ use super::plan::{PANICKED, Plan, Planned};
 use super::resolve::{Found, Resolved, Setting};
 use super::sources::{READ_AHEAD_MAX, Reader};
 use super::tally::Compared;
+use super::undo::{UndoPoint, only_adding};
 use super::{ImportError, ImportReport, ImportedEntity, JsonLines};
 use crate::actor::{AskError, AskFailure, Env};
 use crate::base::{EntityId, ThreadRng, label, line};
@@ -60,6 +63,14 @@ struct Import {
     /// Comparing a large entity takes much memory, so only two are compared at a time.
     comparing: Semaphore,
     comparing_again: Semaphore,
+    fingerprinting: Semaphore,
+}
+
+/// Why an entity has not got all its writes.
+enum Stop {
+    Failed(ImportError),
+    /// The entity has changed since the undo point.
+    Skipped(EntityId),
 }
 
 /// Runs code of the user's types, which may take long, or wait for the entries of a map.
@@ -125,33 +136,41 @@ impl Import {
         run_blocking(&self.env, resolve).await.unwrap_or_else(|| Err(wrong(PANICKED)))
     }
 
-    async fn compare_and_write(&self, planned: Arc<Planned>) -> (Option<ImportedEntity>, Option<ImportError>) {
+    async fn compare_and_write(&self, planned: Arc<Planned>) -> (Option<ImportedEntity>, Option<Stop>) {
         let _turn = self.comparing_again.acquire().await;
         match self.resolve(&planned).await {
             Ok(resolved) => self.write(planned, resolved).await,
-            Err(error) => (None, Some(error)),
+            Err(error) => (None, Some(Stop::Failed(error))),
         }
     }
 
     /// Makes the writes of an entity in their order, until one fails.
-    async fn write(
-        &self,
-        planned: Arc<Planned>,
-        mut resolved: Resolved,
-    ) -> (Option<ImportedEntity>, Option<ImportError>) {
+    async fn write(&self, planned: Arc<Planned>, mut resolved: Resolved) -> (Option<ImportedEntity>, Option<Stop>) {
         let inspector = &self.inspectors[&planned.entity_type];
         let entity_type = inspector.declaration.name.clone();
         let mut entity =
             ImportedEntity { entity_type, id: planned.id.clone(), changed: BTreeSet::new(), is_certain: true };
+        let undo = self.types[planned.entity_type].undo.as_ref();
         let mut done = 0;
         let mut attempts = 1;
         while let Some((number, write)) = resolved.writes.get(done) {
-            let error = match put(inspector, &entity.id, write).await {
+            let mut write = Cow::Borrowed(write);
+            let continues = done > 0 || planned.has_only_entries;
+            if let Some(undo) = undo {
+                match self.with_condition(undo, &planned, write.into_owned(), continues).await {
+                    Ok(conditional) => write = Cow::Owned(conditional),
+                    Err(stop) => return ((done > 0).then_some(entity), Some(stop)),
+                }
+            }
+            let error = match put(inspector, &entity.id, &write).await {
                 Ok(Some(Ok(changed))) => {
                     let names = changed.iter().map(|name| split_name(name).0);
                     entity.changed.extend(names.filter(|name| !resolved.rewritten.contains(name)).map(str::to_owned));
                     done += 1;
                     continue;
+                }
+                Ok(None) if undo.is_some() && (continues || attempts == AMENDMENTS_MAX) => {
+                    return ((done > 0).then_some(entity), Some(Stop::Skipped(planned.id.clone())));
                 }
                 // Only the first write depends on stored values, so nothing is written yet.
                 Ok(None) if attempts < AMENDMENTS_MAX => match self.resolve(&planned).await {
@@ -174,9 +193,40 @@ impl Import {
                     ImportError { line: *number, cause: describe(failure), is_wrong }
                 }
             };
-            return ((done > 0 || !entity.is_certain).then_some(entity), Some(error));
+            return ((done > 0 || !entity.is_certain).then_some(entity), Some(Stop::Failed(error)));
         }
         (Some(entity), None)
+    }
+
+    /// Returns a write that overwrites only values of the undo point. It `continues` if an earlier write has emptied the maps.
+    async fn with_condition(
+        &self,
+        undo: &UndoPoint,
+        planned: &Planned,
+        write: Put,
+        continues: bool,
+    ) -> Result<Put, Stop> {
+        let (replacement, amendment) = match write {
+            Put::Change(replacement) if continues => return Ok(only_adding(replacement)),
+            Put::Change(replacement) => (replacement, None),
+            Put::Amend(replacement, amendment) => (replacement, Some(amendment)),
+            Put::Delete | Put::Steer(_) | Put::Stamp | Put::IfStamp(..) => unreachable!("no line gives this write"),
+        };
+        let inspector = &self.inspectors[&planned.entity_type];
+        let failed = |cause| Stop::Failed(ImportError { line: planned.line, cause, is_wrong: false });
+        let _turn = self.fingerprinting.acquire().await;
+        // The stamp comes first, so that it notices each record which the comparison misses.
+        let stamp = repeat(|| inspector.stamp(&planned.id).boxed()).await.map_err(|failure| match failure {
+            AskFailure::Timeout { .. } => {
+                failed("the entity has not answered in time; `casty entity` shows a handler that runs".to_owned())
+            }
+            other => failed(describe(other)),
+        })?;
+        match undo.has_state_of(inspector, &planned.id).await {
+            Ok(true) => Ok(Put::IfStamp(stamp, replacement, amendment)),
+            Ok(false) => Err(Stop::Skipped(planned.id.clone())),
+            Err(error) => Err(failed(unread(error).to_string())),
+        }
     }
 
     /// Adds the result of a dry run for one entity to the report. `room` is the number of values that may still be listed.
@@ -199,9 +249,14 @@ impl Import {
 }
 
 async fn put(inspector: &Inspector, id: &EntityId, put: &Put) -> Result<Amended, AskFailure> {
+    repeat(|| inspector.put(id, put).boxed()).await
+}
+
+/// Repeats a request that has not reached its entity.
+async fn repeat<'a, T>(request: impl Fn() -> BoxFuture<'a, Result<T, AskFailure>>) -> Result<T, AskFailure> {
     let deadline = Instant::now() + REPEAT_FOR;
     loop {
-        match inspector.put(id, put).await {
+        match request().await {
             // The group moves or has many calls. Or the repair has waited behind a call for which the entity could not start.
             Err(AskFailure::MailboxFull | AskFailure::Unavailable { .. }) if Instant::now() < deadline => {
                 sleep(REPEAT_EVERY).await;
@@ -265,6 +320,7 @@ impl Repairs {
             first_line,
             comparing: Semaphore::new(2),
             comparing_again: Semaphore::new(COMPARED_AGAIN_AT_ONCE),
+            fingerprinting: Semaphore::new(READ_AHEAD_MAX),
         };
         let resolving = entities.into_iter().map(Arc::new).map(|planned| {
             async move {
@@ -292,10 +348,12 @@ impl Repairs {
             }
         }
         let mut writes = stream::iter(writes).buffer_unordered(IMPORTED_AT_ONCE_MAX);
-        while let Some((entity, error)) = writes.next().await {
+        while let Some((entity, stop)) = writes.next().await {
             report.written.extend(entity);
-            if let Some(error) = error {
-                report.fail(error);
+            match stop {
+                Some(Stop::Failed(error)) => report.fail(error),
+                Some(Stop::Skipped(id)) => report.skipped.push(id),
+                None => {}
             }
         }
         Ok(report)

@@ -25,6 +25,7 @@ mod resolve;
 mod slot;
 mod sources;
 mod tally;
+mod undo;
 mod upgrade;
 mod values;
 mod write;
@@ -37,6 +38,7 @@ pub use self::export::{Export, ExportSummary};
 pub(super) use self::import::Mode;
 pub use self::report::{ImportError, ImportReport, ImportedEntity, Overwritten};
 pub use self::tally::ImportTally;
+pub use self::undo::UndoPoint;
 use super::Repairs;
 use crate::actor::{FromId, Registered};
 use crate::base::{Level, label};
@@ -75,6 +77,7 @@ pub struct JsonLines {
     /// Whether an export has the members with which an import notices missing lines and rounded numbers.
     has_checks: bool,
     is_in_parts: bool,
+    undo: Option<UndoPoint>,
     write: write::WriteEntity,
     parts: Vec<parts::Part>,
     load: parts::Load,
@@ -94,6 +97,7 @@ impl JsonLines {
             has_hidden_parts: false,
             has_checks: true,
             is_in_parts: false,
+            undo: None,
             write: write::entity::<A>,
             parts: parts::of::<A>(),
             load: parts::load::<A>,
@@ -139,6 +143,16 @@ impl JsonLines {
     /// entity has an earlier version, each of its entries needs the member `version`.
     pub fn in_parts(mut self) -> Self {
         self.is_in_parts = true;
+        self
+    }
+
+    /// Lets an import overwrite only values that this point has. It [skips](ImportReport::skipped) each entity that has changed since, and
+    /// each one for which the point was not made.
+    ///
+    /// The first commit of a large entity empties its maps. The later commits and [parts](Self::in_parts) only add entries, and stop at one that
+    /// a handler has set meanwhile. Send no further part of a skipped entity.
+    pub fn unless_changed_since(mut self, undo: UndoPoint) -> Self {
+        self.undo = Some(undo);
         self
     }
 

@@ -29,6 +29,9 @@ pub struct ImportReport {
     pub diffs: Vec<EntityDiff>,
     /// The entities that have the values of their lines now, or may have them. It is empty after a dry run.
     pub written: Vec<ImportedEntity>,
+    /// The entities that have [changed since the undo point](super::JsonLines::unless_changed_since). One that is also in `written` has got only
+    /// its fields and its first entries.
+    pub skipped: Vec<EntityId>,
     /// Whether a dry run has met an entity that a later version of the program has stored. The fields of only that version stay as they are.
     pub has_newer: bool,
     /// The sum of the diffs.
