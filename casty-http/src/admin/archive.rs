@@ -58,10 +58,16 @@ pub(super) enum Dropped {
 impl Dropped {
     pub(super) async fn run(self, monitor: Monitor) -> Result<Value, Problem> {
         let archive = monitor.archive()?;
-        Ok(match self {
+        let mut answer = match self {
             Self::Before(at) => json!({ "first": archive.drop_before(at).await? }),
             Self::Timeline(id) => archive.drop_timeline(id).await.map(|()| json!({}))?,
-        })
+        };
+        let others = archive.other_clusters().await.map_err(|error| {
+            let detail = format!("the objects are deleted, but other clusters in the archive may have copies: {error}");
+            Problem::new(Kind::Unavailable, detail)
+        })?;
+        answer["other_clusters"] = json!(others);
+        Ok(answer)
     }
 }
 

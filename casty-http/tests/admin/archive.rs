@@ -4,7 +4,8 @@ use std::fs;
 use std::io::{BufRead, BufReader};
 use std::time::Duration;
 
-use casty::archive::Archive;
+use casty::admin::Recover;
+use casty::archive::{Archive, At};
 use casty::data::Map;
 use casty::prelude::*;
 use casty_http::Show;
@@ -253,11 +254,29 @@ async fn the_points_before_a_new_base_can_be_dropped() {
     let (bank, good) = Bank::after_a_mistake().await;
     let base = bank.desk.post("archive/point", json!({ "base": true })).await.json();
     let dropped = bank.desk.post("archive/drop", json!({ "before": id_of(&base) })).await.json();
-    assert_eq!(dropped, json!({ "first": base }));
+    assert_eq!(dropped, json!({ "first": base, "other_clusters": [] }));
     let listed = bank.desk.get("archive/timelines").await.json();
     assert_eq!(listed["timelines"][0]["ranges"][0][0], base, "{listed}");
     assert_fails(&bank.lines(&format!("export?at={good}"), None).await, 409, &good);
     assert_eq!(bank.cents("at=latest").await, json!({ "ann": 11, "cy": 3, "dan": 4 }));
+}
+
+#[tokio::test]
+async fn a_listing_and_a_drop_name_a_copy_that_has_kept_the_archive() {
+    let bank = Bank::start().await;
+    bank.point().await;
+    let archive = Archive::new(bank.folder.path());
+    let into = tempfile::tempdir().unwrap();
+    Recover::from_archive(archive.clone(), At::Latest, into.path()).cluster_name("drill").await.unwrap();
+    let (copy, ..) = alone(config(1).cluster_name("drill").data_dir(into.path()).archive(archive)).await;
+    copy.monitor().archive().unwrap().point().await.unwrap();
+
+    let dropped = bank.desk.post("archive/drop", json!({ "before": "latest" })).await.json();
+    assert_eq!(dropped["other_clusters"], json!(["drill"]), "{dropped}");
+    let listed = bank.desk.get("archive/timelines").await.json();
+    assert_eq!(each(listed["timelines"].as_array().unwrap(), "/cluster"), ["casty", "drill"]);
+    let of_copy = json!({ "timeline": listed["timelines"][1]["id"] });
+    assert_eq!(bank.desk.post("archive/drop", of_copy).await.status, 404);
 }
 
 #[tokio::test]

@@ -209,3 +209,10 @@ fn a_wrong_address_or_time_is_refused_with_its_remedy() {
     }
     assert_eq!(fs::read_dir(folder.path(".")).unwrap().count(), 0);
 }
+
+#[test]
+fn a_drop_names_the_other_clusters_in_the_archive() {
+    let mock = Mock::new([ok(json!({ "other_clusters": ["drill"] }))]);
+    let ran = mock.run(&["archive", "drop", "0123456789abcdef", "--yes"]);
+    assert!(ran.code == 0 && ran.out.contains("the cluster drill, whose data STAYS"), "{ran:?}");
+}

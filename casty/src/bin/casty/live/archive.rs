@@ -14,7 +14,7 @@ use super::admin::{Access, Admin, duration};
 use super::put_back::written_id;
 use super::report::{self, CLUSTER, Cluster};
 use crate::archive::Reading;
-use crate::output::{self, Exit, Failure, confirm, count_of, need_terminal, note, print};
+use crate::output::{self, Exit, Failure, Text, confirm, count_of, need_terminal, note, print};
 use crate::recover::runtime;
 
 /// The status of a node shows a decision within this time.
@@ -251,6 +251,7 @@ fn drop_points(
     #[derive(Deserialize)]
     struct Dropped {
         first: Option<Point>,
+        other_clusters: Vec<Text>,
     }
 
     let (body, lost) = match before {
@@ -262,6 +263,14 @@ fn drop_points(
         confirm(format_args!("Afterwards, nobody can restore {lost}. Delete the objects?"))?;
     }
     let answer = admin.post_slow::<Dropped>("archive/drop", &body, wait)?;
-    let text = answer.value.first.map(|first| format!("The timeline now begins with the point {first}.\n"));
-    admin.print(&answer.json, text.unwrap_or_else(|| "The timeline is deleted.\n".to_owned()))
+    let mut text = match answer.value.first {
+        Some(first) => format!("The timeline now begins with the point {first}.\n"),
+        None => "The timeline is deleted.\n".to_owned(),
+    };
+    for name in &answer.value.other_clusters {
+        text += &format!(
+            "The archive also has the cluster {name}, whose data STAYS. If that is a copy of this cluster, stop it, and delete its folder in the archive.\n"
+        );
+    }
+    admin.print(&answer.json, text)
 }

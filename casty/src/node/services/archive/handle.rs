@@ -1,5 +1,6 @@
 //! The operations on the archive of a running cluster.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::path::Path;
 use std::sync::Arc;
@@ -15,7 +16,6 @@ use crate::node::cluster::meta::Verdict;
 use crate::node::cluster::meta::archive::{Change, Verified};
 use crate::node::offline::archive::{Scratch, Writes};
 use crate::node::services::monitor::MonitorError;
-use crate::storage::archive::timeline::Timeline;
 use crate::storage::archive::{Archive, ArchiveError, At, Point, TimelineId, TimelineReport};
 
 /// The archive of a running cluster. [`Monitor::archive`](crate::monitor::Monitor::archive) returns it.
@@ -60,9 +60,25 @@ impl ClusterArchive {
         Ok(archive.timeline(place.timeline))
     }
 
-    /// Returns the timelines of all clusters with this name, the oldest first.
+    /// Returns the timelines of all clusters in the archive, the oldest first.
     pub fn list(&self) -> BoxFuture<'_, Result<Vec<TimelineReport>, MonitorError>> {
-        async move { Ok(self.reader()?.catalog().await?.1.timelines.iter().map(Timeline::report).collect()) }.boxed()
+        async move {
+            let mut archive = self.reader()?;
+            archive.folder.clear();
+            archive.timeline = None;
+            Ok(archive.list().await?)
+        }
+        .boxed()
+    }
+
+    /// Returns the names of the other clusters in the archive. They may be copies of this cluster, whose data no drop reaches.
+    pub fn other_clusters(&self) -> BoxFuture<'_, Result<Vec<String>, MonitorError>> {
+        async move {
+            let mut names: BTreeSet<_> = self.list().await?.into_iter().map(|timeline| timeline.cluster).collect();
+            names.remove(&self.0.place().folder);
+            Ok(names.into_iter().collect())
+        }
+        .boxed()
     }
 
     /// Makes a point that has all writes which were committed before the call.
@@ -96,7 +112,7 @@ impl ClusterArchive {
                 )));
             }
             // A listing removes the unfinished files of the dropped points.
-            self.list().await?;
+            self.reader()?.list().await?;
             Ok(first)
         }
         .boxed()
