@@ -45,7 +45,16 @@ impl Archive {
 
     /// Writes a point as a backup into a new folder below `parent`.
     pub(crate) async fn unpack_below(&self, at: At, parent: PathBuf) -> Result<(Point, Scratch), ArchiveError> {
-        let timeline = self.list_at(at).await?;
+        self.unpack_listed(&self.list_at(at).await?, at, parent).await
+    }
+
+    /// Does the same with a timeline that is listed already.
+    pub(crate) async fn unpack_listed(
+        &self,
+        timeline: &Timeline,
+        at: At,
+        parent: PathBuf,
+    ) -> Result<(Point, Scratch), ArchiveError> {
         let mut chain = timeline.chain(at)?;
         loop {
             let point = chain.last.point();

@@ -14,6 +14,7 @@ use crate::ledger::millis;
 use crate::storage::Payload;
 use crate::storage::archive::content::Item;
 use crate::storage::archive::name::{Head, Kind, Place};
+use crate::storage::archive::timeline::Timeline;
 use crate::storage::archive::{Archive, ArchiveError, At, Point};
 
 /// The most entities that one question lists.
@@ -60,36 +61,41 @@ impl Archive {
         from: At,
         to: At,
     ) -> BoxFuture<'a, Result<Writes, ArchiveError>> {
-        async move {
-            let timeline = self.list_at(from).await?;
-            let after = timeline.find(from)?;
-            timeline.check_clock(to)?;
-            let later = match to {
-                At::Time(time) => {
-                    let later = timeline
-                        .points()
-                        .filter(|point| point.time_ms >= millis(time))
-                        .min_by_key(|point| point.time_ms);
-                    later.map_or(At::Latest, |point| At::Point(point.id))
-                }
-                other => other,
-            };
-            let through = timeline.find(later)?;
-            if through.id.number < after.id.number {
-                return Err(ArchiveError::invalid("the end of the time is before its beginning; swap them"));
+        async move { self.written_in(&self.list_at(from).await?, entity_type, from, to).await }.boxed()
+    }
+
+    /// Does the same with a timeline that is listed already.
+    pub(crate) async fn written_in(
+        &self,
+        timeline: &Timeline,
+        entity_type: &str,
+        from: At,
+        to: At,
+    ) -> Result<Writes, ArchiveError> {
+        let after = timeline.find(from)?;
+        timeline.check_clock(to)?;
+        let later = match to {
+            At::Time(time) => {
+                let later =
+                    timeline.points().filter(|point| point.time_ms >= millis(time)).min_by_key(|point| point.time_ms);
+                later.map_or(At::Latest, |point| At::Point(point.id))
             }
-            let is_between = |point: &&Head| point.id.number > after.id.number;
-            let mut points: Vec<_> = timeline.line(through.id).take_while(is_between).copied().collect();
-            points.reverse();
-            let is_linked = points.first().map_or(through.id, Head::linked) == after.id;
-            let unlinked = (!is_linked).then(|| points.first().unwrap_or(&through));
-            if let Some(gap) = unlinked.or_else(|| points.iter().find(|point| point.kind == Kind::Gap)) {
-                return Err(ArchiveError::Gap { before: gap.point() });
-            }
-            let entities = self.entities_in(&timeline.place, points, tag(entity_type)).await?;
-            Ok(Writes { after: after.point(), through: through.point(), entities })
+            other => other,
+        };
+        let through = timeline.find(later)?;
+        if through.id.number < after.id.number {
+            return Err(ArchiveError::invalid("the end of the time is before its beginning; swap them"));
         }
-        .boxed()
+        let is_between = |point: &&Head| point.id.number > after.id.number;
+        let mut points: Vec<_> = timeline.line(through.id).take_while(is_between).copied().collect();
+        points.reverse();
+        let is_linked = points.first().map_or(through.id, Head::linked) == after.id;
+        let unlinked = (!is_linked).then(|| points.first().unwrap_or(&through));
+        if let Some(gap) = unlinked.or_else(|| points.iter().find(|point| point.kind == Kind::Gap)) {
+            return Err(ArchiveError::Gap { before: gap.point() });
+        }
+        let entities = self.entities_in(&timeline.place, points, tag(entity_type)).await?;
+        Ok(Writes { after: after.point(), through: through.point(), entities })
     }
 
     /// Counts the deletes of entities that the archive has after a point. A restore undoes them, which matters for erasures.

@@ -16,6 +16,7 @@ use crate::node::cluster::meta::Verdict;
 use crate::node::cluster::meta::archive::{Change, Verified};
 use crate::node::offline::archive::{Scratch, Writes};
 use crate::node::services::monitor::MonitorError;
+use crate::storage::archive::timeline::Timeline;
 use crate::storage::archive::{Archive, ArchiveError, At, Point, TimelineId, TimelineReport};
 
 /// The archive of a running cluster. [`Monitor::archive`](crate::monitor::Monitor::archive) returns it.
@@ -148,10 +149,10 @@ impl ClusterArchive {
     /// point may also be one of an earlier timeline.
     pub fn unpack(&self, at: At) -> BoxFuture<'_, Result<UnpackedPoint, MonitorError>> {
         async move {
-            let archive = self.reader_at(at).await?;
             let turn = self.0.unpacking.clone().lock_owned().await;
+            let timeline = self.timeline_at(at).await?;
             let parent = self.0.data_dir.clone().unwrap_or_else(std::env::temp_dir);
-            let (point, scratch) = archive.unpack_below(at, parent).await?;
+            let (point, scratch) = self.reader()?.unpack_listed(&timeline, at, parent).await?;
             Ok(UnpackedPoint { point, scratch, _turn: turn })
         }
         .boxed()
@@ -167,26 +168,26 @@ impl ClusterArchive {
         async move {
             // The last writes are in no point yet.
             self.point().await?;
-            Ok(self.reader_at(from).await?.written(entity_type, from, to).await?)
+            let timeline = self.timeline_at(from).await?;
+            Ok(self.reader()?.written_in(&timeline, entity_type, from, to).await?)
         }
         .boxed()
     }
 
-    /// Returns the archive for reading a time of this cluster, or a point of any timeline.
-    async fn reader_at(&self, at: At) -> Result<Archive, MonitorError> {
-        let mut archive = self.reader()?;
-        if let At::Point(_) = at {
-            archive.timeline = None;
-            return Ok(archive);
-        }
-        let (_, catalog) = archive.catalog().await?;
-        let only = catalog.position_at(at, None).ok().map(|position| &catalog.timelines[position]);
-        match only.filter(|it| it.place != self.0.place()).and_then(|other| other.chain(at).ok()) {
-            Some(chain) => Err(MonitorError::Refused(format!(
+    /// Returns the timeline of this cluster for a time, and any timeline for the id of a point.
+    async fn timeline_at(&self, at: At) -> Result<Timeline, MonitorError> {
+        let (_, mut catalog) = self.reader()?.catalog().await?;
+        let own = if let At::Point(_) = at { None } else { Some(self.0.place().timeline) };
+        let error = match catalog.position_at(at, own) {
+            Ok(position) => return Ok(catalog.timelines.swap_remove(position)),
+            Err(error) => error,
+        };
+        match catalog.position_at(at, None).and_then(|other| catalog.timelines[other].chain(at)) {
+            Ok(chain) => Err(MonitorError::Refused(format!(
                 "cannot read {at}: only another timeline has that time; name its point {}",
                 chain.last.point()
             ))),
-            None => Ok(archive),
+            Err(_) => Err(error.into()),
         }
     }
 
