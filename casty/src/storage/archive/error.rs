@@ -99,6 +99,19 @@ pub enum ArchiveError {
         /// The nearest later one.
         after: Option<Point>,
     },
+    /// The archive has this point, but no base before it. No object shows whether that base was ever completed.
+    #[error(
+        "cannot restore {at}: the archive lacks its base {object}, which was deleted or never completed; put it back{}",
+        or_choose(*.after)
+    )]
+    NoBase {
+        /// The time or the point.
+        at: At,
+        /// The name of the base of the oldest point. A `*` stands for an unknown part.
+        object: String,
+        /// The first point that can be restored.
+        after: Option<Point>,
+    },
     /// Entries are missing between two times.
     #[error(
         "cannot list the writes: the archive has a gap before the point {before}; ask for the times on each side of it"
@@ -162,6 +175,10 @@ fn nearest(before: Option<Point>, after: Option<Point>) -> String {
         (None, Some(after)) => format!("the first point that can be restored is {after}; choose that one"),
         (None, None) => "the archive has no such point; check its address, and see `casty archive list`".to_owned(),
     }
+}
+
+fn or_choose(first: Option<Point>) -> String {
+    first.map(|first| format!(", or choose the first point that can be restored, {first}")).unwrap_or_default()
 }
 
 fn lines(timelines: &[TimelineReport]) -> String {

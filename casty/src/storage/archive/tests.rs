@@ -80,6 +80,17 @@ fn a_missing_object_is_named_and_never_skipped() {
 }
 
 #[test]
+fn a_missing_oldest_base_is_named() {
+    for (letters, first) in [("g...", None), ("g..B", Some(4)), ("_..B", Some(4))] {
+        let Err(ArchiveError::NoBase { object, after, .. }) = timeline(letters).chain(at(35)) else {
+            panic!("{letters}")
+        };
+        assert!(object.contains("bases/000000000002-"), "{object}");
+        assert_eq!(after.map(|point| point.id.number), first);
+    }
+}
+
+#[test]
 fn retention_keeps_the_complete_base_of_each_point_that_it_keeps() {
     for (letters, seconds, first) in [
         ("gB..B..B.", 41, 2),

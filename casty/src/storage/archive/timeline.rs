@@ -242,9 +242,14 @@ impl Timeline {
         }
         let line: Vec<_> = self.line(last.id).take_while(|head| head.kind == Kind::Point).collect();
         let bases = self.bases().filter(|base| line.iter().any(|point| point.id == base.linked()));
-        match bases.chain(line.iter().copied()).find_map(|head| self.missing_of(head)) {
-            Some(object) => Err(ArchiveError::Missing { object }),
-            None => Err(self.no_point(at, last.id.number)),
+        if let Some(object) = bases.chain(line.iter().copied()).find_map(|head| self.missing_of(head)) {
+            return Err(ArchiveError::Missing { object });
+        }
+        match (self.no_point(at, last.id.number), line.last()) {
+            (ArchiveError::NoPoint { before: None, after, .. }, Some(oldest)) => {
+                Err(ArchiveError::NoBase { at, object: self.place.path(Name::pattern_of_base(oldest.id)), after })
+            }
+            (error, _) => Err(error),
         }
     }
 

@@ -170,7 +170,9 @@ fn verify(address: &OsString, scratch: &Path, reading: &Reading, access: &Access
     drop(archive);
     let is_verdict = match &verified {
         Ok(_) | Err(ArchiveError::Missing { .. } | ArchiveError::Damaged { .. } | ArchiveError::Clones { .. }) => true,
-        Err(ArchiveError::NoPoint { before: None, .. }) => own.is_some_and(|own| own.last.is_some()),
+        Err(ArchiveError::NoPoint { before: None, .. } | ArchiveError::NoBase { .. }) => {
+            own.is_some_and(|own| own.last.is_some())
+        }
         // These say more about this machine than about the archive.
         Err(_) => false,
     };
