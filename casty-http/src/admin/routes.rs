@@ -73,6 +73,7 @@ enum Route {
     Written,
     Point,
     Verified,
+    ArchiveReport,
     DropPoints,
     Retire,
     Delete,
@@ -119,6 +120,7 @@ impl Route {
             "/api/v1/archive/written" => (Self::Written, Some(Role::Inspect)),
             "/api/v1/archive/point" => (Self::Point, Some(Role::Operate)),
             "/api/v1/archive/verified" => (Self::Verified, Some(Role::Operate)),
+            "/api/v1/archive/report" => (Self::ArchiveReport, Some(Role::Operate)),
             "/api/v1/archive/drop" => (Self::DropPoints, Some(Role::Repair)),
             "/api/v1/archive/retire" => (Self::Retire, Some(Role::Repair)),
             "/api/v1/delete" => (Self::Delete, Some(Role::Repair)),
@@ -361,6 +363,7 @@ impl Shared {
             Route::Timelines => ok(&archive::list(monitor).await?),
             Route::Point => ok(&archive::point(monitor, &body).await?),
             Route::Verified => ok(&archive::verified(monitor, &body).await?),
+            Route::ArchiveReport => ok(&monitor.archive()?.report().await?),
             Route::DropPoints => {
                 ok(&to_the_end(permit, parse_json::<archive::Dropped>(&body)?.run(monitor.clone())).await?)
             }

@@ -39,6 +39,7 @@ async fn each_path_needs_its_role() {
         ("GET /api/v1/archive/timelines", "", 1, 409),
         ("GET /api/v1/archive/written", "", 1, 400),
         ("POST /api/v1/archive/point", r#"{"base": 1}"#, 2, 400),
+        ("POST /api/v1/archive/report", "{}", 2, 409),
         ("POST /api/v1/archive/verified", "{}", 2, 404),
         ("POST /api/v1/archive/put-back", "", 4, 415),
         ("POST /api/v1/archive/drop", r#"{"before": "latest"}"#, 4, 409),

@@ -255,6 +255,8 @@ async fn the_points_before_a_new_base_can_be_dropped() {
     let base = bank.desk.post("archive/point", json!({ "base": true })).await.json();
     let dropped = bank.desk.post("archive/drop", json!({ "before": id_of(&base) })).await.json();
     assert_eq!(dropped, json!({ "first": base, "other_clusters": [] }));
+    let report = bank.desk.post("archive/report", json!({})).await.json();
+    assert_eq!((&report["first"], &report["beginnings"]), (&base, &json!([base["id"]])));
     let listed = bank.desk.get("archive/timelines").await.json();
     assert_eq!(listed["timelines"][0]["ranges"][0][0], base, "{listed}");
     assert_fails(&bank.lines(&format!("export?at={good}"), None).await, 409, &good);

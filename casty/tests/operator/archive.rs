@@ -194,6 +194,26 @@ fn verify_tells_its_result_to_a_cluster_that_answers() {
 }
 
 #[test]
+fn verify_asks_again_for_a_point_without_a_base_and_fails_unless_it_was_dropped() {
+    let folder = Folder::new();
+    let points = write_archive(&folder, None);
+    let gone = "1-0000000000000007";
+    let archive = |first: Value, beginnings: Value| json!({ "summary": "", "timeline": first_timeline(&folder), "first": first, "beginnings": beginnings });
+    let dropped = archive(json!(points[0]), json!([points[0].id, "9999-0000000000000007"]));
+    for stale in [archive(json!({ "id": gone, "time_ms": 1 }), json!([])), archive(json!(points[0]), json!([gone]))] {
+        let mut cluster = report(3);
+        cluster["archive"] = stale.clone();
+        for (fresh, code, told) in [(&dropped, 0, "null"), (&stale, 1, gone)] {
+            let mock = Mock::new([ok(&cluster), ok(fresh), ok("{}")]);
+            let ran = mock.run(&["archive", "verify", folder.path("archive").to_str().unwrap()]);
+            let requests = mock.requests();
+            assert_eq!(requests[1], "POST /api/v1/archive/report {}");
+            assert!(ran.code == code && requests[2].contains(told), "{ran:?} {requests:?}");
+        }
+    }
+}
+
+#[test]
 fn a_wrong_address_or_time_is_refused_with_its_remedy() {
     let folder = Folder::new();
     for (command, code, remedy) in [

@@ -156,9 +156,29 @@ async fn the_oldest_base_is_missed_until_its_points_are_dropped() {
         handle(node).note_verification(None).await.unwrap();
         sleep(MINUTE).await;
         assert!(finding(node, Status::Degraded, "is missing").await.remedy.contains("bases/000000000002"));
+        assert!(handle(node).report().await.unwrap().beginnings[0].to_string().starts_with("2-"));
     }
     handle(node).drop_before(At::Latest).await.unwrap();
     all_is_well(node).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn directly_after_a_drop_a_node_that_lags_reports_the_points_that_are_verified() {
+    let (cluster, _, archive) = start(3, 1 << 30).await;
+    cluster.replicated(3).await;
+    let archiver = cluster.leader_of(GroupId::META, 0).await;
+    let other = cluster.other_than(&[archiver]);
+    let base = handle(cluster.node(archiver)).base().await.unwrap();
+    cluster.hold(archiver, other, Kind::RAFT);
+    handle(cluster.node(archiver)).drop_before(base.into()).await.unwrap();
+    assert_eq!(verify(&archive).await.unwrap().timeline.ranges[0].0, base);
+    let heal = async {
+        sleep(MINUTE / 60).await;
+        cluster.network.heal();
+    };
+    let lagging = handle(cluster.node(other));
+    let (report, ()) = tokio::join!(lagging.report(), heal);
+    assert_eq!(report.unwrap().beginnings, [base.id]);
 }
 
 #[tokio::test(start_paused = true)]

@@ -4,7 +4,7 @@ use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use casty::archive::{ArchiveError, At, Point, TimelineId, TimelineReport, Verification, WrittenEntity};
+use casty::archive::{ArchiveError, At, Point, PointId, TimelineId, TimelineReport, Verification, WrittenEntity};
 use clap::{Args, Subcommand};
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
@@ -16,9 +16,6 @@ use super::report::{self, CLUSTER, Cluster};
 use crate::archive::Reading;
 use crate::output::{self, Exit, Failure, Text, confirm, count_of, need_terminal, note, print};
 use crate::recover::runtime;
-
-/// The status of a node shows a decision within this time.
-const STATUS_LAG: Duration = Duration::from_secs(2);
 
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Options {
@@ -93,7 +90,7 @@ pub(super) fn run(Options { action, wait, access }: &Options) -> Result<Exit, Fa
         Action::Verify { address, scratch, reading } => {
             let address = or_variable(address)
                 .ok_or_else(|| Exit::Usage.because("cannot find the archive; name it, or set `CASTY_ARCHIVE`"))?;
-            verify(&address, &scratch.clone().unwrap_or_else(std::env::temp_dir), reading, access)?;
+            verify(&address, &scratch.clone().unwrap_or_else(std::env::temp_dir), reading, access, *wait)?;
         }
         Action::Point { base } => {
             let admin = access.admin()?;
@@ -154,7 +151,13 @@ fn list(address: Option<OsString>, reading: &Reading, access: &Access, wait: Dur
     Ok(Exit::Ok)
 }
 
-fn verify(address: &OsString, scratch: &Path, reading: &Reading, access: &Access) -> Result<(), Failure> {
+fn verify(
+    address: &OsString,
+    scratch: &Path,
+    reading: &Reading,
+    access: &Access,
+    wait: Duration,
+) -> Result<(), Failure> {
     // A cluster that is down has the greatest need of its archive, so its failure is reported last.
     let status = access.has_url().then(|| status_of(access)).transpose();
     let own = status
@@ -177,7 +180,9 @@ fn verify(address: &OsString, scratch: &Path, reading: &Reading, access: &Access
         Err(_) => false,
     };
     let mut verified = verified.map_err(failure);
-    if let Some(point) = own.zip(verified.as_ref().ok()).and_then(|(own, verified)| lacking(own, verified, access)) {
+    if let (Some(own), Ok(found)) = (own, &verified)
+        && let Some(point) = lacking(own, found, access, wait)?
+    {
         verified = Err(Exit::Refused.because(format_args!(
             "cannot restore the point {point}, which the status names; check that this is the archive of the nodes, and that nothing deletes its objects"
         )));
@@ -196,15 +201,31 @@ fn status_of(access: &Access) -> Result<report::Archive, Failure> {
     archive.ok_or_else(|| Exit::Refused.because("the cluster has no archive"))
 }
 
-/// Returns a point that the status has promised, and that lies outside the verified ones. No object shows that an end is missing.
-fn lacking(status: &report::Archive, verified: &Verification, access: &Access) -> Option<Point> {
-    let is_earlier = |first: &Point| verified.timeline.ranges.iter().all(|(from, _)| first.id < from.id);
-    // The first point may have been dropped meanwhile, or just before.
-    let first = status.first.filter(is_earlier).and_then(|_| {
-        std::thread::sleep(STATUS_LAG);
-        status_of(access).ok()?.first.filter(is_earlier)
-    });
-    first.or(status.last.filter(|last| last.id > verified.point.id))
+/// Returns a point that the status has promised, and that lies outside the verified ones. No object shows that the last points are
+/// missing, or the first base after a gap.
+fn lacking(
+    status: &report::Archive,
+    verified: &Verification,
+    access: &Access,
+    wait: Duration,
+) -> Result<Option<PointId>, Failure> {
+    if let Some(last) = status.last
+        && last.id > verified.point.id
+    {
+        return Ok(Some(last.id));
+    }
+    if lost_beginning(status, verified).is_none() {
+        return Ok(None);
+    }
+    // That point may have been dropped meanwhile, or just before.
+    let fresh = access.admin()?.post_slow::<report::Archive>("archive/report", &json!({}), wait)?;
+    Ok(lost_beginning(&fresh.value, verified))
+}
+
+fn lost_beginning(status: &report::Archive, verified: &Verification) -> Option<PointId> {
+    let is_restored = |id: &PointId| verified.timeline.ranges.iter().any(|(from, to)| (from.id..=to.id).contains(id));
+    let mut beginnings = status.beginnings.iter().copied().chain(status.first.map(|first| first.id));
+    beginnings.find(|id| *id <= verified.point.id && !is_restored(id))
 }
 
 fn written(admin: &Admin, name: &str, from: At, to: At, wait: Duration) -> Result<(), Failure> {

@@ -30,6 +30,8 @@ pub(super) struct Archive {
     pub(super) timeline: casty::archive::TimelineId,
     pub(super) first: Option<casty::archive::Point>,
     pub(super) last: Option<casty::archive::Point>,
+    #[serde(default)]
+    pub(super) beginnings: Vec<casty::archive::PointId>,
 }
 
 impl Cluster {

@@ -8,9 +8,11 @@ use std::sync::Arc;
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use tokio::sync::OwnedMutexGuard;
+use tokio::time::timeout;
 
 use super::Archiving;
-use super::orders::Order;
+use super::orders::{Order, POINT_WAIT_MAX};
+use super::status::ArchiveReport;
 use crate::base::line;
 use crate::node::cluster::meta::Verdict;
 use crate::node::cluster::meta::archive::{Change, Verified};
@@ -89,6 +91,21 @@ impl ClusterArchive {
     /// Fails if the archive cannot restore such a point within 30 seconds.
     pub fn point(&self) -> BoxFuture<'_, Result<Point, MonitorError>> {
         self.0.order(Order::Point).boxed()
+    }
+
+    /// Makes a point, and returns a report that knows of all earlier deletions. The report in the status can lag behind them.
+    pub fn report(&self) -> BoxFuture<'_, Result<ArchiveReport, MonitorError>> {
+        async move {
+            let point = self.point().await?;
+            let mut state = self.0.state.subscribe();
+            let applied = state.wait_for(|state| state.as_ref().is_some_and(|it| it.progress.last.id >= point.id));
+            if timeout(POINT_WAIT_MAX, applied).await.is_err() {
+                let why = "cannot report on the archive: this node is behind the meta group; ask another node";
+                return Err(MonitorError::Unavailable(why.to_owned()));
+            }
+            self.0.report().ok_or_else(|| MonitorError::Refused(self.0.lacks_setting()))
+        }
+        .boxed()
     }
 
     /// Writes a base, and returns its first point. That point and the later ones need no earlier object.

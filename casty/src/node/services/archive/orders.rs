@@ -17,7 +17,7 @@ use crate::storage::archive::Point;
 pub(super) const ARCHIVE_ORDERS_MAX: usize = 64;
 
 /// How long an order waits for a point, and how long it looks for an archiver.
-const POINT_WAIT_MAX: Duration = Duration::from_secs(30);
+pub(super) const POINT_WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// How long an order waits for a base or a deletion.
 const BASE_WAIT_MAX: Duration = Duration::from_secs(86_400);

@@ -9,7 +9,7 @@ use crate::base::{Level, line};
 use crate::node::cluster::meta::archive::{Archived, GapCause};
 use crate::node::services::monitor::view::{Finding, Status};
 use crate::node::services::monitor::words::span;
-use crate::storage::archive::{Point, TimelineId, shown_time};
+use crate::storage::archive::{Point, PointId, TimelineId, shown_time};
 
 /// The archive is late when its last point is this old, and as old as this many intervals.
 const LATE_MS: u64 = 60_000;
@@ -37,6 +37,8 @@ pub struct ArchiveReport {
     pub first: Option<Point>,
     /// The number of gaps between these two.
     pub gaps: u32,
+    /// The first point of each time between gaps, for the oldest 16 of these times. One whose base is lost stays here until it is dropped.
+    pub beginnings: Vec<PointId>,
     /// When the last verification has ended, if it has succeeded.
     pub verified_ms: Option<u64>,
     /// Whether the newest base is encrypted.
@@ -115,6 +117,7 @@ impl Archiving {
             age_ms: self.age_ms(state.as_deref()),
             first: reach.first,
             gaps: reach.gaps,
+            beginnings: reach.beginnings,
             verified_ms: verified.filter(|it| it.failure.is_none()).map(|it| it.time_ms),
             is_encrypted: progress.and_then(|progress| progress.base?.key).is_some(),
             other_timelines: reach.others,
