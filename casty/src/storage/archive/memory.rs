@@ -26,6 +26,8 @@ pub enum Condition {
     Slow(Duration),
     /// Each call fails without an effect.
     Fails,
+    /// Each deletion fails without an effect, and the other calls succeed.
+    RefusesDeletes,
     /// A change takes effect, and its caller gets an error.
     LosesAnswers,
     /// No call ends. The changes take effect when the condition ends, also if their callers have died.
@@ -82,8 +84,13 @@ impl MemoryStore {
         let condition = *self.condition.lock();
         match condition {
             Condition::Hangs => self.late.lock().push((path, object)),
+            Condition::RefusesDeletes if object.is_none() => {
+                return Err(ArchiveError::unavailable("it deletes nothing"));
+            }
             Condition::Fails => {}
-            Condition::Works | Condition::Slow(_) | Condition::LosesAnswers => self.apply(path, object),
+            Condition::Works | Condition::Slow(_) | Condition::RefusesDeletes | Condition::LosesAnswers => {
+                self.apply(path, object)
+            }
         }
         self.answer(()).await
     }
@@ -91,7 +98,7 @@ impl MemoryStore {
     async fn answer<T>(&self, value: T) -> Result<T, ArchiveError> {
         let condition = *self.condition.lock();
         match condition {
-            Condition::Works => {}
+            Condition::Works | Condition::RefusesDeletes => {}
             Condition::Slow(delay) => tokio::time::sleep(delay).await,
             Condition::Fails | Condition::LosesAnswers => return Err(ArchiveError::unavailable("it fails")),
             Condition::Hangs => pending().await,

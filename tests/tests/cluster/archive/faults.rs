@@ -182,6 +182,23 @@ async fn directly_after_a_drop_a_node_that_lags_reports_the_points_that_are_veri
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_deletion_that_keeps_failing_degrades_the_status() {
+    let (cluster, store, archive) = start(3, 1 << 30).await;
+    let node = cluster.node(0);
+    let base = handle(node).base().await.unwrap();
+    store.set(Condition::RefusesDeletes);
+    handle(node).drop_before(base.into()).await.unwrap_err();
+    sleep(4 * MINUTE).await;
+    for (_, node) in cluster.live() {
+        assert!(finding(node, Status::Degraded, "cannot delete").await.remedy.contains("it deletes nothing"));
+    }
+    store.set(Condition::Works);
+    handle(node).drop_before(base.into()).await.unwrap();
+    all_is_well(node).await;
+    assert_eq!(archive.list().await.unwrap()[0].bases, 1);
+}
+
+#[tokio::test(start_paused = true)]
 async fn an_orderly_stop_makes_a_last_point_unless_the_store_hangs() {
     for (condition, entities) in [(Condition::Works, PURSES), (Condition::Hangs, 0)] {
         let (cluster, store, archive) = start(1, 1 << 30).await;

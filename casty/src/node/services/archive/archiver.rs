@@ -35,6 +35,9 @@ const DECISION_WAIT: Duration = Duration::from_secs(10);
 /// Elections and splits interrupt points. That is worth a report only after this many in a row.
 const USUAL_FAILURES: u32 = 3;
 
+/// A reported failure of a review degrades the status, so it is reported only after this time.
+const REVIEW_GRACE: Duration = Duration::from_secs(60);
+
 /// A task that ends when this is dropped.
 pub(super) struct Background<T> {
     result: oneshot::Receiver<Result<T, Fault>>,
@@ -69,6 +72,8 @@ struct Archiver {
     broken: Option<GapCause>,
     cutter: Cutter,
     failed_points: u32,
+    /// Since when each review or its deletion has failed.
+    reviews_fail_since: Option<Instant>,
     schedules: [Schedule; 3],
     base: Option<NewBase>,
     review: Option<Background<Review>>,
@@ -145,6 +150,7 @@ impl Archiver {
             broken,
             cutter: Cutter::new(),
             failed_points: 0,
+            reviews_fail_since: None,
             schedules,
             base: None,
             review: None,
@@ -207,6 +213,9 @@ impl Archiver {
         let Err(fault) = result else {
             node.note_success(job);
             schedule.backoff.reset();
+            if job == Job::Review {
+                self.reviews_fail_since = None;
+            }
             let point = self.progress.as_ref().and_then(|progress| match job {
                 Job::Point => progress.base.and(progress.restorable),
                 Job::Base => progress.base.map(|base| base.point),
@@ -219,7 +228,12 @@ impl Archiver {
             return;
         };
         schedule.due = Instant::now() + schedule.backoff.next_delay(&mut ThreadRng);
-        if job != Job::Point || self.failed_points > USUAL_FAILURES || matches!(fault, Fault::Store(_)) {
+        let is_reported = match job {
+            Job::Point => self.failed_points > USUAL_FAILURES || matches!(fault, Fault::Store(_)),
+            Job::Base => true,
+            Job::Review => self.reviews_fail_since.get_or_insert_with(Instant::now).elapsed() >= REVIEW_GRACE,
+        };
+        if is_reported {
             node.note_failure(job, &fault);
         }
         if let Fault::Store(_) = fault {

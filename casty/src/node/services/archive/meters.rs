@@ -15,7 +15,7 @@ impl Archiving {
             describe_gauge(name, about);
             Gauge::new(name, &[("system", self.core.system().name().to_owned().into())]).set(value);
         };
-        let is_degraded = self.findings(None).iter().any(|finding| finding.status > Status::Ok);
+        let is_degraded = self.findings(Some(&self.troubles())).iter().any(|finding| finding.status > Status::Ok);
         let (age_ms, verified_ms) = self.report().map_or((0, 0), |it| (it.age_ms, it.verified_ms.unwrap_or(0)));
         let kept = self.core.host().retention().bytes();
         set(AGE, "The age of the newest point that the archive can restore.", age_ms as f64 / 1_000.0);

@@ -66,6 +66,11 @@ impl Troubles {
     pub(crate) fn cause(&self) -> Option<&str> {
         self.failures.iter().find_map(Option::as_deref)
     }
+
+    /// Returns why old objects stay in the store.
+    fn undeleted(&self) -> Option<&str> {
+        self.failures[Job::Review as usize].as_deref()
+    }
 }
 
 impl fmt::Display for GapCause {
@@ -125,8 +130,8 @@ impl Archiving {
         Some(ArchiveReport { summary: report.summary_at(self.now_ms()), ..report })
     }
 
-    /// Returns the findings. `cause` is the failure that the archiver has reported.
-    pub(crate) fn findings(&self, cause: Option<&str>) -> Vec<Finding> {
+    /// Returns the findings. `troubles` are those that the archiver has reported.
+    pub(crate) fn findings(&self, troubles: Option<&Troubles>) -> Vec<Finding> {
         let state = self.state();
         let own = self.settings.as_ref().map(|settings| settings.every.as_millis() as u64);
         let Some(every_ms) = state.as_ref().map(|state| state.progress.last.every_ms.into()).or(own) else {
@@ -138,14 +143,25 @@ impl Archiving {
         }
         let mut findings = Vec::new();
         let age_ms = self.age_ms(state.as_deref());
+        let cause = troubles.and_then(Troubles::cause);
+        let undeleted = troubles.and_then(Troubles::undeleted);
         let said = cause.map(|cause| format!("Its last error: {}.", line(&cause)));
         if age_ms >= LATE_MS.max(every_ms.saturating_mul(LATE_INTERVALS)) {
             let text = format!("The archive cannot restore the last {}.", span(age_ms / 1_000));
             let otherwise =
                 "It may be writing a base. Otherwise check its store, and the log of the node that leads group 0.";
             findings.push(finding(Status::Degraded, text, said.as_deref().unwrap_or(otherwise)));
-        } else if let Some(said) = said {
+        } else if let Some(said) = said
+            && cause != undeleted
+        {
             findings.push(finding(Status::Ok, "A job of the archive has failed, and is repeated.", said));
+        }
+        if let Some(error) = undeleted {
+            let remedy = format!(
+                "Erased data may remain in it. Allow the nodes to list and delete. Its last error: {}.",
+                line(&error)
+            );
+            findings.push(finding(Status::Degraded, "The archive cannot delete its old objects.", remedy));
         }
         findings.extend(state.iter().flat_map(|state| findings_of(state, self.now_ms())));
         findings

@@ -9,7 +9,7 @@ use crate::node::services::archive::Archiving;
 impl Survey<'_> {
     pub(super) fn archive_findings(&self, archiving: &Archiving) -> Vec<Finding> {
         let troubles = || self.vitals.values().map(|vitals| &vitals.troubles.archive);
-        let mut findings = archiving.findings(troubles().find_map(|troubles| troubles.cause()));
+        let mut findings = archiving.findings(troubles().find(|troubles| troubles.cause().is_some()));
         let is_expected = archiving.state().is_some() || troubles().any(|troubles| troubles.has_setting);
         if is_expected && self.topology.level().number >= Level::ARCHIVE {
             // An observer has no log of entities, and never leads.
