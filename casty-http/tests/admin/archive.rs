@@ -8,6 +8,7 @@ use casty::admin::Recover;
 use casty::archive::{Archive, At};
 use casty::data::Map;
 use casty::prelude::*;
+use casty::testkit::Program;
 use casty_http::Show;
 use serde_json::{Value, json};
 use tempfile::TempDir;
@@ -325,4 +326,76 @@ async fn a_wrong_request_is_refused_with_its_cause() {
     assert_fails(&bank.lines("archive/written?type=acount&from=latest", None).await, 404, "`acount`");
     assert_fails(&bank.lines("export?at=2020-01-01T14:04Z", None).await, 409, "the first point");
     assert_fails(&bank.put_back("at=latest&all=true", "").await, 403, "allow_repair");
+}
+
+#[message(name = "admin.Turn")]
+struct Turn;
+
+#[persistent]
+#[derive(Default)]
+struct Wheel {
+    turns: u64,
+}
+
+#[actor(name = "admin.Wheel")]
+impl Wheel {
+    fn new(_: EntityId) -> Self {
+        Self::default()
+    }
+
+    #[handler]
+    fn turn(&mut self, _: Turn) -> u64 {
+        self.turns += 1;
+        self.turns
+    }
+}
+
+/// A version without `back_to`.
+#[persistent(version = 2, default(wear))]
+#[derive(Default)]
+struct NewerWheel {
+    turns: u64,
+    wear: u64,
+}
+
+#[actor(name = "admin.Wheel")]
+impl NewerWheel {
+    fn new(_: EntityId) -> Self {
+        Self::default()
+    }
+
+    #[handler]
+    fn turn(&mut self, _: Turn) -> u64 {
+        self.wear += 1;
+        self.turns
+    }
+}
+
+#[tokio::test]
+async fn after_a_one_way_deploy_the_earlier_program_puts_nothing_back() {
+    let folder = tempfile::tempdir().unwrap();
+    let data = tempfile::tempdir().unwrap();
+    let archive = Archive::new(folder.path());
+    let start = |program| alone(config(1).data_dir(data.path()).archive(archive.clone()).program(program));
+    let (node, ..) = start(Program::of::<Wheel>()).await;
+    let wheels = node.entities::<Wheel>("wheel").start().await.unwrap();
+    wheels.entity("front").ask(Turn).await.unwrap();
+    wheels.entity("rear").ask(Turn).await.unwrap();
+    let good = node.monitor().archive().unwrap().point().await.unwrap();
+    wheels.entity("front").ask(Turn).await.unwrap();
+    node.shutdown().await;
+
+    let (node, ..) = start(Program::of::<NewerWheel>()).await;
+    let wheels = node.entities::<NewerWheel>("wheel").start().await.unwrap();
+    wheels.entity("rear").ask(Turn).await.unwrap();
+    node.shutdown().await;
+
+    let (node, accounts, desk) = start(Program::of::<Wheel>()).await;
+    let wheels = node.entities::<Wheel>("wheel").start().await.unwrap();
+    desk.admin.allow_repair(&wheels);
+    let bank = Bank { node, accounts, desk, folder };
+    let lines = bank.lines(&format!("archive/put-back?type=wheel&all=true&at={}", good.id), Some("")).await;
+    assert_fails(&lines[lines.len() - 1..], 409, "`rear`: a newer program");
+    assert!(each(&lines, "/undo").is_empty());
+    assert_eq!(wheels.entity("front").ask(Turn).await, Ok(3));
 }
