@@ -13,6 +13,8 @@ pub(crate) mod orders;
 mod point;
 mod review;
 pub(crate) mod status;
+#[cfg(test)]
+mod tests;
 mod upload;
 
 use std::path::PathBuf;

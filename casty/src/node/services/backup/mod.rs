@@ -182,7 +182,7 @@ impl Backups {
         decode(&body).map(|message| self.handle(from, message))
     }
 
-    fn handle(self: &Arc<Self>, from: NodeKey, message: BackupMessage) {
+    pub(super) fn handle(self: &Arc<Self>, from: NodeKey, message: BackupMessage) {
         match message {
             BackupMessage::Ask { attempt, id, step } => self.take_step(from, attempt, id, step),
             BackupMessage::Answer { id, answer, .. } => self.core.calls().answered(from, id, answer),
