@@ -122,6 +122,39 @@ async fn the_position_of_a_leader_without_a_majority_makes_no_point() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_point_keeps_the_order_of_a_client_although_one_leader_closes_late() {
+    let archive = Arc::<MemoryStore>::default().archive(1 << 30).every(60 * MINUTE);
+    let cluster = Cluster::start_paused(3, |config| config.archive(archive.clone())).await;
+    let purses = cluster.entities::<Purse>("purse").await.remove(0);
+    sleep(MINUTE).await;
+    let archiver = cluster.leader_of(GroupId::META, 0).await;
+    let one = cluster.other_than(&[archiver]);
+    let other = cluster.other_than(&[archiver, one]);
+    for (early, late) in [(one, other), (other, one)] {
+        let [first, second] = [early, late].map(|node| cluster.ids_led_by(node, &purses, "ann").next().unwrap());
+        let before = point(cluster.node(archiver)).await;
+        sleep(MINUTE).await;
+        // The late leader answers the survey, and gets the next question after the client has begun.
+        cluster.hold(late, archiver, Kind::BACKUP);
+        let network = async {
+            sleep(Duration::from_millis(30)).await;
+            cluster.network.heal();
+            cluster.hold(archiver, late, Kind::BACKUP);
+            sleep(Duration::from_millis(60)).await;
+            cluster.network.heal();
+        };
+        let client = async {
+            sleep(Duration::from_millis(60)).await;
+            purses.entity(&*first).credit(1).await.unwrap();
+            purses.entity(&*second).credit(1).await.unwrap();
+        };
+        let (during, (), ()) = tokio::join!(point(cluster.node(archiver)), network, client);
+        let written = archive.written("purse", before.into(), during.into()).await.unwrap().entities;
+        assert!(written.is_empty() || written.iter().any(|entity| entity.id == first), "{written:?}");
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn a_failed_verification_degrades_the_status_until_one_succeeds() {
     let (cluster, _, archive) = start(1, 1 << 30).await;
     let node = cluster.node(0);
