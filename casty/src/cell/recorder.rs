@@ -444,7 +444,7 @@ impl Recorder<'_> {
         let _maps = data.as_deref().map(Data::restoring);
         let before = Before { fields: &fields, is_known, stored, maps: self.instance.declared().maps };
         if let Some(amendment) = amendment
-            && !(is_known && (amendment.records == *records || replacement::has_values_of(amendment, &before)?))
+            && !(is_known && replacement::has_values_of(amendment, &before, *records)?)
         {
             return Ok(None);
         }

@@ -21,10 +21,13 @@ pub(super) struct Before<'a> {
 }
 
 /// Returns whether the entity still has the values from which an amendment was computed. This reads the stored entries of maps.
-pub(super) fn has_values_of(amendment: &Amendment, before: &Before<'_>) -> Result<bool, BoxError> {
+pub(super) fn has_values_of(amendment: &Amendment, before: &Before<'_>, records: u64) -> Result<bool, BoxError> {
     let state = StateBytes::decode(before.fields)?;
     for (name, hashes) in &amendment.fields {
-        if !state.fields.get(name.as_str()).is_some_and(|value| hashes.contains(&Amendment::hash(value))) {
+        let Some(value) = state.fields.get(name.as_str()) else { return Ok(false) };
+        // The number of records alone proves nothing, because it begins again after a delete.
+        let is_reordered = || amendment.records == records && hashes.contains(&Amendment::unordered_hash(value));
+        if !hashes.contains(&Amendment::hash(value)) && !is_reordered() {
             return Ok(false);
         }
     }
@@ -86,4 +89,21 @@ fn with_used_keys(fields: &[(String, Bytes)], before: &Before<'_>) -> Result<Vec
         }
     }
     Ok(fields)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::codec::fields::Fields;
+
+    #[test]
+    fn the_same_number_of_records_excuses_only_another_order() {
+        let hashes = vec![Amendment::hash(b"ba"), Amendment::unordered_hash(b"ba")];
+        let amendment = Amendment { records: 1, fields: vec![("tags".to_owned(), hashes)], ..Amendment::default() };
+        for (value, records, fits) in [(b"ba", 2, true), (b"ab", 1, true), (b"ab", 2, false), (b"cd", 1, false)] {
+            let fields = StateBytes { version: 1, fields: Fields::from([("tags", &value[..])]) }.encode().unwrap();
+            let before = Before { fields: &fields, is_known: true, stored: &fields, maps: &[] };
+            assert_eq!(has_values_of(&amendment, &before, records).unwrap(), fits, "{value:?}, {records}");
+        }
+    }
 }

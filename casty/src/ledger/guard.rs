@@ -69,9 +69,9 @@ pub(crate) struct Replacement {
 /// The part of a [`Replacement`] that was computed from stored values: the hashes of these values, and the entries that it removes.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Amendment {
-    /// The number of records that the entity had. Without a further one, the values are the same, although their bytes may differ.
+    /// The number of records that the entity had. Without a further one, the bytes of a field may have another order.
     pub(crate) records: u64,
-    /// The stored name of each field, and the hashes of its known encodings.
+    /// The stored name of each field, the hashes of its known encodings, and its [unordered hash](Self::unordered_hash).
     pub(crate) fields: Vec<(String, Vec<u128>)>,
     /// The position of each map, the key, and the hash of the entry if there was one.
     pub(crate) entries: Vec<(usize, Vec<u8>, Option<u128>)>,
@@ -81,6 +81,13 @@ pub(crate) struct Amendment {
 impl Amendment {
     pub(crate) fn hash(bytes: &[u8]) -> u128 {
         xxhash_rust::xxh3::xxh3_128(bytes)
+    }
+
+    /// Returns a hash that is the same for each order of a hash table, and differs from each [`hash`](Self::hash).
+    pub(crate) fn unordered_hash(bytes: &[u8]) -> u128 {
+        let mut sorted = bytes.to_vec();
+        sorted.sort_unstable();
+        !Self::hash(&sorted)
     }
 }
 

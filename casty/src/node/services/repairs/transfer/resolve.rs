@@ -237,7 +237,8 @@ impl<'a> Resolver<'a> {
             if !is_changed && !slot.has_condition() && self.setting.level < Level::AMENDMENTS {
                 return Ok(());
             }
-            let hashes = old.into_iter().chain(recorded).map(Amendment::hash).collect();
+            let mut hashes: Vec<_> = old.into_iter().chain(recorded).map(Amendment::hash).collect();
+            hashes.extend(old.map(Amendment::unordered_hash));
             self.amendment.fields.push((part.name.to_owned(), hashes));
         }
         if slot.changes() {

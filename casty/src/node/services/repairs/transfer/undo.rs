@@ -108,6 +108,5 @@ impl Fingerprint {
 pub(super) fn only_adding(replacement: Replacement) -> Put {
     debug_assert!(replacement.fields.is_empty(), "only the first write of an entity has fields");
     let entries = replacement.entries.iter().map(|(map, key, _)| (*map, key.clone(), None)).collect();
-    // No entity has so many records, so the cell always looks for the entries.
-    Put::Amend(replacement, Amendment { records: u64::MAX, entries, ..Amendment::default() })
+    Put::Amend(replacement, Amendment { entries, ..Amendment::default() })
 }
