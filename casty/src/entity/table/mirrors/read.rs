@@ -43,7 +43,9 @@ pub(crate) struct Walk {
     next: Cursor,
     is_copy: bool,
     /// Waiting marks that were added after this stamp are left to the next walk. A growing map would keep this one from ending.
-    through: Option<u64>,
+    through: u64,
+    /// How many more marks are listed without a look at their stamps. Most walks end before.
+    unchecked: u64,
     /// How many of the listed rows the last read has covered.
     taken: usize,
 }
@@ -64,27 +66,33 @@ pub(crate) struct ReadEntity {
 
 impl Walk {
     pub(crate) fn over(list: List) -> Self {
-        Self { listed: VecDeque::new(), next: Cursor::Marks(list, Vec::new()), is_copy: false, through: None, taken: 0 }
+        Self {
+            listed: VecDeque::new(),
+            next: Cursor::Marks(list, Vec::new()),
+            is_copy: false,
+            through: u64::MAX,
+            unchecked: u64::MAX,
+            taken: 0,
+        }
     }
 
-    pub(crate) fn of_changes(through: u64) -> Self {
-        Self { through: Some(through), ..Self::over(List::Waiting) }
+    /// Returns a walk over at least the marks that wait now.
+    pub(crate) fn of_changes(head: &Head, counter: u64) -> Self {
+        Self { through: counter, unchecked: head.waiting.rows(), ..Self::over(List::Waiting) }
     }
 
     pub(crate) fn of_copy(cursor: Cursor) -> Self {
-        Self { listed: VecDeque::new(), next: cursor, is_copy: true, through: None, taken: 0 }
+        Self { listed: VecDeque::new(), next: cursor, is_copy: true, through: u64::MAX, unchecked: u64::MAX, taken: 0 }
     }
 
     /// Returns the listed rows. There are none only at the end.
     pub(crate) fn page(&mut self, table: &SharedState, head: &Head) -> io::Result<&[Mark]> {
         while self.listed.is_empty() && self.next != Cursor::End {
             let (mut marks, next) = table.list(head, &self.next)?;
-            // The walk ends with its last page anyway, and most walks have only one.
-            if let Some(through) = self.through
-                && next != Cursor::End
-            {
-                marks = table.added_through(through, head, marks)?;
+            if self.unchecked == 0 {
+                marks = table.added_through(self.through, head, marks)?;
             }
+            self.unchecked = self.unchecked.saturating_sub(marks.len() as u64);
             self.listed = marks.into();
             self.next = next;
         }

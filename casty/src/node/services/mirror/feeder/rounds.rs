@@ -58,7 +58,7 @@ impl Rounds {
     pub(super) fn begin(&mut self, head: &Head, counter: u64, now: Instant, now_ms: u64) -> Option<Instant> {
         let round = |kind, walk| Round { kind, walk, counter, began_ms: now_ms };
         if head.waiting.rows() > 0 && self.changes_at <= now && !self.has(Kind::Changes) {
-            self.open.push_back(round(Kind::Changes, Walk::of_changes(counter)));
+            self.open.push_back(round(Kind::Changes, Walk::of_changes(head, counter)));
             self.changes_at = now + self.period;
         }
         if !head.is_marking {
