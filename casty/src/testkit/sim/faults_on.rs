@@ -15,7 +15,6 @@ pub(super) struct ActiveFaults {
     distance: Duration,
     /// Whether a majority may lose its latest writes.
     may_lose: bool,
-    has_sole_voters: bool,
     pub(super) losses: Losses,
 }
 
@@ -29,8 +28,7 @@ impl ActiveFaults {
     pub(super) fn none(sim: &Sim, network: &Network) -> Self {
         let (distance, may_lose) = (sim.distance, sim.faults.kinds.contains(&FaultKind::LostWrites));
         network.set_links(Links::default().with_distance(distance));
-        let has_sole_voters = sim.nodes.min(sim.replicas) < 3;
-        Self { active: Vec::new(), distance, may_lose, has_sole_voters, losses: Losses::default() }
+        Self { active: Vec::new(), distance, may_lose, losses: Losses::default() }
     }
 
     /// Begins a fault.
@@ -50,17 +48,14 @@ impl ActiveFaults {
             Fault::ZoneLoss { nodes } => nodes.iter().for_each(|node| self.crash(hosts, *node, true)),
             Fault::LostWrites { nodes } => {
                 self.losses.add(Losses::if_cut(hosts, nodes));
-                for node in nodes {
-                    let loses = !self.hides_losses(&hosts[*node]);
-                    hosts[*node].crash(true, loses);
-                }
+                nodes.iter().for_each(|node| _ = hosts[*node].crash(true, true));
             }
             Fault::KillDuringWrite { node } => hosts[*node].kill_at_sync(true),
             Fault::FullDisk { node } => hosts[*node].set_disk_full(true),
             Fault::HungDisk { node } => hosts[*node].set_disk_hung(true),
             Fault::DamagedJournal { node } => {
                 let is_spare = is_spare(hosts, *node) && hosts[*node].incarnation().is_some();
-                let is_sole_voter = !Losses::if_lost(hosts, &[*node]).is_empty() || self.hides_losses(&hosts[*node]);
+                let is_sole_voter = !Losses::if_lost(hosts, &[*node]).is_empty();
                 self.crash(hosts, *node, true);
                 if is_spare && !is_sole_voter {
                     hosts[*node].damage_journal();
@@ -137,15 +132,10 @@ impl ActiveFaults {
     fn crash(&mut self, hosts: &mut [Host], node: usize, power: bool) {
         // A sole voter is a majority.
         let losses = Losses::if_cut(hosts, &[node]);
-        let loses = is_spare(hosts, node) && (self.may_lose || losses.is_empty()) && !self.hides_losses(&hosts[node]);
+        let loses = is_spare(hosts, node) && (self.may_lose || losses.is_empty());
         if hosts[node].crash(power, loses) {
             self.losses.add(losses);
         }
-    }
-
-    /// Returns whether no node could tell what this machine loses. A node that shuts down has closed its groups.
-    fn hides_losses(&self, host: &Host) -> bool {
-        self.has_sole_voters && host.is_shutting_down()
     }
 
     fn is_paused(&self, host: usize) -> bool {

@@ -15,7 +15,7 @@ use super::net::{HostNet, Network};
 use super::scenario::Configure;
 use super::trace::Trace;
 use crate::actor::Provided;
-use crate::base::{Level, stable_hash_parts};
+use crate::base::{GroupId, Level, stable_hash_parts};
 use crate::client::{Client, ClientConfig, ConnectError};
 use crate::node::{Node, NodeConfig};
 use crate::storage::{DiskStores, Identity, SimulatedDisk, StoreError, Stores};
@@ -113,6 +113,8 @@ pub(super) struct Process {
     leaving: AtomicBool,
     /// Whether the node was told to shut down.
     shutting_down: AtomicBool,
+    /// The groups whose only voter the node was when it began to shut down, each with the term of its last entry.
+    sole_groups: Mutex<Vec<(GroupId, u64)>>,
     /// The reason why the node has stopped or did not start.
     ended: Mutex<Option<String>>,
 }
@@ -128,6 +130,7 @@ impl Process {
             programs: Mutex::default(),
             leaving: AtomicBool::default(),
             shutting_down: AtomicBool::default(),
+            sole_groups: Mutex::default(),
             ended: Mutex::default(),
         }
     }
@@ -141,6 +144,10 @@ impl Process {
     /// Returns the node, if it has started.
     pub(super) fn node(&self) -> Option<Arc<Node>> {
         self.node.lock().clone()
+    }
+
+    pub(super) fn sole_groups(&self) -> Vec<(GroupId, u64)> {
+        self.sole_groups.lock().clone()
     }
 
     /// Whether the node has asked to leave.
@@ -210,6 +217,7 @@ impl Process {
     async fn shut_down(self: Arc<Self>) {
         let Some(node) = self.node() else { return self.shutting_down.store(false, Ordering::Relaxed) };
         self.ready.store(false, Ordering::Relaxed);
+        *self.sole_groups.lock() = node.majorities_of(&[node.me().key].into());
         node.shutdown().await;
         self.end("it was shut down".to_owned());
     }

@@ -23,8 +23,15 @@ impl Losses {
         let lossy = running().filter(|(host, _)| losing.contains(&host.number));
         let lossy: BTreeSet<_> = lossy.map(|(_, node)| node.me().key).collect_tree();
         let mut terms = StableMap::<ClusterGroup, u64>::default();
-        for (_, node) in running() {
-            for (id, term) in node.majorities_of(&lossy) {
+        for (host, node) in running() {
+            let mut groups = node.majorities_of(&lossy);
+            if losing.contains(&host.number)
+                && let Some(incarnation) = host.incarnation()
+            {
+                // A node that shuts down has closed its groups before their entries are synced.
+                groups.extend(incarnation.process.sole_groups());
+            }
+            for (id, term) in groups {
                 let last =
                     terms.entry(ClusterGroup { cluster_id: node.cluster_id().unwrap_or_default(), id }).or_default();
                 *last = term.max(*last);
