@@ -123,11 +123,17 @@ impl Scenario {
         let [of_nodes, of_setup, of_clients, of_operator, of_sink, of_check] =
             std::array::repeat(Lockers::draw(self.seed(), self.clients.is_empty()));
         self.configure(move |_, config| of_nodes.configure(config));
+        let has_deploys = self.programs.len() > 1;
         self.setup(move |client| {
             let start = of_setup.clone().start(client);
             async move {
-                // The other clients of the node do not wait for the mirror.
-                tokio::spawn(start);
+                if has_deploys {
+                    // A rollout waits for the setups. It could not return to a version that the cluster has never run.
+                    start.await;
+                } else {
+                    // The other clients of the node do not wait for the mirror.
+                    tokio::spawn(start);
+                }
                 Ok(())
             }
         });
