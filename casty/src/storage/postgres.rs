@@ -64,7 +64,9 @@ impl fmt::Display for Database {
             #[cfg(unix)]
             Host::Unix(folder) => folder.display().to_string(),
         });
-        write!(f, "the database `{database}` of PostgreSQL at {}", hosts.collect::<Vec<_>>().join(", "))
+        write!(f, "the database `{database}` of PostgreSQL at {}", hosts.collect::<Vec<_>>().join(", "))?;
+        let ports: Vec<_> = self.settings.get_ports().iter().map(u16::to_string).collect();
+        if ports.is_empty() { Ok(()) } else { write!(f, " (port {})", ports.join(", ")) }
     }
 }
 

@@ -119,9 +119,9 @@ fn only_the_store_names_the_storage_library() {
 }
 
 #[test]
-fn only_the_stores_of_entities_name_their_databases() {
+fn only_stores_and_sinks_name_their_databases() {
     only("rusqlite::", "storage/entities/sqlite.rs");
-    only("tokio_postgres::", "storage/entities/postgres");
+    only_in("tokio_postgres::", &["storage/postgres.rs", "storage/entities/postgres", "storage/mirror/postgres"]);
 }
 
 #[test]
@@ -153,16 +153,20 @@ fn an_import_is_found_however_it_is_written() {
 }
 
 fn only(name: &str, place: &str) {
+    only_in(name, &[place]);
+}
+
+fn only_in(name: &str, places: &[&str]) {
     let mut wrong = Vec::new();
     for (file, _) in sources() {
-        let inside = file.strip_prefix(root()).unwrap().starts_with(place);
+        let inside = places.iter().any(|place| file.strip_prefix(root()).unwrap().starts_with(place));
         let source = fs::read_to_string(&file).unwrap();
         let mut code = source.lines().filter(|line| !line.trim_start().starts_with("//"));
         if !inside && code.any(|line| line.contains(name)) {
             wrong.push(file);
         }
     }
-    assert!(wrong.is_empty(), "only {place} may name `{name}`: {wrong:?}");
+    assert!(wrong.is_empty(), "only {places:?} may name `{name}`: {wrong:?}");
 }
 
 fn ranks() -> BTreeMap<&'static str, usize> {

@@ -33,7 +33,7 @@ pub struct Row {
     pub change: Change,
 }
 
-/// The kinds of changes. Keys and values are JSON texts, as in an export.
+/// The kinds of changes. Keys and [values](crate::guide::mirrors#values) are JSON texts.
 ///
 /// A sink that ignored a kind would be wrong, so this enum is exhaustive.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -50,7 +50,7 @@ pub struct MapSchema {
     pub value: ValueKind,
 }
 
-/// The JSON that the values of a type usually have. Any value may also be `null`, the text `"hidden"`, or `{"$bytes":…}`.
+/// The JSON that the values of a type usually have. Any value may also be `null` or the text `"hidden"`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[non_exhaustive]
 pub enum ValueKind {
@@ -62,7 +62,7 @@ pub enum ValueKind {
     Integer,
     /// An integer of up to 128 bits, such as a `u64`.
     LargeInteger,
-    /// A number that fits into an `f64`.
+    /// A number that fits into an `f64`, or one of the texts `"NaN"`, `"Infinity"` and `"-Infinity"`.
     Float,
     /// A text, or the name of a variant of an enum without data.
     Text,

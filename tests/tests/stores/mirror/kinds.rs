@@ -99,7 +99,8 @@ sample! {
     large: u64 = u64::MAX => "numeric" "18446744073709551615",
     huge: u128 = u128::MAX => "numeric" "340282366920938463463374607431768211455",
     ratio: f32 = 0.1 => "double precision" "0.1",
-    nan: f64 = f64::NAN => "double precision" "",
+    nan: f64 = f64::NAN => "double precision" "NaN",
+    twice: Option<Option<u8>> = Some(None) => "bigint" "",
     owner: EntityId = "ann".into() => "text" "ann",
     tier: Tier = Tier::Gold => "text" "gold",
     address: std::net::IpAddr = [192, 0, 2, 1].into() => "text" "192.0.2.1",
@@ -147,7 +148,7 @@ async fn each_type_gets_a_column_that_shows_its_values() {
     let expected: Vec<_> = COLUMNS.iter().map(|(name, column, shown)| format!("{name}|{column}|{shown}")).collect();
     assert_eq!(stage.sql(&format!("SET timezone = 'UTC'; {}", queries.collect::<String>())), expected);
 
-    // Only a struct whose members are certain has them as columns when it is the value of a map.
+    // A struct that writes other members than it reads gets no columns for them when it is the value of a map.
     let mut members = Vec::new();
     for field in &stage.source().types[0].fields {
         if let ValueKind::Struct(inner) = &field.kind {
@@ -156,6 +157,13 @@ async fn each_type_gets_a_column_that_shows_its_values() {
     }
     assert_eq!(
         members,
-        ["card.issuedAt SystemTime", "card.pin Json", "card.limit Decimal", "card.tree Json", "card.next Json"]
+        [
+            "card.issuedAt SystemTime",
+            "card.pin Json",
+            "card.limit Decimal",
+            "card.tree Json",
+            "card.next Json",
+            "grid.cells Json"
+        ]
     );
 }

@@ -4,6 +4,8 @@ mod kinds;
 mod outages;
 mod positions;
 mod rows;
+mod rules;
+mod values;
 mod views;
 
 use std::collections::BTreeMap;

@@ -1,6 +1,7 @@
 //! The views for analysts, also after a deploy.
 
 use casty::mirror::{Field, ValueKind};
+use casty_tests::log::Log;
 
 use super::*;
 
@@ -161,7 +162,7 @@ async fn no_value_fails_a_cast() {
         (ValueKind::Bool, "1"),
         (ValueKind::Integer, "1"),
         (ValueKind::LargeInteger, "7"),
-        (ValueKind::Float, "5"),
+        (ValueKind::Float, "6"),
         (ValueKind::Decimal, "4"),
         (ValueKind::Uuid, "1"),
         (ValueKind::Date, "2"),
@@ -173,4 +174,82 @@ async fn no_value_fails_a_cast() {
         stage.deploy(&source).unwrap();
         assert_eq!(stage.sql("SELECT count(it) FROM account"), [fitting], "{kind:?}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn times_are_cut_alike_and_stay_in_their_day() {
+    let Some(stage) = Stage::start().await else { return };
+    stage.sql(
+        r#"INSERT INTO casty_entities VALUES ('account', 'a', 1, '{
+            "system": {"secs_since_epoch":1483228799,"nanos_since_epoch":999999999}, "zoned": "2017-01-01T00:59:59.999999999+01:00",
+            "naive": "2016-12-31T23:59:59.9999999", "leap": "2016-12-31T23:59:60.5Z"}', '{}', 0, 0)"#,
+    );
+    let mut source = stage.source();
+    source.types[0].fields = vec![
+        stage.field("system", ValueKind::SystemTime),
+        stage.field("zoned", ValueKind::Timestamp),
+        stage.field("naive", ValueKind::DateTime),
+        stage.field("leap", ValueKind::Timestamp),
+    ];
+    stage.deploy(&source).unwrap();
+    let times = stage.sql("SET timezone = 'UTC'; SELECT unnest(ARRAY[system, zoned, naive, leap]) FROM account");
+    assert_eq!(times, ["2016-12-31 23:59:59.999999+00"; 4]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_view_that_misses_the_rows_gets_one_warning() {
+    let Some(stage) = Stage::start().await else { return };
+    stage.mirror.stop();
+    let source = stage.source();
+    let sink = PostgresSink::connect(&stage.server.settings()).await.unwrap();
+    for edit in [
+        "ALTER TABLE casty_entities RENAME TO old_entities",
+        "ALTER TABLE casty_entries RENAME TO old_entries",
+        "DROP VIEW account; CREATE TABLE account ()",
+    ] {
+        let log = Log::default();
+        let _recording = log.record();
+        stage.deploy(&source).unwrap();
+        sink.positions(&source, 0..1).await.unwrap();
+        assert!(log.lines_with("views").is_empty(), "before {edit}");
+        stage.sql(edit);
+        sink.positions(&source, 0..1).await.unwrap();
+        sink.positions(&source, 0..1).await.unwrap();
+        assert_eq!(log.lines_with("is no view of the mirror").len(), 1, "{edit}");
+    }
+}
+
+/// Returns the statements below a heading of the runbook.
+fn recipe(heading: &str) -> &'static str {
+    let (_, section) = include_str!("../../../../docs/runbooks/mirrors.md").split_once(heading).unwrap();
+    let (_, statements) = section.split_once("<<'SQL'\n").unwrap();
+    statements.split_once("\nSQL\n").unwrap().0
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_view_uses_the_index_of_the_runbook() {
+    let Some(stage) = Stage::start().await else { return };
+    stage.sql(
+        "INSERT INTO casty_entities SELECT 'account', n, 1, jsonb_build_object('cents', n), '{}', 0, 0 FROM generate_series(1, 5000) AS n",
+    );
+    stage.sql(&recipe("## Index a column").replace("order", "account"));
+    let plan = stage.sql("EXPLAIN SELECT id FROM account WHERE cents = 5").concat();
+    assert!(plan.contains("account_by_cents") && !plan.contains("Filter"), "{plan}");
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn the_analyst_of_the_runbook_reads_later_views_too() {
+    let Some(stage) = Stage::start().await else { return };
+    stage.mirror.stop();
+    stage.sql("CREATE ROLE shop SUPERUSER; CREATE ROLE analyst; DROP VIEW account_lines");
+    stage.sql(recipe("## Admit an analyst"));
+    stage.sql(&format!("SET ROLE shop;\n{}", stage.tap.views(&stage.source()).unwrap()));
+    assert_eq!(stage.sql("SET ROLE analyst; SELECT count(*) FROM account, account_lines"), ["0"]);
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_name_that_no_schema_can_have_is_refused() {
+    let Some(stage) = Stage::start().await else { return };
+    let started = stage.cluster.node(0).mirror("pg_x", stage.tap.clone()).add(lines()).start().await;
+    assert!(matches!(started, Err(MirrorError::InvalidName(_))), "{started:?}");
 }

@@ -10,7 +10,7 @@ const DATE: &str = concat!(
     "(?!0000)(?:[0-9]{4}-(?:(?:0[1-9]|1[0-2])-(?:0[1-9]|1[0-9]|2[0-8])|(?:0[13-9]|1[0-2])-(?:29|30)|(?:0[13578]|1[02])-31)",
     "|(?:[0-9]{2}(?:0[48]|[2468][048]|[13579][26])|(?:[02468][048]|[13579][26])00)-02-29)",
 );
-const TIME: &str = "T(?:[01][0-9]|2[0-3]):[0-5][0-9]:[0-5][0-9](?:[.][0-9]{1,9})?";
+const TIME: &str = "T(?:[01][0-9]|2[0-3]):[0-5][0-9]:(?:[0-5][0-9]|60)(?:[.][0-9]{1,9})?";
 const OFFSET: &str = "(?:Z|[+-](?:0[0-9]|1[0-5]):[0-5][0-9])";
 const DECIMAL: &str = "-?[0-9]{1,40}(?:[.][0-9]{1,50})?";
 const UUID: &str = "[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}";
@@ -26,6 +26,12 @@ pub(super) fn cast(kind: &ValueKind, json: &str, text: &str) -> Cast {
     let if_text = |sql_type, pattern: &str| Cast {
         sql_type,
         expression: format!("CASE WHEN {text} ~ '^{pattern}$' THEN {text}::{sql_type} END"),
+    };
+    let if_time = |sql_type, pattern: &str| {
+        // PostgreSQL would round nanoseconds, and carry a leap second over. Both could move a time into the next day.
+        let cut = format!("regexp_replace({text}, '(?<=[.][0-9]{{6}})[0-9]+', '')");
+        let time = format!("regexp_replace({cut}, ':60[.0-9]*', ':59.999999')");
+        Cast { sql_type, expression: format!("CASE WHEN {text} ~ '^{pattern}$' THEN {time}::{sql_type} END") }
     };
     let if_json = |sql_type, json_type: &str, value: &str| Cast {
         sql_type,
@@ -45,13 +51,15 @@ pub(super) fn cast(kind: &ValueKind, json: &str, text: &str) -> Cast {
         ValueKind::LargeInteger => if_json("numeric", "number", &number),
         ValueKind::Float => {
             let fits = format!("abs({number}) BETWEEN 5e-324 AND {:e} OR {number} = 0", f64::MAX);
-            if_json("float8", "number", &format!("CASE WHEN {fits} THEN {json}::float8 END"))
+            let finite = format!("WHEN jsonb_typeof({json}) = 'number' THEN CASE WHEN {fits} THEN {json}::float8 END");
+            let named = format!("WHEN {text} IN ('NaN', 'Infinity', '-Infinity') THEN {text}::float8");
+            Cast { sql_type: "float8", expression: format!("CASE {finite} {named} END") }
         }
         ValueKind::Decimal => if_text("numeric", DECIMAL),
         ValueKind::Uuid => if_text("uuid", UUID),
         ValueKind::Date => if_text("date", DATE),
-        ValueKind::DateTime => if_text("timestamp", &format!("{DATE}{TIME}")),
-        ValueKind::Timestamp => if_text("timestamptz", &format!("{DATE}{TIME}{OFFSET}")),
+        ValueKind::DateTime => if_time("timestamp", &format!("{DATE}{TIME}")),
+        ValueKind::Timestamp => if_time("timestamptz", &format!("{DATE}{TIME}{OFFSET}")),
         ValueKind::SystemTime => {
             let seconds = format!("({json} ->> 'secs_since_epoch')");
             let nanos = format!("({json} ->> 'nanos_since_epoch')");

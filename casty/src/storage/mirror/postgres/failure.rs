@@ -9,6 +9,9 @@ use crate::base::label;
 use crate::storage::mirror::SinkError;
 use crate::storage::postgres::Database;
 
+/// The codes and classes of errors that any statement can have, such as a deadlock, a full disk or a timeout.
+pub(super) const OUTAGES: [&str; 7] = ["08", "40", "53", "55P03", "57", "58", "XX"];
+
 /// Why a call has failed.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Failure {
@@ -20,6 +23,12 @@ pub(super) enum Failure {
     Silent(Duration),
     #[error("its encoding is {0}, which cannot store every text; use a database with the encoding UTF8")]
     Encoding(String),
+    #[error(
+        "a table of the mirror lacks its primary key, as during a restore; let the restore end, or drop the schema"
+    )]
+    HalfRestored,
+    #[error("{0} is no view of the mirror's present tables; if it is yours, rename it")]
+    StrayView(String),
 }
 
 impl Failure {
@@ -41,7 +50,19 @@ impl Failure {
 
 /// Returns the cause of an error that the content of a row has provoked, or `None` for any other error.
 pub(super) fn refusal(error: &Error) -> Option<String> {
-    error.as_db_error().filter(|cause| fault_of_row(cause).is_some()).map(describe)
+    let cause = error.as_db_error()?;
+    if fault_of_row(cause).is_some() || is_raised(cause) {
+        return Some(describe(cause));
+    }
+    // An error inside a function has a context, in any language. The statements for rows call only functions of the user.
+    let code = cause.code().code();
+    let is_of_trigger = cause.where_().is_some() && !OUTAGES.iter().any(|outage| code.starts_with(outage));
+    is_of_trigger.then(|| format!("a trigger fails for the row (SQLSTATE {code}); see the log of the database"))
+}
+
+/// Returns whether an error comes from `RAISE`, which can give it any code.
+fn is_raised(error: &DbError) -> bool {
+    error.routine() == Some("exec_stmt_raise")
 }
 
 fn fault_of_row(error: &DbError) -> Option<&'static str> {
@@ -59,7 +80,7 @@ fn describe(error: &DbError) -> String {
     let code = error.code().code();
     let fault = match fault_of_row(error) {
         Some(fault) => fault,
-        None if error.routine() == Some("exec_stmt_raise") => "a trigger has raised an error",
+        None if is_raised(error) => "a trigger has raised an error",
         None => return format!("{} (SQLSTATE {code})", error.message()),
     };
     match error.constraint() {

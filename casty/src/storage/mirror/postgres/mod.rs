@@ -5,6 +5,7 @@ mod failure;
 mod names;
 mod pool;
 mod rows;
+mod sweep;
 mod tables;
 mod views;
 
@@ -37,7 +38,7 @@ const VIEWS_WAIT: Duration = Duration::from_secs(5);
 ///
 /// The sink connects when it is used, so a node starts while the database is down. Its clones share up to four connections to the
 /// primary. It keeps no state in a session, so a pooler may share sessions between transactions. A commit waits for the disk, even with
-/// `synchronous_commit=off`.
+/// `synchronous_commit=off`. The sink sets its own `statement_timeout`, because a large delete cannot be split.
 ///
 /// ```no_run
 /// # async fn example() -> Result<(), casty::mirror::SinkError> {
@@ -63,8 +64,12 @@ const VIEWS_WAIT: Duration = Duration::from_secs(5);
 /// | `uuid::Uuid` | `uuid` |
 /// | Any other type | `jsonb` |
 ///
-/// A value that does not fit its column is `NULL` there, and the tables still have it. Examples are a date after the year 9999, a field
-/// whose type a deploy has changed, and a value that an export writes as `{"$bytes":…}`, such as NaN or a struct with a NaN.
+/// A float column also has NaN and the infinities. Times are cut to microseconds, and a leap second is the last microsecond before it.
+/// A value that does not fit its column is `NULL` there, and the tables still have it. Examples are a date after the year 9999, and a field
+/// whose type a deploy has changed.
+///
+/// casty finds the columns by reading and writing samples. If a struct accepts none, as with a member that has `#[serde(tag)]`, its
+/// `Deserialize` alone decides. A member that it writes under another name or as another type is then `NULL`.
 ///
 /// A name that is taken gets a `_` at its end, so a field `id` is the column `id_`. A type keeps its name if a map would have the same.
 /// A name above 63 bytes is cut, and ends with a hash.
@@ -72,7 +77,8 @@ const VIEWS_WAIT: Duration = Duration::from_secs(5);
 /// The sink creates missing views, and changes none. After a deploy, run `casty mirror views NAME | psql`. In one transaction, this appends
 /// new columns, replaces views that lose or change a column, and drops those of removed types and maps. Owners and grants stay. If one of
 /// your views depends on a view that has to be replaced or dropped, the command names it and fails. casty knows its views by their
-/// comments, so leave these as they are. With another client than `psql`, skip the first line.
+/// comments, so leave these as they are. With another client than `psql`, skip the first line. The sink logs a warning if something else
+/// has the name of a view, or if a view reads a table that you have renamed.
 ///
 /// # Tables
 ///
@@ -80,12 +86,16 @@ const VIEWS_WAIT: Duration = Duration::from_secs(5);
 /// | --- | --- | --- |
 /// | `casty_entities` | `entity_type`, `id` | `version`, `fields`, `maps` (the `id` and `len` of each), `part`, `copy` |
 /// | `casty_entries` | `entity_type`, `id`, `map`, `key` (JSON as a text) | `value`, `part`, `copy` |
-/// | `casty_positions` | `part` | `position` |
+/// | `casty_positions` | `part` | `position`, `swept` (the `copy` of all its rows, once that is complete) |
 /// | `casty_cluster` | It has one row. | `name`: other clusters are refused. Change it if you rename the cluster. |
 ///
 /// You may add indexes, constraints and triggers. A row that they reject is [refused](crate::mirror::Mirror::refused), and other rows
 /// continue. A dropped table or schema is created and filled again. casty does not notice rows that you change or delete, and
-/// `casty mirror copy` repairs them.
+/// `casty mirror copy` repairs them. The mirror stops if rows of an earlier copy come back, as from a dump.
+/// `docs/runbooks/mirrors.md` in the repository shows how to index a column, and how to restore a dump.
+///
+/// **Add no unique index and no foreign key**, also none that points to these tables. A mirror skips states and has no order between
+/// entities, so they refuse valid rows. `ON DELETE CASCADE` can even delete rows that casty does not send again.
 ///
 /// # Rights
 ///
@@ -93,11 +103,14 @@ const VIEWS_WAIT: Duration = Duration::from_secs(5);
 /// `casty mirror views`, which also create the tables. The sink then needs `USAGE` on the schema, and `SELECT`, `INSERT`, `UPDATE` and
 /// `DELETE` on the tables. An analyst needs `USAGE` on the schema, and `SELECT` on the views.
 ///
+/// With row level security, the sink must own the tables or have `BYPASSRLS`. It fails if policies apply to it, because they could hide rows
+/// from a delete.
+///
 /// # Limits
 ///
 /// An id with NUL or above 1 KiB is refused. So is an entry whose id and key exceed the 2,704 bytes of an index row. PostgreSQL has no
 /// texts with NUL, so such a text becomes `{"$bytes":"6100"}`, with its UTF-8 in hexadecimal. As the name of a member, it becomes
-/// `"$bytes:6100"`.
+/// `"$bytes:6100"`. A `text` column shows that JSON.
 #[derive(Clone)]
 pub struct PostgresSink(Arc<Shared>);
 
@@ -162,8 +175,9 @@ impl PostgresSink {
     async fn add_views(&self, source: &Source) {
         let adding = async {
             let transaction = self.0.pool.begin().await?;
-            Views::of(source).add_missing(transaction.client()).await?;
-            transaction.commit().await
+            let stray = Views::of(source).add_missing(transaction.client()).await?;
+            transaction.commit().await?;
+            stray.map_or(Ok(()), |name| Err(Failure::StrayView(name)))
         };
         let added = timeout(VIEWS_WAIT, adding).await.unwrap_or(Err(Failure::Silent(VIEWS_WAIT)));
         let has_warned = self.0.lacks_views.swap(added.is_err(), Ordering::Relaxed);
@@ -198,14 +212,20 @@ impl Sink for PostgresSink {
         let writing = async move {
             let tables = Tables::of(batch.source());
             let transaction = self.begin(&tables, &batch.source().cluster).await?;
-            tables.advance(transaction.client(), batch).await?;
+            let old_positions = tables.advance(transaction.client(), batch).await?;
             let refused = rows::write(transaction.client(), &tables, batch).await?;
             if !refused.is_empty() {
                 transaction.roll_back().await;
                 return Err(SinkError::Refused(refused).into());
             }
             if let Some(parts) = batch.sweep() {
-                rows::sweep(transaction.client(), &tables, parts, batch.copy()).await?;
+                if let Some(why) = sweep::run(transaction.client(), &tables, parts, batch.copy()).await? {
+                    // The other deletes must stay, because they may erase personal data.
+                    tables.put_back(transaction.client(), batch.parts(), &old_positions).await?;
+                    transaction.commit().await?;
+                    return Err(SinkError::Unswept(why).into());
+                }
+                tables.set_swept(transaction.client(), batch).await?;
             }
             transaction.commit().await
         };

@@ -8,7 +8,6 @@ use std::collections::BTreeSet;
 use std::fmt::Write;
 
 use crate::base::stable_hash;
-use crate::state::json::of_bytes;
 
 /// PostgreSQL cuts longer names.
 const IDENTIFIER_BYTES: usize = 63;
@@ -69,11 +68,15 @@ pub(super) fn without_nul(name: &str) -> Cow<'_, str> {
     if !name.contains('\0') {
         return name.into();
     }
-    let mut hex = "$bytes:".to_owned();
-    for byte in name.bytes() {
-        let _ = write!(hex, "{byte:02x}");
+    format!("$bytes:{}", hexadecimal(name)).into()
+}
+
+fn hexadecimal(text: &str) -> String {
+    let mut digits = String::new();
+    for byte in text.bytes() {
+        let _ = write!(digits, "{byte:02x}");
     }
-    hex.into()
+    digits
 }
 
 /// Replaces the texts with NUL in JSON. The rest is not parsed, so large numbers keep their digits.
@@ -94,7 +97,7 @@ pub(super) fn json_without_nul(json: &str) -> Cow<'_, str> {
         } else if after.trim_start().starts_with(':') {
             let _ = write!(replaced, "\"{}\"", without_nul(&text));
         } else {
-            replaced.push_str(&of_bytes("$bytes", text.as_bytes()));
+            let _ = write!(replaced, r#"{{"$bytes":"{}"}}"#, hexadecimal(&text));
         }
         rest = after;
     }

@@ -21,10 +21,14 @@ const BEGIN_WAIT: Duration = Duration::from_secs(10);
 ///
 /// - The server ends the session of a frozen or unreachable node, and so frees its locks. A waiting successor outlasts that.
 /// - The server does not notice a dropped call while it waits for a lock. Without a limit, such sessions would pile up.
+/// - A sweep, or the delete of a large map, cannot be split. So a statement may take as long as the longest call to a sink.
+/// - A policy would silently hide rows from a delete. Without `row_security`, the statement fails instead.
 /// - Each statement has an index. The planner would often scan a table that has outgrown its statistics, as during the first copy.
 const BEGIN: &str = "BEGIN ISOLATION LEVEL READ COMMITTED;
     SET LOCAL idle_in_transaction_session_timeout = '10s';
     SET LOCAL lock_timeout = '20s';
+    SET LOCAL statement_timeout = '960s';
+    SET LOCAL row_security = off;
     SET LOCAL enable_seqscan = off; SET LOCAL enable_hashjoin = off; SET LOCAL enable_mergejoin = off; SET LOCAL jit = off;
     SELECT set_config('synchronous_commit', 'on', true) WHERE current_setting('synchronous_commit') = 'off'";
 

@@ -1,13 +1,15 @@
 //! Applies the rows of a batch with one statement for each kind of change, and finds those that the database refuses.
 
 use std::borrow::Cow;
-use std::ops::Range;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
+use futures_util::FutureExt;
+use futures_util::future::{BoxFuture, ready};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 use tokio_postgres::types::ToSql;
-use tokio_postgres::{Client, Error};
+use tokio_postgres::{Client, Error, ToStatement};
 
 use super::failure::refusal;
 use super::names::{json_without_nul, without_nul};
@@ -19,6 +21,14 @@ const SINK_ID_BYTES_MAX: usize = 1 << 10;
 
 /// After this time, a call returns the refused rows that it has found, so that it is not dropped. The next call finds more.
 const SEARCH_TIME: Duration = Duration::from_secs(10);
+
+/// The search halves rows down to this number, and then tries each of them.
+const ROWS_TRIED_ALONE: usize = 64;
+
+const BEGIN_ATTEMPT: &str = "SAVEPOINT attempt; SET CONSTRAINTS ALL DEFERRED";
+/// A deferred constraint would otherwise fail the commit, when its row can no longer be found.
+const KEEP_ATTEMPT: &str = "SET CONSTRAINTS ALL IMMEDIATE; RELEASE attempt";
+const UNDO_ATTEMPT: &str = "ROLLBACK TO attempt; RELEASE attempt";
 
 /// The rows of a statement, from its [`Columns`]. An array that a kind of change does not need is empty.
 const CHANGED: &str =
@@ -37,17 +47,20 @@ pub(super) async fn write(client: &Client, tables: &Tables, batch: &Batch) -> Re
             (Some(_), Change::Deleted | Change::MapDropped { .. } | Change::EntryRemoved { .. }) => {}
         }
     }
+    let statements = Statements::new(tables, batch.copy());
     let deadline = Instant::now() + SEARCH_TIME;
     let mut open = vec![&storable[..]];
     while let Some(rows) = open.pop()
         && !rows.is_empty()
         && (refused.is_empty() || Instant::now() < deadline)
     {
-        let Err(error) = attempt(client, tables, rows, batch.copy()).await else { continue };
+        let Err(error) = attempt(client, &statements, rows).await else { continue };
         let why = refusal(&error).ok_or(error)?;
-        client.batch_execute("ROLLBACK TO attempt; RELEASE attempt").await?;
+        client.batch_execute(UNDO_ATTEMPT).await?;
         if let [(index, _)] = rows {
             refused.push((*index, why));
+        } else if rows.len() <= ROWS_TRIED_ALONE {
+            refused.extend(attempt_each(client, &statements, rows).await?);
         } else {
             // Accepted rows stay applied, so that the second of two rows that exclude each other is found.
             let (first, second) = rows.split_at(rows.len() / 2);
@@ -65,51 +78,98 @@ fn fault_of_id(row: &Row) -> Option<&'static str> {
 }
 
 /// Applies rows after the savepoint `attempt`, which stays if that fails.
-async fn attempt(client: &Client, tables: &Tables, rows: &[(usize, &Row)], copy: i64) -> Result<(), Error> {
-    let schema = &tables.schema;
-    let mut changes = Changes::default();
-    for (_, row) in rows {
-        changes.add(row);
+async fn attempt(client: &Client, statements: &Statements, rows: &[(usize, &Row)]) -> Result<(), Error> {
+    let changes = Changes::of(rows);
+    client.batch_execute(BEGIN_ATTEMPT).await?;
+    for (statement, columns) in changes.steps(statements) {
+        columns.run(client, statement).await?;
     }
-    let delete = |table: &str, condition: &str| {
-        format!(
-            "DELETE FROM {schema}.{table} AS stored USING {CHANGED}
-            WHERE stored.entity_type = changed.entity_type AND stored.id = changed.id {condition}"
-        )
-    };
-    let put_entities = format!(
-        "INSERT INTO {schema}.casty_entities (entity_type, id, version, fields, maps, part, copy)
-        SELECT entity_type, id, version, value::jsonb, maps::jsonb, part, {copy} FROM {CHANGED}
-        ON CONFLICT (entity_type, id) DO UPDATE
-        SET version = excluded.version, fields = excluded.fields, maps = excluded.maps, part = excluded.part, copy = excluded.copy"
-    );
-    let put_entries = format!(
-        "INSERT INTO {schema}.casty_entries (entity_type, id, map, key, value, part, copy)
-        SELECT entity_type, id, map, key, value::jsonb, part, {copy} FROM {CHANGED}
-        ON CONFLICT (entity_type, id, map, key) DO UPDATE SET value = excluded.value, part = excluded.part, copy = excluded.copy"
-    );
-    client.batch_execute("SAVEPOINT attempt; SET CONSTRAINTS ALL DEFERRED").await?;
-    // No row changes twice in a batch, so removing first has the same result as the order of the batch.
-    changes.deleted.run(client, &delete("casty_entries", "")).await?;
-    changes.deleted.run(client, &delete("casty_entities", "")).await?;
-    changes.dropped.run(client, &delete("casty_entries", "AND stored.map = changed.map")).await?;
-    let remove_entries = delete("casty_entries", "AND stored.map = changed.map AND stored.key = changed.key");
-    changes.removed.run(client, &remove_entries).await?;
-    changes.entities.run(client, &put_entities).await?;
-    changes.entries.run(client, &put_entries).await?;
-    // A deferred constraint would otherwise fail the commit, when its row can no longer be found.
-    client.batch_execute("SET CONSTRAINTS ALL IMMEDIATE; RELEASE attempt").await
+    client.batch_execute(KEEP_ATTEMPT).await
 }
 
-/// Deletes the rows of these parts that have another copy.
-pub(super) async fn sweep(client: &Client, tables: &Tables, parts: Range<i32>, copy: i64) -> Result<(), Error> {
-    let schema = &tables.schema;
-    // An index cannot answer `<>`.
-    let is_old = format!("part >= {} AND part < {} AND (copy < {copy} OR copy > {copy})", parts.start, parts.end);
-    for table in ["casty_entries", "casty_entities"] {
-        client.batch_execute(&format!("DELETE FROM {schema}.{table} WHERE {is_old}")).await?;
+/// Applies each row alone, and returns the refused ones. All requests are sent before the first answer is read.
+async fn attempt_each(
+    client: &Client,
+    statements: &Statements,
+    rows: &[(usize, &Row)],
+) -> Result<Vec<(usize, String)>, Error> {
+    let singles: Vec<_> = rows.chunks(1).map(Changes::of).collect();
+    let all = Changes::of(rows);
+    let mut prepared = BTreeMap::new();
+    for (statement, _) in all.steps(statements) {
+        prepared.insert(statement, client.prepare(statement).await?);
     }
-    Ok(())
+    // After a success, the undo finds this new savepoint, and so changes nothing.
+    let keep = format!("{KEEP_ATTEMPT}; SAVEPOINT attempt");
+    let mut attempts = Vec::new();
+    for ((index, _), changes) in rows.iter().zip(&singles) {
+        let mut answers = vec![send(client.batch_execute(BEGIN_ATTEMPT).boxed())];
+        for (statement, columns) in changes.steps(statements) {
+            answers.push(send(columns.run(client, &prepared[statement]).boxed()));
+        }
+        answers.push(send(client.batch_execute(&keep).boxed()));
+        attempts.push((*index, answers, send(client.batch_execute(UNDO_ATTEMPT).boxed())));
+    }
+    let mut refused = Vec::new();
+    for (index, answers, undone) in attempts {
+        for answer in answers {
+            if let Err(error) = answer.await {
+                refused.push((index, refusal(&error).ok_or(error)?));
+                // The later answers only say that the attempt has failed.
+                break;
+            }
+        }
+        undone.await?;
+    }
+    Ok(refused)
+}
+
+/// Sends a request now. The client sends requests in the order of their first polls.
+fn send(mut request: BoxFuture<'_, Result<(), Error>>) -> BoxFuture<'_, Result<(), Error>> {
+    match request.as_mut().now_or_never() {
+        Some(answer) => ready(answer).boxed(),
+        None => request,
+    }
+}
+
+struct Statements {
+    delete_entries: String,
+    delete_entities: String,
+    drop_maps: String,
+    remove_entries: String,
+    put_entities: String,
+    put_entries: String,
+}
+
+impl Statements {
+    fn new(tables: &Tables, copy: i64) -> Self {
+        let schema = &tables.schema;
+        let delete = |table: &str, condition: &str| {
+            format!(
+                "DELETE FROM {schema}.{table} AS stored USING {CHANGED}
+                WHERE stored.entity_type = changed.entity_type AND stored.id = changed.id {condition}"
+            )
+        };
+        let put_entities = format!(
+            "INSERT INTO {schema}.casty_entities (entity_type, id, version, fields, maps, part, copy)
+            SELECT entity_type, id, version, value::jsonb, maps::jsonb, part, {copy} FROM {CHANGED}
+            ON CONFLICT (entity_type, id) DO UPDATE
+            SET version = excluded.version, fields = excluded.fields, maps = excluded.maps, part = excluded.part, copy = excluded.copy"
+        );
+        let put_entries = format!(
+            "INSERT INTO {schema}.casty_entries (entity_type, id, map, key, value, part, copy)
+            SELECT entity_type, id, map, key, value::jsonb, part, {copy} FROM {CHANGED}
+            ON CONFLICT (entity_type, id, map, key) DO UPDATE SET value = excluded.value, part = excluded.part, copy = excluded.copy"
+        );
+        Self {
+            delete_entries: delete("casty_entries", ""),
+            delete_entities: delete("casty_entities", ""),
+            drop_maps: delete("casty_entries", "AND stored.map = changed.map"),
+            remove_entries: delete("casty_entries", "AND stored.map = changed.map AND stored.key = changed.key"),
+            put_entities,
+            put_entries,
+        }
+    }
 }
 
 #[derive(Default)]
@@ -135,6 +195,29 @@ struct Columns<'a> {
 }
 
 impl<'a> Changes<'a> {
+    fn of(rows: &[(usize, &'a Row)]) -> Self {
+        let mut changes = Self::default();
+        for (_, row) in rows {
+            changes.add(row);
+        }
+        changes
+    }
+
+    /// Returns the statements that have rows, in the order in which they run.
+    fn steps<'s>(&self, statements: &'s Statements) -> Vec<(&'s str, &Columns<'a>)> {
+        // No row changes twice in a batch, so removing first has the same result as the order of the batch.
+        let mut steps = vec![
+            (statements.delete_entries.as_str(), &self.deleted),
+            (statements.delete_entities.as_str(), &self.deleted),
+            (statements.drop_maps.as_str(), &self.dropped),
+            (statements.remove_entries.as_str(), &self.removed),
+            (statements.put_entities.as_str(), &self.entities),
+            (statements.put_entries.as_str(), &self.entries),
+        ];
+        steps.retain(|(_, columns)| !columns.id.is_empty());
+        steps
+    }
+
     fn add(&mut self, row: &'a Row) {
         match &row.change {
             Change::Entity { version, fields, maps } => {
@@ -170,13 +253,10 @@ impl<'a> Columns<'a> {
         self.key.push(json_without_nul(key));
     }
 
-    async fn run(&self, client: &Client, statement: &str) -> Result<(), Error> {
-        if self.id.is_empty() {
-            return Ok(());
-        }
+    async fn run<S: ToStatement + Sync + ?Sized>(&self, client: &Client, statement: &S) -> Result<(), Error> {
         let Self { entity_type, id, part, map, key, value, version, maps } = self;
         let parameters: [&(dyn ToSql + Sync); 8] = [entity_type, id, part, map, key, value, version, maps];
-        // This prepares the statement in a round trip of its own, and closes it within the transaction. So the server counts the session as
+        // The statement is prepared in a round trip of its own, and closed within the transaction. So the server counts the session as
         // idle until all parameters have arrived. With `execute_typed`, no timeout would end the session of a node that freezes among them.
         client.execute(statement, &parameters).await.map(drop)
     }

@@ -24,6 +24,8 @@ pub(super) const RELATIONS: [&str; 10] = [
     "casty_entries_part_copy_idx",
 ];
 
+const TABLES: [&str; 4] = ["casty_cluster", "casty_positions", "casty_entities", "casty_entries"];
+
 pub(super) struct Tables {
     /// The schema, as an identifier.
     pub(super) schema: String,
@@ -46,32 +48,63 @@ impl Tables {
         format!(include_str!("tables.sql"), schema = self.schema, schema_name = self.schema_name, lock = self.lock())
     }
 
-    /// Makes the tables belong to a cluster, unless they have one. Fails if that is another cluster, or if a table is missing.
+    /// Makes the tables belong to a cluster, unless they have one. Fails if that is another cluster, or if a table is missing or incomplete.
     pub(super) async fn claim(&self, client: &Client, cluster: &str) -> Result<(), Failure> {
         let schema = &self.schema;
         let cluster = without_nul(cluster);
-        // This names all tables, so that an idle mirror notices a dropped one too.
-        let read = format!(
-            "SELECT name, (SELECT part FROM {schema}.casty_positions WHERE false),
-                (SELECT part FROM {schema}.casty_entities WHERE false), (SELECT part FROM {schema}.casty_entries WHERE false)
-            FROM {schema}.casty_cluster"
-        );
-        let mut owners = client.query_typed(&read, &[]).await?;
-        if owners.is_empty() {
+        let mut owner = self.owner(client).await?;
+        if owner.is_none() {
             let claim = format!("INSERT INTO {schema}.casty_cluster (name) VALUES ($1) ON CONFLICT DO NOTHING");
             client.execute_typed(&claim, &[(&cluster, Type::TEXT)]).await?;
-            owners = client.query_typed(&read, &[]).await?;
+            owner = self.owner(client).await?;
         }
-        let owner: String = owners.first().ok_or(SinkError::Conflict)?.try_get(0)?;
+        let owner = owner.ok_or(SinkError::Conflict)?;
         if owner == cluster { Ok(()) } else { Err(SinkError::OtherCluster(owner).into()) }
     }
 
-    pub(super) async fn positions(&self, client: &Client, parts: Range<i32>) -> Result<Vec<Position>, Failure> {
-        read_positions(client, &self.select("position", parts)).await
+    async fn owner(&self, client: &Client) -> Result<Option<String>, Failure> {
+        let schema = &self.schema;
+        let tables = TABLES.map(|table| format!("{}::regclass", literal(&format!("{schema}.{table}"))));
+        // This reads all tables, so that an idle mirror notices a dropped or forbidden one too.
+        let read = format!(
+            "SELECT count(*) = {}, (SELECT min(name) FROM {schema}.casty_cluster), (SELECT part FROM {schema}.casty_positions WHERE false),
+                (SELECT part FROM {schema}.casty_entities WHERE false), (SELECT part FROM {schema}.casty_entries WHERE false)
+            FROM pg_index WHERE indisprimary AND indrelid IN ({})",
+            tables.len(),
+            tables.join(", "),
+        );
+        match client.query_typed(&read, &[]).await?.first() {
+            Some(row) if row.try_get::<_, bool>(0)? => Ok(row.try_get(1)?),
+            // A restore adds the keys after the rows, and would fail on any row that the sink has added meanwhile.
+            _ => Err(Failure::HalfRestored),
+        }
     }
 
-    /// Checks and replaces the positions of a batch. Other batches of its parts then wait for the end of the transaction.
-    pub(super) async fn advance(&self, client: &Client, batch: &Batch) -> Result<(), Failure> {
+    /// Returns the positions. A part that has got rows of another copy since its sweep, as from a dump, has one that no group knows.
+    pub(super) async fn positions(&self, client: &Client, parts: Range<i32>) -> Result<Vec<Position>, Failure> {
+        let mut probes = Vec::new();
+        for table in ["casty_entities", "casty_entries"] {
+            // An index cannot answer `<>`.
+            for side in ["<", ">"] {
+                let is_stray = format!("part = casty_positions.part AND copy {side} swept");
+                probes.push(format!("EXISTS (SELECT FROM {}.{table} WHERE {is_stray})", self.schema));
+            }
+        }
+        let query = self.select(&format!("position, {}", probes.join(" OR ")), parts);
+        let mut positions = Vec::new();
+        for row in client.query_typed(&query, &[]).await? {
+            let mut position: Position = row.try_get::<_, &str>(0)?.parse()?;
+            let has_stray_rows: bool = row.try_get(1)?;
+            if has_stray_rows {
+                position.token = !position.token;
+            }
+            positions.push(position);
+        }
+        Ok(positions)
+    }
+
+    /// Checks and replaces the positions of a batch, and returns the old ones. Other batches of its parts then wait for the end of the transaction.
+    pub(super) async fn advance(&self, client: &Client, batch: &Batch) -> Result<Vec<Position>, Failure> {
         let schema = &self.schema;
         let Range { start, end } = batch.parts();
         let stored = read_positions(client, &format!("{} FOR UPDATE", self.select("position", start..end))).await?;
@@ -83,10 +116,39 @@ impl Tables {
                 ON CONFLICT DO NOTHING"
             )
         } else {
-            format!("UPDATE {schema}.casty_positions SET position = $1 WHERE part >= {start} AND part < {end}")
+            format!(
+                "UPDATE {schema}.casty_positions SET position = $1, swept = CASE WHEN swept = {} THEN swept END
+                WHERE part >= {start} AND part < {end}",
+                batch.copy()
+            )
         };
         let written = client.execute_typed(&statement, &[(&batch.position().to_string(), Type::TEXT)]).await?;
-        if written == batch.parts().len() as u64 { Ok(()) } else { Err(SinkError::Conflict.into()) }
+        if written == batch.parts().len() as u64 { Ok(stored) } else { Err(SinkError::Conflict.into()) }
+    }
+
+    /// Notes that all rows in the parts of a batch have its copy.
+    pub(super) async fn set_swept(&self, client: &Client, batch: &Batch) -> Result<(), Failure> {
+        let schema = &self.schema;
+        let Range { start, end } = batch.parts();
+        let copy = batch.copy();
+        let update =
+            format!("UPDATE {schema}.casty_positions SET swept = {copy} WHERE part >= {start} AND part < {end}");
+        Ok(client.batch_execute(&update).await?)
+    }
+
+    /// Undoes [`advance`](Self::advance), and keeps its locks.
+    pub(super) async fn put_back(&self, client: &Client, parts: Range<i32>, old: &[Position]) -> Result<(), Failure> {
+        if old.is_empty() {
+            return self.reset(client, parts).await;
+        }
+        let schema = &self.schema;
+        let Range { start, end } = parts;
+        let old: Vec<_> = old.iter().map(Position::to_string).collect();
+        let update = format!(
+            "UPDATE {schema}.casty_positions SET position = $1[part - {start} + 1] WHERE part >= {start} AND part < {end}"
+        );
+        client.execute_typed(&update, &[(&old, Type::TEXT_ARRAY)]).await?;
+        Ok(())
     }
 
     pub(super) async fn reset(&self, client: &Client, parts: Range<i32>) -> Result<(), Failure> {

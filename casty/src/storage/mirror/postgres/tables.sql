@@ -16,7 +16,12 @@ BEGIN
     END IF;
     IF 'casty_positions' <> ALL (present) THEN
         -- A batch updates all rows of a page, and their new versions should fit into that page.
-        CREATE TABLE {schema}.casty_positions (part integer PRIMARY KEY, position text NOT NULL) WITH (fillfactor = 30);
+        CREATE TABLE {schema}.casty_positions (
+            part integer PRIMARY KEY,
+            position text NOT NULL,
+            -- The copy that all rows of the part have, from its sweep until the next copy begins.
+            swept bigint
+        ) WITH (fillfactor = 30);
     END IF;
     IF 'casty_entities' <> ALL (present) THEN
         CREATE TABLE {schema}.casty_entities (

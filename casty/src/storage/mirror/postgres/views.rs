@@ -23,6 +23,8 @@ struct View {
     columns: Vec<(String, Cast)>,
     /// The query after its `FROM`.
     rows: String,
+    /// The tables that the query reads.
+    tables: &'static [&'static str],
 }
 
 impl Views {
@@ -51,19 +53,29 @@ impl Views {
         )
     }
 
-    /// Creates the views whose names are free.
-    pub(super) async fn add_missing(&self, client: &Client) -> Result<(), Error> {
-        let names: Vec<_> = self
-            .views
-            .iter()
-            .map(|view| format!("{}.\"{}\"", self.tables.schema, view.name.replace('"', "\"\"")))
-            .collect();
-        let missing = "SELECT name FROM unnest($1) AS name WHERE to_regclass(name) IS NULL";
-        if client.query_typed(missing, &[(&names, Type::TEXT_ARRAY)]).await?.is_empty() {
-            return Ok(());
+    /// Creates the views whose names are free. Returns a name that something else has, such as a table, or a view of renamed tables.
+    pub(super) async fn add_missing(&self, client: &Client) -> Result<Option<String>, Error> {
+        let schema = &self.tables.schema;
+        let mut names = Vec::new();
+        let mut tables = Vec::new();
+        for view in &self.views {
+            for table in view.tables {
+                names.push(format!("{schema}.\"{}\"", view.name.replace('"', "\"\"")));
+                tables.push(format!("{schema}.{table}"));
+            }
         }
-        // The session must not keep waiting after its call is dropped.
-        client.batch_execute(&format!("SET LOCAL lock_timeout = '3s'; {}", self.statement(false))).await
+        let lacking = "SELECT to_regclass(name)::text FROM unnest($1, $2) AS wanted (name, source) WHERE NOT EXISTS (
+            SELECT FROM pg_rewrite JOIN pg_depend ON classid = 'pg_rewrite'::regclass AND objid = pg_rewrite.oid
+            WHERE ev_class = to_regclass(name) AND refobjid = to_regclass(source))";
+        let mut occupants: Vec<Option<String>> = Vec::new();
+        for row in client.query_typed(lacking, &[(&names, Type::TEXT_ARRAY), (&tables, Type::TEXT_ARRAY)]).await? {
+            occupants.push(row.try_get(0)?);
+        }
+        if occupants.contains(&None) {
+            // The session must not keep waiting after its call is dropped.
+            client.batch_execute(&format!("SET LOCAL lock_timeout = '3s'; {}", self.statement(false))).await?;
+        }
+        Ok(occupants.into_iter().flatten().next())
     }
 
     fn statement(&self, replaces: bool) -> String {
@@ -87,6 +99,7 @@ impl View {
             name: of_type.name.clone(),
             comment: format!("{MARK} The entities of the type {}.", identifier(&of_type.name)),
             columns,
+            tables: &["casty_entities"],
             rows: format!("{schema}.casty_entities AS entity WHERE entity.entity_type = {}", literal(&of_type.name)),
         }
     }
@@ -105,7 +118,8 @@ impl View {
             literal(&map.name),
         );
         let comment = format!("{MARK} The map {} of the type {}.", identifier(&map.name), identifier(entity_type));
-        Self { name: format!("{entity_type}_{}", map.name), comment, columns, rows }
+        let tables = &["casty_entities", "casty_entries"];
+        Self { name: format!("{entity_type}_{}", map.name), comment, columns, rows, tables }
     }
 
     /// Returns the view as a row of `VALUES`.
