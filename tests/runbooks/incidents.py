@@ -422,6 +422,10 @@ def run_a_mirror(stage: Stage) -> None:
     stage.follow("Set up", 1, 2)
     restart_all(stage)
     stage.follow("Set up", 4)
+    stage.run("createuser --username postgres analyst")
+    stage.follow("Admit an analyst")
+    stage.run("psql reports --username analyst -c 'table reports.customer'")
+    stage.follow("Index a column")
     stage.run("pg_dump reports --format custom --file early.dump")
     # This view stands for that of a program with other fields.
     stage.run("psql reports -c 'alter view reports.customer rename orders to purchases'")
@@ -460,7 +464,7 @@ def run_a_mirror(stage: Stage) -> None:
     everybody = "ann bartholomew bob cy dan"
     expect_mirrored(stage, "customer", everybody)
 
-    stage.run("pg_restore --dbname reports --clean --single-transaction early.dump")
+    stage.run("pg_restore --dbname reports --clean --if-exists --single-transaction early.dump")
     stage.expect_failure("casty mirror wait reports", "has stopped")
     expect_mirrored(stage, "customer", "ann bob")
     stage.follow("The sink is restored")
