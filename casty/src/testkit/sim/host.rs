@@ -347,6 +347,7 @@ impl Host {
         self.setup.network.end_process(self.number);
         if let Some(neighbour) = self.neighbour.take() {
             neighbour.process.node.lock().take();
+            self.setup.trace.muted(|| drop(neighbour));
         }
     }
 

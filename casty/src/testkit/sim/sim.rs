@@ -269,7 +269,11 @@ impl Sim {
             let run = AssertUnwindSafe(|| {
                 let mut parts = Scenario::new(seed);
                 scenario(&mut parts);
-                Simulation::new(self, seed, trace.clone(), clock.clone(), parts).run(self)
+                let mut simulation = Simulation::new(self, seed, trace.clone(), clock.clone(), parts);
+                let result = simulation.run(self);
+                // Tasks log while they are dropped, in an order that depends on the other threads of the process.
+                trace.muted(|| drop(simulation));
+                result
             });
             catch_unwind(run).unwrap_or_else(|panic| {
                 let explanation = Panic::from_panic(panic).reason;
