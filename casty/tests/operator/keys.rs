@@ -71,6 +71,7 @@ const OTHER_SETTERS: &[(&str, Result<&str, &str>)] = &[
     ("replication", Err("the earlier name of `durability`")),
     ("incarnation", Err("it must differ for each start")),
     ("rng_seed", Err("only tests repeat random numbers")),
+    ("time_of_day", Err("only tests run at another time")),
     ("level_newest", Err("only tests pretend to be another release")),
     ("split_above", Err("only tests split small tables")),
     ("program", Err("only tests exchange the actors of a program")),

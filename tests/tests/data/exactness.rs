@@ -7,7 +7,7 @@ mod level_3;
 #[expect(dead_code, reason = "its `main` has written the fixture")]
 mod wrong;
 
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use casty::durable::Key;
 use casty::monitor::JsonLines;
@@ -95,7 +95,10 @@ async fn a_removed_key_leaves_no_trace_once_no_earlier_release_can_lead() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn what_release_0_1_2_has_left_wrong_heals_after_the_upgrade() {
-    let upgraded = |config: NodeConfig| config.program(indexed::program()).level_after(Duration::ZERO);
+    // The key in the fixture expires a day after it was written.
+    let written = UNIX_EPOCH + Duration::from_secs(1_798_624_800);
+    let upgraded =
+        |config: NodeConfig| config.program(indexed::program()).level_after(Duration::ZERO).time_of_day(written);
     let (_folders, cluster) = open("3e5f8880/wrong.redb", upgraded).await;
     let baskets = cluster.entities::<Basket>("basket").await.remove(0);
     assert_no_gaps(&baskets).await;

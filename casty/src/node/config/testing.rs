@@ -1,8 +1,9 @@
-//! The settings of the node of a test cluster.
+//! The settings of nodes in tests.
 
 use std::time::SystemTime;
 
 use tokio::sync::watch;
+use tokio::time::Instant;
 
 use super::NodeConfig;
 use crate::actor::IDLE_PERIOD;
@@ -10,6 +11,13 @@ use crate::net::Timings;
 use crate::raft::RaftSettings;
 
 impl NodeConfig {
+    /// Sets the node's time of day, for tests of files whose rows would expire.
+    #[doc(hidden)]
+    pub fn time_of_day(mut self, now: SystemTime) -> Self {
+        self.clock = Some((now, Instant::now()));
+        self
+    }
+
     /// Makes the node a whole cluster on one thread, whose regions count their turns in `turns`. `now` is the time of day.
     ///
     /// The node has no peer to watch, so its heartbeats and its gossip are rare.
