@@ -205,19 +205,19 @@ const ROWS: [Row; 26] = [
     },
     Row {
         name: "instructions of a mirrored write, 64 entities",
-        known: None,
+        known: Some(27_300.0),
         load: Load { call: Call::Mirrored, entities: 64, ..WRITES },
         ..WRITE
     },
     Row {
         name: "instructions of a write and its delivery",
-        known: None,
+        known: Some(56_100.0),
         load: Load { call: Call::Delivered { has_json: false }, ..WRITES },
         ..WRITE
     },
     Row {
         name: "instructions of the same with its JSON",
-        known: None,
+        known: Some(60_100.0),
         load: Load { call: Call::Delivered { has_json: true }, ..WRITES },
         ..WRITE
     },

@@ -157,7 +157,8 @@ pub fn copies(settings: &str) -> Result<(), BoxError> {
 }
 
 async fn fill(entities: usize) -> Result<(), BoxError> {
-    let node = Node::start(config(0).data_dir(folder())).await?;
+    // A split under this load can take seconds, and the election timeout decides how long calls wait for it.
+    let node = Node::start(config(0).data_dir(folder()).election_timeout(Duration::from_secs(5))).await?;
     write(node.entities::<Purse>("purse").start().await?, 0..entities, entities).await?;
     node.shutdown().await;
     Ok(())
@@ -169,8 +170,12 @@ pub async fn copy(settings: &str, folder: &Path) -> Result<(), BoxError> {
     let database = empty_database(settings).await?;
     let node = Node::start(config(0).data_dir(folder)).await?;
     node.ready().await?;
-    // After this reply, the node has applied its log.
-    node.entities::<Purse>("purse").start().await?.entity("user-0").credit().await?;
+    // After its first reply, the node has applied its log.
+    let purses = node.entities::<Purse>("purse").start().await?;
+    purses.entity("user-0").credit().await?;
+    // Any read of all rows fills the cache of the disk, which has a limit of its own.
+    let mut ids = purses.ids("");
+    while ids.next().await.transpose()?.is_some() {}
     let before = resident_bytes()?;
     let begun = Instant::now();
     let mirror = start_mirror(&node, settings).await?;
