@@ -81,7 +81,8 @@ pub fn config(number: usize) -> NodeConfig {
 pub async fn write(purses: Entities<Purse>, numbers: std::ops::Range<usize>, entities: usize) -> Result<(), BoxError> {
     let mut callers = JoinSet::<Result<(), BoxError>>::new();
     for caller in 0..CALLERS {
-        let (purses, numbers) = (purses.clone(), numbers.clone());
+        let purses = purses.clone();
+        let numbers = numbers.clone();
         callers.spawn(async move {
             for number in numbers.skip(caller).step_by(CALLERS) {
                 purses.entity(format!("user-{}", number * 7_919 % entities)).credit().await?;
@@ -124,7 +125,8 @@ fn holds(groups: usize, has_slow_leader: bool) -> Result<(), BoxError> {
     let mut holds = all.max_by(|one, other| sum(one).total_cmp(&sum(other))).unwrap_or_default();
     holds.sort_by(f64::total_cmp);
     let longest = 1e3 * holds.last().ok_or("no gate has closed")?;
-    let (share, median) = (100.0 * sum(&holds) / MEASURED.as_secs_f64(), 1e3 * holds[holds.len() / 2]);
+    let share = 100.0 * sum(&holds) / MEASURED.as_secs_f64();
+    let median = 1e3 * holds[holds.len() / 2];
     println!("| {groups} | {has_slow_leader} | {} | {share:.2} | {median:.2} | {longest:.1} |", holds.len());
     for (node, runtime, _) in &nodes {
         runtime.block_on(node.shutdown());

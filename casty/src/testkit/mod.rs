@@ -44,6 +44,6 @@ pub use program::Program;
 pub use sink::MemorySink;
 
 // The tests of casty itself run clusters on this network.
-#[cfg(feature = "sim")]
+#[cfg(feature = "cluster")]
 #[doc(hidden)]
 pub use crate::net::MemoryNet;

@@ -107,6 +107,8 @@ impl JsonLines {
     }
 
     /// Hides the fields for which `is_shown` returns `false`, in an export, in a mirror and in the diff of a dry run.
+    ///
+    /// A test such as `field != "pin"` shows that field again when it is renamed. Use [`except`](Self::except) for secrets.
     pub fn only(mut self, is_shown: impl Fn(&str) -> bool) -> Self {
         self.shown.retain(|name| is_shown(name));
         self
