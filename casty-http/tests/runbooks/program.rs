@@ -18,6 +18,9 @@ use crate::Account;
 /// While the working directory has this file, no receipt can be sent.
 const MAIL_IS_DOWN: &str = "mail-is-down";
 
+/// While the working directory has this file, each deposit panics.
+const DEPOSITS_PANIC: &str = "deposits-panic";
+
 /// If the working directory has this file, the program starts the state machine `rates`.
 const WITH_RATES: &str = "with-rates";
 
@@ -29,6 +32,7 @@ impl Account {
 
     #[message(derive(JsonSchema))]
     fn deposit(&mut self, cents: u32) {
+        assert!(!Path::new(DEPOSITS_PANIC).exists(), "this release has a bug");
         self.cents += u64::from(cents);
     }
 

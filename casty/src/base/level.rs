@@ -97,11 +97,20 @@ impl Level {
     /// The level from which a table may have the runs of a `#[flow]`, and an operator may list and cancel runs of both forms.
     pub(crate) const RUNS: u16 = 3;
 
+    /// The level from which a client sends the counts of its calls. Only the client and its node have to read it.
+    pub(crate) const CALL_COUNTS: u16 = 3;
+
     /// The level from which a cluster may keep an archive.
     pub(crate) const ARCHIVE: u16 = 3;
 
+    /// The level from which the meta group has the audit record, and a node saves its events and charts.
+    pub(crate) const AUDIT: u16 = 3;
+
     /// The level from which a table may have mirrors.
     pub(crate) const MIRRORS: u16 = 3;
+
+    /// From this level on, the meta group has the pauses, and the builds that may lead.
+    pub(crate) const CONTROLS: u16 = 3;
 
     /// Returns the level with this number.
     pub(crate) fn of(number: u16) -> Self {

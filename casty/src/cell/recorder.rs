@@ -359,6 +359,9 @@ impl Recorder<'_> {
         records.version += 1;
         let record = RecordFacts { version: records.version, exists: exists || has_state, changes_state };
         let operations = self.instance.ledger().take(record, records.data.as_deref_mut());
+        if changes_state || operations.iter().any(|it| matches!(it.row(), Some((Space::Entries, ..)))) {
+            self.host.changed();
+        }
         Write { version: record.version, change, operations }
     }
 

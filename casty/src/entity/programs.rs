@@ -160,10 +160,11 @@ impl Programs {
         self.is_covered.load(Ordering::Relaxed)
     }
 
-    /// Returns whether this node would have to pass some requests to a serving peer.
-    pub(crate) fn is_behind(&self) -> bool {
+    /// Returns whether this node would have to pass some requests to a serving peer that `counts`.
+    pub(crate) fn is_behind(&self, counts: impl Fn(NodeKey) -> bool) -> bool {
         let known = self.known.read();
-        self.is_covered() || known.serving().any(|(_, theirs)| !known.own.runs_all_of(theirs))
+        let own = &known.own;
+        known.serving().any(|(peer, theirs)| theirs != own && (theirs.covers(own) || !own.runs_all_of(theirs)) && counts(peer))
     }
 
     /// Returns whether this node runs an entity type, and has no handler for a message.
@@ -227,21 +228,21 @@ mod tests {
     fn a_node_is_behind_only_while_a_better_one_serves() {
         for better in [outline(2, &[]), outline(1, &[1, 2])] {
             let programs = programs(outline(1, &[1]), better.clone());
-            assert!(programs.is_behind());
-            assert!(!self::programs(better.clone(), outline(1, &[1])).is_behind());
+            assert!(programs.is_behind(|_| true));
+            assert!(!self::programs(better.clone(), outline(1, &[1])).is_behind(|_| true));
             programs.hear(PEER, AnnouncedProgram { outline: better.clone(), serves: false });
-            assert!(!programs.is_behind());
+            assert!(!programs.is_behind(|_| true));
             programs.hear(PEER, AnnouncedProgram { outline: better, serves: true });
             programs.forget(PEER);
-            assert!(!programs.is_behind());
+            assert!(!programs.is_behind(|_| true));
         }
-        assert!(programs(Outline::default(), outline(1, &[])).is_behind());
-        assert!(!programs(outline(1, &[1]), outline(1, &[2])).is_behind());
+        assert!(programs(Outline::default(), outline(1, &[])).is_behind(|_| true));
+        assert!(!programs(outline(1, &[1]), outline(1, &[2])).is_behind(|_| true));
     }
 
     #[test]
     fn a_type_without_its_actor_in_an_announcement_counts_as_missing() {
         let programs = programs(outline(1, &[1]), Outline { actors: Vec::new(), ..outline(2, &[1]) });
-        assert_eq!((programs.is_behind(), programs.able(ACCOUNT, Lack::Version(2))), (false, Vec::new()));
+        assert_eq!((programs.is_behind(|_| true), programs.able(ACCOUNT, Lack::Version(2))), (false, Vec::new()));
     }
 }

@@ -17,17 +17,21 @@ const MARGIN: u32 = 30;
 
 /// Stands for election when the lease of `lost_leader` has expired. Does nothing if another node leads by then, or if
 /// `lost_leader` is connected again. The pre-vote protects a healthy group: members that still receive messages from
-/// their leader refuse it.
+/// their leader refuse it. A node that `is_reluctant` lets the others stand first.
 pub(super) async fn replace_leader(
     engine: Engine,
     lost_leader: NodeKey,
     settings: RaftSettings,
     links: &dyn Links,
     seed: u64,
+    is_reluctant: bool,
 ) {
     let mut rng = StdRng::seed_from_u64(seed);
     let lease = settings.election_max;
     let (mut pause, stagger) = (lease + lease / MARGIN, lease / STAGGER);
+    if is_reluctant {
+        pause += 2 * stagger;
+    }
     for _ in 0..TRIES {
         tokio::time::sleep(pause + stagger.mul_f64(rng.random())).await;
         let view = engine.watch_leadership().view();

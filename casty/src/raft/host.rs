@@ -2,6 +2,7 @@
 
 use std::io;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use bytes::Bytes;
 use futures_util::FutureExt;
@@ -35,6 +36,7 @@ pub struct Host {
     /// Held while a group is being opened, so that no group is opened twice. `true` after the shutdown has begun: then
     /// no more groups are opened.
     opening: tokio::sync::Mutex<bool>,
+    is_reluctant: AtomicBool,
 }
 
 /// The parts from which a group starts. [`Host::open`] explains the first three.
@@ -66,6 +68,7 @@ impl Host {
             promises: Mutex::default(),
             given_up: Mutex::default(),
             opening: Default::default(),
+            is_reluctant: AtomicBool::new(false),
         })
     }
 
@@ -145,6 +148,11 @@ impl Host {
         self.mesh.receive(from, body);
     }
 
+    /// Sets whether other voters stand for election first when the connection to a leader breaks.
+    pub(crate) fn set_reluctant(&self, is_reluctant: bool) {
+        self.is_reluctant.store(is_reluctant, Ordering::Relaxed);
+    }
+
     /// Handles a broken connection to a peer. Requests that wait for this peer fail now. Groups that the peer led elect
     /// another leader as soon as the peer's lease has expired.
     pub fn link_down(&self, peer: NodeKey) {
@@ -157,8 +165,9 @@ impl Host {
             }
             let (settings, links) = (self.settings.clone(), self.links.clone());
             let seed = self.settings.seed ^ self.me.0 ^ u64::from(group.id().0);
+            let is_reluctant = self.is_reluctant.load(Ordering::Relaxed);
             runtime.spawn(async move {
-                elections::replace_leader(group.engine().clone(), peer, settings, links.as_ref(), seed).await;
+                elections::replace_leader(group.engine().clone(), peer, settings, links.as_ref(), seed, is_reluctant).await;
                 group.end_early_election();
             });
         }

@@ -57,6 +57,7 @@ macro_rules! account {
 
                 #[handler]
                 fn deposit(&mut self, Deposit(cents): Deposit) -> (String, u64) {
+                    assert_ne!(stringify!($program), "broken", "each deposit panics");
                     self.cents += cents;
                     (stringify!($program).to_owned(), self.cents)
                 }
@@ -119,6 +120,11 @@ macro_rules! account_with_note {
 
 account!(
     old,
+    #[persistent]
+    {}
+);
+account!(
+    broken,
     #[persistent]
     {}
 );

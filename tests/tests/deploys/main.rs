@@ -3,6 +3,7 @@
 #![cfg(test)]
 
 mod bank;
+mod canaries;
 mod health;
 mod keepers;
 mod recipes;

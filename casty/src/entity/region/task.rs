@@ -247,6 +247,7 @@ impl Task {
         self.ready.sends.drain(..).for_each(|(sends, cell)| self.releaser.release(sends, cell));
         self.ready = Ready { answers: std::mem::take(&mut self.ready.answers), ..Ready::default() };
         tracing::debug!(%group, term = leader.term, epoch, "region closed");
+        self.region.unstarted.clear();
         self.announce(Leading { group, leader, epoch, open: false });
     }
 
@@ -370,6 +371,7 @@ impl Task {
                 // Singletons that have ended are restarted.
                 self.input(now, Input::StartSingletons);
             }
+            Signal::EndUnusedSessions => self.input(now, Input::EndUnusedSessions),
             Signal::Stopped => self.has_stopped = true,
         }
     }
@@ -466,6 +468,8 @@ impl Task {
     /// Hands the leadership to another node, because its program may be able to do what this one cannot.
     fn hand_over(&self, to: NodeKey) {
         let (region, group) = (self.region.clone(), self.parts.group.clone());
+        // Otherwise a build of a lower rank would hand the group back.
+        self.parts.entity_types.steering().set_passed_on(true);
         let drain_timeout = self.parts.drain_timeout;
         spawn_boxed(async move {
             tracing::info!(group = %group.id(), to = %label(&to), "handing the leadership over, because the program of this node lacks a version, a type or a handler");

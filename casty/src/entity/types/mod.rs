@@ -19,6 +19,7 @@ use super::needs::Needs;
 use super::newer_rows::NewerRows;
 use super::programs::Programs;
 use super::settings::EntityTypeSettings;
+use super::steering::Steering;
 use crate::actor::registration::{Registration, Registry, RegistryError};
 use crate::actor::remote::NoEntity;
 use crate::base::{Level, StableMap, label, line};
@@ -124,6 +125,7 @@ pub(crate) struct EntityTypes {
     settings: Arc<RwLock<StableMap<u32, EntityTypeSettings>>>,
     needs: Arc<Needs>,
     programs: Arc<Programs>,
+    steering: Arc<Steering>,
     newer_rows: Arc<NewerRows>,
     builds: Arc<Builds>,
     choices: Arc<RwLock<Choices>>,
@@ -169,6 +171,7 @@ impl EntityTypes {
             settings: Arc::default(),
             needs: Arc::default(),
             programs: Arc::default(),
+            steering: Arc::default(),
             newer_rows: Arc::default(),
             builds: Arc::default(),
             choices: Arc::default(),
@@ -216,6 +219,16 @@ impl EntityTypes {
     /// Returns the programs of this node and its peers.
     pub(crate) fn programs(&self) -> &Programs {
         &self.programs
+    }
+
+    /// Returns the pauses, and the builds of this node and its peers.
+    pub(crate) fn steering(&self) -> &Steering {
+        &self.steering
+    }
+
+    /// Returns whether this node would have to pass some requests to a peer that may lead instead.
+    pub(crate) fn is_behind(&self) -> bool {
+        self.programs.is_behind(|peer| self.steering.yields_to(peer))
     }
 
     /// Returns the entities in databases that have a newer version than this program.
@@ -325,6 +338,18 @@ impl EntityTypes {
         if let TypeStatus::Known { run, .. } = self.get(tag) { Some(run.flows()) } else { None }
     }
 
+    /// Returns why this node cannot run each type that it lacks, by the name of the type.
+    pub(crate) fn missing(&self) -> BTreeMap<String, String> {
+        let tags: Vec<u32> = self.declared.read().keys().copied().collect();
+        let mut missing = BTreeMap::new();
+        for tag in tags {
+            if let TypeStatus::Missing { name, why } = self.get(tag) {
+                missing.insert(name, why);
+            }
+        }
+        missing
+    }
+
     /// Returns the names of the singletons.
     pub(crate) fn singletons(&self) -> Vec<String> {
         let declared = self.declared.read();
@@ -339,7 +364,7 @@ impl EntityTypes {
             !matches!(known.support, Support::Runnable(_, Standing::Current | Standing::Newer))
                 || self.needs.missing(*tag).is_some()
         };
-        self.programs.is_behind() || is_silent && self.declared.read().iter().any(lacks_something)
+        self.is_behind() || is_silent && self.declared.read().iter().any(lacks_something)
     }
 
     /// Returns the declaration of the type with this name.

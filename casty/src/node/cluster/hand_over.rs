@@ -134,7 +134,7 @@ impl HandOver {
     }
 
     /// Returns the voter that should lead a group next: the first one in its placement that has everything and is fit to lead, or else one
-    /// that serves.
+    /// that serves. A better rank comes before the place.
     fn successor(&self, group: &Group, tried: &BTreeSet<NodeKey>) -> Option<NodeKey> {
         let roster = group.roster();
         let unfit = self.reconciler.unfit();
@@ -148,10 +148,11 @@ impl HandOver {
                 && roster.caught_up.contains(node)
                 && self.core.links().reaches(*node)
         };
-        let mut able = planned.into_iter().chain(roster.voters.iter().copied()).filter(can_lead);
+        let able = planned.into_iter().chain(roster.voters.iter().copied()).filter(can_lead);
         // An older program is better than an election. It may even be unfit only because of this node.
         let serves = |node: &NodeKey| self.replicas.entity_types().programs().serves(*node);
-        able.clone().find(|node| !unfit.contains(node)).or_else(|| able.find(serves))
+        let rank = |node: &NodeKey| self.replicas.entity_types().steering().rank(*node, Some(group.id()));
+        able.filter(|node| !unfit.contains(node) || serves(node)).min_by_key(|node| (unfit.contains(node), rank(node)))
     }
 
     /// Lets other nodes take over the replicas of this node at once, because its state ends with its process.

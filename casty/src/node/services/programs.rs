@@ -1,11 +1,11 @@
-//! Tells the peers what the program of this node can run, so that leaders can pass on what they cannot handle.
+//! Tells the peers the build of this node, and what its program can run, so that leaders can pass on what they cannot handle.
 
 use std::sync::Arc;
 
 use parking_lot::Mutex;
 
 use crate::base::NodeKey;
-use crate::entity::{AnnouncedProgram, EntityTypes};
+use crate::entity::{AnnouncedBuild, AnnouncedProgram, EntityTypes};
 use crate::net::Role;
 use crate::node::cluster::replicas::Replicas;
 use crate::node::control::ControlMessage;
@@ -19,15 +19,18 @@ pub(crate) struct ProgramExchange {
     replicas: Arc<Replicas>,
     /// The last announcement. It is locked while one is sent, so that the peers get them in order.
     announced: Mutex<Option<AnnouncedProgram>>,
+    announced_build: Mutex<Option<AnnouncedBuild>>,
 }
 
 impl ProgramExchange {
     pub(crate) fn new(core: Arc<Core>, entity_types: EntityTypes, replicas: Arc<Replicas>) -> Arc<Self> {
-        Arc::new(Self { core, entity_types, replicas, announced: Mutex::default() })
+        Arc::new(Self { core, entity_types, replicas, announced: Mutex::default(), announced_build: Mutex::default() })
     }
 
     /// Announces the program to all peers if it has changed, and otherwise to the peer with a new link.
     pub(crate) fn announce(&self, new_peer: Option<NodeKey>) {
+        // The build comes first, because it decides whether a peer yields to the program.
+        self.announce_build(new_peer);
         let links = self.core.links();
         let holds_replicas = links.cluster().is_some_and(|cluster| cluster.me().role == Role::Replica);
         let mut announced = self.announced.lock();
@@ -41,6 +44,19 @@ impl ProgramExchange {
         // A peer may have a link before it is a member.
         if let Some(peer) = new_peer.filter(|peer| links.supports(*peer, Capability::Programs)) {
             links.control(peer, &ControlMessage::Program(program));
+        }
+    }
+
+    fn announce_build(&self, new_peer: Option<NodeKey>) {
+        let links = self.core.links();
+        let mut announced = self.announced_build.lock();
+        let build = self.entity_types.steering().own();
+        if announced.as_ref() != Some(&build) {
+            *announced = Some(build.clone());
+            links.control_all_with(Capability::Builds, &ControlMessage::Build(build.clone()));
+        }
+        if let Some(peer) = new_peer.filter(|peer| links.supports(*peer, Capability::Builds)) {
+            links.control(peer, &ControlMessage::Build(build));
         }
     }
 

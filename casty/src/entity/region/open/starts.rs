@@ -86,6 +86,9 @@ impl Starts {
         if self.leaving == Some(Leaving::HandOver) && run.has_on_stop() {
             return Ok(None);
         }
+        if is_singleton {
+            self.node.attempts_singleton(entity_type);
+        }
         let in_store =
             |store| Location { store, key: EntityKey { entity_type: name.as_str().into(), id: id.clone() } }.into();
         let (location, id) = (store.map(in_store), id.clone());
@@ -114,7 +117,9 @@ impl Starts {
             }
             if self.node.types().keeps(entity_type, own, stored) {
                 // A newer program is better, because it updates all fields. No request has to wait for it.
-                self.leave_to(&self.node.able_voters(entity_type, Lack::Version(stored)), now, ready);
+                let mut newer = self.node.able_voters(entity_type, Lack::Version(stored));
+                newer.retain(|node| self.node.types().steering().yields_to(*node));
+                self.leave_to(&newer, now, ready);
             } else if self.look_for_leader(now, entity_type, Lack::Version(stored), requests.are_of_runner, ready) {
                 return Ok(None);
             } else {
@@ -152,6 +157,9 @@ impl Starts {
             candidates
                 .retain(|node| !programs.has_heard(*node) || programs.version_of(*node, entity_type).is_some_and(runs));
         }
+        if lack == Lack::Type {
+            self.drop_stopped(&mut candidates);
+        }
         self.leave_to(&candidates, now, ready) || self.is_passing_on || self.leaving.is_some()
     }
 
@@ -185,8 +193,14 @@ impl Starts {
         let Some(tag) = tag.filter(|tag| self.node.types().programs().lacks_handler(entity_type, *tag)) else {
             return false;
         };
-        let able = self.node.able_voters(entity_type, Lack::Handler(tag));
+        let mut able = self.node.able_voters(entity_type, Lack::Handler(tag));
+        self.drop_stopped(&mut able);
         self.leave_to(&able, now, ready)
+    }
+
+    /// Removes the nodes whose build an operator has stopped. A new message or type must not bring all other work back to them.
+    fn drop_stopped(&self, nodes: &mut Vec<NodeKey>) {
+        nodes.retain(|node| !self.node.types().steering().is_stopped(*node));
     }
 
     /// Hands the group to one of these voters. Returns `false` if there is none, if they have just had their turn, or if the node stops

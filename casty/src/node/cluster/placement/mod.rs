@@ -38,6 +38,7 @@ use super::proposals::Proposals;
 use super::replicas::Replicas;
 use crate::base::{CollectTree, GroupId, Level, NodeKey, StableMap, line};
 use crate::entity::allocation::{Load, Zones};
+use crate::entity::controls::Rank;
 use crate::net::Member;
 use crate::node::control::ControlMessage;
 use crate::node::core::Core;
@@ -266,7 +267,15 @@ impl Reconciler {
         let is_silent = |node| absent.get(&node).is_some_and(|since| since.elapsed() >= silent_after);
         let is_unfit = unfit_since.is_some_and(|since| since.elapsed() >= UNFIT_PATIENCE);
         let may_lead = |node| if node == self.core.me() { !is_unfit } else { !unfit.contains(&node) };
-        let view = next::View { me: self.core.me(), reaches: &reaches, is_silent: &is_silent, may_lead: &may_lead };
+        let types = self.replicas.entity_types();
+        let rank_of = |node| types.steering().rank(node, Some(id));
+        // Such a voter has passed a request on, and would pass this group on again.
+        let lacks_program = |node: &NodeKey| {
+            unfit.contains(node) && types.programs().serves(*node) && rank_of(*node) < rank_of(self.core.me())
+        };
+        let is_needed = wanted.voters.iter().any(lacks_program);
+        let rank = |node| if node == self.core.me() && is_needed { Rank::Canary } else { rank_of(node) };
+        let view = next::View { me: self.core.me(), reaches: &reaches, is_silent: &is_silent, may_lead: &may_lead, rank: &rank };
         let Some(step) = next(&view, &group.roster(), &wanted) else { return !wanted.settled };
         let (epoch, now, hands_over) = (placement.epoch, Instant::now(), matches!(step, Step::HandOver(_)));
         let pauses_callers = hands_over || matches!(step, Step::Split(_));

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::base::{CollectTree, NodeKey};
+use crate::entity::controls::Rank;
 use crate::raft::{Roster, RosterChange};
 
 /// The planned membership of a group.
@@ -44,6 +45,7 @@ pub(super) struct View<'a> {
     pub(super) is_silent: &'a dyn Fn(NodeKey) -> bool,
     /// Returns whether a node could lead: its program has all entity types, and its disk has room.
     pub(super) may_lead: &'a dyn Fn(NodeKey) -> bool,
+    pub(super) rank: &'a dyn Fn(NodeKey) -> Rank,
 }
 
 /// Returns the next step for the leader of a group with this roster. `None` if there is nothing to do now.
@@ -92,11 +94,12 @@ fn towards_placement(view: &View<'_>, roster: &Roster, wanted: &Wanted) -> Optio
     }
     let is_up_to_date = |node: &NodeKey| roster.caught_up.contains(node) && (view.reaches)(*node);
     let able = |node: &NodeKey| *node != me && is_up_to_date(node) && (view.may_lead)(*node);
+    let rank = |node: &NodeKey| (view.rank)(*node);
     if !voters.contains(&me) {
         // If no voter is fit to lead, any voter is better than a group without a leader.
-        let mut successors = wanted.voters.iter().copied().filter(|node| roster.voters.contains(node));
+        let successors = wanted.voters.iter().copied().filter(|node| roster.voters.contains(node));
         let any = successors.clone().find(is_up_to_date);
-        return successors.find(able).or(any).map(Step::HandOver);
+        return successors.filter(able).min_by_key(rank).or(any).map(Step::HandOver);
     }
     if let Some(former) = roster.learners.iter().find(|node| !voters.contains(node) && !wanted.learners.contains(node))
     {
@@ -105,10 +108,10 @@ fn towards_placement(view: &View<'_>, roster: &Roster, wanted: &Wanted) -> Optio
     if !wanted.settled {
         return Some(Step::Settle);
     }
-    // The first voter should lead. If this node cannot serve, any voter that can serve may lead.
-    let mut candidates = wanted.voters.iter().copied();
-    let candidate = if (view.may_lead)(me) { candidates.next().filter(able) } else { candidates.find(able) };
-    candidate.map(Step::HandOver)
+    // The best rank should lead, and among equal ones the first voter. If this node cannot serve, any voter that can serve may lead.
+    let preference = |node: &NodeKey| (rank(node), wanted.voters.first() != Some(node));
+    let best = wanted.voters.iter().copied().filter(able).min_by_key(preference)?;
+    (preference(&best) < preference(&me) || !(view.may_lead)(me)).then_some(Step::HandOver(best))
 }
 
 /// Returns the planned voters of a group when new nodes have failed. `left` are the others.
@@ -163,7 +166,7 @@ mod tests {
 
     /// Returns the next step at a leader that reaches all nodes.
     fn at(me: u64, roster: &Roster, wanted: &Wanted) -> Option<Step> {
-        next(&View { me: NodeKey(me), reaches: &|_| true, is_silent: &|_| false, may_lead: &|_| true }, roster, wanted)
+        next(&View { me: NodeKey(me), reaches: &|_| true, is_silent: &|_| false, rank: &|_| Rank::Proven, may_lead: &|_| true }, roster, wanted)
     }
 
     #[test]
@@ -173,7 +176,7 @@ mod tests {
         let roster = Group::new(&voters).roster;
         let step = |me, fit: &'static [u64]| {
             next(
-                &View { me: NodeKey(me), reaches: &|_| true, is_silent: &|_| false, may_lead: &others(fit) },
+                &View { me: NodeKey(me), reaches: &|_| true, is_silent: &|_| false, rank: &|_| Rank::Proven, may_lead: &others(fit) },
                 &roster,
                 &wanted,
             )
@@ -280,7 +283,7 @@ mod tests {
         assert_eq!(group.leader, NodeKey(3));
         let settled = Wanted { settled: true, ..wanted(&[2, 1, 3], &[]) };
         let view =
-            View { me: NodeKey(3), reaches: &|_| true, is_silent: &|_| false, may_lead: &|node| node != NodeKey(2) };
+            View { me: NodeKey(3), reaches: &|_| true, is_silent: &|_| false, rank: &|_| Rank::Proven, may_lead: &|node| node != NodeKey(2) };
         assert_eq!(next(&view, &group.roster, &settled), None);
     }
 
@@ -323,7 +326,7 @@ mod tests {
         let mut roster = Group::new(&[1, 2, 3]).roster;
         let step = |roster: &Roster, voters: &[u64]| {
             let is_silent = |node: NodeKey| node.0 > 2;
-            let view = View { me: NodeKey(1), reaches: &|_| true, is_silent: &is_silent, may_lead: &|_| true };
+            let view = View { me: NodeKey(1), reaches: &|_| true, is_silent: &is_silent, rank: &|_| Rank::Proven, may_lead: &|_| true };
             next(&view, roster, &wanted(voters, &[]))
         };
         assert_eq!(step(&roster, &[1, 2, 4]), Some(Step::Plan(vec![NodeKey(1), NodeKey(2)])));
@@ -359,7 +362,7 @@ mod tests {
     #[test]
     fn a_departing_leader_transfers_even_to_a_node_that_cannot_serve() {
         let group = Group::new(&[1, 2, 3]);
-        let view = View { me: NodeKey(1), reaches: &|_| true, is_silent: &|_| false, may_lead: &|_| false };
+        let view = View { me: NodeKey(1), reaches: &|_| true, is_silent: &|_| false, rank: &|_| Rank::Proven, may_lead: &|_| false };
         let mut roster = group.roster.clone();
         roster.voters = keys(&[1, 2, 3]);
         assert_eq!(next(&view, &roster, &wanted(&[2, 3], &[])), Some(Step::HandOver(NodeKey(2))));
