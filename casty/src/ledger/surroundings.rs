@@ -86,8 +86,8 @@ pub(crate) trait Rows: Send + Sync {
     /// Takes the future of the step that the current handler opens. It starts only if the row of the run is committed with this content.
     fn offer(&self, entity_type: u32, id: &EntityId, name: &str, content: Bytes, future: Completing);
 
-    /// Returns whether no reminder may fire.
-    fn holds_reminders(&self) -> bool;
+    /// Returns whether the runs of a flow must not continue, because it is paused or no reminder may fire.
+    fn holds_flow(&self, entity_type: u32, flow: &str) -> bool;
 }
 
 /// A row, as its cell sees it.

@@ -23,7 +23,14 @@ pub(super) const ORDER: &str = "Order";
 pub(super) const TRIP: &str = "Trip";
 
 const fn handler(name: &'static str) -> MessageOf {
-    MessageOf { tag: tag(name), name, version: 1, shape: Shape::of_written::<u8>, reply: Shape::of_written::<u8> }
+    MessageOf {
+        tag: tag(name),
+        name,
+        rust_name: || "",
+        version: 1,
+        shape: Shape::of_written::<u8>,
+        reply: Shape::of_written::<u8>,
+    }
 }
 
 const fn flow(name: &'static str, method: &'static str, rules: Option<RunRules>) -> FlowOf {
@@ -199,7 +206,7 @@ impl Rows for Table {
         self.0.lock().left_open = Some(future.shared());
     }
 
-    fn holds_reminders(&self) -> bool {
+    fn holds_flow(&self, _: u32, _: &str) -> bool {
         false
     }
 }

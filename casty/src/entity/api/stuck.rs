@@ -8,6 +8,8 @@ use futures_util::{FutureExt, StreamExt, TryStreamExt, stream};
 
 use super::listing::{GROUPS_AT_ONCE, Part, ScanError, Scanner};
 use crate::actor::AskError;
+use crate::codec::tag;
+use crate::entity::controls::Controls;
 use crate::base::{EntityId, label, line, stable_hash_parts};
 use crate::entity::orders::{REPAIR, Repair};
 use crate::entity::scan::{Found, Wanted};
@@ -141,6 +143,18 @@ impl Stuck {
     /// Returns the wire name of its message. A reminder that deletes has none.
     pub fn message(&self) -> Option<&str> {
         self.row.message.as_deref().map(|message| message.strip_prefix(OF_RUN).unwrap_or(message))
+    }
+
+    /// Names a pause as the reason, if one holds this work.
+    pub(crate) fn explain(&mut self, controls: &Controls) {
+        let is_paused = match &self.row.target {
+            Some((target_type, ..)) => controls.pauses(tag(target_type), None),
+            None => controls.pauses(self.row.row.entity_type, self.message()),
+        };
+        if is_paused {
+            let earlier = if self.row.why.is_empty() { "" } else { "; before the pause: " };
+            self.row.why = format!("it is paused until `casty resume`{earlier}{}", self.row.why);
+        }
     }
 
     pub(crate) fn row(&self) -> &StuckRow {

@@ -14,6 +14,7 @@ use super::posts::Posts;
 use super::reminders::Reminders;
 use super::turn::{Failed, Setback, Turn};
 use crate::base::{GroupId, line};
+use crate::entity::controls::Controls;
 use crate::entity::table::{EntityRow, Move, RowName, rows_prefix};
 use crate::ledger::Completing;
 use crate::ledger::{Kind, Number, RunRow, Space, StoredMessage};
@@ -91,6 +92,7 @@ pub(super) struct Core {
     drops: Drops,
     outbox: Arc<Mutex<Outbox>>,
     course: Course,
+    controls: Arc<Controls>,
 }
 
 impl Core {
@@ -124,6 +126,7 @@ impl Core {
             drops: Drops::new(turn.table)?,
             outbox,
             course: Course::Running,
+            controls: Arc::default(),
         })
     }
 
@@ -150,6 +153,14 @@ impl Core {
     /// Returns whether the runner has done what its course asks for.
     pub(super) fn has_reached_course(&self) -> bool {
         self.course != Course::WindingDown || self.reminders.is_quiet()
+    }
+
+    /// Takes the pauses that hold from this turn on.
+    pub(super) fn obey(&mut self, controls: Arc<Controls>) {
+        if controls.pauses != self.controls.pauses {
+            self.reminders.obey(controls.clone());
+            self.controls = controls;
+        }
     }
 
     /// Takes one input.
@@ -235,7 +246,7 @@ impl Core {
         let mut next = Vec::new();
         if allowed.posts_and_keys {
             self.keys.run(turn)?;
-            self.posts.run(allowed.has_leader, turn)?;
+            self.posts.run(allowed.has_leader, &self.controls, turn)?;
             next.extend(self.drops.run(turn)?.then_some(turn.now + 1));
             next.extend(self.keys.next_time());
             next.extend(self.ended.run(turn)?);

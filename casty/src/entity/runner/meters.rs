@@ -103,6 +103,9 @@ impl RunnerMeters {
                 types.meters(&self.system, &name).count_run(flow, RunEvent::Stuck);
             }
         }
+        for name in turn.first_failures.iter().filter_map(|entity_type| types.name(*entity_type)) {
+            types.meters(&self.system, &name).failed_unasked();
+        }
         for millis in &turn.delays {
             self.delay.record(*millis as f64 / 1e3);
         }

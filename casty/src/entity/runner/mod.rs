@@ -227,8 +227,8 @@ impl Rows for Shared {
         self.send(Event::Input(Input::Offered(row, content, future)));
     }
 
-    fn holds_reminders(&self) -> bool {
-        self.holds_reminders
+    fn holds_flow(&self, entity_type: u32, flow: &str) -> bool {
+        self.holds_reminders || self.types.steering().current().is_none_or(|it| it.pauses(entity_type, Some(flow)))
     }
 }
 

@@ -15,6 +15,7 @@ use super::turn::{Failed, Outlook, POST_WAITS, Request, Setback, Target, Turn, a
 use super::withdrawals::{Calls, RunHash, run_of, withdrawal};
 use crate::base::{EntityId, GroupId, Home, Level, StableMap};
 use crate::codec::{encode, tag};
+use crate::entity::controls::Controls;
 use crate::entity::shard::home_of;
 use crate::entity::table::{EntityRow, Move, RowName, Timing};
 use crate::ledger::{
@@ -513,7 +514,7 @@ impl Posts {
     }
 
     /// Begins the flights for which there is room.
-    pub(super) fn run(&mut self, has_leader: &dyn Fn(GroupId) -> bool, turn: &mut Turn<'_>) -> io::Result<()> {
+    pub(super) fn run(&mut self, has_leader: &dyn Fn(GroupId) -> bool, controls: &Controls, turn: &mut Turn<'_>) -> io::Result<()> {
         while self.next_time(turn).is_some_and(|due| due <= turn.now)
             && let Some((_, id)) = self.delayed.pop_first()
         {
@@ -522,7 +523,7 @@ impl Posts {
         let waiting = self.lanes.iter().filter(|(group, lane)| !lane.waiting.is_empty() && has_leader(**group));
         for group in waiting.map(|(group, _)| *group).collect::<Vec<_>>() {
             while let Some(lane) = self.lanes.get_mut(&group)
-                && let Some(target) = lane.next_target()
+                && let Some(target) = lane.next_target(controls)
             {
                 let turns = self.targets.entry(target.clone()).or_default();
                 turns.is_listed = false;
@@ -635,9 +636,10 @@ impl Posts {
 }
 
 impl Lane {
-    /// Removes the first target of the next type that has room.
-    fn next_target(&mut self) -> Option<Target> {
-        let place = self.waiting.iter().position(|(entity_type, _)| self.places.room(*entity_type) > 0)?;
+    /// Removes the first target of the next type that has room, and is not paused.
+    fn next_target(&mut self, controls: &Controls) -> Option<Target> {
+        let may_fly = |entity_type| self.places.room(entity_type) > 0 && !controls.pauses(entity_type, None);
+        let place = self.waiting.iter().position(|(entity_type, _)| may_fly(*entity_type))?;
         let (entity_type, mut targets) = self.waiting.remove(place)?;
         let target = targets.pop_front();
         if !targets.is_empty() {

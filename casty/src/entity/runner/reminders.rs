@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 use std::io;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -14,8 +15,9 @@ use super::sweep::Sweep;
 use super::turn::{Completion, Failed, Outlook, REMINDER_WAITS, Request, Setback, Turn, longest_delay};
 use crate::base::{EntityId, StableMap};
 use crate::codec::encode;
+use crate::entity::controls::Controls;
 use crate::entity::table::{EntityRow, Move, RowName, STUCK_FAILURES, SharedState, Timing, rows_prefix};
-use crate::ledger::{Ahead, Completing, Kind};
+use crate::ledger::{Action, Ahead, Completing, Kind, unpack};
 use crate::ledger::{Number, REMINDER, ReminderGuard, RunRow, Space, StoredMessage, StoredReminder};
 
 /// The most firings of a group that have begun and not ended, such as those with a future of `complete_later`.
@@ -52,6 +54,7 @@ pub(super) struct Reminders {
     exceptions: StableMap<RowName, Exception>,
     sweep: Sweep,
     review: Review,
+    controls: Arc<Controls>,
 }
 
 #[derive(Clone, Copy)]
@@ -133,6 +136,7 @@ impl Reminders {
             exceptions: StableMap::default(),
             sweep: Sweep::default(),
             review: Review::default(),
+            controls: Arc::default(),
         };
         let mut from = Some(Vec::new());
         while let Some(start) = from {
@@ -235,8 +239,28 @@ impl Reminders {
         });
     }
 
+    /// Takes other pauses. Firings that have begun continue.
+    pub(super) fn obey(&mut self, controls: Arc<Controls>) {
+        // An operator may have repaired an entity during its pause, so the entity makes the future of its step again.
+        self.offers.clear();
+        // The due rows of paused flows have left their agendas.
+        for lane in self.lanes.values_mut() {
+            lane.agenda.read_table();
+        }
+        self.controls = controls;
+    }
+
+    fn is_of_paused_flow(&self, row: &RowName, stored: &EntityRow) -> bool {
+        if self.controls.pauses.is_empty() {
+            return false;
+        }
+        let Ok(StoredReminder { action: Action::Handle(message), .. }) = unpack(&stored.content) else { return false };
+        self.controls.pauses(row.entity_type, Some(&message.name))
+    }
+
+    /// Returns whether a type may begin another firing.
     fn has_room(&self, entity_type: u32) -> bool {
-        self.asked.room(entity_type) > 0 && self.open.room(entity_type) > 0
+        self.asked.room(entity_type) > 0 && self.open.room(entity_type) > 0 && !self.controls.pauses(entity_type, None)
     }
 
     /// Tries the firings again that have waited for room.
@@ -328,6 +352,9 @@ impl Reminders {
             }
             let Some(stored) = due.read(turn.table)? else { continue };
             let Due { row, timing } = due;
+            if self.is_of_paused_flow(&row, &stored) {
+                continue;
+            }
             // A review has made the row due. Or it was delayed or retried, and the time of the cluster has gone back.
             if let Some(planned) = StoredReminder::planned_in(&stored.content).filter(|planned| *planned > turn.now) {
                 let untried = EntityRow::put(row.space, stored.number, planned, stored.content.clone());

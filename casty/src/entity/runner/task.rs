@@ -97,6 +97,7 @@ impl Task {
         let mut events = vec![Event::Steer(self.parts.course, None)];
         let mut programs = self.parts.types.programs().watch();
         let mut learned = self.parts.types.learned();
+        let mut steering = self.parts.types.steering().watch();
         let mut hurry_again = None;
         leaders.mark_changed();
         loop {
@@ -124,6 +125,7 @@ impl Task {
                 }
                 // The runs of a type are reviewed as soon as its flows are known.
                 Ok(()) = learned.changed() => {}
+                Ok(()) = steering.changed() => {}
                 () = spread, if hurry_again.is_some() => {
                     hurry_again = None;
                     if self.parts.types.programs().are_mixed() {
@@ -165,7 +167,11 @@ impl Task {
         }
         // A node that has just started may not know the level yet. Its entities would refuse the work.
         let has_level = turn.level >= Level::OPERATIONS;
-        let may_run = time.is_some() && has_level && !router.is_closing();
+        let controls = self.parts.types.steering().current();
+        let may_run = time.is_some() && has_level && controls.is_some() && !router.is_closing();
+        if let Some(controls) = controls {
+            self.core.obey(controls);
+        }
         let is_full = self.parts.group.is_full();
         let allowed = Allowed {
             posts_and_keys: may_run,

@@ -53,6 +53,8 @@ pub(super) struct Turn<'a> {
     pub(super) completions: Vec<Completion>,
     /// The attempts that have failed.
     pub(super) failures: Vec<(RowName, String)>,
+    /// The entity type of each row that has begun to fail.
+    pub(super) first_failures: Vec<u32>,
     /// The entity type and the flow of each run that has just got stuck.
     pub(super) stuck_runs: Vec<(u32, String)>,
     /// For each reminder that is tried for the first time: how many milliseconds it is late.
@@ -156,6 +158,7 @@ impl<'a> Turn<'a> {
             requests: Vec::new(),
             completions: Vec::new(),
             failures: Vec::new(),
+            first_failures: Vec::new(),
             stuck_runs: Vec::new(),
             delays: Vec::new(),
         }
@@ -201,6 +204,7 @@ impl<'a> Turn<'a> {
     /// Notes a failure that a run has counted itself, of a step that is stuck.
     pub(super) fn keeps_failing(&mut self, row: RowName, run: &RunRow, why: String) {
         if run.has_just_got_stuck() {
+            self.first_failures.push(row.entity_type);
             self.stuck_runs.push((row.entity_type, run.flow().0.to_owned()));
         }
         self.failures.push((row, why));
@@ -222,6 +226,9 @@ impl<'a> Turn<'a> {
     ) -> Timing {
         let Failed { why, outlook } = failure;
         let failed = before.failed.saturating_add(1);
+        if failed == 1 {
+            self.first_failures.push(row.entity_type);
+        }
         let due = latest.min(self.now + failure_delay(failed));
         let timing = if outlook == Outlook::Lost {
             // The attempt may have crashed a node, so the row keeps the delay of its mark, if it has one.

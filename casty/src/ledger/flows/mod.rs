@@ -176,7 +176,7 @@ impl Ledger {
     /// Returns the run that waits for an answer, with that answer in its transcript, if the run may continue now.
     fn resumed_by(&self, answer: &StoredMessage, now: u64) -> Result<Option<(&'static FlowOf, Resumed)>, Refusal> {
         let Some((step, row)) = self.answered_run(answer, now)? else { return Ok(None) };
-        if row.stop.is_some() || row.open.is_some() || self.rows()?.holds_reminders() {
+        if row.stop.is_some() || row.open.is_some() || self.rows()?.holds_flow(self.group.entity_type(), row.flow().0) {
             return Ok(None);
         }
         let Some(transcript) = self.transcript(step.row(), &row)? else { return Ok(None) };

@@ -271,6 +271,10 @@ impl Host {
 
     /// Sets the program with which the machine starts its next nodes.
     pub(super) fn install(&mut self, program: Program) {
+        // Only a run whose first program has a label tells builds apart.
+        if let Some(build) = &mut self.setup.config.build {
+            *build = format!("{:x}", crate::base::stable_hash(format!("{program:?}").as_bytes())).into();
+        }
         self.setup.config = self.setup.config.clone().program(program);
     }
 

@@ -65,6 +65,7 @@ impl Scenario {
     /// must arrive. Give it about 20 seconds with [`Sim::lasting`], so that faults meet each rollout.
     pub fn rollbacks(&mut self) {
         self.deploys(Diaries::programs());
+        self.on_call();
         let diaries = Diaries::default();
         for _ in 0..2 {
             let diaries = diaries.clone();
@@ -97,6 +98,7 @@ impl Scenario {
     /// After [lost writes](FaultKind::LostWrites), an operator must be able to end all these runs.
     pub fn flows(&mut self, deploys: bool) {
         self.deploys(Agents::programs(Tellers::programs()).into_iter().take(if deploys { 3 } else { 1 }));
+        self.on_call();
         let [of_nodes, of_clients, of_check] = std::array::repeat(Tellers::default());
         self.configure(move |_, config| of_nodes.configure(config));
         for _ in 0..2 {
@@ -144,6 +146,18 @@ impl Scenario {
         let mut check = Check::new("a mirror that has caught up leaves no marks", Lockers::check_marks);
         check.is_for_each_node = true;
         self.finally.push(check);
+    }
+
+    /// In every third run, gives each program a build label, and adds an operator who pauses work and tries canaries.
+    fn on_call(&mut self) {
+        if !stable_hash(&self.seed().to_be_bytes()).is_multiple_of(3) {
+            return;
+        }
+        self.configure(|_, config| config.build("first"));
+        self.client(workload::on_call::operate);
+        let resume = |client| workload::on_call::resume_all(client).map_err(|error| error.to_string());
+        // The other checks wait for work that may be paused.
+        self.finally.insert(0, Check::new("an operator can end each pause", resume));
     }
 
     fn idle_callers(&mut self) {

@@ -20,6 +20,7 @@ mod entries;
 mod idle_callers;
 mod lockers;
 mod objects;
+pub(super) mod on_call;
 mod pace;
 mod probe;
 mod progress;

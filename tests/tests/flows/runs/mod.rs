@@ -8,6 +8,7 @@ mod fans;
 mod loops;
 mod operators;
 mod outcomes;
+mod pauses;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};

@@ -209,7 +209,8 @@ impl Ledger {
     /// the way.
     pub(in crate::ledger) fn refill(&mut self, name: &str, run: &mut RunRow, now: SystemTime) -> Result<(), Refusal> {
         let mut filled = run.clone();
-        if !self.rows()?.holds_reminders() && self.fill(name, &mut filled, now).is_ok() && self.has_room_for_posts() {
+        let is_held = self.rows()?.holds_flow(self.group.entity_type(), run.flow().0);
+        if !is_held && self.fill(name, &mut filled, now).is_ok() && self.has_room_for_posts() {
             *run = filled;
         } else {
             self.draft().own.posts.clear();

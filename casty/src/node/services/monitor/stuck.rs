@@ -207,6 +207,10 @@ impl Monitoring {
                 Err(error) => errors.push(line(&error).to_string()),
             }
         }
+        let controls = self.entity_types.steering().controls();
+        for stuck in &mut stuck {
+            stuck.explain(&controls);
+        }
         stuck.sort_unstable_by_key(|stuck| (stuck.since(), stuck.key()));
         let stuck = Arc::<[Stuck]>::from(stuck);
         self.listing.lock().stuck = errors.is_empty().then(|| (stuck.clone(), count));

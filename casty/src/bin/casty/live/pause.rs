@@ -1,0 +1,64 @@
+//! `casty pause` and `casty resume`.
+
+use clap::Args;
+use serde::Deserialize;
+use serde_json::json;
+
+use super::admin::Access;
+use crate::output::{Exit, Failure, Text};
+
+#[derive(Args, Clone, Debug)]
+pub(crate) struct Options {
+    /// The name of the entity type
+    #[arg(value_name = "TYPE")]
+    entity_type: String,
+    /// One flow, as `casty flows` lists it. Without it: all reminders and flows of the type, and all posts to it
+    flow: Option<String>,
+    #[command(flatten)]
+    access: Access,
+}
+
+#[derive(Deserialize)]
+struct Pause {
+    r#type: Text,
+    flow: Option<Text>,
+}
+
+impl Pause {
+    fn subject(&self) -> String {
+        match &self.flow {
+            Some(flow) => format!("The flow {flow} of {}", self.r#type),
+            None => format!("The background work of {}", self.r#type),
+        }
+    }
+}
+
+pub(super) fn pause(Options { entity_type, flow, access }: &Options) -> Result<Exit, Failure> {
+    let admin = access.admin()?;
+    let answer = admin.with_progress(|| admin.post::<Pause>("pause", &json!({ "type": entity_type, "flow": flow })))?;
+    admin.print(&answer.json, format!("{} is paused. Attempts that have begun still end.\n", answer.value.subject()))?;
+    Ok(Exit::Ok)
+}
+
+pub(super) fn resume(Options { entity_type, flow, access }: &Options) -> Result<Exit, Failure> {
+    #[derive(Deserialize)]
+    struct Left {
+        pauses: Vec<Pause>,
+    }
+
+    let admin = access.admin()?;
+    let answer = admin.with_progress(|| admin.post::<Left>("resume", &json!({ "type": entity_type, "flow": flow })))?;
+    let left = &answer.value.pauses;
+    // Another pause may hold all or a part of the work that the operator has named.
+    let is_held = left.iter().any(|pause| flow.is_none() || pause.flow.is_none());
+    let mut text = String::new();
+    if !is_held {
+        let named = Pause { r#type: Text(entity_type.clone()), flow: flow.clone().map(Text) };
+        text += &format!("{} continues.\n", named.subject());
+    }
+    for pause in left {
+        text += &format!("{} has a pause of its own, which stays.\n", pause.subject());
+    }
+    admin.print(&answer.json, text)?;
+    Ok(if is_held { Exit::Refused } else { Exit::Ok })
+}
