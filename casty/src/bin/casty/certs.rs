@@ -15,6 +15,8 @@ use rcgen::{
 };
 use rustls::pki_types::ServerName;
 
+use crate::output::{note, say};
+
 /// The certificates to create.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Options {
@@ -73,12 +75,12 @@ enum CertsError {
 pub(crate) fn run(options: &Options) -> ExitCode {
     match make(options) {
         Ok(written) => {
-            written.iter().for_each(|path| println!("wrote {}", path.display()));
-            println!("{}", usage(options));
+            written.iter().for_each(|path| say(format_args!("wrote {}", path.display())));
+            say(usage(options));
             ExitCode::SUCCESS
         }
         Err(error) => {
-            eprintln!("{error}");
+            note(error);
             ExitCode::FAILURE
         }
     }

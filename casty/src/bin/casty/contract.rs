@@ -7,6 +7,8 @@ use casty::base::line;
 use casty::contract::{Contract, ContractError, Reversibility};
 use clap::Args;
 
+use crate::output::{note, say};
+
 /// The contracts to compare. A program writes its own contract, see `casty::contract`.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Options {
@@ -22,7 +24,7 @@ pub(crate) struct Options {
 /// Runs the command. The exit code is 1 if a change breaks compatibility, and 2 if a contract cannot be read.
 pub(crate) fn run(options: &Options) -> ExitCode {
     compare(options).unwrap_or_else(|error| {
-        eprintln!("{error}");
+        note(error);
         ExitCode::from(2)
     })
 }
@@ -30,21 +32,21 @@ pub(crate) fn run(options: &Options) -> ExitCode {
 fn compare(options: &Options) -> Result<ExitCode, ContractError> {
     let (old, new) = (Contract::read(&options.old)?, Contract::read(&options.new)?);
     let changes = old.changes_to(&new);
-    changes.iter().for_each(|change| println!("{change}"));
+    changes.iter().for_each(say);
     let verdicts = old.verdicts_to(&new);
     for verdict in &verdicts {
-        println!("{verdict}");
+        say(verdict);
     }
     if changes.is_empty() {
-        println!("the contracts are the same");
+        say("the contracts are the same");
     }
     for (path, _) in [(&options.old, &old), (&options.new, &new)].into_iter().filter(|(_, it)| it.is_outdated()) {
-        eprintln!(
+        note(format_args!(
             "note: an earlier release wrote {path:?}, so only fingerprints were compared, which miss some edits; write it again \
              with CASTY_CONTRACT=write"
-        );
+        ));
     }
-    new.unknown_parts().iter().for_each(|unknown| eprintln!("note: {}", line(unknown)));
+    new.unknown_parts().iter().for_each(|unknown| note(format_args!("note: {}", line(unknown))));
     let breaks = changes.iter().any(|change| change.breaks);
     let is_reversible = verdicts.iter().all(|verdict| verdict.reversibility == Reversibility::Reversible);
     Ok(ExitCode::from(u8::from(breaks || options.reversible && !is_reversible)))

@@ -5,6 +5,8 @@ use std::process::ExitCode;
 
 use clap::Args;
 
+use crate::output::{note, say, show};
+
 /// The node must not be running. The command reads the whole file, so it finds any damage.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Options {
@@ -19,16 +21,16 @@ pub(crate) struct Options {
 pub(crate) fn run(options: &Options) -> ExitCode {
     match casty::admin::inspect(&options.path) {
         Ok(inspection) => {
-            print!("{inspection}");
+            show(&inspection);
             if let Some(backup) = &inspection.backup {
-                println!("  the state is that of {}", humantime::format_rfc3339_millis(backup.time));
+                say(format_args!("  the state is that of {}", humantime::format_rfc3339_millis(backup.time)));
             }
             let listed = inspection.groups.iter().filter(|group| Some(group.group.0) == options.entities);
-            listed.flat_map(|group| &group.entities).for_each(|entity| println!("    {entity}"));
+            listed.flat_map(|group| &group.entities).for_each(|entity| say(format_args!("    {entity}")));
             ExitCode::SUCCESS
         }
         Err(error) => {
-            eprintln!("{error}");
+            note(error);
             ExitCode::from(2)
         }
     }

@@ -1,6 +1,6 @@
 //! The command line tool of casty.
 
-#![expect(clippy::print_stdout, reason = "a command line tool prints its results")]
+#![warn(clippy::print_stdout, clippy::print_stderr, reason = "these macros panic if a pipe is closed; use `output`")]
 
 mod archive;
 mod certs;
@@ -52,7 +52,7 @@ enum Command {
 }
 
 fn main() -> ExitCode {
-    match Arguments::parse().command {
+    let code = match Arguments::parse().command {
         Command::Live(command) => output::finish(live::run(&command)),
         Command::Config(options) => output::finish(config::run(&options)),
         Command::Sim(options) => sim::run(&options),
@@ -61,7 +61,8 @@ fn main() -> ExitCode {
         Command::Inspect(options) => inspect::run(&options),
         Command::Recover(options) => recover::run(&options),
         Command::Completions { shell } => output::finish(completions(shell)),
-    }
+    };
+    output::unless_lost(code)
 }
 
 fn completions(shell: Shell) -> Result<Exit, Failure> {

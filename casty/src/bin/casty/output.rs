@@ -3,6 +3,7 @@
 use std::fmt::{self, Display, Write as _};
 use std::io::{self, ErrorKind, IsTerminal, Write as _};
 use std::process::ExitCode;
+use std::sync::OnceLock;
 use std::time::Duration;
 
 use casty::base::line;
@@ -46,6 +47,29 @@ pub(crate) fn print(text: impl Display) -> Result<bool, Failure> {
         Err(error) if error.kind() == ErrorKind::BrokenPipe => Ok(false),
         Err(error) => Err(Exit::Usage.because(format_args!("cannot write the output: {error}"))),
     }
+}
+
+/// The first failure of [`show`].
+static LOST: OnceLock<Failure> = OnceLock::new();
+
+/// Writes to stdout, for a command that finishes its work also without its output. Returns whether the text was written.
+pub(crate) fn show(text: impl Display) -> bool {
+    print(text).unwrap_or_else(|failure| {
+        LOST.get_or_init(|| failure);
+        false
+    })
+}
+
+/// Writes a line like [`show`].
+pub(crate) fn say(text: impl Display) {
+    show(format_args!("{text}\n"));
+}
+
+/// Returns the exit code of a command, unless its output was lost for another reason than a closed pipe.
+pub(crate) fn unless_lost(code: ExitCode) -> ExitCode {
+    let Some(failure) = LOST.get() else { return code };
+    note(&failure.text);
+    ExitCode::from(failure.exit as u8)
 }
 
 /// Writes a line to stderr, if that is possible.

@@ -12,7 +12,7 @@ use clap::Args;
 use tokio::runtime::Runtime;
 
 use crate::archive::Reading;
-use crate::output::count;
+use crate::output::{count, note, say, show};
 
 /// A backup of the cluster (`casty backup`) has all groups at one moment. Pass it alone. So has each point of an archive, which `--at` selects.
 ///
@@ -87,7 +87,7 @@ pub(crate) fn run(options: &Options) -> ExitCode {
     match done {
         Ok(()) => ExitCode::SUCCESS,
         Err(why) => {
-            eprintln!("{why}");
+            note(why);
             ExitCode::from(2)
         }
     }
@@ -118,37 +118,37 @@ fn create(options: &Options, into: &Path) -> Result<(), String> {
         }
         error => error.to_string(),
     })?;
-    print!("{recovered}");
-    println!(
+    show(&recovered);
+    say(format_args!(
         "start {} with the folder {}, and not as an observer; give all other nodes empty folders",
         recovered.recovery.node,
         into.display()
-    );
-    println!("set `join_only` on all nodes, so that the empty ones found no second cluster");
+    ));
+    say("set `join_only` on all nodes, so that the empty ones found no second cluster");
     if options.name.is_some() {
-        println!("let its nodes hold their reminders, so that they do not repeat the work of the original");
+        say("let its nodes hold their reminders, so that they do not repeat the work of the original");
     }
     if let Some(((archive, _), point)) = archive.zip(recovered.point) {
         if options.name.is_some() {
-            println!("remove `archive` from its settings, or the archive gets a second copy of all data");
+            say("remove `archive` from its settings, or the archive gets a second copy of all data");
         }
         // An empty cluster that was founded by mistake, or a copy, may be the only one with this time.
         let timelines = runtime()?.block_on(archive.list()).unwrap_or_default();
         if timelines.len() > 1 && matches!(options.at, Some(At::Time(_))) {
-            eprintln!("warning: only one of these timelines has this time; check that it is the right one:");
+            note("warning: only one of these timelines has this time; check that it is the right one:");
             for timeline in timelines {
-                eprintln!("{timeline}");
+                note(timeline);
             }
         }
         // The folder is ready, whatever the later points are like.
         match runtime()?.block_on(archive.deletes_after(point)) {
             Ok(0) => {}
-            Ok(deletes) => println!(
+            Ok(deletes) => say(format_args!(
                 "this has undone {} of entities; repeat the erasures among them, which `casty archive written --from {}` lists",
                 count(deletes, "later delete"),
                 point.id
-            ),
-            Err(error) => eprintln!("warning: later deletes may be undone, and were not counted: {error}"),
+            )),
+            Err(error) => note(format_args!("warning: later deletes may be undone, and were not counted: {error}")),
         }
     }
     Ok(())
@@ -166,8 +166,8 @@ fn continue_groups(address: &str, options: &Options) -> Result<(), String> {
         }
         for group in groups {
             match recover_group(&client, group).await {
-                Ok(recovery) => println!("{recovery}"),
-                Err(error @ RecoverGroupError::NotLost { .. }) => println!("{error}"),
+                Ok(recovery) => say(recovery),
+                Err(error @ RecoverGroupError::NotLost { .. }) => say(error),
                 Err(error) => return Err(error.to_string()),
             }
         }
@@ -177,16 +177,16 @@ fn continue_groups(address: &str, options: &Options) -> Result<(), String> {
 }
 
 async fn continue_lost_groups(client: &Client) -> Result<(), String> {
-    eprintln!("looking for groups without a majority");
+    note("looking for groups without a majority");
     let results = recover_lost_groups(client).await;
     if results.is_empty() {
-        println!("no group needs a recovery: each has a reachable majority");
+        say("no group needs a recovery: each has a reachable majority");
     }
     for result in results {
         match result {
-            Ok(recovery) => println!("{recovery}"),
+            Ok(recovery) => say(recovery),
             // The other groups continue. `casty status` names the state machine.
-            Err(error @ RecoverGroupError::NoReplica { .. }) => println!("{error}"),
+            Err(error @ RecoverGroupError::NoReplica { .. }) => say(error),
             Err(error) => return Err(error.to_string()),
         }
     }

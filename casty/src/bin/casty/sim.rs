@@ -11,6 +11,8 @@ use casty::testkit::sim::{Failure, Faults, Passed, Scenario, Sim};
 use clap::{Args, ValueEnum};
 use indicatif::{ProgressBar, ProgressStyle};
 
+use crate::output::{say, show};
+
 /// The simulations to run.
 #[derive(Args, Clone, Debug)]
 pub(crate) struct Options {
@@ -115,12 +117,12 @@ fn run_one(options: &Options, seed: u64) -> ExitCode {
         Ok(passed) => (&passed.lines, passed.fingerprint),
         Err(failure) => (&failure.lines, failure.fingerprint),
     };
-    lines.iter().for_each(|line| println!("{line}"));
-    println!("{fingerprint}");
+    lines.iter().for_each(say);
+    say(fingerprint);
     match result {
         Ok(_) => ExitCode::SUCCESS,
         Err(failure) => {
-            println!("\n{}: {}", failure.invariant, failure.explanation);
+            say(format_args!("\n{}: {}", failure.invariant, failure.explanation));
             ExitCode::FAILURE
         }
     }
@@ -129,11 +131,11 @@ fn run_one(options: &Options, seed: u64) -> ExitCode {
 fn run_worker(options: &Options, seed: u64) -> ExitCode {
     match options.simulate(seed) {
         Ok(passed) => {
-            print!("{}", passed.lasted.as_millis());
+            show(passed.lasted.as_millis());
             ExitCode::SUCCESS
         }
         Err(failure) => {
-            print!("{failure}");
+            show(failure);
             ExitCode::FAILURE
         }
     }
@@ -141,12 +143,16 @@ fn run_worker(options: &Options, seed: u64) -> ExitCode {
 
 fn run_every(options: &Options, every: u64) -> ExitCode {
     for seed in (options.from..options.from + options.seeds).step_by(every.max(1) as usize) {
-        match options.simulate(seed) {
-            Ok(passed) => println!("passed {}", passed.lasted.as_millis()),
+        let has_reader = match options.simulate(seed) {
+            Ok(passed) => show(format_args!("passed {}\n", passed.lasted.as_millis())),
             Err(failure) => {
-                failure.to_string().lines().for_each(|line| println!("| {line}"));
-                println!("failed {seed}");
+                failure.to_string().lines().for_each(|line| say(format_args!("| {line}")));
+                show(format_args!("failed {seed}\n"))
             }
+        };
+        if !has_reader {
+            // The process that has started this one has ended.
+            break;
         }
     }
     ExitCode::SUCCESS
@@ -171,7 +177,7 @@ fn search(options: &Options) -> ExitCode {
             match result {
                 Ok(more) => (passed, simulated) = (passed + 1, simulated + more),
                 Err(report) => {
-                    progress.suspend(|| println!("{report}\n"));
+                    progress.suspend(|| say(format_args!("{report}\n")));
                     failed.push(seed);
                     progress.set_message(format!("{} violations", failed.len()));
                     if options.first {
@@ -183,13 +189,13 @@ fn search(options: &Options) -> ExitCode {
     });
     progress.finish_and_clear();
     let (done, took) = (passed + failed.len() as u64, begun.elapsed());
-    println!(
+    say(format_args!(
         "{done} seeds in {:.1} s ({:.1} a second, {:.0} simulated seconds a second): {} violations {failed:?}",
         took.as_secs_f64(),
         done as f64 / took.as_secs_f64(),
         simulated.as_secs_f64() / took.as_secs_f64(),
         failed.len(),
-    );
+    ));
     if failed.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
 
