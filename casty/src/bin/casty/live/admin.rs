@@ -16,6 +16,7 @@ use ureq::http::{Response, Uri};
 use ureq::tls::{Certificate, TlsConfig};
 use ureq::{Agent, Body, RequestBuilder};
 
+use super::addresses::{Addresses, Fitness};
 use super::progress::Progress;
 use crate::output::{self, Exit, Failure, Text, print};
 
@@ -38,9 +39,10 @@ pub(super) const POLL_EVERY: Duration = Duration::from_millis(500);
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "Connection and output")]
 pub(super) struct Access {
-    /// The admin address of any node, such as http://127.0.0.1:9001 [env: CASTY_URL]
+    /// The admin address of any node, such as http://127.0.0.1:9001. Repeat it, or use commas, and the first node that answers is used
+    /// [env: CASTY_URL]
     #[arg(long, global = true)]
-    url: Option<String>,
+    url: Vec<String>,
     /// A file with a token [env: CASTY_TOKEN_FILE, or CASTY_TOKEN for the token itself]
     #[arg(long, global = true, value_name = "FILE")]
     token_file: Option<PathBuf>,
@@ -62,8 +64,7 @@ pub(super) fn duration(text: &str) -> Result<Duration, ParseError> {
 
 pub(super) struct Admin {
     agent: Agent,
-    /// The URL without a slash at its end.
-    url: String,
+    addresses: Addresses,
     token: String,
     pub(super) prints_json: bool,
 }
@@ -76,15 +77,22 @@ pub(super) struct Answer<T> {
 
 impl Access {
     pub(super) fn has_url(&self) -> bool {
-        self.url.is_some() || std::env::var_os("CASTY_URL").is_some_and(|url| !url.is_empty())
+        !self.url.is_empty() || std::env::var_os("CASTY_URL").is_some_and(|url| !url.is_empty())
     }
 
     pub(super) fn admin(&self) -> Result<Admin, Failure> {
         let variable = |name| env::var(name).ok().filter(|value| !value.is_empty());
-        let url = self.url.clone().or_else(|| variable("CASTY_URL")).ok_or_else(|| {
-            Exit::Usage.because("cannot find the cluster: set `--url` or `CASTY_URL` to the admin address of a node")
-        })?;
-        let url = base_url(&url)?;
+        let list = if self.url.is_empty() { variable("CASTY_URL").unwrap_or_default() } else { self.url.join(",") };
+        let urls = list.split(',').filter(|url| !url.trim().is_empty()).map(base_url).collect::<Result<Vec<_>, _>>()?;
+        if urls.is_empty() {
+            let why = "cannot find the cluster: set `--url` or `CASTY_URL` to the admin address of a node";
+            return Err(Exit::Usage.because(why));
+        }
+        // An address without a scheme would send the token in plain text as soon as another node is down.
+        let is_bare = |url: &str| !url.trim().is_empty() && !url.contains("://");
+        if list.contains("https://") && list.split(',').any(is_bare) {
+            return Err(Exit::Usage.because("cannot use the URLs: only some have a scheme; start each with `https://`"));
+        }
         let token = match self.token_file.clone().or_else(|| variable("CASTY_TOKEN_FILE").map(PathBuf::from)) {
             Some(file) => read(&file, "token")?,
             None => variable("CASTY_TOKEN").map(String::into_bytes).ok_or_else(|| {
@@ -93,7 +101,7 @@ impl Access {
         };
         let mut tls = TlsConfig::builder();
         if let Some(file) = self.ca_file.clone().or_else(|| variable("CASTY_CA_FILE").map(PathBuf::from)) {
-            if !url.starts_with("https://") {
+            if let Some(url) = urls.iter().find(|url| !url.starts_with("https://")) {
                 return Err(
                     Exit::Usage.because(format_args!("cannot use a CA with {url}; start the URL with `https://`"))
                 );
@@ -104,7 +112,7 @@ impl Access {
         let config = Agent::config_builder().proxy(None).max_redirects(0).http_status_as_error(false);
         let timeout = self.timeout.unwrap_or(DEFAULT_TIMEOUT).min(LONGEST_TIMEOUT);
         let agent = config.tls_config(tls.build()).timeout_global(Some(timeout)).build().new_agent();
-        Ok(Admin { agent, url, token: token_in(&token)?, prints_json: self.json })
+        Ok(Admin { agent, addresses: Addresses::new(urls), token: token_in(&token)?, prints_json: self.json })
     }
 }
 
@@ -158,7 +166,41 @@ fn certificates(file: &Path) -> Result<Vec<Certificate<'static>>, Failure> {
 impl Admin {
     /// Starts the lines that a slow command prints.
     pub(super) fn progress(&self) -> Progress {
-        Progress::start(format!("waiting for an answer from {}", self.url))
+        Progress::start(format!("waiting for an answer from {}", self.addresses.all().join(" or ")))
+    }
+
+    /// Sends all further requests to one node, because only that node knows the operation.
+    pub(super) fn stay(&self) -> Result<(), Failure> {
+        self.choose()?;
+        self.addresses.stay();
+        Ok(())
+    }
+
+    /// Has the next request check first that its node still answers.
+    pub(super) fn doubt(&self) {
+        self.addresses.doubt();
+    }
+
+    fn choose(&self) -> Result<&str, Failure> {
+        let agent = self.agent.clone();
+        let token = self.token.clone();
+        self.addresses.choose(move |url| probe(&agent, url, &token))
+    }
+
+    /// Returns the URL of a path on the chosen node.
+    fn url_of(&self, path: &str) -> Result<String, Failure> {
+        Ok(format!("{}/api/v1/{path}", self.choose()?))
+    }
+
+    /// Makes a request that changes nothing, and repeats it on other nodes if it gets no answer. A change is never repeated.
+    fn reading<T>(&self, request: impl Fn() -> Result<T, Failure>) -> Result<T, Failure> {
+        for _ in 1..self.addresses.all().len() {
+            match request() {
+                Err(Failure { exit: Exit::Unknown, .. }) if self.addresses.move_on() => {}
+                result => return result,
+            }
+        }
+        request()
     }
 
     /// Makes a request, and prints lines if it is slow.
@@ -168,7 +210,11 @@ impl Admin {
     }
 
     pub(super) fn get<T: DeserializeOwned>(&self, path: &str, query: &[(&str, &str)]) -> Result<Answer<T>, Failure> {
-        let request = self.agent.get(format!("{}/api/v1/{path}", self.url)).query_pairs(query.iter().copied());
+        self.reading(|| self.get_once(path, query))
+    }
+
+    fn get_once<T: DeserializeOwned>(&self, path: &str, query: &[(&str, &str)]) -> Result<Answer<T>, Failure> {
+        let request = self.agent.get(self.url_of(path)?).query_pairs(query.iter().copied());
         let response = request.header("authorization", format!("Bearer {}", self.token)).call();
         // Each admin service has these paths, unless a key is asked for. Exit code 1 would say that the cluster is degraded.
         let must_exist = matches!(path, "cluster" | "stuck") && query.iter().all(|(name, _)| *name != "key");
@@ -181,7 +227,7 @@ impl Admin {
     }
 
     pub(super) fn post<T: DeserializeOwned>(&self, path: &str, body: &serde_json::Value) -> Result<Answer<T>, Failure> {
-        let request = self.agent.post(format!("{}/api/v1/{path}", self.url)).content_type("application/json");
+        let request = self.agent.post(self.url_of(path)?).content_type("application/json");
         self.answer(request.header("authorization", format!("Bearer {}", self.token)).send(body.to_string()))
     }
 
@@ -192,7 +238,7 @@ impl Admin {
         query: &[(&str, &str)],
         lines: &[u8],
     ) -> Result<Answer<T>, Failure> {
-        let request = self.agent.post(format!("{}/api/v1/{path}", self.url)).query_pairs(query.iter().copied());
+        let request = self.agent.post(self.url_of(path)?).query_pairs(query.iter().copied());
         let request = request.content_type("application/x-ndjson");
         self.answer(request.header("authorization", format!("Bearer {}", self.token)).send(lines))
     }
@@ -204,7 +250,7 @@ impl Admin {
         query: Option<&[(&str, &str)]>,
         wait: Duration,
     ) -> Result<impl BufRead + use<>, Failure> {
-        let url = format!("{}/api/v1/{path}", self.url);
+        let url = self.url_of(path)?;
         let token = format!("Bearer {}", self.token);
         let response = match query {
             Some(query) => {
@@ -226,7 +272,7 @@ impl Admin {
         query: &[(&str, &str)],
         wait: Duration,
     ) -> Result<Answer<T>, Failure> {
-        let request = self.agent.get(format!("{}/api/v1/{path}", self.url)).query_pairs(query.iter().copied());
+        let request = self.agent.get(self.url_of(path)?).query_pairs(query.iter().copied());
         let request = self.waiting(request.header("authorization", format!("Bearer {}", self.token)), wait);
         self.with_progress(|| self.answer(request.call()))
     }
@@ -238,7 +284,7 @@ impl Admin {
         body: &serde_json::Value,
         wait: Duration,
     ) -> Result<Answer<T>, Failure> {
-        let request = self.agent.post(format!("{}/api/v1/{path}", self.url)).content_type("application/json");
+        let request = self.agent.post(self.url_of(path)?).content_type("application/json");
         let request = self.waiting(request.header("authorization", format!("Bearer {}", self.token)), wait);
         self.with_progress(|| self.answer(request.send(body.to_string())))
     }
@@ -251,7 +297,7 @@ impl Admin {
         lines: &str,
         wait: Duration,
     ) -> Result<impl BufRead + use<>, Failure> {
-        let request = self.agent.post(format!("{}/api/v1/{path}", self.url)).query_pairs(query.iter().copied());
+        let request = self.agent.post(self.url_of(path)?).query_pairs(query.iter().copied());
         let request =
             request.content_type("application/x-ndjson").header("authorization", format!("Bearer {}", self.token));
         self.reader(self.waiting(request, wait).send(lines))
@@ -296,7 +342,7 @@ impl Admin {
 
     /// Returns the failure for an answer that no node would give.
     pub(super) fn strange(&self, why: impl Display) -> Failure {
-        let url = &self.url;
+        let url = self.addresses.current();
         Exit::Unknown.because(format_args!(
             "cannot use the answer of {url}: {why}; check that the URL is the admin address of a node"
         ))
@@ -321,6 +367,8 @@ impl Admin {
                 Ok(ControlFlow::Break(())) | Err(_) => return last,
             }
             thread::sleep(POLL_EVERY.min(wait.saturating_sub(started.elapsed())));
+            // The node may have been paused or cut off meanwhile.
+            self.doubt();
         }
     }
 
@@ -335,9 +383,11 @@ impl Admin {
             detail: Text,
         }
 
-        let mut response = response.map_err(|error| self.no_answer(&error))?;
+        let url = self.addresses.current();
+        let mut response = response.map_err(|error| no_answer(url, &error))?;
         let body = response.body_mut().with_config().limit(ANSWER_BYTES_MAX).lossy_utf8(true).read_to_string();
-        let (status, json, url) = (response.status(), body.map_err(|error| self.no_answer(&error))?, &self.url);
+        let status = response.status();
+        let json = body.map_err(|error| no_answer(url, &error))?;
         if status.is_success() {
             return match serde_json::from_str(&json) {
                 Ok(value) => Ok(Answer { value, json }),
@@ -355,27 +405,45 @@ impl Admin {
         };
         Err(exit_of(status.as_u16()).because(detail))
     }
+}
 
-    fn no_answer(&self, error: &ureq::Error) -> Failure {
-        let tls_error = match error {
-            ureq::Error::Io(error) => error.get_ref().and_then(|inner| inner.downcast_ref()),
-            ureq::Error::Rustls(error) => Some(error),
-            _ => None,
-        };
-        let why = match (error, tls_error) {
-            (_, Some(error @ rustls::Error::InvalidCertificate(_))) => {
-                format!("{error}; check the host in the URL, and name the CA with `--ca-file`")
-            }
-            (_, Some(error)) => format!("{error}; check that the node serves HTTPS"),
-            (ureq::Error::Timeout(_), _) => "it took too long; try another node, or a longer `--timeout`".to_owned(),
-            (ureq::Error::Protocol(_), _) => {
-                "it is not HTTP; check the port, and whether the node needs `https://`".to_owned()
-            }
-            (ureq::Error::Io(error), _) => {
-                format!("{error}; check the URL and that the node runs, or try another node")
-            }
-            (error, _) => error.to_string(),
-        };
-        Exit::Unknown.because(format_args!("cannot get an answer from {}: {why}", self.url))
+/// Asks a node whether it can serve a command.
+fn probe(agent: &Agent, url: &str, token: &str) -> Result<Fitness, Failure> {
+    let request = agent.get(format!("{url}/api/v1/cluster")).header("authorization", format!("Bearer {token}"));
+    let mut response = request.call().map_err(|error| no_answer(url, &error))?;
+    // The node knows the token, whose role may only export.
+    if response.status() == 403 {
+        return Ok(Fitness::Fit);
     }
+    let body = response.body_mut().with_config().limit(ANSWER_BYTES_MAX).read_to_vec();
+    let body = body.map_err(|error| no_answer(url, &error))?;
+    let report: serde_json::Value = serde_json::from_slice(&body).unwrap_or_default();
+    Ok(match report["health"]["status"].as_str() {
+        Some("unknown") => Fitness::Alone,
+        Some(_) => Fitness::Fit,
+        None => Fitness::Refuses,
+    })
+}
+
+fn no_answer(url: &str, error: &ureq::Error) -> Failure {
+    let tls_error = match error {
+        ureq::Error::Io(error) => error.get_ref().and_then(|inner| inner.downcast_ref()),
+        ureq::Error::Rustls(error) => Some(error),
+        _ => None,
+    };
+    let why = match (error, tls_error) {
+        (_, Some(error @ rustls::Error::InvalidCertificate(_))) => {
+            format!("{error}; check the host in the URL, and name the CA with `--ca-file`")
+        }
+        (_, Some(error)) => format!("{error}; check that the node serves HTTPS"),
+        (ureq::Error::Timeout(_), _) => "it took too long; try another node, or a longer `--timeout`".to_owned(),
+        (ureq::Error::Protocol(_), _) => {
+            "it is not HTTP; check the port, and whether the node needs `https://`".to_owned()
+        }
+        (ureq::Error::Io(error), _) => {
+            format!("{error}; check the URL and that the node runs, or try another node")
+        }
+        (error, _) => error.to_string(),
+    };
+    Exit::Unknown.because(format_args!("cannot get an answer from {url}: {why}"))
 }

@@ -159,6 +159,7 @@ pub(super) fn backup(options: &Backup) -> Result<Exit, Failure> {
         return download::run(&admin, into, options.keep, options.wait);
     }
     let progress = admin.progress();
+    admin.stay()?;
     let Started { name } = admin.post("backup", &json!({}))?.value;
     let last = admin.watch(&progress, CLUSTER, options.wait, |cluster: &Cluster| match cluster.backup() {
         Some((backup, _)) if backup.name == name && backup.state.0 == "running" => Continue(backup.sentence()),
