@@ -24,7 +24,7 @@ const UPKEEP_PERIOD: Duration = Duration::from_secs(1);
 
 /// Records the time of the newest backup.
 pub(crate) fn backed_up(time: SystemTime) {
-    metrics::describe_gauge!(LAST_BACKUP, "The time of the newest complete backup in this node's `backup_dir`, or 0.");
+    metrics::describe_gauge!(LAST_BACKUP, "The time of the newest verified backup that this node has written, or 0.");
     metrics::gauge!(LAST_BACKUP).set(time.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs_f64());
 }
 

@@ -1,13 +1,15 @@
 //! Backups that an operator asks for.
 
 use std::fs;
+use std::io::{self, BufRead, BufReader, Read};
 use std::num::NonZeroUsize;
 use std::path::Path;
 
 use casty::admin::{ClusterBackup, Recover};
 use serde_json::{Value, json};
 
-use crate::bank::{alone, config};
+use crate::bank::{Desk, alone, config};
+use crate::client::eventually;
 
 fn names(folder: &Path) -> Vec<String> {
     let mut names: Vec<_> =
@@ -96,4 +98,54 @@ async fn a_download_from_a_node_without_a_folder_is_restored_under_a_new_name() 
     fs::write(file, bytes).unwrap();
     assert!(ClusterBackup::read(&copy).is_ok());
     assert!(ClusterBackup::verify(&copy).unwrap_err().to_string().contains("damaged"));
+}
+
+/// Begins a download that needs a confirmation. Returns its receipt, and the rest of its answer.
+async fn begin_download(desk: &Desk) -> (Value, impl Read + Send + use<>) {
+    let address = desk.address;
+    let begin = move || {
+        let agent = ureq::Agent::config_builder().proxy(None).build().new_agent();
+        let request = agent.post(format!("http://{address}/api/v1/download-backup?confirm=true"));
+        let request =
+            request.content_type("application/json").header("authorization", "Bearer export-0123456789abcdef");
+        // A node refuses a second backup in the same second.
+        let mut answer = BufReader::new(request.send("{}").ok()?.into_body().into_reader());
+        let mut lines = (&mut answer).lines().map(|line| serde_json::from_str::<Value>(&line.unwrap()).unwrap());
+        let receipt = lines.find_map(|line| line.get("receipt").cloned()).unwrap();
+        Some((receipt, answer))
+    };
+    eventually(async || tokio::task::spawn_blocking(begin).await.unwrap()).await
+}
+
+#[tokio::test]
+async fn a_download_counts_and_displaces_older_backups_only_when_its_copy_is_confirmed() {
+    let (node, _, desk) = alone(config(1)).await;
+    let folder = desk.folder.path().join("backups");
+    let old = "2020-01-01T02-00-00Z";
+    node.backup_cluster(folder.join(old)).await.unwrap();
+    desk.admin.backups(&folder, NonZeroUsize::new(1));
+    let has_failed = |report: &Value| report["health"]["findings"][0]["text"] == "The last backup has failed.";
+    for _ in 0..2 {
+        let (receipt, answer) = begin_download(&desk).await;
+        drop(answer);
+        let report = desk.until("cluster", |report| report["backup"]["state"] == "failed" && has_failed(report)).await;
+        assert_eq!(report["last_backup"]["name"], old);
+        assert_eq!(names(&folder), [old, "uncopied"]);
+        assert_eq!(names(&folder.join("uncopied")), [receipt["name"].as_str().unwrap()]);
+    }
+    let (_restarted, _, later) = alone(config(1)).await;
+    later.admin.backups(&folder, None);
+    assert_eq!(later.until("cluster", has_failed).await["last_backup"]["name"], old);
+
+    let (receipt, mut answer) = begin_download(&desk).await;
+    let mut future = receipt.clone();
+    future["time_ms"] = json!(u64::MAX);
+    assert_eq!(desk.post("backup-copy", json!({ "verified": future })).await.status, 409);
+    assert_eq!(desk.post("backup-copy", json!({ "verified": receipt })).await.status, 202);
+    tokio::task::spawn_blocking(move || io::copy(&mut answer, &mut io::sink())).await.unwrap().unwrap();
+    assert_eq!(names(&folder), [receipt["name"].as_str().unwrap()]);
+    assert_eq!(desk.until("cluster", |report| report["health"]["status"] == "ok").await["last_backup"], receipt);
+
+    desk.post("backup-copy", json!({ "failed": "the mount is gone" })).await;
+    assert!(desk.until("cluster", has_failed).await["health"].to_string().contains("the mount is gone"));
 }

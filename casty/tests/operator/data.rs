@@ -277,3 +277,17 @@ async fn only_a_verified_download_is_kept_and_replaces_older_copies() {
         assert_eq!((ran.code, names), (code, vec![kept]), "{ran:?}");
     }
 }
+
+#[cfg(unix)]
+#[test]
+fn a_copy_without_a_folder_or_without_room_is_reported_to_the_cluster() {
+    let backup = json!({ "state": "done", "name": "2999-01-01T02-00-00Z", "groups_done": 2, "groups": 2, "bytes": 1 });
+    let file = json!({ "file": ClusterBackup::FILES[0], "bytes": 1_u64 << 60 });
+    for (folder, cause) in [("token/copies", "cannot write the backup"), ("copies", "the reserve of the disk")] {
+        let mock = Mock::new([ok(format!("{}\n{file}\n", json!({ "backup": backup, "receipt": {} })))]);
+        let ran = mock.run(&["backup", "--into", folder]);
+        let last = mock.requests().pop().unwrap();
+        assert!(ran.code == 2 && ran.err.contains(cause), "{ran:?}");
+        assert!(last.starts_with(r#"POST /api/v1/backup-copy {"failed":"#) && last.contains(cause), "{last}");
+    }
+}

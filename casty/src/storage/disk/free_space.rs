@@ -89,6 +89,23 @@ impl FreeSpace {
     }
 }
 
+/// Fails unless a backup can write this many more bytes into a folder. A node may use the same disk, so its reserve stays free, and as
+/// much again for its writes until the next check.
+pub(crate) fn check_backup_room(folder: &std::path::Path, bytes: u64) -> std::io::Result<()> {
+    let needed = bytes.saturating_add(2 * RESERVE);
+    match used_and_free(folder) {
+        Some((_, free)) if free < needed => {
+            let why = format!(
+                "the backup would take the reserve of the disk, which has {} MiB free and needs {} MiB",
+                free >> 20,
+                needed.div_ceil(1 << 20)
+            );
+            Err(std::io::Error::new(std::io::ErrorKind::StorageFull, why))
+        }
+        _ => Ok(()),
+    }
+}
+
 #[cfg(unix)]
 pub(crate) fn used_and_free(folder: &std::path::Path) -> Option<(u64, u64)> {
     let system = rustix::fs::statvfs(folder).ok()?;

@@ -128,7 +128,7 @@ impl OfflineFile {
         Self::check_unused(into)?;
         let created = StoreFile::open(into, identity, &DiskSettings::default(), Level::NEWEST)?;
         for (group, from) in groups {
-            from.store.read(|read| copies::group(read, created.database(), group))?;
+            from.store.read(|read| copies::group(read, &created.database().database, group))?;
         }
         Ok(())
     }
@@ -147,6 +147,8 @@ impl StoreFile {
             // Left by a process that ended before its backup was complete.
             fs::remove_file(&part).map_err(io)?;
         }
+        // The copy is at most about as large as the file.
+        super::check_backup_room(folder, fs::metadata(self.path()).map_or(0, |file| file.len())).map_err(io)?;
         self.read_with_backlog(|read, backlog| {
             let copy = builder().create_with_backend(FileBackend::new(private::open_file(&part)?)?)?;
             copies::whole(read, backlog, &copy)

@@ -5,6 +5,7 @@ use bytes::Bytes;
 use super::whole::{check_body, encoded};
 use crate::base::GroupId;
 use crate::codec::decode;
+use crate::node::services::backup::news::{BackupFailure, BackupNews};
 use crate::node::services::backup::protocol::{Answer, BackupMessage, End, Lack, Part, Step};
 use crate::storage::{LogEntry, LogPosition, Payload};
 
@@ -41,5 +42,7 @@ pub(super) fn messages() -> Vec<Vec<u8>> {
     ];
     let asks = steps.into_iter().map(|step| BackupMessage::Ask { attempt: 7, id: 9, step });
     let answers = answers.into_iter().chain(parts).map(|answer| BackupMessage::Answer { attempt: 7, id: 9, answer });
-    asks.chain(answers).chain([BackupMessage::End { attempt: 7 }]).map(|message| encoded(&message)).collect()
+    let failure = BackupFailure { time_ms: 300, node: "a".into(), cause: "why".to_owned() };
+    let news = BackupMessage::News(BackupNews { last: None, failure: Some(failure) });
+    asks.chain(answers).chain([BackupMessage::End { attempt: 7 }, news]).map(|message| encoded(&message)).collect()
 }

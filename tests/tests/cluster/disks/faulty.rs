@@ -217,3 +217,45 @@ async fn an_unusable_folder_is_refused_with_its_path() {
     assert!(matches!(refused, StartError::Store(StoreError::Corrupted { .. })), "{refused:?}");
     assert!(refused.to_string().contains("casty.redb"), "{refused}");
 }
+
+#[casty::prelude::persistent]
+struct Bulky {
+    text: String,
+}
+
+#[casty::prelude::actor(name = "disks.Bulky")]
+impl Bulky {
+    fn new(_: casty::prelude::EntityId) -> Self {
+        Self { text: String::new() }
+    }
+
+    #[message]
+    fn swell(&mut self) {
+        self.text = "x".repeat(256 << 10);
+    }
+}
+
+#[tokio::test]
+async fn a_backup_stops_before_the_reserve_of_its_disk_and_leaves_no_file() {
+    let folders = Folders::new(2);
+    let disk = match Disk::mount(folders.path(0).join("disk"), 36 << 20) {
+        Ok(disk) => disk,
+        Err(error) => return skipped("a small disk", &error.to_string()),
+    };
+    let node = Node::start(config(1, 1).data_dir(folders.path(1))).await.unwrap();
+    ready(&node).await;
+    let entities = node.entities::<Bulky>("bulky").start().await.unwrap();
+    node.backup_cluster(disk.path().join("small")).await.unwrap();
+    for id in 0..32 {
+        entities.ask(id.to_string(), Swell).await.unwrap();
+    }
+    let folder = disk.path().join("large");
+    let error = node.backup_cluster(&folder).await.unwrap_err().to_string();
+    assert!(error.contains("the reserve of the disk"), "{error}");
+    assert_eq!(std::fs::read_dir(&folder).unwrap().count(), 0);
+    // The file of the node then has all rows.
+    node.compact_logs().await.unwrap();
+    let error = node.backup(&folder).await.unwrap_err().to_string();
+    assert!(error.contains("the reserve of the disk"), "{error}");
+    node.shutdown().await;
+}

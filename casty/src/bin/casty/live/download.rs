@@ -1,24 +1,26 @@
-//! `casty backup --into` receives a backup, and verifies it before it gets its name.
+//! `casty backup --into` receives a backup, and verifies it before it gets its name. It then reports the result to the cluster.
 
 use std::fmt::Display;
 use std::fs::{self, File};
 use std::io::{self, BufRead, Read, Write};
 use std::num::NonZeroUsize;
 use std::path::Path;
+use std::sync::mpsc;
+use std::thread;
 use std::time::Duration;
 
 use casty::admin::{BackupFolder, ClusterBackup};
 use indicatif::HumanBytes;
 use ring::digest::{Context, SHA256};
 use serde::Deserialize;
-use serde::de::DeserializeOwned;
+use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::{Value, json};
 use tempfile::{NamedTempFile, TempDir};
 
 use super::admin::Admin;
 use super::progress::Progress;
 use super::report::Backup;
-use crate::output::{Exit, Failure, Text};
+use crate::output::{Exit, Failure, Text, note};
 
 /// The longest line between the files of a backup.
 const FRAME_LINE_BYTES: u64 = 1 << 20;
@@ -26,32 +28,47 @@ const FRAME_LINE_BYTES: u64 = 1 << 20;
 /// The prefix of a folder that still receives its files.
 const UNFINISHED: &str = ".unfinished-";
 
+/// How long the command waits for the node after it has confirmed its copy.
+const COUNTED_WITHIN: Duration = Duration::from_secs(10);
+
+/// A backup whose files follow.
+struct Complete {
+    backup: Backup,
+    json: Value,
+    /// The node counts the backup when the command returns this. A node of 0.1.2 sends none.
+    receipt: Option<Value>,
+}
+
 /// Makes a backup, and stores it in a new folder of `into`.
 pub(super) fn run(admin: &Admin, into: &Path, keep: Option<NonZeroUsize>, wait: Duration) -> Result<Exit, Failure> {
-    let unwritable =
-        |error| Exit::Usage.because(format_args!("cannot write the backup into `{}`: {error}", into.display()));
-    fs::create_dir_all(into).map_err(unwritable)?;
-    remove_abandoned(into, wait).map_err(unwritable)?;
-    let unfinished = TempDir::with_prefix_in(UNFINISHED, into).map_err(unwritable)?;
     let progress = admin.progress();
-    let mut answer = admin.download("download-backup", None, wait)?;
-    let (backup, mut json) = await_backup(&mut answer, &progress)?;
+    // A node of 0.1.2 does not take the report. The failure of the copy is the one to show.
+    let report_failure = |failure: &Failure| drop(report(admin, &json!({ "failed": failure.text })));
+    let unfinished = prepare(into, wait).map_err(|error| unwritable(into, &error)).inspect_err(report_failure)?;
+    let mut answer = admin.download("download-backup?confirm=true", None, wait)?;
+    let Complete { backup, mut json, receipt } = await_backup(&mut answer, &progress).inspect_err(|failure| {
+        // A node reports a failed backup itself, unless it has died.
+        if failure.exit == Exit::Unknown {
+            report_failure(failure);
+        }
+    })?;
     let folder = BackupFolder::new(into);
     // The name comes from the node, and must not lead out of the folder.
     let path = folder.path_of(&backup.name.0).ok_or_else(|| admin.strange("the backup has no valid name"))?;
-    for name in ClusterBackup::FILES {
-        receive(&mut answer, name, unfinished.path(), &progress, &unwritable)?;
+    if let Err(failure) = store(&mut answer, unfinished.path(), into, &path, &progress) {
+        drop(answer);
+        report_failure(&failure);
+        return Err(failure);
     }
-    progress.set("verifying the backup".to_owned());
-    ClusterBackup::verify(unfinished.path()).map_err(|error| Exit::Refused.because(error))?;
-    sync_folder(unfinished.path()).map_err(unwritable)?;
-    if path.exists() {
-        let path = path.display();
-        return Err(Exit::Refused.because(format_args!(
-            "cannot keep the copy: `{path}` exists; give `--into` a folder that no node writes to"
-        )));
+    if let Some(receipt) = receipt {
+        progress.set("confirming the copy".to_owned());
+        match report(admin, &json!({ "verified": receipt })) {
+            Ok(()) => await_end(answer),
+            Err(failure) => {
+                note(format_args!("warning: the cluster may count this backup as failed: {}", failure.text))
+            }
+        }
     }
-    fs::rename(unfinished.path(), &path).and_then(|()| sync_folder(into)).map_err(unwritable)?;
     let mut removed = Vec::new();
     if let Some(keep) = keep {
         folder.remove_old_with(&path, keep, &mut |old| removed.push(old.display().to_string())).map_err(|error| {
@@ -69,6 +86,54 @@ pub(super) fn run(admin: &Admin, into: &Path, keep: Option<NonZeroUsize>, wait: 
     }
     admin.print(&json.to_string(), text)?;
     Ok(Exit::Ok)
+}
+
+/// Tells the cluster the result of a copy. Any node takes it.
+fn report(admin: &Admin, result: &Value) -> Result<(), Failure> {
+    admin.doubt();
+    admin.post::<IgnoredAny>("backup-copy", result).map(drop)
+}
+
+/// Gives the node some time to count the backup and to remove older ones. It then ends its answer.
+fn await_end(mut answer: impl Read + Send + 'static) {
+    let (sender, ended) = mpsc::channel();
+    thread::spawn(move || drop(sender.send(io::copy(&mut answer, &mut io::sink()))));
+    drop(ended.recv_timeout(COUNTED_WITHIN));
+}
+
+fn unwritable(into: &Path, error: &io::Error) -> Failure {
+    Exit::Usage.because(format_args!("cannot write the backup into `{}`: {error}", into.display()))
+}
+
+/// Creates the folder that receives the files.
+fn prepare(into: &Path, wait: Duration) -> io::Result<TempDir> {
+    fs::create_dir_all(into)?;
+    remove_abandoned(into, wait)?;
+    TempDir::with_prefix_in(UNFINISHED, into)
+}
+
+/// Receives and verifies the files, and then moves their folder to `path`, which is in `into`.
+fn store(
+    answer: &mut dyn BufRead,
+    unfinished: &Path,
+    into: &Path,
+    path: &Path,
+    progress: &Progress,
+) -> Result<(), Failure> {
+    let unwritable = |error| unwritable(into, &error);
+    for name in ClusterBackup::FILES {
+        receive(answer, name, unfinished, progress, &unwritable)?;
+    }
+    progress.set("verifying the backup".to_owned());
+    ClusterBackup::verify(unfinished).map_err(|error| Exit::Refused.because(error))?;
+    sync_folder(unfinished).map_err(unwritable)?;
+    if path.exists() {
+        let path = path.display();
+        return Err(Exit::Refused.because(format_args!(
+            "cannot keep the copy: `{path}` exists; give `--into` a folder that no node writes to"
+        )));
+    }
+    fs::rename(unfinished, path).and_then(|()| sync_folder(into)).map_err(unwritable)
 }
 
 /// Removes the folders of commands that were killed. One that is younger than `wait` may belong to a command that runs.
@@ -94,18 +159,20 @@ fn next_line<T: DeserializeOwned>(answer: &mut dyn BufRead) -> Result<T, Failure
     serde_json::from_slice(&line).map_err(|_| cut_off("the answer has ended early"))
 }
 
-/// Follows the backup until it is complete, and returns it with its JSON.
-fn await_backup(answer: &mut dyn BufRead, progress: &Progress) -> Result<(Backup, Value), Failure> {
+/// Follows the backup until it is complete.
+fn await_backup(answer: &mut dyn BufRead, progress: &Progress) -> Result<Complete, Failure> {
     #[derive(Deserialize)]
     struct Line {
         backup: serde_json::Map<String, Value>,
+        receipt: Option<Value>,
     }
 
     loop {
-        let json = Value::Object(next_line::<Line>(answer)?.backup);
+        let Line { backup, receipt } = next_line(answer)?;
+        let json = Value::Object(backup);
         let backup = Backup::deserialize(&json).map_err(cut_off)?;
         match backup.state.0.as_str() {
-            "done" => return Ok((backup, json)),
+            "done" => return Ok(Complete { backup, json, receipt }),
             "failed" => return Err(Exit::Refused.because(backup.sentence())),
             _ => progress.set(backup.sentence()),
         }
@@ -141,6 +208,8 @@ fn receive(
     let mut part = Vec::new();
     let mut received = 0;
     while received < head.bytes {
+        // A node may have its data on the same disk.
+        BackupFolder::new(folder).check_room(head.bytes - received).map_err(unwritable)?;
         part.clear();
         if answer.take((head.bytes - received).min(1 << 20)).read_to_end(&mut part).map_err(cut_off)? == 0 {
             return Err(cut_off("the answer has ended early"));

@@ -47,7 +47,10 @@ impl BackupCluster {
                     }
                     return Ok(backup);
                 }
-                Err(error) => return Err(error),
+                Err(error) => {
+                    backups.note_own_failure(backups.core.env().now(), &error);
+                    return Err(error);
+                }
             }
         }
     }
@@ -134,10 +137,11 @@ impl Attempt<'_> {
                         self.round.read(node, group, &mut hashed).await
                     }
                     Part::Rows(bytes) => {
+                        let size = bytes.len();
                         let rows = RowBatch::parse(bytes).map_err(|_| damaged())?;
                         let (next, written) = join(
                             self.round.read(node, group, &mut hashed),
-                            self.output.write(move |file| file.add_rows(group, rows)),
+                            self.output.write(size, move |file| file.add_rows(group, rows)),
                         )
                         .await;
                         written.map(|()| next)?
@@ -150,7 +154,7 @@ impl Attempt<'_> {
             if group == GroupId::META {
                 *self.meta.lock() = snapshot.head.clone();
             }
-            self.output.write(move |file| file.add_snapshot(group, snapshot)).await?;
+            self.output.write(snapshot.head.len(), move |file| file.add_snapshot(group, snapshot)).await?;
             self.report(|progress| progress.groups_done += 1);
         }
         Ok(())

@@ -40,6 +40,15 @@ impl BackupFolder {
         (Self::name_at(time) == name).then(|| self.0.join(name))
     }
 
+    /// Checks that the disk of the folder can take this many bytes, and still has the reserve that a node on the same disk needs.
+    ///
+    /// # Errors
+    ///
+    /// Fails with [`io::ErrorKind::StorageFull`] if it cannot.
+    pub fn check_room(&self, bytes: u64) -> io::Result<()> {
+        crate::storage::check_backup_room(&self.0, bytes)
+    }
+
     /// Returns the newest complete backup of a cluster, and its path.
     pub fn newest(&self, cluster: &str) -> Option<(PathBuf, ClusterBackup)> {
         let mut complete = self.list().ok()?.into_iter().filter_map(|(path, backup)| Some((path, backup?)));

@@ -12,6 +12,7 @@ mod error;
 mod folder;
 mod leader;
 mod manifest;
+pub(crate) mod news;
 mod output;
 pub(crate) mod protocol;
 pub(super) mod round;
@@ -20,7 +21,7 @@ mod tests;
 
 use std::fmt;
 use std::future::IntoFuture;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 
@@ -35,11 +36,11 @@ pub use self::error::ClusterBackupError;
 pub use self::folder::BackupFolder;
 use self::leader::Sessions;
 pub use self::manifest::ClusterBackup;
+use self::news::BackupNews;
 use self::protocol::{Answer, BackupMessage, Part};
 use super::polls::Polls;
 use crate::base::{NodeId, NodeKey};
 use crate::codec::{DecodeError, decode, encode};
-use crate::ledger::millis;
 use crate::net::Lane;
 use crate::net::wire::Kind;
 use crate::node::cluster::admission::Admission;
@@ -61,8 +62,7 @@ pub(crate) struct Backups {
     /// The number of attempts that this process has begun.
     attempts: AtomicU64,
     sessions: Sessions,
-    /// The newest backup of which this node has heard.
-    last: Mutex<Option<BackupReport>>,
+    news: Mutex<BackupNews>,
 }
 
 /// A complete backup of the cluster, and its place.
@@ -149,32 +149,8 @@ impl Backups {
             running: tokio::sync::Mutex::default(),
             attempts: AtomicU64::new(0),
             sessions: Sessions::default(),
-            last: Mutex::default(),
+            news: Mutex::default(),
         })
-    }
-
-    pub(crate) fn last(&self) -> Option<BackupReport> {
-        self.last.lock().clone()
-    }
-
-    /// Remembers a backup if it is the newest one.
-    pub(crate) fn note(&self, backup: Option<BackupReport>) {
-        let time_of = |backup: &Option<BackupReport>| backup.as_ref().map(|backup| backup.time_ms);
-        let mut last = self.last.lock();
-        if time_of(&backup) > time_of(&last) {
-            *last = backup;
-        }
-    }
-
-    /// Remembers a backup that this node has written into `folder`.
-    pub(crate) fn note_own(&self, folder: &Path, backup: &ClusterBackup) {
-        let name = folder.file_name().unwrap_or_default().to_string_lossy().into_owned();
-        self.note(Some(BackupReport {
-            node: self.core.id().clone(),
-            name,
-            time_ms: millis(backup.time),
-            bytes: backup.bytes,
-        }));
     }
 
     /// Handles a step of a backup.
@@ -187,6 +163,7 @@ impl Backups {
             BackupMessage::Ask { attempt, id, step } => self.take_step(from, attempt, id, step),
             BackupMessage::Answer { id, answer, .. } => self.core.calls().answered(from, id, answer),
             BackupMessage::End { attempt } => self.sessions.end(from, attempt),
+            BackupMessage::News(news) => self.hear(news),
         }
     }
 

@@ -9,7 +9,7 @@ use tokio::runtime::Handle;
 
 use super::ClusterBackupError;
 use crate::node::core::Core;
-use crate::storage::{ClusterFile, Identity};
+use crate::storage::{ClusterFile, Identity, check_backup_room, private};
 
 /// The data file, which is only used on blocking threads. Dropping this removes an unfinished file in the background.
 pub(super) struct Output<'a> {
@@ -25,6 +25,8 @@ impl<'a> Output<'a> {
         let path = folder.to_owned();
         let identity = Identity { node: core.id().clone(), cluster: core.system().name().to_owned() };
         let create = move |file: &mut Option<ClusterFile>| {
+            private::create_folder(&path)?;
+            check_backup_room(&path, 0)?;
             *file = ClusterFile::create(&path, &identity)?;
             Ok(file.is_some())
         };
@@ -32,11 +34,19 @@ impl<'a> Output<'a> {
         is_created.then_some(output).ok_or_else(|| ClusterBackupError::Occupied { folder: folder.to_owned() })
     }
 
+    /// Adds this many bytes of state, if the disk has room for them.
     pub(super) async fn write(
         &self,
+        bytes: usize,
         write: impl FnOnce(&ClusterFile) -> io::Result<()> + Send + 'static,
     ) -> Result<(), ClusterBackupError> {
-        self.with(|file| write(file.as_ref().ok_or_else(closed)?)).await
+        let folder = self.folder.to_owned();
+        self.with(move |file| {
+            // The pages of the file may be half empty.
+            check_backup_room(&folder, 2 * bytes as u64)?;
+            write(file.as_ref().ok_or_else(closed)?)
+        })
+        .await
     }
 
     /// Passes the file to `finish`, after the writes that are running.

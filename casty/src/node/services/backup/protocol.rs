@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
+use super::news::BackupNews;
 use crate::base::{GroupId, stable_hash_parts};
 use crate::storage::{LogEntry, LogPosition, Payload};
 
@@ -23,6 +24,8 @@ pub(crate) enum BackupMessage {
     End {
         attempt: u64,
     },
+    /// All that the sender knows about the results of backups. Level 3.
+    News(BackupNews),
 }
 
 /// The steps that the coordinator asks of a node, in this order.
