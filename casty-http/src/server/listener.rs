@@ -12,14 +12,13 @@ use futures_util::future::BoxFuture;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::{AbortHandle, Id, JoinSet};
 use tokio::time::{Instant, sleep, timeout};
-use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 
 use super::activity::{Activity, Shared};
 use super::connection;
 use super::requests::{Handler, Requests};
+use super::tls::Certificate;
 use crate::meters::ServerMeters;
-use crate::watched::Watched;
 
 /// The most connections that get a refusal at one time. A further one replaces the oldest.
 const REFUSALS_MAX: usize = 128;
@@ -42,7 +41,7 @@ const WARNING_PERIOD: Duration = Duration::from_secs(10);
 /// The connections of a server that runs.
 pub(super) struct Connections {
     address: SocketAddr,
-    tls: Option<Watched<TlsAcceptor, 2>>,
+    tls: Option<Certificate>,
     connections_max: usize,
     requests: Arc<Requests>,
     /// Answers the requests on connections beyond the limit.
@@ -57,12 +56,7 @@ pub(super) struct Connections {
 }
 
 impl Connections {
-    pub(super) fn new(
-        address: SocketAddr,
-        tls: Option<Watched<TlsAcceptor, 2>>,
-        connections_max: usize,
-        handler: Handler,
-    ) -> Self {
+    pub(super) fn new(address: SocketAddr, tls: Option<Certificate>, connections_max: usize, handler: Handler) -> Self {
         let meters = Arc::new(ServerMeters::new(address.port()));
         Self {
             address,
@@ -124,7 +118,7 @@ impl Connections {
     }
 
     fn admit(&mut self, socket: TcpStream) {
-        let tls = self.tls.as_ref().map(Watched::get);
+        let tls = self.tls.as_ref().map(|certificate| certificate.get().acceptor);
         // With a token of its own, a connection does not compete with the others for a lock.
         let stopping = self.stopping.child_token();
         let activity = Activity::new();

@@ -16,12 +16,12 @@ use std::{fmt, io};
 
 use bytes::Bytes;
 use casty::BoxError;
+use casty::monitor::Monitor;
 use casty::text::label;
 use futures_util::FutureExt;
-use futures_util::future::BoxFuture;
+use futures_util::future::{BoxFuture, select};
 use http::{Request, Response};
 use tokio::net::TcpListener;
-use tokio_rustls::TlsAcceptor;
 use tower_service::Service;
 
 use self::listener::Connections;
@@ -48,7 +48,8 @@ const HTTP_CONNECTIONS_MAX: usize = 1_024;
 pub struct Server {
     listener: TcpListener,
     address: SocketAddr,
-    tls: Option<Watched<TlsAcceptor, 2>>,
+    tls: Option<tls::Certificate>,
+    monitor: Option<Monitor>,
     connections_max: Option<usize>,
 }
 
@@ -78,7 +79,7 @@ impl Server {
         async move {
             let bound = TcpListener::bind(&address).await.and_then(|listener| Ok((listener.local_addr()?, listener)));
             let (address, listener) = bound.map_err(|cause| BindError { address, cause })?;
-            Ok(Self { listener, address, tls: None, connections_max: None })
+            Ok(Self { listener, address, tls: None, monitor: None, connections_max: None })
         }
         .boxed()
     }
@@ -89,7 +90,14 @@ impl Server {
     ///
     /// Fails if a file cannot be read, or if the key does not belong to the first certificate.
     pub fn tls(self, cert_file: impl Into<PathBuf>, key_file: impl Into<PathBuf>) -> Result<Self, FileError> {
-        Ok(Self { tls: Some(Watched::open([cert_file.into(), key_file.into()], tls::acceptor)?), ..self })
+        let certificate = Watched::open([cert_file.into(), key_file.into()], tls::certified)?;
+        Ok(Self { tls: Some(Arc::new(certificate)), ..self })
+    }
+
+    /// Has the health and the metrics of a node [warn](Monitor::set_https_certificate) before the certificate of this server expires.
+    /// [`run`](crate::run) does that for its servers.
+    pub fn report_to(self, monitor: Monitor) -> Self {
+        Self { monitor: Some(monitor), ..self }
     }
 
     /// Sets the most open connections. Default: 1,024, or a quarter of the process's limit of open files if that is less.
@@ -139,7 +147,7 @@ impl Server {
     }
 
     fn serve_boxed(self, handler: Handler, stop: BoxFuture<'static, ()>) -> BoxFuture<'static, ()> {
-        let Self { listener, address, tls, connections_max } = self;
+        let Self { listener, address, tls, monitor, connections_max } = self;
         if tls.is_none() && !address.ip().to_canonical().is_loopback() {
             tracing::warn!(%address, "serving HTTP without TLS; set a certificate, unless a proxy encrypts the traffic");
         }
@@ -157,7 +165,10 @@ impl Server {
             }
             handler(request)
         });
-        Connections::new(address, tls, connections_max, handler).run(listener, stop).boxed()
+        let serving = Connections::new(address, tls.clone(), connections_max, handler).run(listener, stop).boxed();
+        let Some((certificate, monitor)) = tls.zip(monitor) else { return serving };
+        let reporting = tls::Reporter { certificate, monitor, port: address.port() }.run().boxed();
+        select(serving, reporting).map(drop).boxed()
     }
 }
 

@@ -40,6 +40,10 @@ pub(crate) struct Mesh {
     other_cluster: Mutex<Option<(String, Instant)>>,
     /// The nodes that have refused the secret of this node.
     pub(super) refused_by: Mutex<Recent>,
+    /// The addresses whose names this node has lately failed to look up.
+    pub(super) unresolved: Mutex<Recent>,
+    /// The latest errors of discoveries.
+    pub(super) undiscovered: Mutex<Recent>,
     /// The hosts whose secrets this node has refused.
     pub(super) refused: Mutex<Recent>,
     pub(crate) timings: Timings,
@@ -91,6 +95,8 @@ impl Mesh {
             has_joined: AtomicBool::new(false),
             other_cluster: Mutex::default(),
             refused_by: Mutex::default(),
+            unresolved: Mutex::default(),
+            undiscovered: Mutex::default(),
             refused: Mutex::default(),
             timings: settings.timings,
             compression: settings.compression,

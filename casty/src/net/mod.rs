@@ -108,6 +108,16 @@ impl Cluster {
         self.mesh.other_cluster()
     }
 
+    /// Returns the addresses whose names this node has lately failed to look up.
+    pub(crate) fn unresolved(&self) -> Vec<String> {
+        self.mesh.unresolved.lock().addresses()
+    }
+
+    /// Returns a recent error of a discovery.
+    pub(crate) fn discovery_error(&self) -> Option<String> {
+        self.mesh.undiscovered.lock().addresses().pop()
+    }
+
     /// Returns with whom handshakes have lately failed because of the secret.
     pub(crate) fn wrong_secrets(&self) -> WrongSecrets {
         let dialled = self.mesh.refused_by.lock().addresses();

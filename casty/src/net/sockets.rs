@@ -18,6 +18,12 @@ pub trait Net: Send + Sync + 'static {
 
     /// Connects to an address. The name is resolved again for each attempt.
     fn connect<'a>(&'a self, addr: &'a str) -> BoxFuture<'a, io::Result<Box<dyn Stream>>>;
+
+    /// Only resolves the name in an address. A node calls this after a failed connection, to find out whether its DNS is the cause. The
+    /// default implementation succeeds.
+    fn look_up<'a>(&'a self, _addr: &'a str) -> BoxFuture<'a, io::Result<()>> {
+        std::future::ready(Ok(())).boxed()
+    }
 }
 
 /// A socket that accepts connections.
@@ -81,6 +87,10 @@ impl Net for TcpNet {
             Ok(Box::new(stream) as Box<dyn Stream>)
         }
         .boxed()
+    }
+
+    fn look_up<'a>(&'a self, addr: &'a str) -> BoxFuture<'a, io::Result<()>> {
+        async move { lookup_host(addr).await.map(drop) }.boxed()
     }
 }
 

@@ -26,11 +26,15 @@ pub(super) struct Recent(Vec<(String, Instant)>);
 
 impl Recent {
     pub(super) fn add(&mut self, address: &str) {
-        self.0.retain(|(known, _)| known != address);
+        self.remove(address);
         if self.0.len() == WRONG_SECRETS_MAX {
             self.0.remove(0);
         }
         self.0.push((address.to_owned(), Instant::now()));
+    }
+
+    pub(super) fn remove(&mut self, address: &str) {
+        self.0.retain(|(known, _)| known != address);
     }
 
     /// Returns the addresses in their order.

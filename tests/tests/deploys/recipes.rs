@@ -298,8 +298,9 @@ async fn a_new_entity_type() {
     card.ask(Change).await.unwrap();
     let test = Test { cluster, card };
     assert!(test.change_with(&old).await.is_err());
-    all_is_well(test.cluster.node()).await;
+    finding(test.cluster.node(), Status::Degraded, "No node runs the entity type `card`").await;
     assert_eq!(test.change_with(&new).await.unwrap(), "2");
+    all_is_well(test.cluster.node()).await;
 }
 
 /// Defines a card that handles both versions of the credit, and plans this one.

@@ -1,5 +1,6 @@
 //! Maintains the link with a peer. Whenever there is no link, this node dials the peer or asks the peer to dial.
 
+use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -38,7 +39,7 @@ pub(crate) async fn keep(mesh: Arc<Mesh>, key: NodeKey) {
             Err(HandshakeError::OtherNode { found, .. }) if found.id != target.member.id => {
                 tracing::debug!(addr = %label(&target.member.addr), found = %label(&found), "another node answered");
             }
-            Err(error) => handle_link_error(&mesh, &target.member.addr, &error),
+            Err(error) => handle_dial_error(&mesh, &target.member.addr, &error).await,
         }
         tokio::select! {
             () = sleep(backoff.next_delay(&mut rng)) => {}
@@ -80,8 +81,23 @@ impl Connector<'_> {
     }
 }
 
+/// Handles a failed attempt to reach an address. If nobody has answered, it first finds out whether this node can look up the name.
+pub(super) async fn handle_dial_error(mesh: &Arc<Mesh>, addr: &str, error: &HandshakeError) {
+    if error.is_broken() || matches!(error, HandshakeError::TimedOut { .. }) {
+        // The error of the connection cannot tell a silent name server from a silent peer.
+        let looked_up = timeout(mesh.timings.handshake_max, mesh.net.look_up(addr)).await;
+        if let Err(error) = looked_up.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())) {
+            mesh.unresolved.lock().add(addr);
+            mesh.failures.log_broken(addr, "cannot look up the name of a peer; check the DNS of this node", &error);
+            return;
+        }
+    }
+    mesh.unresolved.lock().remove(addr);
+    handle_link_error(mesh, addr, error);
+}
+
 /// Logs why there is no link, and acts on the information that a refusal contains.
-pub(super) fn handle_link_error(mesh: &Arc<Mesh>, addr: &str, error: &HandshakeError) {
+fn handle_link_error(mesh: &Arc<Mesh>, addr: &str, error: &HandshakeError) {
     if let HandshakeError::OtherCluster { ours: Some(_), theirs: Some(_) } = error {
         mesh.meet_other_cluster(addr);
     }
@@ -151,6 +167,10 @@ pub(super) async fn check(mesh: &Arc<Mesh>, dialler: &Member) -> Result<(), Reas
         Ok(Ok(dialled)) if dialled.member.key == dialler.key => return Ok(()),
         Ok(Ok(dialled)) => format!("{} answers at that address", dialled.member),
         Ok(Err(HandshakeError::Leaving)) => return Err(Reason::Leaving),
+        // Otherwise the log of the dialler would send its operator to the wrong node.
+        Ok(Err(HandshakeError::Frame(_))) | Err(_) if mesh.unresolved.lock().addresses().contains(&dialler.addr) => {
+            format!("the DNS of {} does not resolve that name", mesh.me.id)
+        }
         Ok(Err(error)) => {
             // The refusal may mean that this node itself was replaced by a newer incarnation.
             if let HandshakeError::Superseded { .. } = error {

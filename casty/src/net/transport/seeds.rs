@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::handshake::DialledConnection;
-use super::keep::handle_link_error;
+use super::keep::handle_dial_error;
 use super::peers::INTRODUCED_FOR;
 use crate::base::{BoxError, CollectTree, label};
 use crate::net::Discovery;
@@ -90,7 +90,10 @@ pub(crate) async fn discover(mesh: Arc<Mesh>, discovery: Arc<dyn Discovery>) {
                     backoff.reset();
                 }
             }
-            Err(error) => mesh.failures.log("discovery", "cannot discover the addresses of the cluster", &error),
+            Err(error) => {
+                mesh.undiscovered.lock().add(&error.to_string());
+                mesh.failures.log("discovery", "cannot discover the addresses of the cluster", &error);
+            }
         }
         let delay = if mesh.links.any() { DISCOVER_EVERY } else { backoff.next_delay(&mut rng) };
         tokio::select! {
@@ -153,7 +156,7 @@ async fn follow_seed(mesh: &Arc<Mesh>, addr: &str) {
                     }
                 }
             }
-            Err(error) => handle_link_error(mesh, addr, &error),
+            Err(error) => handle_dial_error(mesh, addr, &error).await,
         }
         tokio::select! {
             () = sleep(backoff.next_delay(&mut rng)) => {}

@@ -1,5 +1,6 @@
 //! Certificates that can be replaced while the node runs.
 
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -27,6 +28,19 @@ pub(crate) struct CertificateState {
     pub(crate) is_due: bool,
     /// Why the node could not start with its files, or its peers would refuse it.
     pub(crate) fault: Option<String>,
+}
+
+impl CertificateState {
+    /// Returns the state of a certificate in DER, whoever has signed it. `None` if it cannot be read.
+    pub(crate) fn of(certificate: &[u8]) -> Option<Self> {
+        Some(Self::valid_in(&super::load::validity_of(certificate)?))
+    }
+
+    fn valid_in(validity: &RangeInclusive<u64>) -> Self {
+        let expires = *validity.end();
+        let lead = (expires.saturating_sub(*validity.start()) / 5).min(RENEWAL_MAX.as_secs());
+        Self { expires, is_due: UnixTime::now().as_secs() + lead >= expires, fault: None }
+    }
 }
 
 /// The current certificates, and the files that they came from.
@@ -70,11 +84,8 @@ impl Certificates {
     pub(super) fn state(&self, name: Option<ServerName<'_>>) -> Option<CertificateState> {
         let state = self.state.lock();
         let loaded = state.loaded.as_ref()?;
-        let (begins, expires) = loaded.validity.clone().into_inner();
-        let lead = (expires.saturating_sub(begins) / 5).min(RENEWAL_MAX.as_secs());
-        let is_due = UnixTime::now().as_secs() + lead >= expires;
         let fault = state.last_error.clone().or_else(|| loaded.refusal_as(&name?));
-        Some(CertificateState { expires, is_due, fault })
+        Some(CertificateState { fault, ..CertificateState::valid_in(&loaded.validity) })
     }
 
     /// Returns the certificates in the files if they are valid. Otherwise returns the last valid ones.

@@ -159,6 +159,14 @@ impl Files {
     }
 }
 
+/// Returns when one certificate is valid. This needs no CA, because the verifier checks the time before it looks for the issuer.
+pub(super) fn validity_of(certificate: &[u8]) -> Option<RangeInclusive<u64>> {
+    let certificate = CertificateDer::from(certificate);
+    let parsed = ParsedCertificate::try_from(&certificate).ok()?;
+    let roots = RootCertStore::empty();
+    Some(validity(|time| verify_server_cert_signed_by_trust_anchor(&parsed, &roots, &[], time, &[])))
+}
+
 /// Returns when a chain of certificates is valid. The verifier names the limit that a time exceeds, so no second parser is necessary.
 fn validity(verify: impl Fn(UnixTime) -> Result<(), rustls::Error>) -> RangeInclusive<u64> {
     let fault_at = |seconds| match verify(UnixTime::since_unix_epoch(Duration::from_secs(seconds))) {

@@ -164,6 +164,17 @@ mod tests {
     }
 
     #[test]
+    fn a_cut_is_blamed_on_the_node_that_cannot_look_up_the_other_one() {
+        let topology = topology();
+        let mut survey = survey(&topology, "abcde", "", |_| {});
+        survey.addresses.insert(key('a'), "a:1".to_owned());
+        survey.vitals.get_mut(&key('a')).unwrap().troubles.unreached.insert(key('b'));
+        survey.vitals.get_mut(&key('b')).unwrap().troubles.faults.unresolved.push("a:1".to_owned());
+        let texts: Vec<_> = survey.findings(StuckCount::default()).into_iter().map(|it| it.text).collect();
+        assert_eq!(texts, ["b cannot look up the name of a."]);
+    }
+
+    #[test]
     fn a_replica_that_lags_or_is_silent_does_not_count() {
         let topology = topology();
         let [first, second, third] = replicas(&topology);
