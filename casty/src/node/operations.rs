@@ -23,8 +23,8 @@ impl Node {
         StartMirror::new(self.inner.mirroring.clone(), name.into(), Box::new(sink))
     }
 
-    /// Takes a snapshot of every group on every node, and removes all log entries that were committed before this call. This is one
-    /// step of [erasing deleted entities](crate::guide::entities#deleting-and-listing). Calls continue meanwhile. An [archive](crate::archive) first gets a
+    /// Takes a snapshot of every group on every node, and removes all log entries that were committed before this call. Their bytes
+    /// stay in the files until [`Monitor::compact`] rewrites these. Calls continue meanwhile. An [archive](crate::archive) first gets a
     /// point with these entries. If that fails, it gets a gap.
     ///
     /// # Errors

@@ -98,6 +98,13 @@ pub trait Stores: Send + Sync + 'static {
         ready(Err(BackupError::InMemory)).boxed()
     }
 
+    /// Rewrites the files of the store, so that they lack all data that was removed before this call. The store can be written at the
+    /// same time. The default fails, unless the store has no durable [groups](Self::groups).
+    fn rewrite(&self) -> BoxFuture<'static, io::Result<()>> {
+        let unsupported = || io::Error::new(io::ErrorKind::Unsupported, "its store cannot rewrite its files");
+        ready(self.groups().and_then(|groups| if groups.is_empty() { Ok(()) } else { Err(unsupported()) })).boxed()
+    }
+
     /// Returns whether the store discarded unusable data of an earlier process when it was opened, and is empty for that reason.
     /// The caller saves this fact in the node's record.
     fn has_lost(&self) -> bool {

@@ -19,6 +19,7 @@ mod replies;
 mod search;
 mod task;
 mod unsent;
+mod unstarted;
 mod watching;
 
 use std::sync::Arc;
@@ -98,6 +99,7 @@ pub(crate) struct Region {
     /// In simulations: the number of open requests whose callers have given them up.
     #[cfg(feature = "sim-core")]
     given_up: AtomicUsize,
+    pub(crate) unstarted: unstarted::Unstarted,
 }
 
 /// The events since the region's task last checked.
@@ -142,6 +144,7 @@ enum Signal {
     Passivate,
     /// Look for sessions and notes whose origins are gone.
     Expire,
+    EndUnusedSessions,
     /// The group has stopped.
     Stopped,
 }
@@ -195,6 +198,7 @@ impl Region {
             group: parts.group.id(),
             replies: parts.replies.clone(),
             level: parts.entity_types.level().clone(),
+            unstarted: unstarted::Unstarted::default(),
             gate: HandlerGate::default(),
             draining: Arc::default(),
             winding_down: Default::default(),
@@ -239,6 +243,11 @@ impl Region {
     /// Returns the latest announcement of this region. It is empty if the region was never open.
     pub(crate) fn announced(&self) -> Vec<Leading> {
         self.announced.lock().clone()
+    }
+
+    /// Has the table drop the sessions that have ended, with their replies. By itself, the region does that only if there are many.
+    pub(crate) fn end_unused_sessions(&self) {
+        self.signal(Signal::EndUnusedSessions);
     }
 
     pub(crate) fn is_open(&self) -> bool {

@@ -180,6 +180,13 @@ impl<R: Kept> SessionTable<R> {
         self.sessions.iter().map(|(id, session)| RequestId { session: *id, sequence: session.last() })
     }
 
+    /// Iterates over all recorded answers.
+    pub(super) fn replies(&self) -> impl Iterator<Item = (RequestId, &R)> {
+        self.sessions.iter().flat_map(|(id, session)| {
+            session.replies.iter().map(move |(sequence, reply)| (RequestId { session: *id, sequence }, reply))
+        })
+    }
+
     /// Returns whether an origin is refused.
     pub(crate) fn is_expired(&self, origin: NodeKey) -> bool {
         self.expired.origins.contains(&origin)

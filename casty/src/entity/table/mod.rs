@@ -15,6 +15,7 @@ mod look;
 mod maps;
 pub(crate) mod mirrors;
 mod record;
+mod remains;
 mod replay;
 mod row;
 mod run_lists;
@@ -40,6 +41,8 @@ pub(crate) use record::{
     Command, Record, Reply, Step, add_steps, decode_command, encode_batch_header, encode_end_sessions, encode_expire,
     encode_mirror_step, encode_split, is_split,
 };
+pub use remains::RemainsKind;
+pub(crate) use remains::{Hits, Subject};
 pub(crate) use replay::Replay;
 use row::describe_row;
 pub(crate) use row::{Row, RowInfo};

@@ -72,11 +72,16 @@ impl Compaction {
 
     /// Removes all log entries that were committed before the call, on all nodes. `archive` runs when it is known which these are.
     pub(crate) async fn compact(&self, archive: BoxFuture<'_, ()>) -> Result<(), CompactError> {
+        self.compact_through(archive).await.map(drop)
+    }
+
+    /// Works like [`compact`](Self::compact), and returns the last removed entries.
+    pub(super) async fn compact_through(&self, archive: BoxFuture<'_, ()>) -> Result<Indexes, CompactError> {
         let through = self.committed_indexes().await?;
         archive.await;
         self.purge_everywhere(&through).await?;
         tracing::info!(groups = through.len(), "all nodes have compacted their logs");
-        Ok(())
+        Ok(through)
     }
 
     /// Returns an index for each group that includes all entries that were committed before.
@@ -140,7 +145,8 @@ impl Compaction {
         });
     }
 
-    async fn purge(&self, through: &Indexes) -> Purged {
+    /// Purges the logs of this node.
+    pub(super) async fn purge(&self, through: &Indexes) -> Purged {
         let groups = self.core.host().groups();
         let all = async {
             for some in groups.chunks(GROUPS_AT_ONCE) {

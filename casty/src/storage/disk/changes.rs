@@ -143,6 +143,7 @@ impl<'a> Tables<'a> {
             Work::Checkpoint(checkpoint) => return self.replace_snapshot(checkpoint),
             Work::Stage(generation, batch) => {
                 for (key, value) in batch.iter() {
+                    self.moments.note_change(*generation, key);
                     rows::put(&mut self.rows, *generation, key, value)?;
                 }
             }
@@ -225,7 +226,8 @@ impl<'a> Tables<'a> {
         let (owned, key) = (self.owned(generation)?, sweep_key(generation));
         let cursor = self.node.remove(&*key)?.map(|cursor| cursor.value().to_vec());
         let Some(from) = (if owned == 0 { Some(Vec::new()) } else { cursor }) else { return Ok(false) };
-        let Some(next) = rows::sweep(&mut self.rows, generation, &from, owned)? else { return Ok(false) };
+        let removed = |key: &[u8]| self.moments.note_change(generation, key);
+        let Some(next) = rows::sweep(&mut self.rows, generation, &from, owned, &removed)? else { return Ok(false) };
         if owned != 0 {
             self.node.insert(&*key, &*next)?;
         }
@@ -289,6 +291,7 @@ impl<'a> Tables<'a> {
                 if is_read {
                     self.moments.preserve(&mut self.rows, rows.generation, key)?;
                 }
+                self.moments.note_change(rows.generation, key);
                 let before = match value {
                     Some(value) => rows::put(&mut self.rows, rows.generation, key, value)?,
                     None => rows::delete(&mut self.rows, rows.generation, key)?,

@@ -132,6 +132,7 @@ impl StoreFile {
 
     /// Applies all work atomically. The work is on the disk when this returns, or in a lazy journal. Returns the follow-up work.
     pub(super) fn write<'a>(&self, work: impl Iterator<Item = &'a Work> + Clone) -> Result<Vec<Work>, StoreError> {
+        let _writing = self.writing.lock();
         match &self.journal {
             Journal::None => self.transact(|tables| apply(tables, work), |write, _| self.commit(write)),
             Journal::Synced(journal) if self.is_added(journal.add(work.clone())) => Ok(Vec::new()),
@@ -171,6 +172,7 @@ impl StoreFile {
 
     /// Syncs the file, so that it needs no journal.
     pub(super) fn finish(&self) -> Result<(), StoreError> {
+        let _writing = self.writing.lock();
         match &self.journal {
             Journal::Synced(journal) if journal.has_begun() => {
                 self.write_with_backlog(journal, [].iter(), false).map(drop)
@@ -181,6 +183,27 @@ impl StoreFile {
                 journal.marker.iter().for_each(Marker::set_synced);
                 Ok(())
             }
+        }
+    }
+
+    /// Syncs the file, so that it needs no present frame. The caller holds `writing`.
+    pub(super) fn outdate_journal(&self) -> Result<(), StoreError> {
+        match &self.journal {
+            Journal::None => Ok(()),
+            Journal::Synced(journal) => self.write_with_backlog(journal, [].iter(), journal.has_begun()).map(drop),
+            Journal::Lazy(journal) => {
+                journal.restart(self.guarded(|database| self.commit_next_epoch(database.begin_write()?, false))?);
+                Ok(())
+            }
+        }
+    }
+
+    /// Removes the bytes of all frames, which must be [outdated](Self::outdate_journal).
+    pub(super) fn wipe_journal(&self) -> io::Result<()> {
+        match &self.journal {
+            Journal::None => Ok(()),
+            Journal::Synced(journal) => journal.wipe(),
+            Journal::Lazy(journal) => journal.wipe(),
         }
     }
 

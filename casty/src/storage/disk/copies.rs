@@ -20,6 +20,17 @@ const BYTES_AT_ONCE: usize = 4 << 20;
 
 /// Copies everything, as of one point in time. The source file can be written at the same time.
 pub(super) fn whole(read: &ReadTransaction, backlog: &Backlog, to: &Database) -> Result<(), redb::Error> {
+    all_but_rows(read, to)?;
+    copy(read, to, ROWS, ..)?;
+    let write = to.begin_write()?;
+    Tables::open(&write, &Moments::default())?.append_all(backlog)?;
+    // The copy needs no journal.
+    tables::begin_next_epoch(&write, false)?;
+    Ok(write.commit()?)
+}
+
+/// Copies the logs, the votes, the heads of the snapshots, and the data of the node itself.
+pub(super) fn all_but_rows(read: &ReadTransaction, to: &Database) -> Result<(), redb::Error> {
     copy(read, to, NODE, ..)?;
     copy(read, to, ENTRIES, ..)?;
     copy(read, to, PURGED, ..)?;
@@ -28,13 +39,7 @@ pub(super) fn whole(read: &ReadTransaction, backlog: &Backlog, to: &Database) ->
         copy(read, to, FORGOTTEN, ..)?;
     }
     copy(read, to, SNAPSHOTS, ..)?;
-    copy(read, to, PARTS, ..)?;
-    copy(read, to, ROWS, ..)?;
-    let write = to.begin_write()?;
-    Tables::open(&write, &Moments::default())?.append_all(backlog)?;
-    // The copy needs no journal.
-    tables::begin_next_epoch(&write, false)?;
-    Ok(write.commit()?)
+    copy(read, to, PARTS, ..)
 }
 
 /// Copies a group, for a node that has never had a log of the group.

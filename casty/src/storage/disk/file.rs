@@ -5,9 +5,10 @@ use std::io::{self, Read};
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::time::Duration;
 
+use parking_lot::{Mutex, RwLock};
 use redb::backends::FileBackend;
 use redb::{Builder, Database, ReadTransaction, ReadableDatabase, StorageBackend};
 
@@ -29,17 +30,29 @@ use crate::storage::private::{self, sync_folder};
 
 pub(super) const FILE: &str = "casty.redb";
 
-/// The name of the file while it is created.
+/// The name of the file while it is created or [rewritten](super::rewrite).
 pub(super) const UNFINISHED: &str = "casty.redb.new";
 
 /// The first bytes of every redb file.
 const SIGNATURE: &[u8] = b"redb";
 
+/// A file that redb has opened.
+pub(super) struct OpenDatabase {
+    pub(super) database: Database,
+    /// Whether it is the file of the node, and neither an unfinished copy nor a replaced file.
+    pub(super) is_current: Arc<AtomicBool>,
+}
+
 /// The open file.
 pub(super) struct StoreFile {
     path: PathBuf,
     // Dropped before the lock, so that the folder is released after the file is closed.
-    database: Database,
+    database: RwLock<Arc<OpenDatabase>>,
+    pub(super) cache_bytes: usize,
+    /// Held while the file or its journal is written.
+    pub(super) writing: Mutex<()>,
+    /// Held during a whole rewrite.
+    pub(super) rewriting: Mutex<()>,
     pub(super) full_disk: Arc<FullDisk>,
     pub(super) read_pace: Arc<ReadPace>,
     /// `None` for a simulated disk.
@@ -84,6 +97,7 @@ impl StoreFile {
         if let Some((level, release)) = store.read(tables::read_level)?.filter(|(level, _)| *level > newest) {
             return Err(StoreError::Later { folder: folder.to_owned(), level, release });
         }
+        super::rewrite::remove_copy(folder).map_err(io)?;
         let syncs_frames = settings.fsync == Fsync::EveryCommit;
         if let Some(leftovers) = store.leftovers(last_run, || unsynced::read_journal(folder))? {
             // Without a marker, an earlier release would write lazy frames in the same epoch.
@@ -135,8 +149,9 @@ impl StoreFile {
     ) -> Result<Self, StoreError> {
         let full_disk = Arc::<FullDisk>::default();
         let read_pace = Arc::new(ReadPace::of(identity.node.as_str()));
+        let is_current = Arc::new(AtomicBool::new(true));
         let (database, owner) = guarded(&path, || {
-            let file = PatientFile::new(backend()?, full_disk.clone(), read_pace.clone());
+            let file = PatientFile::new(backend()?, full_disk.clone(), read_pace.clone(), is_current.clone());
             let database = Database::builder().set_cache_size(settings.cache_bytes).create_with_backend(file)?;
             let owner = tables::read_owner(&database.begin_read()?)?;
             Ok((database, owner))
@@ -145,7 +160,10 @@ impl StoreFile {
         let moments = Moments::default();
         let store = Self {
             path,
-            database,
+            database: RwLock::new(Arc::new(OpenDatabase { database, is_current })),
+            cache_bytes: settings.cache_bytes,
+            writing: Mutex::default(),
+            rewriting: Mutex::default(),
             full_disk,
             read_pace,
             free_space,
@@ -195,7 +213,10 @@ impl StoreFile {
         })?;
         let store = Self {
             path,
-            database,
+            database: RwLock::new(Arc::new(OpenDatabase { database, is_current: Arc::default() })),
+            cache_bytes: DiskSettings::default().cache_bytes,
+            writing: Mutex::default(),
+            rewriting: Mutex::default(),
             full_disk: Arc::default(),
             read_pace: Arc::default(),
             free_space: None,
@@ -223,9 +244,14 @@ impl StoreFile {
         &self.moments
     }
 
-    /// Returns the database, to copy other data into it.
-    pub(super) fn database(&self) -> &Database {
-        &self.database
+    /// Returns the present database.
+    pub(super) fn database(&self) -> Arc<OpenDatabase> {
+        self.database.read().clone()
+    }
+
+    /// Continues with a copy that has the same content. Reads that have begun keep the old file.
+    pub(super) fn set_database(&self, copy: OpenDatabase) {
+        *self.database.write() = Arc::new(copy);
     }
 
     /// Returns how much space there is for further writes.
@@ -281,7 +307,7 @@ impl StoreFile {
 
     /// Passes the open database to `call`, and turns panics of redb into errors.
     pub(super) fn guarded<T>(&self, call: impl FnOnce(&Database) -> Result<T, redb::Error>) -> Result<T, StoreError> {
-        guarded(&self.path, || call(&self.database))
+        guarded(&self.path, || call(&self.database().database))
     }
 }
 
@@ -300,7 +326,7 @@ pub(super) fn builder() -> Builder {
 }
 
 /// Runs `call` and turns panics of redb into errors. A damaged file can cause a panic.
-fn guarded<T>(path: &Path, call: impl FnOnce() -> Result<T, redb::Error>) -> Result<T, StoreError> {
+pub(super) fn guarded<T>(path: &Path, call: impl FnOnce() -> Result<T, redb::Error>) -> Result<T, StoreError> {
     let file = path.to_owned();
     match catch_unwind(AssertUnwindSafe(call)) {
         Ok(Ok(done)) => Ok(done),

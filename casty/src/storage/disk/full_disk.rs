@@ -93,6 +93,8 @@ pub(super) struct PatientFile<B> {
     unsynced: Mutex<Unsynced>,
     /// Whether some of these writes may not be in the file, because the disk was full.
     is_incomplete: AtomicBool,
+    /// Only the file of the node waits. An unfinished copy and a replaced file fail, because their removal frees space.
+    is_current: Arc<AtomicBool>,
 }
 
 /// The writes since the last sync. If the disk is full, they are written again before the next one: a sync that fails may drop
@@ -105,8 +107,8 @@ struct Unsynced {
 }
 
 impl<B: StorageBackend> PatientFile<B> {
-    pub(super) fn new(file: B, disk: Arc<FullDisk>, pace: Arc<ReadPace>) -> Self {
-        Self { pace, file, disk, unsynced: Mutex::default(), is_incomplete: AtomicBool::new(false) }
+    pub(super) fn new(file: B, disk: Arc<FullDisk>, pace: Arc<ReadPace>, is_current: Arc<AtomicBool>) -> Self {
+        Self { pace, file, disk, unsynced: Mutex::default(), is_incomplete: AtomicBool::new(false), is_current }
     }
 
     /// Syncs the file. If the disk was full and this is a `commit`, all writes since the last sync are repeated first.
@@ -139,6 +141,9 @@ impl<B: StorageBackend> StorageBackend for PatientFile<B> {
     }
 
     fn set_len(&self, length: u64) -> io::Result<()> {
+        if !self.is_current.load(Ordering::Acquire) {
+            return self.file.set_len(length);
+        }
         // Most file systems need no space for this. On others, reads wait too.
         while let Err(why) = self.file.set_len(length) {
             if !is_full(&why) || !self.disk.wait(&why) {
@@ -150,6 +155,9 @@ impl<B: StorageBackend> StorageBackend for PatientFile<B> {
     }
 
     fn sync_data(&self) -> io::Result<()> {
+        if !self.is_current.load(Ordering::Acquire) {
+            return self.file.sync_data();
+        }
         let commit = self.disk.is_committing.load(Ordering::Relaxed);
         loop {
             match self.sync(commit) {
@@ -165,6 +173,9 @@ impl<B: StorageBackend> StorageBackend for PatientFile<B> {
     }
 
     fn write(&self, offset: u64, data: &[u8]) -> io::Result<()> {
+        if !self.is_current.load(Ordering::Acquire) {
+            return self.file.write(offset, data);
+        }
         let mut unsynced = self.unsynced.lock();
         match self.file.write(offset, data) {
             Err(why) if is_full(&why) && self.disk.may_wait() => {

@@ -72,6 +72,13 @@ impl LazyJournal {
         result.map(|()| true)
     }
 
+    /// Removes all frames. The present epoch must have none.
+    pub(super) fn wipe(&self) -> io::Result<()> {
+        debug_assert_eq!(self.written.lock().next.offset, 0, "the store's file lacks some frames");
+        self.file.set_len(0)?;
+        self.file.sync_data()
+    }
+
     /// Begins again from the start, because the file is synced.
     pub(super) fn restart(&self, epoch: u64) {
         *self.written.lock() = Written { next: FramePlace::first(epoch), bytes: 0 };

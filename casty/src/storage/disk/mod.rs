@@ -26,6 +26,7 @@ mod point_in_time;
 mod read_ahead;
 mod read_only;
 mod read_pace;
+mod rewrite;
 mod rows;
 mod settings;
 #[cfg(feature = "testkit")]
@@ -65,7 +66,7 @@ use writer::Writer;
 
 pub(crate) use cluster_file::ClusterFile;
 pub use error::StoreError;
-pub(crate) use free_space::used_and_free;
+pub(crate) use free_space::{check_backup_room, used_and_free};
 pub use identity::Identity;
 pub(crate) use offline::{OfflineFile, StoredGroup};
 pub use settings::{DiskSettings, Fsync};
@@ -289,6 +290,20 @@ impl Stores for DiskStores {
         let file = self.writer.file();
         let copied = spawn_blocking(move || Ok(file?.back_up(&folder)?));
         copied.map(|copied| copied.unwrap_or_else(|ended| Err(BackupError::Io(io::Error::other(ended))))).boxed()
+    }
+
+    fn rewrite(&self) -> BoxFuture<'static, io::Result<()>> {
+        let writer = self.writer.clone();
+        async move {
+            if !writer.has_thread() {
+                return Err(io::Error::other("its store is closed or simulated"));
+            }
+            // The rewrite ends when this future is dropped.
+            let (caller, _waiting) = tokio::sync::oneshot::channel::<()>();
+            let mut check = move |_| if caller.is_closed() { Err(io::ErrorKind::Interrupted.into()) } else { Ok(()) };
+            spawn_blocking(move || rewrite::rewrite(&writer, &mut check)).await?
+        }
+        .boxed()
     }
 
     fn has_lost(&self) -> bool {

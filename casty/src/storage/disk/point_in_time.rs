@@ -4,13 +4,15 @@
 //! any table. The file would then grow by everything that is written while a large table is sent to another node. Instead, before
 //! a row changes that a reader has not reached yet, the old row is copied for that reader to a separate generation.
 
+use std::collections::BTreeSet;
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 use parking_lot::{Mutex, MutexGuard};
 use redb::StorageError;
 
-use super::rows::{self, Generation, ROWS, RowsTable};
+use super::rows::{self, Generation, ROWS, RowAddress, RowsTable};
 use super::work::Work;
 use super::writer::Writer;
 use crate::base::Buckets;
@@ -22,6 +24,8 @@ pub(super) struct Moments {
     readers: Mutex<Readers>,
     /// Held while the file is written.
     writes: Mutex<()>,
+    /// The changed rows that a [rewrite](super::rewrite) has to copy again, while one is under way.
+    changed: Mutex<Option<BTreeSet<RowAddress>>>,
 }
 
 #[derive(Default)]
@@ -49,6 +53,24 @@ impl Moments {
         self.writes.lock()
     }
 
+    /// Returns the rows that have changed since the last call, and notes further ones. `None` if a transaction takes longer than `wait`.
+    pub(super) fn take_changes(&self, wait: Duration) -> Option<BTreeSet<RowAddress>> {
+        // The changes of an open transaction cannot be read yet.
+        let _writes = self.writes.try_lock_for(wait)?;
+        Some(self.changed.lock().replace(BTreeSet::new()).unwrap_or_default())
+    }
+
+    pub(super) fn ignore_changes(&self) {
+        *self.changed.lock() = None;
+    }
+
+    /// Notes a row for a rewrite. Each change of a row in the file must call this.
+    pub(super) fn note_change(&self, of: Generation, key: &[u8]) {
+        if let Some(changed) = &mut *self.changed.lock() {
+            changed.insert((of, key.to_vec()));
+        }
+    }
+
     /// Returns whether a reader uses a generation.
     pub(super) fn is_read(&self, generation: Generation) -> bool {
         is_read(&self.readers.lock().open, generation)
@@ -61,6 +83,7 @@ impl Moments {
             if reading.of == of && reading.after.as_deref() < Some(key) {
                 reading.has_preserved = true;
                 missing.push(reading.preserved);
+                self.note_change(reading.preserved, key);
             }
         }
         missing.into_iter().try_for_each(|preserved| rows::preserve(rows, of, preserved, key))

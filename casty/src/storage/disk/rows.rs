@@ -31,6 +31,12 @@ const SCAN_BYTES: usize = 4 << 20;
 pub(super) type RowsTable<'a> = Table<'a, RowKey, RowValue>;
 pub(super) type RowsView = ReadOnlyTable<RowKey, RowValue>;
 
+/// The generation and the key of a row.
+pub(super) type RowAddress = (Generation, Vec<u8>);
+
+/// A row, with its value unless it is removed.
+pub(super) type AddressedRow = (RowAddress, Option<Bytes>);
+
 /// A complete set of rows of a group. A snapshot from another node fills a new generation, which then replaces the current one at
 /// once.
 ///
@@ -38,7 +44,7 @@ pub(super) type RowsView = ReadOnlyTable<RowKey, RowValue>;
 /// a new one.
 ///
 /// When a group splits, both halves keep its generation. They write the rows of different buckets, and skip the others when they read.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Generation {
     pub(super) group: GroupId,
     pub(super) number: u32,
@@ -94,6 +100,33 @@ pub(super) fn read_after(
         }
     }
     Ok((batch, None))
+}
+
+/// Returns the rows of the whole file after an address. They have at least `bytes_min` bytes, unless they are the last ones.
+pub(super) fn of_all_groups(
+    read: &ReadTransaction,
+    after: Option<&RowAddress>,
+    bytes_min: usize,
+) -> Result<Vec<AddressedRow>, redb::Error> {
+    let first = after.map_or(Bound::Unbounded, |(of, key)| Bound::Excluded(of.key(key)));
+    let mut rows = Vec::new();
+    let mut bytes = 0;
+    for row in read.open_table(ROWS)?.range((first, Bound::Unbounded))? {
+        let (key, row) = row?;
+        let (group, number, key) = key.value();
+        let of = Generation { group: GroupId(group), number };
+        let row = ((of, key.to_vec()), Some(Bytes::copy_from_slice(value(of, key, row.value())?)));
+        bytes += size_of_row(&row);
+        rows.push(row);
+        if bytes >= bytes_min {
+            break;
+        }
+    }
+    Ok(rows)
+}
+
+pub(super) fn size_of_row(((_, key), value): &AddressedRow) -> usize {
+    key.len() + value.as_ref().map_or(0, Bytes::len)
 }
 
 /// A position in the rows of a generation.
@@ -248,10 +281,17 @@ pub(super) fn sweep(
     of: Generation,
     from: &[u8],
     kept: u128,
+    removed: &dyn Fn(&[u8]),
 ) -> Result<Option<Vec<u8>>, StorageError> {
     let until = sweep_end(rows, of, from)?;
     let end = until.as_deref().map_or(of.end(), |until| of.key(until));
-    rows.retain_in(of.key(from)..end, |(.., key), _| kept >> bucket_of_key(key) & 1 == 1)?;
+    rows.retain_in(of.key(from)..end, |(.., key), _| {
+        let is_kept = kept >> bucket_of_key(key) & 1 == 1;
+        if !is_kept {
+            removed(key);
+        }
+        is_kept
+    })?;
     Ok(until)
 }
 

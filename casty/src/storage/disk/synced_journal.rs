@@ -69,6 +69,10 @@ pub(super) struct Backlog {
     pub(super) appends: Vec<(GroupId, Vec<LogEntry>)>,
 }
 
+fn zero_frames(file: &dyn StorageBackend) -> io::Result<()> {
+    (0..FRAMES_END).step_by(PAGE_BYTES).try_for_each(|offset| file.write(offset, &[0; PAGE_BYTES]))
+}
+
 impl SyncedJournal {
     pub(super) fn new(folder: Box<dyn JournalFolder>) -> Self {
         Self { folder, open: Mutex::default(), backlog: Mutex::default(), has_failed: AtomicBool::new(false) }
@@ -91,9 +95,7 @@ impl SyncedJournal {
     fn create(&self, epoch: u64) -> io::Result<Open> {
         let file = self.folder.open()?;
         file.set_len(SYNCED_JOURNAL_BYTES)?;
-        for offset in (0..FRAMES_END).step_by(PAGE_BYTES) {
-            file.write(offset, &[0; PAGE_BYTES])?;
-        }
+        zero_frames(&*file)?;
         // An earlier stamp stays until this write, so a loss of power meanwhile leaves no doubt.
         let stamp = frames::stamp(epoch);
         file.write(FRAMES_END, &[&[0; PAGE_BYTES][stamp.len()..], &stamp].concat())?;
@@ -152,6 +154,20 @@ impl SyncedJournal {
         if let Some(open) = &mut *self.open.lock() {
             open.next = Some(FramePlace::first(epoch));
         }
+    }
+
+    /// Overwrites all frames. The present epoch must have none.
+    pub(super) fn wipe(&self) -> io::Result<()> {
+        let mut open = self.open.lock();
+        // An earlier process may have left a file.
+        let Some(Open { file, next, .. }) = &mut *open else { return self.folder.remove() };
+        // As in `add`, no frame follows an error in this epoch.
+        let first = next.take();
+        debug_assert!(first.is_some_and(|place| place.offset == 0), "the store's file lacks some frames");
+        zero_frames(&**file)?;
+        file.sync_data()?;
+        *next = first;
+        Ok(())
     }
 
     /// Removes the file of the journal, because the store's file has the backlog, and expects no frames.

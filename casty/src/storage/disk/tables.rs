@@ -339,6 +339,16 @@ pub(super) fn stale(read: &ReadTransaction, groups: RangeInclusive<GroupId>) -> 
     Ok(stale)
 }
 
+/// Returns the generation of each snapshot.
+pub(super) fn owned_generations(read: &ReadTransaction) -> Result<Vec<Generation>, redb::Error> {
+    let mut owned = Vec::new();
+    for row in read.open_table(SNAPSHOTS)?.iter()? {
+        let (group, value) = row?;
+        owned.push(place_of(GroupId(group.value()), value.value())?.generation);
+    }
+    Ok(owned)
+}
+
 /// Returns the highest generation number.
 pub(super) fn newest_generation(read: &ReadTransaction) -> Result<u32, redb::Error> {
     let filled = rows::generations(&read.open_table(ROWS)?, rows::ALL)?.into_iter().map(|filled| filled.number);

@@ -166,6 +166,12 @@ impl Writer {
         Ok(read?)
     }
 
+    /// Lets the store fail, because a write of another thread has failed.
+    pub(super) fn fail(&self, why: StoreError) -> io::Error {
+        self.health.fail(why.clone());
+        why.into()
+    }
+
     /// Returns a new generation.
     pub(super) fn new_generation(&self, group: GroupId) -> Generation {
         // Numbers cannot run out: there is one for each received snapshot, each group that is opened for the first time, and each

@@ -14,6 +14,7 @@ mod leaving;
 mod levels;
 mod opening;
 pub(crate) mod recovery;
+mod remains;
 pub(crate) mod restarts;
 mod terms;
 mod unsynced;

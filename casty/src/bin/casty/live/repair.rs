@@ -31,7 +31,7 @@ pub(crate) struct Delete {
 }
 
 impl Target {
-    fn describe(&self) -> String {
+    pub(super) fn describe(&self) -> String {
         format!("{} {}", Text(self.name.clone()), Text(self.id.clone()))
     }
 }
@@ -99,7 +99,7 @@ struct StoppedFlow {
     called: Vec<String>,
 }
 
-const UNDOS: &str = "Its flows stop and post the undos of their calls, which change other entities.";
+pub(super) const UNDOS: &str = "Its flows stop and post the undos of their calls, which change other entities.";
 
 impl Deleted {
     fn describe(&self) -> String {

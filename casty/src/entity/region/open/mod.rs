@@ -175,6 +175,7 @@ impl OpenRegion {
             Input::Pause(leaving) => self.pause(leaving, ready),
             Input::Resume => self.resume(now, ready),
             Input::Passivate => self.cells.passivate(now),
+            Input::EndUnusedSessions => self.sessions.order_sweep(),
             Input::ExpireNotes => self.notes.expire(now),
             Input::StartSingletons => self.start_singletons(now, ready),
         }
@@ -458,6 +459,7 @@ impl OpenRegion {
                 && self.cells.find(entity_type, &id).is_none()
                 && let Err(NoCell::Refused(reason)) = self.activate(now, wanted, ready)
             {
+                self.starts.node.attempts_singleton(entity_type);
                 reasons::warn_of_singleton(&name, &reason);
             }
         }

@@ -53,6 +53,8 @@ pub(super) struct Sessions {
     confirming: BTreeSet<NodeKey>,
     in_use: InUse,
     next_sweep: Option<Instant>,
+    /// Whether the next sweep drops the ended sessions even if they are few.
+    is_sweep_ordered: bool,
     /// Since when the group is full, and no session has ended.
     full_since: Option<Instant>,
     /// Whether that has lasted so long that new sessions no longer wait.
@@ -84,6 +86,7 @@ impl Sessions {
             confirming,
             in_use: InUse::default(),
             next_sweep: None,
+            is_sweep_ordered: false,
             stays_full: false,
             full_since: None,
         }
@@ -170,6 +173,10 @@ impl Sessions {
         self.in_use.report(origin, counter, sessions, SESSIONS_MAX);
     }
 
+    pub(super) fn order_sweep(&mut self) {
+        self.is_sweep_ordered = true;
+    }
+
     /// Returns whether it is time to [`sweep`](Self::sweep).
     #[inline]
     pub(super) fn is_sweep_due(&self, now: Instant) -> bool {
@@ -185,7 +192,8 @@ impl Sessions {
         let count = open.max(table.len());
         let is_crowded = count >= SESSIONS_MAX / CROWDED_PART || table.bytes() >= SESSION_BYTES_MAX / CROWDED_PART;
         let mut ended = Vec::new();
-        if is_crowded && types.level().load(Ordering::Relaxed) >= Level::SESSION_ENDS {
+        let is_ordered = std::mem::take(&mut self.is_sweep_ordered);
+        if (is_crowded || is_ordered) && types.level().load(Ordering::Relaxed) >= Level::SESSION_ENDS {
             // A request that its caller has given up may still run, and be recorded.
             self.intakes.retain(|session, intake| {
                 !intake.entries().is_empty() || !self.in_use.has_ended(*session, intake.counter())

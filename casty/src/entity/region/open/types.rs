@@ -88,6 +88,9 @@ pub(crate) trait Surroundings: Send {
 
     /// Starts a cell for these requests. If the row has a newer version, its `back_to` must include that of this program.
     fn start(&self, starting: &Starting, row: Row, requests: Requests) -> Result<Started, BoxError>;
+
+    /// Notes an attempt to start a singleton.
+    fn attempts_singleton(&self, _entity_type: u32) {}
 }
 
 /// The requests that wait for the start of an entity.
@@ -132,6 +135,7 @@ pub(crate) enum Input {
     /// Ask idle entities to leave memory.
     Passivate,
     ExpireNotes,
+    EndUnusedSessions,
     StartSingletons,
 }
 

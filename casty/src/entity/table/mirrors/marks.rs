@@ -178,7 +178,12 @@ impl Marked {
 }
 
 impl Mark {
-    pub(super) fn of_key(key: &[u8]) -> Option<Self> {
+    /// Returns the prefix of the marks of all mirrors.
+    pub(in crate::entity::table) fn prefix_of_all() -> Vec<u8> {
+        [&ORDERED[..], b"c"].concat()
+    }
+
+    pub(in crate::entity::table) fn of_key(key: &[u8]) -> Option<Self> {
         let (entity_type, rest) = key.get(ORDERED.len() + 3..)?.split_first_chunk()?;
         let (id, rest) = rest.split_at(rest.iter().position(|byte| *byte == END_OF_ID)?);
         let row = match rest {

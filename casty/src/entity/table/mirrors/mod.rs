@@ -138,6 +138,12 @@ impl Mirrors {
         *self == Self::default()
     }
 
+    /// Returns whether a sink may have deleted entities of this type that no mark names. Only the end of a copy removes those.
+    pub(super) fn may_have_stale_rows(&self, entity_type: u32) -> bool {
+        let mut heads = self.heads.iter().filter(|head| head.shape.types.contains_key(&entity_type));
+        heads.any(|head| !head.is_marking || head.has_gap || head.needs_copy || head.cursor.is_some())
+    }
+
     pub(super) fn has_heads(&self) -> bool {
         !self.heads.is_empty()
     }

@@ -10,6 +10,7 @@ use super::Remedy;
 use super::transfer::{Export, ImportReport, JsonLines, Mode, UndoPoint};
 #[cfg(feature = "export")]
 use crate::base::EntityId;
+use crate::base::NodeId;
 use crate::node::services::monitor::runs::{RunDetails, RunName};
 use crate::node::services::monitor::stuck::StuckReport;
 use crate::node::services::monitor::{Monitor, MonitorError};
@@ -79,6 +80,18 @@ impl Monitor {
     /// Fails with [`MonitorError::Refused`] if the node answers, or if one of its groups has no majority without it.
     pub fn remove_node<'a>(&'a self, node: &'a str) -> BoxFuture<'a, Result<(), MonitorError>> {
         async move { self.repairs()?.remove_node(node).await }.boxed()
+    }
+
+    /// Removes all data that was deleted or overwritten before this call from the files of all nodes, and returns these nodes.
+    ///
+    /// It [compacts the logs](crate::cluster::Node::compact_logs). Then one node at a time replaces its file by a copy without free pages,
+    /// and empties its journal. Calls continue meanwhile. Each node needs free space for a copy of its current data, and 64 MiB more.
+    ///
+    /// # Errors
+    ///
+    /// Fails if a node is unreachable, runs an earlier release or lacks the space, and if a group has no leader. It is safe to repeat.
+    pub fn compact(&self) -> BoxFuture<'_, Result<Vec<NodeId>, MonitorError>> {
+        async move { self.repairs()?.erasure.compact().await }.boxed()
     }
 
     /// Removes a [state machine](crate::cluster::Node::replicate) that no program starts any more, and **deletes its state** on all

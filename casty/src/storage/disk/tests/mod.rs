@@ -6,6 +6,7 @@ mod faults;
 mod moments;
 mod opening;
 mod reopening;
+mod rewrite;
 mod rows;
 mod salvage;
 mod splits;

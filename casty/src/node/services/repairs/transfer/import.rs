@@ -371,7 +371,18 @@ impl Repairs {
         if inspector.committed(&id).await.map_err(unread)?.is_none() {
             return Err(MonitorError::NotFound(format!("stored state of {entity}")));
         }
-        put(&inspector, &id, &Put::Delete).await.map(drop).map_err(|failure| {
+        self.delete_rows(entity_type, id.as_str()).await
+    }
+
+    /// Deletes an entity, also one without state.
+    pub(in crate::node::services::repairs) async fn delete_rows(
+        &self,
+        entity_type: &str,
+        id: &str,
+    ) -> Result<(), MonitorError> {
+        let inspector = self.monitoring.inspector(entity_type)?.urgent();
+        let entity = format!("`{}/{}`", label(&entity_type), label(&id));
+        put(&inspector, &id.into(), &Put::Delete).await.map(drop).map_err(|failure| {
             let error = if may_be_applied(&failure) { MonitorError::Unknown } else { MonitorError::Unavailable };
             error(format!("cannot delete {entity}: {}", describe(failure)))
         })

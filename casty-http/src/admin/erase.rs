@@ -1,0 +1,38 @@
+//! Erases an entity, and compacts the files of the nodes.
+
+use casty::monitor::Monitor;
+use casty::text::label;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::data::Change;
+use crate::problem::Problem;
+
+/// The id and the texts are personal data, so no log and no record may have them.
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Erase {
+    r#type: String,
+    id: String,
+    #[serde(default)]
+    texts: Vec<String>,
+    #[serde(default)]
+    dry_run: bool,
+}
+
+impl Erase {
+    pub(super) async fn run(self, change: Change) -> Result<Value, Problem> {
+        let Self { r#type, id, texts, dry_run } = self;
+        let texts: Vec<_> = texts.iter().map(String::as_str).collect();
+        if dry_run {
+            return Ok(json!({ "remains": change.monitor.remains(&r#type, &id, &texts).await? }));
+        }
+        change.lines_of(&r#type)?;
+        tracing::warn!(operator = %label(&change.operator), entity_type = %label(&r#type), "an operator erases an entity");
+        Ok(json!({ "remains": change.monitor.erase(&r#type, &id, &texts).await? }))
+    }
+}
+
+pub(super) async fn compact(monitor: Monitor) -> Result<Value, Problem> {
+    Ok(json!({ "nodes": monitor.compact().await? }))
+}

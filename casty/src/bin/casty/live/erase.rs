@@ -1,0 +1,120 @@
+//! `casty erase` and `casty compact` remove the bytes of an entity from the cluster.
+
+use std::time::{Duration, UNIX_EPOCH};
+
+use clap::Args;
+use serde::Deserialize;
+use serde_json::json;
+
+use super::admin::Access;
+use super::repair::{Target, UNDOS};
+use crate::output::{Exit, Failure, Text, confirm, count, need_terminal, or_empty, table};
+
+/// The default timeout. Both commands may read all data of the cluster.
+const TIMEOUT: Duration = Duration::from_secs(24 * 3_600);
+
+/// The last second that RFC 3339 can express.
+const LAST_SECOND: u64 = 253_402_300_799;
+
+#[derive(Args, Clone, Debug)]
+pub(crate) struct Erase {
+    #[command(flatten)]
+    target: Target,
+    /// Also search the data of all entities for this text, such as an email address. Can be repeated
+    #[arg(long = "text", value_name = "TEXT")]
+    texts: Vec<String>,
+    /// Only search, and delete nothing
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    access: Access,
+}
+
+#[derive(Args, Clone, Debug)]
+pub(crate) struct Compact {
+    #[command(flatten)]
+    access: Access,
+}
+
+#[derive(Deserialize)]
+struct Remains {
+    kind: Text,
+    r#type: Text,
+    id: Option<Text>,
+    rows: u64,
+    until_ms: Option<u64>,
+}
+
+impl Remains {
+    fn until(&self, target: &Target, is_deleted: bool) -> String {
+        if let Some(until_ms) = self.until_ms {
+            return time(until_ms);
+        }
+        let is_own = self.r#type.0 == target.name && self.id.as_ref().is_some_and(|id| id.0 == target.id);
+        let until = match self.kind.0.as_str() {
+            "map" if is_own && is_deleted => "the leader has removed the entries",
+            "state" | "map" | "index" | "reminder" => "this entity is changed or erased",
+            "queued_run" | "open_run" => "the run has ended; see `casty runs`",
+            "post" => "the post has arrived; see `casty stuck`",
+            "reply" => "its caller writes again or pauses, or two minutes after it has stopped",
+            "mirror" => "the sink has the change; see `casty mirror`",
+            _ => "",
+        };
+        until.to_owned()
+    }
+}
+
+fn time(milliseconds: u64) -> String {
+    let seconds = milliseconds.div_ceil(1_000).min(LAST_SECOND);
+    humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_secs(seconds)).to_string()
+}
+
+pub(super) fn erase(Erase { target, texts, dry_run, access }: &Erase) -> Result<Exit, Failure> {
+    #[derive(Deserialize)]
+    struct Erased {
+        remains: Vec<Remains>,
+    }
+
+    let admin = access.admin()?;
+    let entity = target.describe();
+    if !target.yes && !dry_run {
+        need_terminal()?;
+        confirm(format_args!("This deletes {entity} for good, and its id in the audit record.\n{UNDOS}\nErase it?"))?;
+    }
+    let body = json!({ "type": target.name, "id": target.id, "texts": texts, "dry_run": dry_run });
+    let answer = admin.post_slow::<Erased>("erase", &body, access.timeout.unwrap_or(TIMEOUT))?;
+    let remains = &answer.value.remains;
+    if remains.is_empty() {
+        let files = "Deleted bytes stay in the files of the nodes until `casty compact` has run.";
+        let audit = if *dry_run { "A dry run does not take the id out of the audit record.\n" } else { "" };
+        admin.print(&answer.json, format!("Nothing of {entity} is left in the current data.\n{audit}{files}\n"))?;
+        return Ok(Exit::Ok);
+    }
+    let rows = remains.iter().map(|it| {
+        let kind = it.kind.to_string().replace('_', " ");
+        [kind, it.r#type.to_string(), or_empty(it.id.as_ref()), it.rows.to_string(), it.until(target, !dry_run)]
+    });
+    let rows = table(["LEFT", "TYPE", "ID", ">ROWS", "UNTIL"], rows);
+    let next = match remains.iter().filter_map(|it| it.until_ms).max() {
+        _ if *dry_run => "Nothing was deleted.".to_owned(),
+        Some(last) => format!("Run this command again after {}.", time(last)),
+        None => "Run this command again later.".to_owned(),
+    };
+    admin.print(&answer.json, format!("{rows}{entity} is not erased yet. {next}\n"))?;
+    Ok(Exit::Refused)
+}
+
+pub(super) fn compact(Compact { access }: &Compact) -> Result<Exit, Failure> {
+    #[derive(Deserialize)]
+    struct Compacted {
+        nodes: Vec<Text>,
+    }
+
+    let admin = access.admin()?;
+    let answer = admin.post_slow::<Compacted>("compact", &json!({}), access.timeout.unwrap_or(TIMEOUT))?;
+    let nodes = count(answer.value.nodes.len() as u64, "node");
+    let text =
+        format!("The files of {nodes} are rewritten without deleted data. Backups and the archive still have it.\n");
+    admin.print(&answer.json, text)?;
+    Ok(Exit::Ok)
+}
