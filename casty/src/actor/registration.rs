@@ -118,6 +118,7 @@ where
     MessageOf {
         tag: M::TAG,
         name: M::NAME,
+        rust_name: <A as Handles<M>>::message_type,
         version: M::VERSION,
         shape: M::shape,
         reply: ReplyCodec::<A::Reply>::to::<M>().shape,

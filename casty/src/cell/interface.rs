@@ -82,6 +82,9 @@ pub(crate) trait Host: GroupView + 'static {
     /// Takes the next report of the cell.
     fn report(&self, report: Report);
 
+    /// Notes that the cell runs a singleton, whose `on_start` has succeeded.
+    fn singleton_started(&self) {}
+
     /// Passes the reports on. The cell calls this when it lets other tasks run.
     fn flush(&self) {}
 
@@ -117,6 +120,12 @@ pub(crate) trait Host: GroupView + 'static {
 
     /// Takes the `Err` of a reminder's or a post's handler that is not tried again.
     fn dropped_error(&self, _message: &'static str, _id: &EntityId, _error: &str) {}
+
+    /// Counts a handler that has changed the entity.
+    fn changed(&self) {}
+
+    /// Counts a handler that has panicked.
+    fn panicked(&self, _id: &EntityId) {}
 
     /// Counts a handler that has deleted the entity.
     fn deleted(&self) {}

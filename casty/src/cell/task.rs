@@ -538,6 +538,7 @@ impl CellTask {
     /// Handles a failed handler: discards its changes and its messages, and restarts the actor from its last record.
     async fn handle_failure(&mut self, cause: Cause, access: Access, failure: &Failure) -> Result<(), BoxError> {
         tracing::error!(actor = %label(&self.instance.name()), entity = %label(self.id()), panic = %line(&failure.reason), "a handler failed");
+        self.host.panicked(self.id());
         drop(self.scope.take());
         match self.asker {
             // The guard stays open, and the runner tries again.
@@ -765,6 +766,9 @@ impl CellTask {
         self.records.check_readable()?;
         self.phase = Phase::Running;
         self.run_on_start(if self.kind == Kind::Singleton { Stores::Revealed } else { Stores::Changed }).await?;
+        if self.kind == Kind::Singleton {
+            self.host.singleton_started();
+        }
         self.shared.may_block.end();
         Ok(())
     }

@@ -11,6 +11,7 @@ use tokio::time::Instant;
 
 use super::ClientEnded;
 use super::cluster::{Arrival, ClusterChoice};
+use super::counts::Counts;
 use super::links::ClientLinks;
 use crate::actor::ActorSystem;
 use crate::base::{GroupId, NodeKey, label, line};
@@ -28,6 +29,7 @@ pub(super) struct Inner {
     pub(super) router: Arc<Router>,
     pub(super) hub: Arc<Hub>,
     pub(super) calls: Calls,
+    pub(super) counts: Counts,
     /// The cluster to which the client has connected.
     pub(super) cluster: Mutex<ClusterChoice>,
     /// Why the client can never connect again.
@@ -103,6 +105,7 @@ impl Inner {
                 self.links.set_attached(true);
             }
             GatewayMessage::Patience { millis } => self.router.set_patience(Duration::from_millis(millis)),
+            GatewayMessage::TakesCalls => *self.counts.receiver.lock() = Some(from),
             GatewayMessage::Level(level) => self.links.level.store(level, Ordering::Release),
             GatewayMessage::LookupResult { id, found } => self.calls.answered(from, id, found),
             GatewayMessage::Groups { id, groups } => self.calls.answered(from, id, groups),
@@ -162,6 +165,7 @@ impl Inbound for Dispatch {
             PeerEvent::Detached => {
                 inner.cluster.lock().lost(Instant::now());
                 inner.links.set_attached(false);
+                *inner.counts.receiver.lock() = None;
                 inner.links.level.store(0, Ordering::Release);
                 inner.router.gateway_lost();
             }

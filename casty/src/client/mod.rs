@@ -3,6 +3,7 @@
 mod catch_up;
 mod cluster;
 mod config;
+mod counts;
 mod error;
 mod find;
 mod group_recovery;
@@ -135,6 +136,7 @@ impl Client {
             // Each process of a client has another key.
             calls: Calls::counting_from(0),
             cluster: Default::default(),
+            counts: Default::default(),
             ended: watch::Sender::new(None),
             welcomed: watch::Sender::new(false),
             announced_origin: me.0.into(),
@@ -147,6 +149,7 @@ impl Client {
         tasks.spawn(keep_introduced(inner.clone(), gateway.clone()).boxed());
         tasks.spawn(leave_useless_nodes(inner.clone(), gateway.clone()).boxed());
         tasks.spawn(catch_up_on_request(inner.clone()).boxed());
+        tasks.spawn(inner.clone().keep_sending_counts().boxed());
         tasks.spawn(end_if_refused(inner.clone(), gateway.clone()).boxed());
         Self { inner, gateway, tasks }
     }
@@ -239,6 +242,7 @@ impl Client {
             sends.log_the_rest();
             self.inner.hub.close("the client has been shut down");
             self.inner.router.close("the client has been shut down");
+            self.inner.send_counts();
             self.gateway.shutdown().await;
             self.tasks.shutdown().await;
             report

@@ -8,6 +8,7 @@ use std::time::Duration;
 use parking_lot::{Mutex, RwLock};
 use tokio::time::Instant;
 
+use super::controls::Work;
 use super::ranking::Ranking;
 use crate::actor::HandlerTime;
 use crate::actor::blocking::{LONG_BLOCK, QUICK, QUICK_RUNS};
@@ -48,6 +49,9 @@ pub(crate) struct EntityMeters {
     in_memory: AtomicU64,
     starts: Counter,
     deletes: Counter,
+    /// The counts of [`Work`] that the messages do not have.
+    changed: AtomicU64,
+    failed_unasked: AtomicU64,
     idle: Counter,
     /// Entities that ended because the node had too many.
     crowded: Counter,
@@ -60,12 +64,13 @@ pub(crate) struct EntityMeters {
     load: Mutex<Load>,
 }
 
-/// The entities with the most requests since this was last taken.
+/// The entities with the most requests and panics since this was last taken.
 #[derive(Default)]
 pub(crate) struct Load {
     pub(crate) delivered: Ranking,
     /// The most requests that have waited at one time.
     pub(crate) waiting: Ranking,
+    pub(crate) panicked: Ranking,
 }
 
 /// The metrics of one type of message. They have the label `message` too.
@@ -102,6 +107,8 @@ impl EntityMeters {
             in_memory: AtomicU64::new(0),
             starts: Counter::new(STARTS, &labels),
             deletes: Counter::new(DELETES, &labels),
+            changed: AtomicU64::new(0),
+            failed_unasked: AtomicU64::new(0),
             idle: passivations("idle"),
             crowded: passivations("full"),
             queued: Gauge::new(QUEUED, &labels),
@@ -130,6 +137,26 @@ impl EntityMeters {
         self.starts.increment(1);
         self.live.increment(1.0);
         self.in_memory.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Adds the work of these entities to a sum.
+    pub(crate) fn add_work(&self, sum: &mut Work) {
+        sum.changed += self.changed.load(Ordering::Relaxed);
+        sum.failed_unasked += self.failed_unasked.load(Ordering::Relaxed);
+        for (_, panics, counts) in self.handlers() {
+            sum.handled += counts.iter().sum::<u64>();
+            sum.panicked += panics;
+        }
+    }
+
+    /// Counts a handler that has changed its entity.
+    pub(super) fn changed(&self) {
+        self.changed.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Counts a failure that no caller sees.
+    pub(super) fn failed_unasked(&self) {
+        self.failed_unasked.fetch_add(1, Ordering::Relaxed);
     }
 
     /// Counts a handler that has deleted its entity.
@@ -187,6 +214,12 @@ impl EntityMeters {
         }
     }
 
+    /// Ranks an entity whose handler has panicked.
+    #[cold]
+    pub(super) fn panicked(&self, entity_type: u32, id: &EntityId) {
+        self.load.lock().panicked.add(entity_type, id, 1);
+    }
+
     pub(crate) fn take_load(&self) -> Load {
         std::mem::take(&mut self.load.lock())
     }
@@ -217,6 +250,7 @@ impl EntityMeters {
     pub(super) fn dropped_error(&self, message: &'static str, entity: &EntityId, error: &str) {
         let meters = self.add(message);
         meters.dropped.increment(1);
+        self.failed_unasked();
         let mut log = meters.dropped_log.lock();
         if log.0.is_some_and(|logged| logged.elapsed() < DROPPED_LOG_PERIOD) {
             log.1 += 1;

@@ -14,6 +14,8 @@ pub struct MessageOf {
     pub tag: u32,
     /// The wire name.
     pub name: &'static str,
+    /// Returns the name in logs, and in the metrics of handlers.
+    pub(crate) rust_name: fn() -> &'static str,
     /// The version.
     pub version: u32,
     /// Returns the shape of the encoded message.

@@ -39,6 +39,9 @@ pub trait Inbound: Send + Sync + 'static {
         body
     }
 
+    /// Takes a request to a region, or a reply, on the connection of a client that sends no counts of its calls.
+    fn count_calls(&self, _client: NodeKey, _kind: Kind, _body: &Bytes) {}
+
     /// Returns the last incarnation of a node that the cluster has had, including nodes that are gone.
     fn last_incarnation(&self, _node: &NodeId) -> Option<u64> {
         None

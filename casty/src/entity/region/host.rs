@@ -48,6 +48,10 @@ impl Surroundings for OnNode {
         self.types().get(entity_type)
     }
 
+    fn attempts_singleton(&self, entity_type: u32) {
+        self.region.unstarted.attempt(entity_type);
+    }
+
     fn is_full(&self) -> bool {
         self.parts.group.is_full()
     }
@@ -205,6 +209,10 @@ impl Host for CellHost {
         self.has_news.store(true, Ordering::Relaxed);
     }
 
+    fn singleton_started(&self) {
+        self.region.unstarted.started(self.entity_type);
+    }
+
     fn flush(&self) {
         if self.has_news.swap(false, Ordering::Relaxed) {
             self.region.notify.notify_one();
@@ -234,6 +242,14 @@ impl Host for CellHost {
 
     fn dropped_error(&self, message: &'static str, id: &EntityId, error: &str) {
         self.meters.dropped_error(message, id, error);
+    }
+
+    fn changed(&self) {
+        self.meters.changed();
+    }
+
+    fn panicked(&self, id: &EntityId) {
+        self.meters.panicked(self.entity_type, id);
     }
 
     fn deleted(&self) {

@@ -77,13 +77,32 @@ impl CountedCall {
     /// Returns `None` for the requests that casty makes itself. Their failures show as stuck work, or in the errors of scans.
     #[inline]
     pub(super) fn of(request: &NewRequest) -> Option<Self> {
-        let message = match request.tag {
-            _ if request.shard >= SLOTS => return None,
-            KEYED => KeyGuard::tag_in(&request.body)?,
+        let began = || request.deadline - request.timeout;
+        Self::new(request.entity_type, request.shard, request.tag, &request.body, began)
+    }
+
+    /// Does the same as [`of`](Self::of) for the parts of a request.
+    #[inline]
+    pub(super) fn new(
+        entity_type: u32,
+        shard: u32,
+        tag: u32,
+        body: &[u8],
+        began: impl FnOnce() -> Instant,
+    ) -> Option<Self> {
+        let message = match tag {
+            _ if shard >= SLOTS => return None,
+            KEYED => KeyGuard::tag_in(body)?,
             tag if Guard::has_tag(tag) => return None,
             tag => tag,
         };
-        Some(Self { entity_type: request.entity_type, message, began: request.deadline - request.timeout })
+        Some(Self { entity_type, message, began: began() })
+    }
+
+    /// Returns the tags of the type and of the message.
+    #[inline]
+    pub(super) fn key(&self) -> (u32, u32) {
+        (self.entity_type, self.message)
     }
 }
 
@@ -105,17 +124,24 @@ impl Calls {
         now: Instant,
         failure: Option<FailureKind>,
     ) {
-        let Some(CountedCall { entity_type, message, began }) = call else { return };
-        let count = self.counts.entry((entity_type, message)).or_default();
-        let bucket = Tally::bucket_of(now.saturating_duration_since(began));
+        let Some(call) = call else { return };
+        self.count(call, now, failure);
+        if matches!(failure, Some(FailureKind::Timeout | FailureKind::Overloaded)) {
+            self.overloaded.add(call.entity_type, entity, 1);
+        }
+    }
+
+    /// Counts a call without ranking its entity.
+    #[inline]
+    pub(super) fn count(&mut self, call: CountedCall, now: Instant, failure: Option<FailureKind>) {
+        let count = self.counts.entry(call.key()).or_default();
+        let bucket = Tally::bucket_of(now.saturating_duration_since(call.began));
         if count.times.len() <= bucket {
             count.times.resize(bucket + 1, 0);
         }
         count.times[bucket] += 1;
-        let Some(failure) = failure else { return };
-        count.failures[failure as usize] += 1;
-        if matches!(failure, FailureKind::Timeout | FailureKind::Overloaded) {
-            self.overloaded.add(entity_type, entity, 1);
+        if let Some(failure) = failure {
+            count.failures[failure as usize] += 1;
         }
     }
 

@@ -3,6 +3,7 @@
 
 mod arrivals;
 mod calls;
+mod client_calls;
 mod family;
 mod group_queue;
 mod request;
@@ -23,6 +24,8 @@ use tokio::time::Instant;
 
 use self::arrivals::needs_confirmation;
 pub(crate) use self::calls::{CallCount, Calls, FailureKind};
+use self::client_calls::ClientCalls;
+pub(crate) use self::client_calls::SentCalls;
 use self::family::Family;
 use self::group_queue::{GroupQueue, STATE_LOST};
 pub(super) use self::request::{Finished, NewRequest, Submit};
@@ -105,6 +108,7 @@ pub(crate) struct Router {
     busy: Notify,
     sender: Arc<FrameSender>,
     pub(super) feeds: Feeds,
+    client_calls: Mutex<ClientCalls>,
 }
 
 /// A group, as a router knows it.
@@ -157,6 +161,7 @@ impl Router {
             busy,
             sender,
             feeds: Feeds::default(),
+            client_calls: Mutex::default(),
         })
     }
 
@@ -177,9 +182,14 @@ impl Router {
         self.sender.meters.totals()
     }
 
-    /// Takes the counts of the calls that have ended since this was last called.
+    /// Returns the calls of the clients that are connected to this node.
+    pub(crate) fn client_calls(&self) -> MutexGuard<'_, ClientCalls> {
+        self.client_calls.lock()
+    }
+
+    /// Takes the counts of the calls that have ended since this was last called, including those of clients.
     pub(crate) fn take_calls(&self) -> Calls {
-        let mut calls = Calls::default();
+        let mut calls = self.client_calls().take();
         self.each(&mut |queue| calls.add(std::mem::take(&mut queue.calls)));
         calls
     }

@@ -3,6 +3,7 @@
 
 use std::sync::{Arc, OnceLock};
 
+use bytes::Bytes;
 use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -10,7 +11,7 @@ use tokio_util::sync::CancellationToken;
 use super::envelope::{Envelope, Relayed};
 use super::news::News;
 use super::{may_pass, outbox};
-use crate::base::{NodeKey, StableMap, line};
+use crate::base::{Level, NodeKey, StableMap, line};
 use crate::codec::encode;
 use crate::net::limits::{CLIENT_BYTES_MAX, CLIENTS_KNOWN_MAX, CLIENTS_MAX};
 use crate::net::transport::{Lane, Links, Outbox};
@@ -124,6 +125,29 @@ impl ClientConnection {
     pub(super) fn is_older(&self) -> bool {
         self.level.get() == Some(&0)
     }
+
+    /// Returns whether the client sends the counts of its calls. Otherwise this node counts them.
+    pub(super) fn sends_counts(&self) -> bool {
+        self.level.get().is_some_and(|level| *level >= Level::CALL_COUNTS)
+    }
+
+    /// Queues a frame of the node `from`. For a client of an earlier release, a reply is counted, and gets the form of that release.
+    pub(super) fn pass(
+        &self,
+        inbound: &dyn Inbound,
+        client: NodeKey,
+        from: NodeKey,
+        kind: Kind,
+        body: Bytes,
+    ) -> Result<(), SendFailure> {
+        let is_reply = kind == Kind::REPLY;
+        let body = if is_reply && self.is_older() { inbound.reply_to_older_client(body) } else { body };
+        // Once the client has the reply, its next request makes this node forget the call. So the count comes first.
+        if is_reply && !self.sends_counts() {
+            inbound.count_calls(client, kind, &body);
+        }
+        self.outbox.push(Kind::RELAY, |out| Envelope::write(from, kind, out, |out| out.extend_from_slice(&body)))
+    }
 }
 
 impl Clients {
@@ -169,13 +193,10 @@ impl Clients {
         encode: impl FnOnce(&mut Vec<u8>),
     ) -> Result<(), SendFailure> {
         match self.route(to).filter(|_| may_pass(kind)).ok_or(SendFailure::NotConnected)? {
-            (Route::Local(connection), _) if kind == Kind::REPLY && connection.is_older() => {
+            (Route::Local(connection), _) if kind == Kind::REPLY && !connection.sends_counts() => {
                 let mut body = Vec::new();
                 encode(&mut body);
-                let body = inbound.reply_to_older_client(body.into());
-                connection
-                    .outbox
-                    .push(Kind::RELAY, |out| Envelope::write(me, kind, out, |out| out.extend_from_slice(&body)))
+                connection.pass(inbound, to, me, kind, body.into())
             }
             (Route::Local(connection), _) => {
                 connection.outbox.push(Kind::RELAY, |out| Envelope::write(me, kind, out, encode))

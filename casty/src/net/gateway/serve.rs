@@ -110,6 +110,9 @@ async fn exchange(
                         tracing::debug!(client = %label(&hello.member.id), "dropped a frame that clients may not send");
                         continue;
                     };
+                    if kind == Kind::ENTITY && !connection.sends_counts() {
+                        mesh.inbound.count_calls(key, kind, &body);
+                    }
                     let is_older = kind == Kind::ENTITY && connection.is_older();
                     let replaced = is_older.then(|| mesh.inbound.request_of_older_client(&body)).flatten();
                     for (peer, body) in
@@ -167,12 +170,7 @@ pub(in crate::net) fn relayed(mesh: &Arc<Mesh>, from: NodeKey, frame: Bytes) {
     };
     if !inward {
         let Some(connection) = mesh.clients.connection(key, nonce) else { return };
-        let body =
-            if kind == Kind::REPLY && connection.is_older() { mesh.inbound.reply_to_older_client(body) } else { body };
-        let pushed = connection.outbox.push(Kind::RELAY, |out| {
-            Envelope::write(from, kind, out, |out| out.extend_from_slice(&body));
-        });
-        if let Err(error) = pushed {
+        if let Err(error) = connection.pass(&*mesh.inbound, key, from, kind, body) {
             // Waiting for this client would block all others. The client connects again and repeats its unanswered
             // requests.
             tracing::debug!(client = %label(&key), error = %line(&error), "disconnected a client that reads too slowly");

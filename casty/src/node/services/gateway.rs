@@ -1,8 +1,10 @@
-//! Serves the clients that are connected to this node: it tells them which node leads each group, and looks up names for them.
+//! Serves the clients that are connected to this node: it tells them which node leads each group, looks up names for them, and counts
+//! their calls.
 
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
@@ -14,7 +16,7 @@ use super::names::NameService;
 use super::polls::Polls;
 use crate::actor::remote::Address;
 use crate::base::{GroupId, NodeKey, StableMap};
-use crate::entity::{Declaration, EntityTypes, Leading, older_clients};
+use crate::entity::{Declaration, EntityTypes, Leading, SentCalls, decode_to_region, decode_to_router, older_clients};
 use crate::net::Lane;
 use crate::net::wire::Kind;
 use crate::node::core::Core;
@@ -40,6 +42,8 @@ pub(crate) enum ClientMessage {
     RecoverGroup { id: u64, group: GroupId },
     /// Asks for the groups of the cluster. Only nodes that can read level 2 answer.
     ListGroups { id: u64 },
+    /// The counts of the client's calls. Only a node that [takes them](GatewayMessage::TakesCalls) gets this message.
+    Calls(SentCalls),
 }
 
 /// The target of a look-up, by name.
@@ -69,6 +73,8 @@ pub(crate) enum GatewayMessage {
     Patience { millis: u64 },
     /// The answer to a [`ClientMessage::ListGroups`]. It is empty if the cluster has not admitted the node.
     Groups { id: u64, groups: Vec<GroupId> },
+    /// The node takes the counts of the client's calls. It follows the welcome. Only clients that can read level 3 get this message.
+    TakesCalls,
 }
 
 /// The result of a look-up.
@@ -134,8 +140,26 @@ impl Gateway {
 
     /// Removes a client whose connection has ended. Does nothing if it was not a client.
     pub(crate) fn left(&self, client: NodeKey) {
+        self.core.router().client_calls().forget(client);
         if let Some(connected) = self.clients.lock().remove(&client) {
             connected.left.cancel();
+        }
+    }
+
+    /// Counts the calls in a frame from or to a client that sends no counts. The receiver reports a frame that cannot be decoded.
+    pub(crate) fn count_calls(&self, client: NodeKey, kind: Kind, body: &Bytes) {
+        let now = Instant::now();
+        if kind == Kind::ENTITY
+            && let Ok(frame) = decode_to_region(body)
+        {
+            self.core.router().client_calls().see_request(client, frame, now);
+        } else if kind == Kind::REPLY
+            && let Ok((_, messages)) = decode_to_router(body)
+        {
+            let mut calls = self.core.router().client_calls();
+            for message in messages {
+                calls.see_answer(client, message, now);
+            }
         }
     }
 
@@ -165,6 +189,7 @@ impl Gateway {
                 self.welcome(client);
             }
             ClientMessage::Find { id, sought, within_ms } => self.look_up(client, id, sought, within_ms),
+            ClientMessage::Calls(sent) => self.core.router().client_calls().add(sent),
             ClientMessage::ListGroups { id } => {
                 let mut groups = Vec::new();
                 if let Some(topology) = self.core.topology_if_admitted() {
@@ -251,6 +276,9 @@ impl Gateway {
         if self.core.links().client_supports(client, Capability::Patience) {
             let millis = u64::try_from(self.core.router().patience().as_millis()).unwrap_or(u64::MAX);
             self.send_to_client(client, &GatewayMessage::Patience { millis });
+        }
+        if self.core.links().client_supports(client, Capability::CallCounts) {
+            self.send_to_client(client, &GatewayMessage::TakesCalls);
         }
         self.send_leaders(&[client]);
     }

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use super::whole::{check_body, check_round_trip, encoded};
 use crate::actor::remote::Address;
 use crate::base::{GroupId, NodeKey};
-use crate::entity::{Declaration, Leading};
+use crate::entity::{CallCount, Declaration, Leading, SentCalls};
 use crate::net::{Departed, Envelope, Kind, Member, News, Relayed, Role};
 use crate::node::{ClientMessage, GatewayMessage, LookupResult, LookupTarget, RecoverGroupError, decode_control};
 use crate::raft::LeaderId;
@@ -53,6 +53,10 @@ pub(super) fn messages() -> Vec<Vec<u8>> {
         ClientMessage::Find { id: 2, sought: LookupTarget::Type("account".to_owned()), within_ms: 0 },
         ClientMessage::RecoverGroup { id: 1, group: GroupId(3) },
         ClientMessage::ListGroups { id: 1 },
+        ClientMessage::Calls(SentCalls {
+            counts: vec![((7, 300), CallCount { times: vec![0, 300], failures: [1, 0, 0, 0, 0, 2] })],
+            overloaded: vec![((7, "alice".into()), 1)],
+        }),
     ];
     let declaration = Declaration {
         name: "account".to_owned(),
@@ -71,6 +75,7 @@ pub(super) fn messages() -> Vec<Vec<u8>> {
         GatewayMessage::Welcome { cluster_id: u64::MAX, groups: 12 },
         GatewayMessage::Leading(vec![Leading { group: GroupId(3), leader, epoch: 2, open: true }]),
         GatewayMessage::Level(1),
+        GatewayMessage::TakesCalls,
         GatewayMessage::Groups { id: 1, groups: vec![GroupId::META, GroupId(300)] },
         GatewayMessage::Patience { millis: 9_000 },
         GatewayMessage::GroupRecovered { id: 1, recovered: Err(RecoverGroupError::NotLost { group: GroupId(3) }) },

@@ -78,7 +78,7 @@ pub(super) fn calls(options: &Calls) -> Result<Exit, Failure> {
         ]
     };
     let text = match calls.is_empty() {
-        true => "No node has called an entity in the last minute.\n".to_owned(),
+        true => "No node or client has called an entity in the last minute.\n".to_owned(),
         false => table(["TYPE", "MESSAGE", ">CALLS/S", ">FAILED", ">P50", ">P99", "CAUSES"], calls.iter().map(row)),
     };
     admin.print(&format!(r#"{{"calls":{}}}"#, json.get()), text)?;
@@ -98,6 +98,9 @@ struct TopReport {
     types: Vec<Type>,
     busiest: Vec<Entity>,
     overloaded: Vec<Entity>,
+    /// Earlier releases lack this list.
+    #[serde(default)]
+    panicking: Vec<Entity>,
     largest: Vec<Entity>,
     counted_ms: Option<u64>,
     errors: Vec<Text>,
@@ -119,17 +122,19 @@ struct Entity {
     per_second: f64,
     failed: u64,
     waiting: u64,
+    panics: u64,
     bytes: u64,
 }
 
 pub(super) fn top(options: &Top) -> Result<Exit, Failure> {
     let admin = options.access.admin()?;
     let answer = admin.with_progress(|| admin.get::<TopReport>("top", &[]))?;
-    let TopReport { types, busiest, overloaded, largest, counted_ms, errors } = &answer.value;
+    let TopReport { types, busiest, overloaded, panicking, largest, counted_ms, errors } = &answer.value;
     let name = |it: &Entity| format!("{} {}", it.r#type, it.id);
     let overloaded = overloaded.iter().take(options.limit).map(|it| {
         [name(it), HumanCount(it.failed).to_string(), or_empty((it.waiting > 0).then_some(HumanCount(it.waiting)))]
     });
+    let panicking = panicking.iter().take(options.limit).map(|it| [name(it), HumanCount(it.panics).to_string()]);
     let busiest = busiest.iter().take(options.limit).map(|it| [name(it), rate(it.per_second)]);
     let largest = largest.iter().take(options.limit).map(|it| [name(it), HumanBytes(it.bytes).to_string()]);
     let types = types
@@ -137,6 +142,7 @@ pub(super) fn top(options: &Top) -> Result<Exit, Failure> {
         .filter(|it| it.stored.is_some())
         .map(|it| [it.name.to_string(), or_empty(it.stored.map(HumanCount)), or_empty(it.bytes.map(HumanBytes))]);
     let mut parts = vec![
+        table(["PANICKING IN THE LAST MINUTE", ">PANICS"], panicking),
         table(["OVERLOADED IN THE LAST MINUTE", ">FAILED CALLS", ">MOST WAITING"], overloaded),
         table(["BUSIEST IN THE LAST MINUTE", ">REQUESTS/S"], busiest),
         table(["LARGEST", ">SIZE"], largest),

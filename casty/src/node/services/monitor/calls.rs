@@ -19,8 +19,8 @@ const FAILURES_MIN: u64 = 10;
 /// The most findings about failing calls.
 const FAILING_FINDINGS_MAX: usize = 3;
 
-/// The calls with one message to one entity type in the last minute, as their callers on all nodes have seen them. It lacks the calls
-/// of clients, reminders and posts.
+/// The calls with one message to one entity type in the last minute, as their callers on all nodes and clients have seen them. It lacks
+/// reminders and posts.
 #[derive(Clone, Debug, PartialEq, Serialize)]
 #[non_exhaustive]
 pub struct CallReport {
@@ -130,7 +130,9 @@ fn remedy(cause: &str) -> &'static str {
             "Most time out or find no room. `casty top` names the overloaded entities. Send them less, make their handlers faster, or spread \
              their work over several entities."
         }
-        "panicked" => "The handler panics. The log of the entity's node has the cause. Roll back or mend the program.",
+        "panicked" => {
+            "The handler panics. `casty top` names the entities, and the logs of their nodes have the cause. Roll back or mend the program."
+        }
         "refused" => {
             "Most are refused, for example because a state is at its limit. `casty top` names the largest entities."
         }

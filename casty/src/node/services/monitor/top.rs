@@ -1,4 +1,4 @@
-//! The busiest, the largest and the most overloaded entities, and the number of entities of each type.
+//! The busiest, the largest, the most overloaded and the panicking entities, and the number of entities of each type.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -14,7 +14,7 @@ use super::query::{Answer, Question, VITALS_MAX};
 use super::recount::Recount;
 use super::traffic::Ranks;
 use super::{Monitor, MonitorError, Monitoring};
-use crate::base::{EntityId, Level, label, line};
+use crate::base::{EntityId, Level, NodeKey, label, line};
 use crate::entity::Inspector;
 use crate::entity::ranking::{Ranked, TOP_ENTITIES_MAX};
 use crate::entity::table::Sizes;
@@ -34,6 +34,8 @@ pub struct TopReport {
     pub busiest: Vec<BusyEntity>,
     /// The entities whose calls have timed out or found no room in the last minute, or for which at least 16 requests have waited.
     pub overloaded: Vec<OverloadedEntity>,
+    /// The entities whose handlers have panicked in the last minute. Nodes before casty 0.1.3 name none.
+    pub panicking: Vec<PanickingEntity>,
     /// The largest entities of the last count.
     pub largest: Vec<LargeEntity>,
     /// When the last count has ended. It reads all states, so it runs in the background, and takes a twentieth of the time at most.
@@ -76,10 +78,23 @@ pub struct OverloadedEntity {
     pub entity_type: String,
     /// Its id.
     pub id: EntityId,
-    /// The calls of nodes that have timed out or found no room.
+    /// The calls that have timed out or found no room.
     pub failed: u64,
     /// The most requests that have waited in its mailbox at one time, or 0 if these were fewer than 16.
     pub waiting: u64,
+}
+
+/// An entity whose handlers panic.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+#[non_exhaustive]
+pub struct PanickingEntity {
+    /// The name of its type.
+    #[serde(rename = "type")]
+    pub entity_type: String,
+    /// Its id.
+    pub id: EntityId,
+    /// The number of panics, including those of reminders, posts and timers. It may be too low if many entities panic.
+    pub panics: u64,
 }
 
 /// An entity with a large state or large maps.
@@ -143,20 +158,28 @@ impl Monitoring {
         (sizes, errors)
     }
 
+    /// Returns the ranks of a node, and the time that they cover.
+    async fn ranks_of(&self, node: NodeKey) -> Option<(Ranks, u64)> {
+        if !self.core.links().supports(node, Capability::Concerns) {
+            return None;
+        }
+        let Answer::Ranks { mut ranks, span_ms } = self.query(node, Question::Ranks, VITALS_MAX).await? else {
+            return None;
+        };
+        ranks.panicked = self.vitals_of(node).await?.troubles.panicked;
+        Some((ranks, span_ms))
+    }
+
     /// Returns the ranks of all nodes, the longest time that they cover, and why nodes are missing.
     async fn ranks_of_all(&self) -> (Ranks, u64, Vec<String>) {
         let topology = self.core.topology();
         let nodes: Vec<_> = topology.iter().flat_map(|topology| topology.nodes()).collect();
-        let ask = |node| async move {
-            let can_answer = self.core.links().supports(node, Capability::Concerns);
-            if can_answer { self.query(node, Question::Ranks, VITALS_MAX).await } else { None }
-        };
-        let answers = join_all(nodes.iter().map(|(node, _)| ask(**node).boxed()).collect::<Vec<_>>()).await;
+        let answers = join_all(nodes.iter().map(|(node, _)| self.ranks_of(**node).boxed()).collect::<Vec<_>>()).await;
         let mut all = Vec::new();
         let mut longest = 1;
         let mut errors = Vec::new();
         for ((_, entry), answer) in nodes.iter().zip(answers) {
-            if let Some(Answer::Ranks { ranks, span_ms }) = answer {
+            if let Some((ranks, span_ms)) = answer {
                 all.push(ranks);
                 longest = span_ms.max(longest);
             } else {
@@ -186,6 +209,7 @@ impl Monitoring {
         }
         let named = |((entity_type, id), figure): Ranked| Some((self.entity_types.name(entity_type)?, id, figure));
         let large = |(entity_type, id, bytes)| LargeEntity { entity_type, id, bytes };
+        let panicking = |(entity_type, id, panics)| PanickingEntity { entity_type, id, panics };
         let busy = |(entity_type, id, requests): (_, _, u64)| BusyEntity {
             entity_type,
             id,
@@ -198,6 +222,7 @@ impl Monitoring {
                 ranks.failed.into_iter().filter_map(named),
                 ranks.waiting.into_iter().filter_map(named),
             ),
+            panicking: ranks.panicked.into_iter().filter_map(named).map(panicking).collect(),
             largest: all.largest.into_iter().filter_map(named).map(large).collect(),
             counted_ms: census.counted_ms,
             errors,
@@ -224,7 +249,7 @@ fn overloaded(
 }
 
 impl Monitor {
-    /// Names the busiest, the largest and the most overloaded entities, and counts the entities of each type.
+    /// Names the busiest, the largest, the most overloaded and the panicking entities, and counts the entities of each type.
     pub fn top(&self) -> BoxFuture<'_, Result<TopReport, MonitorError>> {
         async move { Ok(self.admitted()?.top().await) }.boxed()
     }

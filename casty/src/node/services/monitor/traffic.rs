@@ -1,13 +1,13 @@
 //! The calls of the last minute on one node: how many have failed, how long they took, and which entities got them.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use tokio::time::Instant;
 
 use super::Monitoring;
-use super::meters::count_calls;
+use super::meters::{count_calls, name_message};
 use crate::base::{EntityId, label};
 use crate::entity::CallCount;
 use crate::entity::ranking::{Ranked, Ranking};
@@ -35,6 +35,8 @@ const LOG_PERIOD: Duration = Duration::from_secs(30);
 pub(super) struct Traffic {
     periods: VecDeque<Period>,
     logged_at: Option<Instant>,
+    /// The tags of the entity types whose messages the metrics name.
+    named: BTreeSet<u32>,
 }
 
 struct Period {
@@ -44,15 +46,18 @@ struct Period {
     ranks: Ranks,
 }
 
-/// The first entities by three figures.
+/// The first entities by four figures.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Ranks {
     /// The requests that the entities on this node have got.
     pub(super) delivered: Vec<Ranked>,
     /// The most requests that have waited for them at one time.
     pub(super) waiting: Vec<Ranked>,
-    /// The calls of this node that have timed out or found no room.
+    /// The calls of this node and its clients that have timed out or found no room.
     pub(super) failed: Vec<Ranked>,
+    /// The panics of the handlers on this node. They travel in the troubles, because the other fields have the format of a release.
+    #[serde(skip)]
+    pub(super) panicked: Vec<Ranked>,
 }
 
 /// The calls of one node with one message to one type, in the last minute.
@@ -71,6 +76,7 @@ impl Ranks {
         let mut delivered = Ranking::default();
         let mut waiting = Ranking::default();
         let mut failed = Ranking::default();
+        let mut panicked = Ranking::default();
         for ranks in all {
             for ((entity_type, id), requests) in &ranks.delivered {
                 delivered.add(*entity_type, id, *requests);
@@ -81,8 +87,11 @@ impl Ranks {
             for ((entity_type, id), calls) in &ranks.failed {
                 failed.add(*entity_type, id, *calls);
             }
+            for ((entity_type, id), panics) in &ranks.panicked {
+                panicked.add(*entity_type, id, *panics);
+            }
         }
-        Self { delivered: delivered.top(), waiting: waiting.top(), failed: failed.top() }
+        Self { delivered: delivered.top(), waiting: waiting.top(), failed: failed.top(), panicked: panicked.top() }
     }
 }
 
@@ -123,6 +132,7 @@ impl Traffic {
 impl Monitoring {
     /// Ends a period of this length. Returns the sum of its calls.
     pub(super) fn end_period(&self, length: Duration) -> CallCount {
+        self.name_messages();
         let taken = self.core.router().take_calls();
         let mut calls = BTreeMap::<_, CallCount>::new();
         let mut sum = CallCount::default();
@@ -135,7 +145,12 @@ impl Monitoring {
         }
         let loads = self.entity_types.all_meters().into_iter().map(|meters| meters.take_load());
         let mut parts: Vec<_> = loads
-            .map(|load| Ranks { delivered: load.delivered.top(), waiting: load.waiting.top(), failed: Vec::new() })
+            .map(|load| Ranks {
+                delivered: load.delivered.top(),
+                waiting: load.waiting.top(),
+                failed: Vec::new(),
+                panicked: load.panicked.top(),
+            })
             .collect();
         parts.push(Ranks { failed: taken.overloaded.top(), ..Ranks::default() });
         let ranks = Ranks::merged(parts.iter());
@@ -146,6 +161,19 @@ impl Monitoring {
         traffic.periods.truncate(PERIODS - 1);
         traffic.periods.push_front(Period { length, calls, ranks });
         sum
+    }
+
+    /// Adds the names of the messages of new entity types to the metrics.
+    fn name_messages(&self) {
+        for (tag, entity_type, _) in self.entity_types.all_shards() {
+            if !self.traffic.lock().named.insert(tag) {
+                continue;
+            }
+            let actor = self.entity_types.named(&entity_type).and_then(|it| self.entity_types.actor(&it.actor));
+            for message in actor.map_or(&[][..], |actor| actor.messages) {
+                name_message(self.core.system().name(), &entity_type, (message.rust_name)(), message.name);
+            }
+        }
     }
 
     /// Returns the names of an entity type and of one of its messages. The versions of a message share their name.
