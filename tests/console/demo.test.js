@@ -3,6 +3,7 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { get } from 'node:http';
 import { test } from 'node:test';
 
 import { DESKTOP, PHONE, eventually, fits, isAccessible, newTab, sees, textOf } from './browser.js';
@@ -104,9 +105,22 @@ test('the demo shows its promise', { skip: !BINARY && 'SHOP_BINARY is not set' }
     await sees(page, 'body', 'Live', 'Hamlet', 'Buy for €25.00');
   });
 
+  await t.test('the page links to a console that shows the calls of the sale', async () => {
+    await sees(page, '#nodes .up', 'node-1 node-2 node-3');
+    const other = await newTab(browser);
+    await other.page.goto((await page.getByRole('link', { name: 'Console' }).getAttribute('href')) ?? '');
+    await eventually(async () => assert.match(await textOf(other.page, '.messages [data-unit="p99"]'), /\d/), SLOW_MS);
+    await other.page.close();
+    const { calls } = await json(`${admin}api/v1/cluster`, { headers: { Authorization: `Bearer ${token}` } });
+    assert.match(JSON.stringify(calls), /OrderSeat/);
+
+    const [refused] = await once(get(`${site}nodes`, { headers: { Host: 'other.example' } }), 'response');
+    assert.equal(refused.resume().statusCode, 403);
+  });
+
   await t.test('a visitor buys a seat with the keyboard', async () => {
     const focused = () => page.evaluate(() => document.activeElement?.ariaLabel ?? '');
-    for (const key of ['Tab', 'ArrowDown', 'ArrowRight']) await page.keyboard.press(key);
+    for (const key of ['Tab', 'Tab', 'ArrowDown', 'ArrowRight']) await page.keyboard.press(key);
     assert.match(await focused(), /^Row B, seat 2, /);
     await page.keyboard.press('Tab');
     await buysTicket(page, async () => {
@@ -190,6 +204,10 @@ test('the demo shows its promise', { skip: !BINARY && 'SHOP_BINARY is not set' }
       }, SLOW_MS);
       const from = demo.output().length;
       process.kill(Number(id), 'SIGKILL');
+      await sees(page, '#notice', `node-${i + 1} has died. The other two nodes go on selling.`);
+      assert.equal(await textOf(page, '#nodes .dead'), `node-${i + 1}`);
+      assert((await fetch((await page.locator('#console').getAttribute('href')) ?? '')).ok);
+      if (i === 0) await isAccessible(page);
       await buysTicket(page, () => beginPurchase(page));
       await keepsSelling(page);
       const [line] = await demo.prints(/has ended[^]*\n(\d+ tickets sold .* last failover paused [1-9]\d* ms \| audit ok: cards .*)\n/, from);

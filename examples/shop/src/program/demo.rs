@@ -2,11 +2,11 @@
 //!
 //! This process is a client of the cluster, and serves the page for customers. So the page and its streams outlive each node.
 
-use std::cell::Cell;
 use std::convert::Infallible;
 use std::net::TcpListener;
 use std::path::{Path, PathBuf};
 use std::process::{ExitCode, Stdio};
+use std::sync::Arc;
 use std::time::Duration;
 use std::{env, fs, io};
 
@@ -15,9 +15,11 @@ use casty::prelude::*;
 use casty_http::Server;
 use futures_util::future::{join_all, try_join_all};
 use tokio::process::{Child, Command};
+use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep, timeout};
 
 use super::audit::Audit;
+use super::nodes::{self, ShownNode};
 use super::traffic::Traffic;
 use super::web;
 use crate::Shop;
@@ -48,6 +50,8 @@ struct Place {
     bind: String,
     api: String,
     admin: String,
+    /// Whether its process runs.
+    runs: watch::Sender<bool>,
 }
 
 /// Returns addresses with these ports, or with others if they are in use.
@@ -62,9 +66,9 @@ struct Demo<'a> {
     places: Vec<Place>,
     secret: String,
     token: String,
+    /// The token in the links of the page. The page has no login, so this token changes nothing.
+    page_token: String,
     traffic: Traffic,
-    /// The number of nodes whose process has ended.
-    down: Cell<usize>,
 }
 
 pub(super) async fn run() -> Result<(), BoxError> {
@@ -75,6 +79,7 @@ pub(super) async fn run() -> Result<(), BoxError> {
         bind: bind.clone(),
         api: api.clone(),
         admin: admin.clone(),
+        runs: watch::Sender::new(true),
     };
     let (places, random) =
         (addresses.as_chunks().0.iter().zip(1..).map(place).collect(), || format!("{:032x}", rand::random::<u128>()));
@@ -83,10 +88,13 @@ pub(super) async fn run() -> Result<(), BoxError> {
         places,
         secret: random(),
         token: random(),
+        page_token: random(),
         traffic: Traffic::default(),
-        down: Cell::new(0),
     };
-    fs::write(demo.folder.join("tokens"), format!("reader operate {}\n", demo.token))?;
+    fs::write(
+        demo.folder.join("tokens"),
+        format!("reader operate {}\nvisitor inspect {}\n", demo.token, demo.page_token),
+    )?;
     fs::write(demo.folder.join("token"), &demo.token)?;
     fs::create_dir(demo.provider())?;
     fs::create_dir(demo.archive())?;
@@ -116,7 +124,7 @@ pub(super) async fn run_child() -> ExitCode {
 }
 
 impl Demo<'_> {
-    fn spawn(&self, Place { name, bind, api, admin }: &Place) -> io::Result<Child> {
+    fn spawn(&self, Place { name, bind, api, admin, .. }: &Place) -> io::Result<Child> {
         let mut command = Command::new(env::current_exe()?);
         for (variable, _) in env::vars_os().filter(|(variable, _)| variable.to_string_lossy().starts_with("CASTY_")) {
             command.env_remove(variable);
@@ -164,7 +172,7 @@ impl Demo<'_> {
             let _stdin = child.stdin.take();
             let status = child.wait().await?;
             self.traffic.node_ended();
-            self.down.update(|down| down + 1);
+            place.runs.send_replace(false);
             let log = fs::read_to_string(self.log_of(&place.name))?;
             if let Some(error) = log.lines().last().and_then(|line| line.strip_prefix("error: ")) {
                 return Err(format!("{} has failed: {error}", place.name).into());
@@ -172,7 +180,7 @@ impl Demo<'_> {
             println!("{} has ended ({status}). It starts again in {} seconds.", place.name, DOWNTIME.as_secs());
             sleep(DOWNTIME).await;
             *child = self.spawn(place)?;
-            self.down.update(|down| down - 1);
+            place.runs.send_replace(true);
             println!("{} starts again, as process {}.", place.name, child.id().unwrap_or_default());
         }
     }
@@ -188,6 +196,12 @@ impl Demo<'_> {
             Err(_) => Server::bind("127.0.0.1:0").await?,
         };
         let site = server.local_addr();
+        let shown = |place: &Place| ShownNode {
+            name: place.name.clone(),
+            console: format!("http://{}/#token={}", place.admin, self.page_token),
+            runs: place.runs.subscribe(),
+        };
+        let nodes = nodes::route(self.places.iter().map(shown).collect(), Arc::new(client), site);
         let admin = &self.places[0].admin;
         let token = &self.token;
         let kill = if cfg!(windows) { "taskkill /F /PID" } else { "kill -9" };
@@ -215,7 +229,7 @@ The other two nodes take over, and no ticket is lost. Ctrl-C ends the shop, and 
         tokio::select! {
             never = self.traffic.run(&shop) => Ok(never),
             never = self.report(&shop) => Ok(never),
-            () = server.serve(web::site(&shop), std::future::pending()) => Err("the web server has stopped".into()),
+            () = server.serve(web::site(&shop).route("/nodes", nodes), std::future::pending()) => Err("the web server has stopped".into()),
         }
     }
 
@@ -245,7 +259,7 @@ The other two nodes take over, and no ticket is lost. Ctrl-C ends the shop, and 
                 Some(pause) => format!("last failover paused {} ms", pause.as_millis()),
                 None => "no failover yet".to_owned(),
             };
-            let running = self.places.len() - self.down.get();
+            let running = self.places.iter().filter(|place| *place.runs.borrow()).count();
             println!("{sold} tickets sold | {running} of 3 nodes | {failover} | {verdict}");
         }
     }

@@ -4,6 +4,7 @@
 mod audit;
 mod demo;
 mod node;
+mod nodes;
 mod traffic;
 mod visit;
 mod web;

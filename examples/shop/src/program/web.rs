@@ -12,9 +12,10 @@ use crate::show::{CallOff, CountSeats, Create, GetMap};
 use crate::theatre::GetOnSale;
 
 /// The path, content type and text of each file of the page.
-const FILES: [(&str, &str, &str); 5] = [
+const FILES: [(&str, &str, &str); 6] = [
     ("/", "text/html; charset=utf-8", include_str!("../../page/index.html")),
     ("/icon.svg", "image/svg+xml", include_str!("../../page/icon.svg")),
+    ("/nodes.js", "text/javascript; charset=utf-8", include_str!("../../page/nodes.js")),
     ("/page.css", "text/css; charset=utf-8", include_str!("../../page/page.css")),
     ("/page.js", "text/javascript; charset=utf-8", include_str!("../../page/page.js")),
     ("/shop.js", "text/javascript; charset=utf-8", include_str!("../../page/shop.js")),
