@@ -158,9 +158,9 @@ tests:
     input_series:
       - *up
       - { series: 'casty_calls_total{job="casty-a", type="page", message="Like", outcome="answered"}', values: "0+90x20" }
-      - { series: 'casty_calls_total{job="casty-a", type="page", message="Like", outcome="timeout"}', values: "0+10x20" }
+      - { series: 'casty_calls_total{job="casty-a", type="page", message="Like", outcome="overloaded"}', values: "0+10x20" }
       - { series: 'casty_calls_total{job="casty-b", type="page", message="Like", outcome="answered"}', values: "0+99x20" }
-      - { series: 'casty_calls_total{job="casty-b", type="page", message="Like", outcome="timeout"}', values: "0+1x20" }
+      - { series: 'casty_calls_total{job="casty-b", type="page", message="Like", outcome="overloaded"}', values: "0+1x20" }
     promql_expr_test:
       - expr: count by (alertname, job, type, message) (ALERTS{alertstate="firing"})
         eval_time: 20m
@@ -205,3 +205,18 @@ tests:
       - expr: count by (alertname, job, mirror) (ALERTS{alertstate="firing"})
         eval_time: 10m
         exp_samples: [{ labels: '{alertname="CastyMirrorDegraded", job="casty-a", mirror="reports"}', value: 1 }]
+
+  - name: a singleton that starts on no leader is an alert, and a retired type, a short pause and a repeated backup are none
+    interval: 1m
+    input_series:
+      - *up
+      - { series: 'casty_singletons_not_started{job="casty-a", instance="1"}', values: "1x17 0 0 0" }
+      - { series: 'casty_singletons_not_started{job="casty-a", instance="2"}', values: "0x17 1 1 1" }
+      - { series: 'casty_entity_types_without_node{job="casty-b", instance="1"}', values: "1x20" }
+      - { series: 'casty_entity_types_without_node{job="casty-b", instance="2"}', values: "0x20" }
+      - { series: 'casty_pauses{job="casty-b", instance="1"}', values: "1x20" }
+      - { series: 'casty_backup_failed{job="casty-b", instance="1"}', values: "0x9 1x10" }
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 20m
+        exp_samples: [{ labels: '{alertname="CastySingletonNotStarted", job="casty-a"}', value: 1 }]

@@ -1,4 +1,5 @@
 # The `for` of each alert is longer than the effect of an ordinary restart of one node.
+# Each rule has a test in `tests/tests/alerts`, which provokes its fault on real nodes.
 groups:
   - name: casty
     rules:
@@ -57,6 +58,15 @@ groups:
           action: Replace the files. Do not restart the node before that.
           runbook: docs/runbooks/secrets-and-certificates.md
 
+      - alert: CastyHttpsCertificateNeedsRenewal
+        expr: max by (job, instance) (casty_https_certificate_needs_renewal) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The certificate of HTTPS of {{ $labels.instance }} expires soon."
+          action: Replace the files. The node reads them without a restart.
+          runbook: docs/runbooks/secrets-and-certificates.md
+
       # Remove this alert for a copy that holds its reminders on purpose.
       - alert: CastyRemindersHeld
         expr: max by (job, instance) (casty_reminders_held) > 0
@@ -75,6 +85,34 @@ groups:
           summary: No program starts all state machines of the cluster, so backups may lack one.
           action: "`casty status` names it. Start it again, or run `casty remove-machine`."
           runbook: docs/runbooks/deploy-and-roll-back.md
+
+      - alert: CastyTypeWithoutNode
+        expr: min by (job, system) (casty_entity_types_without_node) > 0
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: No node runs some entity types, so their calls fail.
+          action: "`casty status` names them. Deploy a program that has them, or add them to `retired_types`."
+          runbook: docs/runbooks/deploy-and-roll-back.md
+
+      # The node that should run a singleton counts it. The range bridges a change of that node.
+      - alert: CastySingletonNotStarted
+        expr: max by (job, system) (max_over_time(casty_singletons_not_started[1m])) > 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: A singleton cannot start.
+          action: "`casty status` names it and its node. The log of that node has the cause."
+          runbook: docs/runbooks/deploy-and-roll-back.md
+
+      - alert: CastyWorkPaused
+        expr: max by (job, system) (casty_pauses) > 0
+        for: 1h
+        labels: { severity: warning }
+        annotations:
+          summary: The background work of a type or a flow has been paused for an hour.
+          action: "`casty status` names it. Run `casty resume` when the cause is mended."
+          runbook: docs/runbooks/stuck-work.md
 
       # A cluster of one or two nodes never tolerates a loss. Remove this alert for such a cluster.
       - alert: CastyNoLossTolerated
@@ -122,8 +160,11 @@ groups:
           action: Free some space. Below 16 MiB, the node refuses writes.
           runbook: docs/runbooks/full-disk.md
 
+      # The first metric includes reminders and posts, and the second one the calls of clients.
       - alert: CastyUnknownOutcomes
-        expr: sum by (job, type) (increase(casty_requests_unknown_total[5m])) > 0
+        expr: >-
+          sum by (job, type) (increase(casty_requests_unknown_total[5m])) > 0
+          or sum by (job, type) (increase(casty_calls_total{outcome=~"timeout|unknown"}[5m])) > 0
         for: 10m
         labels: { severity: warning }
         annotations:
@@ -139,7 +180,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "Over 5 % of the calls of {{ $labels.message }} to {{ $labels.type }} fail."
-          action: "`casty calls` shows the causes, and `casty top` the overloaded entities."
+          action: "`casty calls` shows the causes, and `casty top` the entities that panic or are overloaded."
           runbook: docs/runbooks/hot-entity.md
 
       # The leader of the meta group counts. The range bridges a change of that leader.
@@ -151,6 +192,15 @@ groups:
           summary: "Stuck reminders, flows and queues of posts: {{ $value }}."
           action: "`casty stuck` shows the reason."
           runbook: docs/runbooks/stuck-work.md
+
+      - alert: CastyBackupFailed
+        expr: max by (job, system) (casty_backup_failed) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: The last backup has failed.
+          action: "`casty status` shows the cause. Remove it, and make another backup."
+          runbook: docs/runbooks/back-up-and-restore.md
 
       # The range remembers the last backup while the node that has it is down.
       - alert: CastyBackupTooOld

@@ -32,6 +32,7 @@ const EXPECTED: &str = "casty_nodes_expected";
 const RENEWAL: &str = "casty_certificate_needs_renewal";
 const EXPIRY: &str = "casty_certificate_expiry_timestamp_seconds";
 const HELD: &str = "casty_reminders_held";
+const PAUSES: &str = "casty_pauses";
 const MACHINES: &str = "casty_machines_not_started";
 const OTHER_CLUSTER: &str = "casty_other_cluster_met";
 const ROUND_TRIP: &str = "casty_link_round_trip_seconds";
@@ -53,6 +54,7 @@ struct Gauges {
     expected: Gauge,
     renewal: Gauge,
     held: Gauge,
+    pauses: Gauge,
     machines: Gauge,
     other_cluster: Gauge,
 }
@@ -79,6 +81,7 @@ impl Gauges {
             expected: gauge(EXPECTED, &[]),
             renewal: gauge(RENEWAL, &[]),
             held: gauge(HELD, &[]),
+            pauses: gauge(PAUSES, &[]),
             machines: gauge(MACHINES, &[]),
             other_cluster: gauge(OTHER_CLUSTER, &[]),
         }
@@ -107,6 +110,7 @@ impl Meters {
             self.monitoring.check_certificate().await;
             self.measure_once(&gauges);
             self.measure_concerns(&gauges);
+            self.monitoring.measure_faults();
             self.monitoring.record_history();
             self.monitoring.record_period();
         }
@@ -181,6 +185,7 @@ impl Meters {
         let flag = |is_set: bool| f64::from(u8::from(is_set));
         gauges.expected.set(f64::from(concerns.expected_size));
         gauges.held.set(flag(concerns.holds_reminders));
+        gauges.pauses.set(self.monitoring.entity_types().steering().controls().pauses.len() as f64);
         gauges.other_cluster.set(flag(concerns.other_cluster.is_some()));
         gauges.renewal.set(flag(concerns.certificate.as_ref().is_some_and(|it| it.is_due || it.fault.is_some())));
         if let Some(certificate) = &concerns.certificate {
@@ -250,6 +255,7 @@ fn describe() {
     describe_gauge(RENEWAL, "Whether the certificate of this node expires soon, or its files are not valid: 1 or 0.");
     describe_gauge(EXPIRY, "When the certificate of this node expires.");
     describe_gauge(HELD, "Whether this node has `hold_reminders`: 1 or 0.");
+    describe_gauge(PAUSES, "Entity types and flows whose background work an operator has paused.");
     describe_gauge(MACHINES, "State machines of the cluster that the program of this node has not started.");
     describe_gauge(OTHER_CLUSTER, "Whether this node meets another cluster of the same name: 1 or 0.");
     describe_gauge(CLIENTS, "Clients that are connected to this node.");
