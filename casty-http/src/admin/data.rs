@@ -19,6 +19,7 @@ use serde_json::{Value, json};
 use tokio::runtime::Handle;
 
 use super::Config;
+use super::audit::Audit;
 use super::backups::Backups;
 use crate::body::invalid;
 use crate::problem::{Kind, Problem};
@@ -191,6 +192,7 @@ pub(super) struct Change {
     pub(super) monitor: Monitor,
     pub(super) config: Arc<Config>,
     pub(super) operator: Arc<str>,
+    pub(super) audit: Audit,
 }
 
 impl Change {
@@ -226,10 +228,11 @@ impl Change {
         let deleted = self.monitor.delete(&entity_type, &id).await;
         let is_certain = deleted.is_ok();
         if is_certain || matches!(deleted, Err(MonitorError::Unknown(_))) {
+            self.audit.note(&entity_type, &id, &[], is_certain);
             tracing::warn!(
                 operator = %label(&self.operator),
                 entity_type = %label(&entity_type),
-                entity = %label(&id),
+                entity = %label(&self.audit.id(&id)),
                 is_certain,
                 "an operator has deleted an entity"
             );
@@ -255,7 +258,7 @@ impl Change {
         })
     }
 
-    /// Logs the entities that an import has changed, and adds them to `imported`.
+    /// Records the entities that an import has changed, and adds them to `imported`.
     pub(super) fn record(
         &self,
         report: ImportReport,
@@ -270,17 +273,27 @@ impl Change {
             }
         }
         for ((entity_type, changed, is_certain), ids) in alike {
-            let fields = changed.iter().map(String::as_str).collect::<Vec<_>>().join(",");
+            let fields: Vec<_> = changed.iter().map(String::as_str).collect();
+            for id in &ids {
+                self.audit.note(&entity_type, id.as_str(), &fields, is_certain);
+            }
             for ids in ids.chunks(LOGGED_IDS_MAX) {
-                tracing::info!(
-                    operator = %label(&self.operator),
-                    entity_type = %label(&entity_type),
-                    entities = %line(&json!(ids)),
-                    fields = %line(&fields),
-                    backup = %label(&backup),
-                    is_certain,
-                    "an operator has changed entities"
-                );
+                // The level of a line must be a constant.
+                macro_rules! log_at {
+                    ($level:ident) => {
+                        tracing::$level!(
+                            operator = %label(&self.operator),
+                            entity_type = %label(&entity_type),
+                            entities = %line(&json!(ids)),
+                            fields = %line(&fields.join(",")),
+                            backup = %label(&backup),
+                            is_certain,
+                            "an operator has changed entities"
+                        )
+                    };
+                }
+                // The record can forget an id, and a log cannot.
+                if self.audit.is_recorded() { log_at!(debug) } else { log_at!(warn) }
             }
             imported.changed += ids.len();
             imported.fields.extend(changed);

@@ -10,6 +10,7 @@ use serde::de::IntoDeserializer;
 use serde::de::value::Error as ValueError;
 use serde::{Deserialize, Serialize};
 
+use super::audit::Audit;
 use crate::body::invalid;
 use crate::problem::Problem;
 
@@ -106,13 +107,13 @@ impl OfRun {
 }
 
 impl Cancel {
-    pub(super) async fn run(self, monitor: Monitor, operator: Arc<str>) -> Result<Cancelled, Problem> {
+    pub(super) async fn run(self, monitor: Monitor, operator: Arc<str>, audit: Audit) -> Result<Cancelled, Problem> {
         let Self { runs, force } = self;
         if !(1..=CANCELLED_RUNS_MAX).contains(&runs.len()) {
             return Err(invalid("the body", format_args!("it needs 1 to {CANCELLED_RUNS_MAX} `runs`"), "correct it"));
         }
         let names: Vec<_> = runs.into_iter().map(OfRun::into_name).collect();
-        let cancel = |name| cancel(&monitor, name, force, &operator).boxed();
+        let cancel = |name| cancel(&monitor, name, force, &operator, &audit).boxed();
         let mut cancels = stream::iter(names.iter().map(cancel).collect::<Vec<_>>()).buffered(AT_ONCE);
         let mut cancelled = Cancelled::default();
         while let Some(result) = cancels.next().await {
@@ -130,14 +131,16 @@ async fn cancel(
     name: &RunName,
     is_forced: bool,
     operator: &str,
+    audit: &Audit,
 ) -> Result<RunDetails, MonitorError> {
     let cancelled = if is_forced { monitor.force_cancel(name).await } else { monitor.cancel_run(name).await };
     if matches!(cancelled, Ok(_) | Err(MonitorError::Unknown(_))) {
+        note(audit, name, cancelled.as_ref().ok());
         tracing::warn!(
             operator = %label(&operator),
             entity_type = %label(&name.entity_type),
-            entity = %label(&name.id),
-            run = %label(&name.run),
+            entity = %label(&audit.id(&name.id)),
+            run = %label(&audit.id(&name.run)),
             is_forced,
             is_certain = cancelled.is_ok(),
             "an operator has cancelled a run"
@@ -146,16 +149,23 @@ async fn cancel(
     cancelled
 }
 
+/// Notes the entity of a run, which is `None` without an answer. The name of a run may have a value, so only its flow is kept.
+fn note(audit: &Audit, name: &RunName, run: Option<&RunDetails>) {
+    let flow = run.map(|run| format!("flow {}", run.flow));
+    audit.note(&name.entity_type, name.id.as_str(), flow.as_deref().as_slice(), run.is_some());
+}
+
 impl Skip {
-    pub(super) async fn run(self, monitor: Monitor, operator: Arc<str>) -> Result<RunDetails, Problem> {
+    pub(super) async fn run(self, monitor: Monitor, operator: Arc<str>, audit: Audit) -> Result<RunDetails, Problem> {
         let name = RunName::new(self.r#type, self.id, self.run);
         let skipped = monitor.skip_undo(&name, self.skip).await;
         if matches!(skipped, Ok(_) | Err(MonitorError::Unknown(_))) {
+            note(&audit, &name, skipped.as_ref().ok());
             tracing::warn!(
                 operator = %label(&operator),
                 entity_type = %label(&name.entity_type),
-                entity = %label(&name.id),
-                run = %label(&name.run),
+                entity = %label(&audit.id(&name.id)),
+                run = %label(&audit.id(&name.run)),
                 is_certain = skipped.is_ok(),
                 "an operator has skipped an undo of a run"
             );

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 
 use casty::actor::{FromId, Registered};
-use casty::monitor::{EntityReport, JsonLines, MonitorError, StuckMessage};
+use casty::monitor::{AuditList, EntityReport, JsonLines, MonitorError, StuckMessage};
 use casty::state::{Persistent, ShowFields};
 use casty::text::label;
 use serde::Serialize;
@@ -143,6 +143,7 @@ pub(super) struct Entity {
     report: EntityReport,
     fields: Vec<Field>,
     error: Option<String>,
+    changes: AuditList,
 }
 
 #[derive(Serialize)]
@@ -171,7 +172,7 @@ impl ShowFields for Values<'_> {
 
 impl Entity {
     /// Adds the values that are shown. Without them, the fields are the stored ones. This runs the user's code, and can take a while.
-    pub(super) fn new(report: EntityReport, shown: Option<&Shown>) -> Self {
+    pub(super) fn new(report: EntityReport, changes: AuditList, shown: Option<&Shown>) -> Self {
         let field = |name: &str, json: Option<String>| {
             let bytes = report.fields.iter().find(|stored| stored.name == name).and_then(|stored| stored.bytes);
             let value = json.and_then(|json| RawValue::from_string(json).ok());
@@ -194,6 +195,6 @@ impl Entity {
                 Err(why) => error = Some(why.to_string()),
             }
         }
-        Self { report, fields, error }
+        Self { report, fields, error, changes }
     }
 }

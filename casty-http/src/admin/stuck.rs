@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
 
 use super::Config;
+use super::audit::Audit;
 use super::routes::blocking;
 use crate::body::invalid;
 use crate::problem::Problem;
@@ -118,6 +119,7 @@ pub(super) struct Repair {
     pub(super) monitor: Monitor,
     pub(super) config: Arc<Config>,
     pub(super) operator: Arc<str>,
+    pub(super) audit: Audit,
     pub(super) discards: bool,
 }
 
@@ -145,19 +147,36 @@ impl Repair {
         Ok(repaired)
     }
 
+    /// Notes the entity that has the work, and the one that waits for its message.
+    fn note(&self, stuck: &StuckReport, result: &Result<(), MonitorError>) {
+        if matches!(result, Err(MonitorError::Refused(_) | MonitorError::NotFound(_))) {
+            return;
+        }
+        let work = format!("{} {}", stuck.kind, stuck.message.as_deref().unwrap_or_default());
+        let work = work.trim_end();
+        self.audit.note(&stuck.entity_type, stuck.id.as_str(), &[work], result.is_ok());
+        if let (Some(entity_type), Some(id)) = (&stuck.target_type, &stuck.target_id) {
+            self.audit.note(entity_type, id.as_str(), &[&format!("incoming {work}")], result.is_ok());
+        }
+    }
+
     async fn repair(&self, stuck: &StuckReport) -> Result<Item, MonitorError> {
         if !self.discards {
-            self.monitor.retry_listed(stuck).await?;
+            let retried = self.monitor.retry_listed(stuck).await;
+            self.note(stuck, &retried);
+            retried?;
             return Ok(Item { report: stuck.clone(), content: None });
         }
         // Nothing is dropped whose message could be recorded and is not.
         let content = content_of(&self.monitor, &self.config, stuck).await?;
         let discarded = self.monitor.discard_listed(stuck).await;
+        self.note(stuck, &discarded);
         if let Err(refusal @ MonitorError::Refused(_)) = discarded {
             return Err(refusal);
         }
         let is_certain = discarded.is_ok();
         let target = stuck.target_type.as_ref().zip(stuck.target_id.as_ref()).map(|(of, id)| format!("{of}/{id}"));
+        // This line keeps its ids, because it is the only copy of the dropped message.
         tracing::warn!(
             operator = %label(&self.operator),
             key = %label(&stuck.key),

@@ -149,6 +149,9 @@ async fn a_put_back_changes_only_the_named_entities_and_can_be_undone() {
     assert_eq!(each(&lines, "/absent"), ["nobody"]);
     assert_eq!(bank.cents("").await, json!({ "ann": 1, "cy": 3, "dan": 4 }));
 
+    let entry = &bank.desk.get("audit").await.json()["entries"][0];
+    assert!(entry["outcome"] == "done" && entry["entities"][0]["ids"] == json!(["ann"]), "{entry}");
+
     let again = bank.put_back(&format!("at={good}"), ids).await;
     assert_eq!(each(&again, "/end/changed"), [0]);
     assert!(each(&again, "/undo").is_empty());

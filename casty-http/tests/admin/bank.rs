@@ -58,6 +58,11 @@ impl Account {
     }
 
     #[message]
+    pub fn break_down(&mut self) {
+        panic!("this release is bad");
+    }
+
+    #[message]
     pub fn plan(&mut self, name: String, seconds: u64, ctx: &mut Ctx<Self>) {
         ctx.remind(&name, When::after(Duration::from_secs(seconds)), Audit);
     }

@@ -63,6 +63,9 @@ async fn an_operator_finds_a_run_cancels_it_and_skips_its_undo_and_sees_no_value
     assert_eq!(desk.post("skip-undo", name).await.status, 202);
     assert_eq!(hotels.outcome("ritz", run).await.unwrap().unwrap_err().left.len(), 1);
     assert_eq!(desk.get("runs?state=cancelled").await.json()["runs"][0]["left"], 1);
+    let entries = &desk.get("audit?type=hotel&id=ritz").await.json()["entries"];
+    assert_eq!([&entries[0]["action"], &entries[1]["action"]], ["skip-undo", "cancel-runs"]);
+    assert_eq!(entries[1]["entities"][0]["count"], 1, "the other run does not exist");
     for act in ["has cancelled a run", "has skipped an undo"] {
         assert!(log.text().lines().any(|line| line.contains(act) && line.contains("operator=repairer")), "{act}");
     }

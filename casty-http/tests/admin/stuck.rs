@@ -85,6 +85,8 @@ async fn the_work_of_one_cause_is_discarded_together_and_the_log_has_what_was_dr
         (&json!(73_519), 1)
     );
     assert_eq!(desk.get("stuck").await.json()["stuck"].as_array().unwrap().len(), 1);
+    let entry = &desk.get("entity?type=payer&id=ann").await.json()["changes"]["entries"][0];
+    assert!(entry["action"] == "discard" && entry["entities"][0]["is_certain"] == true, "{entry}");
     let text = log.text();
     let record = text.lines().find(|line| line.contains("discarded") && line.contains("73519")).unwrap();
     assert!(

@@ -7,6 +7,7 @@ use serde_json::json;
 use serde_json::value::RawValue;
 
 use super::admin::Access;
+use super::audit::Changes;
 use super::flows::{Run, relative};
 use super::stuck::Stuck;
 use crate::output::{self, Exit, Failure, Text, count, note, or_empty, print, span, table};
@@ -120,6 +121,8 @@ struct Entity {
     /// Nodes of 0.1.1 do not send this either.
     #[serde(default)]
     stuck_incoming: Vec<Stuck>,
+    /// Nodes of 0.1.2 do not send this.
+    changes: Option<Changes>,
 }
 
 #[derive(Deserialize)]
@@ -161,6 +164,7 @@ pub(super) fn show(options: &Show) -> Result<Exit, Failure> {
     let flows = entity.flows.iter().map(|run| run.describe(entity.read_ms)).collect();
     let mut parts = vec![summary(entity), fields(entity), reminders(entity), flows];
     parts.extend([stuck("STUCK", &entity.stuck), stuck("POSTS THAT FAIL HERE", &entity.stuck_incoming)]);
+    parts.extend(entity.changes.as_ref().map(Changes::section));
     parts.retain(|part| !part.is_empty());
     admin.print(&answer.json, parts.join("\n"))?;
     entity.error.iter().for_each(note);

@@ -18,15 +18,18 @@ use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::join_all;
+use rand::RngExt;
 use tokio::time::{Instant, sleep};
 
 use self::plan::{Plan, evict};
 pub use self::report::{GroupRecovery, RecoverGroupError};
 pub(crate) use self::report::{RecoveryAnswer, ReplicaReport};
 use super::polls::{Poll, Polls};
-use crate::base::{BUCKETS, GroupId, NodeKey, label, line};
+use crate::base::{BUCKETS, GroupId, Level, NodeKey, ThreadRng, label, line};
 use crate::entity::table::encode_split;
+use crate::ledger::millis;
 use crate::net::Member;
+use crate::node::cluster::meta::audit::{Act, Change};
 use crate::node::cluster::meta::{Command, Topology, Verdict};
 use crate::node::cluster::proposals::Proposals;
 use crate::node::cluster::replicas::Replicas;
@@ -108,7 +111,21 @@ impl Recoveries {
             removed,
         };
         tracing::warn!(group = %group, report = %line(&report), "an operator has continued a group without its majority");
+        self.record(group).await;
         Ok(report)
+    }
+
+    /// Adds a recovery to the audit record. It does not depend on that, because it must work without the meta group.
+    async fn record(&self, group: GroupId) {
+        if self.core.level() < Level::AUDIT {
+            return;
+        }
+        let node = self.core.id().clone();
+        let act = Act { by: None, node, action: "recover".to_owned(), detail: format!("group={group}") }.into();
+        let entry = Change::Recovered { request: ThreadRng.random(), time_ms: millis(self.core.env().now()), act };
+        if self.proposals.agree(&Command::Audit(entry), Instant::now() + ELECTION_MAX).await.is_none() {
+            tracing::warn!(group = %group, "cannot add the recovery of a group to the audit record");
+        }
     }
 
     /// Asks all reachable nodes for their replicas of a group. A node that becomes unreachable meanwhile does not count.

@@ -1,0 +1,278 @@
+//! Writes each request that changes something to the audit record and to the log, and lists the record.
+//!
+//! A route is recorded unless this file exempts it. Its handler only has to [note](Audit::note) the entities that it has changed.
+
+use std::collections::BTreeMap;
+use std::fmt::Display;
+use std::sync::Arc;
+
+use bytes::Bytes;
+use casty::monitor::{AuditList, AuditOutcome, AuditQuery, AuditedChange, Monitor, MonitorError};
+use casty::text::{label, line};
+use http::request::Parts;
+use parking_lot::Mutex;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::value::RawValue;
+
+use super::Config;
+use super::routes::blocking;
+use crate::body::{invalid, parse_query};
+use crate::problem::{Kind, Problem};
+
+/// The most entries in one page.
+const LISTED_CHANGES_MAX: usize = 1_000;
+
+/// The arguments that the record and the log keep. Any other may have an id or a value.
+const KEPT: [&str; 11] =
+    ["type", "flow", "node", "name", "backup", "at", "all", "force", "before", "timeline", "groups"];
+
+/// The actions that only make or check copies. Timers send them, so they would crowd the record.
+const ROUTINE: [&str; 6] =
+    ["backup", "backup-copy", "download-backup", "archive/point", "archive/verified", "archive/report"];
+
+/// The actions that go on without an entry. They change no entity, and may be the way out of the trouble of the meta group.
+const URGENT: [&str; 6] = ["leave", "remove", "compact", "pause", "resume", "canary/stop"];
+
+/// The action whose entity the record and the log must not learn.
+const ERASE: &str = "erase";
+
+/// A request of an operator, as far as it can be read without knowing its route.
+pub(super) struct Request {
+    operator: Arc<str>,
+    action: String,
+    /// The query or the JSON body, whichever the handler reads.
+    source: String,
+    /// Strings are without their quotes, and all else is JSON.
+    arguments: BTreeMap<String, String>,
+    body: Bytes,
+}
+
+#[derive(Deserialize)]
+struct OfEntity {
+    r#type: String,
+    id: String,
+}
+
+impl Request {
+    pub(super) fn new(operator: Arc<str>, head: &Parts, body: Bytes, has_json: bool) -> Result<Self, Problem> {
+        let action = head.uri.path().trim_start_matches("/api/v1/").to_owned();
+        if !has_json {
+            let source = head.uri.query().unwrap_or_default().to_owned();
+            let arguments = parse_query::<Vec<(String, String)>>(&source)?.into_iter().collect();
+            return Ok(Self { operator, action, source, arguments, body });
+        }
+        // A handler would also read its arguments from an array, where they have no names.
+        if body.trim_ascii_start().starts_with(b"[") {
+            return Err(invalid("the body", "it is an array", "send an object"));
+        }
+        let mut arguments = BTreeMap::new();
+        // The handler refuses a body that is no JSON.
+        for (name, value) in serde_json::from_slice::<BTreeMap<String, &RawValue>>(&body).unwrap_or_default() {
+            if value.get() != "null" {
+                arguments.insert(name, serde_json::from_str(value.get()).unwrap_or_else(|_| value.get().to_owned()));
+            }
+        }
+        Ok(Self { operator, action, source: String::from_utf8_lossy(&body).into_owned(), arguments, body })
+    }
+
+    pub(super) fn log(&self, path: &str) {
+        tracing::info!(operator = %label(&self.operator), path = %label(&path), arguments = %line(&self.detail()), "an operator has made a request");
+        tracing::debug!(operator = %label(&self.operator), path = %label(&path), arguments = %line(&self.in_full()), "the request has these arguments");
+    }
+
+    /// Returns whether a POST with these arguments gets an entry.
+    pub(super) fn is_change(&self) -> bool {
+        let has_dry_runs = matches!(self.action.as_str(), "import" | "put-back" | "archive/put-back" | ERASE);
+        let is_dry = has_dry_runs && self.get("dry_run") == Some("true");
+        !is_dry && !ROUTINE.contains(&self.action.as_str())
+    }
+
+    fn get(&self, name: &str) -> Option<&str> {
+        self.arguments.get(name).map(String::as_str)
+    }
+
+    fn list<T: DeserializeOwned>(&self, name: &str) -> Vec<T> {
+        self.get(name).and_then(|json| serde_json::from_str(json).ok()).unwrap_or_default()
+    }
+
+    fn detail(&self) -> String {
+        let word = |name: &&str| match self.get(name)? {
+            "false" => None,
+            value => Some(format!("{name}={}", label(&value))),
+        };
+        KEPT.iter().filter_map(word).collect::<Vec<_>>().join(" ")
+    }
+
+    fn in_full(&self) -> String {
+        if self.action == ERASE { self.detail() } else { self.source.clone() }
+    }
+
+    /// Returns the entities that the request may change. A type without an id stands for all its entities.
+    async fn targets(&self, monitor: &Monitor, config: &Config) -> Result<Vec<(String, Option<String>)>, Problem> {
+        let one = |OfEntity { r#type, id }| (r#type, Some(id));
+        let entity_type = self.get("type").map(str::to_owned);
+        let mut targets: Vec<_> = match self.action.as_str() {
+            ERASE => Vec::new(),
+            "import" => {
+                let body = self.body.clone();
+                let read =
+                    move || serde_json::Deserializer::from_slice(&body).into_iter().map(|it| it.map(one)).collect();
+                let named: Result<_, _> = blocking(read).await?;
+                // The import reads more forms of lines than this does.
+                named.unwrap_or_else(|_| config.repairable.keys().map(|name| (name.clone(), None)).collect())
+            }
+            "archive/put-back" => entity_type.into_iter().map(|name| (name, None)).collect(),
+            "cancel-runs" => self.list("runs").into_iter().map(one).collect(),
+            "retry" | "discard" => {
+                let mut keys: Vec<String> = self.list("keys");
+                keys.extend(self.get("key").map(str::to_owned));
+                keys.sort_unstable();
+                let stuck = monitor.stuck().await?.stuck.into_iter().filter(|it| keys.binary_search(&it.key).is_ok());
+                stuck.map(|it| (it.entity_type, Some(it.id.as_str().to_owned()))).collect()
+            }
+            _ => entity_type.zip(self.get("id")).map(|(name, id)| (name, Some(id.to_owned()))).into_iter().collect(),
+        };
+        // Only the types of the cluster have a bounded number and size. The handler refuses the others.
+        let mut known = BTreeMap::new();
+        targets.retain(|(name, _)| *known.entry(name.clone()).or_insert_with(|| monitor.ids(name, "").is_ok()));
+        Ok(targets)
+    }
+
+    /// Records that the change begins. It must not be made if this fails.
+    pub(super) async fn begin(self, monitor: &Monitor, config: &Config) -> Result<Audit, Problem> {
+        let mut change = AuditedChange::new(monitor, &self.operator, &self.action, &self.detail());
+        let targets = self.targets(monitor, config).await?;
+        for (entity_type, id) in &targets {
+            change.intend(entity_type, id.as_deref());
+        }
+        if self.get("first_line").is_some_and(|first| first != "1") {
+            change.continue_last();
+        }
+        let entry = match change.begin().await {
+            Ok(entry) => entry,
+            Err(_) if URGENT.contains(&self.action.as_str()) => None,
+            Err(error) => {
+                return Err(Problem::new(Kind::Unavailable, format!("{error}; the request has changed nothing")));
+            }
+        };
+        // Without an entry, only the log can say which entity it was.
+        let arguments = if entry.is_some() { self.detail() } else { self.in_full() };
+        tracing::warn!(
+            operator = %label(&self.operator),
+            action = %label(&self.action),
+            arguments = %line(&arguments),
+            entry = %label(&number(entry)),
+            "an operator begins a change"
+        );
+        let change = Arc::new(Mutex::new(Some(change)));
+        Ok(Audit { change, entry, has_targets: !targets.is_empty(), erases: self.action == ERASE })
+    }
+}
+
+fn number(entry: Option<u64>) -> String {
+    entry.map_or("none".to_owned(), |number| number.to_string())
+}
+
+/// The entry of one request. The default records nothing.
+#[derive(Clone, Default)]
+pub(super) struct Audit {
+    change: Arc<Mutex<Option<AuditedChange>>>,
+    entry: Option<u64>,
+    has_targets: bool,
+    erases: bool,
+}
+
+impl Audit {
+    pub(super) fn is_recorded(&self) -> bool {
+        self.entry.is_some()
+    }
+
+    /// Returns the text for an id in the log. The record can forget an id, and a log cannot.
+    pub(super) fn id(&self, id: &impl Display) -> String {
+        match self.entry {
+            Some(number) => format!("(entry {number})"),
+            None if self.erases => "(erased)".to_owned(),
+            None => id.to_string(),
+        }
+    }
+
+    /// Notes an entity that has changed, or may have.
+    pub(super) fn note(&self, entity_type: &str, id: &str, fields: &[&str], is_certain: bool) {
+        match self.change.lock().as_mut() {
+            Some(_) if self.erases => {}
+            Some(change) if is_certain => change.note(entity_type, id, fields),
+            Some(change) => change.note_in_doubt(entity_type, id),
+            None => {}
+        }
+    }
+
+    /// Takes the entry along, for work that goes on after the head of its response. That work has to [end](Self::end) it.
+    pub(super) fn detach(&self) -> Self {
+        Self { change: Arc::new(Mutex::new(self.change.lock().take())), ..*self }
+    }
+
+    /// Records the outcome of a request, which has failed if it has a problem.
+    pub(super) async fn end(&self, problem: Option<Kind>) {
+        let Some(change) = self.change.lock().take() else { return };
+        let outcome = match problem {
+            None => AuditOutcome::Done,
+            Some(Kind::UnknownOutcome | Kind::Failed) => AuditOutcome::Unknown,
+            // An order to the cluster that has timed out may still be committed. Handlers of entities note their doubts.
+            Some(Kind::Unavailable) if !self.has_targets => AuditOutcome::Unknown,
+            Some(_) => AuditOutcome::Failed,
+        };
+        if let Err(error) = change.end(outcome).await {
+            tracing::warn!(entry = %label(&number(self.entry)), outcome = %label(&format!("{outcome:?}")), error = %line(&error), "cannot record the outcome of a change");
+        }
+    }
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct Filter {
+    r#type: Option<String>,
+    id: Option<String>,
+    by: Option<String>,
+    #[serde(default)]
+    since_ms: u64,
+    before: Option<u64>,
+    limit: Option<usize>,
+}
+
+impl Filter {
+    pub(super) async fn list(self, monitor: &Monitor) -> Result<AuditList, Problem> {
+        let mut query = AuditQuery::default();
+        query.limit = self.limit.unwrap_or(query.limit);
+        if !(1..=LISTED_CHANGES_MAX).contains(&query.limit) {
+            let why = format!("`limit` is not between 1 and {LISTED_CHANGES_MAX}");
+            return Err(invalid("the query", why, "correct it"));
+        }
+        query.entity_type = self.r#type;
+        query.id = self.id.map(Into::into);
+        query.by = self.by;
+        query.since_ms = self.since_ms;
+        query.before = self.before;
+        Ok(monitor.audit(&query).await?)
+    }
+}
+
+/// Returns the last changes of an entity.
+pub(super) async fn of_entity(monitor: &Monitor, entity_type: &str, id: &str) -> Result<AuditList, MonitorError> {
+    let mut query = AuditQuery::default();
+    query.entity_type = Some(entity_type.to_owned());
+    query.id = Some(id.into());
+    query.limit = 10;
+    monitor.audit(&query).await
+}
+
+/// Names the last change of an entity that cannot be found, because that may have been its deletion.
+pub(super) fn explain(error: MonitorError, changes: &AuditList) -> Problem {
+    let mut problem = Problem::from(error);
+    let last = changes.entries.iter().find(|entry| entry.entities.iter().any(|entities| entities.is_certain));
+    if let (Kind::NotFound, Some(entry)) = (problem.kind, last) {
+        let by = entry.by.as_deref().unwrap_or_default();
+        problem.detail += &format!("; {} has run `{}` on it, see `casty audit`", label(&by), label(&entry.action));
+    }
+    problem
+}

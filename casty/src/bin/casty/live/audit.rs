@@ -1,0 +1,204 @@
+//! `casty audit` and `casty events`.
+
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use casty::archive::At;
+use clap::Args;
+use serde::Deserialize;
+use serde_json::Value;
+
+use super::admin::{Access, duration};
+use crate::output::{Exit, Failure, Text, count, count_of, note, or_empty, span, table};
+
+/// The number of ids that a line shows. `--json` has all.
+const SHOWN_IDS: usize = 3;
+
+const DAY_MS: u64 = 86_400_000;
+
+/// The last time that RFC 3339 can express.
+const YEAR_9999_MS: u64 = 253_402_300_799_000;
+
+#[derive(Args, Clone, Debug)]
+pub(crate) struct Options {
+    /// List only the changes of this entity type
+    #[arg(long = "type", value_name = "TYPE")]
+    entity_type: Option<String>,
+    /// List only the changes that have reached an entity with this id, or may have
+    #[arg(long, allow_hyphen_values = true)]
+    id: Option<String>,
+    /// List only the changes of this operator
+    #[arg(long, value_name = "NAME")]
+    by: Option<String>,
+    /// List only the changes within a duration such as `2h`, or since a time such as `2026-12-30T14:04Z`
+    #[arg(long, value_name = "TIME", value_parser = since_ms)]
+    since: Option<u64>,
+    /// List only the entries with lower numbers
+    #[arg(long, value_name = "NUMBER")]
+    before: Option<u64>,
+    /// The largest number of entries to list
+    #[arg(long, default_value_t = 100, value_name = "NUMBER", value_parser = clap::value_parser!(u64).range(1..=1_000))]
+    limit: u64,
+    #[command(flatten)]
+    access: Access,
+}
+
+#[derive(Args, Clone, Debug)]
+pub(crate) struct Events {
+    #[command(flatten)]
+    access: Access,
+}
+
+fn since_ms(text: &str) -> Result<u64, &'static str> {
+    let time = match (duration(text), text.parse()) {
+        (Ok(ago), _) => SystemTime::now().checked_sub(ago).unwrap_or(UNIX_EPOCH),
+        (_, Ok(At::Time(time))) => time,
+        _ => return Err("expected a duration such as `2h`, or a time with its zone such as `2026-12-30T14:04Z`"),
+    };
+    Ok(time.duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as u64))
+}
+
+#[derive(Deserialize)]
+pub(super) struct Changes {
+    entries: Vec<Entry>,
+    next: Option<u64>,
+    keep_ms: Option<u64>,
+    dropped_until_ms: Option<u64>,
+    is_current: bool,
+}
+
+#[derive(Deserialize)]
+struct Entry {
+    number: u64,
+    time_ms: u64,
+    by: Option<Text>,
+    node: Text,
+    action: Text,
+    detail: Text,
+    outcome: Text,
+    entities: Vec<Entities>,
+}
+
+#[derive(Deserialize)]
+struct Entities {
+    r#type: Text,
+    count: u64,
+    ids: Vec<Text>,
+    fields: Vec<Text>,
+    is_certain: bool,
+}
+
+fn time(time_ms: u64) -> String {
+    humantime::format_rfc3339_seconds(UNIX_EPOCH + Duration::from_millis(time_ms.min(YEAR_9999_MS))).to_string()
+}
+
+fn joined(texts: &[Text]) -> String {
+    texts.iter().map(Text::to_string).collect::<Vec<_>>().join(", ")
+}
+
+impl Entities {
+    fn describe(&self) -> String {
+        let Self { r#type, count, .. } = self;
+        let shown = &self.ids[..self.ids.len().min(SHOWN_IDS)];
+        let all = count_of(*count, "entity", "entities");
+        let which = match shown {
+            [] if *count == 0 => format!("any {type}"),
+            [] => format!("{all} of {type}"),
+            _ if *count > shown.len() as u64 => format!("{type} {} among {all}", joined(shown)),
+            _ => format!("{type} {}", joined(shown)),
+        };
+        let doubt = if self.is_certain { "" } else { "maybe " };
+        let colon = if self.fields.is_empty() { "" } else { ": " };
+        format!("{doubt}{which}{colon}{}", joined(&self.fields))
+    }
+}
+
+impl Entry {
+    fn row(&self) -> [String; 7] {
+        let changed = match self.by {
+            Some(_) => self.entities.iter().map(Entities::describe).collect::<Vec<_>>().join("; "),
+            None => "maybe any entity, and this record".to_owned(),
+        };
+        [
+            self.number.to_string(),
+            time(self.time_ms),
+            self.by.as_ref().map_or("(unknown)".to_owned(), Text::to_string),
+            self.node.to_string(),
+            format!("{} {}", self.action, self.detail).trim_end().to_owned(),
+            self.outcome.to_string(),
+            changed,
+        ]
+    }
+}
+
+impl Changes {
+    /// Returns the entries, and a line for each reason why some may be missing.
+    fn describe(&self) -> String {
+        let headers = ["ENTRY", "TIME", "BY", "NODE", "ACTION", "OUTCOME", "CHANGED"];
+        let mut text = table(headers, self.entries.iter().map(Entry::row));
+        if self.keep_ms.is_none() {
+            text += "The cluster keeps no audit record below level 3. The logs of the nodes have the changes.\n";
+        } else if !self.is_current {
+            text += "The newest changes may be missing: the leader of the meta group has not confirmed this list.\n";
+        }
+        if let Some(until_ms) = self.dropped_until_ms {
+            text += &format!("Changes until {} may be missing: the record was full.\n", time(until_ms));
+        }
+        text
+    }
+
+    /// Returns the section of `casty entity`. It is empty if the record is complete, and has no change.
+    pub(super) fn section(&self) -> String {
+        let text = self.describe() + &or_empty(self.next.map(|_| "`casty audit` lists the earlier ones.\n"));
+        if text.is_empty() { text } else { format!("CHANGES BY OPERATORS\n{text}") }
+    }
+}
+
+pub(super) fn list(options: &Options) -> Result<Exit, Failure> {
+    let admin = options.access.admin()?;
+    let filters = [
+        ("type", options.entity_type.clone()),
+        ("id", options.id.clone()),
+        ("by", options.by.clone()),
+        ("since_ms", options.since.map(|since| since.to_string())),
+        ("before", options.before.map(|before| before.to_string())),
+        ("limit", Some(options.limit.to_string())),
+    ];
+    let query: Vec<_> = filters.iter().filter_map(|(name, value)| Some((*name, value.as_deref()?))).collect();
+    let answer = admin.with_progress(|| admin.get::<Changes>("audit", &query))?;
+    let changes = &answer.value;
+    admin.print(&answer.json, changes.describe())?;
+    let Some(keep_ms) = changes.keep_ms else { return Ok(Exit::Refused) };
+    match changes.next {
+        _ if admin.prints_json => {}
+        Some(next) => note(format_args!("earlier changes follow; use `--before {next}`")),
+        None if changes.entries.is_empty() => {
+            let keep = if keep_ms >= DAY_MS { count(keep_ms / DAY_MS, "day") } else { span(keep_ms) };
+            note(format_args!("no such change is recorded; the record keeps changes for {keep}, from level 3 on"));
+        }
+        None => {}
+    }
+    Ok(if changes.is_current { Exit::Ok } else { Exit::Refused })
+}
+
+pub(super) fn events(options: &Events) -> Result<Exit, Failure> {
+    #[derive(Deserialize)]
+    struct Report {
+        events: Value,
+    }
+
+    #[derive(Deserialize)]
+    struct Event {
+        time_ms: u64,
+        text: Text,
+    }
+
+    let admin = options.access.admin()?;
+    let Report { events } = admin.with_progress(|| admin.get("cluster", &[]))?.value;
+    let listed = Vec::<Event>::deserialize(&events).map_err(|error| admin.strange(error))?;
+    let rows = listed.iter().map(|event| [time(event.time_ms), event.text.to_string()]);
+    admin.print(&serde_json::json!({ "events": events }).to_string(), table(["TIME", "EVENT"], rows))?;
+    if listed.is_empty() && !admin.prints_json {
+        note("no events");
+    }
+    Ok(Exit::Ok)
+}
