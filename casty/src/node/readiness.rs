@@ -13,6 +13,8 @@ pub(crate) struct Readiness {
     has_been_ready: AtomicBool,
     /// Set while the program says that it is not ready itself.
     program_is_unready: AtomicBool,
+    /// Set while the node takes over the events and charts of the others.
+    awaits_past: AtomicBool,
     is_leaving: AtomicBool,
     /// Notified when the cluster has removed this node after it asked to leave.
     pub(crate) has_left: Notify,
@@ -37,6 +39,14 @@ impl Readiness {
 
     pub(crate) fn set_program_ready(&self, is_ready: bool) {
         self.program_is_unready.store(!is_ready, Ordering::Release);
+    }
+
+    pub(crate) fn awaits_past(&self) -> bool {
+        self.awaits_past.load(Ordering::Acquire)
+    }
+
+    pub(crate) fn set_awaits_past(&self, awaits: bool) {
+        self.awaits_past.store(awaits, Ordering::Release);
     }
 
     /// Returns whether the node has asked to leave the cluster.

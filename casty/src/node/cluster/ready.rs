@@ -144,6 +144,9 @@ impl ReadyCheck {
         if !self.core.host().group(GroupId::META).is_some_and(|meta| meta.has_caught_up()) {
             return Some("this node to apply the decisions of the cluster".to_owned());
         }
+        if self.core.readiness().awaits_past() {
+            return Some("the events and charts of the other nodes".to_owned());
+        }
         if self.admission.record.outlives_process() {
             return None;
         }

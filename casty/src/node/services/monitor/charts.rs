@@ -51,7 +51,7 @@ pub struct Sample {
     pub time_ms: u64,
     /// The number of nodes that have sent figures.
     pub nodes: u32,
-    /// The calls to entities that have ended, on the nodes of their callers.
+    /// The calls to entities that have ended, on the nodes of their callers. Those of a client count on its node.
     pub calls: u64,
     /// How many of them have failed.
     pub failed: u64,
@@ -97,6 +97,8 @@ pub(super) struct Charts {
     nodes: BTreeMap<NodeId, VecDeque<Sample>>,
     /// The counters of this node at the begin of the present period.
     begin: Option<Begin>,
+    /// Whether the node stops, and has ended its last period.
+    is_closed: bool,
     pub(super) process: ProcessReport,
 }
 
@@ -158,7 +160,42 @@ impl Charts {
         sums.into_values().filter(is_complete).collect()
     }
 
-    /// Returns the end of the first period of this process.
+    pub(super) fn nodes(&self) -> Vec<NodeId> {
+        self.nodes.keys().cloned().collect()
+    }
+
+    pub(super) fn all(&self) -> Vec<(NodeId, Vec<Sample>)> {
+        self.nodes.iter().map(|(node, samples)| (node.clone(), samples.iter().cloned().collect())).collect()
+    }
+
+    /// Adds the samples that another process has kept of a node.
+    pub(super) fn inherit(&mut self, node: &NodeId, mut samples: Vec<Sample>, now_ms: u64) {
+        samples.extend(self.nodes.remove(node).unwrap_or_default());
+        // Of two samples of one period, the later one replaces the earlier one. It may include a restart.
+        samples.sort_unstable_by_key(|sample| (sample.time_ms, sample.calls, sample.handled));
+        for sample in samples.into_iter().filter(|sample| sample.time_ms.saturating_add(CHART_MS) > now_ms) {
+            self.add(node.clone(), sample, now_ms);
+        }
+    }
+
+    /// Adds the counts of the process before this one, if that has stopped within the same period.
+    fn complete(&self, me: &NodeId, sample: &mut Sample) {
+        let Some(last) = self.nodes.get(me).and_then(VecDeque::back) else { return };
+        if last.time_ms == sample.time_ms {
+            let Sample { calls, failed, handled, unknown_outcomes, repeated, call_p99_us, .. } = *last;
+            sample.add(&Sample {
+                calls,
+                failed,
+                handled,
+                unknown_outcomes,
+                repeated,
+                call_p99_us,
+                ..Sample::default()
+            });
+        }
+    }
+
+    /// Returns the end of the first known period of this node.
     fn first_ms(&self, me: &NodeId) -> Option<u64> {
         Some(self.nodes.get(me)?.front()?.time_ms)
     }
@@ -170,6 +207,25 @@ impl Monitoring {
         let now_ms = millis(self.core.env().now());
         // The periods of all nodes end at the same times, so that their samples can be added.
         let time_ms = now_ms - now_ms % PERIOD_MS;
+        if !self.charts.lock().is_closed {
+            self.record_period_until(time_ms, now_ms);
+        }
+    }
+
+    /// Ends the present period early, because the node stops. Returns `false` if it has done so before.
+    pub(super) fn record_last_period(&self) -> bool {
+        if std::mem::replace(&mut self.charts.lock().is_closed, true) {
+            return false;
+        }
+        let now_ms = millis(self.core.env().now());
+        let time_ms = now_ms - now_ms % PERIOD_MS;
+        // The tick that ends the period before this one may not have come yet.
+        self.record_period_until(time_ms, now_ms);
+        self.record_period_until(time_ms + PERIOD_MS, now_ms);
+        true
+    }
+
+    fn record_period_until(&self, time_ms: u64, now_ms: u64) {
         if self.charts.lock().begin.as_ref().is_some_and(|begin| begin.time_ms == time_ms) {
             return;
         }
@@ -213,7 +269,8 @@ impl Monitoring {
         }
     }
 
-    fn share(&self, sample: Sample, now_ms: u64) {
+    fn share(&self, mut sample: Sample, now_ms: u64) {
+        self.charts.lock().complete(self.core.id(), &mut sample);
         self.charts.lock().add(self.core.id().clone(), sample.clone(), now_ms);
         let news = Query::News { sample, backup: self.backups.last() };
         for member in self.core.links().members() {
