@@ -39,6 +39,8 @@ interface Cluster {
   archive: { summary: string } | null;
   /** The nodes of releases without mirrors leave this out. */
   mirrors?: Mirror[];
+  /** The background work that operators have paused. */
+  pauses?: { type: string; flow: string | null; since_ms: number }[];
 }
 
 interface Mirror {
@@ -58,6 +60,8 @@ interface Member {
   id: string;
   address: string | null;
   zone: string | null;
+  build?: string | null;
+  is_canary?: boolean;
   state: 'up' | 'unreachable' | 'leaving';
   unreachable_since_ms: number | null;
   removal_ms: number | null;
@@ -152,6 +156,7 @@ interface Backup {
 interface Top {
   /** The figures are missing until the first count has ended, and for entities in a database. */
   types: { name: string; stored: number | null; bytes: number | null }[];
+  panicking?: { type: string; id: string; panics: number }[];
   busiest: { type: string; id: string; per_second: number }[];
   overloaded: { type: string; id: string; failed: number; waiting: number }[];
   largest: { type: string; id: string; bytes: number }[];
@@ -184,6 +189,30 @@ interface Entity {
   stuck: Stuck[];
   /** The stuck posts of other entities to this one. */
   stuck_incoming: Stuck[];
+  /** The nodes of releases without an audit record leave this out. */
+  changes?: AuditList;
+}
+
+interface AuditList {
+  entries: AuditEntry[];
+  next: number | null;
+  /** It is missing below level 3. */
+  keep_ms: number | null;
+  dropped_until_ms: number | null;
+  is_current: boolean;
+}
+
+interface AuditEntry {
+  number: number;
+  time_ms: number;
+  /** A recovery has no author. */
+  by: string | null;
+  node: string;
+  action: string;
+  detail: string;
+  outcome: 'done' | 'failed' | 'unknown';
+  /** The certain ones first. */
+  entities: { count: number; fields: string[]; is_certain: boolean }[];
 }
 
 interface Run {

@@ -19,6 +19,7 @@ pub(crate) const ASSETS: &[(&str, &str, &str)] = &[
     asset!("app.js", SCRIPT),
     asset!("base.css", STYLE),
     asset!("cancel.js", SCRIPT),
+    asset!("changes.js", SCRIPT),
     asset!("charts.js", SCRIPT),
     asset!("dialog.js", SCRIPT),
     asset!("entities.css", STYLE),

@@ -5,6 +5,7 @@ import assert from 'node:assert/strict';
 import { eventually, sees, textOf } from './browser.js';
 import { button, focus, open, page, tabTo, tick, withMock } from './fixture.js';
 import { problem } from './mock.js';
+import { changes } from './reports.js';
 
 const ACCOUNT = '#/entities?type=account&id=acme-042';
 const U128 = '340282366920938463463374607431768211455';
@@ -16,6 +17,7 @@ withMock('the start names the entities that stand out, is read rarely, and leads
   await open(mock, 'inspect', '#/entities');
   await sees(page, '.types', 'Counted at 13:59:40', 'account 118,204 1,204,311 7 GiB', 'statement 511 – –');
   await sees(page, '.top', 'account/acme-042 91,800 failed, up to 1,024 waited payout/po-1187 up to 40 waited', 'acme-041 600/s', '310 MiB');
+  await sees(page, '.top', 'Panicking Last minute payout/po-13 12 panics');
   await tick(14);
   assert.deepEqual([mock.count('top'), mock.count('entities')], [1, 0]);
   mock.top = { ...mock.top, overloaded: [], largest: [], counted_ms: null, errors: ['cannot include the calls of node-4'] };
@@ -132,4 +134,30 @@ withMock('empty lists and errors have their words', async (mock) => {
   await page.goto(`${mock.url}#/entities`);
   await tick();
   await sees(page, 'main', 'No entity types');
+});
+
+withMock('an entity shows who has changed it, and a list with a gap does not say that nobody has', async (mock) => {
+  await open(mock, 'inspect', ACCOUNT);
+  await sees(page, '.changes', 'Kept for 90 d', 'olga ran import on node-2. Changed this entity: balance.', 'entry 9',
+    'May have changed this entity, among 1,000,000. The outcome of the request is not known.', 'An operator ran restore');
+  const gaps = { 'below level 3': { keep_ms: null }, 'not confirmed': { is_current: false }, 'was full': { dropped_until_ms: 1 } };
+  for (const [text, gap] of Object.entries(gaps)) {
+    mock.entity = { changes: { ...changes(), entries: [], ...gap } };
+    await tick(3);
+    await sees(page, '.changes', text);
+    assert.equal(await page.getByText('No change is recorded.').count(), 0);
+  }
+  mock.entity = { changes: { ...changes(), entries: [] } };
+  await tick(3);
+  await sees(page, '.changes', 'No change is recorded.');
+});
+
+withMock('a pause shows at the entities of its type, and above the flows', async (mock) => {
+  const since = { since_ms: mock.report.time_ms };
+  mock.report.pauses = [{ type: 'account', flow: null, ...since }, { type: 'payout', flow: 'pay', ...since }];
+  await open(mock, 'inspect', ACCOUNT);
+  await sees(page, '.entity', 'The background work of account is paused', 'casty resume account');
+  assert.equal(await page.getByText('casty resume payout').count(), 0);
+  await page.goto(`${mock.url}#/flows`);
+  await sees(page, 'main', 'The flow pay of payout is paused', 'casty resume payout pay');
 });

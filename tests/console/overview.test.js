@@ -170,3 +170,11 @@ withMock('100 nodes show their problems first, and the focus stays on its node',
   await page.getByLabel('Filter nodes').fill('10.0.1.52:');
   assert.equal(await textOf(page, '.who b'), 'node-42');
 });
+
+withMock('each node shows its build, and the canary is marked', async (mock) => {
+  for (const [i, node] of mock.report.nodes.entries()) Object.assign(node, { build: i ? 'v1' : 'v2', is_canary: !i });
+  await open(mock, 'view');
+  await sees(page, '.nodes', 'Canary, build v2', 'Build v1');
+  await page.getByRole('link', { name: 'node-1', exact: true }).click();
+  await sees(page, '.facts', 'Build v2 (canary)');
+});

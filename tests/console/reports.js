@@ -166,6 +166,7 @@ export const top = () => ({
     { name: 'account', stored: 1_204_311, bytes: 7 * 2 ** 30 }, { name: 'payout', stored: 88_120, bytes: 41 * 2 ** 20 },
     { name: 'statement', stored: null, bytes: null },
   ],
+  panicking: [{ type: 'payout', id: 'po-13', panics: 12 }],
   busiest: Array.from({ length: 20 }, (_, i) => ({ type: 'account', id: `acme-0${42 - i}`, per_second: 2400 / (i + 1) ** 2 })),
   overloaded: [{ type: 'account', id: 'acme-042', failed: 91_800, waiting: 1024 }, { type: 'payout', id: 'po-1187', failed: 0, waiting: 40 }],
   largest: [{ type: 'account', id: 'acme-007', bytes: 310 * 2 ** 20 }, { type: 'account', id: 'acme-042', bytes: 6348 }],
@@ -297,6 +298,7 @@ export function entity(values, rest) {
     live: { handler: { message: 'bank.Transfer', running_ms: 6 }, waiting: 3 },
     reminders: [{ name: 'release-hold', due_ms: START_MS + 660_000, repeats: false }, { name: 'interest', due_ms: START_MS + 35_760_000, repeats: true }],
     flows: runs(),
+    changes: changes(),
     ...rest,
   };
   return `{"fields":[${list.join(',')}],${JSON.stringify(others).slice(1)}`;
@@ -305,4 +307,17 @@ export function entity(values, rest) {
 /** @param {Partial<Mirror>} [changes] @returns {Mirror} */
 export function mirror(changes) {
   return { name: 'reports', state: 'following', cause: null, lag_ms: 300, waiting: 41, refused: 0, is_complete: true, copied: 1200, ...changes };
+}
+
+/** @returns {AuditList} */
+export function changes() {
+  const shared = { time_ms: START_MS - 3_600_000, by: 'olga', node: 'node-2', action: 'import', detail: '' };
+  return {
+    entries: [
+      { ...shared, number: 9, outcome: 'done', entities: [{ count: 1, fields: ['balance'], is_certain: true }] },
+      { ...shared, number: 4, outcome: 'unknown', entities: [{ count: 1_000_000, fields: [], is_certain: false }] },
+      { ...shared, number: 2, outcome: 'done', by: null, action: 'restore', entities: [] },
+    ],
+    next: null, keep_ms: 90 * 86_400_000, dropped_until_ms: null, is_current: true,
+  };
 }

@@ -3,7 +3,7 @@
 import { clock, latency, number, percent, plural, unqualified } from './format.js';
 import { baseline, handlerKey, p99, since, sum } from './history.js';
 import { html, nothing } from './lit-html.js';
-import { firstOf, head, mark } from './parts.js';
+import { firstOf, head, mark, prose } from './parts.js';
 import { state } from './store.js';
 
 /** @typedef {{ type: string, message: string, calls?: Calls, runs?: number, slow?: number | null, panics?: number }} Row */
@@ -89,7 +89,7 @@ export function messages(report) {
           )}
           </tbody>
         </table>${more}
-        <p class="none">The time of a caller includes the mailbox and the commit. Clients, reminders and posts count only as handled.</p>`
+        <p class="none">The time of a caller includes the mailbox and the commit. Reminders and posts count only as handled.</p>`
           : html`<p class="none">No handler has run yet.</p>`
       }
     </section>`;
@@ -104,7 +104,7 @@ export function events(report) {
       ${head('Events', dead ? plural(dead, 'dead letter') : 'No dead letters')}
       <ol>${shown.map(
         ({ time_ms: time, status, text }) => html`
-        <li class=${status}><time title=${new Date(time)}>${clock(time, report.time_ms)}</time>${mark(status)}<p>${text}</p></li>`,
+        <li class=${status}><time title=${new Date(time)}>${clock(time, report.time_ms)}</time>${mark(status)}<p>${prose(text)}</p></li>`,
       )}
       </ol>
       ${shown.length ? nothing : html`<p class="none">Nothing has happened yet.</p>`}${more}

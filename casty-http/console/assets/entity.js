@@ -1,10 +1,11 @@
-// One entity: its committed state, what it does now, its flows, its replicas and its reminders.
+// One entity: its committed state, what it does now, its flows, its replicas, its reminders and its repairs.
 
+import { changes } from './changes.js';
 import { runs } from './flows.js';
 import { bytes, clock, duration, latency, number, plural, quote, sentence, unqualified } from './format.js';
 import { print } from './json.js';
 import { html, nothing } from './lit-html.js';
-import { REPLICAS, copy, empty, fact, failure, firstOf, head, icon, notice, prose, swatch } from './parts.js';
+import { REPLICAS, copy, empty, fact, failure, firstOf, head, icon, notice, pauses, prose, swatch } from './parts.js';
 import { entitiesLink, nodeLink, route } from './route.js';
 import { changed, entity, hasRole, stuck } from './store.js';
 import { stuckNotices } from './stuck.js';
@@ -33,6 +34,7 @@ export function entityView(report, type, id) {
         <button class="button" @click=${() => copyValues(value)}>Copy JSON</button>`
       }
     </div>
+    ${pauses(report, type)}
     ${stuckNotices(incoming, true, report.time_ms)}
     ${
       error?.status === 404
@@ -78,7 +80,8 @@ function details(report, read) {
         ${hasRole('export') ? command(`casty export ${isLikeOption ? '-- ' : ''}${words}`, 'the export command') : nothing}
       </section>
       <div>${now(read)}${runs(read)}${replicas(report.groups.find((group) => group.id === read.group))}${reminders(read)}</div>
-    </div>`;
+    </div>
+    ${read.changes && changes(read.changes)}`;
 }
 
 /** @param {string} text @param {string} name */

@@ -36,7 +36,10 @@ export function nodeView(report) {
 }
 
 /** @param {Member} node @param {number} now */
-function summary({ state, address, zone, details, stop, unreachable_since_ms: since, removal_ms: removal }, now) {
+function summary(
+  { state, address, zone, build, is_canary: isCanary, details, stop, unreachable_since_ms: since, removal_ms: removal },
+  now,
+) {
   const isDown = state === 'unreachable';
   return html`
     ${
@@ -53,6 +56,7 @@ function summary({ state, address, zone, details, stop, unreachable_since_ms: si
     <dl class="facts">
       ${fact('Address', address ?? '–')}
       ${zone && fact('Zone', zone)}
+      ${build && fact('Build', build, isCanary ? '(canary)' : '')}
       ${
         details && [
           fact('Up for', duration(now - details.started_ms)),

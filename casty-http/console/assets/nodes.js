@@ -104,7 +104,7 @@ function row(report, node, replicas, stopped) {
       <div class="who" role="rowheader">
         <span class="mark ${isDown ? 'unavailable' : node.state === 'up' ? 'ok' : 'degraded'}">${sign}${spoken(node.state)}</span>
         <p><a href=${nodeLink(id)} data-key="node ${id}"><b class="clamp" title=${id}>${id}</b></a>
-          <small class="cut" title=${place}>${place}</small></p>
+          <small class="cut" title=${place}>${place}</small>${build(node)}</p>
       </div>
       <div role="cell" class="replicas">${cells(report, replicas, isSelected ? stopped : [])}</div>
       ${
@@ -130,6 +130,10 @@ function row(report, node, replicas, stopped) {
         : nothing
     }`;
 }
+
+/** @param {Member} node */
+const build = ({ build: label, is_canary: isCanary }) =>
+  label && html` <small class="cut" title="Build ${label}">${isCanary ? html`<strong>Canary</strong>, build` : 'Build'} ${label}</small>`;
 
 /** Names the program of a node while the programs differ. @param {Cluster} report @param {Member} node */
 function program(report, node) {

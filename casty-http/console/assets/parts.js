@@ -1,6 +1,6 @@
 // Small parts that several screens use.
 
-import { number, sentence } from './format.js';
+import { clock, number, quote, sentence } from './format.js';
 import { html, nothing } from './lit-html.js';
 import { entitiesLink } from './route.js';
 import { changed, cluster, state, toast } from './store.js';
@@ -75,6 +75,18 @@ export const notice = (status, title, text, actions) =>
 /** @param {string} title @param {Error | null} error */
 export const failure = (title, error) =>
   error && html`<div role="alert">${notice('unavailable', title, prose(sentence(error.message)))}</div>`;
+
+/** Says why background work does not go on, for all types or for one. @param {Cluster} report @param {string} [only] */
+export const pauses = (report, only) =>
+  report.pauses
+    ?.filter(({ type }) => type === (only ?? type))
+    .map(({ type, flow, since_ms: since }) =>
+      notice(
+        'degraded',
+        `The ${flow ? `flow ${flow}` : 'background work'} of ${type} is paused since ${clock(since, report.time_ms)}.`,
+        html`To continue, run <code>casty resume ${quote(type)}${flow && ` ${quote(flow)}`}</code>.`,
+      ),
+    );
 
 /** Stands in for content that is missing. @param {Icon} name @param {string} title @param {unknown} [text] */
 export const empty = (name, title, text) => html`<div class="card empty ${name}">${icon(name)}<h2>${title}</h2><p>${text}</p></div>`;

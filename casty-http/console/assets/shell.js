@@ -8,7 +8,7 @@ import { clock, number, sentence } from './format.js';
 import { html, nothing } from './lit-html.js';
 import { nodeView } from './node.js';
 import { overview } from './overview.js';
-import { STATUSES, failure, icon, notice, onSubmit, pill } from './parts.js';
+import { STATUSES, failure, icon, notice, onSubmit, pauses, pill } from './parts.js';
 import { entitiesLink, route } from './route.js';
 import { runView } from './run.js';
 import { runList } from './runs.js';
@@ -45,6 +45,7 @@ export function page() {
     ${header(report)}
     <main class="wrap ${state.isOld ? 'old' : ''}" tabindex="-1">
       <div class="outage" role="alert">${state.isOld ? outage(report) : nothing}</div>
+      ${['flows', 'runs', 'run', 'stuck'].includes(route().screen) ? pauses(report, route().type ?? undefined) : nothing}
       ${SCREENS[route().screen].view(report)}
       ${dialog()}
       <p class="toast" role="status">${state.toast}</p>

@@ -1,6 +1,6 @@
 // The start of the screen of entities: their types, and the entities that stand out.
 
-import { bytes, clock, number, sentence } from './format.js';
+import { bytes, clock, number, plural, sentence } from './format.js';
 import { html, nothing } from './lit-html.js';
 import { entityLink, failure, firstOf, head, notice } from './parts.js';
 import { entitiesLink } from './route.js';
@@ -19,6 +19,15 @@ export function topEntities(report) {
       ${
         value
           ? [
+              value.panicking?.length
+                ? ranking(
+                    'Panicking',
+                    'Last minute',
+                    '',
+                    value.panicking,
+                    (it) => html`<span class="error">${plural(it.panics, 'panic')}</span>`,
+                  )
+                : nothing,
               ranking('Most overloaded', 'Last minute', 'No entity is overloaded.', value.overloaded, ({ failed, waiting }) => [
                 failed ? html`<span class="error">${number(failed)} failed</span>` : nothing,
                 waiting ? `${failed ? ', ' : ''}up to ${number(waiting)} waited` : nothing,
