@@ -15,6 +15,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 from pages import CheckError
+from remains import expect_places, read_object
 from stage import FOUNDERS, Stage, wait_until
 
 # casty drops a timeline only when its last point is a minute old.
@@ -36,20 +37,54 @@ def restart_all(stage: Stage) -> None:
     stage.follow("Restart all nodes", page="deploy-and-roll-back")
 
 
+@contextlib.contextmanager
+def deposits(stage: Stage) -> Iterator[None]:
+    """Pays into Bob's account five times a second. The calls may fail."""
+    done = threading.Event()
+
+    def pay() -> None:
+        while not done.wait(0.2):
+            with contextlib.suppress(urllib.error.HTTPError):
+                stage.call("bob/deposit", {"cents": 1}, "node-2")
+
+    with ThreadPoolExecutor() as pool:
+        paying = pool.submit(pay)
+        try:
+            yield
+        finally:
+            done.set()
+        paying.result()
+
+
+def deploy_a_bad_release(stage: Stage) -> None:
+    """Each deposit panics on the updated node. The page must notice that before a second node has the release."""
+    found(stage)
+    stage.follow("Deploy", 3)
+    stage.run("ssh node-1 touch deposits-panic")
+    stage.call("ann/deposit", {"cents": 1})
+    trial = next(block for block in stage.blocks if (block.section, block.step) == ("Deploy", 4))
+    with deposits(stage):
+        stage.expect_failure(f"({trial.text})", "Panics in: account")
+    stage.call("ann/deposit", {"cents": 1})
+    stage.run("ssh node-1 rm deposits-panic")
+    stage.follow("Undo a canary")
+    stage.expect_balance("ann", 102)
+
+
 def deploy_and_roll_back(stage: Stage) -> None:
     found(stage)
     stage.run("../node-1/opt/shop/v1/shop contract old.contract")
     stage.run("../node-1/opt/shop/v2/shop contract new.contract")
     stage.follow("Deploy", 1, 2, 3)
-    stage.call("bob/deposit", {"cents": 1})
-    stage.follow("Deploy", 4, 5)
+    with deposits(stage):
+        stage.follow("Deploy", 4, 5)
     stage.follow("Restart all nodes")
     stage.follow("Deploy", 7)
     stage.run("""echo '{"type":"account","id":"ann","version":2,"set":{"note":"vip"}}' | casty import -""")
     stage.call("ann/deposit", {"cents": 1})
-    stage.follow("Roll back", 1)
+    stage.follow("Roll back", 1, 2)
     stage.follow("Restart all nodes")
-    stage.follow("Roll back", 3)
+    stage.follow("Roll back", 4)
     stage.call("ann/deposit", {"cents": 1})
     stage.expect_balance("ann", 102)
 
@@ -244,6 +279,13 @@ def get_work_stuck(stage: Stage) -> None:
     stage.call("ann/pay", {"to": "bob", "cents": 30})
     stage.follow("Discard")
     stage.expect_balance("bob", 50)
+    stage.follow("Pause", 1)
+    stage.call("ann/pay", {"to": "cy", "cents": 5})
+    restart = "casty can-stop node-1 --wait 5m && ssh node-1 systemctl restart shop"
+    stage.run(restart)
+    stage.expect_balance("cy", 0)
+    stage.follow("Pause", 3)
+    wait_until("the post arrives", lambda: stage.call("cy/balance") == 5)
 
 
 def repair_an_entity(stage: Stage) -> None:
@@ -489,12 +531,13 @@ def run_a_mirror(stage: Stage) -> None:
 
 
 def erase_a_customer(stage: Stage) -> None:
-    # No part of this id repeats, so its first occurrence in an object survives the compression.
     customer = "k7qz2xw9"
+    nodes = {f"{machine} {place}" for machine in FOUNDERS for place in ["casty.redb", "casty.journal"]}
+    backups = {"backups", "backup_dir"}
 
     def expect_timelines_with_customer(count: int) -> None:
         objects = [file for file in stage.archive.glob("*/*/*/*") if "unfinished" not in file.name]
-        traces = [file for file in objects if customer.encode() in file.read_bytes()]
+        traces = [file for file in objects if customer.encode() in read_object(file)]
         if len({file.parents[1] for file in traces}) != count:
             raise CheckError(f"{count} timelines should have the customer, but these objects have: {traces}")
 
@@ -515,13 +558,27 @@ def erase_a_customer(stage: Stage) -> None:
 
     stage.run("casty mirror wait reports")
     expect_mirrored(stage, "account", f"ann bob {customer}")
+    # A repair brings the id into the audit record, and a reminder that fails brings it into a log.
+    stage.run(f"""echo '{{"type":"account","id":"{customer}","version":1,"set":{{"cents":9}}}}' | casty import -""")
+    stage.run("for node in node-1 node-2 node-3; do ssh $node touch mail-is-down; done")
+    stage.call(f"{customer}/order-receipt", {})
+    wait_until("a log has the customer", lambda: customer in stage.run("cat ../node-?/log"))
+    stage.run("casty backup --into /mnt/backups/shop")
+    if "reminder" not in stage.run(f"! casty erase account {customer} --dry-run"):
+        raise CheckError("the dry run has not found the reminder")
+    stage.expect_balance(customer, 9)
+    # Later frames overwrite the beginning of a journal.
+    for _ in range(100):
+        stage.call(f"{customer}/deposit", {"cents": 1})
+    expect_places(stage, customer, nodes | backups | {"archive", "audit record", "sink", "log"})
     # The sink misses the delete, so the cluster keeps the id until the page has waited for the mirror.
     stage.database.kill()
-    stage.follow("Delete the customer", 1, 2)
+    stage.follow("Delete the customer", 1)
     stage.database.start()
-    stage.follow("Delete the customer", 3)
-    if customer in stage.run("pg_dump reports"):
-        raise CheckError("a table of the sink still has the customer")
+    stage.follow("Delete the customer", 2, 3)
+    expect_places(stage, customer, nodes | backups | {"archive", "log"})
+    stage.follow("Erase it from the nodes")
+    expect_places(stage, customer, backups | {"archive", "log"})
     stage.follow("Erase it from the archive", 1)
     expect_timelines_with_customer(2)
     if '"cents":7' not in stage.run(export):
@@ -529,8 +586,18 @@ def erase_a_customer(stage: Stage) -> None:
     stage.follow("Erase it from the archive", 2)
     expect_timelines_with_customer(1)
     wait_until("the old timeline can be dropped", lambda: time.monotonic() > droppable)
-    stage.follow("Erase the other copies")
+    stage.follow("Erase old timelines")
     expect_timelines_with_customer(0)
+    stage.follow("Erase it from the backups")
+    expect_places(stage, customer, {"log"})
+    stage.follow("Erase it from the logs")
+    # Neither another check, nor a crash, nor the files of an orderly stop bring the id back.
+    stage.follow("Delete the customer", 3)
+    stage.run("ssh node-1 systemctl stop shop")
+    stage.kill("node-2", "node-3")
+    stage.start(*FOUNDERS)
+    expect_places(stage, customer, set())
+    stage.expect_balance("bob", 50)
     stage.expect_failure(export, "the first point that can be restored")
     stage.run("casty archive verify /mnt/archive/shop")
     if '"cents":100' not in stage.run("casty export account ann --at latest"):
@@ -545,7 +612,7 @@ INCIDENTS: dict[str, list[Callable[[Stage], None]]] = {
     "nodes": [change_nodes],
     "lost-majority": [lose_a_majority, lose_all_nodes_but_a_folder],
     "secrets-and-certificates": [rotate_the_secret, rotate_certificates],
-    "deploy-and-roll-back": [deploy_and_roll_back, retire_a_state_machine],
+    "deploy-and-roll-back": [deploy_and_roll_back, deploy_a_bad_release, retire_a_state_machine],
     "stuck-work": [get_work_stuck],
     "restore-to-a-time": [lose_all_machines],
     "undo-a-bad-release": [undo_a_bad_release],

@@ -2,9 +2,12 @@
 
 mod access;
 mod archive;
+mod audit;
 mod backups;
+mod controls;
 mod data;
 mod download;
+mod erase;
 mod importer;
 mod json;
 mod mirrors;

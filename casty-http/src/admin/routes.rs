@@ -1,11 +1,12 @@
 //! The paths of [`Admin`](super::Admin), the role that each needs, and their answers.
 
+use std::num::NonZeroUsize;
 use std::sync::Arc;
 
 use axum::extract::OriginalUri;
 use axum::response::{IntoResponse, Redirect, Response};
+use bytes::Bytes;
 use casty::monitor::{ClusterReport, MonitorError};
-use casty::text::{label, line};
 use futures_util::{FutureExt, StreamExt, TryStreamExt};
 use http::header::{
     ALLOW, CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, REFERRER_POLICY, X_CONTENT_TYPE_OPTIONS,
@@ -15,21 +16,25 @@ use http::{Method, StatusCode};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
+use tokio::runtime::Handle;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::task::{JoinError, spawn_blocking};
 
-use super::backups::{Backup, Backups};
+use super::audit::{self, Audit, Request};
+use super::backups::{Backup, Backups, Destination};
+use super::controls::{Goal, OfCanary, OfWork};
 use super::data::{Change, Export};
+use super::erase::{self, Erase};
 use super::mirrors::{OfMirror, Wait};
 use super::output::{lines, of_parts, streamed};
 use super::put_back::OfPoint;
 use super::state::Entity;
 use super::stuck::{self, Repair};
-use super::{Shared, archive, download, runs};
+use super::{Config, Shared, archive, download, runs};
 use crate::body::{JSON_LINES, invalid, json_response, parse_json, parse_query, read_json, read_lines};
 use crate::console::{ASSETS, PAGE};
 use crate::problem::{Kind, Problem};
-use crate::tokens::Role;
+use crate::tokens::{Holder, Role};
 
 /// The most ids in one page.
 const LISTED_IDS_MAX: usize = 1_000;
@@ -51,6 +56,7 @@ enum Route {
     Top,
     Ids,
     Entity,
+    Audit,
     Flows,
     Outcomes,
     Runs,
@@ -65,6 +71,7 @@ enum Route {
     RemoveMachine,
     Backup,
     DownloadBackup,
+    BackupCopy,
     Export,
     Import,
     PutBack,
@@ -77,6 +84,14 @@ enum Route {
     DropPoints,
     Retire,
     Delete,
+    Erase,
+    Compact,
+    Canary,
+    StartCanary,
+    AcceptCanary,
+    StopCanary,
+    Pause,
+    Resume,
     MirrorViews,
     MirrorWait,
     MirrorRefused,
@@ -98,6 +113,7 @@ impl Route {
             "/api/v1/top" => (Self::Top, Some(Role::Inspect)),
             "/api/v1/entities" => (Self::Ids, Some(Role::Inspect)),
             "/api/v1/entity" => (Self::Entity, Some(Role::Inspect)),
+            "/api/v1/audit" => (Self::Audit, Some(Role::Inspect)),
             "/api/v1/flows" => (Self::Flows, Some(Role::Inspect)),
             "/api/v1/outcomes" => (Self::Outcomes, Some(Role::Inspect)),
             "/api/v1/runs" => (Self::Runs, Some(Role::Inspect)),
@@ -112,6 +128,7 @@ impl Route {
             "/api/v1/remove-machine" => (Self::RemoveMachine, Some(Role::Operate)),
             "/api/v1/backup" => (Self::Backup, Some(Role::Operate)),
             "/api/v1/download-backup" => (Self::DownloadBackup, Some(Role::Export)),
+            "/api/v1/backup-copy" => (Self::BackupCopy, Some(Role::Export)),
             "/api/v1/export" => (Self::Export, Some(Role::Export)),
             "/api/v1/import" => (Self::Import, Some(Role::Repair)),
             "/api/v1/put-back" => (Self::PutBack, Some(Role::Repair)),
@@ -124,6 +141,14 @@ impl Route {
             "/api/v1/archive/drop" => (Self::DropPoints, Some(Role::Repair)),
             "/api/v1/archive/retire" => (Self::Retire, Some(Role::Repair)),
             "/api/v1/delete" => (Self::Delete, Some(Role::Repair)),
+            "/api/v1/canary" => (Self::Canary, Some(Role::View)),
+            "/api/v1/canary/start" => (Self::StartCanary, Some(Role::Operate)),
+            "/api/v1/canary/accept" => (Self::AcceptCanary, Some(Role::Operate)),
+            "/api/v1/canary/stop" => (Self::StopCanary, Some(Role::Operate)),
+            "/api/v1/pause" => (Self::Pause, Some(Role::Operate)),
+            "/api/v1/resume" => (Self::Resume, Some(Role::Operate)),
+            "/api/v1/erase" => (Self::Erase, Some(Role::Repair)),
+            "/api/v1/compact" => (Self::Compact, Some(Role::Operate)),
             "/api/v1/mirror/views" => (Self::MirrorViews, Some(Role::Inspect)),
             "/api/v1/mirror/wait" => (Self::MirrorWait, Some(Role::Inspect)),
             "/api/v1/mirror/refused" => (Self::MirrorRefused, Some(Role::Inspect)),
@@ -200,6 +225,16 @@ impl From<MonitorError> for Problem {
     }
 }
 
+/// A request that has passed all checks which the routes share.
+struct Admitted {
+    route: Route,
+    head: Parts,
+    body: Bytes,
+    config: Arc<Config>,
+    operator: Option<Holder<Role>>,
+    permit: Option<OwnedSemaphorePermit>,
+}
+
 impl Shared {
     pub(super) async fn respond(self: Arc<Self>, head: Parts, body: axum::body::Body) -> Result<Response, Problem> {
         let config = self.config.read().clone();
@@ -224,23 +259,39 @@ impl Shared {
             _ if changes => read_json(&head.headers, body, &self.budget).await?,
             _ => Vec::new(),
         };
+        let body = Bytes::from(body);
+        let mut recorded = None;
         let mut permit = None;
         if let Some(operator) = operator.as_ref().filter(|_| needed > Some(Role::View)) {
             let busy = |_| Problem::new(Kind::Unavailable, "cannot begin the request: too many others run; try again");
             permit = Some(self.requests.clone().try_acquire_owned().map_err(busy)?);
-            let (path, query) = (head.uri.path(), head.uri.query().unwrap_or_default());
             // The lines of an import may have hidden values.
-            let arguments = if changes && !matches!(route, Route::Import | Route::PutBackAt) {
-                String::from_utf8_lossy(&body)
-            } else {
-                query.into()
-            };
-            tracing::info!(operator = %label(&operator.name), path = %label(&path), arguments = %line(&arguments), "an operator has made a request");
+            let has_json = changes && !matches!(route, Route::Import | Route::PutBackAt);
+            let request = Request::new(operator.name.clone(), &head, body.clone(), has_json)?;
+            request.log(head.uri.path());
+            if changes && request.is_change() {
+                recorded = Some(request);
+            }
         }
+        let admitted = Admitted { route, head, body, config, operator, permit };
+        let Some(request) = recorded else { return self.handle(admitted, Audit::default()).await };
+        to_the_end(None, async move {
+            let audit = request.begin(&self.monitor, &admitted.config).await?;
+            let response = self.handle(admitted, audit.clone()).await;
+            let problem = response.as_ref().err().map(|problem| problem.kind);
+            audit.end(problem).await;
+            response
+        })
+        .await
+    }
+
+    async fn handle(self: Arc<Self>, admitted: Admitted, audit: Audit) -> Result<Response, Problem> {
+        let Admitted { route, head, body, config, operator, permit } = admitted;
         let monitor = &self.monitor;
         let accepted = |()| answer(StatusCode::ACCEPTED, &json!({}));
         let name = || operator.as_ref().map(|operator| operator.name.clone()).unwrap_or_default();
-        let change = || Change { monitor: monitor.clone(), config: config.clone(), operator: name() };
+        let change =
+            || Change { monitor: monitor.clone(), config: config.clone(), operator: name(), audit: audit.clone() };
         match route {
             Route::Live => Ok(probe(monitor.is_alive(), "the node has ended; restart its process")),
             Route::Ready => Ok(probe(config.is_ready && monitor.is_serving(), "the node starts, leaves or stops")),
@@ -271,30 +322,33 @@ impl Shared {
             Route::Ids => self.ids(query(&head)?).await,
             Route::Entity => {
                 let OfEntity { r#type, id } = query(&head)?;
-                let report = monitor.entity(&r#type, &id).await?;
+                let changes = audit::of_entity(monitor, &r#type, &id).await?;
+                let report = monitor.entity(&r#type, &id).await.map_err(|error| audit::explain(error, &changes))?;
                 blocking(move || {
                     // The work continues if the caller has gone.
                     let _permit = permit;
-                    ok(&Entity::new(report, config.shown.get(&r#type).map(|shown| &**shown)))
+                    ok(&Entity::new(report, changes, config.shown.get(&r#type).map(|shown| &**shown)))
                 })
                 .await?
             }
+            Route::Audit => ok(&query::<audit::Filter>(&head)?.list(monitor).await?),
             Route::Flows => ok(&monitor.flows().await?),
             Route::Outcomes => ok(&monitor.outcomes().await?),
             Route::Runs => ok(&monitor.runs(&query::<runs::Filter>(&head)?.into_query()?).await?),
             Route::Run => ok(&monitor.run(&query::<runs::OfRun>(&head)?.into_name()).await?),
             Route::CancelRuns => {
-                let cancel = parse_json::<runs::Cancel>(&body)?.run(monitor.clone(), name());
+                let cancel = parse_json::<runs::Cancel>(&body)?.run(monitor.clone(), name(), audit);
                 answer(StatusCode::ACCEPTED, &to_the_end(permit, cancel).await?)
             }
             Route::SkipUndo => {
-                let skip = parse_json::<runs::Skip>(&body)?.run(monitor.clone(), name());
+                let skip = parse_json::<runs::Skip>(&body)?.run(monitor.clone(), name(), audit);
                 answer(StatusCode::ACCEPTED, &to_the_end(permit, skip).await?)
             }
             Route::Stuck => ok(&stuck::list(monitor, &config, query(&head)?).await?),
             Route::Retry | Route::Discard => {
                 let discards = matches!(route, Route::Discard);
-                let repair = Repair { monitor: monitor.clone(), config: config.clone(), operator: name(), discards };
+                let repair =
+                    Repair { monitor: monitor.clone(), config: config.clone(), operator: name(), audit, discards };
                 answer(StatusCode::ACCEPTED, &to_the_end(permit, repair.run(parse_json(&body)?)).await?)
             }
             Route::Leave | Route::Remove => {
@@ -320,26 +374,28 @@ impl Shared {
                 };
                 answer(
                     StatusCode::ACCEPTED,
-                    &json!({ "name": config.backups.clone().ok_or_else(missing)?.begin(monitor)?.name }),
+                    &json!({ "name": config.backups.clone().ok_or_else(missing)?.begin(monitor, Destination::Node)?.name }),
                 )
             }
             Route::DownloadBackup => {
                 let Nothing {} = parse_json(if body.is_empty() { b"{}" } else { &body })?;
-                let backups = config.backups.clone().map_or_else(|| Backups::temporary().map(Arc::new), Ok)?;
-                let begun = backups.begin(monitor)?;
+                let backups = config.backups.clone().map_or_else(|| Backups::temporary(monitor).map(Arc::new), Ok)?;
+                let download: download::Download = query(&head)?;
+                let begun = backups.begin(monitor, Destination::Download)?;
                 let monitor = monitor.clone();
                 Ok(streamed(&head, "application/octet-stream", move |out| {
                     let _permit = permit;
-                    download::send(&monitor, begun, out)
+                    download.send(&monitor, begun, out)
                 }))
             }
+            Route::BackupCopy => accepted(parse_json::<download::CopyResult>(&body)?.note(monitor)?),
             Route::Export => {
                 let may_be_full = operator.as_ref().is_some_and(|operator| operator.role >= Role::Export);
                 let export = Export::prepare(monitor, &config, query(&head)?, may_be_full).await?;
                 let monitor = monitor.clone();
                 Ok(lines(&head, permit, move |out| export.write_to(&monitor, out)))
             }
-            Route::Import => ok(&to_the_end(permit, change().import(query(&head)?, body.into())).await?),
+            Route::Import => ok(&to_the_end(permit, change().import(query(&head)?, body)).await?),
             Route::PutBack => {
                 let of = parse_json(&body)?;
                 let change = change();
@@ -352,8 +408,13 @@ impl Shared {
             Route::PutBackAt => {
                 let of: OfPoint = query(&head)?;
                 let ids = of.ids_in(&body)?;
-                let change = change();
-                Ok(lines(&head, permit, move |out| change.put_back_at(of, ids, out)))
+                let audit = audit.detach();
+                let change = Change { audit: audit.clone(), ..change() };
+                Ok(lines(&head, permit, move |out| {
+                    let result = change.put_back_at(of, ids, out);
+                    Handle::current().block_on(audit.end(result.as_ref().err().map(|problem| problem.kind)));
+                    result
+                }))
             }
             Route::Written => {
                 let of: archive::OfWritten = query(&head)?;
@@ -371,6 +432,32 @@ impl Shared {
             Route::Delete => {
                 let OfEntity { r#type, id } = parse_json(&body)?;
                 ok(&to_the_end(permit, change().delete(r#type, id)).await?)
+            }
+            Route::Canary => ok(&monitor.check_canary(&query::<Goal>(&head)?.into()).await?),
+            Route::StartCanary => {
+                let OfCanary { node, groups } = parse_json(&body)?;
+                ok(&monitor.start_canary(&node, groups.unwrap_or(NonZeroUsize::MIN)).await?)
+            }
+            Route::AcceptCanary => {
+                let Nothing {} = parse_json(if body.is_empty() { b"{}" } else { &body })?;
+                ok(&json!({ "build": monitor.accept_canary().await? }))
+            }
+            Route::StopCanary => {
+                let Nothing {} = parse_json(if body.is_empty() { b"{}" } else { &body })?;
+                ok(&json!({ "left": monitor.stop_canary().await? }))
+            }
+            Route::Pause => {
+                let OfWork { r#type, flow } = parse_json(&body)?;
+                ok(&monitor.pause(&r#type, flow.as_deref()).await?)
+            }
+            Route::Resume => {
+                let OfWork { r#type, flow } = parse_json(&body)?;
+                ok(&json!({ "pauses": monitor.resume(&r#type, flow.as_deref()).await? }))
+            }
+            Route::Erase => ok(&to_the_end(permit, parse_json::<Erase>(&body)?.run(change())).await?),
+            Route::Compact => {
+                let Nothing {} = parse_json(if body.is_empty() { b"{}" } else { &body })?;
+                ok(&to_the_end(permit, erase::compact(monitor.clone())).await?)
             }
             Route::MirrorViews => ok(&query::<OfMirror>(&head)?.views(monitor, &config).await?),
             Route::MirrorWait => {

@@ -4,8 +4,10 @@
 
 mod access;
 mod archive;
+mod audit;
 mod backups;
 mod bank;
+mod certificates;
 #[allow(dead_code, reason = "the tests of `Api` use the rest")]
 #[path = "../api/client.rs"]
 mod client;

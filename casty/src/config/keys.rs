@@ -67,6 +67,7 @@ keys! {
     archive_machine_role: bool,
     observer: bool,
     zone: Name,
+    build: Name,
     roles: Vec<String>,
     secret: String,
     secret_file: PathBuf,
@@ -89,7 +90,9 @@ keys! {
     live_entities_max: usize,
     compression: CompressAbove,
     hold_reminders: bool,
+    retired_types: Vec<String>,
     drain_timeout: Duration,
+    audit_keep: Duration,
     level_max: u16,
     level_after: Duration,
 }

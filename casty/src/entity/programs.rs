@@ -164,7 +164,9 @@ impl Programs {
     pub(crate) fn is_behind(&self, counts: impl Fn(NodeKey) -> bool) -> bool {
         let known = self.known.read();
         let own = &known.own;
-        known.serving().any(|(peer, theirs)| theirs != own && (theirs.covers(own) || !own.runs_all_of(theirs)) && counts(peer))
+        known
+            .serving()
+            .any(|(peer, theirs)| theirs != own && (theirs.covers(own) || !own.runs_all_of(theirs)) && counts(peer))
     }
 
     /// Returns whether this node runs an entity type, and has no handler for a message.

@@ -161,7 +161,11 @@ impl Steering {
         {
             return Rank::Canary;
         }
-        if announced.label.as_ref().is_none_or(|build| controls.has_proven(build)) { Rank::Proven } else { Rank::Unproven }
+        if announced.label.as_ref().is_none_or(|build| controls.has_proven(build)) {
+            Rank::Proven
+        } else {
+            Rank::Unproven
+        }
     }
 
     /// Returns whether this node leaves its groups to a peer whose program can do more. A lower rank gets them only for a request.

@@ -10,12 +10,13 @@ use super::cluster::bootstrap::Charter;
 use super::cluster::meta::{Command, Verdict};
 use super::services::archive::orders::{Order, Outcome};
 use super::services::compaction::{Indexes, Purged};
+use super::services::erasure;
 use super::services::group_recovery::RecoveryAnswer;
 use super::services::mirror::orders as mirror;
 use super::services::polls::Poll;
 use crate::base::{GroupId, Level, NodeKey};
 use crate::codec::{DecodeError, decode};
-use crate::entity::{AnnouncedProgram, TypeNeeds};
+use crate::entity::{AnnouncedBuild, AnnouncedProgram, TypeNeeds};
 
 /// The content of a control frame.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -86,6 +87,12 @@ pub(crate) enum ControlMessage {
     Mirror { id: u64, mirror: String, question: mirror::Question },
     /// The answer to a [`Mirror`](Self::Mirror).
     Mirrored { id: u64, outcome: mirror::Outcome },
+    /// A part of an erasure. Level 3.
+    Erasure { id: u64, task: erasure::Task },
+    /// The answer to an [`Erasure`](Self::Erasure).
+    ErasureDone { id: u64, outcome: erasure::Outcome },
+    /// The build of the sender, with its copy of the controls. Level 3.
+    Build(AnnouncedBuild),
 }
 
 /// The largest body of a control frame or an announcement, in bytes. The largest charter takes a third of it. A decoded frame

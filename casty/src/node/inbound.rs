@@ -68,6 +68,12 @@ impl Inbound for Dispatch {
         older_clients::to_router(&body).unwrap_or(body)
     }
 
+    fn count_calls(&self, client: NodeKey, kind: Kind, body: &Bytes) {
+        if let Some(inner) = self.inner() {
+            inner.gateway.count_calls(client, kind, body);
+        }
+    }
+
     fn last_incarnation(&self, node: &NodeId) -> Option<u64> {
         self.inner()?.core.topology()?.last_incarnation(node)
     }
@@ -86,6 +92,7 @@ impl Inbound for Dispatch {
                 }
                 inner.core.calls().link_lost(peer);
                 inner.entity_types.programs().forget(peer);
+                inner.entity_types.steering().link_down(peer);
                 inner.core.host().link_down(peer);
                 inner.gateway.left(peer);
                 inner.monitoring.outdate_report();
@@ -189,6 +196,7 @@ impl Inner {
             self.notify_removed();
         }
         self.clock.greet(peer);
+        self.backups.greet(peer);
         self.declarations.report_needs(peer, self.entity_types.needs().own());
         if let Some(charter) = self.admission.offered_charter() {
             self.core.links().control(peer, &ControlMessage::Founded(charter));
@@ -220,6 +228,8 @@ impl Inner {
             ControlMessage::RecoveryAnswer { id, answer } => self.core.calls().answered(from, id, answer),
             ControlMessage::Purge { id, through } => self.compaction.purge_for(from, id, through),
             ControlMessage::Purged { id, purged } => self.core.calls().answered(from, id, purged),
+            ControlMessage::Erasure { id, task } => self.erasure.run_for(from, id, task),
+            ControlMessage::ErasureDone { id, outcome } => self.core.calls().answered(from, id, outcome),
             ControlMessage::Mirror { id, mirror, question } => self.mirroring.take_question(from, id, mirror, question),
             ControlMessage::Mirrored { id, outcome } => self.core.calls().answered(from, id, outcome),
             ControlMessage::Archive { id, order } => self.archiving.take_order(from, id, order),
@@ -238,6 +248,7 @@ impl Inner {
             }
             ControlMessage::Polled { id, answer } => self.core.calls().answered(from, id, answer),
             ControlMessage::Pong { sent } => self.meters.record_round_trip(from, sent),
+            ControlMessage::Build(build) => self.entity_types.steering().hear(from, build),
             ControlMessage::Program(program) => self.hear_of_program(from, program),
             ControlMessage::Needs(types) => {
                 for needs in &types {
@@ -248,11 +259,10 @@ impl Inner {
     }
 
     fn hear_of_program(&self, from: NodeKey, program: AnnouncedProgram) {
-        let programs = self.entity_types.programs();
-        let was_behind = programs.is_behind();
-        programs.hear(from, program);
+        let was_behind = self.entity_types.is_behind();
+        self.entity_types.programs().hear(from, program);
         // A node that stops looks for successors now, and a group that this node passes on must not return.
-        if programs.is_behind() != was_behind {
+        if self.entity_types.is_behind() != was_behind {
             self.announce(None);
         }
     }

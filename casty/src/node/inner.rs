@@ -21,6 +21,7 @@ use super::services::backup::Backups;
 use super::services::clock::ClockExchange;
 use super::services::compaction::Compaction;
 use super::services::entity_types::Declarations;
+use super::services::erasure::Erasure;
 use super::services::events::Events;
 use super::services::gateway::Gateway;
 use super::services::group_recovery::Recoveries;
@@ -65,6 +66,7 @@ pub(crate) struct Inner {
 
     // Services for programs, clients and operators.
     pub(super) compaction: Arc<Compaction>,
+    pub(super) erasure: Arc<Erasure>,
     pub(super) clock: Arc<ClockExchange>,
     pub(super) events: Arc<Events>,
     pub(super) polls: Arc<Polls>,
@@ -92,11 +94,17 @@ impl Inner {
         founding.set_missed_tick_behavior(MissedTickBehavior::Delay);
         announce.set_missed_tick_behavior(MissedTickBehavior::Delay);
         let mut learned = self.entity_types.learned();
+        let mut steering = self.entity_types.steering().watch();
         loop {
             let founded = self.admission.charter().is_some();
             tokio::select! {
                 _ = founding.tick(), if !founded => self.carry_out(self.admission.search()),
                 Ok(()) = learned.changed() => self.programs.announce(None),
+                Ok(()) = steering.changed() => {
+                    self.announce(None);
+                    self.monitoring.outdate_report();
+                    self.reconciler.wake();
+                }
                 _ = announce.tick() => {
                     self.announce(None);
                     self.monitoring.begin_counts();

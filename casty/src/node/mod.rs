@@ -41,6 +41,8 @@ use std::ops::Deref;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+#[cfg(feature = "sim")]
+pub(crate) use self::cluster::meta::audit::Change as AuditChange;
 pub(crate) use calls::Calls;
 #[cfg(feature = "sim")]
 pub(crate) use cluster::admission::Expected;

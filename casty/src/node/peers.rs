@@ -42,8 +42,14 @@ pub(crate) enum Capability {
     Programs,
     /// The sessions that a router uses.
     SessionEnds,
+    /// The build of a node, with its copy of the controls.
+    Builds,
+    /// The counts of a client's calls.
+    CallCounts,
     /// The question of a monitor about the disk and the links of a node.
     Troubles,
+    /// The search for the remains of an entity, and the rewrite of files.
+    Erasure,
 }
 
 impl Capability {
@@ -54,7 +60,8 @@ impl Capability {
             Admission | Copies | GroupRecovery | LogEnds | Needs | NestedCalls | Pings => 0,
             Backup | CatchingUp | Clock | Compaction | Queries | Splits | Traces => 1,
             Concerns | Crowding | Following | Patience | Polls | Programs | SessionEnds => 2,
-            Troubles => 3,
+            CallCounts => crate::base::Level::CALL_COUNTS,
+            Builds | Troubles | Erasure => 3,
         }
     }
 }

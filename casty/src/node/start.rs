@@ -28,10 +28,12 @@ use super::offline::archive::Scratch;
 use super::record::NodeRecord;
 use super::services::archive::Archiving;
 use super::services::backup::Backups;
+use super::services::builds;
 use super::services::clock::ClockExchange;
 use super::services::compaction::Compaction;
 use super::services::crowding::share_crowding;
 use super::services::entity_types::Declarations;
+use super::services::erasure::Erasure;
 use super::services::events::Events;
 use super::services::gateway::Gateway;
 use super::services::group_recovery::Recoveries;
@@ -50,6 +52,7 @@ use crate::actor::ActorSystem;
 use crate::actor::registration::Registry;
 use crate::base::{label, line};
 use crate::cell::HandlerThreads;
+use crate::entity::AnnouncedBuild;
 use crate::entity::Choices;
 use crate::entity::{EntityTypes, ExternalStore, Regions, Router, RouterRoutes, RouterSettings};
 use crate::net::{Cluster, Listening, Role, Settings, Tls};
@@ -65,7 +68,7 @@ const CLAIM_MAX: Duration = Duration::from_secs(10);
 
 impl Node {
     /// Starts a node, and returns when it accepts connections. [`Node::ready`] waits for the cluster.
-    pub fn start(config: NodeConfig) -> BoxFuture<'static, Result<Node, StartError>> {
+    pub fn start(mut config: NodeConfig) -> BoxFuture<'static, Result<Node, StartError>> {
         async move {
             config.check()?;
             let is_open = config.secret.is_none() && config.tls.as_ref().is_some_and(Tls::is_insecure);
@@ -74,6 +77,10 @@ impl Node {
                     "this cluster has the default name and no secret, so a node of any other such cluster can join it: set \
                      `cluster_name`, and `secret` or `tls`"
                 );
+            }
+            // A simulation must not depend on its executable file.
+            if config.build.is_none() && !config.nonces_from_seed {
+                config.build = spawn_blocking(builds::default_label).await.unwrap_or_default();
             }
             claim_entity_stores(&config).await?;
             let stores = open_stores(&config).await?;
@@ -154,6 +161,7 @@ fn start_tasks(inner: &Arc<Inner>, config: &NodeConfig) {
     inner.core.tasks().spawn(inner.mirroring.clone().run());
     inner.core.tasks().spawn(inner.meters.clone().run());
     inner.core.tasks().spawn(inner.clone().report_load());
+    inner.core.tasks().spawn(builds::follow(inner.core.clone(), inner.entity_types.clone(), inner.proposals.clone()));
     inner.core.tasks().spawn(inner.clone().split_large_tables(config.table_bytes_max()));
     inner.core.tasks().spawn(inner.reconciler.clone().split_when_busy());
     inner.core.tasks().spawn(inner.gateway.clone().publish_level());
@@ -164,6 +172,8 @@ fn start_tasks(inner: &Arc<Inner>, config: &NodeConfig) {
     inner.core.tasks().spawn(inner.ready.clone().tell_expectations());
     inner.core.tasks().spawn(inner.ready.clone().warn_if_waiting());
     inner.core.tasks().spawn(inner.machines.copies().clone().expire_senders());
+    inner.core.tasks().spawn(inner.monitoring.clone().take_over_past());
+    inner.core.tasks().spawn(inner.repairs.clone().expire_audit());
 }
 
 fn assemble(
@@ -178,6 +188,14 @@ fn assemble(
     let entity_types = entity_types.with_stores(config.entity_stores.iter().cloned());
     entity_types.choose(config.choices.clone());
     let me = cluster.me().key;
+    let build = AnnouncedBuild {
+        label: config.build.clone(),
+        process: record.first_number(),
+        controls: Arc::default(),
+        // A new node gets its groups through the meta group, after the pauses.
+        is_stale: record.continues(),
+    };
+    entity_types.steering().begin(me, build);
     let regions = Arc::<Regions>::default();
     let core = assemble_core(config, cluster, &entity_types, system, seed, stores, regions.clone());
     let hub = Hub::new(me, core.links().clone(), core.system());
@@ -230,7 +248,8 @@ fn assemble(
         mirroring.clone(),
         config,
     );
-    let repairs = Repairs::new(core.clone(), proposals.clone(), monitoring.clone());
+    let erasure = Erasure::new(core.clone(), replicas.clone(), compaction.clone(), archiving.clone());
+    let repairs = Repairs::new(core.clone(), proposals.clone(), monitoring.clone(), erasure.clone());
     let meters = Meters::new(core.clone(), ready.clone(), monitoring.clone());
     let departure =
         Departure::new(core.clone(), admission.clone(), proposals.clone(), reconciler.clone(), config.leave_patience);
@@ -245,6 +264,7 @@ fn assemble(
         reconciler,
         replicas,
         compaction,
+        erasure,
         clock,
         events,
         polls,

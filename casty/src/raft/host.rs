@@ -167,7 +167,8 @@ impl Host {
             let seed = self.settings.seed ^ self.me.0 ^ u64::from(group.id().0);
             let is_reluctant = self.is_reluctant.load(Ordering::Relaxed);
             runtime.spawn(async move {
-                elections::replace_leader(group.engine().clone(), peer, settings, links.as_ref(), seed, is_reluctant).await;
+                elections::replace_leader(group.engine().clone(), peer, settings, links.as_ref(), seed, is_reluctant)
+                    .await;
                 group.end_early_election();
             });
         }

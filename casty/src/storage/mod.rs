@@ -26,7 +26,7 @@ mod suite;
 
 #[cfg(feature = "testkit")]
 pub(crate) use disk::SimulatedDisk;
-pub(crate) use disk::{ClusterFile, OfflineFile, StoredGroup, used_and_free};
+pub(crate) use disk::{ClusterFile, OfflineFile, StoredGroup, check_backup_room, used_and_free};
 pub use disk::{Fsync, StoreError};
 #[cfg(feature = "postgres")]
 pub use entities::PostgresStore;

@@ -80,6 +80,27 @@ FLOW pay (shop::Checkout, version 2), begun 1m ago
 }
 
 #[test]
+fn audit_marks_doubts_and_says_what_its_list_may_lack() {
+    let entities =
+        json!([{ "type": "account", "count": 30_000, "ids": ["ann"], "fields": ["cents"], "is_certain": false }]);
+    let entry = json!({
+        "number": 7, "time_ms": 60_000, "by": "olga", "node": "node-1", "action": "import", "detail": "", "outcome": "done",
+        "entities": entities,
+    });
+    let list = json!({ "entries": [entry], "keep_ms": 1, "dropped_until_ms": 0, "is_current": false });
+    let mock = Mock::new([ok(list)]);
+    let ran = mock.run(&["audit", "--id", "ann", "--since", "2001-09-09T01:46:40Z"]);
+    let expected = "\
+ENTRY  TIME                  BY    NODE    ACTION  OUTCOME  CHANGED
+7      1970-01-01T00:01:00Z  olga  node-1  import  done     maybe account ann among 30,000 entities: cents
+The newest changes may be missing: the leader of the meta group has not confirmed this list.
+Changes until 1970-01-01T00:00:00Z may be missing: the record was full.
+";
+    assert_eq!((ran.code, ran.out.as_str()), (1, expected));
+    assert_eq!(mock.requests(), ["GET /api/v1/audit?id=ann&since_ms=1000000000000&limit=100"]);
+}
+
+#[test]
 fn status_shows_three_nodes() {
     let ran = Mock::new([ok(report(3))]).run(&["status"]);
     let expected = "\
@@ -299,6 +320,17 @@ fn a_discard_asks_at_a_terminal() {
         assert!(ran.err.contains("73519") && ran.err.contains("Discard 1 item for good? [y/N]"), "{ran:?}");
         assert_eq!((ran.code, mock.requests().len()), (code, requests));
     }
+}
+
+#[test]
+fn top_begins_with_the_entities_that_panic() {
+    let entities = json!([{ "type": "page", "id": "ann", "panics": 1_200 }]);
+    let top = json!({
+        "types": [], "busiest": entities, "overloaded": [], "panicking": entities, "largest": [], "counted_ms": 1, "errors": [],
+    });
+    let top = Mock::new([ok(top)]).run(&["top"]);
+    let words = top.out.split_whitespace().collect::<Vec<_>>().join(" ");
+    assert!(words.starts_with("PANICKING IN THE LAST MINUTE PANICS page ann 1,200 BUSIEST"), "{top:?}");
 }
 
 #[test]

@@ -28,6 +28,7 @@ archive_every = "5s"
 data_dir = "data"
 observer = true
 zone = "a"
+build = "1.4.2"
 roles = ["web", "batch"]
 secret_file = "FOLDER/secret"
 client_secret_file = "FOLDER/client-secret"
@@ -46,8 +47,10 @@ window = 64
 live_entities_max = 1_000
 compression = "4KiB"
 hold_reminders = true
+retired_types = ["coupon"]
 join_only = true
 drain_timeout = "40s"
+audit_keep = "2h"
 level_max = 7
 level_after = "2h"
 metadata.version = 1.10
@@ -112,6 +115,7 @@ fn each_key_has_the_effect_of_its_setter() {
         .data_dir("data")
         .observer()
         .zone("a")
+        .build("1.4.2")
         .role("web")
         .role("batch")
         .secret(SECRET)
@@ -127,8 +131,10 @@ fn each_key_has_the_effect_of_its_setter() {
         .live_entities_max(1_000)
         .compression(Compression::lz4_above(4_096))
         .hold_reminders()
+        .retired_types(["coupon"])
         .join_only()
         .drain_timeout(seconds(40))
+        .audit_keep(seconds(7_200))
         .level_max(7)
         .level_after(seconds(7_200))
         .archive(Archive::new("/backups").keep(seconds(7_200)).every(seconds(5)))

@@ -2,6 +2,7 @@
 
 #![cfg(test)]
 
+mod addresses;
 mod archive;
 mod certs;
 mod commands;
@@ -10,6 +11,7 @@ mod data;
 mod keys;
 mod mirror;
 mod mock;
+mod pipes;
 mod put_back;
 mod recover;
 mod runs;

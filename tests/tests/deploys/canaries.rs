@@ -24,7 +24,8 @@ struct Rollout {
 
 impl Rollout {
     async fn start(groups: usize) -> Self {
-        let cluster = Cluster::start_paused(3, |config| config.groups(groups).program(old::program()).build("v1")).await;
+        let cluster =
+            Cluster::start_paused(3, |config| config.groups(groups).program(old::program()).build("v1")).await;
         cluster.entities::<old::Account>(ACCOUNT).await;
         cluster.replicated(3).await;
         for (_, node) in cluster.live() {
@@ -42,7 +43,8 @@ impl Rollout {
         let name = format!("node-{}", number + 1);
         let address = stopping.address().replace(stopping.id().as_str(), &name);
         stopping.shutdown().await;
-        let config = insecure(&address).node_id(&*name).seeds([self.oldest().address()]).net(self.cluster.network.of(number));
+        let config =
+            insecure(&address).node_id(&*name).seeds([self.oldest().address()]).net(self.cluster.network.of(number));
         self.cluster.add(node(config.program(program).build(build)).await);
         ready(self.cluster.node(number)).await;
         self.cluster.entities::<new::Account>(ACCOUNT).await;

@@ -8,9 +8,9 @@ use futures_util::{FutureExt, StreamExt, TryStreamExt, stream};
 
 use super::listing::{GROUPS_AT_ONCE, Part, ScanError, Scanner};
 use crate::actor::AskError;
+use crate::base::{EntityId, label, line, stable_hash_parts};
 use crate::codec::tag;
 use crate::entity::controls::Controls;
-use crate::base::{EntityId, label, line, stable_hash_parts};
 use crate::entity::orders::{REPAIR, Repair};
 use crate::entity::scan::{Found, Wanted};
 use crate::entity::table::{OF_RUN, StuckCount, StuckRow};

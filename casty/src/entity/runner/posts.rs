@@ -514,7 +514,12 @@ impl Posts {
     }
 
     /// Begins the flights for which there is room.
-    pub(super) fn run(&mut self, has_leader: &dyn Fn(GroupId) -> bool, controls: &Controls, turn: &mut Turn<'_>) -> io::Result<()> {
+    pub(super) fn run(
+        &mut self,
+        has_leader: &dyn Fn(GroupId) -> bool,
+        controls: &Controls,
+        turn: &mut Turn<'_>,
+    ) -> io::Result<()> {
         while self.next_time(turn).is_some_and(|due| due <= turn.now)
             && let Some((_, id)) = self.delayed.pop_first()
         {

@@ -13,6 +13,9 @@ const TIMEOUTS: RangeInclusive<Duration> = Duration::from_millis(100)..=Duration
 /// The range of the time between two points of an archive.
 const ARCHIVE_INTERVALS: RangeInclusive<Duration> = Duration::from_millis(100)..=Duration::from_secs(3_600);
 
+/// The most bytes in the label of a build.
+const BUILD_BYTES_MAX: usize = 64;
+
 /// The largest number of nodes that can found a cluster.
 const EXPECTED_SIZE_MAX: usize = 64;
 
@@ -65,6 +68,16 @@ impl NodeConfig {
         }
         if let Some(groups) = self.groups.filter(|groups| !(1..=GROUPS_MAX).contains(groups)) {
             bad("groups", format!("a cluster cannot start with {groups} groups: set 1 to {GROUPS_MAX}"));
+        }
+        if let Some(build) = &self.build
+            && (build.is_empty() || build.len() > BUILD_BYTES_MAX || build.contains(char::is_control))
+        {
+            bad(
+                "build",
+                format!(
+                    "cannot label a build with this text: use 1 to {BUILD_BYTES_MAX} bytes without control characters"
+                ),
+            );
         }
         if self.observer && !self.finds_others() && self.bind.is_empty() {
             bad(

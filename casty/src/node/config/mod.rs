@@ -68,7 +68,10 @@ pub struct NodeConfig {
     pub(super) outbox_posts: Option<usize>,
     pub(super) live_entities_max: usize,
     pub(crate) holds_reminders: bool,
+    pub(crate) retired_types: Vec<String>,
+    pub(crate) build: Option<Arc<str>>,
     pub(super) drain_timeout: Duration,
+    pub(super) audit_keep: Duration,
     pub(crate) tracer: Option<Tracer>,
     pub(crate) tls: Option<Tls>,
     pub(super) secret: Option<Secret>,
@@ -134,7 +137,10 @@ impl NodeConfig {
             outbox_posts: None,
             live_entities_max: 250_000,
             holds_reminders: false,
+            retired_types: Vec::new(),
+            build: None,
             drain_timeout: Duration::from_secs(10),
+            audit_keep: Duration::from_secs(90 * 86_400),
             tracer: None,
             tls: None,
             secret: None,
@@ -311,6 +317,15 @@ impl NodeConfig {
         self
     }
 
+    /// Sets the label of this build of the program, such as its version or its commit, in up to 64 bytes. The status shows it, and a
+    /// node with a new label gets no leaderships until it is a [canary](crate::monitor::Monitor::start_canary), or the earlier builds are gone.
+    ///
+    /// Default: eight digits of a hash of the executable file. Set it if one release has several files, for example for two processors.
+    pub fn build(mut self, label: impl Into<String>) -> Self {
+        self.build = Some(label.into().into());
+        self
+    }
+
     /// Sets the zone of the node, for example an availability zone, a rack, or a data centre. Each group has its replicas in as many
     /// zones as possible. With three zones or more, no zone has a majority of them, so the loss of one zone stops no group. Set it on
     /// all nodes. Default: none.
@@ -386,6 +401,13 @@ impl NodeConfig {
         self
     }
 
+    /// Sets how long the [audit record](crate::monitor::Monitor::audit) keeps the changes of operators. Default: 90 days. A time below
+    /// one second counts as one second. The setting of the node that leads the meta group applies, so give all nodes the same.
+    pub fn audit_keep(mut self, time: Duration) -> Self {
+        self.audit_keep = time.max(Duration::from_secs(1));
+        self
+    }
+
     /// Sets how long a group waits for running handlers and for open [`complete_later`](crate::Ctx::complete_later) calls before it
     /// moves or splits, or its node stops. Default: 10 s. A time above one hour counts as one hour.
     ///
@@ -402,6 +424,13 @@ impl NodeConfig {
     /// [mirrors](crate::mirror).
     pub fn hold_reminders(mut self) -> Self {
         self.holds_reminders = true;
+        self
+    }
+
+    /// Names the entity types and singletons that the program no longer has on purpose. Any other type that no node runs degrades the
+    /// [health](crate::monitor::Health). One running node with the setting is enough. The entities stay stored. Default: none.
+    pub fn retired_types<S: Into<String>>(mut self, names: impl IntoIterator<Item = S>) -> Self {
+        self.retired_types = names.into_iter().map(Into::into).collect();
         self
     }
 
@@ -565,7 +594,10 @@ impl fmt::Debug for NodeConfig {
             .field("live_entities_max", &self.live_entities_max)
             .field("compression", &self.compression)
             .field("drain_timeout", &self.drain_timeout)
+            .field("audit_keep", &self.audit_keep)
             .field("hold_reminders", &self.holds_reminders)
+            .field("retired_types", &self.retired_types)
+            .field("build", &self.build)
             .field("levels", &self.levels)
             .finish_non_exhaustive()
     }

@@ -2,10 +2,12 @@
 
 pub(crate) mod archive;
 pub(crate) mod backup;
+pub(super) mod builds;
 pub(super) mod clock;
 pub(super) mod compaction;
 pub(super) mod crowding;
 pub(super) mod entity_types;
+pub(crate) mod erasure;
 pub(super) mod events;
 pub(super) mod gateway;
 pub(super) mod group_recovery;

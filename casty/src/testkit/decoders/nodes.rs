@@ -13,13 +13,14 @@ use crate::base::{Caller, GroupId, Level, Lineage, NodeKey, RequestId, SessionId
 use crate::base::{Direction, Span};
 use crate::codec::decode;
 use crate::entity::Build;
+use crate::entity::controls::Controls;
 use crate::entity::orders::{Activity, Repair, Watch};
 use crate::entity::scan::{Found, Query, Wanted};
 use crate::entity::table::{Committed, IdPage, IdRange, RowName, StuckRow, Timing};
 use crate::entity::table::{EntryPage, Sizes, StuckCount};
 use crate::entity::table::{IndexPage, IndexRange, MapEnds};
 use crate::entity::table::{Place, RunCount, RunCounts, RunFilter, RunLine, RunPage, RunProgress, RunView, SeenRun};
-use crate::entity::{ActorOutline, AnnouncedProgram, Outline};
+use crate::entity::{ActorOutline, AnnouncedBuild, AnnouncedProgram, Outline};
 use crate::entity::{
     Announcement, Call, Declaration, Leading, Outcome, RegionMessage, Request, RouterMessage, TypeNeeds,
     decode_to_region, decode_to_router, encode_to_router,
@@ -492,6 +493,7 @@ pub(super) fn controls() -> Vec<Vec<u8>> {
         Command::Archive(Change::Progress(Progress::sample().into())),
         Command::Archive(Change::Verified(Verified { time_ms: 300, failure: Some("why".to_owned()) })),
         Command::Archive(Change::Retired),
+        Command::Control(Controls::sample().into()),
         Command::DeclareBackTo { declaration: declaration(), schemas: schemas(), version: 2, back_to: 1 },
         Command::AddGroup { group: GroupId(0x8140), voters: vec![NodeKey(1), NodeKey(300)] },
     ];
@@ -502,8 +504,10 @@ pub(super) fn controls() -> Vec<Vec<u8>> {
         Verdict::Overtaken,
         Verdict::Again,
         Verdict::Declared(declaration(), schemas()),
+        Verdict::Recorded(300),
     ];
-    let proposals = commands.map(|command| ControlMessage::Propose { id: 1, command });
+    let commands = commands.into_iter().chain(crate::node::AuditChange::samples().map(Command::Audit));
+    let proposals: Vec<_> = commands.map(|command| ControlMessage::Propose { id: 1, command }).collect();
     let answers = verdicts.map(|verdict| ControlMessage::Decided { id: 1, verdict });
     let purges = [
         ControlMessage::Purge { id: 4, through: [(group, 300)].into() },
@@ -522,6 +526,12 @@ pub(super) fn controls() -> Vec<Vec<u8>> {
         ControlMessage::Archive { id: 4, order: Order::Review { dropped: 300 } },
         ControlMessage::Archived { id: 4, outcome: Some(Ok(Progress::sample().last.point())) },
         ControlMessage::Clock { time: 1 << 50 },
+        ControlMessage::Build(AnnouncedBuild {
+            label: Some("v2".into()),
+            process: 300,
+            controls: Controls::sample().into(),
+            is_stale: true,
+        }),
         ControlMessage::Crowded(vec![1 << 60, 7]),
         ControlMessage::Program(AnnouncedProgram {
             outline: Outline {
@@ -537,7 +547,8 @@ pub(super) fn controls() -> Vec<Vec<u8>> {
         ControlMessage::Poll { id: 4, poll: Poll::RunsMachine(GroupId(4)) },
         ControlMessage::Polled { id: 4, answer: 300 },
     ];
-    controls.iter().chain(&proposals).chain(&answers).chain(&purges).map(encoded).collect()
+    let erasures = crate::node::services::erasure::samples();
+    controls.iter().chain(&proposals).chain(&answers).chain(&purges).chain(&erasures).map(encoded).collect()
 }
 
 pub(super) fn machine_messages() -> Vec<Vec<u8>> {

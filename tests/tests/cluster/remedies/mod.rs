@@ -2,6 +2,7 @@
 
 mod calls;
 mod charts;
+mod faults;
 mod machines;
 mod majority;
 mod nodes;

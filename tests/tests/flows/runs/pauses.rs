@@ -23,7 +23,10 @@ async fn a_paused_flow_keeps_the_answer_of_its_open_step_and_begins_no_other() {
         assert_eq!(shop.notes().await, ["7"], "the other flow continues");
         let health = monitor.cluster().await.health.clone();
         assert_eq!(health.status, Status::Degraded);
-        assert_eq!(health.findings[0].text, "The flow `runs.order::Checkout` of `order` has been paused for 5 minutes.");
+        assert_eq!(
+            health.findings[0].text,
+            "The flow `runs.order::Checkout` of `order` has been paused for 5 minutes."
+        );
         let stuck = monitor.stuck().await.unwrap().stuck;
         assert_eq!(stuck.iter().map(|it| &*it.reason).collect::<Vec<_>>(), ["it is paused until `casty resume`"; 2]);
 
@@ -157,7 +160,8 @@ async fn a_pause_outlasts_a_restart_and_is_in_a_backup() {
 
     let into = TempDir::new().unwrap();
     recover([backup.path().to_owned()], into.path()).await.unwrap();
-    let restored = node(repaired(insecure("127.0.0.1:0").node_id("node-1").data_dir(into.path()).ask_timeout(DEADLINE))).await;
+    let restored =
+        node(repaired(insecure("127.0.0.1:0").node_id("node-1").data_dir(into.path()).ask_timeout(DEADLINE))).await;
     ready(&restored).await;
     assert_paused(&restored).await;
 }

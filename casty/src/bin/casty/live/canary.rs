@@ -94,7 +94,8 @@ fn start(admin: &Admin, Start { node, groups, all }: &Start) -> Result<Exit, Fai
     let share = if groups.len() == *all_groups { ", so it gets all the traffic" } else { "" };
     let node = or_empty(node.as_ref());
     let all_groups = count(*all_groups as u64, "group");
-    let text = format!("{node} is the canary of the build {build}. It {verb} {} of {all_groups}{share}.\n", groups.len());
+    let text =
+        format!("{node} is the canary of the build {build}. It {verb} {} of {all_groups}{share}.\n", groups.len());
     admin.print(&answer.json, text)?;
     Ok(Exit::Ok)
 }
@@ -134,7 +135,8 @@ fn accept(admin: &Admin) -> Result<Exit, Failure> {
     }
 
     let answer = admin.with_progress(|| admin.post::<Accepted>("canary/accept", &json!({})))?;
-    admin.print(&answer.json, format!("The build {} is accepted. Its nodes lead their share.\n", answer.value.build))?;
+    admin
+        .print(&answer.json, format!("The build {} is accepted. Its nodes lead their share.\n", answer.value.build))?;
     Ok(Exit::Ok)
 }
 
@@ -150,7 +152,11 @@ fn stop(admin: &Admin) -> Result<Exit, Failure> {
         return Ok(Exit::Ok);
     }
     let left = count(answer.value.left.len() as u64, "group");
-    let causes = "Handlers are slow, no voter has an earlier build, or entities need the new one. See `casty status --all`.";
-    admin.print(&answer.json, format!("The canary is stopped, but no earlier build has taken over {left} yet.\n{causes}\n"))?;
+    let causes =
+        "Handlers are slow, no voter has an earlier build, or entities need the new one. See `casty status --all`.";
+    admin.print(
+        &answer.json,
+        format!("The canary is stopped, but no earlier build has taken over {left} yet.\n{causes}\n"),
+    )?;
     Ok(Exit::Refused)
 }

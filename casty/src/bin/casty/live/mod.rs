@@ -1,10 +1,14 @@
 //! The commands for a running cluster. They call the admin service of one node over HTTP.
 
+mod addresses;
 mod admin;
 mod archive;
+mod audit;
+mod canary;
 mod diff;
 mod download;
 mod entities;
+mod erase;
 mod export;
 mod flows;
 mod import;
@@ -12,6 +16,7 @@ mod input;
 mod mirror;
 mod operations;
 mod parts;
+mod pause;
 mod progress;
 mod put_back;
 mod repair;
@@ -38,15 +43,30 @@ pub(crate) enum Command {
     /// Check whether a node may stop now without stopping a group
     #[command(after_help = EXIT_CODES)]
     CanStop(status::CanStop),
+    /// Try a new build on one node: move leaderships to it, check its work, and accept or stop it
+    #[command(after_help = EXIT_CODES)]
+    Canary(canary::Options),
+    /// Pause a flow, or all background work of an entity type. Calls continue
+    #[command(after_help = EXIT_CODES)]
+    Pause(pause::Options),
+    /// End a pause
+    #[command(after_help = EXIT_CODES)]
+    Resume(pause::Options),
     /// Show the rate, the failures and the latency of calls in the last minute, by type and message
     #[command(after_help = EXIT_CODES)]
     Calls(traffic::Calls),
-    /// Name the busiest, the largest and the most overloaded entities, and count the entities of each type
+    /// Name the panicking, overloaded, busiest and largest entities, and count the entities of each type
     #[command(after_help = EXIT_CODES)]
     Top(traffic::Top),
     /// Show the figures of the last hour, of the cluster or of one node
     #[command(after_help = EXIT_CODES)]
     Chart(traffic::Chart),
+    /// List the last events: deploys, repairs, nodes that came and went, and elections
+    #[command(after_help = EXIT_CODES)]
+    Events(audit::Events),
+    /// List the changes that operators have made, with their authors
+    #[command(after_help = EXIT_CODES)]
+    Audit(audit::Options),
     /// List the ids of the entities of a type
     #[command(after_help = EXIT_CODES)]
     Entities(entities::List),
@@ -74,6 +94,12 @@ pub(crate) enum Command {
     /// Delete one entity with its maps and reminders. Its flows stop, and post their undos
     #[command(after_help = EXIT_CODES)]
     Delete(repair::Delete),
+    /// Delete one entity, and list what is left of it and until when. Succeeds only if nothing is
+    #[command(after_help = EXIT_CODES)]
+    Erase(erase::Erase),
+    /// Rewrite the files of all nodes without deleted data, while they run
+    #[command(after_help = EXIT_CODES)]
+    Compact(erase::Compact),
     /// Move the replicas of a node to other nodes, and remove it from the cluster
     #[command(after_help = EXIT_CODES)]
     Leave(operations::Leave),
@@ -98,9 +124,14 @@ pub(crate) fn run(command: &Command) -> Result<Exit, Failure> {
     match command {
         Command::Status(options) => status::status(options),
         Command::CanStop(options) => status::can_stop(options),
+        Command::Canary(options) => canary::run(options),
+        Command::Pause(options) => pause::pause(options),
+        Command::Resume(options) => pause::resume(options),
         Command::Calls(options) => traffic::calls(options),
         Command::Top(options) => traffic::top(options),
         Command::Chart(options) => traffic::chart(options),
+        Command::Events(options) => audit::events(options),
+        Command::Audit(options) => audit::list(options),
         Command::Entities(options) => entities::list(options),
         Command::Entity(options) => entities::show(options),
         Command::Flows(options) => flows::list(options),
@@ -110,6 +141,8 @@ pub(crate) fn run(command: &Command) -> Result<Exit, Failure> {
         Command::Import(options) => import::run(options),
         Command::PutBack(options) => put_back::run(options),
         Command::Delete(options) => repair::delete(options),
+        Command::Erase(options) => erase::erase(options),
+        Command::Compact(options) => erase::compact(options),
         Command::Leave(options) => operations::leave(options),
         Command::Remove(options) => operations::remove(options),
         Command::RemoveMachine(options) => operations::remove_machine(options),

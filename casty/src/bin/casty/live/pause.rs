@@ -36,7 +36,8 @@ impl Pause {
 pub(super) fn pause(Options { entity_type, flow, access }: &Options) -> Result<Exit, Failure> {
     let admin = access.admin()?;
     let answer = admin.with_progress(|| admin.post::<Pause>("pause", &json!({ "type": entity_type, "flow": flow })))?;
-    admin.print(&answer.json, format!("{} is paused. Attempts that have begun still end.\n", answer.value.subject()))?;
+    admin
+        .print(&answer.json, format!("{} is paused. Attempts that have begun still end.\n", answer.value.subject()))?;
     Ok(Exit::Ok)
 }
 

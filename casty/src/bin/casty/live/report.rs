@@ -126,6 +126,7 @@ pub(super) struct Node {
     pub(super) removal_ms: Option<u64>,
     pub(super) stop: Stop,
     pub(super) program: Option<Program>,
+    pub(super) build: Option<Text>,
     pub(super) details: Option<Details>,
     pub(super) process: Option<Process>,
 }

@@ -8,6 +8,7 @@ use super::archive::Change;
 use crate::actor::remote::Address;
 use crate::base::{GroupId, Level, NodeId, NodeKey};
 use crate::entity::Declaration;
+use crate::entity::controls::Controls;
 use crate::net::Member;
 use crate::state::Schemas;
 
@@ -61,11 +62,15 @@ pub(crate) enum Command {
     DeclareBackTo { declaration: Declaration, schemas: Schemas, version: u32, back_to: u32 },
     /// Changes the state of the archive. Level 3.
     Archive(Change),
+    /// Replaces the controls, if these are the next revision. Level 3.
+    Control(Arc<Controls>),
+    /// Changes the audit record. Level 3.
+    Audit(super::audit::Change),
 }
 
 impl Command {
     /// The number of kinds.
-    const KINDS: u8 = 22;
+    const KINDS: u8 = 24;
 
     /// Returns whether this release knows the kind of an entry. An entry that does not begin with a kind is damaged, not unknown.
     pub(super) fn is_known(entry: &[u8]) -> bool {
@@ -89,6 +94,8 @@ pub(crate) enum Verdict {
     Again,
     /// The cluster has this declaration with these schemas, and the proposal was made without knowing them. Level 1.
     Declared(Declaration, Schemas),
+    /// The audit record has an entry with this number for the request. Level 3.
+    Recorded(u64),
 }
 
 #[cfg(test)]

@@ -1,6 +1,7 @@
 //! The state machine of the meta group: the decisions of the whole cluster. Every node has a copy.
 
 pub(crate) mod archive;
+pub(crate) mod audit;
 mod command;
 mod machines;
 mod names;
@@ -11,6 +12,7 @@ use std::collections::btree_map::Entry;
 use std::sync::Arc;
 
 use bytes::Bytes;
+use serde::de::DeserializeOwned;
 use tokio::sync::watch;
 
 use self::archive::{Archived, Published};
@@ -21,6 +23,7 @@ pub(crate) use self::topology::{Stay, Topology};
 use crate::actor::remote::Address;
 use crate::base::{BoxError, LaterEntry, Level, NodeKey, line};
 use crate::codec::{decode, decode_prefix, encode, encode_into};
+use crate::entity::controls::Controls;
 use crate::entity::{Declaration, ENTITY_TYPES_MAX, EntityTypes};
 use crate::raft::{Machine, MachineSnapshot};
 use crate::state::Schemas;
@@ -43,6 +46,9 @@ pub(crate) struct Meta {
     published_names: Arc<Names>,
     archived: Option<Arc<Archived>>,
     published_archive: Published,
+    controls: Arc<Controls>,
+    audit: Arc<audit::Record>,
+    published_audit: audit::Published,
 }
 
 /// The `back_to` of the versions that have one, by the tag of their entity type.
@@ -70,6 +76,9 @@ impl Meta {
             published_names,
             archived: None,
             published_archive: Published::default(),
+            controls: Arc::default(),
+            audit: Arc::default(),
+            published_audit: audit::Published::default(),
         };
         // A group that starts over keeps its decisions until a snapshot replaces them.
         if meta.agreed.borrow().is_none() {
@@ -81,6 +90,11 @@ impl Meta {
     /// Passes the state of the archive to `published`.
     pub(crate) fn with_archive(self, published: Published) -> Self {
         Self { published_archive: published, ..self }
+    }
+
+    /// Passes the audit record to `published`.
+    pub(crate) fn with_audit(self, published: audit::Published) -> Self {
+        Self { published_audit: published, ..self }
     }
 
     /// Returns every entity type.
@@ -123,8 +137,13 @@ impl Meta {
             Command::Unregister { name, node, number } => self.unregister(&name, node, number),
             Command::Restarted { node, below } => self.restarted(node, below),
             Command::Archive(change) => self.change_archive(change),
+            Command::Control(controls) => self.control(controls),
+            Command::Audit(change) => self.change_audit(change),
             command => {
-                if let Command::Recovered { .. } = command {
+                if let Command::Recovered { id, incarnation } = &command {
+                    if self.topology.level().number >= Level::AUDIT {
+                        self.change_audit(audit::Change::restored(id.clone(), *incarnation));
+                    }
                     // The recovered cluster has another id, and so begins another timeline.
                     self.change_archive(archive::Change::Retired);
                 }
@@ -142,6 +161,21 @@ impl Meta {
         let verdict = change.apply(&mut self.archived);
         self.published_archive.send_replace(self.archived.clone());
         verdict
+    }
+
+    fn change_audit(&mut self, change: audit::Change) -> Verdict {
+        let verdict = Arc::make_mut(&mut self.audit).apply(change);
+        self.published_audit.send_replace(self.audit.clone());
+        verdict
+    }
+
+    fn control(&mut self, controls: Arc<Controls>) -> Verdict {
+        if controls.revision == self.controls.revision + 1 {
+            self.controls = controls.clone();
+            self.entity_types.steering().apply(controls.clone());
+        }
+        // A proposal may be repeated.
+        if controls == self.controls { Verdict::Agreed } else { Verdict::Overtaken }
     }
 
     fn declare(&mut self, declaration: Declaration) -> Verdict {
@@ -215,10 +249,27 @@ pub(crate) struct Decisions {
     pub(crate) topology: Topology,
     names: BTreeMap<Arc<str>, Address>,
     archived: Option<Arc<Archived>>,
+    controls: Arc<Controls>,
+    audit: Arc<audit::Record>,
 }
 
-/// Precedes the state of the archive, at the end of a snapshot. It reads as a type without schemas and without a `back_to`, which no type has.
+/// Precedes the state of the archive. Such sections end a snapshot, in the order of their marks. A mark reads as a type without schemas and
+/// without a `back_to`, which no type has.
 const ARCHIVE_MARK: &[u8] = &[0, 0, 0];
+
+/// Precedes the controls.
+const CONTROLS_MARK: &[u8] = &[1, 0, 0];
+
+/// Precedes the audit record.
+const AUDIT_MARK: &[u8] = &[2, 0, 0];
+
+/// Takes the section with this mark from the front of `rest`, if it is there.
+fn take_section<T: DeserializeOwned>(rest: &mut &[u8], mark: &[u8]) -> Result<Option<T>, BoxError> {
+    let Some(content) = rest.strip_prefix(mark) else { return Ok(None) };
+    let (section, used) = decode_prefix(content)?;
+    *rest = &content[used..];
+    Ok(Some(section))
+}
 
 impl Decisions {
     pub(crate) fn decode(head: &[u8]) -> Result<Self, BoxError> {
@@ -227,7 +278,7 @@ impl Decisions {
         let (level, more) = if used == head.len() { (Level::default(), 0) } else { decode_prefix(&head[used..])? };
         let mut rest = &head[used + more..];
         let mut back_to = BackTo::new();
-        while !rest.is_empty() && !rest.starts_with(ARCHIVE_MARK) {
+        while !matches!(rest, [] | [0..=250, 0, 0, ..]) {
             let ((tag, schemas), used): ((u32, Schemas), _) = decode_prefix(rest)?;
             rest = &rest[used..];
             let declaration = declared.get_mut(&tag).ok_or("the snapshot has schemas of an undeclared entity type")?;
@@ -241,8 +292,13 @@ impl Decisions {
             rest = &rest[used..];
         }
         topology.set_level(level);
-        let archived = rest.strip_prefix(ARCHIVE_MARK).map(decode).transpose()?;
-        Ok(Self { declared, back_to, topology, names, archived })
+        let archived = take_section(&mut rest, ARCHIVE_MARK)?;
+        let controls = take_section(&mut rest, CONTROLS_MARK)?.unwrap_or_default();
+        let audit = take_section(&mut rest, AUDIT_MARK)?.unwrap_or_default();
+        if !rest.is_empty() {
+            return Err("the snapshot ends with an unknown section".into());
+        }
+        Ok(Self { declared, back_to, topology, names, archived, controls, audit })
     }
 }
 
@@ -275,6 +331,14 @@ impl Machine for Meta {
                 head.extend(ARCHIVE_MARK);
                 encode_into(archived, &mut head)?;
             }
+            if self.controls.revision > 0 {
+                head.extend(CONTROLS_MARK);
+                encode_into(&self.controls, &mut head)?;
+            }
+            if *self.audit != audit::Record::default() {
+                head.extend(AUDIT_MARK);
+                encode_into(&self.audit, &mut head)?;
+            }
         }
         Ok(head.into())
     }
@@ -286,7 +350,11 @@ impl Machine for Meta {
             topology: self.topology,
             names: self.names,
             archived: self.archived,
+            controls: self.controls,
+            audit: self.audit,
         } = Decisions::decode(head)?;
+        self.published_audit.send_replace(self.audit.clone());
+        self.entity_types.steering().apply(self.controls.clone());
         self.published_archive.send_replace(self.archived.clone());
         self.published_names.replace(self.names.iter().map(|(name, address)| (name.clone(), address.clone())));
         self.entity_types.learn(self.declared.values().cloned());
@@ -417,6 +485,21 @@ mod tests {
         assert_eq!(*copy.published_archive.borrow(), source.archived);
         apply(&mut copy, &Command::Recovered { id: "a".into(), incarnation: 2 });
         assert_eq!(*copy.published_archive.borrow(), None);
+    }
+
+    #[test]
+    fn only_the_next_revision_of_the_controls_counts_and_a_snapshot_has_it() {
+        let mut source = meta();
+        source.topology.set_level(Level::of(Level::CONTROLS));
+        let paused = Command::Control(Controls::sample().into());
+        assert_eq!([(); 2].map(|()| apply(&mut source, &paused)), [Verdict::Agreed, Verdict::Agreed]);
+        let mut copy = meta();
+        copy.restore(&source.snapshot().unwrap().head, None).unwrap();
+        assert_eq!(*copy.entity_types.steering().controls(), Controls::sample());
+        let resumed = Command::Control(Controls { revision: 2, ..Controls::default() }.into());
+        assert_eq!(apply(&mut copy, &resumed), Verdict::Agreed);
+        assert_eq!(apply(&mut copy, &paused), Verdict::Overtaken, "a late copy pauses nothing");
+        assert_eq!(copy.entity_types.steering().controls().pauses, []);
     }
 
     #[test]

@@ -132,6 +132,8 @@ impl Topology {
             | Command::DeclareSchemas(..)
             | Command::DeclareBackTo { .. }
             | Command::Archive(_)
+            | Command::Audit(_)
+            | Command::Control(_)
             | Command::Register { .. }
             | Command::Unregister { .. }
             | Command::Restarted { .. } => None,

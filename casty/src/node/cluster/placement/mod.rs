@@ -275,7 +275,13 @@ impl Reconciler {
         };
         let is_needed = wanted.voters.iter().any(lacks_program);
         let rank = |node| if node == self.core.me() && is_needed { Rank::Canary } else { rank_of(node) };
-        let view = next::View { me: self.core.me(), reaches: &reaches, is_silent: &is_silent, may_lead: &may_lead, rank: &rank };
+        let view = next::View {
+            me: self.core.me(),
+            reaches: &reaches,
+            is_silent: &is_silent,
+            may_lead: &may_lead,
+            rank: &rank,
+        };
         let Some(step) = next(&view, &group.roster(), &wanted) else { return !wanted.settled };
         let (epoch, now, hands_over) = (placement.epoch, Instant::now(), matches!(step, Step::HandOver(_)));
         let pauses_callers = hands_over || matches!(step, Step::Split(_));

@@ -166,7 +166,17 @@ mod tests {
 
     /// Returns the next step at a leader that reaches all nodes.
     fn at(me: u64, roster: &Roster, wanted: &Wanted) -> Option<Step> {
-        next(&View { me: NodeKey(me), reaches: &|_| true, is_silent: &|_| false, rank: &|_| Rank::Proven, may_lead: &|_| true }, roster, wanted)
+        next(
+            &View {
+                me: NodeKey(me),
+                reaches: &|_| true,
+                is_silent: &|_| false,
+                rank: &|_| Rank::Proven,
+                may_lead: &|_| true,
+            },
+            roster,
+            wanted,
+        )
     }
 
     #[test]
@@ -176,7 +186,13 @@ mod tests {
         let roster = Group::new(&voters).roster;
         let step = |me, fit: &'static [u64]| {
             next(
-                &View { me: NodeKey(me), reaches: &|_| true, is_silent: &|_| false, rank: &|_| Rank::Proven, may_lead: &others(fit) },
+                &View {
+                    me: NodeKey(me),
+                    reaches: &|_| true,
+                    is_silent: &|_| false,
+                    rank: &|_| Rank::Proven,
+                    may_lead: &others(fit),
+                },
                 &roster,
                 &wanted,
             )
@@ -282,8 +298,13 @@ mod tests {
         group.run(&wanted(&[3, 1, 2], &[]));
         assert_eq!(group.leader, NodeKey(3));
         let settled = Wanted { settled: true, ..wanted(&[2, 1, 3], &[]) };
-        let view =
-            View { me: NodeKey(3), reaches: &|_| true, is_silent: &|_| false, rank: &|_| Rank::Proven, may_lead: &|node| node != NodeKey(2) };
+        let view = View {
+            me: NodeKey(3),
+            reaches: &|_| true,
+            is_silent: &|_| false,
+            rank: &|_| Rank::Proven,
+            may_lead: &|node| node != NodeKey(2),
+        };
         assert_eq!(next(&view, &group.roster, &settled), None);
     }
 
@@ -326,7 +347,13 @@ mod tests {
         let mut roster = Group::new(&[1, 2, 3]).roster;
         let step = |roster: &Roster, voters: &[u64]| {
             let is_silent = |node: NodeKey| node.0 > 2;
-            let view = View { me: NodeKey(1), reaches: &|_| true, is_silent: &is_silent, rank: &|_| Rank::Proven, may_lead: &|_| true };
+            let view = View {
+                me: NodeKey(1),
+                reaches: &|_| true,
+                is_silent: &is_silent,
+                rank: &|_| Rank::Proven,
+                may_lead: &|_| true,
+            };
             next(&view, roster, &wanted(voters, &[]))
         };
         assert_eq!(step(&roster, &[1, 2, 4]), Some(Step::Plan(vec![NodeKey(1), NodeKey(2)])));
@@ -362,7 +389,13 @@ mod tests {
     #[test]
     fn a_departing_leader_transfers_even_to_a_node_that_cannot_serve() {
         let group = Group::new(&[1, 2, 3]);
-        let view = View { me: NodeKey(1), reaches: &|_| true, is_silent: &|_| false, rank: &|_| Rank::Proven, may_lead: &|_| false };
+        let view = View {
+            me: NodeKey(1),
+            reaches: &|_| true,
+            is_silent: &|_| false,
+            rank: &|_| Rank::Proven,
+            may_lead: &|_| false,
+        };
         let mut roster = group.roster.clone();
         roster.voters = keys(&[1, 2, 3]);
         assert_eq!(next(&view, &roster, &wanted(&[2, 3], &[])), Some(Step::HandOver(NodeKey(2))));

@@ -92,7 +92,8 @@ impl CanaryReport {
             (self.failed_calls, "call has failed in the cluster", "calls have failed in the cluster"),
         ];
         let failures = kinds.into_iter().filter(|(count, ..)| *count > goal.failures);
-        let failures: Vec<_> = failures.map(|(count, one, many)| format!("{count} {}", form(count as usize, one, many))).collect();
+        let failures: Vec<_> =
+            failures.map(|(count, one, many)| format!("{count} {}", form(count as usize, one, many))).collect();
         if !failures.is_empty() {
             return (CanaryVerdict::Failed, format!("{}.", list(&failures, "and")));
         }
@@ -152,7 +153,10 @@ impl Monitoring {
             build: trial.build.to_string(),
             age_ms: millis(self.core.env().now()).saturating_sub(trial.since_ms),
             groups: trial.groups.iter().copied().collect(),
-            leads: data_groups.clone().filter(|it| it.leader == Some(trial.node) && trial.groups.contains(&it.id)).count(),
+            leads: data_groups
+                .clone()
+                .filter(|it| it.leader == Some(trial.node) && trial.groups.contains(&it.id))
+                .count(),
             all_groups: data_groups.count(),
             handled: work.handled.saturating_sub(trial.before.handled),
             writes: work.changed.saturating_sub(trial.before.changed),
@@ -188,7 +192,9 @@ impl Monitor {
                 let cause = controls.trial.as_ref().map_or("there is none".to_owned(), |trial| {
                     format!("the trial of the build {} has ended", label(&trial.build))
                 });
-                return Err(MonitorError::Refused(format!("cannot check the canary: {cause}; run `casty canary start NODE`")));
+                return Err(MonitorError::Refused(format!(
+                    "cannot check the canary: {cause}; run `casty canary start NODE`"
+                )));
             };
             // The first period may have failures from before the trial.
             let chart = self.chart(None, trial.since_ms + PERIOD.as_millis() as u64).await?;

@@ -24,13 +24,15 @@ impl Monitoring {
                 Rank::Canary => findings.push(Finding {
                     status: Status::Ok,
                     text: format!("{} is the canary of the build {}.", label(&entry.id), label(&build)),
-                    remedy: "Run `casty canary check`, and then `casty canary accept` or `casty canary stop`.".to_owned(),
+                    remedy: "Run `casty canary check`, and then `casty canary accept` or `casty canary stop`."
+                        .to_owned(),
                 }),
             }
         }
         for (build, nodes) in unproven {
             let first = argument(survey.topology.nodes()[&nodes[0]].id.as_str());
-            let subject = format!("{} {}", survey.names(nodes.iter().copied(), "and"), form(nodes.len(), "runs", "run"));
+            let subject =
+                format!("{} {}", survey.names(nodes.iter().copied(), "and"), form(nodes.len(), "runs", "run"));
             let is_stopped = controls.trial_at(Stage::Stopped).is_some_and(|trial| trial.build == build);
             let kind = if is_stopped { "stopped" } else { "new" };
             let remedy = if is_stopped {

@@ -32,6 +32,7 @@ impl Survey<'_> {
         findings.extend(self.lost_groups());
         findings.extend(self.unwritable_groups());
         findings.extend(self.secrets());
+        findings.extend(self.look_up_findings());
         findings.extend(self.unreachable_nodes());
         findings.extend(self.cut_findings());
         findings.extend(self.unfit_nodes());
@@ -42,9 +43,11 @@ impl Survey<'_> {
         findings.extend(self.certificates());
         findings.extend(self.start_faults());
         findings.extend(self.held_reminders());
+        findings.extend(self.controls.iter().cloned());
         findings.extend(self.deploys());
         findings.extend(self.index_builds());
         findings.extend(self.failing_calls());
+        findings.extend(self.fault_findings());
         findings.extend(self.archive.iter().cloned());
         findings.extend(self.mirrors().iter().flat_map(|(name, figures)| figures.findings(name)));
         findings.extend(self.notes(stuck));
@@ -61,7 +64,13 @@ impl Survey<'_> {
         }
         let down = self.nodes(|node| self.is_down(node) && !self.has_other_secret(node));
         let mut findings = self.secrets();
-        findings.extend(self.finding(Status::Unknown, &down, ["is unreachable", "are unreachable"], &remedy));
+        // After a while, a node dials only its seeds. So one failed look-up may explain all missing links.
+        let otherwise = format!("There is no link to {}. {remedy}", self.names(down.iter().copied(), "or"));
+        let look_ups = |node: &NodeKey| self.faults(*node)?.failed_look_ups(&self.names([*node], "and"), &otherwise);
+        if let Some(unreachable) = self.finding(Status::Unknown, &down, ["is unreachable", "are unreachable"], &remedy)
+        {
+            findings.push(self.vitals.keys().find_map(look_ups).unwrap_or(unreachable));
+        }
         findings.sort_by_key(|finding| Reverse(finding.status));
         // These can be the reason why the node is cut off.
         findings.extend(self.other_cluster());

@@ -4,18 +4,24 @@
 //! asks, the nodes send only the samples of the [`charts`].
 
 mod archive;
+pub(crate) mod audit;
 pub(crate) mod calls;
+pub(crate) mod canary;
 pub(crate) mod charts;
 mod concerns;
+mod controls;
 mod deploys;
 pub(crate) mod entities;
+mod faults;
 mod findings;
 pub(crate) mod flows;
 mod health;
 mod history;
+mod look_ups;
 mod meters;
 mod mirrors;
 pub(crate) mod outcomes;
+mod past;
 mod process;
 mod program;
 pub(crate) mod query;
@@ -31,6 +37,7 @@ mod troubles;
 pub(crate) mod view;
 pub(super) mod words;
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -40,7 +47,7 @@ use std::time::{Duration, SystemTime};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use parking_lot::Mutex;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
 use self::charts::Charts;
@@ -61,6 +68,7 @@ use crate::base::{EntityId, NodeId, label, line};
 use crate::entity::{EntityTypes, Ids, ScanError};
 use crate::ledger::millis;
 use crate::node::NodeConfig;
+use crate::node::cluster::meta::audit::Published;
 use crate::node::cluster::placement::Reconciler;
 use crate::node::cluster::ready::ReadyCheck;
 use crate::node::cluster::replicas::Replicas;
@@ -81,11 +89,19 @@ pub(crate) struct Monitoring {
     mirroring: Arc<Mirroring>,
     setup: Setup,
     start_fault: Mutex<Option<String>>,
+    retired_types: Vec<String>,
+    /// The certificates that the program serves, by port.
+    https_chains: Mutex<BTreeMap<u16, Vec<Vec<u8>>>>,
     /// Reports that have begun before this time are not shared.
     outdated: Mutex<Option<Instant>>,
     /// The last report, with its begin and its end. It is locked while the next one is made.
     last: tokio::sync::Mutex<Option<(Arc<ClusterReport>, Instant, Instant)>>,
     history: Mutex<History>,
+    /// Notified when the program first asks for a monitor.
+    past_is_wanted: Notify,
+    past_file: Option<PathBuf>,
+    audit_record: Published,
+    audit_keep: Duration,
     listing: Mutex<LastListing>,
     counts: Counts,
     traffic: Mutex<Traffic>,
@@ -165,9 +181,15 @@ impl Monitoring {
             mirroring,
             setup: Setup::of(config),
             start_fault: Mutex::default(),
+            retired_types: config.retired_types.clone(),
+            https_chains: Mutex::default(),
             outdated: Mutex::default(),
             last: tokio::sync::Mutex::default(),
             history: Mutex::default(),
+            past_is_wanted: Notify::new(),
+            past_file: config.data_dir.as_ref().map(|folder| folder.join(past::FILE)),
+            audit_record: Published::default(),
+            audit_keep: config.audit_keep,
             listing: Mutex::default(),
             counts: Counts::default(),
             traffic: Mutex::default(),
@@ -182,7 +204,10 @@ impl Monitoring {
 
     /// Returns a handle for the program. From now on, the history has the dead letters.
     pub(crate) fn monitor(self: &Arc<Self>, repairs: Weak<Repairs>) -> Monitor {
-        self.history.lock().subscription.get_or_insert_with(|| self.core.env().dead_letters().subscribe());
+        self.history.lock().subscription.get_or_insert_with(|| {
+            self.want_past();
+            self.core.env().dead_letters().subscribe()
+        });
         Monitor {
             monitoring: Arc::downgrade(self),
             repairs,
@@ -191,7 +216,6 @@ impl Monitoring {
         }
     }
 
-    #[cfg(feature = "export")]
     pub(super) fn entity_types(&self) -> &EntityTypes {
         &self.entity_types
     }
@@ -353,6 +377,7 @@ impl Monitor {
     pub fn note_backup(&self, folder: &Path, backup: &ClusterBackup) {
         if let Some(monitoring) = self.monitoring.upgrade() {
             monitoring.backups.note_own(folder, backup);
+            monitoring.outdate_report();
         }
     }
 

@@ -11,6 +11,7 @@ use tokio::time::Instant;
 use super::Monitoring;
 use super::charts::Sample;
 use super::concerns::Concerns;
+use super::past::Past;
 use super::traffic::Ranks;
 use super::troubles::Troubles;
 use super::view::{Disk, Event, HandlerReport, Histogram, NodeDetails, TypeReport};
@@ -20,6 +21,7 @@ use crate::net::Lane;
 use crate::net::wire::Kind;
 use crate::node::peers::Capability;
 use crate::node::services::backup::BackupReport;
+use crate::node::services::backup::news::BackupNews;
 use crate::raft::Group;
 
 /// The most entity types, and the most handlers, in the answer of a node. These are the busiest ones.
@@ -62,6 +64,8 @@ pub(crate) enum Question {
     },
     /// Asks for the vitals, the concerns and the troubles. Level 3.
     Troubles,
+    /// Asks for the events, for a node that starts. Level 3.
+    Past,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -76,6 +80,12 @@ pub(crate) enum Answer {
     },
     Chart(Vec<Sample>),
     Troubles(Box<Vitals>, Box<Concerns>, Troubles),
+    Past {
+        uptime_ms: u64,
+        past: Past,
+        /// The nodes whose charts the sender has.
+        charted: Vec<NodeId>,
+    },
 }
 
 /// All that a node says about itself.
@@ -154,9 +164,9 @@ impl Monitoring {
             Answer::Vitals(vitals) => return Some(*vitals),
             Answer::Concerns(vitals, concerns) => (vitals, concerns, Troubles::default()),
             Answer::Troubles(vitals, concerns, troubles) => (vitals, concerns, troubles),
-            Answer::Leaves(_) | Answer::Ranks { .. } | Answer::Chart(_) => return None,
+            Answer::Leaves(_) | Answer::Ranks { .. } | Answer::Chart(_) | Answer::Past { .. } => return None,
         };
-        self.backups.note(concerns.backup.clone());
+        self.backups.hear(BackupNews { last: concerns.backup.clone(), failure: troubles.faults.backup.clone() });
         Some(Vitals { concerns: Some(*concerns), troubles, ..*vitals })
     }
 
@@ -187,6 +197,7 @@ impl Monitoring {
             Question::Troubles => {
                 Answer::Troubles(Box::new(self.vitals()), self.concerns_with_figures(), self.troubles())
             }
+            Question::Past => self.answer_past(),
             Question::Ranks => {
                 let traffic = self.traffic.lock();
                 Answer::Ranks { ranks: traffic.ranks(), span_ms: traffic.span_ms() }
@@ -334,7 +345,15 @@ pub(crate) fn samples() -> Vec<Query> {
         ..Vitals::default()
     };
     let chart = Question::Chart { node: Some("a".into()), after_ms: 300 };
-    let questions = [Question::Vitals, Question::Leave, Question::Concerns, Question::Ranks, chart, Question::Troubles];
+    let questions = [
+        Question::Vitals,
+        Question::Leave,
+        Question::Concerns,
+        Question::Ranks,
+        chart,
+        Question::Troubles,
+        Question::Past,
+    ];
     let asks = questions.map(|question| Query::Ask { id: 1, question });
     let sample = Sample { time_ms: 300, nodes: 1, calls: 2, call_p99_us: Some(300), ..Sample::default() };
     let backup = Some(BackupReport { node: "a".into(), name: "monday".to_owned(), time_ms: 300, bytes: 1 });
@@ -361,8 +380,15 @@ pub(crate) fn samples() -> Vec<Query> {
     };
     let disk = Some(crate::storage::DiskTrouble::IsVerySlow);
     let mirrors = [("reports".to_owned(), [(GroupId(3), Default::default())].into())].into();
-    let troubles =
-        Troubles { disk, unreached: [NodeKey(300)].into(), is_linking: true, archive: Default::default(), mirrors };
+    let troubles = Troubles {
+        disk,
+        unreached: [NodeKey(300)].into(),
+        is_linking: true,
+        panicked: vec![((7, "alice".into()), 300)],
+        faults: Box::default(),
+        mirrors,
+        ..Troubles::default()
+    };
     let answers = [
         Answer::Vitals(Box::new(vitals)),
         Answer::Leaves(true),
@@ -370,6 +396,7 @@ pub(crate) fn samples() -> Vec<Query> {
         Answer::Ranks { ranks, span_ms: 300 },
         Answer::Chart(vec![sample.clone()]),
         Answer::Troubles(Box::default(), Box::default(), troubles),
+        Answer::Past { uptime_ms: 300, past: Past::sample(), charted: vec!["a".into()] },
     ];
     let answers = answers.map(|answer| Query::Answer { id: 1, answer });
     asks.into_iter().chain(answers).chain([Query::News { sample, backup }]).collect()

@@ -9,12 +9,13 @@ use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
 
 use super::Monitoring;
-use super::history::{EVENTS_MAX, History};
+use super::history::{History, newest_events};
 use super::query::{VITALS_MAX, Vitals};
 use super::secrets::refused_by;
 use super::survey::Survey;
 use super::view::{ClusterReport, Finding, HandlerReport, Health, NodeReport, NodeState, Status, Stop, TypeReport};
 use crate::base::{CollectTree, GroupId, NodeId, NodeKey, Tally, label, line};
+use crate::entity::controls::Rank;
 use crate::ledger::Refusal;
 use crate::ledger::millis;
 use crate::node::cluster::leave::lost_redundancy;
@@ -40,6 +41,7 @@ impl ClusterReport {
             last_backup: None,
             archive: None,
             mirrors: Vec::new(),
+            pauses: Vec::new(),
             stuck: None,
             stuck_is_cut: false,
             events: Vec::new(),
@@ -67,9 +69,10 @@ impl Monitoring {
         report.nodes = nodes.collect();
         report.nodes.sort_unstable_by(|a, b| a.id.cmp(&b.id));
         report.events = history.events().chain(survey.vitals.values().flat_map(|it| it.dead_letters.clone())).collect();
+        let mut lasting = history.deploys();
         drop(history);
-        report.events.sort_by_key(|event| std::cmp::Reverse(event.time_ms));
-        report.events.truncate(EVENTS_MAX);
+        lasting.extend(self.change_events());
+        report.events = newest_events(report.events, lasting);
         report.groups = survey.groups.iter().chain(&survey.unused).map(|group| survey.report_of(group)).collect();
         report.groups.sort_unstable_by_key(|group| group.id);
         let declared = self.entity_types.declared().into_iter().map(|declaration| declaration.name);
@@ -78,6 +81,7 @@ impl Monitoring {
         report.last_backup = self.backups.last();
         report.archive = self.archiving.report();
         report.mirrors = survey.mirrors().iter().map(|(name, figures)| figures.report(name)).collect();
+        report.pauses = self.entity_types.steering().controls().pauses.clone();
         report.handlers = handlers(survey.vitals);
         report.stuck = stuck.map(|stuck| stuck.count);
         report.stuck_is_cut = stuck.is_some_and(|stuck| stuck.is_cut);
@@ -110,9 +114,13 @@ impl Monitoring {
             leave_warning: None,
             program: None,
             details: Some(details),
+            build: self.entity_types.steering().own().label.map(|label| label.to_string()),
+            is_canary: false,
             process: None,
         });
         report.health.findings.extend(refused_by(&self.wrong_secrets().dialled, Status::Unknown));
+        let name = label(self.core.id()).to_string();
+        report.health.findings.extend(self.faults().failed_look_ups(&name, "Start them."));
         report.health.findings.extend(self.stalled_cluster().await);
         report
     }
@@ -135,7 +143,7 @@ impl Monitoring {
     }
 
     /// Waits until this node has applied this entry of the meta group. Returns `false` if that takes too long.
-    async fn catch_up(&self, decided: Option<u64>) -> bool {
+    pub(super) async fn catch_up(&self, decided: Option<u64>) -> bool {
         let until = Instant::now() + VITALS_MAX;
         while self.decided() < decided {
             if Instant::now() >= until {
@@ -179,7 +187,9 @@ impl Monitoring {
             _ => None,
         });
         survey.archive = survey.archive_findings(&self.archiving);
+        survey.failed_backup = self.backups.failure();
         survey.now = millis(self.core.env().now()) / 1_000;
+        survey.controls = self.control_findings(&survey);
         survey
     }
 
@@ -211,6 +221,8 @@ impl Monitoring {
             removal_ms: since.filter(|_| status < Status::Unavailable).and_then(removal),
             stop: survey.stop(node),
             leave_warning: lost_redundancy(survey.topology, node),
+            build: self.entity_types.steering().build_of(node).map(|label| label.to_string()),
+            is_canary: self.entity_types.steering().rank(node, None) == Rank::Canary,
             program: None,
             details: survey.vitals.get(&node).map(|vitals| vitals.details.clone()),
             process: survey.concerns(node).map(|concerns| concerns.process.clone()).filter(|it| it.cores > 0),

@@ -12,6 +12,7 @@ use crate::entity::Versions;
 use crate::entity::allocation::Placement;
 use crate::net::Role;
 use crate::node::cluster::meta::{Stay, Topology};
+use crate::node::services::backup::news::BackupFailure;
 
 /// All that one node has learned about its cluster.
 pub(in crate::node::services) struct Survey<'a> {
@@ -38,6 +39,9 @@ pub(in crate::node::services) struct Survey<'a> {
     pub(super) missing_handler: Option<String>,
     /// The findings about the archive.
     pub(super) archive: Vec<Finding>,
+    pub(super) failed_backup: Option<BackupFailure>,
+    /// The findings about pauses and builds.
+    pub(super) controls: Vec<Finding>,
     /// The command that continues lost groups through this node.
     pub(super) recover: String,
     /// The time of the survey, in seconds since 1970.
@@ -177,9 +181,11 @@ impl<'a> Survey<'a> {
             addresses: BTreeMap::new(),
             versions: Vec::new(),
             unfit: BTreeSet::new(),
+            controls: Vec::new(),
             newer: Vec::new(),
             missing_handler: None,
             archive: Vec::new(),
+            failed_backup: None,
             recover: String::new(),
             now: 0,
         }

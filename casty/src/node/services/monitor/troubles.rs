@@ -6,11 +6,14 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::Monitoring;
+use super::faults::Faults;
 use super::query::Vitals;
 use super::survey::{Standing, Survey};
 use super::view::Finding;
 use super::view::Status::{Degraded, Unavailable};
 use crate::base::{CollectTree, NodeKey};
+use crate::entity::controls::Work;
+use crate::entity::ranking::Ranked;
 use crate::ledger::millis;
 use crate::node::services::archive::status;
 use crate::node::services::mirror::status::NodeMirrors;
@@ -34,6 +37,10 @@ pub(crate) struct Troubles {
     pub(super) is_linking: bool,
     pub(super) archive: status::Troubles,
     pub(super) mirrors: NodeMirrors,
+    /// The entities whose handlers have panicked in the last minute.
+    pub(super) panicked: Vec<Ranked>,
+    pub(super) faults: Box<Faults>,
+    pub(super) work: Work,
 }
 
 impl Monitoring {
@@ -50,12 +57,16 @@ impl Monitoring {
         unreached
             .retain(|node| history.node(*node).and_then(|seen| seen.unreachable_since_ms).is_some_and(is_long_ago));
         drop(history);
+        let panicked = self.traffic.lock().ranks().panicked;
         Troubles {
             disk: self.core.stores().trouble(),
             unreached,
             is_linking: self.core.started().elapsed() < LINKING,
             archive: self.archiving.troubles(),
             mirrors: self.mirroring.figures(),
+            panicked,
+            faults: Box::new(self.faults()),
+            work: self.work(),
         }
     }
 }
@@ -130,6 +141,9 @@ impl Survey<'_> {
             ),
             remedy: "Check the network and the firewalls between these nodes. Stop no other node meanwhile.".to_owned(),
         };
-        self.cuts().chunk_by(|one, next| one.0 == next.0).map(finding).collect()
+        let mut cuts = self.cuts();
+        // These have a finding that names the cause.
+        cuts.retain(|&(from, to)| !self.cannot_look_up(from, to) && !self.cannot_look_up(to, from));
+        cuts.chunk_by(|one, next| one.0 == next.0).map(finding).collect()
     }
 }

@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use super::calls::CallReport;
 use super::charts::ProcessReport;
 use crate::base::{GroupId, NodeId};
+use crate::entity::controls::Pause;
 use crate::node::services::archive::status::ArchiveReport;
 use crate::node::services::backup::BackupReport;
 use crate::node::services::mirror::status::MirrorReport;
@@ -39,6 +40,8 @@ pub struct ClusterReport {
     pub archive: Option<ArchiveReport>,
     /// The mirrors, by name.
     pub mirrors: Vec<MirrorReport>,
+    /// The background work that is paused.
+    pub pauses: Vec<Pause>,
     /// The number of stuck reminders and queues of posts. It is counted in the background, so it is `None` at first, and while a
     /// group does not answer.
     pub stuck: Option<usize>,
@@ -119,6 +122,10 @@ pub struct NodeReport {
     pub stop: Stop,
     /// How the redundancy falls if it leaves or is removed. `None` if other nodes take its place.
     pub leave_warning: Option<String>,
+    /// The label of its [build](crate::cluster::NodeConfig::build). `None` if it is unreachable, or runs a release before casty 0.1.3.
+    pub build: Option<String>,
+    /// Whether it is the [canary](super::Monitor::start_canary).
+    pub is_canary: bool,
     /// Its program. `None` if it has sent no figures, or runs a release before casty 0.1.2.
     pub program: Option<ProgramReport>,
     /// Its own figures. `None` if it is unreachable, runs casty 0.1.0, or has not answered in time.

@@ -41,7 +41,10 @@ impl Repairs {
         change: impl Fn(&mut Controls) -> Result<T, MonitorError>,
     ) -> Result<T, MonitorError> {
         if self.core.level() < Level::CONTROLS {
-            return Err(refused(action, "the cluster is below level 3; it rises when all nodes are upgraded and reachable"));
+            return Err(refused(
+                action,
+                "the cluster is below level 3; it rises when all nodes are upgraded and reachable",
+            ));
         }
         let steering = self.steering();
         let deadline = Instant::now() + DECISION_TIME;
@@ -76,14 +79,16 @@ impl Repairs {
         let Some(given) = flow else { return Ok(whole) };
         let controls = self.steering().controls();
         // A paused flow can be resumed after a rollback to a program without it.
-        let paused = controls.pauses.iter().filter(|it| it.entity_type == entity_type).filter_map(|it| it.flow.as_deref());
+        let paused =
+            controls.pauses.iter().filter(|it| it.entity_type == entity_type).filter_map(|it| it.flow.as_deref());
         let flows = types.flows(tag).unwrap_or_default();
         let mut names: Vec<_> = paused.collect();
         names.extend(flows.iter().map(|flow| flow.name));
         names.sort_unstable();
         names.dedup();
         let is_meant = |name: &&str| {
-            name.rsplit([':', '.']).next() == Some(given) || flows.iter().any(|it| it.name == *name && it.method == given)
+            name.rsplit([':', '.']).next() == Some(given)
+                || flows.iter().any(|it| it.name == *name && it.method == given)
         };
         let meant = if names.contains(&given) { vec![given] } else { names.iter().copied().filter(is_meant).collect() };
         if let [name] = meant[..] {
@@ -98,9 +103,13 @@ impl Repairs {
     async fn start_canary(&self, name: &str, groups_max: NonZeroUsize) -> Result<(), MonitorError> {
         let action = &format!("make {} the canary", label(&name));
         let topology = self.core.topology().ok_or_else(|| unknown_node(name))?;
-        let (&node, _) = topology.nodes().iter().find(|(_, it)| it.id.as_str() == name).ok_or_else(|| unknown_node(name))?;
+        let (&node, _) =
+            topology.nodes().iter().find(|(_, it)| it.id.as_str() == name).ok_or_else(|| unknown_node(name))?;
         let before = self.monitoring.ask_all(&topology).await.work_of(node);
-        let own = topology.placements().iter().filter(|(id, at)| id.is_data(topology.families()) && at.replicas.contains(&node));
+        let own = topology
+            .placements()
+            .iter()
+            .filter(|(id, at)| id.is_data(topology.families()) && at.replicas.contains(&node));
         let mut own: Vec<_> = own.map(|(id, at)| (at.replicas[0] != node, *id)).collect();
         // The groups that it leads after the deploy come first, so they move only once.
         own.sort_unstable();
@@ -146,7 +155,10 @@ impl Repairs {
     /// Returns the groups that a stopped build leads, and those that have no leader.
     fn groups_on_stopped_build(&self) -> Vec<GroupId> {
         let groups = self.core.router().groups().into_iter();
-        groups.filter(|it| it.leader.is_none_or(|it| self.steering().is_stopped(it.leader.node))).map(|it| it.group).collect()
+        groups
+            .filter(|it| it.leader.is_none_or(|it| self.steering().is_stopped(it.leader.node)))
+            .map(|it| it.group)
+            .collect()
     }
 }
 
@@ -161,7 +173,11 @@ impl Monitor {
     /// # Errors
     ///
     /// Fails if the type or the flow is unknown, below [level](crate::cluster::Node::level) 3, and without a majority of the meta group.
-    pub fn pause<'a>(&'a self, entity_type: &'a str, flow: Option<&'a str>) -> BoxFuture<'a, Result<Pause, MonitorError>> {
+    pub fn pause<'a>(
+        &'a self,
+        entity_type: &'a str,
+        flow: Option<&'a str>,
+    ) -> BoxFuture<'a, Result<Pause, MonitorError>> {
         async move {
             let repairs = self.repairs()?;
             let pause = repairs.pause_of(entity_type, flow)?;
@@ -170,7 +186,10 @@ impl Monitor {
                     return Ok(earlier.clone());
                 }
                 if pauses.len() >= PAUSES_MAX {
-                    return Err(refused("pause", format_args!("the cluster has {PAUSES_MAX} pauses; resume some first")));
+                    return Err(refused(
+                        "pause",
+                        format_args!("the cluster has {PAUSES_MAX} pauses; resume some first"),
+                    ));
                 }
                 pauses.push(pause.clone());
                 Ok(pause.clone())
@@ -185,7 +204,11 @@ impl Monitor {
     /// # Errors
     ///
     /// Fails like [`pause`](Self::pause).
-    pub fn resume<'a>(&'a self, entity_type: &'a str, flow: Option<&'a str>) -> BoxFuture<'a, Result<Vec<Pause>, MonitorError>> {
+    pub fn resume<'a>(
+        &'a self,
+        entity_type: &'a str,
+        flow: Option<&'a str>,
+    ) -> BoxFuture<'a, Result<Vec<Pause>, MonitorError>> {
         async move {
             let repairs = self.repairs()?;
             let pause = repairs.pause_of(entity_type, flow)?;
@@ -208,7 +231,11 @@ impl Monitor {
     ///
     /// Fails if the node does not answer or holds no entities, below [level](crate::cluster::Node::level) 3, and without a majority of the
     /// meta group.
-    pub fn start_canary<'a>(&'a self, node: &'a str, groups: NonZeroUsize) -> BoxFuture<'a, Result<CanaryReport, MonitorError>> {
+    pub fn start_canary<'a>(
+        &'a self,
+        node: &'a str,
+        groups: NonZeroUsize,
+    ) -> BoxFuture<'a, Result<CanaryReport, MonitorError>> {
         async move {
             self.repairs()?.start_canary(node, groups).await?;
             self.check_canary(&CanaryGoal::default()).await

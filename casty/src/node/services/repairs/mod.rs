@@ -3,6 +3,10 @@
 //! The [monitor](super::monitor) only reads. This service asks it whether an order fits the state of the cluster, and then changes the
 //! cluster. Programs reach both through a [`Monitor`](super::monitor::Monitor), whose methods in [`orders`] delegate to this service.
 
+pub(crate) mod audit;
+mod controls;
+#[cfg(feature = "export")]
+pub(crate) mod erase;
 mod orders;
 mod removal;
 mod runs;
@@ -11,6 +15,7 @@ pub(crate) mod transfer;
 
 use std::sync::Arc;
 
+use super::erasure::Erasure;
 use super::monitor::stuck::StuckReport;
 use super::monitor::{MonitorError, Monitoring};
 use crate::actor::AskError;
@@ -23,6 +28,7 @@ pub(crate) struct Repairs {
     core: Arc<Core>,
     proposals: Arc<Proposals>,
     monitoring: Arc<Monitoring>,
+    erasure: Arc<Erasure>,
 }
 
 /// An operator's action on stuck work.
@@ -33,8 +39,13 @@ enum Remedy {
 }
 
 impl Repairs {
-    pub(crate) fn new(core: Arc<Core>, proposals: Arc<Proposals>, monitoring: Arc<Monitoring>) -> Arc<Self> {
-        Arc::new(Self { core, proposals, monitoring })
+    pub(crate) fn new(
+        core: Arc<Core>,
+        proposals: Arc<Proposals>,
+        monitoring: Arc<Monitoring>,
+        erasure: Arc<Erasure>,
+    ) -> Arc<Self> {
+        Arc::new(Self { core, proposals, monitoring, erasure })
     }
 
     async fn repair_stuck(&self, stuck: &StuckReport, remedy: Remedy) -> Result<(), MonitorError> {
