@@ -61,6 +61,14 @@ async fn a_leader_that_is_short_of_room_for_entities_gives_a_third_to_each_node(
     assert_rounds(cluster.node(0), USERS, 1).await;
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_single_node_does_not_split_for_room() {
+    let cluster = Cluster::start_paused_with_defaults(1, |config| config.live_entities_max(1_000)).await;
+    deposit(cluster.node(0), USERS).await;
+    let has_split = eventually(Duration::MAX, "", || cluster.node(0).leaders().len() > 1);
+    assert!(timeout(Duration::from_secs(30), has_split).await.is_err());
+}
+
 fn spin() {
     let began = Instant::now();
     while began.elapsed() < Duration::from_micros(500) {}

@@ -35,11 +35,10 @@ const THIRDS: [u8; 2] = [43, 86];
 impl Reconciler {
     /// Returns whether the cluster keeps its one group although its nodes do not have equal shares.
     pub(super) fn keeps_one_group(&self, topology: &Topology) -> bool {
-        let staying = topology.nodes().values().filter(|node| node.role == Role::Replica && node.stay == Stay::Stays);
         self.splits_when_busy
             && topology.families() == 1
             && !topology.placements().keys().any(|group| group.is_child())
-            && staying.count() <= ONE_GROUP_NODES_MAX
+            && staying(topology) <= ONE_GROUP_NODES_MAX
     }
 
     /// Splits the only group of the cluster into three if this node leads it and is busy. Ends when that can no longer be needed.
@@ -73,7 +72,8 @@ impl Reconciler {
 
     /// Returns what this node has been short of between two moments.
     fn shortage(&self, before: Work, now: Work) -> Option<&'static str> {
-        if self.replicas.live().is_crowded() {
+        // Only another node has more room.
+        if self.replicas.live().is_crowded() && self.core.topology().is_some_and(|topology| staying(&topology) > 1) {
             return Some("room for live entities");
         }
         // A simulation must not depend on the speed of the machine.
@@ -87,6 +87,11 @@ impl Reconciler {
         let limit = (now.at - before.at).mul_f64(BUSY_SHARE * workers as f64);
         (now.busy.saturating_sub(before.busy) >= limit).then_some("processor time")
     }
+}
+
+/// Returns the number of nodes that can lead groups.
+fn staying(topology: &Topology) -> usize {
+    topology.nodes().values().filter(|node| node.role == Role::Replica && node.stay == Stay::Stays).count()
 }
 
 /// How long the worker threads of the runtime have been busy until a moment.
