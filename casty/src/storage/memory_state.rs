@@ -1,24 +1,54 @@
 //! A table in memory.
 
-use std::collections::BTreeSet;
+use std::cmp::Reverse;
+use std::collections::{BTreeSet, BinaryHeap};
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 
 use bytes::Bytes;
 use parking_lot::RwLock;
 
 use super::bucket::bucket_of_key;
-use super::ordered::{OrderedRows, is_ordered};
+use super::ordered::{OrderedRows, from, is_ordered};
 use super::state::update_in_place;
 use super::{Change, Flushed, FrozenRows, KeyScan, RowBatch, RowReader, StagedRows, StateStore};
 use crate::base::{BUCKETS, Buckets, CollectTree, RangeScan, StableMap};
 
 /// The rows of one bucket. A map that grows moves all of its rows at once. With a million rows in one map, the lock would be held for
 /// tens of milliseconds. Copying a frozen map would take as long.
-type Part = StableMap<Box<[u8]>, Box<[u8]>>;
+#[derive(Clone, Debug, Default)]
+struct Part {
+    rows: StableMap<Box<[u8]>, Box<[u8]>>,
+    /// The keys of the rows. Only a table that is scanned pays for them.
+    sorted: OnceLock<BTreeSet<Box<[u8]>>>,
+}
+
+/// A scan lets writes pass after this many rows.
+const SCANNED_AT_ONCE: usize = 1_024;
+
+impl Part {
+    fn sorted(&self) -> &BTreeSet<Box<[u8]>> {
+        self.sorted.get_or_init(|| self.rows.keys().cloned().collect())
+    }
+
+    /// Adds a row with a new key.
+    fn add(&mut self, key: &[u8], value: Box<[u8]>) {
+        if let Some(sorted) = self.sorted.get_mut() {
+            sorted.insert(key.into());
+        }
+        self.rows.insert(key.into(), value);
+    }
+
+    fn remove(&mut self, key: &[u8]) -> Option<Box<[u8]>> {
+        if let Some(sorted) = self.sorted.get_mut() {
+            sorted.remove(key);
+        }
+        self.rows.remove(key)
+    }
+}
 
 /// A [`StateStore`] in memory. A row takes 32 bytes more than its key and value, and the maps have spare capacity. While frozen
-/// rows are read, changed parts of the table exist twice. The table does not limit the number of rows.
+/// rows are read, changed parts of the table exist twice. After the first scan, so do the keys. The table does not limit the number of rows.
 #[derive(Debug)]
 pub struct MemoryState {
     table: Arc<RwLock<Table>>,
@@ -54,7 +84,11 @@ impl Table {
     }
 
     fn get(&self, key: &[u8]) -> Option<&[u8]> {
-        if is_ordered(key) { self.ordered.get(key) } else { self.parts[part_of(key)].get(key).map(|value| &**value) }
+        if is_ordered(key) {
+            self.ordered.get(key)
+        } else {
+            self.parts[part_of(key)].rows.get(key).map(|value| &**value)
+        }
     }
 
     /// Replaces or removes a row.
@@ -67,15 +101,32 @@ impl Table {
             }
         } else {
             let part = Arc::make_mut(&mut self.parts[place]);
-            match (part.get_mut(key), value) {
+            match (part.rows.get_mut(key), value) {
                 // Most values keep their size, and then no allocation is needed.
                 (Some(old), Some(value)) if old.len() == value.len() => return old.copy_from_slice(value),
-                (_, Some(value)) => part.insert(key.into(), value.into()).map(|old| old.len()),
+                (Some(old), Some(value)) => Some(std::mem::replace(old, value.into()).len()),
+                (None, Some(value)) => {
+                    part.add(key, value.into());
+                    None
+                }
                 (_, None) => part.remove(key).map(|old| old.len()),
             }
         };
         let size = |value: Option<usize>| value.map_or(0, |bytes| key.len() + bytes);
         self.bytes[place] = self.bytes[place] + size(value.map(<[u8]>::len)) - size(before);
+    }
+
+    /// Offers the next rows of all parts in the order of their keys. Returns the key at which the scan has to continue.
+    fn scan_from(&self, start: &[u8], scan: &mut KeyScan) -> Option<Vec<u8>> {
+        let mut rests: Vec<_> = self.parts.iter().map(|part| part.sorted().range::<[u8], _>(from(start))).collect();
+        let mut next_of = |place: usize| Some(Reverse((rests[place].next()?, place)));
+        let mut firsts: BinaryHeap<_> = (0..self.parts.len()).filter_map(&mut next_of).collect();
+        for _ in 0..SCANNED_AT_ONCE {
+            let Reverse((key, place)) = firsts.pop().filter(|Reverse((key, _))| scan.covers(key))?;
+            scan.offer(key, &self.parts[place].rows[key]);
+            firsts.extend(next_of(place));
+        }
+        firsts.pop().map(|Reverse((key, _))| key.to_vec())
     }
 
     /// Gives up the rows of other buckets.
@@ -124,13 +175,13 @@ impl StateStore for MemoryState {
         }
         let (Table { parts, bytes, .. }, place) = (&mut *table, part_of(key));
         let (part, mut new) = (Arc::make_mut(&mut parts[place]), Box::default());
-        if let Some(value) = part.get_mut(key) {
+        if let Some(value) = part.rows.get_mut(key) {
             bytes[place] -= value.len();
             update_in_place(value, change);
             bytes[place] += value.len();
         } else if update_in_place(&mut new, change) {
             bytes[place] += key.len() + new.len();
-            part.insert(key.into(), new);
+            part.add(key, new);
         }
         Ok(())
     }
@@ -140,8 +191,13 @@ impl StateStore for MemoryState {
             self.table.read().ordered.scan(scan);
             return Ok(());
         }
+        // The first scan sorts the parts one at a time, so that writes pass between them.
         for part in 0..usize::from(BUCKETS) {
-            self.table.read().parts[part].iter().for_each(|(key, value)| scan.offer(key, value));
+            self.table.read().parts[part].sorted();
+        }
+        let mut next = Some(scan.start().to_vec());
+        while let Some(start) = next {
+            next = self.table.read().scan_from(&start, scan);
         }
         Ok(())
     }
@@ -153,7 +209,7 @@ impl StateStore for MemoryState {
 
     fn freeze(&self) -> io::Result<FrozenRows> {
         let table = self.table.read();
-        let parts = table.parts.iter().rev().filter(|part| !part.is_empty()).cloned().collect();
+        let parts = table.parts.iter().rev().filter(|part| !part.rows.is_empty()).cloned().collect();
         let ordered = table.ordered.clone();
         Ok(FrozenRows::Here(Box::new(Reader { parts, keys: BTreeSet::new(), ordered, next: Some(Vec::new()) })))
     }
@@ -195,10 +251,10 @@ impl RowReader for Reader {
         let mut batch = RowBatch::builder();
         while let Some(part) = self.parts.last() {
             if self.keys.is_empty() {
-                self.keys = part.keys().cloned().collect_tree();
+                self.keys = part.rows.keys().cloned().collect_tree();
             }
             while let Some(key) = self.keys.pop_first() {
-                if let Some(value) = part.get(&key) {
+                if let Some(value) = part.rows.get(&key) {
                     batch.push(&key, value)?;
                 }
                 if batch.bytes() >= bytes_max {
@@ -249,4 +305,47 @@ impl StagedRows for Staged {
 
 fn part_of(key: &[u8]) -> usize {
     bucket_of_key(key).into()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::Cell;
+
+    use super::*;
+
+    thread_local! {
+        static OFFERED: Cell<usize> = const { Cell::new(0) };
+    }
+
+    fn list(rows: &MemoryState) -> Vec<Vec<u8>> {
+        let count = |_: &[u8], _: &[u8]| {
+            OFFERED.set(OFFERED.get() + 1);
+            true
+        };
+        let mut all = Vec::new();
+        let mut next = Some(Vec::new());
+        while let Some(start) = next {
+            let mut scan = KeyScan::new(b"type".to_vec(), start, count, 1_500, usize::MAX);
+            rows.scan(&mut scan).unwrap();
+            let (keys, rest) = scan.finish();
+            all.extend(keys);
+            next = rest;
+        }
+        all
+    }
+
+    #[test]
+    fn a_listing_visits_each_row_once_and_follows_later_changes() {
+        let rows = MemoryState::new();
+        let key = |number| format!("type{number:05}").into_bytes();
+        for number in 0..5_000 {
+            rows.write(&[Change::Put(&key(number), b"x")]).unwrap();
+        }
+        assert!(list(&rows).into_iter().eq((0..5_000).map(key)));
+        assert_eq!(OFFERED.get(), 5_003, "each full page also sees the first row of the next one");
+        rows.write(&[Change::Delete(&key(0)), Change::Put(&key(1), b"longer"), Change::Put(&key(5_000), b"x")])
+            .unwrap();
+        rows.update(&key(5_001), &mut |_| true).unwrap();
+        assert!(list(&rows).into_iter().eq((1..=5_001).map(key)));
+    }
 }
