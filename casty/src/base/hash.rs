@@ -16,19 +16,25 @@ pub fn stable_hash(bytes: &[u8]) -> u64 {
 /// differ.
 #[inline]
 pub fn stable_hash_parts(parts: &[&[u8]]) -> u64 {
+    stable_hash_each(parts.iter().copied())
+}
+
+/// Works like [`stable_hash_parts`], for parts that are not in one slice.
+#[inline]
+pub(crate) fn stable_hash_each<'a>(parts: impl Iterator<Item = &'a [u8]> + Clone) -> u64 {
     /// Up to this size, it is faster to join the parts than to create a hasher.
-    const JOINED_BYTES: usize = 128;
+    const JOINED_BYTES: usize = 240;
     let mut joined = [0; JOINED_BYTES];
     let mut rest = &mut joined[..];
-    let mut join = |part: &[u8]| rest.write_all(&(part.len() as u64).to_le_bytes()).and_then(|()| rest.write_all(part));
-    if parts.iter().try_for_each(|part| join(part)).is_ok() {
+    let join = |part: &[u8]| rest.write_all(&(part.len() as u64).to_le_bytes()).and_then(|()| rest.write_all(part));
+    if parts.clone().try_for_each(join).is_ok() {
         let length = JOINED_BYTES - rest.len();
         return xxh3_64(&joined[..length]);
     }
-    hash_long_parts(parts)
+    hash_long_parts(&mut { parts })
 }
 
-fn hash_long_parts(parts: &[&[u8]]) -> u64 {
+fn hash_long_parts(parts: &mut dyn Iterator<Item = &[u8]>) -> u64 {
     let mut hash = Xxh3::new();
     for part in parts {
         hash.update(&(part.len() as u64).to_le_bytes());

@@ -36,6 +36,7 @@ pub use backoff::Backoff;
 #[cfg(feature = "cluster")]
 pub(crate) use buckets::{BUCKETS, Buckets, Home, bucket_of, bucket_of_name};
 pub(crate) use collect::CollectTree;
+pub(crate) use hash::stable_hash_each;
 pub use hash::{StableHasher, StableMap, stable_hash, stable_hash_parts};
 pub use ids::{EntityId, GroupId, NodeId, NodeKey};
 pub(crate) use level::{LaterEntry, Level};

@@ -8,6 +8,23 @@ pub(crate) fn at_once<S: Serializer>(bytes: &&[u8], serializer: S) -> Result<S::
     serializer.serialize_bytes(bytes)
 }
 
+/// Does the same for each byte vector in a list, and reads each in one piece. For `#[serde(with = ..)]`.
+pub(crate) mod each_at_once {
+    use bytes::Bytes;
+    use serde::{Deserialize, Deserializer, Serialize, Serializer};
+
+    #[derive(Serialize)]
+    struct Whole<'a>(#[serde(serialize_with = "super::at_once")] &'a [u8]);
+
+    pub(crate) fn serialize<S: Serializer>(list: &[Vec<u8>], serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.collect_seq(list.iter().map(|bytes| Whole(bytes)))
+    }
+
+    pub(crate) fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Vec<u8>>, D::Error> {
+        Ok(Vec::<Bytes>::deserialize(deserializer)?.into_iter().map(Vec::from).collect())
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use serde::Serialize;

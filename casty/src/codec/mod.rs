@@ -28,6 +28,8 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 
 #[cfg(feature = "cluster")]
 pub(crate) use self::at_once::at_once;
+#[cfg(feature = "cluster")]
+pub(crate) use self::at_once::each_at_once;
 pub use self::bincode::Bincode;
 pub(crate) use self::checked::{Doubt, Format, Use, encode_checked, encode_value};
 #[cfg(feature = "export")]
@@ -74,6 +76,16 @@ pub(crate) fn buffer() -> Vec<u8> {
 /// Encodes with [`Wire`].
 pub fn encode<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, EncodeError> {
     let mut out = Vec::new();
+    Wire::encode_into(value, &mut out)?;
+    Ok(out)
+}
+
+/// Most rows and guards fit into a buffer of this size. Growing to it from nothing takes longer than the encoding.
+pub(crate) const TRANSIENT_BYTES: usize = 256;
+
+/// Works like [`encode`], for bytes that are dropped soon, so that spare capacity does no harm.
+pub(crate) fn encode_transient<T: Serialize + ?Sized>(value: &T) -> Result<Vec<u8>, EncodeError> {
+    let mut out = Vec::with_capacity(TRANSIENT_BYTES);
     Wire::encode_into(value, &mut out)?;
     Ok(out)
 }

@@ -1,8 +1,9 @@
 //! The id by which a handler recognises its own repetition.
 
 use std::fmt;
+use std::iter::once;
 
-use crate::base::stable_hash_parts;
+use crate::base::stable_hash_each;
 
 /// The id of one call, post or firing of a reminder. It is equal when the handler runs again after a crash.
 ///
@@ -14,7 +15,7 @@ pub struct InvocationId(u64, u64);
 impl InvocationId {
     /// Returns the id of the work that these parts name. It must never change: a handler can run again on a later release.
     pub(crate) fn of(parts: &[&[u8]]) -> Self {
-        let half = |salt: &[u8]| stable_hash_parts(&[&[salt], parts].concat());
+        let half = |salt: &[u8]| stable_hash_each(once(salt).chain(parts.iter().copied()));
         // The version 8 and the variant of RFC 9562.
         Self(half(b"high") & !0xf000 | 0x8000, half(b"low") >> 2 | 1 << 63)
     }

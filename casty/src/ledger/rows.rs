@@ -5,7 +5,7 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::{PostRange, RunRow, StoredReminder};
-use crate::codec::{DecodeError, decode, decode_prefix, encode_into};
+use crate::codec::{DecodeError, TRANSIENT_BYTES, decode, decode_prefix, encode_into};
 
 /// The kind of a row.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
@@ -25,6 +25,21 @@ pub(crate) enum Space {
     Queued,
     /// The [histories](super::History) of ended runs.
     Ended,
+}
+
+impl Space {
+    /// All spaces, by their encoded number.
+    pub(crate) const ALL: [Self; 9] = [
+        Self::Reminders,
+        Self::Keys,
+        Self::Posts,
+        Self::Entries,
+        Self::Dropped,
+        Self::Indexed,
+        Self::Steps,
+        Self::Queued,
+        Self::Ended,
+    ];
 }
 
 /// Tells a row from all earlier ones of its name. The numbers of a group only grow, in the order of its log.
@@ -142,7 +157,8 @@ pub(crate) fn pack(content: &impl Serialize) -> Bytes {
 
 /// Encodes the content of a row with what follows it.
 pub(crate) fn pack_with(content: &impl Serialize, extension: Option<&impl Serialize>) -> Bytes {
-    let mut out = vec![if extension.is_some() { EXTENDED } else { PLAIN }];
+    let mut out = Vec::with_capacity(TRANSIENT_BYTES);
+    out.push(if extension.is_some() { EXTENDED } else { PLAIN });
     // These types have only numbers, texts and bytes.
     let _ = encode_into(content, &mut out);
     if let Some(extension) = extension {

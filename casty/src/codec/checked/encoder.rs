@@ -47,6 +47,7 @@ impl Encoder {
         }
     }
 
+    #[inline]
     fn wide(&mut self, number: u64) {
         let [a, b, c, d, e, f, g, h] = number.to_le_bytes();
         match number {

@@ -56,7 +56,10 @@ impl Agenda {
 
     /// Takes the timing that a commit has given a row.
     pub(super) fn add(&mut self, row: &RowName, timing: Timing) {
-        // A key from `until` on is read from the table later.
+        // A key from `until` on is read from the table later. Its time usually shows that, without the key.
+        if self.until.as_deref().is_some_and(|until| due_of(until) < timing.due) {
+            return;
+        }
         if let Some(key) = row.order_key(timing)
             && self.until.as_ref().is_none_or(|until| key < *until)
         {

@@ -14,7 +14,7 @@ use super::places::Places;
 use super::turn::{Failed, Outlook, POST_WAITS, Request, Setback, Target, Turn, answered_failure};
 use super::withdrawals::{Calls, RunHash, run_of, withdrawal};
 use crate::base::{EntityId, GroupId, Home, Level, StableMap};
-use crate::codec::{encode, tag};
+use crate::codec::{encode_transient, tag};
 use crate::entity::controls::Controls;
 use crate::entity::shard::home_of;
 use crate::entity::table::{EntityRow, Move, RowName, Timing};
@@ -615,9 +615,9 @@ impl Posts {
             // The replay behind an answer may have crashed a node, so the next attempt only stores the answer.
             let is_forced = queue.forced.is_some_and(|last| number <= last) || post.is_answer && post.timing.lost > 0;
             let (tag, body) = if post.claim.is_follow_up || is_forced {
-                (FOLLOW_UP, encode(&(guard, FollowUp { chain: post.claim.chain, is_forced })))
+                (FOLLOW_UP, encode_transient(&(guard, FollowUp { chain: post.claim.chain, is_forced })))
             } else {
-                (POST, encode(&guard))
+                (POST, encode_transient(&guard))
             };
             turn.requests.push(Request {
                 row: post.row.clone(),

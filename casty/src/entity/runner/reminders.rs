@@ -14,7 +14,7 @@ use super::review::Review;
 use super::sweep::Sweep;
 use super::turn::{Completion, Failed, Outlook, REMINDER_WAITS, Request, Setback, Turn, longest_delay};
 use crate::base::{EntityId, StableMap};
-use crate::codec::encode;
+use crate::codec::encode_transient;
 use crate::entity::controls::Controls;
 use crate::entity::table::{EntityRow, Move, RowName, STUCK_FAILURES, SharedState, Timing, rows_prefix};
 use crate::ledger::{Action, Ahead, Completing, Kind, unpack};
@@ -583,7 +583,7 @@ fn ask(opening: (u64, u64), row: &RowName, firing: &Firing, turn: &mut Turn<'_>)
         number: firing.number,
         to: None,
         tag: REMINDER,
-        body: encode(&guard).unwrap_or_default(),
+        body: encode_transient(&guard).unwrap_or_default(),
         is_suspect: false,
     });
 }

@@ -200,7 +200,7 @@ impl Task {
         }
     }
 
-    fn committed(&mut self, entry: &[u8], turn: &mut Turn<'_>) -> io::Result<()> {
+    fn committed(&mut self, entry: &Bytes, turn: &mut Turn<'_>) -> io::Result<()> {
         let Ok(Command::Batch(records, steps)) = decode_command(entry) else { return Ok(()) };
         for step in steps {
             let (record, operation) = match step {
@@ -216,8 +216,13 @@ impl Task {
                 continue;
             }
             let Some(record) = record else { continue };
-            let row =
-                |space, name| RowName { space, entity_type: record.entity_type, entity: record.entity.into(), name };
+            // The core may keep a name for long, and must not keep the entry with it.
+            let row = |space, name: Bytes| RowName {
+                space,
+                entity_type: record.entity_type,
+                entity: record.entity.into(),
+                name: Bytes::copy_from_slice(&name),
+            };
             let input = match operation {
                 Operation::Put { space, name, number, due, content } => {
                     Input::Put(row(space, name), EntityRow::put(space, number, due, content))

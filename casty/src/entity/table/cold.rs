@@ -4,6 +4,7 @@ use std::io;
 
 use bytes::Bytes;
 
+use super::entity_rows::is_timed;
 use super::record::{Command, Step, decode_command};
 use super::row::{Row, row_key};
 use super::{RowName, SharedState};
@@ -103,8 +104,8 @@ fn add_needed(command: &Command<'_>, needed: &mut Vec<Needed>) {
             Step::Of(position, operation) => {
                 if let Some(record) = records.get(*position as usize)
                     && let Some((space, name, _)) = operation.row()
-                    // These rows are written without a look at the old ones.
-                    && !matches!(space, Space::Entries | Space::Steps)
+                    // The other rows are written without a look at the old ones.
+                    && (is_timed(space) || space == Space::Indexed)
                 {
                     let row = RowName {
                         space,

@@ -10,11 +10,11 @@
 
 use std::io;
 
-use bytes::Bytes;
+use bytes::{Buf, Bytes};
 use serde::{Deserialize, Serialize};
 
 use super::{GroupState, SharedState};
-use crate::base::{Direction, EntityId, Page, RangeScan, Span, bucket_of};
+use crate::base::{Direction, EntityId, Page, RangeScan, Span, bucket_of, bucket_of_name};
 use crate::codec::plain::{Cursor, put_bytes, put_number};
 use crate::ledger::{Number, OpenFiring, Operation, RunRow, Space, StoredReminder, pack, page_name, unpack_with};
 use crate::state::MAP_PAGE_BYTES_MAX;
@@ -67,11 +67,13 @@ pub(crate) struct Move {
     pub(crate) to: Option<(Timing, String)>,
 }
 
-/// The effect of a step of the log on a row.
-enum Edit {
-    Keep,
-    Remove,
-    Put(EntityRow),
+/// An [`EntityRow`] that borrows its parts.
+#[derive(Clone, Copy)]
+struct RowView<'a> {
+    number: Number,
+    timing: Timing,
+    why: &'a str,
+    content: &'a [u8],
 }
 
 /// Keys in their order, and the start of the next page if more may follow.
@@ -111,24 +113,47 @@ pub(crate) fn post_name(Number { term, count }: Number) -> Bytes {
     [term.to_be_bytes(), count.to_be_bytes()].concat().into()
 }
 
+/// Returns whether the rows of a space have order rows. Others are put and removed without a look at the old row.
+pub(super) fn is_timed(space: Space) -> bool {
+    matches!(space, Space::Reminders | Space::Keys | Space::Ended)
+}
+
+/// The size of what an order row's key has more than that of its row.
+const ORDER_BYTES: usize = 1 + 8 + 2 + 2;
+
+fn key_of(space: Space, entity_type: u32, id: &str, name: &[u8]) -> Vec<u8> {
+    let mut key = Vec::with_capacity(ORDERED.len() + 7 + id.len() + name.len());
+    key.extend_from_slice(&ORDERED);
+    key.push(letter(space));
+    key.extend_from_slice(&entity_type.to_be_bytes());
+    key.extend_from_slice(id.as_bytes());
+    let bucket = bucket_of_name(&key[ORDERED.len() + 1..]);
+    key.push(END_OF_ID);
+    key.extend_from_slice(name);
+    key.push(bucket);
+    key
+}
+
+/// Returns the key of the order row of the row with this key.
+fn order_key_of(key: &[u8], Timing { due, failed, lost }: Timing) -> Vec<u8> {
+    let mut order = Vec::with_capacity(ORDER_BYTES + key.len());
+    order.extend_from_slice(&ORDERED);
+    order.extend_from_slice(&[ORDER, key[ORDERED.len()]]);
+    order.extend_from_slice(&due.to_be_bytes());
+    order.extend_from_slice(&failed.to_be_bytes());
+    order.extend_from_slice(&lost.to_be_bytes());
+    order.extend_from_slice(&key[ORDERED.len() + 1..]);
+    order
+}
+
 impl RowName {
     pub(crate) fn key(&self) -> Vec<u8> {
-        self.after(&[&ORDERED, &[letter(self.space)]])
+        key_of(self.space, self.entity_type, self.entity.as_str(), &self.name)
     }
 
     /// Returns the key of the order row, if the space has such rows.
-    pub(crate) fn order_key(&self, Timing { due, failed, lost }: Timing) -> Option<Vec<u8>> {
-        let parts: [&[u8]; 5] =
-            [&ORDERED, &[ORDER, letter(self.space)], &due.to_be_bytes(), &failed.to_be_bytes(), &lost.to_be_bytes()];
-        matches!(self.space, Space::Reminders | Space::Keys | Space::Ended).then(|| self.after(&parts))
-    }
-
-    fn after(&self, prefix: &[&[u8]]) -> Vec<u8> {
-        let (entity_type, id, bucket) = (self.entity_type.to_be_bytes(), self.entity.as_str(), self.bucket());
-        let mut key = Vec::with_capacity(32 + id.len() + self.name.len());
-        let rest: [&[u8]; 5] = [&entity_type, id.as_bytes(), &[END_OF_ID], &self.name, &[bucket]];
-        prefix.iter().chain(&rest).for_each(|part| key.extend_from_slice(part));
-        key
+    pub(crate) fn order_key(&self, timing: Timing) -> Option<Vec<u8>> {
+        is_timed(self.space).then(|| order_key_of(&self.key(), timing))
     }
 
     /// Returns the address of a page of the run that has this row.
@@ -181,6 +206,30 @@ pub(super) fn malformed() -> io::Error {
     io::Error::new(io::ErrorKind::InvalidData, "a row beside the state of an entity is malformed")
 }
 
+impl<'a> RowView<'a> {
+    fn encode(self) -> Vec<u8> {
+        let Self { number: Number { term, count }, timing: Timing { due, failed, lost }, why, content } = self;
+        let mut out = Vec::with_capacity(40 + why.len() + content.len());
+        for number in [term, count, due, failed.into(), lost.into()] {
+            put_number(number, &mut out);
+        }
+        put_bytes(why.as_bytes(), &mut out);
+        out.extend_from_slice(content);
+        out
+    }
+
+    fn decode(value: &'a [u8]) -> Option<Self> {
+        let mut rest = Cursor(value);
+        let number = Number { term: rest.number()?, count: rest.number()? };
+        let timing = Timing { due: rest.number()?, failed: rest.number()?, lost: rest.number()? };
+        Some(Self { number, timing, why: rest.text()?, content: rest.0 })
+    }
+
+    fn of_stored(value: Option<&'a [u8]>) -> io::Result<Option<Self>> {
+        value.map(|value| Self::decode(value).ok_or_else(malformed)).transpose()
+    }
+}
+
 impl EntityRow {
     /// Returns the row that a record puts. A run whose step keeps failing counts these failures itself, and its row shows them.
     pub(crate) fn put(space: Space, number: Number, due: u64, content: Bytes) -> Self {
@@ -199,24 +248,24 @@ impl EntityRow {
         Some(Self { number, timing, why: String::new(), content: pack(&next) })
     }
 
-    fn encode(&self) -> Vec<u8> {
-        let Self { number: Number { term, count }, timing: Timing { due, failed, lost }, why, content } = self;
-        let mut out = Vec::with_capacity(40 + why.len() + content.len());
-        [*term, *count, *due, (*failed).into(), (*lost).into()].into_iter().for_each(|it| put_number(it, &mut out));
-        put_bytes(why.as_bytes(), &mut out);
-        out.extend_from_slice(content);
-        out
+    fn view(&self) -> RowView<'_> {
+        RowView { number: self.number, timing: self.timing, why: &self.why, content: &self.content }
     }
 
     pub(crate) fn decode(value: &Bytes) -> Option<Self> {
-        let mut rest = Cursor(value);
-        let number = Number { term: rest.number()?, count: rest.number()? };
-        let timing = Timing { due: rest.number()?, failed: rest.number()?, lost: rest.number()? };
-        Some(Self { number, timing, why: rest.text()?.to_owned(), content: value.slice_ref(rest.0) })
+        Self::of_value(value.clone())
+    }
+
+    fn of_value(mut value: Bytes) -> Option<Self> {
+        let RowView { number, timing, why, content } = RowView::decode(&value)?;
+        let why = why.to_owned();
+        // Unlike a slice, this needs no shared count.
+        value.advance(value.len() - content.len());
+        Some(Self { number, timing, why, content: value })
     }
 
     pub(super) fn read(rows: &dyn StateStore, key: &[u8]) -> io::Result<Option<Self>> {
-        rows.get(key)?.map(|value| Self::decode(&value).ok_or_else(malformed)).transpose()
+        rows.get(key)?.map(|value| Self::of_value(value).ok_or_else(malformed)).transpose()
     }
 }
 
@@ -228,88 +277,75 @@ impl GroupState {
         entity: &str,
         operation: &Operation,
     ) -> io::Result<()> {
-        let name_of = |space: &Space, name: &Bytes| RowName {
-            space: *space,
-            entity_type,
-            entity: entity.into(),
-            name: name.clone(),
-        };
-        if let Some((Space::Indexed, _, content)) = operation.row() {
-            self.index(&name_of(&Space::Indexed, &Bytes::new()), content)?;
+        if let Operation::Handled(range) = operation {
+            self.handled.add(*range);
         }
+        let Some((space, name, content)) = operation.row() else { return Ok(()) };
+        if space == Space::Indexed {
+            self.index(&RowName { space, entity_type, entity: entity.into(), name: Bytes::new() }, content)?;
+        }
+        let key = key_of(space, entity_type, entity, name);
+        let stored = if is_timed(space) { self.rows.get(&key)? } else { None };
+        let old = RowView::of_stored(stored.as_deref())?;
         match operation {
-            // These have no order rows, so the old row is not read.
-            Operation::Put {
-                space: space @ (Space::Entries | Space::Indexed | Space::Steps),
-                name,
-                number,
-                content,
-                ..
-            } => {
-                let row = EntityRow {
-                    number: *number,
-                    timing: Timing::default(),
-                    why: String::new(),
-                    content: content.clone(),
-                };
-                self.rows.write(&[Change::Put(&name_of(space, name).key(), &row.encode())])
+            Operation::Put { space: Space::Reminders, number, due, content, .. } => {
+                self.replace(space, &key, old, Some(EntityRow::put(space, *number, *due, content.clone()).view()))
             }
-            Operation::Remove { space: space @ (Space::Entries | Space::Indexed), name } => {
-                self.rows.write(&[Change::Delete(&name_of(space, name).key())])
+            Operation::Put { number, due, content, .. } => {
+                let due = if matches!(space, Space::Entries | Space::Indexed | Space::Steps) { 0 } else { *due };
+                let timing = Timing { due, ..Timing::default() };
+                self.replace(space, &key, old, Some(RowView { number: *number, timing, why: "", content }))
             }
-            Operation::Put { space, name, number, due, content } => self
-                .replace(&name_of(space, name), |_| Edit::Put(EntityRow::put(*space, *number, *due, content.clone()))),
-            Operation::Remove { space, name } => self.replace(&name_of(space, name), |_| Edit::Remove),
-            Operation::Amend { name, content } => self.replace(&name_of(&Space::Reminders, name), |old| {
-                old.map_or(Edit::Keep, |old| Edit::Put(EntityRow { content: content.clone(), ..old }))
-            }),
-            Operation::MapMoved => Ok(()),
-            Operation::Handled(range) => {
-                self.handled.add(*range);
-                Ok(())
-            }
+            Operation::Remove { .. } => self.replace(space, &key, old, None),
+            Operation::Amend { content, .. } => match old {
+                Some(row) => self.replace(space, &key, old, Some(RowView { content, ..row })),
+                None => Ok(()),
+            },
+            Operation::Handled(_) | Operation::MapMoved => Ok(()),
         }
     }
 
     pub(in crate::entity) fn shift(&mut self, Move { row, number, to }: &Move) -> io::Result<()> {
-        self.replace(row, |old| {
-            let Some(EntityRow { content, .. }) = old.filter(|old| old.number == *number) else { return Edit::Keep };
-            match to.clone() {
-                Some((timing, why)) => Edit::Put(EntityRow { number: *number, timing, why, content }),
-                None if row.space == Space::Reminders => {
-                    EntityRow::after_discard(*number, &content).map_or(Edit::Remove, Edit::Put)
-                }
-                None => Edit::Remove,
+        let key = row.key();
+        let stored = self.rows.get(&key)?;
+        let Some(old) = RowView::of_stored(stored.as_deref())?.filter(|old| old.number == *number) else {
+            return Ok(());
+        };
+        match to {
+            Some((timing, why)) => {
+                self.replace(row.space, &key, Some(old), Some(RowView { timing: *timing, why, ..old }))
             }
-        })
+            None if row.space == Space::Reminders => {
+                let next = EntityRow::after_discard(*number, old.content);
+                self.replace(row.space, &key, Some(old), next.as_ref().map(EntityRow::view))
+            }
+            None => self.replace(row.space, &key, Some(old), None),
+        }
     }
 
-    /// Changes a row and its order row.
-    fn replace(&self, name: &RowName, change: impl FnOnce(Option<EntityRow>) -> Edit) -> io::Result<()> {
-        let key = name.key();
-        let old = EntityRow::read(&*self.rows, &key)?;
-        let old_order = old.as_ref().and_then(|old| name.order_key(old.timing));
-        let is_run = |row: &EntityRow| name.space == Space::Reminders && RunRow::is_in(&row.content);
-        let old_run = old.as_ref().filter(|old| is_run(old)).map(|old| old.content.clone());
-        let new = match change(old) {
-            Edit::Keep => return Ok(()),
-            Edit::Remove => None,
-            Edit::Put(row) => Some(row),
-        };
+    /// Changes a row and its order row in one write.
+    fn replace(&self, space: Space, key: &[u8], old: Option<RowView<'_>>, new: Option<RowView<'_>>) -> io::Result<()> {
+        let is_run = |row: &RowView<'_>| space == Space::Reminders && RunRow::is_in(row.content);
         // A run follows another one only after a plain reminder.
-        if let Some(ended) = old_run
+        if let Some(ended) = old.filter(is_run)
             && !new.as_ref().is_some_and(is_run)
         {
-            self.remove_pages(name, &ended)?;
+            self.remove_pages(&RowName::of_key(space, key).ok_or_else(malformed)?, ended.content)?;
         }
-        let (value, order) = (new.as_ref().map(EntityRow::encode), new.and_then(|new| name.order_key(new.timing)));
-        let row = value.as_ref().map_or(Change::Delete(&key), |value| Change::Put(&key, value));
-        let orders = old_order
-            .as_deref()
-            .map(Change::Delete)
-            .into_iter()
-            .chain(order.as_deref().map(|key| Change::Put(key, &[])));
-        self.rows.write(&orders.chain([row]).collect::<Vec<_>>())
+        let value = new.map(RowView::encode);
+        let row = value.as_ref().map_or(Change::Delete(key), |value| Change::Put(key, value));
+        if !is_timed(space) {
+            return self.rows.write(&[row]);
+        }
+        let order = |row: RowView<'_>| order_key_of(key, row.timing);
+        match (old, new) {
+            (Some(old), Some(new)) if old.timing != new.timing => {
+                self.rows.write(&[Change::Delete(&order(old)), Change::Put(&order(new), &[]), row])
+            }
+            (Some(old), None) => self.rows.write(&[Change::Delete(&order(old)), row]),
+            (None, Some(new)) => self.rows.write(&[Change::Put(&order(new), &[]), row]),
+            (Some(_), Some(_)) | (None, None) => self.rows.write(&[row]),
+        }
     }
 
     /// Removes the pages of the run that had this row.

@@ -1,16 +1,16 @@
 //! The posts that a group has handled, as ranges of their numbers.
 
 use std::collections::BTreeMap;
-use std::ops::Bound;
 
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use crate::base::CollectTree;
 use crate::ledger::{Number, PostRange, Source};
 
 /// Ranges that touch are merged. A gap remains only at a post that waits, and the next post after it closes the gap.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Default)]
 pub(super) struct HandledPosts {
-    /// By source and last number: the number after which the range begins.
+    /// By source and the number after which the range begins: its last number. So a range grows without another key.
     ranges: BTreeMap<(Source, Number), Number>,
 }
 
@@ -19,28 +19,49 @@ impl HandledPosts {
         self.ranges.is_empty()
     }
 
-    /// Returns the last number and the start of the first range that ends with `number` or later.
-    fn reaching(&self, source: Source, number: Number) -> Option<(Number, Number)> {
-        let (&(of, last), &after) = self.ranges.range((Bound::Included((source, number)), Bound::Unbounded)).next()?;
-        (of == source).then_some((last, after))
-    }
-
     pub(super) fn has(&self, source: Source, number: Number) -> bool {
-        self.reaching(source, number).is_some_and(|(_, after)| after < number)
+        let before = self.ranges.range(..(source, number)).next_back();
+        before.is_some_and(|((of, _), last)| *of == source && number <= *last)
     }
 
     /// Returns the highest term in the numbers.
     pub(super) fn highest_term(&self) -> u64 {
-        self.ranges.keys().map(|(_, last)| last.term).max().unwrap_or(0)
+        self.ranges.values().map(|last| last.term).max().unwrap_or(0)
     }
 
-    pub(super) fn add(&mut self, PostRange { source, mut after, mut number }: PostRange) {
-        while let Some((last, start)) = self.reaching(source, after).filter(|(_, start)| *start <= number) {
-            self.ranges.remove(&(source, last));
-            (after, number) = (after.min(start), number.max(last));
+    pub(super) fn add(&mut self, PostRange { source, after, mut number }: PostRange) {
+        // The ranges that touch the new one are visited from the last to the first.
+        while let Some((&(of, start), last)) = self.ranges.range_mut(..=(source, number)).next_back()
+            && of == source
+            && *last >= after
+        {
+            number = number.max(*last);
+            if start <= after {
+                *last = number;
+                return;
+            }
+            self.ranges.remove(&(source, start));
         }
-        self.ranges.insert((source, number), after);
+        self.ranges.insert((source, after), number);
     }
+}
+
+/// A snapshot has each range under its last number.
+impl Serialize for HandledPosts {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        turned(&self.ranges).serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for HandledPosts {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Ok(Self { ranges: turned(&BTreeMap::deserialize(deserializer)?) })
+    }
+}
+
+/// Returns the same ranges under their other ends.
+fn turned(ranges: &BTreeMap<(Source, Number), Number>) -> BTreeMap<(Source, Number), Number> {
+    ranges.iter().map(|(&(source, one), &other)| ((source, other), one)).collect_tree()
 }
 
 #[cfg(test)]
@@ -51,6 +72,15 @@ mod tests {
     use rand::{RngExt, SeedableRng};
 
     use super::*;
+
+    #[test]
+    fn a_range_is_stored_with_its_last_number_first() {
+        let stored = [1, 7, 8, 1, 5, 1, 3];
+        let handled: HandledPosts = crate::codec::decode(&stored).unwrap();
+        let has = |count| handled.has(Source { family: 7, bucket: 8 }, Number { term: 1, count });
+        assert_eq!([3, 4, 5, 6].map(has), [false, true, true, false]);
+        assert_eq!(crate::codec::encode(&handled).unwrap(), stored);
+    }
 
     #[test]
     fn ranges_have_exactly_the_added_numbers_and_merge() {

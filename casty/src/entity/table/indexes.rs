@@ -44,6 +44,7 @@ pub(crate) struct IndexRange {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct IndexPage {
     /// It is empty if the caller counts.
+    #[serde(with = "crate::codec::each_at_once")]
     pub(crate) keys: Vec<Vec<u8>>,
     pub(crate) count: usize,
     /// Even an empty page may have a rest.

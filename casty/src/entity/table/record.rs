@@ -16,13 +16,13 @@
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
-use super::Move;
 use super::mirrors::MirrorStep;
+use super::{Move, RowName};
 use crate::base::{BUCKETS, NodeKey, RequestId, SessionId};
 use crate::codec::fields::needs_level;
 use crate::codec::plain::{Cursor, put_bytes, put_number};
 use crate::codec::{DecodeError, EncodeError, at_once, decode, decode_prefix, encode_into};
-use crate::ledger::{Operation, Space};
+use crate::ledger::{Number, Operation, Space};
 
 /// The result of one handler: the change of its entity, and the answer to the request that caused it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -92,6 +92,9 @@ const SPLIT: u8 = 4;
 const END_SESSIONS: u8 = 5;
 const MIRROR: u8 = 6;
 
+/// The size of a small record or step, in bytes.
+const SMALL: usize = 48;
+
 /// Appends the header of a batch. The records [follow](Record::add_to) it.
 pub(crate) fn encode_batch_header(out: &mut Vec<u8>) {
     out.push(BATCH);
@@ -106,6 +109,36 @@ impl Step {
     pub(crate) fn add_to(&self, steps: &mut Vec<u8>) {
         // A step has only numbers, texts and bytes.
         let _ = encode_into(self, steps);
+    }
+
+    /// Reads a step that puts or removes a row, as serde would. Its name and its content share the bytes of `entry`.
+    /// Returns `None` for other steps.
+    fn read_frequent(from: &mut Cursor<'_>, entry: &Bytes) -> Option<Self> {
+        let space = |from: &mut Cursor<'_>| Space::ALL.get(from.number::<usize>()?).copied();
+        let shared = |from: &mut Cursor<'_>| Some(entry.slice_ref(from.bytes()?));
+        let number = |from: &mut Cursor<'_>| Some(Number { term: from.number()?, count: from.number()? });
+        let is_move = from.flag()?;
+        if is_move {
+            let row = RowName {
+                space: space(from)?,
+                entity_type: from.number()?,
+                entity: from.text()?.into(),
+                name: shared(from)?,
+            };
+            let number = number(from)?;
+            let has_timing = from.flag()?;
+            return (!has_timing).then_some(Self::Move(Move { row, number, to: None }));
+        }
+        let position = from.number()?;
+        let removes = from.flag()?;
+        let space = space(from)?;
+        let name = shared(from)?;
+        let operation = if removes {
+            Operation::Remove { space, name }
+        } else {
+            Operation::Put { space, name, number: number(from)?, due: from.number()?, content: shared(from)? }
+        };
+        Some(Self::Of(position, operation))
     }
 }
 
@@ -196,21 +229,14 @@ pub(crate) fn is_known(entry: &[u8]) -> bool {
     matches!(entry.first(), None | Some(BATCH..=MIRROR))
 }
 
-/// Decodes a log entry.
-pub(crate) fn decode_command(bytes: &[u8]) -> Result<Command<'_>, DecodeError> {
-    /// The size of a small record, in bytes.
-    const SMALL: usize = 48;
+/// Decodes a log entry. The names and contents in its steps keep the whole entry in memory.
+pub(crate) fn decode_command(bytes: &Bytes) -> Result<Command<'_>, DecodeError> {
     let malformed = |why| DecodeError::Malformed { of: "a log entry", bytes: bytes.len(), why };
     match bytes.split_first() {
         Some((&kind @ (BATCH | BATCH_OF_LEVEL_1 | BATCH_WITH_STEPS), rest)) => {
             let parts = if kind == BATCH_WITH_STEPS { split_steps(rest) } else { Some((rest, &[][..])) };
-            let ((rest, mut encoded), mut steps) =
-                (parts.ok_or_else(|| malformed("it has no steps".to_owned()))?, Vec::new());
-            while !encoded.is_empty() {
-                let (step, used) = decode_prefix(encoded)?;
-                encoded = &encoded[used..];
-                steps.push(step);
-            }
+            let (rest, steps) = parts.ok_or_else(|| malformed("it has no steps".to_owned()))?;
+            let steps = decode_steps(steps, bytes)?;
             let (mut rest, mut records) = (Cursor(rest), Vec::with_capacity(rest.len().div_ceil(SMALL).min(512)));
             while !rest.0.is_empty() {
                 let record = Record::read(&mut rest);
@@ -224,6 +250,22 @@ pub(crate) fn decode_command(bytes: &[u8]) -> Result<Command<'_>, DecodeError> {
         Some((&SPLIT, &[first @ 1..BUCKETS, creates @ 0..=1])) => Ok(Command::Split { first, creates: creates == 1 }),
         other => Err(malformed(format!("unknown kind {:?}", other.map(|(kind, _)| kind)))),
     }
+}
+
+fn decode_steps(mut encoded: &[u8], entry: &Bytes) -> Result<Vec<Step>, DecodeError> {
+    let mut steps = Vec::with_capacity(encoded.len().div_ceil(SMALL).min(1_024));
+    while !encoded.is_empty() {
+        let mut rest = Cursor(encoded);
+        if let Some(step) = Step::read_frequent(&mut rest, entry) {
+            steps.push(step);
+            encoded = rest.0;
+        } else {
+            let (step, used) = decode_prefix(encoded)?;
+            steps.push(step);
+            encoded = &encoded[used..];
+        }
+    }
+    Ok(steps)
 }
 
 /// Returns the encoded records and steps of a batch.
@@ -259,11 +301,45 @@ mod tests {
         let patched = Record { change: Some(&[4]), ..record };
         patched.add_to(&mut bytes);
         assert_eq!(bytes[0], BATCH_OF_LEVEL_1, "earlier releases stop at this entry");
-        assert_eq!(decode_command(&bytes).unwrap(), Command::Batch(vec![record, second, patched], Vec::new()));
+        assert_eq!(
+            decode_command(&bytes.clone().into()).unwrap(),
+            Command::Batch(vec![record, second, patched], Vec::new())
+        );
         let (step, mut steps) = (Step::Of(1, Operation::forget("a")), Vec::new());
         step.add_to(&mut steps);
         add_steps(&mut bytes, &steps);
-        assert_eq!(decode_command(&bytes).unwrap(), Command::Batch(vec![record, second, patched], vec![step]));
+        assert_eq!(
+            decode_command(&bytes.clone().into()).unwrap(),
+            Command::Batch(vec![record, second, patched], vec![step])
+        );
+    }
+
+    #[test]
+    fn each_step_is_read_as_serde_has_written_it() {
+        let number = Number { term: 300, count: 1 << 40 };
+        let name = Bytes::from_static(b"name");
+        let mut all = vec![
+            Step::Of(1, Operation::MapMoved),
+            Step::Of(0, Operation::amend("a", name.clone())),
+            Step::Complete { entity_type: 1, indexes: vec![0, 1] },
+        ];
+        for space in (0..=u8::MAX).filter_map(|byte| decode::<Space>(&[byte]).ok()) {
+            let row = RowName { space, entity_type: 1 << 20, entity: "änn".into(), name: name.clone() };
+            all.extend([
+                Step::Of(
+                    300,
+                    Operation::Put { space, name: name.clone(), number, due: 7, content: vec![9; 300].into() },
+                ),
+                Step::Of(1, Operation::Remove { space, name: Bytes::new() }),
+                Step::Move(Move { row: row.clone(), number, to: None }),
+                Step::Move(Move { row, number, to: Some(Default::default()) }),
+            ]);
+        }
+        for step in all {
+            let entry = Bytes::from(encode(&(&step, &step)).unwrap());
+            assert_eq!(decode_steps(&entry, &entry).unwrap(), [step.clone(), step]);
+            assert!((1..entry.len() / 2).all(|end| decode_steps(&entry[..end], &entry).is_err()));
+        }
     }
 
     #[test]
@@ -276,10 +352,10 @@ mod tests {
 
     #[test]
     fn an_expiry_round_trips_and_malformed_entries_are_refused() {
-        assert_eq!(decode_command(&encode_expire(NodeKey(5)).unwrap()).unwrap(), Command::Expire(NodeKey(5)));
-        assert!(decode_command(&[9]).is_err());
-        assert!(decode_command(&[]).is_err());
-        assert!(decode_command(&[BATCH, 1]).is_err());
-        assert!(decode_command(&[EXPIRE, 5, 0]).is_err(), "a byte is left over");
+        assert_eq!(decode_command(&encode_expire(NodeKey(5)).unwrap().into()).unwrap(), Command::Expire(NodeKey(5)));
+        assert!(decode_command(&Bytes::from_static(&[9])).is_err());
+        assert!(decode_command(&Bytes::from_static(&[])).is_err());
+        assert!(decode_command(&Bytes::from_static(&[BATCH, 1])).is_err());
+        assert!(decode_command(&Bytes::from_static(&[EXPIRE, 5, 0])).is_err(), "a byte is left over");
     }
 }

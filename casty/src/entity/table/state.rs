@@ -300,7 +300,7 @@ mod tests {
         let mut bytes = Vec::new();
         encode_batch_header(&mut bytes);
         records.iter().for_each(|record| record.add_to(&mut bytes));
-        state.apply_command(&decode_command(&bytes).unwrap()).unwrap().rejected
+        state.apply_command(&decode_command(&bytes.into()).unwrap()).unwrap().rejected
     }
 
     #[test]

@@ -12,7 +12,7 @@ use super::StepAddress;
 use super::runs::Course;
 use crate::base::{EntityId, Level, label, line};
 use crate::codec::plain::{Cursor, put_bytes};
-use crate::codec::{DecodeError, decode, decode_prefix, encode_into};
+use crate::codec::{DecodeError, decode, decode_prefix, encode_into, encode_transient};
 use crate::ledger::rows::{RUNNING, WATCHED};
 use crate::ledger::{Action, Address, InvocationId, Operation, Space, StoredMessage, StoredReminder};
 
@@ -364,9 +364,8 @@ impl RunRow {
 
     /// Adds the undo of the call that is open.
     pub(crate) fn add_undo(&mut self, undo: &StoredMessage) {
-        let mut value = Vec::new();
         // A stored message has only numbers, texts and bytes.
-        let _ = encode_into(undo, &mut value);
+        let value = encode_transient(undo).unwrap_or_default();
         self.add(&Entry { step: StepName::new(Kind::Undo, ""), is_err: false, schema: &[], value: &value });
     }
 

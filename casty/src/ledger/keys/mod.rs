@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{Closed, Ledger, Opening, Operation, Payload, Refusal, Rule, Space, Trigger, Verdict};
 use super::{millis, pack_with, unpack_with};
-use crate::codec::{DecodeError, Format, decode, decode_prefix, encode, tag_of_version};
+use crate::codec::{DecodeError, Format, decode, decode_prefix, encode_transient, tag_of_version};
 
 /// The longest key of a request, in bytes.
 const KEY_BYTES_MAX: usize = 256;
@@ -52,8 +52,8 @@ pub(crate) struct KeyGuard {
 impl KeyGuard {
     pub(crate) fn encode(&self) -> Vec<u8> {
         let encoded = match self.scope {
-            Some(scope) => encode(&(self, scope)),
-            None => encode(self),
+            Some(scope) => encode_transient(&(self, scope)),
+            None => encode_transient(self),
         };
         // This type has only numbers, texts and bytes.
         encoded.unwrap_or_default()

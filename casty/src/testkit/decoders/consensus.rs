@@ -31,7 +31,7 @@ pub fn consensus(bytes: &[u8]) -> bool {
 pub fn log_entry(bytes: &[u8]) -> bool {
     let read = check_body(
         bytes,
-        |bytes| decode_command(bytes).ok().map(|command| command_bytes(&command)),
+        |bytes| decode_command(&Bytes::copy_from_slice(bytes)).ok().map(|command| command_bytes(&command)),
         |bytes| bytes.clone(),
     );
     let mut table = table();

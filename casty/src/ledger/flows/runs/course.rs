@@ -8,7 +8,7 @@ use super::rate::Pause;
 use super::{At, Cancel, CancelCause, Fan, GaveUp, Note, Order, Retry, RunKey};
 use crate::base::Level;
 use crate::base::line;
-use crate::codec::{DecodeError, encode};
+use crate::codec::{DecodeError, encode_transient};
 use crate::ledger::flows::call::Failure;
 use crate::ledger::flows::{Caller, Entry, Form, Kind, OpenStep, RunRow, StepName};
 use crate::ledger::refusal::FlowFault;
@@ -200,7 +200,8 @@ impl RunRow {
             end = StepEnd::InDoubt;
             let Tries { failures, error, .. } = course.tries.clone();
             // This type has only numbers and texts.
-            value = encode(&GaveUp { step: open.name.clone(), attempts: failures, error }).unwrap_or_default();
+            value =
+                encode_transient(&GaveUp { step: open.name.clone(), attempts: failures, error }).unwrap_or_default();
         }
         self.end_step(&Entry { step: open.name(), is_err: true, schema: &[], value: &value }, end, now);
     }
@@ -247,7 +248,7 @@ impl RunRow {
 
     fn add_note(&mut self, kind: Kind, note: &Note) {
         // This type has only numbers and texts.
-        let value = encode(note).unwrap_or_default();
+        let value = encode_transient(note).unwrap_or_default();
         self.add(&Entry { step: StepName::new(kind, ""), is_err: false, schema: &[], value: &value });
     }
 
