@@ -121,6 +121,17 @@ pub(super) fn reveals_state(query: &[u8]) -> bool {
     })
 }
 
+/// Returns whether an encoded [`Query`] takes less time than a change of the thread, if its rows are in memory.
+pub(super) fn is_small(query: &[u8]) -> bool {
+    /// A first page has no more entries.
+    const SMALL_PAGE: usize = 256;
+    match decode(query) {
+        Ok(Query { wanted: Wanted::Index(range), .. }) => range.limit <= SMALL_PAGE,
+        Ok(Query { wanted: Wanted::Progress(..), .. }) => true,
+        Ok(_) | Err(_) => false,
+    }
+}
+
 /// Answers an encoded [`Query`] from the committed rows. This may take milliseconds.
 ///
 /// The answer also has the [end](SharedState::end) of the table, because the caller may not know that the group has split.
@@ -146,43 +157,48 @@ fn find(
     now: SystemTime,
 ) -> Result<Found, BoxError> {
     let Query { shards, wanted } = decode(query)?;
-    let declared = types.name(entity_type).and_then(|name| types.named(&name)).ok_or("the entity type is unknown")?;
-    // A client may have found the type in an earlier cluster of the same nodes.
-    if declared.shards != shards {
-        return Err(format!("`{}` now has {} shards; look it up again", label(&declared.name), declared.shards).into());
-    }
-    Ok(match (declared.store, wanted) {
-        (Some(store), _) => Found::InDatabase(store),
-        (None, Wanted::Exists(id)) => Found::Exists(table.exists(entity_type, &id)?),
-        (None, Wanted::Ids(range)) => Found::Ids(table.ids(entity_type, &range)?),
-        (None, Wanted::Stuck) => Found::Stuck(table.stuck(entity_type, millis(now))?),
-        (None, Wanted::StuckCount) => Found::StuckCount(table.count_stuck(entity_type, millis(now))?),
-        (None, Wanted::Entity(id)) => Found::Entity(table.look(entity_type, &id)?),
-        (None, Wanted::MapEnds(id)) => Found::MapEnds(table.map_ends(entity_type, &id)?),
-        (None, Wanted::Runs(id)) => Found::Runs(table.runs(entity_type, &id)?),
-        (None, Wanted::Progress(id, run)) => Found::Progress(table.run_progress(entity_type, id, run)?),
-        (None, Wanted::RunList(filter, span)) => {
-            Found::RunList(table.list_runs(entity_type, &filter, span, millis(now))?)
+    if types.shards(entity_type) != Some(shards) || types.is_external(entity_type) {
+        let declared =
+            types.name(entity_type).and_then(|name| types.named(&name)).ok_or("the entity type is unknown")?;
+        // A client may have found the type in an earlier cluster of the same nodes.
+        if declared.shards != shards {
+            return Err(
+                format!("`{}` now has {} shards; look it up again", label(&declared.name), declared.shards).into()
+            );
         }
-        (None, Wanted::Run(id, name)) => Found::Run(table.run(entity_type, id, name, millis(now))?),
-        (None, Wanted::Sizes(from)) => {
+        if let Some(store) = declared.store {
+            return Ok(Found::InDatabase(store));
+        }
+    }
+    Ok(match wanted {
+        Wanted::Exists(id) => Found::Exists(table.exists(entity_type, &id)?),
+        Wanted::Ids(range) => Found::Ids(table.ids(entity_type, &range)?),
+        Wanted::Stuck => Found::Stuck(table.stuck(entity_type, millis(now))?),
+        Wanted::StuckCount => Found::StuckCount(table.count_stuck(entity_type, millis(now))?),
+        Wanted::Entity(id) => Found::Entity(table.look(entity_type, &id)?),
+        Wanted::MapEnds(id) => Found::MapEnds(table.map_ends(entity_type, &id)?),
+        Wanted::Runs(id) => Found::Runs(table.runs(entity_type, &id)?),
+        Wanted::Progress(id, run) => Found::Progress(table.run_progress(entity_type, id, run)?),
+        Wanted::RunList(filter, span) => Found::RunList(table.list_runs(entity_type, &filter, span, millis(now))?),
+        Wanted::Run(id, name) => Found::Run(table.run(entity_type, id, name, millis(now))?),
+        Wanted::Sizes(from) => {
             let (sizes, next) = table.sizes(entity_type, from)?;
             Found::Sizes(sizes, next)
         }
-        (None, Wanted::Message(row, number)) => Found::Message(table.message(&row, number)?),
-        (None, Wanted::Entries { id, map, span, direction }) => {
+        Wanted::Message(row, number) => Found::Message(table.message(&row, number)?),
+        Wanted::Entries { id, map, span, direction } => {
             Found::Entries(table.entries(entity_type, &id, map, &span, direction)?)
         }
-        (None, Wanted::RunCounts(span)) => {
+        Wanted::RunCounts(span) => {
             let flows = types.flows(entity_type).unwrap_or_default();
             let (counts, rest) = table.count_runs(entity_type, flows, span)?;
             Found::RunCounts(counts, rest)
         }
-        (None, Wanted::OutcomeCounts(span)) => {
+        Wanted::OutcomeCounts(span) => {
             let (counts, rest) = table.count_outcomes(entity_type, span, millis(now))?;
             Found::RunCounts(counts, rest)
         }
-        (None, Wanted::Index(range)) => match table.look_up(entity_type, &range)? {
+        Wanted::Index(range) => match table.look_up(entity_type, &range)? {
             Some(page) => Found::Index(page),
             // The leader of a group without such entities need not know the type.
             None if table.ids(entity_type, &IdRange { prefix: String::new(), from: Vec::new(), limit: 1 })?

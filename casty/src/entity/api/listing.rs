@@ -20,7 +20,6 @@ use crate::codec::tag;
 use crate::entity::Router;
 use crate::entity::builds::Build;
 use crate::entity::scan::{Found, Query, SCAN, Wanted, shard_for};
-use crate::entity::shard::{group_of, id_in, slot_of};
 use crate::entity::table::{IdPage, IdRange, IndexPage, IndexRange, RunPage};
 use crate::ledger::Refusal;
 
@@ -289,11 +288,10 @@ impl Scanner {
 
     /// Returns the groups that may have entities of the type, as far as this node knows them.
     pub(in crate::entity) fn parts(&self) -> Vec<Part> {
-        let family = |shard| group_of(slot_of(&self.name, shard), self.router.families().unwrap_or(1));
         let only = self.only.as_ref().map(|id| self.path(id).home);
-        let families: BTreeSet<_> = match only {
-            Some(home) => [home.family].into(),
-            None => (0..self.shards).map(family).collect(),
+        let families = match only {
+            Some(home) => Arc::new([home.family].into()),
+            None => self.router.scan_routes.families(&self.name, self.shards, self.router.families().unwrap_or(1)),
         };
         let parts = |family| {
             let known: Vec<_> =
@@ -302,14 +300,15 @@ impl Scanner {
             if known.is_empty() { vec![Part { group: family, end: BUCKETS }] } else { known }
         };
         let is_needed = |part: &Part| only.is_none_or(|home| (part.group.first()..part.end).contains(&home.bucket));
-        families.into_iter().flat_map(parts).filter(is_needed).collect()
+        families.iter().copied().flat_map(parts).filter(is_needed).collect()
     }
 
     /// Asks the group of a part, and the groups that have been split off it.
     pub(in crate::entity) async fn ask_all(&self, Part { group, end }: Part, wanted: Wanted) -> Vec<(Part, Found)> {
         let (entity_type, mut answers, mut next) = (tag(&self.name), Vec::new(), Some(group));
         while let Some(group) = next {
-            let (family, id) = (group.family(), id_in(entity_type, group.first()));
+            let family = group.family();
+            let id = self.router.scan_routes.id_in(entity_type, group.first());
             let path = EntityPath::of(self.router.clone(), family, entity_type, shard_for(family), id);
             let (found, covered) = self.ask(&path, wanted.clone()).await;
             next = group.at(covered).filter(|_| group.first() < covered && covered < end);

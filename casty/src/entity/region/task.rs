@@ -402,13 +402,15 @@ impl Task {
             });
         }
         for (id, query) in self.ready.scans.drain(..) {
-            let (parts, has_threads) = (self.parts.clone(), self.parts.system.env().handler_threads().is_some());
+            let parts = self.parts.clone();
+            let has_threads = parts.system.env().handler_threads().is_some();
+            let needs_thread = has_threads && (parts.state.reads_slowly() || !scan::is_small(&query));
             let now = parts.system.env().now();
             let answer = move || {
                 scan::answer(parts.group.id(), &parts.state, &parts.entity_types, id.session.entity_type, &query, now)
             };
             self.region.input_after(self.epoch, async move {
-                let outcome = if has_threads { spawn_blocking(answer).await } else { Ok(answer()) };
+                let outcome = if needs_thread { spawn_blocking(answer).await } else { Ok(answer()) };
                 Input::Scanned(id, outcome.unwrap_or(Outcome::Failed))
             });
         }

@@ -7,6 +7,7 @@ mod client_calls;
 mod family;
 mod group_queue;
 mod request;
+mod scan_routes;
 mod sender;
 mod session;
 #[cfg(test)]
@@ -29,6 +30,7 @@ pub(crate) use self::client_calls::SentCalls;
 use self::family::Family;
 use self::group_queue::{GroupQueue, STATE_LOST};
 pub(super) use self::request::{Finished, NewRequest, Submit};
+use self::scan_routes::ScanRoutes;
 use self::sender::FrameSender;
 use super::api::subscribe::Feeds;
 use super::meters::RequestMeters;
@@ -108,6 +110,7 @@ pub(crate) struct Router {
     busy: Notify,
     sender: Arc<FrameSender>,
     pub(super) feeds: Feeds,
+    pub(super) scan_routes: ScanRoutes,
     client_calls: Mutex<ClientCalls>,
 }
 
@@ -148,6 +151,7 @@ impl Router {
         let leaders = watch::Sender::new(());
         let (closing, open_sends) = Default::default();
         Arc::new(Self {
+            scan_routes: ScanRoutes::default(),
             settings,
             me,
             families,
