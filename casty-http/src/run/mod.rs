@@ -1,6 +1,8 @@
 //! A whole `main` for a node in production.
 
-mod process;
+mod log;
+mod signals;
+mod systemd;
 
 use std::convert::Infallible;
 use std::fmt;
@@ -22,8 +24,11 @@ use ring::rand::{SystemRandom, generate};
 use tokio::task::{JoinHandle, spawn_blocking};
 use tokio_util::sync::CancellationToken;
 use tower_service::Service;
+use tracing::Level;
 
-use self::process::{Signals, escape_panics, install_log, notify_systemd, say};
+use self::log::{escape_panics, install_log, say};
+use self::signals::Signals;
+use self::systemd::Phase;
 use crate::{Admin, Body, FileError, Server, meters, open_files, watched};
 
 /// The exit code for wrong settings: `EX_CONFIG` of `sysexits.h`. A supervisor need not start the process again.
@@ -38,6 +43,9 @@ const WRONG_SETTINGS: u8 = 78;
 ///    notified.
 /// 4. On SIGTERM or Ctrl-C, `/readyz` fails. After `http.shutdown_delay`, it closes its ports, finishes all requests, and
 ///    [shuts the node down](Node::shutdown). A second signal stops it at once.
+///
+/// Under systemd, it reports what the node waits for, sends the heartbeats for `WatchdogSec`, and gives the lines of its log their
+/// priorities. It ignores SIGHUP, unless the process belongs to a terminal.
 ///
 /// If an operator makes the node leave, the process stays alive and is not ready. A restarted process would join again.
 ///
@@ -133,7 +141,10 @@ fn run_boxed(config: NodeConfig, setup: Setup<'_>) -> LocalBoxFuture<'_, ExitCod
                 text = format!("{text}: {cause}");
             }
         }
-        text.lines().for_each(|text| say(format_args!("error: {}", line(&text))));
+        for mistake in text.lines() {
+            say(Level::ERROR, format_args!("error: {}", line(&mistake)));
+        }
+        systemd::announce(Phase::Failed(&text));
         let is_of_settings = error.is::<SettingsError>() || error.is::<FileError>();
         if is_of_settings { ExitCode::from(WRONG_SETTINGS) } else { ExitCode::FAILURE }
     })
@@ -142,6 +153,9 @@ fn run_boxed(config: NodeConfig, setup: Setup<'_>) -> LocalBoxFuture<'_, ExitCod
 async fn start(config: NodeConfig, setup: Setup<'_>) -> Result<(), BoxError> {
     // The start can wait for long.
     let mut signals = Signals::listen()?;
+    #[cfg(unix)]
+    signals::survive_hangups()?;
+    systemd::start_heartbeats();
     let settings = Settings::load()?;
     let (config, http) = SettingsError::join(settings.node(config), settings.http())?;
     let admin_server = match &http.admin {
@@ -149,6 +163,7 @@ async fn start(config: NodeConfig, setup: Setup<'_>) -> Result<(), BoxError> {
         None => None,
     };
     let recorder = admin_server.as_ref().and_then(|_| meters::install_recorder());
+    systemd::announce(Phase::Opening);
     let node = tokio::select! {
         node = Node::start(config) => node?,
         () = signals.next() => return Ok(()),
@@ -169,7 +184,7 @@ async fn start(config: NodeConfig, setup: Setup<'_>) -> Result<(), BoxError> {
         never = report_invalid_files(&app.node) => match never {},
     };
     app.node.monitor().announce_stop();
-    notify_systemd(false);
+    systemd::announce(Phase::Stopping);
     tokio::select! {
         () = process.stop(ended.is_ok()) => ended,
         () = signals.next() => ended.and(Err("stopped at once after a second signal; requests may have failed".into())),
@@ -239,31 +254,34 @@ impl Process {
             app.admin.backups(folder, self.http.backup_keep);
         }
         match admin_server {
-            Some(server) => self.open_admin(server)?,
+            Some(server) => self.open_admin(server.report_to(app.node.monitor()))?,
             None => {
                 tracing::info!("there are no probes, metrics or console; set `http.admin` or CASTY_HTTP_ADMIN for them")
             }
         }
-        app.node.ready().await?;
+        systemd::wait_until_ready(&app.node).await?;
+        systemd::announce(Phase::SettingUp);
         setup(app.clone()).await?;
         app.settings.check_unread()?;
         // The state machines that the setup has started count now.
-        app.node.ready().await?;
+        systemd::wait_until_ready(&app.node).await?;
         self.open_api().await?;
         let monitor = app.node.monitor();
         let (asked, _agrees_again) = (monitor.asked_to_leave(), monitor.asked_to_leave());
         self.is_ready = true;
         app.admin.set_ready(true);
-        notify_systemd(true);
+        systemd::announce(Phase::Ready);
         tracing::info!("ready");
         asked.await;
         tracing::info!("an operator has asked this node to leave the cluster");
+        systemd::announce(Phase::Leaving);
         self.withdraw(true).await;
         Listening::finish(&mut self.api).await;
         while let Err(error) = app.node.leave().await {
             tracing::error!(error = %line(&error), "cannot leave the cluster yet; trying again");
         }
         tracing::info!("this node has left the cluster; stop its process for good, because a restart would join again");
+        systemd::announce(Phase::Left);
         std::future::pending().await
     }
 
@@ -279,7 +297,7 @@ impl Process {
             let local = SocketAddr::from((Ipv4Addr::LOCALHOST, address.port()));
             let address = if address.ip().is_unspecified() { local } else { address };
             let scheme = if self.http.cert_file.is_some() { "https" } else { "http" };
-            say(format_args!("Console: {scheme}://{address}/#token={token}"));
+            say(Level::INFO, format_args!("Console: {scheme}://{address}/#token={token}"));
         }
         self.admin = Some(Listening::start(
             server,
@@ -292,7 +310,7 @@ impl Process {
         let service = self.app.service.lock().take();
         match (&self.http.api, service) {
             (Some(address), Some(serve)) => {
-                let mut server = bind(&self.http, address).await?;
+                let mut server = bind(&self.http, address).await?.report_to(self.app.node.monitor());
                 if let Some(connections) = self.http.connections_max {
                     server = server.connections_max(connections.get());
                 }

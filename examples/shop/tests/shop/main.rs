@@ -15,4 +15,5 @@ mod processes;
 mod reports;
 mod service;
 mod simulated;
+mod systemd;
 mod visitor;

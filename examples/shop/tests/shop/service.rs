@@ -6,11 +6,12 @@ use futures_util::future::join_all;
 use rustix::process::Signal;
 use serde_json::json;
 use tokio::io::BufReader;
-use tokio::net::{TcpStream, UnixDatagram};
+use tokio::net::TcpStream;
 use tokio::sync::watch;
 
 use crate::client::{Connection, JSON, call, eventually, in_time, request};
 use crate::process::{Lines, Process, shop, signal};
+use crate::systemd::{NOTIFY, listen};
 
 /// Creates shows until the server has closed its port. Each request that was sent must succeed.
 async fn create_shows(api: SocketAddr, caller: usize, created: &watch::Sender<Vec<String>>) {
@@ -45,9 +46,9 @@ async fn under_load(node: &Process, stop: impl Future<Output = ()>) -> Vec<Strin
 #[tokio::test]
 async fn no_request_fails_when_a_node_is_stopped_or_leaves() {
     let folder = tempfile::tempdir().unwrap();
-    let systemd = UnixDatagram::bind(folder.path().join("systemd")).unwrap();
+    let systemd = listen(folder.path());
     // An election among starved processes could refuse a request.
-    let settings = [("NOTIFY_SOCKET", "systemd"), ("CASTY_ELECTION_TIMEOUT", "2s"), ("CASTY_LINK_TIMEOUT", "10s")];
+    let settings = [NOTIFY, ("CASTY_ELECTION_TIMEOUT", "2s"), ("CASTY_LINK_TIMEOUT", "10s")];
     let mut nodes = Process::cluster(folder.path(), &settings).await;
     let metrics = nodes[0].admin("GET /metrics", "").await;
     assert!(metrics.ok().contains("casty_commit_seconds_bucket{system=\"shop\",le=\"0.001\"}"), "{metrics:?}");
@@ -57,17 +58,17 @@ async fn no_request_fails_when_a_node_is_stopped_or_leaves() {
     let mut shows = under_load(&nodes[2], async { nodes[2].signal(Signal::TERM) }).await;
     while stream.event().await.is_some() {}
     assert_eq!(nodes.remove(2).exit_code().await, Some(0));
-    for expected in ["READY=1", "READY=1", "READY=1", "STOPPING=1"] {
-        let mut message = [0; 64];
-        let length = in_time(systemd.recv(&mut message)).await.unwrap();
-        assert_eq!(str::from_utf8(&message[..length]).unwrap().trim(), expected);
-    }
+    systemd.after("STOPPING=1").await;
+    let mut states = systemd.all();
+    states.retain(|assignment| !assignment.starts_with("STATUS="));
+    assert_eq!(states, ["READY=1", "READY=1", "READY=1", "STOPPING=1"]);
 
     nodes.push(Process::start(folder.path(), 2, &nodes, &settings).await);
     nodes[2].ready().await;
     let leave = async { assert_eq!(nodes[0].admin("POST /api/v1/leave", r#"{"node": "node-1"}"#).await.status, 202) };
     shows.extend(under_load(&nodes[1], leave).await);
     nodes[1].log.after("this node has left the cluster").await;
+    systemd.after("STATUS=Has left the cluster").await;
     let probes = [nodes[1].admin("GET /livez", "").await.status, nodes[1].admin("GET /readyz", "").await.status];
     assert_eq!(probes, [200, 503], "a supervisor must not restart it");
     let two_are_left = "The cluster has 2 of the 3 nodes that `expected_size` asks for. All groups answer.";
