@@ -53,6 +53,8 @@ spec:
                 - backup
                 - --url
                 - http://shop-admin:9001
+                #https - --ca-file
+                #https - /etc/shop/ca.pem
                 - --token-file
                 - /etc/shop/backup.token
                 - --into
@@ -78,3 +80,4 @@ spec:
                 defaultMode: 0440
                 items:
                   - { key: backup.token, path: backup.token }
+                  #https - { key: ca.pem, path: ca.pem }

@@ -80,6 +80,7 @@ spec:
       annotations:
         prometheus.io/scrape: "true"
         prometheus.io/port: "9001"
+        #https prometheus.io/scheme: https
     spec:
       # Covers `http.shutdown_delay`, the last requests, and the hand-over of the groups.
       terminationGracePeriodSeconds: 60
@@ -129,22 +130,40 @@ spec:
             - { name: CASTY_HTTP_BACKUP_DIR, value: /var/backups/shop/cluster }
             - { name: CASTY_HTTP_BACKUP_KEEP, value: "7" }
             - { name: CASTY_SHOP_TOKENS_FILE, value: /etc/shop/api.tokens }
+            #https - { name: CASTY_TLS_CA_FILE, value: /etc/shop/ca.pem }
+            #https - { name: CASTY_TLS_CERT_FILE, value: /etc/shop/node.pem }
+            #https - { name: CASTY_TLS_KEY_FILE, value: /etc/shop/node.key }
+            #https - { name: CASTY_HTTP_CERT_FILE, value: /etc/shop/node.pem }
+            #https - { name: CASTY_HTTP_KEY_FILE, value: /etc/shop/node.key }
+            #https - { name: CASTY_TLS_SERVER_NAME, value: shop-nodes }
+            # For `kubectl exec shop-0 -- casty status`.
+            - { name: CASTY_URL, value: "http://127.0.0.1:9001" }
+            #https - { name: CASTY_CA_FILE, value: /etc/shop/ca.pem }
           ports:
             - { name: node, containerPort: 8001 }
             - { name: api, containerPort: 8080 }
             - { name: admin, containerPort: 9001 }
           # After a crash, a node checks its file before it listens.
           startupProbe:
-            httpGet: { path: /livez, port: admin }
+            httpGet:
+              path: /livez
+              port: admin
+              #https scheme: HTTPS
             periodSeconds: 2
             failureThreshold: 300
           # `/livez` does not depend on other nodes, so a lost majority restarts no pod.
           livenessProbe:
-            httpGet: { path: /livez, port: admin }
+            httpGet:
+              path: /livez
+              port: admin
+              #https scheme: HTTPS
             timeoutSeconds: 5
             failureThreshold: 6
           readinessProbe:
-            httpGet: { path: /readyz, port: admin }
+            httpGet:
+              path: /readyz
+              port: admin
+              #https scheme: HTTPS
             periodSeconds: 2
             timeoutSeconds: 2
           # There is no limit of processor time, because a throttled leader misses its heartbeats.

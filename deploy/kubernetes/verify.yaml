@@ -34,6 +34,8 @@ spec:
                 - verify
                 - --url
                 - http://shop-admin:9001
+                #https - --ca-file
+                #https - /etc/shop/ca.pem
                 - --token-file
                 - /etc/shop/verify.token
                 - --scratch
@@ -62,3 +64,4 @@ spec:
                 items:
                   - { key: archive.keys, path: archive.keys }
                   - { key: verify.token, path: verify.token }
+                  #https - { key: ca.pem, path: ca.pem }

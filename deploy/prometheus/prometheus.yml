@@ -7,6 +7,8 @@ rule_files: [alerts.yml]
 
 scrape_configs:
   - job_name: casty-shop
+    #https scheme: https
+    #https tls_config: { ca_file: ca.pem }
     static_configs:
       - targets: ["node-1.example.org:9001", "node-2.example.org:9001", "node-3.example.org:9001"]
     # In Kubernetes, instead:

@@ -4,6 +4,7 @@ import json
 import os
 import re
 import shlex
+import shutil
 import socket
 import subprocess
 import sys
@@ -24,7 +25,7 @@ TIMEOUT = 120
 HTTP = urllib.request.build_opener(urllib.request.ProxyHandler({}))
 
 # The settings that the shop and the command line read themselves.
-OF_OTHERS = {"shop.tokens_file", "CASTY_SHOP_TOKENS_FILE", "CASTY_TOKEN_FILE"}
+OF_OTHERS = {"shop.tokens_file", "CASTY_SHOP_TOKENS_FILE", "CASTY_TOKEN_FILE", "CASTY_URL", "CASTY_CA_FILE"}
 
 Variables = dict[str, str]
 
@@ -38,9 +39,9 @@ def run(*command: str | Path, variables: Variables | None = None, stdin: str | N
     return done.stdout + done.stderr
 
 
-def manifest(file: str, kind: str) -> Any:
+def manifest(file: str, kind: str, deploy: Path = DEPLOY) -> Any:
     """Returns the `spec` of an object of Kubernetes."""
-    objects = yaml.safe_load_all((DEPLOY / "kubernetes" / file).read_text())
+    objects = yaml.safe_load_all((deploy / "kubernetes" / file).read_text())
     return next(item["spec"] for item in objects if item["kind"] == kind)
 
 
@@ -52,18 +53,24 @@ def from_config_map(container: Any) -> Variables:
     return dict(config_map["data"])
 
 
-def of_kubernetes() -> Variables:
+def of_kubernetes(deploy: Path = DEPLOY) -> Variables:
     """Returns the variables of the first pod."""
-    container = manifest("shop.yaml", "StatefulSet")["template"]["spec"]["containers"][0]
+    container = manifest("shop.yaml", "StatefulSet", deploy)["template"]["spec"]["containers"][0]
     own = {item["name"]: item["value"].replace("$(POD)", "shop-0") for item in container["env"] if "value" in item}
     of_secret = {"AWS_ACCESS_KEY_ID": "unused", "AWS_SECRET_ACCESS_KEY": "unused"}
     return from_config_map(container) | of_secret | own
 
 
+def with_defaults(variables: Variables) -> Variables:
+    """Replaces each `${NAME:-default}` of Compose with its default."""
+    return {name: re.sub(r"\$\{\w+:-(.*)\}", r"\1", value) for name, value in variables.items()}
+
+
 def check_settings(work: Path) -> None:
     """Each deployment has complete settings with an archive, and a node reads all of them."""
     services = yaml.safe_load((DEPLOY / "docker/compose.yaml").read_text())["services"]
-    deployments: list[Variables] = [service["environment"] for service in services.values()]
+    del services["backup"]
+    deployments = [with_defaults(service["environment"]) for service in services.values()]
     deployments += [of_kubernetes(), {"CASTY_CONFIG": str(DEPLOY / "systemd/shop.toml")}]
     for variables in deployments:
         files = {"CASTY_SECRET_FILE": work / "secrets/secret", "CASTY_HTTP_TOKENS_FILE": work / "secrets/tokens"}
@@ -75,6 +82,37 @@ def check_settings(work: Path) -> None:
         assert any(setting["key"] == "archive" for setting in report["values"]), report
     for service in services.values():
         assert f"archive:{service['environment']['CASTY_ARCHIVE']}" in service["volumes"], service
+
+
+def check_https_in_kubernetes(work: Path) -> None:
+    """After the commands of the README, the manifests are valid, and each caller of a node uses HTTPS and its CA."""
+    deploy = work / "https/deploy"
+    shutil.copytree(DEPLOY, deploy, ignore=shutil.ignore_patterns("secrets", "certs"))
+    run(deploy / "create-secrets", deploy / "secrets")
+    commands = re.findall(r"### HTTPS in Kubernetes.*?```sh(.*?)```", (DEPLOY / "README.md").read_text(), re.DOTALL)[0]
+    run("env", "--chdir", deploy.parent, f"PATH={PROGRAMS}:{os.environ['PATH']}", "bash", "-e", "-c", commands)
+    manifests = list(deploy.glob("kubernetes/*.yaml"))
+    run("kubernetes-validate", "--strict", *manifests)
+    assert not [file for file in manifests if "http://" in file.read_text()]
+
+    variables = {name: value.replace("/etc/shop", f"{deploy}/secrets") for name, value in of_kubernetes(deploy).items()}
+    report = json.loads(run(PROGRAMS / "casty", "config", "--json", variables=variables))
+    keys = {setting["key"] for setting in report["values"]}
+    assert {"tls.cert_file", "tls.server_name", "http.cert_file"} <= keys and not report["warnings"], report
+    node = manifest("shop.yaml", "StatefulSet", deploy)["template"]["spec"]["containers"][0]
+    for probe in ["startupProbe", "livenessProbe", "readinessProbe"]:
+        assert node[probe]["httpGet"]["scheme"] == "HTTPS", probe
+    for file in ["backup.yaml", "verify.yaml"]:
+        pod = manifest(file, "CronJob", deploy)["jobTemplate"]["spec"]["template"]["spec"]
+        assert "--ca-file /etc/shop/ca.pem" in " ".join(pod["containers"][0]["command"]), file
+        items = next(volume["secret"]["items"] for volume in pod["volumes"] if "secret" in volume)
+        assert {"key": "ca.pem", "path": "ca.pem"} in items, file
+
+
+def command_of(unit: str) -> list[str]:
+    """Returns the command of a unit, with the URL from its environment as an argument."""
+    url = re.findall("^Environment=CASTY_URL=(.*)", unit, re.MULTILINE)[0]
+    return [*shlex.split(re.findall("^ExecStart=(.*)", unit, re.MULTILINE)[0]), "--url", url]
 
 
 def check_units(work: Path) -> None:
@@ -176,7 +214,7 @@ def check_backups(work: Path, admin: str) -> None:
     """The commands of the CronJob and of the timer work, the node keeps seven backups, and each has a copy."""
     pod = manifest("backup.yaml", "CronJob")["jobTemplate"]["spec"]["template"]["spec"]
     unit = (DEPLOY / "systemd/shop-backup.service").read_text()
-    commands = [pod["containers"][0]["command"], shlex.split(re.findall("ExecStart=(.*)", unit)[0])]
+    commands = [pod["containers"][0]["command"], command_of(unit)]
     names = []
     for _, *arguments in commands * 4:
         arguments[arguments.index("--url") + 1] = admin
@@ -211,7 +249,7 @@ def check_archive(work: Path, admin: str) -> None:
         "CASTY_ARCHIVE": str(work / "archive"),
         "CASTY_ARCHIVE_KEYS_FILE": places[from_config_map(container)["CASTY_ARCHIVE_KEYS_FILE"]],
     }
-    jobs = [(container["command"], of_pod), (shlex.split(re.findall("ExecStart=(.*)", unit)[0]), {})]
+    jobs = [(container["command"], of_pod), (command_of(unit), {})]
 
     run(PROGRAMS / "casty", "archive", "point", "--url", admin, "--token-file", work / "secrets/admin.token")
     base = max(work.glob("archive/*/*/bases/*"))
@@ -272,6 +310,7 @@ def main() -> None:
         work = Path(folder)
         run(DEPLOY / "create-secrets", work / "secrets")
         check_settings(work)
+        check_https_in_kubernetes(work)
         check_units(work)
         check_dockerfile()
         check_runbooks()
