@@ -17,7 +17,15 @@ pub(super) struct OfWork {
 #[serde(deny_unknown_fields)]
 pub(super) struct OfCanary {
     pub(super) node: String,
-    pub(super) groups: Option<NonZeroUsize>,
+    groups: Option<NonZeroUsize>,
+    #[serde(default)]
+    all: bool,
+}
+
+impl OfCanary {
+    pub(super) fn groups(&self) -> NonZeroUsize {
+        self.groups.unwrap_or(if self.all { NonZeroUsize::MAX } else { NonZeroUsize::MIN })
+    }
 }
 
 #[derive(Deserialize)]

@@ -1,6 +1,5 @@
 //! The paths of [`Admin`](super::Admin), the role that each needs, and their answers.
 
-use std::num::NonZeroUsize;
 use std::sync::Arc;
 
 use axum::extract::OriginalUri;
@@ -435,8 +434,8 @@ impl Shared {
             }
             Route::Canary => ok(&monitor.check_canary(&query::<Goal>(&head)?.into()).await?),
             Route::StartCanary => {
-                let OfCanary { node, groups } = parse_json(&body)?;
-                ok(&monitor.start_canary(&node, groups.unwrap_or(NonZeroUsize::MIN)).await?)
+                let of: OfCanary = parse_json(&body)?;
+                ok(&monitor.start_canary(&of.node, of.groups()).await?)
             }
             Route::AcceptCanary => {
                 let Nothing {} = parse_json(if body.is_empty() { b"{}" } else { &body })?;

@@ -47,6 +47,8 @@ pub(crate) struct Trial {
     pub(crate) since_ms: u64,
     /// The work of the process before the trial.
     pub(crate) before: Work,
+    /// The reminders, posts and runs that were failing already.
+    pub(crate) stuck_before: u64,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -89,15 +91,18 @@ impl Controls {
         self.trial.as_ref().filter(|trial| trial.stage == stage)
     }
 
+    pub(crate) fn has_settled(&self, build: &str) -> bool {
+        self.settled.is_empty() || self.settled.contains(build)
+    }
+
     pub(crate) fn has_proven(&self, build: &str) -> bool {
-        self.settled.is_empty()
-            || self.settled.contains(build)
-            || self.trial_at(Stage::Accepted).is_some_and(|trial| *trial.build == *build)
+        self.has_settled(build) || self.trial_at(Stage::Accepted).is_some_and(|trial| *trial.build == *build)
     }
 
     /// Ends a deploy or a rollback that is complete. All nodes that hold replicas together run these builds.
     pub(crate) fn settle(&mut self, running: &BTreeSet<Arc<str>>) {
-        self.trial.take_if(|trial| !running.contains(&trial.build));
+        // A stopped build stays known, because somebody may deploy it again.
+        self.trial.take_if(|trial| trial.stage != Stage::Stopped && !running.contains(&trial.build));
         if self.settled.is_disjoint(running) {
             self.settled.clone_from(running);
             self.trial = None;
@@ -120,6 +125,7 @@ impl Controls {
             groups: [GroupId(3)].into(),
             since_ms: 300,
             before: Work { handled: 4, changed: 3, panicked: 2, failed_unasked: 1 },
+            stuck_before: 5,
         };
         Self { revision: 1, pauses: vec![pause], settled: ["v1".into()].into(), trial: Some(trial) }
     }

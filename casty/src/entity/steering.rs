@@ -179,7 +179,7 @@ impl Steering {
     /// Returns whether an operator has stopped the trial of a node's build.
     pub(crate) fn is_stopped(&self, node: NodeKey) -> bool {
         let controls = self.controls();
-        let stopped = controls.trial_at(Stage::Stopped).filter(|trial| !controls.has_proven(&trial.build));
+        let stopped = controls.trial_at(Stage::Stopped);
         stopped.is_some_and(|trial| self.build_of(node).as_ref() == Some(&trial.build))
     }
 }

@@ -25,6 +25,10 @@ pub(crate) struct Fill(pub(crate) usize, pub(crate) bool);
 #[message(name = "bank.Transfer")]
 pub(crate) struct Transfer(pub(crate) String);
 
+/// Sets a reminder that always panics.
+#[message(name = "bank.Jam")]
+pub(crate) struct Jam(pub(crate) bool);
+
 /// The oldest program handles none of the following messages.
 #[message(name = "bank.SetNote")]
 pub(crate) struct SetNote(pub(crate) String);
@@ -65,6 +69,12 @@ macro_rules! account {
                 #[handler]
                 async fn transfer(&mut self, Transfer(to): Transfer, ctx: &mut Ctx<Self>) -> Option<String> {
                     ctx.entity::<Self>(ACCOUNT, to).ask(Deposit(1)).await.err().map(|error| error.to_string())
+                }
+
+                #[handler]
+                fn jam(&mut self, Jam(is_due): Jam, ctx: &mut Ctx<Self>) {
+                    assert!(!is_due, "the reminder is stuck");
+                    ctx.remind("jam", When::now(), Jam(true));
                 }
 
                 fn on_stop(&mut self) {}

@@ -104,6 +104,27 @@ async fn a_release_in_which_each_write_panics_is_found_on_its_first_node() {
     assert_eq!(rollout.monitor().stop_canary().await.unwrap(), []);
     assert_eq!(rollout.programs().await, ["old"]);
     assert!(matches!(rollout.monitor().accept_canary().await, Err(MonitorError::Refused(_))));
+
+    rollout.replace(3, "v1", old::program()).await;
+    rollout.replace(4, "v2", broken::program()).await;
+    assert!(rollout.monitor().cluster().await.health.findings[0].text.starts_with("node-6 runs the stopped build v2"));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_canary_is_blamed_only_for_work_that_was_not_stuck_before() {
+    let mut rollout = Rollout::start(1).await;
+    rollout.accounts().await.entity("ann").ask(Jam(false)).await.unwrap();
+    let canary = rollout.replace(0, "v2", old::program()).await;
+    let wrong_node = rollout.monitor().start_canary("node-2", ONE).await.unwrap_err();
+    assert!(wrong_node.to_string().contains("its build v1 is not new"), "{wrong_node}");
+    rollout.monitor().start_canary(&canary, NonZeroUsize::MAX).await.unwrap();
+    rollout.programs().await;
+    sleep(3 * A_WHILE).await;
+    let report = rollout.check().await;
+    assert!(report.panics > 0 && report.verdict == CanaryVerdict::Passed, "{report:?}");
+    rollout.accounts().await.entity("bob").ask(Jam(false)).await.unwrap();
+    sleep(Duration::from_millis(500)).await;
+    assert_eq!(rollout.check().await.reason, "1 reminder, post or run has failed.");
 }
 
 #[tokio::test(start_paused = true)]
@@ -190,14 +211,22 @@ async fn a_rollout_without_a_canary_ends_balanced_and_its_rollback_can_take_all_
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_canary_that_restarts_has_failed_and_is_no_canary_any_more() {
     let folders = Folders::new(3);
-    let mut cluster = Cluster::start_in(&folders).await;
+    let mut cluster = Cluster::start_in_with(&folders, |config| config.program(old::program())).await;
+    cluster.entities::<old::Account>(ACCOUNT).await;
     eventually(DEADLINE, "level 3", || cluster.live().all(|(_, node)| node.level() >= 3)).await;
     let monitor = cluster.node(1).monitor();
-    let started = monitor.start_canary("node-1", ONE).await.unwrap();
-    assert_eq!(started.build.len(), 8, "the label is a hash of the executable file");
-    assert!(monitor.cluster().await.nodes[0].is_canary);
-    cluster.take(0).shutdown().await;
-    cluster.start_again(&folders, [0]).await;
+    let mut restart = async || {
+        cluster.take(0).shutdown().await;
+        cluster.begin_restart_with(&folders, [0], |config| config.program(old::program()).build("v2")).await;
+        ready(cluster.node(0)).await;
+    };
+    restart().await;
+    monitor.start_canary("node-1", ONE).await.unwrap();
+    let nodes = monitor.cluster().await.nodes.clone();
+    assert!(nodes[0].is_canary);
+    assert_eq!(nodes[1].build.as_ref().unwrap().len(), 8, "the label is a hash of the executable file");
+    restart().await;
+    assert!(matches!(monitor.accept_canary().await, Err(MonitorError::Refused(_))));
     assert_eq!(monitor.check_canary(&CanaryGoal::default()).await.unwrap().verdict, CanaryVerdict::Failed);
     assert!(!monitor.cluster().await.nodes[0].is_canary);
 }

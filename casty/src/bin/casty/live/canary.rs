@@ -87,7 +87,7 @@ pub(super) fn run(Options { action, access }: &Options) -> Result<Exit, Failure>
 }
 
 fn start(admin: &Admin, Start { node, groups, all }: &Start) -> Result<Exit, Failure> {
-    let body = json!({ "node": node, "groups": if *all { NonZeroU16::MAX } else { *groups } });
+    let body = if *all { json!({ "node": node, "all": true }) } else { json!({ "node": node, "groups": groups }) };
     let answer = admin.with_progress(|| admin.post::<Report>("canary/start", &body))?;
     let Report { node, build, groups, leads, all_groups, .. } = &answer.value;
     let verb = if *leads == groups.len() { "leads" } else { "will lead" };

@@ -52,13 +52,11 @@ pub(super) fn resume(Options { entity_type, flow, access }: &Options) -> Result<
     let left = &answer.value.pauses;
     // Another pause may hold all or a part of the work that the operator has named.
     let is_held = left.iter().any(|pause| flow.is_none() || pause.flow.is_none());
-    let mut text = String::new();
-    if !is_held {
-        let named = Pause { r#type: Text(entity_type.clone()), flow: flow.clone().map(Text) };
-        text += &format!("{} continues.\n", named.subject());
-    }
+    let named = Pause { r#type: Text(entity_type.clone()), flow: flow.clone().map(Text) };
+    let mut text =
+        format!("{} {}.\n", named.subject(), if is_held { "has no pause of its own now" } else { "continues" });
     for pause in left {
-        text += &format!("{} has a pause of its own, which stays.\n", pause.subject());
+        text += &format!("{} is still paused.\n", pause.subject());
     }
     admin.print(&answer.json, text)?;
     Ok(if is_held { Exit::Refused } else { Exit::Ok })

@@ -73,6 +73,8 @@ pub struct CanaryReport {
     pub writes: u64,
     /// How many of them have panicked.
     pub panics: u64,
+    /// How many panics the retries of work that was stuck before the trial could explain. So many do not count.
+    pub excused_panics: u64,
     /// Its reminders, posts and runs that have begun to fail, or whose handlers have returned an error.
     pub failed_in_background: u64,
     /// The calls that have failed in the whole cluster. They are counted some seconds late.
@@ -87,7 +89,7 @@ impl CanaryReport {
     /// Judges a canary that has answered.
     fn judge(&self, goal: &CanaryGoal) -> (CanaryVerdict, String) {
         let kinds = [
-            (self.panics, "handler has panicked", "handlers have panicked"),
+            (self.panics.saturating_sub(self.excused_panics), "handler has panicked", "handlers have panicked"),
             (self.failed_in_background, "reminder, post or run has failed", "reminders, posts or runs have failed"),
             (self.failed_calls, "call has failed in the cluster", "calls have failed in the cluster"),
         ];
@@ -108,12 +110,21 @@ impl CanaryReport {
             format!("The canary has run for {age} of {}.", span(goal.time.as_secs()))
         } else {
             let has_failures = kinds.iter().any(|(count, ..)| *count > 0);
-            let outcome = if has_failures { "Its failures are within the limit" } else { "Nothing has failed" };
+            let outcome = match (has_failures, self.panics) {
+                (true, _) => "Its failures are within the limit",
+                (false, 0) => "Nothing has failed",
+                (false, _) => "Work that was stuck before explains its panics",
+            };
             let work = format!("{} handlers with {} writes", self.handled, self.writes);
             return (CanaryVerdict::Passed, format!("The canary has run {work} in {age}. {outcome}."));
         };
         (CanaryVerdict::Undecided, missing)
     }
+}
+
+/// Returns how often a new leader tries stuck work at most: at once, with delays that double from a second, and then every ten minutes.
+fn retries_within(seconds: u64) -> u64 {
+    2 + u64::from((seconds + 1).ilog2()) + seconds / 600
 }
 
 /// Returns the handlers of a node that have panicked at least this often.
@@ -129,6 +140,12 @@ impl Survey<'_> {
 }
 
 impl Monitoring {
+    /// Counts the listed stuck work whose last attempt has failed.
+    pub(in crate::node::services) async fn count_failing(&self) -> u64 {
+        let (stuck, ..) = self.list_stuck().await;
+        stuck.iter().filter(|stuck| stuck.failures() > 0).count() as u64
+    }
+
     pub(super) fn work(&self) -> Work {
         let mut work = Work::default();
         for meters in self.entity_types.all_meters() {
@@ -146,12 +163,14 @@ impl Monitoring {
         let panicking: BTreeSet<_> = vitals.iter().flat_map(|vitals| handlers(vitals, 1)).collect();
         let all: BTreeSet<_> = survey.vitals.values().flat_map(|vitals| handlers(vitals, 0)).collect();
         let data_groups = survey.groups.iter().filter(|group| group.id.is_data(survey.topology.families()));
+        let age_ms = millis(self.core.env().now()).saturating_sub(trial.since_ms);
         let mut report = CanaryReport {
             verdict: CanaryVerdict::Undecided,
             reason: "The canary has not answered in time.".to_owned(),
             node: self.core.name_of(trial.node),
             build: trial.build.to_string(),
-            age_ms: millis(self.core.env().now()).saturating_sub(trial.since_ms),
+            age_ms,
+            excused_panics: trial.stuck_before.saturating_mul(retries_within(age_ms / 1_000)),
             groups: trial.groups.iter().copied().collect(),
             leads: data_groups
                 .clone()

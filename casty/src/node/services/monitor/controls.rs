@@ -36,7 +36,8 @@ impl Monitoring {
             let is_stopped = controls.trial_at(Stage::Stopped).is_some_and(|trial| trial.build == build);
             let kind = if is_stopped { "stopped" } else { "new" };
             let remedy = if is_stopped {
-                "Roll it back, or deploy a corrected build.".to_owned()
+                "Its canary was stopped, and `casty events` says by whom. Roll it back, or deploy a corrected build."
+                    .to_owned()
             } else {
                 format!("Try it with `casty canary start {first}`, or complete the deploy.")
             };

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use super::Repairs;
 use crate::base::{CollectTree, GroupId, Level, NodeKey, label, list};
 use crate::entity::Steering;
-use crate::entity::controls::{Controls, PAUSES_MAX, Pause, Stage, Trial};
+use crate::entity::controls::{Controls, PAUSES_MAX, Pause, Rank, Stage, Trial};
 use crate::ledger::millis;
 use crate::node::cluster::meta::{Command, Verdict};
 use crate::node::services::monitor::canary::{CanaryGoal, CanaryReport};
@@ -105,6 +105,7 @@ impl Repairs {
         let topology = self.core.topology().ok_or_else(|| unknown_node(name))?;
         let (&node, _) =
             topology.nodes().iter().find(|(_, it)| it.id.as_str() == name).ok_or_else(|| unknown_node(name))?;
+        let stuck_before = self.monitoring.count_failing().await;
         let before = self.monitoring.ask_all(&topology).await.work_of(node);
         let own = topology
             .placements()
@@ -121,8 +122,14 @@ impl Repairs {
             if groups.is_empty() {
                 return Err(refused(action, "it has no replica of a group with entities; choose another node"));
             }
+            let build = announced.label.ok_or_else(|| refused(action, "its build has no label; set `build`"))?;
+            if controls.has_settled(&build) {
+                let advice = "choose a node with a new one in `casty status`, or give this release its own `build`";
+                return Err(refused(action, format_args!("its build {} is not new; {advice}", label(&build))));
+            }
             controls.trial = Some(Trial {
-                build: announced.label.ok_or_else(|| refused(action, "its build has no label; set `build`"))?,
+                build,
+                stuck_before,
                 stage: Stage::Running,
                 node,
                 process: announced.process,
@@ -143,8 +150,13 @@ impl Repairs {
         self.control(action, |controls| {
             let missing = || refused(action, "there is none; `casty canary start NODE` moves groups to a node");
             let trial = controls.trial.as_mut().ok_or_else(missing)?;
-            if trial.stage == Stage::Stopped && stage == Stage::Accepted {
-                return Err(refused(action, "it was stopped; start it again first"));
+            let has_ended = match trial.stage {
+                Stage::Running => self.steering().rank(trial.node, None) != Rank::Canary,
+                Stage::Accepted => false,
+                Stage::Stopped => true,
+            };
+            if has_ended && stage == Stage::Accepted {
+                return Err(refused(action, "it was stopped, has restarted or is unreachable; start it again first"));
             }
             trial.stage = stage;
             Ok(trial.build.to_string())
@@ -229,7 +241,7 @@ impl Monitor {
     ///
     /// # Errors
     ///
-    /// Fails if the node does not answer or holds no entities, below [level](crate::cluster::Node::level) 3, and without a majority of the
+    /// Fails if the node does not answer, holds no entities or has no new build, below [level](crate::cluster::Node::level) 3, and without a majority of the
     /// meta group.
     pub fn start_canary<'a>(
         &'a self,
@@ -247,7 +259,7 @@ impl Monitor {
     ///
     /// # Errors
     ///
-    /// Fails if there is no canary, or it was stopped.
+    /// Fails if there is no canary, or it was stopped or has restarted.
     pub fn accept_canary(&self) -> BoxFuture<'_, Result<String, MonitorError>> {
         async move { self.repairs()?.end_trial("accept the canary", Stage::Accepted).await }.boxed()
     }
