@@ -93,7 +93,7 @@ fn start(admin: &Admin, Start { node, groups, all }: &Start) -> Result<Exit, Fai
     let verb = if *leads == groups.len() { "leads" } else { "will lead" };
     let share = if groups.len() == *all_groups { ", so it gets all the traffic" } else { "" };
     let node = or_empty(node.as_ref());
-    let all_groups = count(*all_groups as u64, "group");
+    let all_groups = count(*all_groups as u64, "data group");
     let text =
         format!("{node} is the canary of the build {build}. It {verb} {} of {all_groups}{share}.\n", groups.len());
     admin.print(&answer.json, text)?;
@@ -112,7 +112,9 @@ fn check(admin: &Admin, Check { time, writes, allow, wait }: &Check) -> Result<E
     text += &handlers("Panics in", &report.panicking);
     text += &match &*report.verdict.0 {
         "passed" => handlers("Not tried", &report.untried),
-        "failed" => "Run `casty canary stop`, and roll the node back.\n".to_owned(),
+        "failed" => {
+            "Unless this is a rollback, run `casty canary stop`, and give the node its earlier version.\n".to_owned()
+        }
         _ => "That proves nothing. Wait longer, send it work, or give it more groups.\n".to_owned(),
     };
     admin.print(&answer.json, text)?;
@@ -148,15 +150,15 @@ fn stop(admin: &Admin) -> Result<Exit, Failure> {
 
     let answer = admin.with_progress(|| admin.post::<Stopped>("canary/stop", &json!({})))?;
     if answer.value.left.is_empty() {
-        admin.print(&answer.json, "The canary is stopped. Earlier builds lead all groups.\n".to_owned())?;
+        admin.print(&answer.json, "The canary is stopped. Other builds lead all groups.\n".to_owned())?;
         return Ok(Exit::Ok);
     }
     let left = count(answer.value.left.len() as u64, "group");
     let causes =
-        "Handlers are slow, no voter has an earlier build, or entities need the new one. See `casty status --all`.";
+        "Handlers are slow, no voter has another build, or entities need the new one. See `casty status --all`.";
     admin.print(
         &answer.json,
-        format!("The canary is stopped, but no earlier build has taken over {left} yet.\n{causes}\n"),
+        format!("The canary is stopped, but no other build has taken over {left} yet.\n{causes}\n"),
     )?;
     Ok(Exit::Refused)
 }

@@ -75,7 +75,8 @@ pub struct CanaryReport {
     pub panics: u64,
     /// How many panics the retries of work that was stuck before the trial could explain. So many do not count.
     pub excused_panics: u64,
-    /// Its reminders, posts and runs that have begun to fail, or whose handlers have returned an error.
+    /// Its reminders, posts and runs that have begun to fail, or whose handlers have returned an error. It is 0 while a whole type is paused,
+    /// because runs then fail only for waiting.
     pub failed_in_background: u64,
     /// The calls that have failed in the whole cluster. They are counted some seconds late.
     pub failed_calls: u64,
@@ -185,6 +186,9 @@ impl Monitoring {
             panicking: panicking.into_iter().collect(),
             untried: all.difference(&tried).cloned().collect(),
         };
+        if self.entity_types.steering().controls().pauses.iter().any(|pause| pause.flow.is_none()) {
+            report.failed_in_background = 0;
+        }
         if !is_same_process {
             let fate = if announced.is_some() { "has restarted" } else { "is unreachable" };
             report.verdict = CanaryVerdict::Failed;

@@ -24,7 +24,7 @@ impl Monitoring {
                 Rank::Canary => findings.push(Finding {
                     status: Status::Ok,
                     text: format!("{} is the canary of the build {}.", label(&entry.id), label(&build)),
-                    remedy: "Run `casty canary check`, and then `casty canary accept` or `casty canary stop`."
+                    remedy: "In a deploy, run `casty canary check`, and then `accept` or `stop`. In a rollback, restart the other nodes."
                         .to_owned(),
                 }),
             }
