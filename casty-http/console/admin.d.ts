@@ -210,7 +210,7 @@ interface AuditEntry {
   node: string;
   action: string;
   detail: string;
-  outcome: 'done' | 'failed' | 'unknown';
+  outcome: 'done' | 'partial' | 'failed' | 'unknown';
   /** The certain ones first. */
   entities: { count: number; fields: string[]; is_certain: boolean }[];
 }

@@ -214,7 +214,6 @@ impl Audit {
 
     /// Records the outcome of a request, which has failed if it has a problem.
     pub(super) async fn end(&self, problem: Option<Kind>) {
-        let Some(change) = self.change.lock().take() else { return };
         let outcome = match problem {
             None => AuditOutcome::Done,
             Some(Kind::UnknownOutcome | Kind::Failed) => AuditOutcome::Unknown,
@@ -222,6 +221,23 @@ impl Audit {
             Some(Kind::Unavailable) if !self.has_targets => AuditOutcome::Unknown,
             Some(_) => AuditOutcome::Failed,
         };
+        self.end_as(outcome).await;
+    }
+
+    /// Records the outcome of a request with several items, of which `done` have succeeded.
+    pub(super) async fn end_items(&self, done: usize, errors: &[MonitorError]) {
+        let outcome = match errors {
+            [] => AuditOutcome::Done,
+            _ if errors.iter().any(|error| matches!(error, MonitorError::Unknown(_))) => AuditOutcome::Unknown,
+            _ if done == 0 => AuditOutcome::Failed,
+            _ => AuditOutcome::Partial,
+        };
+        self.end_as(outcome).await;
+    }
+
+    /// Records an outcome that the status of the response does not show. Only the first outcome counts.
+    pub(super) async fn end_as(&self, outcome: AuditOutcome) {
+        let Some(change) = self.change.lock().take() else { return };
         if let Err(error) = change.end(outcome).await {
             tracing::warn!(entry = %label(&number(self.entry)), outcome = %label(&format!("{outcome:?}")), error = %line(&error), "cannot record the outcome of a change");
         }

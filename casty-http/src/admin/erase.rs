@@ -1,6 +1,6 @@
 //! Erases an entity, and compacts the files of the nodes.
 
-use casty::monitor::Monitor;
+use casty::monitor::AuditOutcome;
 use casty::text::label;
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -29,10 +29,19 @@ impl Erase {
         }
         change.lines_of(&r#type)?;
         tracing::warn!(operator = %label(&change.operator), entity_type = %label(&r#type), "an operator erases an entity");
-        Ok(json!({ "remains": change.monitor.erase(&r#type, &id, &texts).await? }))
+        let remains = change.monitor.erase(&r#type, &id, &texts).await?;
+        if !remains.is_empty() {
+            change.audit.end_as(AuditOutcome::Partial).await;
+        }
+        Ok(json!({ "remains": remains }))
     }
 }
 
-pub(super) async fn compact(monitor: Monitor) -> Result<Value, Problem> {
-    Ok(json!({ "nodes": monitor.compact().await? }))
+pub(super) async fn compact(change: Change) -> Result<Value, Problem> {
+    let nodes = change.monitor.compact().await;
+    // This node leads the compaction, so one that has stopped does not complete later.
+    if nodes.is_err() {
+        change.audit.end_as(AuditOutcome::Failed).await;
+    }
+    Ok(json!({ "nodes": nodes? }))
 }

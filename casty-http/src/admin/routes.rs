@@ -456,7 +456,7 @@ impl Shared {
             Route::Erase => ok(&to_the_end(permit, parse_json::<Erase>(&body)?.run(change())).await?),
             Route::Compact => {
                 let Nothing {} = parse_json(if body.is_empty() { b"{}" } else { &body })?;
-                ok(&to_the_end(permit, erase::compact(monitor.clone())).await?)
+                ok(&to_the_end(permit, erase::compact(change())).await?)
             }
             Route::MirrorViews => ok(&query::<OfMirror>(&head)?.views(monitor, &config).await?),
             Route::MirrorWait => {

@@ -116,12 +116,15 @@ impl Cancel {
         let cancel = |name| cancel(&monitor, name, force, &operator, &audit).boxed();
         let mut cancels = stream::iter(names.iter().map(cancel).collect::<Vec<_>>()).buffered(AT_ONCE);
         let mut cancelled = Cancelled::default();
+        let mut errors = Vec::new();
         while let Some(result) = cancels.next().await {
             match result {
                 Ok(run) => cancelled.done.push(run),
-                Err(error) => cancelled.errors.push(error.to_string()),
+                Err(error) => errors.push(error),
             }
         }
+        audit.end_items(cancelled.done.len(), &errors).await;
+        cancelled.errors = errors.iter().map(MonitorError::to_string).collect();
         Ok(cancelled)
     }
 }

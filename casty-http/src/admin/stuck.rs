@@ -137,13 +137,18 @@ impl Repair {
         let repairs: Vec<_> = keys.iter().map(|key| async { self.repair(listed.get(key)?).await }.boxed()).collect();
         let mut repairs = stream::iter(repairs).buffered(AT_ONCE);
         let mut repaired = Repaired::default();
+        let mut errors = Vec::new();
         while let Some(result) = repairs.next().await {
             match result {
                 Ok(item) => repaired.done.push(item),
                 Err(error) if is_single => return Err(error.into()),
-                Err(error) => repaired.errors.push(error.to_string()),
+                // A repair without an answer may be applied.
+                Err(MonitorError::Unavailable(why)) => errors.push(MonitorError::Unknown(why)),
+                Err(error) => errors.push(error),
             }
         }
+        self.audit.end_items(repaired.done.len(), &errors).await;
+        repaired.errors = errors.iter().map(MonitorError::to_string).collect();
         Ok(repaired)
     }
 

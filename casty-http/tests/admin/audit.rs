@@ -224,6 +224,8 @@ async fn a_cluster_of_one_keeps_its_past_and_a_restore_shows_at_each_entity() {
     for failed in [3, 4] {
         let teller = Teller::start(config(1).data_dir(path("data")).build("v2")).await;
         assert_eq!(teller.failed_in_chart().await, failed);
+        assert_eq!(teller.events_with("began to fail (cause: panicked)").await as u64, failed - 2);
+        assert_eq!(teller.events_with("failed until this time (failures: 3)").await, 1);
         assert_eq!(teller.events_with("node-1 now runs the build v2 instead of v1").await, 1);
         assert_eq!(teller.numbers("").await, [2, 1]);
         teller.fail(1).await;
@@ -237,4 +239,49 @@ async fn a_cluster_of_one_keeps_its_past_and_a_restore_shows_at_each_entity() {
         assert_eq!(entries.iter().map(|entry| entry["action"].as_str().unwrap()).collect::<Vec<_>>(), actions);
     }
     assert_eq!(teller.events_with("`restore`").await, 1);
+}
+
+#[tokio::test]
+async fn an_erasure_is_partial_while_an_id_in_the_record_has_its_text() {
+    let teller = Teller::start(config(1)).await;
+    let mut change = AuditedChange::new(&teller.node.monitor(), "olga", "refund", "");
+    change.intend("account", Some("zq7/0001"));
+    change.begin().await.unwrap();
+    let listed = json!([{ "kind": "audit", "type": "account", "id": "zq7/0001", "rows": 1, "until_ms": null }]);
+    for (id, remains, outcome) in [("zq7", listed, "partial"), ("zq7/0001", json!([]), "done")] {
+        let answer = teller.desk.post("erase", json!({ "type": "account", "id": id, "texts": ["zq7"] })).await;
+        assert_eq!(answer.json()["remains"], remains);
+        assert_eq!(teller.entries("").await[0]["outcome"], outcome);
+    }
+    assert!(!teller.desk.get("audit").await.ok().contains("zq7"));
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_cancel_of_no_run_and_a_refused_compaction_have_failed() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut tellers = cluster(folder.path()).await;
+    let runs = json!([{ "type": "account", "id": "ann", "run": "close" }]);
+    tellers[0].desk.post("cancel-runs", json!({ "runs": runs })).await;
+    assert_eq!(tellers[0].entries("").await[0]["outcome"], "failed");
+    tellers.remove(2).node.shutdown().await;
+    let desk = &tellers[0].desk;
+    desk.until("audit", |list| list["is_current"] == true).await;
+    desk.post("compact", json!({})).await;
+    desk.until("audit", |list| list["entries"][0]["action"] == "compact" && list["entries"][0]["outcome"] == "failed")
+        .await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn all_nodes_show_which_calls_have_failed_on_a_node_that_has_restarted() {
+    let folder = tempfile::tempdir().unwrap();
+    let mut tellers = cluster(folder.path()).await;
+    tellers[0].fail(2).await;
+    tellers.remove(0).node.shutdown().await;
+    let config = member(1, folder.path()).seeds(tellers.iter().map(|teller| teller.node.address()));
+    tellers.push(Teller::start(config).await);
+    for teller in &tellers {
+        for text in ["to `account` began to fail (cause: panicked)", "failed until this time (failures: 2)"] {
+            eventually(async || (teller.events_with(text).await == 1).then_some(())).await;
+        }
+    }
 }

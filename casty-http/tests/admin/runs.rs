@@ -66,6 +66,7 @@ async fn an_operator_finds_a_run_cancels_it_and_skips_its_undo_and_sees_no_value
     let entries = &desk.get("audit?type=hotel&id=ritz").await.json()["entries"];
     assert_eq!([&entries[0]["action"], &entries[1]["action"]], ["skip-undo", "cancel-runs"]);
     assert_eq!(entries[1]["entities"][0]["count"], 1, "the other run does not exist");
+    assert_eq!(entries[1]["outcome"], "partial");
     for act in ["has cancelled a run", "has skipped an undo"] {
         assert!(log.text().lines().any(|line| line.contains(act) && line.contains("operator=repairer")), "{act}");
     }

@@ -338,6 +338,8 @@ impl Scanner {
             {
                 "its leader runs casty 0.1.0; upgrade all nodes".to_owned()
             }
+            // The usual text is about a request that may change something.
+            Err(AskFailure::Timeout { after }) => format!("the group has not answered within {after:?}"),
             Err(failure) => AskError::<String>::from(failure).to_string(),
         };
         (Found::Failed(why), BUCKETS)

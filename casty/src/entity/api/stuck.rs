@@ -16,6 +16,9 @@ use crate::entity::scan::{Found, Wanted};
 use crate::entity::table::{OF_RUN, StuckCount, StuckRow};
 use crate::ledger::{RunKey, StoredMessage, time_of};
 
+/// The words in the reason of each run that waits for another entity. Advice follows after a semicolon.
+const AWAITS_ANSWER: &str = "it waits for the answer to ";
+
 /// A reminder, a post or a flow that has failed or is late, as [`Entities::stuck`](crate::entity::Entities::stuck) lists it. `Display` gives one line.
 ///
 /// casty keeps trying it: after a second at first, and at last every ten minutes. So it needs no repair once its cause is gone.
@@ -145,12 +148,22 @@ impl Stuck {
         self.row.message.as_deref().map(|message| message.strip_prefix(OF_RUN).unwrap_or(message))
     }
 
-    /// Names a pause as the reason, if one holds this work.
+    /// Names a pause as the reason, if one holds this work or may hold it.
     pub(crate) fn explain(&mut self, controls: &Controls) {
         let is_paused = match &self.row.target {
             Some((target_type, ..)) => controls.pauses(tag(target_type), None),
             None => controls.pauses(self.row.row.entity_type, self.message()),
         };
+        // The row does not say whom the run has called, and that entity may wait for a third one. So any pause may be the cause.
+        if !controls.pauses.is_empty()
+            && let Some(start) = self.row.why.find(AWAITS_ANSWER)
+            && let Some(length) = self.row.why[start..].find("; ")
+        {
+            self.row.why.truncate(start + length);
+            if !is_paused {
+                self.row.why += "; a pause may hold that answer until `casty resume`; `casty status` lists the pauses";
+            }
+        }
         if is_paused {
             let earlier = if self.row.why.is_empty() { "" } else { "; before the pause: " };
             self.row.why = format!("it is paused until `casty resume`{earlier}{}", self.row.why);

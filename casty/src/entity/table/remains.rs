@@ -52,6 +52,8 @@ pub enum RemainsKind {
     Reply,
     /// Changes that the sink of a mirror lacks.
     Mirror,
+    /// Entries of the audit record with an id that has one of the texts. Erasing the entity with that id takes it out.
+    Audit,
 }
 
 /// The subject of a search.

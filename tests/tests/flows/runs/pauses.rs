@@ -172,3 +172,15 @@ async fn the_pauses_of_level_3_are_read_from_the_fixture() {
     unpack("level-3/pause.redb", &folders.path(0).join("casty.redb"));
     assert_paused(Cluster::start_in_with(&folders, repaired).await.node(0)).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_run_that_waits_for_a_paused_type_is_not_advised_to_skip() {
+    let shop = Shop::open().await;
+    let monitor = shop.cluster.node().monitor();
+    monitor.pause("bank", None).await.unwrap();
+    shop.ann.checkout(vec![debit("a", 1)]).await.unwrap();
+    sleep(HOUR).await;
+    let stuck = monitor.stuck().await.unwrap().stuck;
+    let reason = &stuck.iter().find(|it| it.target_type.is_none()).unwrap().reason;
+    assert!(reason.contains("`casty resume`") && !reason.contains("skip"), "{reason}");
+}

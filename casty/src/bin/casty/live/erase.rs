@@ -54,8 +54,9 @@ impl Remains {
         let until = match self.kind.0.as_str() {
             "map" if is_own && is_deleted => "the leader has removed the entries",
             "state" | "map" | "index" | "reminder" => "this entity is changed or erased",
-            "queued_run" | "open_run" => "the run has ended; see `casty runs`",
-            "post" => "the post has arrived; see `casty stuck`",
+            "queued_run" | "open_run" => "the run has ended; see `casty runs`, and `casty status` for a pause",
+            "post" => "the post has arrived; see `casty stuck`, and `casty status` for a pause",
+            "audit" => "`casty erase` has run for this id",
             "reply" => "its caller writes again or pauses, or two minutes after it has stopped",
             "mirror" => "the sink has the change; see `casty mirror`",
             _ => "",
@@ -97,6 +98,7 @@ pub(super) fn erase(Erase { target, texts, dry_run, access }: &Erase) -> Result<
     let rows = table(["LEFT", "TYPE", "ID", ">ROWS", "UNTIL"], rows);
     let next = match remains.iter().filter_map(|it| it.until_ms).max() {
         _ if *dry_run => "Nothing was deleted.".to_owned(),
+        _ if remains.iter().all(|it| it.kind.0 == "audit") => "Erase the listed ids too.".to_owned(),
         Some(last) => format!("Run this command again after {}.", time(last)),
         None => "Run this command again later.".to_owned(),
     };

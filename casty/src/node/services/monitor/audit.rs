@@ -156,6 +156,7 @@ fn event_of(entry: &Entry) -> Event {
     }
     let (status, end) = match entry.outcome {
         AuditOutcome::Done => (Status::Ok, ""),
+        AuditOutcome::Partial => (Status::Ok, "; only a part is done"),
         AuditOutcome::Failed => (Status::Degraded, "; it has stopped early"),
         AuditOutcome::Unknown => (Status::Degraded, "; its outcome is not known"),
     };

@@ -11,7 +11,7 @@ use crate::base::{CollectTree, Tally, label};
 use crate::entity::{CallCount, FailureKind};
 
 /// Failures are lasting if they have this share of the calls in each of the latest spans, in percent.
-const FAILING_SHARE: u64 = 5;
+pub(super) const FAILING_SHARE: u64 = 5;
 
 /// Fewer failures in these spans together are no finding.
 const FAILURES_MIN: u64 = 10;

@@ -43,7 +43,7 @@ impl Survey<'_> {
         findings.extend(self.certificates());
         findings.extend(self.start_faults());
         findings.extend(self.held_reminders());
-        findings.extend(self.controls.iter().cloned());
+        findings.extend(self.controls.iter().filter(|it| it.status == Ok).cloned());
         findings.extend(self.deploys());
         findings.extend(self.index_builds());
         findings.extend(self.failing_calls());
@@ -51,6 +51,8 @@ impl Survey<'_> {
         findings.extend(self.archive.iter().cloned());
         findings.extend(self.mirrors().iter().flat_map(|(name, figures)| figures.findings(name)));
         findings.extend(self.notes(stuck));
+        // An operator has chosen a pause, so each fault takes the headline from it.
+        findings.extend(self.controls.iter().filter(|it| it.status != Ok).cloned());
         findings.sort_by_key(|finding| Reverse(finding.status));
         findings
     }

@@ -73,7 +73,8 @@ mod tests {
     use crate::node::cluster::meta::Topology;
     use crate::node::services::monitor::concerns::Concerns;
     use crate::node::services::monitor::query::{Led, Vitals};
-    use crate::node::services::monitor::view::Disk;
+    use crate::node::services::monitor::traffic::NodeCalls;
+    use crate::node::services::monitor::view::{Disk, Finding};
     use crate::storage::DiskTrouble;
 
     fn key(id: char) -> NodeKey {
@@ -161,6 +162,18 @@ mod tests {
             with(&[second, third], DiskTrouble::Hangs).health(StuckCount::default()).status,
             Status::Unavailable
         );
+    }
+
+    #[test]
+    fn failing_calls_take_the_headline_from_a_pause() {
+        let topology = topology();
+        let mut survey = survey(&topology, "abcde", "", |_| {});
+        survey.controls.push(Finding { status: Status::Degraded, text: "Paused.".to_owned(), remedy: String::new() });
+        let calls = vec![NodeCalls { latest: [(10, 10); 3], ..NodeCalls::default() }];
+        survey.vitals.get_mut(&key('a')).unwrap().concerns = Some(Concerns { calls, ..Concerns::default() });
+        let health = survey.health(StuckCount::default());
+        assert!(health.headline.starts_with("100 % of the calls"), "{health}");
+        assert_eq!(health.findings[1].text, "Paused.");
     }
 
     #[test]

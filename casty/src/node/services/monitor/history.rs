@@ -8,6 +8,7 @@ use tokio::sync::broadcast::Receiver;
 use tokio::sync::broadcast::error::TryRecvError;
 
 use super::Monitoring;
+use super::failures::Failures;
 use super::past::Past;
 use super::view::{Event, Status};
 use super::words::{form, list};
@@ -36,6 +37,7 @@ pub(super) struct History {
     events: VecDeque<Event>,
     /// They have their own room, because each deploy causes many other events.
     deploys: VecDeque<Event>,
+    pub(super) failures: Failures,
     /// The last known build of each node.
     builds: BTreeMap<NodeId, Arc<str>>,
     nodes: StableMap<NodeKey, Seen>,
@@ -87,16 +89,22 @@ impl History {
     }
 
     pub(super) fn past(&self) -> Past {
-        Past { events: self.events().collect(), deploys: self.deploys(), builds: self.builds.clone() }
+        let events = self.events().chain(self.failures.events()).collect();
+        Past { events, deploys: self.deploys(), builds: self.builds.clone() }
     }
 
     /// Returns the past for the next process of this node. Other nodes get the dead letters only while this one runs.
-    pub(super) fn last_past(&self) -> Past {
-        Past { events: newest_events(self.events().collect(), self.dead_letters()), ..self.past() }
+    pub(super) fn last_past(&mut self) -> Past {
+        self.failures.end_until(u64::MAX);
+        let mut events = newest_events(self.events().collect(), self.dead_letters());
+        events.extend(self.failures.events());
+        Past { events, ..self.past() }
     }
 
     pub(super) fn inherit_events(&mut self, past: &Past) {
-        merge(&mut self.events, &past.events, EVENTS_MAX);
+        let mut events = past.events.clone();
+        self.failures.take_from(&mut events);
+        merge(&mut self.events, &events, EVENTS_MAX);
         merge(&mut self.deploys, &past.deploys, DEPLOY_EVENTS_MAX);
     }
 
@@ -164,7 +172,12 @@ impl History {
         self.events.iter().cloned()
     }
 
-    pub(super) fn dead_letters(&self) -> Vec<Event> {
+    /// Returns the events that the other nodes cannot see themselves.
+    pub(super) fn own_events(&self, me: &NodeId) -> Vec<Event> {
+        self.dead_letters.iter().cloned().chain(self.failures.events_of(me)).collect()
+    }
+
+    fn dead_letters(&self) -> Vec<Event> {
         self.dead_letters.iter().cloned().collect()
     }
 

@@ -12,6 +12,7 @@ mod concerns;
 mod controls;
 mod deploys;
 pub(crate) mod entities;
+mod failures;
 mod faults;
 mod findings;
 pub(crate) mod flows;

@@ -99,6 +99,7 @@ pub(crate) struct Vitals {
     pub(super) led: Vec<Led>,
     pub(super) types: Vec<TypeReport>,
     pub(super) handlers: Vec<HandlerReport>,
+    /// It also has the events about the failing calls of the node.
     pub(super) dead_letters: Vec<Event>,
     /// They travel beside the other fields, whose format is that of an earlier release.
     #[serde(skip)]
@@ -286,7 +287,7 @@ impl Monitoring {
             led: self.core.host().groups().iter().filter_map(|group| self.led(group)).collect(),
             types: busiest(types, |it| it.in_memory),
             handlers: busiest(handlers, calls),
-            dead_letters: self.history.lock().dead_letters(),
+            dead_letters: self.history.lock().own_events(self.core.id()),
             concerns: None,
             troubles: Troubles::default(),
         }

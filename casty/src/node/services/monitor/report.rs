@@ -60,7 +60,7 @@ impl Monitoring {
         self.record_history();
         let stuck = self.count_stuck();
         let mut report = self.empty_report(survey.health(stuck.unwrap_or_default()));
-        let history = self.history.lock();
+        let mut history = self.history.lock();
         let names = self.entity_types.all_shards().into_iter().map(|(tag, name, _)| (tag, name)).collect_tree();
         let nodes = topology.nodes().keys().map(|node| NodeReport {
             program: survey.program_of(*node, &names),
@@ -69,7 +69,9 @@ impl Monitoring {
         report.nodes = nodes.collect();
         report.nodes.sort_unstable_by(|a, b| a.id.cmp(&b.id));
         report.events = history.events().chain(survey.vitals.values().flat_map(|it| it.dead_letters.clone())).collect();
+        history.failures.take_from(&mut report.events);
         let mut lasting = history.deploys();
+        lasting.extend(history.failures.events());
         drop(history);
         lasting.extend(self.change_events());
         report.events = newest_events(report.events, lasting);

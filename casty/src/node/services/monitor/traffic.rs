@@ -11,6 +11,7 @@ use super::meters::{count_calls, name_message};
 use crate::base::{EntityId, label};
 use crate::entity::CallCount;
 use crate::entity::ranking::{Ranked, Ranking};
+use crate::ledger::millis;
 
 /// How often a node takes its counts.
 pub(super) const PERIOD: Duration = Duration::from_secs(5);
@@ -143,6 +144,9 @@ impl Monitoring {
                 calls.entry(names).or_default().add(&count);
             }
         }
+        let now_ms = millis(self.core.env().now());
+        let since_ms = now_ms.saturating_sub(length.as_millis() as u64);
+        self.history.lock().failures.see(self.core.id(), since_ms, now_ms, &calls);
         let loads = self.entity_types.all_meters().into_iter().map(|meters| meters.take_load());
         let mut parts: Vec<_> = loads
             .map(|load| Ranks {

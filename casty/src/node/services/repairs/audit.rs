@@ -10,7 +10,7 @@ use rand::RngExt;
 use tokio::time::{Instant, sleep};
 
 use super::Repairs;
-use crate::base::{Level, ThreadRng, label, line};
+use crate::base::{EntityId, Level, ThreadRng, label, line};
 use crate::ledger::millis;
 use crate::node::cluster::meta::audit::{Act, AuditOutcome, Change, Targets, hash_of};
 use crate::node::cluster::meta::{Command, Verdict};
@@ -18,6 +18,9 @@ use crate::node::services::monitor::{Monitor, MonitorError};
 
 /// How long the meta group may take to commit a change of the record.
 const AUDIT_WRITE_MAX: Duration = Duration::from_secs(5);
+
+/// How often a search asks the leader of the meta group to confirm the record.
+const CONFIRM_PERIOD: Duration = Duration::from_millis(100);
 
 /// How often the leader of the meta group looks for expired entries.
 const EXPIRY_PERIOD: Duration = Duration::from_secs(60);
@@ -183,6 +186,30 @@ impl Repairs {
         let why = "cannot write the audit record: the meta group has not decided in time; see `casty status`";
         let verdict = self.proposals.agree(&Command::Audit(change), deadline).await;
         verdict.map(Some).ok_or_else(|| MonitorError::Unavailable(why.to_owned()))
+    }
+
+    /// Returns the type and the id for each mention of an id that has one of the texts.
+    pub(super) async fn search_audit(&self, texts: &[&str]) -> Result<Vec<(String, EntityId)>, MonitorError> {
+        let mut found = Vec::new();
+        if texts.is_empty() || self.core.level() < Level::AUDIT {
+            return Ok(found);
+        }
+        let deadline = Instant::now() + AUDIT_WRITE_MAX;
+        while !self.monitoring.catch_up_with_leader().await {
+            if Instant::now() >= deadline {
+                let why = "cannot search the audit record: the meta group does not answer; see `casty status`";
+                return Err(MonitorError::Unavailable(why.to_owned()));
+            }
+            sleep(CONFIRM_PERIOD).await;
+        }
+        let record = self.monitoring.audit_record().borrow().clone();
+        for targets in record.entries.iter().flat_map(|entry| [&entry.intended, &entry.changed, &entry.in_doubt]) {
+            for (entity_type, of_type) in &targets.0 {
+                let ids = of_type.named.keys().filter(|id| texts.iter().any(|text| id.contains(text)));
+                found.extend(ids.map(|id| (entity_type.clone(), id.as_str().into())));
+            }
+        }
+        Ok(found)
     }
 
     /// Removes the entries that are older than `audit_keep`, while this node leads the meta group.

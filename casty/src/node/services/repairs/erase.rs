@@ -6,6 +6,7 @@ use serde::Serialize;
 
 use super::Repairs;
 use crate::base::{EntityId, label};
+use crate::codec::tag;
 use crate::entity::shard_of;
 use crate::entity::table::{RemainsKind, Subject};
 use crate::node::services::monitor::{Monitor, MonitorError};
@@ -53,20 +54,21 @@ impl Monitor {
                 Err(error) => return Err(error),
             }
             self.forget_in_audit(entity_type, id).await?;
-            let remains = repairs.remains(&subject).await?;
+            let remains = repairs.remains(&subject, texts).await?;
             let is_own = |it: &Remains| it.entity_type == entity_type && it.id.as_ref() == Some(&subject.id);
             if !remains.iter().any(|it| is_own(it) && it.kind == RemainsKind::State) {
                 return Ok(remains);
             }
             // An entity without state can have a row too, and an undo can create its entity again.
             repairs.delete_rows(entity_type, id).await?;
-            repairs.remains(&subject).await
+            repairs.remains(&subject, texts).await
         }
         .boxed()
     }
 
     /// Searches all groups for the rows of an entity, for the posts and runs of other entities that address it, and for any row that has one
-    /// of the `texts`. It changes no entity. It does not search the audit record, state machines, logs, files, backups or the archive.
+    /// of the `texts`. It also searches the ids in the audit record for them. It changes no entity.
+    /// It does not search state machines, logs, files, backups or the archive.
     ///
     /// The search reads all stored work, and with texts all data of the entities. It may wait some seconds for callers to release replies.
     ///
@@ -82,7 +84,7 @@ impl Monitor {
     ) -> BoxFuture<'a, Result<Vec<Remains>, MonitorError>> {
         async move {
             let repairs = self.repairs()?;
-            repairs.remains(&repairs.subject(entity_type, id, texts)?).await
+            repairs.remains(&repairs.subject(entity_type, id, texts)?, texts).await
         }
         .boxed()
     }
@@ -112,11 +114,14 @@ impl Repairs {
         })
     }
 
-    async fn remains(&self, subject: &Subject) -> Result<Vec<Remains>, MonitorError> {
+    async fn remains(&self, subject: &Subject, texts: &[&str]) -> Result<Vec<Remains>, MonitorError> {
         let mut hits = self.erasure.search(subject).await?;
         // Each group is read at another moment, so a post may have carried data into a group that was read before.
         if hits.0.is_empty() {
             hits = self.erasure.search(subject).await?;
+        }
+        for (entity_type, id) in self.search_audit(texts).await? {
+            hits.add(subject, (RemainsKind::Audit, tag(&entity_type), Some(id)), 1, None);
         }
         let mut remains = Vec::new();
         for ((kind, tag, id), (rows, until_ms)) in hits.0 {

@@ -41,6 +41,8 @@ pub enum AuditOutcome {
     Failed,
     /// The request still runs, has got no answer, or its node has stopped.
     Unknown,
+    /// A part of the request was carried out: some of its items were refused, or an erased entity has remains.
+    Partial,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
