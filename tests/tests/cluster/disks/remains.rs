@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::fs;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, UNIX_EPOCH};
 
 use casty::data::Map;
 use casty::durable::{Run, When};
@@ -186,7 +186,9 @@ async fn each_place_is_listed_and_no_file_has_a_byte_after_the_stated_time() {
         erase_until(&monitor, &texts, &[(State, "friend"), (EndedRun, ID), (EndedRun, "guest"), (Key, ID)]).await;
     members.entity("friend").move_to("1 Kept Street".to_owned()).await.unwrap();
     let stated = UNIX_EPOCH + Duration::from_millis(left.iter().filter_map(|it| it.until_ms).max().unwrap());
-    assert!(stated <= SystemTime::now() + DAY);
+    // Keys and ended runs expire at the next whole second after their time.
+    let next_second = Duration::from_secs(UNIX_EPOCH.elapsed().unwrap().as_secs() + 1);
+    assert!(stated <= UNIX_EPOCH + next_second + DAY);
 
     cluster.stop().await;
     cluster.begin_restart_with(&folders, 0..3, |config| config.time_of_day(stated)).await;

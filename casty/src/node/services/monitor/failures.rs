@@ -76,7 +76,7 @@ impl Failures {
     ) {
         for ((entity_type, message), count) in calls.iter().filter(|(_, count)| count.failed() > 0) {
             let causes = || FailureKind::NAMES.into_iter().zip(count.failures);
-            let has_panics = causes().any(|(cause, calls)| cause == "panicked" && calls > 0);
+            let has_panics = count.failures[FailureKind::Panicked as usize] > 0;
             if !has_panics && count.failed().saturating_mul(100) < count.calls().saturating_mul(FAILING_SHARE) {
                 continue;
             }
