@@ -7,8 +7,10 @@ import { head } from './parts.js';
 const moment = new Intl.DateTimeFormat('en', { dateStyle: 'medium', timeStyle: 'medium', hourCycle: 'h23' });
 
 const OUTCOMES = {
-  done: '', partial: ' Only a part of the request is done.',
-  failed: ' The request has stopped early.', unknown: ' The outcome of the request is not known.',
+  done: '',
+  partial: ' Only a part of the request is done.',
+  failed: ' The request has stopped early.',
+  unknown: ' The outcome of the request is not known.',
 };
 
 /** @param {AuditEntry} entry */

@@ -189,6 +189,7 @@ impl Repairs {
     }
 
     /// Returns the type and the id for each mention of an id that has one of the texts.
+    #[cfg_attr(not(feature = "export"), allow(dead_code, reason = "only an erasure searches the record"))]
     pub(super) async fn search_audit(&self, texts: &[&str]) -> Result<Vec<(String, EntityId)>, MonitorError> {
         let mut found = Vec::new();
         if texts.is_empty() || self.core.level() < Level::AUDIT {
