@@ -111,8 +111,11 @@ test('the demo shows its promise', { skip: !BINARY && 'SHOP_BINARY is not set' }
     await other.page.goto((await page.getByRole('link', { name: 'Console' }).getAttribute('href')) ?? '');
     await eventually(async () => assert.match(await textOf(other.page, '.messages [data-unit="p99"]'), /\d/), SLOW_MS);
     await other.page.close();
-    const { calls } = await json(`${admin}api/v1/cluster`, { headers: { Authorization: `Bearer ${token}` } });
-    assert.match(JSON.stringify(calls), /OrderSeat/);
+    // A report has only periods that have ended, and the first one may end before the first order.
+    await eventually(async () => {
+      const { calls } = await json(`${admin}api/v1/cluster`, { headers: { Authorization: `Bearer ${token}` } });
+      assert.match(JSON.stringify(calls), /OrderSeat/);
+    }, SLOW_MS);
 
     const [refused] = await once(get(`${site}nodes`, { headers: { Host: 'other.example' } }), 'response');
     assert.equal(refused.resume().statusCode, 403);
