@@ -318,7 +318,8 @@ impl NodeConfig {
     }
 
     /// Sets the label of this build of the program, such as its version or its commit, in up to 64 bytes. The status shows it, and a
-    /// node with a new label gets no leaderships until it is a [canary](crate::monitor::Monitor::start_canary), or the earlier builds are gone.
+    /// node with a new label gets no leaderships until it is a [canary](crate::monitor::Monitor::start_canary), a request needs its program,
+    /// or the earlier builds are gone.
     ///
     /// Default: eight digits of a hash of the executable file. Set it if one release has several files, for example for two processors.
     pub fn build(mut self, label: impl Into<String>) -> Self {

@@ -31,7 +31,7 @@ pub(crate) struct CertificateState {
 }
 
 impl CertificateState {
-    /// Returns the state of a certificate in DER, whoever has signed it. `None` if it cannot be read.
+    /// Returns the state of a certificate in DER, without checking its signature. `None` if it cannot be read.
     pub(crate) fn of(certificate: &[u8]) -> Option<Self> {
         Some(Self::valid_in(&super::load::validity_of(certificate)?))
     }

@@ -176,8 +176,8 @@ impl Repairs {
 
 impl Monitor {
     /// Pauses one flow of an entity type, or else all its background work: its reminders, its flows, and the posts to it. Calls continue,
-    /// and new work is stored. Returns when all reachable nodes obey. Attempts that have begun still end, and posts that were made
-    /// still reach other types.
+    /// and new work is stored. Waits up to three seconds for all reachable nodes to obey. Attempts that have begun still end, and
+    /// posts that were made still reach other types.
     ///
     /// The pause outlasts restarts, and degrades the health until [`resume`](Self::resume). The deadlines of runs keep counting. A run
     /// that is cancelled or past its deadline is undone after the pause. A flow is named by its wire name, the last part of that, or its method.
