@@ -13,11 +13,12 @@ use http::request::Parts;
 use parking_lot::Mutex;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
+use serde_json::Value;
 use serde_json::value::RawValue;
 
 use super::Config;
 use super::routes::blocking;
-use crate::body::{invalid, parse_query};
+use crate::body::{invalid, parse_json, parse_query};
 use crate::problem::{Kind, Problem};
 
 /// The most entries in one page.
@@ -62,10 +63,7 @@ impl Request {
             let arguments = parse_query::<Vec<(String, String)>>(&source)?.into_iter().collect();
             return Ok(Self { operator, action, source, arguments, body });
         }
-        // A handler would also read its arguments from an array, where they have no names.
-        if body.trim_ascii_start().starts_with(b"[") {
-            return Err(invalid("the body", "it is an array", "send an object"));
-        }
+        let body = name_arguments(&action, body)?;
         let mut arguments = BTreeMap::new();
         // The handler refuses a body that is no JSON.
         for (name, value) in serde_json::from_slice::<BTreeMap<String, &RawValue>>(&body).unwrap_or_default() {
@@ -74,6 +72,11 @@ impl Request {
             }
         }
         Ok(Self { operator, action, source: String::from_utf8_lossy(&body).into_owned(), arguments, body })
+    }
+
+    /// Returns the body for the handler, which must read the same arguments as the record.
+    pub(super) fn body(&self) -> Bytes {
+        self.body.clone()
     }
 
     pub(super) fn log(&self, path: &str) {
@@ -168,6 +171,29 @@ impl Request {
         let change = Arc::new(Mutex::new(Some(change)));
         Ok(Audit { change, entry, has_targets: !targets.is_empty(), erases: self.action == ERASE })
     }
+}
+
+/// Turns an array of arguments, which some routes accept, into an object.
+fn name_arguments(action: &str, body: Bytes) -> Result<Bytes, Problem> {
+    if !body.trim_ascii_start().starts_with(b"[") {
+        return Ok(body);
+    }
+    let refusal = || invalid("the body", "it is an array that does not fit the route", "send an object");
+    let names: &[&str] = match action {
+        "backup" | "download-backup" => &[],
+        "leave" | "remove" => &["node"],
+        "remove-machine" => &["name"],
+        "retry" | "discard" => &["key", "keys"],
+        "delete" => &["type", "id"],
+        "put-back" => &["type", "id", "backup"],
+        _ => return Err(refusal()),
+    };
+    let values: Vec<Value> = parse_json(&body)?;
+    if values.len() != names.len() {
+        return Err(refusal());
+    }
+    let object: Value = names.iter().copied().zip(values).collect();
+    Ok(object.to_string().into())
 }
 
 fn number(entry: Option<u64>) -> String {

@@ -258,7 +258,7 @@ impl Shared {
             _ if changes => read_json(&head.headers, body, &self.budget).await?,
             _ => Vec::new(),
         };
-        let body = Bytes::from(body);
+        let mut body = Bytes::from(body);
         let mut recorded = None;
         let mut permit = None;
         if let Some(operator) = operator.as_ref().filter(|_| needed > Some(Role::View)) {
@@ -266,7 +266,8 @@ impl Shared {
             permit = Some(self.requests.clone().try_acquire_owned().map_err(busy)?);
             // The lines of an import may have hidden values.
             let has_json = changes && !matches!(route, Route::Import | Route::PutBackAt);
-            let request = Request::new(operator.name.clone(), &head, body.clone(), has_json)?;
+            let request = Request::new(operator.name.clone(), &head, body, has_json)?;
+            body = request.body();
             request.log(head.uri.path());
             if changes && request.is_change() {
                 recorded = Some(request);
