@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, HashSet};
 use std::io;
 use std::sync::Arc;
+use std::time::Duration;
 
 use bytes::Bytes;
 use casty::base::RangeScan;
@@ -42,7 +43,10 @@ struct Disk {
 struct Reads {
     /// The reads of keys that have this text wait.
     held: Option<&'static str>,
+    /// The time after which a held read ends by itself.
+    latency: Option<Duration>,
     waiting: usize,
+    most_waiting: usize,
     cached: HashSet<Vec<u8>>,
 }
 
@@ -53,7 +57,7 @@ impl Disk {
     }
 
     async fn has_waiting(&self, count: usize) {
-        eventually(DEADLINE, "the reads are under way", || self.state.lock().waiting >= count).await;
+        eventually(DEADLINE, "the reads are under way", || self.state.lock().most_waiting >= count).await;
     }
 
     fn read(&self, key: &[u8]) {
@@ -61,7 +65,9 @@ impl Disk {
         let is_held = |state: &mut Reads| state.held.is_some_and(|held| String::from_utf8_lossy(key).contains(held));
         if !state.cached.contains(key) && is_held(&mut state) {
             state.waiting += 1;
-            self.released.wait_while_for(&mut state, is_held, 2 * DEADLINE);
+            state.most_waiting = state.most_waiting.max(state.waiting);
+            let latency = state.latency.unwrap_or(2 * DEADLINE);
+            self.released.wait_while_for(&mut state, is_held, latency);
             state.waiting -= 1;
         }
         state.cached.insert(key.to_vec());
@@ -166,9 +172,12 @@ async fn a_follower_reads_the_rows_of_its_next_entries_at_the_same_time() {
     disk.hold(Some("first"));
     assert_eq!(jars[leader].entity("first").add_bean().await, Ok(1));
     disk.has_waiting(1).await;
+    assert_eq!(jars[leader].entity("cold-alone").add_bean().await, Ok(1));
     assert_eq!(add_to_cold_jars(jars[leader].clone()).await, [1; 40]);
     // Only the next entry tells the follower that those are committed.
     assert_eq!(jars[leader].entity("last").add_bean().await, Ok(1));
+    // The follower has already cut its next batches, which may be small. Their reads must end before the large one begins.
+    disk.state.lock().latency = Some(Duration::from_secs(1));
     disk.hold(Some("cold"));
     disk.has_waiting(8).await;
     disk.hold(None);
