@@ -6,10 +6,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::TryFutureExt;
+use tokio::time::sleep;
 
 use super::scenario::Check;
 use super::{Client, FaultKind, Faults, Scenario, Sim};
 use crate::base::{BoxError, stable_hash};
+use crate::entity::EntityTypeError;
+use crate::node::Node;
 use crate::testkit::invariants::{judge, judge_despite_losses, judge_without_failures, rewind};
 use crate::testkit::workload::{
     self, Agents, Books, Clerks, Diaries, Lockers, Objects, Pace, Runs, Rush, Shelves, Tellers,
@@ -18,6 +21,9 @@ use crate::testkit::workload::{
 /// The range of timeouts for asks to entities in an external store, in milliseconds. The longest ones exceed the time for which
 /// a node retries a store that fails.
 const STORE_TIMEOUT_MS: Range<u64> = 200..6_000;
+
+/// How often a setup tries again to start its types.
+const START_PERIOD: Duration = Duration::from_millis(100);
 
 /// The promise that nothing which casty has accepted stays open.
 const WORK_FINISHES: &str = "all accepted work finishes after the faults";
@@ -66,6 +72,7 @@ impl Scenario {
     pub fn rollbacks(&mut self) {
         self.deploys(Diaries::programs());
         self.on_call();
+        self.start_before_rollouts(Diaries::start_types);
         let diaries = Diaries::default();
         for _ in 0..2 {
             let diaries = diaries.clone();
@@ -79,6 +86,7 @@ impl Scenario {
     pub fn maps_and_indexes(&mut self, deploys: bool) {
         let [earlier @ .., last] = Shelves::programs();
         self.deploys(earlier.into_iter().filter(|_| deploys).chain([last]));
+        self.start_before_rollouts(Shelves::start_types);
         let shelves = Shelves::default();
         for _ in 0..2 {
             let shelves = shelves.clone();
@@ -146,6 +154,24 @@ impl Scenario {
         let mut check = Check::new("a mirror that has caught up leaves no marks", Lockers::check_marks);
         check.is_for_each_node = true;
         self.finally.push(check);
+    }
+
+    /// Lets each rollout wait until the types have started, because it could not return to a version that the cluster has never run.
+    fn start_before_rollouts<F>(&mut self, start: fn(Node) -> F)
+    where
+        F: Future<Output = Result<(), EntityTypeError>> + Send + 'static,
+    {
+        if self.programs.len() > 1 {
+            self.setup(move |client| async move {
+                // The final checks report the other errors.
+                while let Err(EntityTypeError::Unavailable { .. }) = start(client.node().clone()).await
+                    && !client.node().is_closed()
+                {
+                    sleep(START_PERIOD).await;
+                }
+                Ok(())
+            });
+        }
     }
 
     /// In every third run, gives each program a build label, and adds an operator who pauses work and tries canaries.

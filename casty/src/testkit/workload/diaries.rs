@@ -63,6 +63,11 @@ impl Default for Diaries {
 }
 
 impl Diaries {
+    /// Starts the entity types on a node.
+    pub(in crate::testkit) async fn start_types(node: Node) -> Result<(), EntityTypeError> {
+        start(&node).await.map(drop)
+    }
+
     /// Returns the programs in the order in which they run.
     pub(in crate::testkit) fn programs() -> [Program; 4] {
         let old = Program::of::<v1::Diary>().and::<v1::Logbook>();

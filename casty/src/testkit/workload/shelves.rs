@@ -46,6 +46,12 @@ impl Shelves {
         [first.clone(), second.clone(), first, second, Program::of::<v3::Shelf>().and::<indexed::Badge>()]
     }
 
+    /// Starts the entity types on a node.
+    pub(in crate::testkit) async fn start_types(node: Node) -> Result<(), EntityTypeError> {
+        start(&node).await?;
+        Baskets::start(&node).await.map(drop)
+    }
+
     /// Changes shelves and looks them up through the node of the client, until the faults and the last rollout have ended.
     pub(in crate::testkit) async fn run(self, mut client: impl Witness) {
         let Ok(shelves) = start(client.node()).await else { return };
