@@ -1,0 +1,146 @@
+"""Starts and stops the processes of one measured system, and talks to its callers."""
+
+import json
+import os
+import select
+import signal
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable, Sequence
+from contextlib import ExitStack
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Self, TypeAlias
+
+import network
+
+BENCH = Path(__file__).resolve().parent.parent
+PEERS = BENCH / "peers"
+CONDA = BENCH / "target/conda/bin"
+
+# The number of accounts, and that of customers.
+TARGETS = 4096
+START_SECONDS = 120
+ANSWER_SECONDS = 180
+FILL_SECONDS = 3600
+
+Process: TypeAlias = subprocess.Popen[str]
+
+
+class ProcessError(Exception):
+    """A process has failed, or does not answer."""
+
+
+@dataclass(frozen=True)
+class Load:
+    """Callers that each make one call after the other. `src/round.rs` has the kinds of work."""
+
+    work: str
+    callers: int
+    targets: int = TARGETS
+
+
+class System:
+    """Owns a temporary folder and processes. On leaving, it stops them, and shows their log after a failure."""
+
+    is_peer = True
+    # The process that answers rounds.
+    callers: Process
+
+    def __init__(self, name: str) -> None:
+        self.name = name
+        self._processes: list[Process] = []
+        self._cleanup = ExitStack()
+        self.folder = Path(self._cleanup.enter_context(tempfile.TemporaryDirectory(prefix="casty-bench-")))
+        self.data = self.folder
+        # PostgreSQL may run as another user.
+        self.folder.chmod(0o711)
+        self._log = self.folder / "log"
+        self._log.touch()
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, _kind: object, error: BaseException | None, _trace: object) -> None:
+        with self._cleanup:
+            if isinstance(error, Exception):
+                print(f"The log of {self.name} ends with:\n{self._log.read_text()[-3000:]}", file=sys.stderr)
+
+    def spawn(
+        self,
+        command: Sequence[object],
+        *,
+        env: dict[str, str] | None = None,
+        user: int | None = None,
+        talks: bool = False,
+        stop: signal.Signals = signal.SIGKILL,
+    ) -> Process:
+        """Starts a process. This is the only place that runs a program of a peer."""
+        words = [str(word) for word in command]
+        if self.is_peer:
+            network.require_isolation(words[0])
+        # The user's variables and configuration files could change a setting.
+        variables = {"PATH": os.defpath, "HOME": str(self.folder), "DO_NOT_TRACK": "1", **(env or {})}
+        with self._log.open("a") as log:
+            process = subprocess.Popen(
+                words,
+                cwd=self.folder,
+                env=variables,
+                user=user,
+                group=user,
+                stdin=subprocess.PIPE,
+                stdout=subprocess.PIPE if talks else log,
+                stderr=log,
+                text=True,
+            )
+        self._processes.append(process)
+        self._cleanup.enter_context(process)
+        self._cleanup.callback(process.send_signal, stop)
+        return process
+
+    def execute(self, command: Sequence[object], *, user: int | None = None) -> None:
+        """Runs a command to its end."""
+        status = self.spawn(command, user=user).wait(START_SECONDS)
+        if status != 0:
+            raise ProcessError(f"{command[0]} has ended with the status {status}")
+
+    def start_callers(self, command: Sequence[object], env: dict[str, str] | None = None) -> None:
+        self.callers = self.spawn(command, env=env, talks=True)
+        receive(self.callers, START_SECONDS)
+
+    def pids(self) -> list[int]:
+        return [process.pid for process in self._processes if process.poll() is None]
+
+    def run(self, load: Load, seconds: float) -> dict[str, float]:
+        """Calls random targets for this time, and returns the figures of the callers."""
+        return ask(self.callers, f"{load.work} {load.callers} {load.targets} {seconds}", seconds + ANSWER_SECONDS)
+
+
+def ask(process: Process, line: str, timeout: float = ANSWER_SECONDS) -> dict[str, float]:
+    print(line, file=process.stdin, flush=True)
+    return receive(process, timeout)
+
+
+def receive(process: Process, timeout: float) -> dict[str, float]:
+    """Reads one line of JSON."""
+    assert process.stdout
+    if not select.select([process.stdout], [], [], timeout)[0]:
+        raise ProcessError(f"{process.args!r} has not answered within {timeout} s")
+    line = process.stdout.readline()
+    if not line:
+        raise ProcessError(f"{process.args!r} has ended with the status {process.wait()}")
+    return dict(json.loads(line))
+
+
+def once_started(attempt: Callable[[], None]) -> None:
+    """Repeats a request to a starting server until it succeeds."""
+    deadline = time.monotonic() + START_SECONDS
+    while True:
+        try:
+            return attempt()
+        except (OSError, ProcessError):
+            if time.monotonic() > deadline:
+                raise
+            time.sleep(0.2)
