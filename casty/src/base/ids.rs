@@ -9,6 +9,9 @@ use serde::{Deserialize, Serialize};
 use super::stable_hash_parts;
 
 /// The name of an entity within its type, given by the user: `"user-1"`.
+///
+/// An integer converts to its decimal digits, so `7` and `"7"` name one entity. Ids sort as texts. With the feature `uuid`, a `Uuid`
+/// converts to its lowercase form with hyphens.
 #[derive(Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct EntityId(Arc<str>);
 
@@ -71,6 +74,21 @@ macro_rules! name {
 
 name!(EntityId);
 name!(NodeId);
+
+// `&str` has to stay the only reference that converts. Otherwise the type of `entity(name.as_ref())` could not be inferred.
+macro_rules! displayed_ids {
+    ($($type:ty)*) => {$(
+        impl From<$type> for EntityId {
+            fn from(id: $type) -> Self {
+                id.to_string().into()
+            }
+        }
+    )*};
+}
+
+displayed_ids!(u8 u16 u32 u64 u128 usize i8 i16 i32 i64 i128 isize);
+#[cfg(feature = "uuid")]
+displayed_ids!(uuid::Uuid);
 
 /// The key of one incarnation of a node: a hash of its [`NodeId`] and the number of the incarnation.
 ///

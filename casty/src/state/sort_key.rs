@@ -12,6 +12,20 @@ use crate::base::{Direction, EntityId, Span};
 /// and tuples of such types. Derive it for a struct or an enum: the order is that of `#[derive(Ord)]`, by fields and variants as they are
 /// declared. Floats have none, so use an integer, such as cents.
 ///
+/// These types are keys too, in the order of their `Ord`:
+///
+/// | Feature of casty | Types |
+/// | --- | --- |
+/// | none | `Vec<u8>`, `IpAddr`, `Ipv4Addr`, `Ipv6Addr` |
+/// | `uuid` | `Uuid` |
+/// | `rust_decimal` | `Decimal` |
+/// | `chrono` | `DateTime<Utc>`, `DateTime<FixedOffset>`, `NaiveDate`, `NaiveTime`, `NaiveDateTime`, `TimeDelta` |
+/// | `time` | `OffsetDateTime`, `UtcDateTime`, `Date`, `Time`, `PrimitiveDateTime`, `Duration` |
+/// | `jiff` | `Timestamp`, `civil::Date`, `civil::Time`, `civil::DateTime`, `SignedDuration` |
+///
+/// Equal values are one key. So a time with an offset is read back in UTC, and the `Decimal` 1.50 as 1.5. For a `Zoned`, use its
+/// `Timestamp`. The feature `time` enables `serde-human-readable` of that crate, so all JSON of your program has its types as texts.
+///
 /// ```
 /// use casty::data::SortKey;
 /// use casty::prelude::*;
@@ -26,7 +40,8 @@ use crate::base::{Direction, EntityId, Span};
 #[diagnostic::on_unimplemented(
     message = "`{Self}` has no order that can be stored",
     label = "this is not a `SortKey`",
-    note = "write `#[derive(casty::data::SortKey)]` on your own type, and use an integer in place of a float"
+    note = "write `#[derive(casty::data::SortKey)]` on your own type, and use an integer in place of a float",
+    note = "for a type of `uuid`, `chrono`, `time`, `jiff` or `rust_decimal`, enable the feature of casty with that name; convert other foreign types to a `String` or a number"
 )]
 pub trait SortKey: Sized {
     /// Describes the encoding. Clusters store this text, and take types with the same one for equal. serde cannot tell, because it does not
@@ -43,7 +58,7 @@ pub trait SortKey: Sized {
     fn __read(bytes: &mut &[u8]) -> Option<Self>;
 }
 
-/// A value that stands for a key of the type `K`: the key itself, a reference to it, or a `&str` for a text.
+/// A value that stands for a key of the type `K`: the key itself, a reference to it, a `&str` for a text, or a `&[u8]` for a `Vec<u8>`.
 #[diagnostic::on_unimplemented(message = "the key is a `{K}`, and this is a `{Self}`", label = "expected a `{K}`")]
 pub trait AsKey<K> {
     /// Appends the bytes of the key.
@@ -51,10 +66,10 @@ pub trait AsKey<K> {
     fn __write_as(&self, out: &mut Vec<u8>);
 }
 
-/// A key that can be looked up by its beginning: a tuple by its first part, and a text by its first characters.
+/// A key that can be looked up by its beginning: a tuple by its first part, a text by its first characters, and a `Vec<u8>` by its first bytes.
 #[diagnostic::on_unimplemented(
     message = "a `{Self}` has no prefix",
-    note = "only a tuple and a text have one; use `range` for other types"
+    note = "only a tuple, a text and a `Vec<u8>` have one; use `range` for other types"
 )]
 pub trait Prefixed: SortKey {
     /// The type of the beginning.
